@@ -54,12 +54,13 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} has new dead letters: a person must look at them."
 
-      # How late is too late differs from schedule to schedule: copy this one and name them.
-      - alert: ZkqScheduleNotDone
-        expr: time() - zkq_schedule_last_done_timestamp_seconds{schedule="nightly"} > 26 * 3600
+      # zkq-cron(1) tells when a schedule is overdue. To hear of one sooner, add a rule such as
+      # time() - zkq_schedule_last_done_timestamp_seconds{schedule="nightly"} > 26 * 3600
+      - alert: ZkqScheduleOverdue
+        expr: zkq_schedules_overdue > 0
         labels: {severity: warning}
         annotations:
-          summary: "Schedule {{ $labels.schedule }} has had no task that was done for {{ $value | humanizeDuration }}."
+          summary: "{{ $value }} schedules of queue {{ $labels.queue }} have had no task done in time. zkq cron list names them."
 
       - alert: ZkqQuarantined
         expr: zkq_quarantined_znodes > 0

@@ -809,11 +809,14 @@ struct zkq_schedule_info {
 	int64_t made, skipped, missed;	/* times so far */
 	const struct zkq_settled *last;	/* the last last_count of these, at most 20, oldest first */
 	int last_count;
+	int64_t done_ms;		/* when a task of it was last done, as far as a leader has told; 0 = none was */
+	int64_t overdue_ms;		/* it is overdue from then on (zkq-cron(1)), unless another task is done before; 0 = never */
 };
 typedef void zkq_schedule_fn(void *context, const struct zkq_schedule_info *info);
-/* Calls back for each schedule, by queue and name. queue, name: only those; NULL = all. */
-int zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int timeout_ms, zkq_schedule_fn *callback,
-    void *context);
+/* Calls back for each schedule, by queue and name. queue, name: only those; NULL = all. Each costs two reads: if there are more than
+ * most (-1 = any number), none is read, and only queue, name and paused are told; json is NULL then. */
+int zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int most, int timeout_ms,
+    zkq_schedule_fn *callback, void *context);
 /* Pauses or resumes a schedule, as soon as the leader sees it. reason, for people, may be NULL. ZKQ_ENOENT: no such schedule;
  * ZKQ_EEXIST: it was not paused. */
 int zkq_schedule_pause_wait(struct zkq *handle, const char *queue, const char *name, int paused, const char *reason,

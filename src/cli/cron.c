@@ -38,7 +38,7 @@ int
 cron_read(struct zkq *handle, const char *name)
 {
 	crons.count = 0;
-	return zkq_schedules_wait(handle, cron_queue, name, cli_left(), cron_keep, NULL);
+	return zkq_schedules_wait(handle, cron_queue, name, -1, cli_left(), cron_keep, NULL);
 }
 
 static int
@@ -200,4 +200,10 @@ cron_leads(struct zkq *handle)
 
 	/* Without an answer nobody can say that there is none. */
 	return zkq_dispatchers_wait(handle, cli_left(), cron_see_dispatcher, &leads) != ZKQ_OK || leads;
+}
+
+bool
+cron_overdue(const struct zkq_schedule_info *info)
+{
+	return info->overdue_ms && info->overdue_ms <= cli_wall();
 }

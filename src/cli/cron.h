@@ -51,3 +51,5 @@ void cron_zone(const char *json, char zone[CRON_ZONE]);
 #define CRON_FULL "the queue %s has 1000 schedules, and takes no more: remove some, or use another queue"
 /* Whether a dispatcher leads. */
 bool cron_leads(struct zkq *handle);
+/* Whether it has had no task done for longer than it should. */
+bool cron_overdue(const struct zkq_schedule_info *info);

@@ -84,11 +84,12 @@ cron_last(const struct zkq_schedule_info *info)
 	return info->last_count ? &info->last[info->last_count - 1] : NULL;
 }
 
-/* What people should know of it first. */
-static void
+/* What people should know of it first. False: nothing is wrong with it, and it is not paused. */
+static bool
 cron_list_note(const struct zkq_schedule_info *info, char note[256])
 {
 	const struct zkq_settled *last = cron_last(info);
+	char time[CRON_TEXT];
 
 	if (info->wrong)
 		snprintf(note, 256, "cannot be used: %s", info->wrong);
@@ -100,8 +101,14 @@ cron_list_note(const struct zkq_schedule_info *info, char note[256])
 		    info->paused_by ? " " : "", info->paused_by ? info->paused_by : "");
 	else if (info->next_ms && info->next_ms + LATE_MS < cli_wall())
 		snprintf(note, 256, "late: no dispatcher has seen to it");
-	else
+	else if (cron_overdue(info))
+		snprintf(note, 256, "overdue: %s%s", info->done_ms ? "last done " : "no task was ever done",
+		    info->done_ms ? cron_clock_there(info, info->done_ms, time) : "");
+	else {
 		snprintf(note, 256, "%s", last && last->why ? last->why : "");
+		return false;
+	}
+	return true;
 }
 
 static void
@@ -123,6 +130,9 @@ cron_add_json(struct jsonout *json, const struct zkq_schedule_info *info)
 		jsonout_bool(json, "removed", true);
 	if (info->wrong)
 		jsonout_string(json, "wrong", info->wrong);
+	if (info->done_ms)
+		jsonout_time(json, "last_done", info->done_ms);
+	jsonout_bool(json, "overdue", cron_overdue(info));
 	jsonout_number(json, "made", info->made);
 	jsonout_number(json, "skipped", info->skipped);
 	jsonout_number(json, "missed", info->missed);
@@ -215,9 +225,8 @@ cron_print_state(const struct zkq_schedule_info *info)
 {
 	char time[CRON_TEXT], next[CRON_NEXT_TEXT], note[256];
 
-	cron_list_note(info, note);
 	printf("%-10s", "State");
-	if (info->wrong || info->removed || info->paused || (info->next_ms && info->next_ms + LATE_MS < cli_wall()))
+	if (cron_list_note(info, note))
 		terminal_print(note);
 	else
 		fputs("active", stdout);

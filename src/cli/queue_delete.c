@@ -141,7 +141,7 @@ queue_delete_delete(int argc, char **argv)
 	state.name = argv[0];
 	int error = zkq_queues_wait(handle, cli_left(), queue_delete_see, NULL);
 	if (error == ZKQ_OK && state.found)
-		error = zkq_schedules_wait(handle, state.name, NULL, cli_left(), queue_delete_count, NULL);
+		error = zkq_schedules_wait(handle, state.name, NULL, -1, cli_left(), queue_delete_count, NULL);
 	code = error == ZKQ_OK ? may_delete(handle) : cli_fail_error(error, NULL, NULL);
 	if (code == 0)
 		code = delete_it(handle);

@@ -9,6 +9,7 @@
 #include "base/exits.h"
 #include "base/output.h"
 #include "cli/choice.h"
+#include "cli/cron.h"
 #include "cli/info.h"
 #include "cli/listing.h"
 
@@ -16,7 +17,8 @@
 #define FAILED_WITHIN_MS 3600000	/* failures that are shown beside the active tasks: so long ago, */
 #define FAILED_SHOWN 10		/* so many, */
 #define FAILED_LOOKED 500	/* among so many of the newest results: each is a read; looked for elsewhere: --failed */
-#define LINES_LEFT 6		/* of a terminal that is redrawn: header, summary, hints */
+#define SCHEDULES_READ 200	/* more are only counted: each is two reads */
+#define LINES_LEFT 7		/* of a terminal that is redrawn: header, summary, hints */
 
 static const char *worker, *since;
 static bool ended, only_failed;
@@ -46,6 +48,11 @@ static struct {
 	char leader[96];
 	int dispatchers, workers, draining, lost;
 	int64_t waiting, held, running, results, dead, inbox;
+	struct {
+		int count, paused, overdue, read;
+		int64_t next_ms;	/* 0 = none */
+		char next[65];		/* whose time that is */
+	} schedules;
 	int code;
 	struct info_kept named[CHUNK];	/* of the ids asked for at once */
 	bool named_known;	/* one of the ids is that of a task */
@@ -180,6 +187,19 @@ status_take_queue(void *context, const struct zkq_queue_info *info)
 }
 
 static void
+status_take_schedule(void *context, const struct zkq_schedule_info *info)
+{
+	state.schedules.count++;
+	state.schedules.read += info->json != NULL;
+	state.schedules.paused += info->paused;
+	state.schedules.overdue += cron_overdue(info) || (info->wrong && !info->paused);
+	if (!info->next_ms || (state.schedules.next_ms && state.schedules.next_ms <= info->next_ms))
+		return;
+	state.schedules.next_ms = info->next_ms;
+	snprintf(state.schedules.next, sizeof state.schedules.next, "%s", info->name);
+}
+
+static void
 part_done(void *context, int error, int total)
 {
 	state.left--;
@@ -233,6 +253,9 @@ list_all(struct zkq *handle, int most, bool for_ever)
 	int error = asked(zkq_list(handle, &chosen, take_listed, list_done, NULL));
 	error = error ? error : asked(zkq_dispatchers(handle, status_take_dispatcher, part_done, NULL));
 	state.error = state.error ? state.error : error;
+	/* Meanwhile the others go on. Whatever goes wrong here goes wrong there, too, or leaves out one line. */
+	if (error == ZKQ_OK && status_plain() && !worker)
+		zkq_schedules_wait(handle, choice.queue, NULL, SCHEDULES_READ, cli_left(), status_take_schedule, NULL);
 	while (state.left > 0 && (for_ever || !cli_over()))
 		cli_turn(handle, for_ever ? -1 : cli_left(), -1);
 	return state.left > 0 ? ZKQ_ETIMEOUT : state.error;
@@ -254,6 +277,27 @@ failures(char *text, size_t size)
 		snprintf(text, size, ", %d failed in the last hour", counts->matching);
 }
 
+/* "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
+static void
+print_schedules(void)
+{
+	const int paused = state.schedules.paused, overdue = state.schedules.overdue;
+	char time[CRON_TEXT];
+
+	if (!state.schedules.count)
+		return;
+	printf("%d schedule%s", state.schedules.count, state.schedules.count == 1 ? "" : "s");
+	if (paused && overdue)
+		printf(" (%d paused, %d overdue)", paused, overdue);
+	else if (paused || overdue)
+		printf(" (%d %s)", paused + overdue, paused ? "paused" : "overdue");
+	if (!state.schedules.read)
+		fputs("; zkq cron list tells how they are doing", stdout);
+	else if (state.schedules.next_ms)
+		printf("; next: %s, %s", state.schedules.next, cron_clock_here(state.schedules.next_ms, time));
+	puts(".");
+}
+
 /* "4 waiting, 2 running, 1204 results kept.", "Leader d1, 6 workers (1 draining)." */
 static void
 print_summary(void)
@@ -272,6 +316,7 @@ print_summary(void)
 	printf("%s%lld waiting%s, %lld running%s%s, %lld result%s kept%s.\n", state.shown ? "\n" : "",
 	    (long long)state.waiting, held, (long long)state.running, inbox, failed, (long long)state.results,
 	    state.results == 1 ? "" : "s", dead);
+	print_schedules();
 	if (state.draining || state.lost)
 		snprintf(more, sizeof more, " (%d draining, %d lost)", state.draining, state.lost);
 	if (*state.leader)
@@ -338,6 +383,10 @@ status_print(bool named, bool good)
 			jsonout_number(json, "failed_last_hour", state.ended.matching);
 			jsonout_bool(json, "failed_all_seen", !state.ended.partial);
 		}
+		if (state.schedules.count)
+			jsonout_number(json, "schedules", state.schedules.count);
+		if (state.schedules.read)
+			jsonout_number(json, "schedules_overdue", state.schedules.overdue);
 	}
 	if (!settings.json && !named && !settings.quiet && !settings.no_header && good) {
 		print_more();

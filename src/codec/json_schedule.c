@@ -111,6 +111,7 @@ const struct field cursor_fields[] = {
 	FIELD(rec_cursor, "zone", zone),
 	OWN(write_last_made, read_last_made),
 	TIME(rec_cursor, "done", done_ms),
+	TIME(rec_cursor, "paused", paused_ms),
 	FIELD(rec_cursor, "made", made, .always = true),
 	FIELD(rec_cursor, "skipped", skipped, .always = true),
 	FIELD(rec_cursor, "missed", missed, .always = true),

@@ -115,6 +115,8 @@ instant_settle(struct arena *arena, const struct instants *instants, struct deci
 	if (paused || (instants->lives && !behind && instants->schedule->overlap != OVERLAP_ALLOW)) {
 		why = paused ? "the schedule was paused" : still_lives(arena, &cursor->id);
 		cursor->skipped += count - at;
+		if (paused)
+			cursor->paused_ms = due[count - 1] * 1000;
 		for (; at < count; at++)
 			instant_note(decided, due[at] * 1000, NULL, why);
 		return at;

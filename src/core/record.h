@@ -504,6 +504,7 @@ struct rec_cursor {
 	const char *times, *zone;	/* of the schedule then: with other ones it counts from the change on */
 	struct task_id id;		/* the last task that was made; token "" = none yet */
 	int64_t done_ms;		/* when a task of it last ended as done, by the servers' clock; 0 = not known. It may be late */
+	int64_t paused_ms;		/* the last instant that was skipped for a pause; 0 = none */
 	int64_t made, skipped, missed;	/* instants, since the schedule was made */
 	int64_t missed_since;		/* ... missed since the last task was made */
 	const struct rec_instant *last;	/* INSTANTS_KEPT at most, oldest first */

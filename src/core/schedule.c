@@ -3,6 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/plan.h"
+
+#define PATIENCE_S (24 * 3600)	/* that a monthly task has failed is news before the next month */
+
 static bool
 same_text(const char *a, const char *b)
 {
@@ -31,4 +35,20 @@ bool
 schedule_goes_on(const struct rec_schedule *schedule, const struct rec_cursor *cursor)
 {
 	return same_text(schedule->times, cursor->times) && same_text(schedule->zone, cursor->zone);
+}
+
+int64_t
+schedule_overdue_ms(const struct times *times, const struct zone *zone, const struct rec_cursor *cursor, int64_t changed_ms)
+{
+	int64_t since_ms = changed_ms;
+
+	if (cursor && cursor->done_ms > since_ms)
+		since_ms = cursor->done_ms;
+	if (cursor && cursor->paused_ms > since_ms)
+		since_ms = cursor->paused_ms;
+	const int64_t first_s = calendar_next(times, zone, since_ms / 1000);
+	if (first_s == CALENDAR_NEVER)
+		return NEVER;
+	const int64_t second_s = calendar_next(times, zone, first_s);
+	return (second_s - first_s < PATIENCE_S ? second_s : first_s + PATIENCE_S) * 1000 + SCHEDULE_GRACE_MS;
 }

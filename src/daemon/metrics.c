@@ -65,6 +65,8 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Ended tasks: done and failed (any other end) as workers report them; cancelled, expired, skipped, lost and dead by the leader." },
 	[METRIC_RETRIES] = { "zkq_task_retries_total", METRIC_COUNTER, OF_LEADER, { "queue", "cause" },
 	    "Attempts after which the task waits again: failed, timeout, snoozed (it asked to be run later), worker_lost." },
+	[METRIC_SCHEDULES_OVERDUE] = { "zkq_schedules_overdue", METRIC_GAUGE, OF_LEADER, { "queue" },
+	    "Schedules that are not paused, and have had no task done for longer than they should." },
 	[METRIC_SCHEDULE_DONE] = { "zkq_schedule_last_done_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { "queue", "schedule" },
 	    "When a task of the schedule last ended as done, in seconds since 1970; if none has, when the schedule was made." },
 	[METRIC_DISPATCH] = { "zkq_dispatch_duration_seconds", METRIC_HISTOGRAM, OF_LEADER, { 0 },

@@ -234,6 +234,37 @@ check_queues(const struct judge *judge)
 	    tasks_wait(judge, waiting), (long long)running, running == 1 ? "s" : "");
 }
 
+/* "schedule nightly", "schedule nightly and 3 more" */
+static const char *
+schedules_named(const struct judge *judge, const struct fact_schedules *some)
+{
+	return some->count == 1 ? TEXT(judge, "schedule %s", some->name) :
+	    TEXT(judge, "schedule %s and %d more", some->name, some->count - 1);
+}
+
+void
+check_schedules(const struct judge *judge)
+{
+	const struct facts *facts = judge->facts;
+	const struct fact_schedules *broken = &facts->schedules_broken, *overdue = &facts->schedules_overdue;
+	const struct fact_schedules *old = &facts->schedules_old_rules;
+
+	if (broken->count)
+		judge_say(judge, ZKQ_LEVEL_ERROR, schedules_named(judge, broken),
+		    TEXT(judge, "write it anew: zkq cron set -Q %s %s ...", broken->queue, broken->name), "cannot be used: %s",
+		    broken->detail);
+	if (overdue->count)
+		judge_say(judge, ZKQ_LEVEL_WARNING, schedules_named(judge, overdue),
+		    TEXT(judge, "zkq cron show -Q %s %s tells what became of its times", overdue->queue, overdue->name),
+		    "overdue: no task has been done for longer than it should");
+	if (old->count)
+		judge_say(judge, ZKQ_LEVEL_WARNING, schedules_named(judge, old),
+		    TEXT(judge, "update tzdata here; if this stays, set it again: zkq cron set -Q %s %s ...", old->queue, old->name),
+		    "was set with other rules for %s than this machine has, and may run at the wrong hour", old->detail);
+	if (facts->schedules)
+		judge_say(judge, ZKQ_LEVEL_OK, "schedules", NULL, "%d, %d of them paused", facts->schedules, facts->schedules_paused);
+}
+
 void
 check_folders(const struct judge *judge)
 {

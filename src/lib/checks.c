@@ -26,6 +26,7 @@ static const struct {
 	{ "workers", NEEDS_TREE, check_workers },
 	{ "release", NEEDS_TREE, check_release },
 	{ "queues", NEEDS_TREE, check_queues },
+	{ "schedules", NEEDS_TREE, check_schedules },
 	{ "folders", NEEDS_TREE, check_folders },
 	{ "strangers", NEEDS_TREE, check_strangers },
 	{ "access", NEEDS_TREE, check_access },

@@ -8,10 +8,12 @@
 #include <string.h>
 
 #include "core/reason.h"
+#include "core/schedule.h"
 #include "lib/judge.h"
 #include "lib/loop.h"
 #include "lib/pipeline.h"
 #include "lib/stalled.h"
+#include "lib/zones.h"
 #include "zk/words.h"
 
 #define WORDS_MS 4000		/* a server that has not answered by then will not answer */
@@ -296,6 +298,40 @@ ask_waiting(struct doctor *doctor, int64_t deadline)
 	return error == ZKQ_ENOQUEUE ? ZKQ_OK : error;
 }
 
+static void
+count_schedule(struct arena *arena, struct fact_schedules *some, const struct zkq_schedule_info *info, const char *detail)
+{
+	if (!some->count++)
+		*some = (struct fact_schedules){ 1, arena_string(arena, info->queue), arena_string(arena, info->name),
+			arena_string(arena, detail) };
+}
+
+static void
+doctor_take_schedule(void *context, const struct zkq_schedule_info *info)
+{
+	struct doctor *doctor = context;
+	struct facts *facts = &doctor->facts;
+	struct arena arena = { 0 };
+	char why[TIMES_WHY_SIZE];
+	struct record record;
+	struct times times;
+	struct zone zone;
+	const char *wrong;
+
+	facts->schedules++;
+	facts->schedules_paused += info->paused;
+	if (info->wrong)
+		count_schedule(&doctor->arena, &facts->schedules_broken, info, info->wrong);
+	if (info->overdue_ms && info->overdue_ms <= link_wall_ms())
+		count_schedule(&doctor->arena, &facts->schedules_overdue, info, NULL);
+	if (record_decode(&arena, REC_SCHEDULE, info->json, strlen(info->json), &record, &wrong) &&
+	    schedule_calendar(&record.schedule, info->name, &times, &zone, why) && !times.every_s &&
+	    zones_differ(info->zone, &zone, link_wall_ms() / 1000))
+		count_schedule(&doctor->arena, &facts->schedules_old_rules, info, info->zone);
+	doctor->arena.failed |= arena.failed;
+	arena_free(&arena);
+}
+
 /* If there is no time for that, it stays unknown. */
 static int
 ask_stalled(struct doctor *doctor, int64_t deadline)
@@ -329,6 +365,8 @@ ask_cluster(struct doctor *doctor, int64_t deadline)
 		find_strays(doctor);
 	if (error == ZKQ_OK)
 		error = ask_waiting(doctor, deadline);
+	if (error == ZKQ_OK)
+		error = zkq_schedules_wait(handle, NULL, NULL, -1, left_of(deadline), doctor_take_schedule, doctor);
 	return error == ZKQ_OK && doctor->facts.leader ? ask_stalled(doctor, deadline) : error;
 }
 

@@ -68,6 +68,13 @@ struct fact_queue {
 	const char *misfit;		/* ... this one for example */
 };
 
+/* So many schedules are in some state; */
+struct fact_schedules {
+	int count;
+	const char *queue, *name;	/* ... this one for example */
+	const char *detail;		/* of broken ones: why; of those with old rules: the time zone */
+};
+
 struct fact_folder {
 	const char *path;
 	int64_t children;
@@ -108,6 +115,9 @@ struct facts {
 	int clock_count;
 	struct fact_queue *queues;
 	int queue_count;
+	int schedules, schedules_paused;
+	struct fact_schedules schedules_broken, schedules_overdue;
+	struct fact_schedules schedules_old_rules;	/* this machine has other rules for their time zone */
 	struct fact_folder *folders;	/* of more than FOLDER_LONG children */
 	int folder_count;
 	const char *denied;		/* of ROOT_PARTLY: the first part that may not be read */

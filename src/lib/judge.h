@@ -44,6 +44,7 @@ void check_leader(const struct judge *judge);
 void check_workers(const struct judge *judge);
 void check_release(const struct judge *judge);
 void check_queues(const struct judge *judge);
+void check_schedules(const struct judge *judge);
 void check_folders(const struct judge *judge);
 void check_strangers(const struct judge *judge);
 

@@ -221,6 +221,7 @@ struct schedule_text {
 
 struct schedule_seen {
 	struct node node;
+	bool paused;		/* by the listing */
 	struct schedule_text record, cursor, pause;
 };
 
@@ -229,7 +230,7 @@ struct schedules {
 	char queue[QUEUE_NAME_MAX + 1], name[SCHEDULE_NAME_MAX + 1];	/* "" = any */
 	zkq_schedule_fn *callback;
 	struct schedule_seen *list;
-	int count, room;
+	int count, room, most;
 	bool tree, denied, there;	/* there: the queue that was asked for */
 	bool failed;			/* memory ran out */
 };
@@ -267,11 +268,20 @@ schedule_ask_queues(struct query *query)
 	return ZKQ_OK;
 }
 
+static int
+compare_schedules(const void *a, const void *b)
+{
+	const struct node *one = &((const struct schedule_seen *)a)->node, *other = &((const struct schedule_seen *)b)->node;
+	const int queues = strcmp(one->queue, other->queue);
+
+	return queues ? queues : strcmp(one->schedule, other->schedule);
+}
+
 static void
 schedule_take_names(void *context, const struct zk_reply *reply)
 {
-	static const enum node_kind kinds[] = { NODE_SCHEDULE, NODE_CURSOR, NODE_SCHEDULE_PAUSE };
 	struct schedules *schedules = context;
+	const int first = schedules->count;
 
 	schedules->denied |= reply->rc == RC_NOAUTH;
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
@@ -279,15 +289,23 @@ schedule_take_names(void *context, const struct zk_reply *reply)
 
 		if (child->kind != NODE_SCHEDULE || (*schedules->name && strcmp(child->schedule, schedules->name) != 0))
 			continue;
-		const uint64_t index = (uint64_t)schedules->count;
 		struct schedule_seen *seen = array_add(&schedules->list, &schedules->count, &schedules->room, sizeof *seen);
 		schedules->failed |= !seen;
 		if (!seen)
 			return;
 		seen->node = *child;
-		for (size_t k = 0; k < sizeof kinds / sizeof *kinds; k++)
-			plan_get(&schedules->query.later, 0, index, node_schedule(kinds[k], child->queue, child->schedule),
-			    REC_BYTES, false);
+	}
+	const size_t added = (size_t)(schedules->count - first);
+	if (!added)
+		return;
+	qsort(schedules->list + first, added, sizeof *schedules->list, compare_schedules);
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct schedule_seen key = { .node = reply->children[i] };
+		struct schedule_seen *seen = key.node.kind != NODE_SCHEDULE_PAUSE ? NULL :
+		    bsearch(&key, schedules->list + first, added, sizeof key, compare_schedules);
+
+		if (seen)
+			seen->paused = true;
 	}
 }
 
@@ -320,11 +338,26 @@ schedule_take_texts(void *context, const struct zk_reply *reply)
 	text->mtime_ms = text == &seen->pause ? reply->stat.ctime_ms : reply->stat.mtime_ms;	/* a pause counts from when it was made */
 }
 
+static bool
+schedule_too_many(const struct schedules *schedules)
+{
+	return schedules->most >= 0 && schedules->count > schedules->most;
+}
+
 static int
 schedule_ask_texts(struct query *query)
 {
 	const struct schedules *schedules = (struct schedules *)query;
 
+	for (int i = 0; i < schedules->count && !schedule_too_many(schedules); i++) {
+		const struct node *node = &schedules->list[i].node;
+
+		plan_get(&query->later, 0, (uint64_t)i, *node, REC_BYTES, false);
+		plan_get(&query->later, 0, (uint64_t)i, node_schedule(NODE_CURSOR, node->queue, node->schedule), REC_BYTES, false);
+		if (schedules->list[i].paused)
+			plan_get(&query->later, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_PAUSE, node->queue, node->schedule),
+			    REC_BYTES, false);
+	}
 	if (schedules->failed || query->later.failed || query->later.arena.failed)
 		return ZKQ_ENOMEM;
 	if (!schedules->count && schedules->denied)
@@ -348,6 +381,7 @@ schedule_tell_cursor(struct arena *arena, const struct rec_cursor *cursor, struc
 {
 	struct zkq_settled *last = arena_alloc(arena, sizeof *last * (size_t)(cursor->last_count + 1));
 
+	info->done_ms = cursor->done_ms;
 	info->made = cursor->made;
 	info->skipped = cursor->skipped;
 	info->missed = cursor->missed;
@@ -391,8 +425,12 @@ schedule_give(struct schedules *schedules, const struct schedule_seen *seen)
 	}
 	if (begun)
 		schedule_tell_cursor(&arena, &cursor.cursor, &info);
-	if (good && !info.wrong && !info.paused && !info.removed)
+	if (good && !info.wrong && !info.paused && !info.removed) {
+		const int64_t overdue_ms = schedule_overdue_ms(&times, &zone, begun ? &cursor.cursor : NULL, info.set_ms);
+
 		info.next_ms = schedule_due(seen, &schedule.schedule, begun ? &cursor.cursor : NULL);
+		info.overdue_ms = overdue_ms == NEVER ? 0 : overdue_ms;
+	}
 	if (info.paused && record_decode(&arena, REC_REMARK, seen->pause.text, seen->pause.len, &pause, &other)) {
 		info.paused_by = pause.remark.by;
 		info.paused_reason = pause.remark.reason;
@@ -405,13 +443,13 @@ schedule_give(struct schedules *schedules, const struct schedule_seen *seen)
 	arena_free(&arena);
 }
 
-static int
-compare_schedules(const void *a, const void *b)
+static void
+schedule_give_name(struct schedules *schedules, const struct schedule_seen *seen)
 {
-	const struct node *one = &((const struct schedule_seen *)a)->node, *other = &((const struct schedule_seen *)b)->node;
-	const int queues = strcmp(one->queue, other->queue);
+	const struct zkq_schedule_info info = { .queue = seen->node.queue, .name = seen->node.schedule, .paused = seen->paused };
 
-	return queues ? queues : strcmp(one->schedule, other->schedule);
+	schedules->callback(schedules->query.context, &info);
+	schedules->query.total++;
 }
 
 static int
@@ -424,7 +462,9 @@ schedule_give_all(struct query *query)
 	if (schedules->count)
 		qsort(schedules->list, (size_t)schedules->count, sizeof *schedules->list, compare_schedules);
 	for (int i = 0; i < schedules->count && !schedules->failed; i++)
-		if (schedules->list[i].record.text)
+		if (schedule_too_many(schedules))
+			schedule_give_name(schedules, &schedules->list[i]);
+		else if (schedules->list[i].record.text)
 			schedule_give(schedules, &schedules->list[i]);
 	return schedules->failed ? ZKQ_ENOMEM : schedules->query.total || !schedules->denied ? ZKQ_OK : ZKQ_ENOAUTH;
 }
@@ -436,7 +476,7 @@ free_schedules(struct query *query)
 }
 
 int
-zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int timeout_ms, zkq_schedule_fn *callback,
+zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int most, int timeout_ms, zkq_schedule_fn *callback,
     void *context)
 {
 	static query_step_fn *const steps[] = { schedule_ask_queues, schedule_ask_names, schedule_ask_texts, schedule_give_all,
@@ -449,6 +489,7 @@ zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int 
 		return ZKQ_ENOMEM;
 	schedules->query.free = free_schedules;
 	schedules->callback = callback;
+	schedules->most = most;
 	memcpy(schedules->queue, queue ? queue : "", strlen(queue ? queue : "") + 1);
 	memcpy(schedules->name, name ? name : "", strlen(name ? name : "") + 1);
 	query_begin(&schedules->query, NULL);

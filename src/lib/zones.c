@@ -9,6 +9,7 @@
 #include "codec/zone_file.h"
 
 #define FILE_MAX (32 * 1024)	/* the largest that Debian has are 4 kB */
+#define YEAR_S (366 * 24 * 3600)
 
 /* Nothing that leaves the folder, and no file of another kind there: those have a point in their names. */
 static bool
@@ -57,4 +58,21 @@ zones_local(char name[ZONE_NAME_MAX + 1])
 		return false;
 	strcpy(name, found + strlen(folder));
 	return true;
+}
+
+bool
+zones_differ(const char *name, const struct zone *zone, int64_t now_s)
+{
+	struct zone here;
+
+	if (zones_read(name, &here))
+		return false;
+	for (int64_t at_s = now_s; at_s < now_s + YEAR_S;) {
+		const struct zone_period one = zone_at(zone, at_s), other = zone_at(&here, at_s);
+
+		if (one.offset_s != other.offset_s)
+			return true;
+		at_s = one.until_s < other.until_s ? one.until_s : other.until_s;
+	}
+	return false;
 }

@@ -1093,7 +1093,8 @@ zkq_schedule_offset(const char *json, int64_t at_ms)
 }
 
 int
-zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int timeout_ms, zkq_schedule_fn *callback, void *context)
+zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int most, int timeout_ms, zkq_schedule_fn *callback,
+    void *context)
 {
 	const struct zkq_settled last[] = { { 1795158660000, NULL, "the task before has not ended" }, { 1795158667000, "default.1.aaa", NULL } };
 	const struct zkq_schedule_info all[] = {
@@ -1103,6 +1104,7 @@ zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int 
 		{ .queue = "default", .name = "nightly", .times = "30 2 * * *", .zone = "Europe/Berlin", .overlap = "skip", .catch_up = "last",
 		    .start_within_ms = 600000, .task_json = "{\"argv\":[\"./backup.sh\",\"--all\"],\"retries\":2}", .by = "anna@desk",
 		    .set_ms = 1795158667123, .next_ms = knob("late") ? 1795158667000 : FIRST_MS, .made = 31, .skipped = 1,
+		    .overdue_ms = knob("overdue") ? 1795158667000 : 0,
 		    .last = last, .last_count = 2, .json = "{\"times\":\"30 2 * * *\",\"zone\":\"Europe/Berlin\",\"task\":{\"stdin\":0,"
 		    "\"argv\":[\"./backup.sh\",\"--all\"]}}" },
 	};
@@ -1116,6 +1118,8 @@ zkq_schedules_wait(struct zkq *handle, const char *queue, const char *name, int 
 	(void)handle, (void)timeout_ms;
 	if (queue && strcmp(queue, "default") != 0)
 		return ZKQ_ENOQUEUE;
+	if (most >= 0 && !knob("scheduled"))	/* zkq status */
+		return ZKQ_OK;
 	for (size_t i = 0; knob("jobs") && i < sizeof jobs / sizeof jobs[0]; i++)
 		if (!name || strcmp(jobs[i].name, name) == 0)
 			callback(context, &jobs[i]);

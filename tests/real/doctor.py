@@ -216,6 +216,25 @@ class Doctor(unittest.TestCase):
             _, items = examine(cluster)
             self.one(items, "warning", "clock", "behind the server's")
 
+    @unittest.skipUnless(shutil.which("faketime"), "faketime is missing")
+    def test_schedules(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            for name in ("nightly", "old"):
+                self.assertEqual(cluster.zkq("cron", "set", name, "--at=@daily", "--tz=Europe/Berlin", "true").returncode, 0)
+            self.none_but(examine(cluster)[1], EXPECTED | {"workers"})
+            cluster.client.set(QUEUE + "/schedules/old", json.dumps(dict(cluster.record(QUEUE + "/schedules/old"), rule="CET-1")).encode())
+            cluster.client.create(QUEUE + "/schedules/hand", b"{}")
+            _, items = examine(cluster)
+            self.one(items, "warning", "schedules", "schedule old: was set with other rules for Europe/Berlin")
+            self.one(items, "error", "schedules", "schedule hand: cannot be used")
+            program = cluster.program
+            cluster.environment["ASAN_OPTIONS"] += ":verify_asan_link_order=0"
+            cluster.program = lambda name: ["faketime", "-f", "+3d"] + program(name)
+            self.one(examine(cluster)[1], "warning", "schedules", "schedule nightly and 1 more: overdue")
+            self.assertIn("3 schedules (3 overdue); next: nightly, ", cluster.zkq("status").stdout)
+
     @needs_quick_skip
     def test_three_servers(self):
         with Cluster(3) as cluster:

@@ -211,6 +211,48 @@ START_TEST(last_done)
 }
 END_TEST
 
+static void
+keep_overdue(void *context, const struct queue_view *view)
+{
+	*(int *)context += (int)view->overdue;
+}
+
+static int
+overdue_after(int minutes)
+{
+	struct cluster *cluster = story_cluster(story);
+	int count = 0;
+
+	story_run_ms(story, minutes * 60000);
+	struct actor *leader = cluster_leader(cluster);
+	dispatcher_each_queue(actor_dispatcher(leader), actor_now_ms(leader), keep_overdue, &count);
+	return count;
+}
+
+/* It is not overdue while its tasks are done, nor for a pause, nor because the leader is new. It is when they hang. */
+START_TEST(overdue_when_nothing_is_done)
+{
+	begin("{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+
+	for (int i = 0; i < 15; i++)
+		ck_assert_int_eq(overdue_after(1), 0);
+	person_make(cluster, SIM_ROOT "/queues/default/schedules/s.paused", "");
+	ck_assert_int_eq(overdue_after(15), 0);
+	person_delete(cluster, SIM_ROOT "/queues/default/schedules/s.paused");
+	struct actor *old = cluster_leader(cluster);
+	actor_kill(old);
+	actor_start(old);
+	for (int i = 0; i < 3; i++)
+		ck_assert_int_eq(overdue_after(1), 0);
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 900 * SECOND_US;
+	ck_assert_int_eq(overdue_after(14), 1);
+	cluster->conf.task_min_us = cluster->conf.task_max_us = SECOND_US;
+	ck_assert_int_eq(overdue_after(6), 0);
+	end();
+}
+END_TEST
+
 /* The servers' clock leaps by a day. For a moment: nothing is made too early. For good: as after an outage. And back. */
 START_TEST(clock_leaps)
 {
@@ -297,6 +339,7 @@ story_schedule(void)
 	tcase_add_test(tcase, the_last_one_still_runs);
 	tcase_add_loop_test(tcase, the_next_one_waits, 0, 2);
 	tcase_add_test(tcase, last_done);
+	tcase_add_test(tcase, overdue_when_nothing_is_done);
 	tcase_add_test(tcase, clock_leaps);
 	tcase_add_loop_test(tcase, clocks_are_changed, 0, 4);
 	suite_add_tcase(suite, tcase);

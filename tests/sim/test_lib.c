@@ -3109,7 +3109,7 @@ static const char *
 schedules(const char *queue, const char *name)
 {
 	queues[0] = '\0';
-	ck_assert_int_eq(zkq_schedules_wait(handle, queue, name, 5000, see_schedule, NULL), ZKQ_OK);
+	ck_assert_int_eq(zkq_schedules_wait(handle, queue, name, -1, 5000, see_schedule, NULL), ZKQ_OK);
 	return queues;
 }
 
@@ -3151,6 +3151,9 @@ START_TEST(schedule_set_and_removed)
 	ck_assert_int_eq(zkq_schedule_pause_wait(handle, NULL, "nightly", 1, "disk", 5000), ZKQ_OK);
 	ck_assert_int_eq(zkq_schedule_pause_wait(handle, NULL, "nightly", 1, "swap", 5000), ZKQ_OK);
 	ck_assert_str_eq(schedules(NULL, "nightly"), "default.nightly @every 10h paused:swap +-1 0/0/0; ");
+	queues[0] = '\0';	/* of more than are wanted only the names */
+	ck_assert_int_eq(zkq_schedules_wait(handle, NULL, NULL, 1, 5000, see_schedule, NULL), ZKQ_OK);
+	ck_assert_str_eq(queues, "default.b - +-1 0/0/0; default.nightly - paused: +-1 0/0/0; ");
 	ck_assert_int_eq(zkq_schedule_pause_wait(handle, NULL, "nightly", 0, NULL, 5000), ZKQ_OK);
 	ck_assert_int_eq(zkq_schedule_pause_wait(handle, NULL, "nightly", 0, NULL, 5000), ZKQ_EEXIST);
 	ck_assert_int_eq(folder_version(), 6);
@@ -3167,7 +3170,7 @@ START_TEST(schedule_set_and_removed)
 	ck_assert_int_eq(zkq_schedule_pause_wait(handle, NULL, "nightly", 1, NULL, 5000), ZKQ_ENOENT);
 	ck_assert_int_eq(zkq_schedule_set_wait(handle, "nosuch", "nightly", schedule_json("@daily", "UTC"), 0, 5000), ZKQ_ENOQUEUE);
 	ck_assert_int_eq(zkq_schedule_set_wait(handle, NULL, "nightly", "{}", 0, 5000), ZKQ_EINVAL);
-	ck_assert_int_eq(zkq_schedules_wait(handle, "nosuch", NULL, 5000, see_schedule, NULL), ZKQ_ENOQUEUE);
+	ck_assert_int_eq(zkq_schedules_wait(handle, "nosuch", NULL, -1, 5000, see_schedule, NULL), ZKQ_ENOQUEUE);
 }
 END_TEST
 
@@ -4352,7 +4355,7 @@ say_schedule(void *context, const struct zkq_schedule_info *info)
 	say("%s %s %s %d ", info->name, info->times, info->json, info->last_count);
 }
 
-static int act_schedules(struct zkq *h) { return zkq_schedules_wait(h, NULL, NULL, 1000, say_schedule, NULL); }
+static int act_schedules(struct zkq *h) { return zkq_schedules_wait(h, NULL, NULL, -1, 1000, say_schedule, NULL); }
 
 static int
 act_delete(struct zkq *h)

@@ -373,6 +373,20 @@ START_TEST(queues)
 }
 END_TEST
 
+START_TEST(schedules)
+{
+	facts.schedules = 5;
+	facts.schedules_broken = (struct fact_schedules){ 1, "default", "hand", "times: missing" };
+	expect("error schedules schedule hand: cannot be used: times: missing", "zkq cron set -Q default hand");
+	setup();
+	facts.schedules_overdue = (struct fact_schedules){ 3, "default", "nightly", NULL };
+	expect("warning schedules schedule nightly and 2 more: overdue", "zkq cron show -Q default nightly");
+	setup();
+	facts.schedules_old_rules = (struct fact_schedules){ 1, "default", "nightly", "Europe/Berlin" };
+	expect("warning schedules schedule nightly: was set with other rules for Europe/Berlin", "tzdata");
+}
+END_TEST
+
 START_TEST(folders_and_strangers)
 {
 	facts.folders = &folder;
@@ -512,6 +526,7 @@ main(void)
 	tcase_add_test(cases, structure);
 	tcase_add_test(cases, daemons);
 	tcase_add_test(cases, queues);
+	tcase_add_test(cases, schedules);
 	tcase_add_test(cases, folders_and_strangers);
 	tcase_add_test(cases, access_table);
 	tcase_add_test(cases, what_is_open);

@@ -210,6 +210,26 @@ START_TEST(test_each_once)
 }
 END_TEST
 
+/* Minutes since 1970, in UTC. done: when a task was last done; paused: the last instant in a pause. */
+START_TEST(test_overdue)
+{
+	static const struct { const char *times; int64_t changed, done, paused, overdue; } rows[] = {
+		{ "@hourly", 30, 0, 0, 120 + 10 },		/* its first task has time until the second */
+		{ "@hourly", 30, 61, 0, 180 + 10 },
+		{ "@hourly", 500, 61, 0, 600 + 10 },		/* somebody has mended it */
+		{ "@hourly", 30, 61, 600, 720 + 10 },
+		{ "@monthly", 30, 0, 0, 32 * 1440 + 10 },	/* a day, not a month */
+	};
+	char why[TIMES_WHY_SIZE];
+
+	schedule.times = rows[_i].times;
+	ck_assert(schedule_calendar(&schedule, "s", &times, &zone, why));
+	cursor = (struct rec_cursor){ .done_ms = rows[_i].done * 60000, .paused_ms = rows[_i].paused * 60000 };
+	ck_assert_int_eq(schedule_overdue_ms(&times, &zone, rows[_i].done ? &cursor : NULL, rows[_i].changed * 60000),
+	    rows[_i].overdue * 60000);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -223,6 +243,7 @@ main(void)
 	tcase_add_test(tcase, test_changed);
 	tcase_add_test(tcase, test_clock_set_back);
 	tcase_add_loop_test(tcase, test_each_once, 0, 4);
+	tcase_add_loop_test(tcase, test_overdue, 0, 5);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

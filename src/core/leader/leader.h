@@ -205,6 +205,8 @@ void schedule_end(struct dispatcher *d, struct queue *queue);
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
 bool schedule_idle(const struct queue *queue);	/* no transaction of it is out */
+/* How many are overdue at this time of the servers' clock. */
+uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
 /* For dispatcher_each_schedule(). */
 void schedule_each(const struct queue *queue, void (*each)(void *context, const struct schedule_view *view), void *context);
 /* retention.c: old results, dead letters and keys */

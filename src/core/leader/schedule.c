@@ -27,7 +27,7 @@
 #define ROUND_MS 60000		/* what a hand has changed without setting the folder counts after this time */
 #define CHANGES_MS 1000		/* changes that come quickly one after the other are read together */
 #define CLOCK_MOVED_MS 1000	/* when the clock has moved by more, all are looked at */
-#define TELL_MS (3600 * 1000)	/* that a task is done is written with the next instant, unless that is later */
+#define TELL_MS (SCHEDULE_GRACE_MS / 2)	/* that a task is done is written with the next instant, unless that is later */
 
 enum look { LOOK_WAITS, LOOK_CURSOR, LOOK_RECORD, LOOK_SENT };
 
@@ -62,6 +62,7 @@ struct schedule {
 	bool ended;			/* what became of it is known */
 	bool tell;			/* the cursor is to say so */
 	int64_t created_ms, done_ms;	/* on the servers' clock; done_ms 0 = none yet, as far as is known */
+	int64_t overdue_ms;		/* schedule_overdue_ms(); 0 = its record cannot be used */
 };
 
 struct schedules {
@@ -113,6 +114,7 @@ leave_alone(struct dispatcher *d, struct schedule *schedule, int64_t look_ms, co
 		plan_note(d->plan, NOTE_WARNING, "queue %s: schedule %s makes no tasks: %s", schedule->queue->name, schedule->name,
 		    why);
 	schedule->said = true;
+	schedule->overdue_ms = 0;
 	put(schedule, look_ms);
 }
 
@@ -219,7 +221,6 @@ send(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *rep
 		return;
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
-	cursor.cursor.done_ms = schedule->done_ms;
 	schedule->tell = false;
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
 	if (schedule->cursor_version < 0)
@@ -325,6 +326,8 @@ decide(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *r
 		if (instants.wrong || instants.lives)
 			instant_decide(&d->plan->arena, &instants, &decided);
 	}
+	decided.cursor.done_ms = schedule->done_ms;
+	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
 	schedule->ahead_ms = !decided.ahead ? 0 : schedule->ahead_ms ? schedule->ahead_ms : d->now_ms;
 	if (decided.changed || schedule->tell)
 		send(d, schedule, reply, &decided);
@@ -544,6 +547,7 @@ schedule_new(struct dispatcher *d, struct queue *queue, const char *name)
 	    schedule);
 	schedule->cursor = read_new(tree, REQ_GET, node_schedule(NODE_CURSOR, queue->name, name), REC_CURSOR, false, cursor_told,
 	    schedule);
+	schedule->overdue_ms = NEVER;
 	schedule->look_ms = d->now_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, by_time);
 	return schedule;
@@ -657,6 +661,16 @@ schedule_each(const struct queue *queue, void (*each)(void *context, const struc
 		if (view.done_ms)
 			each(context, &view);
 	}
+}
+
+uint64_t
+schedule_count_overdue(const struct queue *queue, int64_t wall_ms)
+{
+	uint64_t count = 0;
+
+	for (const struct schedule *schedule = queue->schedules ? queue->schedules->all : NULL; schedule; schedule = schedule->hh.next)
+		count += !schedule->paused && schedule->overdue_ms <= wall_ms;
+	return count;
 }
 
 bool

@@ -91,6 +91,7 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 			.name = queue->name, .paused = queue->paused, .waiting = queue->waiting + queue->bound,
 			    .claimed = queue->claimed,
 			.held = queue->held, .blocked = queue->blocked, .delayed = queue->delayed,
+			.overdue = schedule_count_overdue(queue, clock_told(d->tree) + now_ms - d->tree->now_ms),
 			.waiting_max = queue->waiting_max, .oldest_ms = oldest_ms(queue, now_ms), .counts = queue->counts,
 		};
 
