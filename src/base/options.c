@@ -33,6 +33,7 @@ static struct {
 	struct conf again;	/* what options_reload() has read */
 	bool reloaded;
 	const char *file;	/* OPTION_CONFIG's, or NULL */
+	char *name;		/* of options.named: the operand that getopt was helped over; NULL = none yet */
 	char *folders[3];	/* of the files that count, the user's first; NULL-terminated */
 	struct origin {
 		enum from from;
@@ -705,12 +706,16 @@ missing_argument(const struct option_row *row, int argc, char **argv)
 
 /* The next option: index of its row, -1 at the end, -2 when it cannot be read; then *result is getopt's. */
 static int
-next_option(const struct option_row *const *rows, int count, int argc, char **argv, const char *shorts,
-    const struct option *longs, int *result)
+next_option(const struct options *options, const struct option_row *const *rows, int count, int argc, char **argv,
+    const char *shorts, const struct option *longs, int *result)
 {
 	int chosen;
 
 	*result = getopt_long(argc, argv, shorts, longs, NULL);
+	if (*result == -1 && options->named && !last.name && optind < argc && strcmp(argv[optind - 1], "--") != 0) {
+		last.name = argv[optind++];
+		*result = getopt_long(argc, argv, shorts, longs, NULL);
+	}
 	if (*result == -1)
 		return -1;
 	if (*result == '?' || *result == ':')
@@ -728,6 +733,7 @@ restart_getopt(void)
 {
 	optind = 0;	/* glibc: begin anew */
 	opterr = 0;
+	last.name = NULL;
 }
 
 /* Finds out which files count, and reads them. Help and version do not depend on them. 0, or a negative result. */
@@ -745,7 +751,7 @@ take_files(const struct options *options, const struct option_row *const *rows, 
 		return 0;
 	last.file = rows[config]->env ? getenv(rows[config]->env) : NULL;
 	restart_getopt();
-	while ((i = next_option(rows, count, argc, argv, shorts, longs, &result)) >= 0) {
+	while ((i = next_option(options, rows, count, argc, argv, shorts, longs, &result)) >= 0) {
 		if (i == config)
 			last.file = optarg;
 		else if (rows[i]->kind == OPTION_HELP || rows[i]->kind == OPTION_VERSION)
@@ -808,7 +814,9 @@ options_parse(const struct options *options, int argc, char **argv)
 
 	restart_getopt();
 	for (;;) {
-		chosen = next_option(rows, count, argc, argv, shorts, longs, &result);
+		chosen = next_option(options, rows, count, argc, argv, shorts, longs, &result);
+		if (chosen == -1 && last.name)
+			argv[--optind] = last.name;
 		if (chosen == -1)
 			return check_operands(options, rows, count, argv + optind) ? OPTIONS_WRONG : optind;
 		if (chosen == -2)

@@ -69,6 +69,7 @@ struct options {
 	const char *manual;	/* "zkq-submit(1)" */
 	const char *version;
 	bool anywhere;		/* options may follow operands */
+	bool named;		/* ... or only the first one, a name */
 	const struct option_row *tables[OPTION_TABLES_MAX];	/* the program's own first; NULL-terminated when shorter. Of two rows
 								 * with the same name the first counts */
 	const char *titles[OPTION_TABLES_MAX];			/* heading of each table in the help; may be NULL */

@@ -408,6 +408,7 @@ describe(const struct command *command)
 		.manual = command->manual ? command->manual : manual,
 		.version = zkq_version(),
 		.anywhere = !command->runs,
+		.named = command->named,
 		.refused = command->lists ? NULL : "output",
 		.hints = command->hints,
 		.wrong = cli_wrong_usage,
@@ -561,9 +562,6 @@ cli_run(const struct command *command, int argc, char **argv)
 	began_ms = cli_now();
 	if (command->as_task_by && argc > 0)
 		as_task = command->as_task_by(argv + 1);
-	char *name = command->named && argc > 1 && argv[1][0] != '-' ? argv[1] : NULL;
-	argc -= name != NULL;
-	argv += name != NULL;
 	int first = options_parse(&parsed, argc, argv);
 	if (first == OPTIONS_DONE)
 		return EXIT_OK;
@@ -571,8 +569,6 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_own(EXIT_USAGE);
 	if (first == OPTIONS_WRONG_FILE)
 		return cli_own(EXIT_CONFIG);
-	if (name)
-		argv[--first] = name;
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
 	if (settings.fields && !command->lists)

@@ -26,7 +26,7 @@ struct command {
 	const struct option_row *task_starts;	/* that say when it starts; may be NULL */
 	const struct option_hint *hints;	/* see struct options */
 	bool runs;		/* its operands are a command, whose options are not ours */
-	bool named;		/* a name may stand before its options */
+	bool named;		/* a name stands before or between its options */
 	bool as_task;		/* exits as a task did, so its own failures are EXIT_OURS */
 	bool (*as_task_by)(char **argv);	/* whether these words ask for that, for when they are wrong otherwise; or NULL */
 	const char *operand;	/* "queue": it takes the name of one; "": it takes none; NULL: it sees to that itself */

@@ -155,8 +155,6 @@ cron_set(int argc, char **argv)
 	argv++;
 	if (argv[0] && strcmp(argv[0], "--") == 0)
 		argv++;
-	else if (argv[0] && argv[0][0] == '-')
-		return cli_usage("'%s' is behind the name: options come all before '%s', or all behind it", argv[0], name);
 	if (!schedule.times)
 		return cli_usage("--at is missing: it says when, such as --at='30 2 * * *' or --at=@daily");
 	if (!argv[0] && !options_given("shell"))
