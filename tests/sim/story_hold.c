@@ -445,6 +445,33 @@ START_TEST(request_about_some_that_wait_and_one_that_runs)
 }
 END_TEST
 
+/* It is done for one task after the other. The next request about one of these does not wait for the last of them. */
+START_TEST(request_is_done_bit_by_bit)
+{
+	struct story *story = begin_busy(20000);
+	struct cluster *cluster = story_cluster(story);
+	char tokens[3][TOKEN_MAX + 1], paths[3][128], json[200];
+
+	submit(story, 3);
+	for (int i = 0; i < 3; i++) {
+		strcpy(tokens[i], strrchr(id_of(story, 2 + (uint64_t)i), '.') + 1);
+		snprintf(paths[i], sizeof paths[i], SIM_ROOT "/queues/default/requests/0.%s", tokens[i]);
+		if (i > 0)
+			person_make(cluster, paths[i], "{\"end\":\"canceled\"}");	/* not valid: all behind it waits */
+	}
+	snprintf(json, sizeof json, "{\"v\":1,\"priority\":9,\"tasks\":[\"%s\",\"%s\",\"%s\"]}", tokens[0], tokens[1], tokens[2]);
+	person_make(cluster, SIM_ROOT "/queues/default/requests/0.aaaaaaaaaaaa", json);
+	story_run_ms(story, 1000);
+	person_delete(cluster, paths[1]);
+	story_run_ms(story, 1000);
+	person_ask(cluster, id_of(story, 3), "{\"v\":1,\"priority\":1}");
+	story_run_ms(story, 1000);
+	ck_assert_ptr_null(tree_find(ensemble_tree(cluster->ensemble), paths[1]));
+	person_delete(cluster, paths[2]);
+	story_end(story);
+}
+END_TEST
+
 /* Tasks of a closed segment that are held keep it in the tree; when they have ended it goes, with its holds. */
 START_TEST(held_in_a_closed_segment)
 {
@@ -642,6 +669,7 @@ story_hold(void)
 	tcase_add_test(tcase, outcome_of_telling_is_unknown);
 	tcase_add_test(tcase, next_request_of_the_same_name);
 	tcase_add_test(tcase, request_about_some_that_wait_and_one_that_runs);
+	tcase_add_test(tcase, request_is_done_bit_by_bit);
 	tcase_add_test(tcase, held_in_a_closed_segment);
 	tcase_add_loop_test(tcase, held_and_deleted_by_hand, 0, 2);
 	tcase_add_test(tcase, held_in_a_deleted_queue);

@@ -382,13 +382,15 @@ is_to_be_set(const struct request *request)
 	    strcmp(request->key.token, request->asked->token));
 }
 
-/* Whether something is to be written about it: nothing is left to do, or only what has to wait. One that is not valid is left as it is. */
+/* Whether something is to be written about it: nothing is left to do, or only what has to wait. One that is not valid is left as it is.
+ * It must not go on naming a task that is done with: the next request about that one would wait, and observers take it for undone. Only
+ * tasks that a cancel is done with are gone, so that is set once. */
 static bool
 is_settled(const struct request *request)
 {
 	return !request->busy && !request->out && !request->gone && request->known &&
 	    (!request->left || (request->left < request->written && request->left == request->standing && !request->wanted.wrong &&
-	    (!request->version || request->wanted.hold > 0)));
+	    (!request->version || !request->wanted.cancel)));
 }
 
 static void
