@@ -811,6 +811,7 @@ struct zkq_schedule_info {
 	int last_count;
 	int64_t done_ms;		/* when a task of it was last done, as far as a leader has told; 0 = none was */
 	int64_t overdue_ms;		/* it is overdue from then on (zkq-cron(1)), unless another task is done before; 0 = never */
+	int catching_up;		/* next_ms is over, and waits for its turn: tasks for late times are made one after the other */
 };
 typedef void zkq_schedule_fn(void *context, const struct zkq_schedule_info *info);
 /* Calls back for each schedule, by queue and name. queue, name: only those; NULL = all. Each costs two reads: if there are more than

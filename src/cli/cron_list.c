@@ -99,7 +99,9 @@ cron_list_note(const struct zkq_schedule_info *info, char note[256])
 		snprintf(note, 256, "paused%s%s%s%s%s", info->paused_reason ? " \"" : "",
 		    info->paused_reason ? info->paused_reason : "", info->paused_reason ? "\"" : "",
 		    info->paused_by ? " " : "", info->paused_by ? info->paused_by : "");
-	else if (info->next_ms && info->next_ms + LATE_MS < cli_wall())
+	else if (info->catching_up && !cron_overdue(info))
+		snprintf(note, 256, "makes up for late times, one after the other");
+	else if (info->next_ms && info->next_ms + LATE_MS < cli_wall() && !info->catching_up)
 		snprintf(note, 256, "late: no dispatcher has seen to it");
 	else if (cron_overdue(info))
 		snprintf(note, 256, "overdue: %s%s", info->done_ms ? "last done " : "no task was ever done",

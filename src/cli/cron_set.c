@@ -159,8 +159,6 @@ cron_set(int argc, char **argv)
 		return cli_usage("--at is missing: it says when, such as --at='30 2 * * *' or --at=@daily");
 	if (!argv[0] && !options_given("shell"))
 		return cli_usage("a command is missing: a schedule is replaced as a whole; zkq cron show %s tells what it runs now", name);
-	if (schedule.catch_up && !strcmp(schedule.catch_up, "all") && (!schedule.overlap || strcmp(schedule.overlap, "allow") != 0))
-		cli_say("--catch-up=all makes only one task without --overlap=allow");
 	int code = task_make(argv, &task);
 	if (code == 0)
 		code = cli_open(&handle, true);

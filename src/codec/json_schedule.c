@@ -96,6 +96,8 @@ write_last_made(struct text *text, const void *record)
 
 	if (cursor->id.token[0])
 		text_id(text, "id", &cursor->id);
+	if (cursor->before.token[0])
+		text_id(text, "before", &cursor->before);
 }
 
 static void
@@ -103,6 +105,8 @@ read_last_made(struct reader *reader, void *record)
 {
 	if (read_field(reader, "id"))
 		read_id(reader, "id", &((struct rec_cursor *)record)->id);
+	if (read_field(reader, "before"))
+		read_id(reader, "before", &((struct rec_cursor *)record)->before);
 }
 
 const struct field cursor_fields[] = {
@@ -110,6 +114,7 @@ const struct field cursor_fields[] = {
 	FIELD(rec_cursor, "times", times),
 	FIELD(rec_cursor, "zone", zone),
 	OWN(write_last_made, read_last_made),
+	TIME(rec_cursor, "late", late_ms),
 	TIME(rec_cursor, "done", done_ms),
 	TIME(rec_cursor, "paused", paused_ms),
 	FIELD(rec_cursor, "made", made, .always = true),

@@ -48,6 +48,7 @@ instant_from(const struct instants *instants, struct decided *decided)
 		cursor->at_ms = instants->changed_ms;
 		cursor->times = instants->schedule->times;
 		cursor->zone = instants->schedule->zone;
+		cursor->late_ms = 0;
 		decided->changed = true;
 	} else if (cursor->at_ms < instants->created_ms && instants->created_ms <= instants->now_ms) {
 		cursor->at_ms = instants->created_ms;	/* of an earlier schedule of this name, which was deleted by hand */
@@ -55,6 +56,7 @@ instant_from(const struct instants *instants, struct decided *decided)
 	decided->ahead = cursor->at_ms > instants->now_ms + INSTANT_SET_BACK_MS;
 	if (decided->ahead && instants->set_back) {
 		cursor->at_ms = instants->now_ms;
+		cursor->late_ms = 0;
 		decided->ahead = false;
 		instant_note(decided, instants->now_ms, NULL, "the clock of the ZooKeeper servers was set back: it counts from here on");
 	}
@@ -87,12 +89,22 @@ still_lives(struct arena *arena, const struct task_id *id)
 	return arena_printf(arena, "%s.%u.%s had not ended", id->queue, (unsigned)id->seg, id->token);
 }
 
-/* Whether the schedule was paused before that instant. A pause made in the future is an old one: the clock was set back. */
+/* Whether the schedule was paused before that instant, or while it waited for its turn. A pause made in the future is an old one: the
+ * clock was set back. */
 static bool
-instant_paused(const struct instants *instants, int64_t at_s)
+instant_paused(const struct instants *instants, const struct rec_cursor *cursor, int64_t at_s)
 {
-	return instants->paused_ms &&
-	    (at_s > instants->paused_ms / 1000 || instants->paused_ms > instants->now_ms + INSTANT_SKEW_MS);
+	const int64_t paused_ms = instants->paused_ms;
+
+	return paused_ms && (at_s > paused_ms / 1000 || paused_ms > instants->now_ms + INSTANT_SKEW_MS ||
+	    (at_s <= cursor->late_ms / 1000 && paused_ms > cursor->late_ms));
+}
+
+/* All late instants are to have a task, and no two tasks may run at once. */
+static bool
+instant_in_turn(const struct rec_schedule *schedule)
+{
+	return schedule->catch_up == CATCH_UP_ALL && schedule->overlap != OVERLAP_ALLOW;
 }
 
 /* Returns how many of the due instants are decided. All of them are paused, or none is. */
@@ -101,7 +113,7 @@ instant_settle(struct arena *arena, const struct instants *instants, struct deci
 {
 	struct rec_cursor *cursor = &decided->cursor;
 	const char *why = instants->wrong;
-	const bool paused = instant_paused(instants, due[0]);
+	const bool paused = instant_paused(instants, cursor, due[0]);
 	int at = 0, missed = paused ? 0 : instants->wrong ? count : instant_late(instants, due, count, more, &why);
 
 	for (; at < missed; at++)
@@ -110,10 +122,15 @@ instant_settle(struct arena *arena, const struct instants *instants, struct deci
 	cursor->missed_since += missed;
 	if (at == count || (missed && more))
 		return at;
+	const bool late = due[at] * 1000 <= cursor->late_ms;
+	if (late && !paused && instants->lives && instant_in_turn(instants->schedule)) {
+		decided->waits = true;
+		return at;
+	}
 	/* One that waits behind the last is enough; and when that is replaced, only a task that runs needs time to end. */
 	const bool behind = instants->lives && instants->claimed && instants->schedule->overlap >= OVERLAP_QUEUE;
 	if (paused || (instants->lives && !behind && instants->schedule->overlap != OVERLAP_ALLOW)) {
-		why = paused ? "the schedule was paused" : still_lives(arena, &cursor->id);
+		why = paused ? "the schedule was paused" : still_lives(arena, instants->lives);
 		cursor->skipped += count - at;
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;
@@ -125,8 +142,9 @@ instant_settle(struct arena *arena, const struct instants *instants, struct deci
 	instant_note(decided, due[at] * 1000, arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token), NULL);
 	decided->made_ms = due[at] * 1000;
 	decided->missed = cursor->missed_since;
-	if (behind)
-		decided->before = cursor->id;
+	if (!late && at + 1 < count && instant_in_turn(instants->schedule))
+		cursor->late_ms = instants->now_ms;
+	cursor->before = behind ? *instants->lives : (struct task_id){ 0 };
 	cursor->id = *id;
 	cursor->made++;
 	cursor->missed_since = 0;
@@ -145,18 +163,22 @@ instant_decide(struct arena *arena, const struct instants *instants, struct deci
 	instant_from(instants, decided);
 	next_s = calendar_next(instants->times, instants->zone, decided->cursor.at_ms / 1000);
 	/* Those before a pause are settled first, by themselves. */
-	const bool paused = instant_paused(instants, next_s);
-	while (count < DUE_MAX && next_s <= now_s && instant_paused(instants, next_s) == paused) {
+	const bool paused = instant_paused(instants, &decided->cursor, next_s);
+	while (count < DUE_MAX && next_s <= now_s && instant_paused(instants, &decided->cursor, next_s) == paused) {
 		due[count++] = next_s;
 		next_s = calendar_next(instants->times, instants->zone, next_s);
 	}
 	if (count) {
 		done = instant_settle(arena, instants, decided, due, count,
-		    next_s <= now_s && instant_paused(instants, next_s) == paused);
-		decided->cursor.at_ms = due[done - 1] * 1000;
+		    next_s <= now_s && instant_paused(instants, &decided->cursor, next_s) == paused);
+		if (done)
+			decided->cursor.at_ms = due[done - 1] * 1000;
 		next_s = done < count ? due[done] : next_s;
 	}
-	decided->next_ms = decided->ahead ? instants->now_ms + INSTANT_LATE_MS : next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+	if (decided->ahead || decided->waits)
+		decided->next_ms = instants->now_ms + (decided->ahead ? INSTANT_LATE_MS : INSTANT_TURN_MS);
+	else if (next_s != CALENDAR_NEVER)
+		decided->next_ms = next_s * 1000;
 }
 
 bool

@@ -11,6 +11,7 @@
 
 #define INSTANT_LATE_MS 60000		/* CATCH_UP_NONE: what is later than that is missed */
 #define INSTANT_CATCH_UP_MAX 1000	/* CATCH_UP_ALL: of more overdue ones the older are missed */
+#define INSTANT_TURN_MS 1000		/* so often a late instant that waits for the task before it is looked at */
 #define INSTANT_SKEW_MS 1000		/* what a leader takes for the servers' clock is not further from it */
 #define INSTANT_SET_BACK_MS (3 * 3600 * 1000)	/* a clock that is set back by less is waited for */
 
@@ -25,8 +26,8 @@ struct instants {
 	bool set_back;		/* the clock was set back a while ago, and stays so */
 	int64_t paused_ms;	/* when it was paused: what was due before that is not; 0 = it is not paused */
 	const char *wrong;	/* why no task can be made; NULL = one can */
-	bool lives;		/* the task that the cursor names has not ended; */
-	bool claimed;		/* ... and a worker has it */
+	const struct task_id *lives;	/* the last task, or else the one before it, that has not ended; NULL = both have */
+	bool claimed;		/* a worker has that one */
 	struct task_id next;	/* the id of the next task */
 };
 
@@ -35,8 +36,8 @@ struct decided {
 	bool changed;		/* it is to be written */
 	int64_t made_ms;	/* the instant for which a task is to be made; 0 = none. And before it so many were: */
 	int64_t missed;
-	struct task_id before;	/* after that one has ended; token "" = at once */
 	int64_t next_ms;	/* when it is to be decided again, which may be now; NEVER */
+	bool waits;		/* a late instant waits for the end of the task before it */
 	bool ahead;		/* the cursor is far in the future: set_back is to be found out */
 };
 

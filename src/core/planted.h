@@ -59,6 +59,7 @@
 	X(REQUEST_DOUBT, "request-doubt", "a request whose deletion is unknown is read before it is deleted again") \
 	X(HOLD_LOST, "hold-lost", "on_lost hold: the hold is made in the multi that revokes the claim") \
 	X(SCHEDULE_ONCE, "schedule-once", "the task of an instant is created in the multi that moves the cursor of its schedule") \
+	X(SCHEDULE_BEFORE, "schedule-before", "the task that the last one of a schedule waited for counts when that one has ended first") \
 	X(SCHEDULE_LIVES, "schedule-lives", "a schedule makes no task while its last one has not ended") \
 	X(SCHEDULE_CLOCK, "schedule-clock", "the servers' clock must have leapt for a minute before schedules go by it") \
 	X(MOVE_ROOM, "move-room", "a task is stopped to run elsewhere only when there is room for it") \

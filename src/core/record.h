@@ -503,6 +503,8 @@ struct rec_cursor {
 	int64_t at_ms;			/* the last instant that is settled; since 1970, by the servers' clock */
 	const char *times, *zone;	/* of the schedule then: with other ones it counts from the change on */
 	struct task_id id;		/* the last task that was made; token "" = none yet */
+	struct task_id before;		/* the task for whose end that one was to wait; token "" = none */
+	int64_t late_ms;		/* instants up to this time are made up for one after the other; 0 = none ever were */
 	int64_t done_ms;		/* when a task of it last ended as done, by the servers' clock; 0 = not known. It may be late */
 	int64_t paused_ms;		/* the last instant that was skipped for a pause; 0 = none */
 	int64_t made, skipped, missed;	/* instants, since the schedule was made */

@@ -429,6 +429,7 @@ schedule_give(struct schedules *schedules, const struct schedule_seen *seen)
 		const int64_t overdue_ms = schedule_overdue_ms(&times, &zone, begun ? &cursor.cursor : NULL, info.set_ms);
 
 		info.next_ms = schedule_due(seen, &schedule.schedule, begun ? &cursor.cursor : NULL);
+		info.catching_up = begun && info.next_ms && info.next_ms <= cursor.cursor.late_ms;
 		info.overdue_ms = overdue_ms == NEVER ? 0 : overdue_ms;
 	}
 	if (info.paused && record_decode(&arena, REC_REMARK, seen->pause.text, seen->pause.len, &pause, &other)) {

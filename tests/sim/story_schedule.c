@@ -186,6 +186,44 @@ START_TEST(the_next_one_waits)
 }
 END_TEST
 
+/* The one that waits for it expires, or is cancelled: the first one runs all the same, and nothing starts beside it. */
+START_TEST(the_one_that_waits_ends_first)
+{
+	begin(EVERY_10_S ",\"overlap\":\"queue\",\"start_within\":3}");
+	struct cluster *cluster = story_cluster(story);
+
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 45 * SECOND_US;
+	until_made(1);
+	story_run_ms(story, 42000);
+	ck_assert_int_eq(cursor().made, 5);
+	ck_assert(cursor().before.token[0]);
+	end();
+}
+END_TEST
+
+/* Nobody leads for a minute. Then each of its six instants has a task, one after the other, also when the leader changes meanwhile. */
+START_TEST(late_ones_in_turn)
+{
+	begin(EVERY_10_S ",\"catch_up\":\"all\"}");
+	struct cluster *cluster = story_cluster(story);
+
+	until_made(1);
+	story_run_ms(story, 2000);
+	for (int i = 0; i < cluster->conf.dispatchers; i++)
+		actor_kill(cluster->actors[i]);
+	story_run_ms(story, 59000);
+	for (int i = 0; i < cluster->conf.dispatchers; i++)
+		actor_start(cluster->actors[i]);
+	until_made(3);
+	struct actor *leader = cluster_leader(cluster);
+	actor_kill(leader);
+	actor_start(leader);
+	until_made(7);
+	ck_assert(!cursor().missed && !cursor().skipped);
+	end();
+}
+END_TEST
+
 static void
 keep_done(void *context, const struct schedule_view *view)
 {
@@ -338,6 +376,8 @@ story_schedule(void)
 	tcase_add_test(tcase, paused_while_nobody_leads);
 	tcase_add_test(tcase, the_last_one_still_runs);
 	tcase_add_loop_test(tcase, the_next_one_waits, 0, 2);
+	tcase_add_test(tcase, the_one_that_waits_ends_first);
+	tcase_add_test(tcase, late_ones_in_turn);
 	tcase_add_test(tcase, last_done);
 	tcase_add_test(tcase, overdue_when_nothing_is_done);
 	tcase_add_test(tcase, clock_leaps);

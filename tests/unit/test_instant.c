@@ -68,7 +68,7 @@ START_TEST(test_one_after_the_other)
 	ck_assert_str_eq(LAST.id, "q.3.k3v9q7xa2m4t");
 	look_at(19);
 	CAME_TO(0, 10, 20, 1, 0, 0);
-	facts.lives = true;
+	facts.lives = &facts.next;
 	look_at(21);
 	CAME_TO(0, 20, 30, 1, 1, 0);
 	ck_assert_str_eq(LAST.why, "q.3.k3v9q7xa2m4t had not ended");
@@ -78,11 +78,11 @@ START_TEST(test_one_after_the_other)
 	facts.claimed = true;
 	look_at(40);
 	CAME_TO(40, 40, 50, 2, 2, 0);
-	ck_assert_str_eq(decided.before.token, "k3v9q7xa2m4t");
+	ck_assert_str_eq(decided.cursor.before.token, "k3v9q7xa2m4t");
 	schedule.overlap = OVERLAP_ALLOW;
 	look_at(50);
 	CAME_TO(50, 50, 60, 3, 2, 0);
-	ck_assert_str_eq(decided.before.token, "");
+	ck_assert_str_eq(decided.cursor.before.token, "");
 	facts.paused_ms = 50001;
 	look_at(72);
 	CAME_TO(0, 70, 80, 3, 4, 0);
@@ -108,18 +108,27 @@ START_TEST(test_catch_up)
 	schedule.catch_up = CATCH_UP_ALL;
 	look_at(75);
 	CAME_TO(50, 50, 60, 3, 0, 2);
-	look_at(75);
+	facts.lives = &facts.next;
+	look_at(76);
+	CAME_TO(0, 50, 77, 3, 0, 2);		/* it waits for its turn */
+	facts.lives = NULL;
+	look_at(81);
 	CAME_TO(60, 60, 70, 4, 0, 2);
-	facts.lives = true;
-	look_at(95);
-	CAME_TO(0, 90, 100, 4, 3, 2);
-	facts.lives = false;
+	look_at(91);
+	CAME_TO(70, 70, 80, 5, 0, 2);
+	facts.lives = &facts.next;
+	look_at(91);
+	CAME_TO(0, 90, 100, 5, 2, 2);		/* these were not late: a task ran at their time */
+	facts.lives = NULL;
 	schedule.catch_up = CATCH_UP_NONE;
 	look_at(185);
-	CAME_TO(130, 130, 140, 5, 3, 5);
+	CAME_TO(130, 130, 140, 6, 2, 5);
 	schedule.catch_up = CATCH_UP_ALL;
 	look_at(130 + 15000);
-	CAME_TO(130 + 5010, 130 + 5010, 130 + 5020, 6, 3, 505);
+	CAME_TO(130 + 5010, 130 + 5010, 130 + 5020, 7, 2, 505);
+	facts.paused_ms = (130 + 15001) * 1000;	/* who pauses it wants no more of these */
+	look_at(130 + 15002);
+	CAME_TO(0, 130 + 15000, 130 + 15010, 7, 1001, 505);
 }
 END_TEST
 
@@ -187,7 +196,7 @@ START_TEST(test_each_once)
 	for (int i = 0; i < 2000; i++) {
 		schedule.overlap = rng_below(&rng, 2) ? OVERLAP_SKIP : OVERLAP_ALLOW;
 		schedule.catch_up = (enum catch_up)rng_below(&rng, CATCH_UPS);
-		facts.lives = rng_below(&rng, 2);
+		facts.lives = rng_below(&rng, 2) ? &facts.next : NULL;
 		facts.wrong = rng_below(&rng, 8) ? NULL : "full";
 		jump_s = rng_below(&rng, 100) ? 8 : rng_below(&rng, 2) ? 300 : 50000;
 		now_s += (int64_t)rng_below(&rng, (uint64_t)jump_s);
@@ -195,7 +204,7 @@ START_TEST(test_each_once)
 		look_at(now_s);
 		ck_assert_int_eq(cursor.made + cursor.skipped + cursor.missed, cursor.at_ms / 10000);
 		ck_assert_int_le(cursor.at_ms, now_s * 1000);
-		ck_assert(decided.next_ms > cursor.at_ms && decided.next_ms <= cursor.at_ms + 10000);
+		ck_assert(decided.next_ms > cursor.at_ms && decided.next_ms <= (decided.waits ? now_s * 1000 : cursor.at_ms) + 10000);
 		ck_assert(!decided.made_ms || (decided.made_ms > last_s * 1000 && !facts.wrong));
 		ck_assert(!decided.made_ms || !facts.paused_ms || decided.made_ms <= facts.paused_ms);
 		last_s = decided.made_ms ? decided.made_ms / 1000 : last_s;

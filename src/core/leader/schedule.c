@@ -203,8 +203,8 @@ add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedu
 	txn_check(txn, node_of_hash(NODE_CLASS, queue->name, task.class_hash), 0);
 	if (record->start_within_ms)
 		task.when.by_ms = decided->made_ms + record->start_within_ms;
-	if (decided->before.token[0])
-		add_before(d, txn, schedule, record, &decided->before, &task);
+	if (decided->cursor.before.token[0])
+		add_before(d, txn, schedule, record, &decided->cursor.before, &task);
 	create_task(txn, queue, id->token, &task, decided->made_ms);
 }
 
@@ -263,6 +263,23 @@ last_task(struct dispatcher *d, struct schedule *schedule, bool *sure)
 	return NULL;
 }
 
+/* The last task can end while it still waits for the one before: cancelled, or expired. That one had a claim when a leader named it, so
+ * any listing of its segment tells. */
+static const struct task *
+task_before(struct dispatcher *d, const struct schedule *schedule, bool *sure)
+{
+	const struct task_id *id = &schedule->settled.before;
+	const struct segment *segment = segment_find(schedule->queue, id->seg);
+
+	if (!id->token[0] || !segment || segment->gone || !segment->list || PLANTED(SCHEDULE_BEFORE))
+		return NULL;
+	const struct task *task = segment_by_token(segment, id->token);
+	*sure = task || segment->final || segment->list->answered;
+	if (!*sure)
+		read_want(d->tree, segment->list);
+	return task;
+}
+
 /* Whether it is known what a new task depends on. */
 static bool
 find_out(struct dispatcher *d, struct schedule *schedule, struct instants *instants)
@@ -272,7 +289,9 @@ find_out(struct dispatcher *d, struct schedule *schedule, struct instants *insta
 	bool sure;
 
 	const struct task *last = last_task(d, schedule, &sure);
-	instants->lives = last;
+	instants->lives = last ? &schedule->settled.id : NULL;
+	if (!last && sure && instants->cursor && (last = task_before(d, schedule, &sure)))
+		instants->lives = &schedule->settled.before;
 	instants->claimed = last && last->phase == TASK_CLAIMED;
 	if (queue->full || (int64_t)queue->waiting >= queue->waiting_max)
 		instants->wrong = "the queue was full";
