@@ -1178,6 +1178,7 @@ EXTRA_DIST += \
 	tests/real/doctor.py \
 	tests/real/faultarena.py \
 	tests/real/faultjudge.py \
+	tests/real/timing.py \
 	tests/real/faultkinds.py \
 	tests/real/faultresults.py \
 	tests/real/faults \

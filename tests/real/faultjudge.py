@@ -9,6 +9,7 @@ import os
 import sys
 
 import places
+import timing
 import txnlog
 import verdict
 from txnlog import CREATE
@@ -90,6 +91,8 @@ class Judge:
         self.names = {}         # id: the name in its payload
         self.retry_of = {}      # id: the task in whose place it is
         self.results = {}       # id: its record
+        self.payloads = {}      # id: as it was accepted
+        self.ends = {}          # id: a timing.End
         self.submits = self.read_submits()
         self.stops = self.read_stops()
         self.read_payloads(records)
@@ -102,6 +105,7 @@ class Judge:
         self.check_cancels()
         self.check_holds()
         self.check_retries()
+        self.check_timing()
 
     def fault(self, text):
         self.wrong.append(text)
@@ -140,7 +144,7 @@ class Judge:
                 if match:
                     self.note_name("%s.%s.%s" % (queue, seg, match[4]), op.data, batches)
                 elif place in ("done", "dead"):
-                    self.note_result("%s.%s.%s" % (queue, seg, name), op.data)
+                    self.note_result("%s.%s.%s" % (queue, seg, name), op.data, record)
 
     def note_name(self, one, data, batches):
         if data:
@@ -148,13 +152,16 @@ class Judge:
         else:
             queue, seg, token = one.split(".")
             payload = batches[queue, seg, token[:12]][int(token[13:])] if len(token) > 12 else {}
-        self.names.setdefault(one, payload.get("name"))
+        self.payloads.setdefault(one, payload)
+        if "schedule" not in payload:
+            self.names.setdefault(one, payload.get("name"))
         if "retry_of" in payload:
             self.retry_of[one] = payload["retry_of"]
 
-    def note_result(self, one, data):
+    def note_result(self, one, data, record):
         try:
             self.results.setdefault(one, json.loads(data))
+            self.ends.setdefault(one, timing.End(self.results[one].get("state"), record.zxid, record.wall_ms))
         except ValueError:
             pass
 
@@ -315,6 +322,12 @@ class Judge:
                     if self.retry_of.get(one) != line["id"]:
                         self.fault("lost: %s, the retry of %s, is not in the log" % (one, line["id"]))
 
+    def check_timing(self):
+        first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.verdict.claimed)}
+        self.timed = {one: timing.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
+                      for one, payload in self.payloads.items() if one in self.tasks}
+        self.wrong += timing.judge(self.timed)
+
     # ---- figures ----
 
     def recoveries(self):
@@ -338,6 +351,7 @@ class Judge:
         return {"tasks": len(self.tasks), "submits": answers, "states": states, "starts": len(self.attempts),
                 "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
                 "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
+                **timing.figures(self.timed),
                 **{name.replace(" ", "_"): summary[name] for name in ("claims", "assigned twice", "revoked", "returned", "leaders",
                                                                       "refused leader multis", "refused worker multis")}}
 

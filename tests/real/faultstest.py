@@ -18,6 +18,7 @@ import faultarena
 import faultjudge
 import places
 import stories
+import timing
 from logtest import CLASS, DISPATCHER, FOLDER, LEADER, Q, WORKER, History, change, check, claim_path, create, delete, task_name
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -81,6 +82,33 @@ class Bench:
             return faultjudge.Judge("/zkq", self.log.records, faultjudge.read_ledger(folder + "/ledger"), self.client)
         finally:
             shutil.rmtree(folder)
+
+
+class TimingTest(unittest.TestCase):
+    @staticmethod
+    def task(one, claimed=None, ended=None, state="done", created=0, **payload):
+        """Times are seconds since 1970, and zxids, too."""
+        claim = claimed and types.SimpleNamespace(zxid=claimed, wall_ms=1000 * claimed)
+        return timing.Task(one, payload, 1000 * created, claim, ended and timing.End(state, ended, 1000 * ended))
+
+    def test_each_rule(self):
+        task, at = self.task, "1970-01-01T00:00:%02dZ"
+        first, each = task("a", 1, 5), timing.EVERY_SECOND
+        nightly = task("a", 1, 5, created=1, schedule="s", instant=at % 1)
+        for word, tasks in (
+                ("", [first, task("b", 6, 7, after=["a"], start_at=at % 6), task("c", None, 6, "skipped", after_fail=["a"])]),
+                ("", [nightly, task("b", 6, 7, created=3, schedule="s", instant=at % 3)]),
+                ("early", [task("a", 1, 2, start_at=at % 2)]),
+                ("early", [task("a", None, 2, "expired", start_by=at % 3)]),
+                ("after", [first, task("b", 4, 7, after_any=["a"])]),
+                ("after", [first, task("b", 6, 7, after_fail=["a"])]),
+                ("after", [first, task("b", None, 7, "skipped", after=["a"])]),
+                ("schedule", [task("a", created=1, schedule="s", instant=at % 2)]),
+                ("schedule", [nightly, task("b", created=1, schedule="s", instant=at % 1)]),
+                ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", instant=at % 3)]),
+                ("schedule", [task(one, created=9, schedule=each, instant=at % second) for one, second in (("a", 1), ("b", 3))])):
+            wrong = timing.judge({one.id: one for one in tasks})
+            self.assertEqual([text.partition(":")[0] for text in wrong], word.split(), (tasks, wrong))
 
 
 class JudgeTest(unittest.TestCase):

@@ -1,4 +1,5 @@
 """faulttraffic: clients of a fault run: what they ask for is drawn from a seed, what they are told goes into the history."""
+import datetime
 import json
 import os
 import random
@@ -7,6 +8,7 @@ import threading
 import time
 
 import stories
+import timing
 from faultarena import WORKERS
 from stories import KazooException
 from verdict import CONDITION
@@ -42,7 +44,8 @@ class Traffic:
         effect = os.path.join(stories.OPTIONS.build, "tests/real/effect")
         self.effect = [effect, arena.ledger]
         self.threads = [threading.Thread(target=self.guarded, args=(work, "s%d" % (number + 1)), daemon=True) for number, work in enumerate(
-            (self.batches, self.batches, self.singles, self.singles, self.inbox, self.cancels, self.persons, self.longest, self.operator))]
+            (self.batches, self.batches, self.singles, self.singles, self.inbox, self.cancels, self.persons, self.longest, self.operator,
+             self.waiters, self.schedules))]
 
     def start(self):
         for thread in self.threads:
@@ -260,6 +263,52 @@ class Traffic:
         else:
             self.odd.append("zkq %s: exit %d: %s" % (what, done.returncode, done.stderr[-300:]))
         return done.returncode
+
+    # ---- at a time, and after each other: timing.py judges it ----
+
+    def waiters(self, who, rng):
+        """Tasks that start at a time, by a time, or after some that were submitted of late, these among them."""
+        while not self.pause(rng.uniform(0.1, 0.4)):
+            n = self.history.number()
+            drawn = [self.draw(rng, n, i, 0.5) for i in range(rng.randint(1, 4))]
+            for task, _ in drawn:
+                task.update(self.draw_when(rng))
+            self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn])
+            done = self.zkq("submit", "--file=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
+            self.answer_of_submit(who, n, done, len(drawn))
+
+    def draw_when(self, rng):
+        with self.lock:
+            recent = self.recent[-10:]
+        when, now = {}, datetime.datetime.now(datetime.timezone.utc)
+        if rng.random() < 0.3:
+            when["start_in"] = round(rng.uniform(0.1, 2), 3)
+        if rng.random() < 0.3:
+            when["start_by"] = (now + datetime.timedelta(seconds=rng.uniform(2.5, 4))).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+        for other in rng.sample(recent, min(len(recent), rng.choice((0, 1, 1, 2)))):
+            when.setdefault(rng.choice(("after", "after", "after_any", "after_any", "after_fail")), []).append(other)
+        return when
+
+    def schedules(self, who, rng):
+        """One that stays as it is, and one that somebody changes, pauses and resumes all the time."""
+        each = ["--at=@every 1s", "--overlap=allow", "--catch-up=all", "--", *self.effect, "0.1", "0"]
+        while self.ask(who, "cron set", timing.EVERY_SECOND, *each) != OK and not self.closing.is_set():
+            pass
+        while not self.closing.is_set():
+            self.ask(who, "cron set", "changing", "--at=@every %ds" % rng.choice((1, 1, 2)), "--catch-up=" + rng.choice(("last", "all", "none")),
+                     "--overlap=" + rng.choice(("skip", "queue", "replace")), *rng.choice(([], ["--start-within=1s"])), "--",
+                     *self.effect, rng.choice(("0.2", "1.5", "3")), "0")
+            if not self.pause(rng.uniform(2, 5)) and rng.random() < 0.3:
+                self.ask(who, "cron pause", "changing")
+                self.pause(rng.uniform(0, 1.5))
+                self.ask(who, "cron resume", "changing")
+
+    def remove_schedules(self):
+        """Whether none is left."""
+        names = [name for name in self.arena.children(self.arena.root + "/queues/default/schedules") if "." not in name]
+        for name in names:
+            self.ask("run", "cron remove", name)
+        return not names
 
     # ---- who runs the cluster ----
 

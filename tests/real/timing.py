@@ -1,0 +1,67 @@
+"""timing: judges when tasks started that named a time, waited for others, or were made by a schedule.
+
+It goes by what the tasks themselves say in their payloads, not by the conditions and cursors that zkq keeps for them.
+"""
+import collections
+import datetime
+
+SLACK_MS = 100      # a leader knows the servers' clock from the time of a write, and the answer takes a moment
+WAITS = {"after": lambda state: state == "done", "after_any": lambda state: True, "after_fail": lambda state: state != "done"}
+EVERY_SECOND = "each-second"    # the schedule of this name makes up for every instant, and its tasks may overlap; those of others never do
+
+Task = collections.namedtuple("Task", "id payload created_ms claim end")     # claim: its first one, or None; end: an End, or None
+End = collections.namedtuple("End", "state zxid wall_ms")
+
+
+def ms_of(text):
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() * 1000
+
+
+def judge_times(task):
+    at, by = task.payload.get("start_at"), task.payload.get("start_by")
+    if at and task.claim and task.claim.wall_ms < ms_of(at) - SLACK_MS:
+        yield "early: %s was assigned %d ms before %s" % (task.id, ms_of(at) - task.claim.wall_ms, at)
+    if task.end and task.end.state == "expired" and (not by or task.end.wall_ms < ms_of(by) - SLACK_MS):
+        yield "early: %s has expired before its time, %s" % (task.id, by)
+
+
+def judge_waits(task, tasks):
+    ends = [(other, tasks[other].end, good) for field, good in WAITS.items() for other in task.payload.get(field, ()) if other in tasks]
+    for other, end, good in ends if task.claim else ():
+        if not end or end.zxid > task.claim.zxid or not good(end.state):
+            yield "after: %s was assigned, and %s had not ended as it asks" % (task.id, other)
+    if task.end and task.end.state == "skipped" and not any(end and end.zxid <= task.end.zxid and not good(end.state) for _, end, good in ends):
+        yield "after: %s is skipped, and could have started" % task.id
+
+
+def judge_schedule(name, made):
+    made = sorted(made, key=lambda task: task.payload["instant"])
+    for task in made:
+        if task.created_ms < ms_of(task.payload["instant"]) - SLACK_MS:
+            yield "schedule: %s of %s was made before %s" % (task.id, name, task.payload["instant"])
+    for task, later in zip(made, made[1:]):
+        apart_ms = ms_of(later.payload["instant"]) - ms_of(task.payload["instant"])
+        if apart_ms == 0:
+            yield "schedule: %s has two tasks for %s" % (name, task.payload["instant"])
+        elif name == EVERY_SECOND and apart_ms != 1000:
+            yield "schedule: %s has no task for the second after %s" % (name, task.payload["instant"])
+    started = [task for task in made if task.claim and name != EVERY_SECOND]
+    for task, later in zip(started, started[1:]):
+        if not task.end or task.end.zxid > later.claim.zxid:
+            yield "schedule: %s of %s was assigned before %s had ended" % (later.id, name, task.id)
+
+
+def judge(tasks):
+    """tasks: {id: Task}. What is wrong, as sentences."""
+    wrong, schedules = [], collections.defaultdict(list)
+    for task in tasks.values():
+        wrong += [*judge_times(task), *judge_waits(task, tasks)]
+        if "schedule" in task.payload:
+            schedules[task.payload["schedule"]].append(task)
+    return wrong + [text for name, made in schedules.items() for text in judge_schedule(name, made)]
+
+
+def figures(tasks):
+    """How many of each kind there were: a run without any has shown nothing of it."""
+    kinds = {"timed": ("start_at", "start_by"), "waited": WAITS, "scheduled": ("schedule",)}
+    return {kind: sum(any(field in task.payload for field in fields) for task in tasks.values()) for kind, fields in kinds.items()}
