@@ -11,7 +11,7 @@
 
 #define INSTANT_LATE_MS 60000		/* CATCH_UP_NONE: what is later than that is missed */
 #define INSTANT_CATCH_UP_MAX 1000	/* CATCH_UP_ALL: of more overdue ones the older are missed */
-#define INSTANT_TURN_MS 1000		/* so often a late instant that waits for the task before it is looked at */
+#define INSTANT_TURN_MS 100		/* so often a late instant that waits for the task before it is looked at */
 #define INSTANT_SKEW_MS 1000		/* what a leader takes for the servers' clock is not further from it */
 #define INSTANT_SET_BACK_MS (3 * 3600 * 1000)	/* a clock that is set back by less is waited for */
 

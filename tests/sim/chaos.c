@@ -233,7 +233,8 @@ drain(struct chaos *chaos)
 	int64_t most = 0, limit_us = INT64_MAX;
 
 	while (cluster->agenda.now_us < limit_us) {
-		const int64_t left = cluster_left(cluster) + person_overdue(cluster);
+		/* The tasks of late instants may have to run one after the other. */
+		const int64_t left = cluster_left(cluster) + (int64_t)person_overdue(cluster) * cluster->conf.slots * cluster->conf.workers;
 
 		if (limit_us == INT64_MAX || left > most) {
 			most = left;

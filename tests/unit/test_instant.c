@@ -110,7 +110,7 @@ START_TEST(test_catch_up)
 	CAME_TO(50, 50, 60, 3, 0, 2);
 	facts.lives = &facts.next;
 	look_at(76);
-	CAME_TO(0, 50, 77, 3, 0, 2);		/* it waits for its turn */
+	ck_assert(decided.waits && !decided.changed);	/* for its turn */
 	facts.lives = NULL;
 	look_at(81);
 	CAME_TO(60, 60, 70, 4, 0, 2);

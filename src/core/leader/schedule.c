@@ -38,6 +38,7 @@ struct schedule {
 	struct queue *queue;
 	bool listed, paused;		/* in the last listing */
 	bool said;			/* what is wrong with it */
+	bool waits;			/* for the end of its last task: nothing need be read before that */
 	bool asked;			/* somebody else asks something of the task that is to be replaced */
 	struct read *record, *cursor;
 	struct read *pause;		/* NULL = it was never paused */
@@ -95,6 +96,7 @@ put(struct schedule *schedule, int64_t look_ms)
 		schedules->looks--;
 	arena_free(&schedule->arena);
 	schedule->look = LOOK_WAITS;
+	schedule->waits = false;
 	schedule->look_ms = look_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, by_time);
 }
@@ -348,10 +350,12 @@ decide(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *r
 	decided.cursor.done_ms = schedule->done_ms;
 	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
 	schedule->ahead_ms = !decided.ahead ? 0 : schedule->ahead_ms ? schedule->ahead_ms : d->now_ms;
-	if (decided.changed || schedule->tell)
+	if (decided.changed || schedule->tell) {
 		send(d, schedule, reply, &decided);
-	else
-		put_at(d, schedule, decided.next_ms);
+		return;
+	}
+	put_at(d, schedule, decided.next_ms);
+	schedule->waits = decided.waits;
 }
 
 /* ---- one that somebody has removed ---- */
@@ -480,6 +484,13 @@ look_at_pause(struct dispatcher *d, struct schedule *schedule)
 static void
 look(struct dispatcher *d, struct schedule *schedule)
 {
+	const struct segment *segment = segment_find(schedule->queue, schedule->made.seg);
+
+	if (schedule->waits && segment && segment_by_token(segment, schedule->made.token)) {
+		put(schedule, d->now_ms + INSTANT_TURN_MS);
+		schedule->waits = true;
+		return;
+	}
 	if (schedule->paused)
 		look_at_pause(d, schedule);
 	DL_DELETE(schedule->queue->schedules->due, schedule);
