@@ -73,6 +73,8 @@ condition_judge_met(struct step *step, const struct task *task, const struct con
 
 	if (!other || other->by_hand)
 		return;		/* what became of it is not known */
+	if (condition->kind == CONDITION_AFTER_ANY && queue_get(step->audit, id.queue)->deleted)
+		return;		/* it never runs, though its znode is still to be removed */
 	const bool done = other->done && strcmp(other->state, "done") == 0;
 	if (!other->in_tasks && (condition->kind == CONDITION_AFTER_ANY || !*other->state || done == (condition->kind == CONDITION_AFTER)))
 		return;

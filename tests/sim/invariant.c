@@ -917,7 +917,7 @@ is_met(const struct invariant *invariant, const struct wait *wait)
 	if (other && other->in_tasks)
 		return false;
 	return wait->kind == CONDITION_AFTER_ANY || (wait->kind == CONDITION_AFTER ? other && other->ended_done :
-	    !other || !other->ended_done || !other->in_done);
+	    other && !other->ended_done);
 }
 
 /* Whether it can never be so: also if the other one waits for what can never be. */
@@ -928,8 +928,7 @@ is_hopeless(const struct invariant *invariant, const struct wait *wait)
 
 	HASH_FIND_STR(invariant->tasks, wait->key, other);
 	if (!other || !other->in_tasks)
-		return !is_met(invariant, wait) || (wait->kind == CONDITION_AFTER && !other->in_done) ||
-		    (wait->kind == CONDITION_AFTER_FAIL && other && other->ended_done);	/* read before retention took the result */
+		return !is_met(invariant, wait) || (wait->kind != CONDITION_AFTER_ANY && !other->in_done && !other->in_dead);
 	if (wait->kind != CONDITION_AFTER)
 		return false;
 	if (other->judged_zxid != invariant->zxid) {	/* many ways may lead to it */

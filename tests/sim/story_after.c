@@ -62,6 +62,22 @@ START_TEST(leader_is_struck_when_tasks_go_on)
 }
 END_TEST
 
+/* Somebody has mistyped the id. Only what does not ask how the other task ended may start. */
+START_TEST(no_such_task)
+{
+	static const char *const words[] = { "after", "after_any", "after_fail" };
+	char fields[100];
+
+	story_conf(&conf);
+	story = story_begin(&conf);
+	snprintf(fields, sizeof fields, "\"ends\":\"0\",\"%s\":[\"default.0.aaaaaaaaaaaa\"]", words[_i]);
+	user_submit_fields(story_actor(story, "s1"), 1, false, fields);
+	story_drain(story);
+	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), _i == 1 ? "done" : "skipped");
+	story_end(story);
+}
+END_TEST
+
 Suite *story_after(void);
 
 Suite *
@@ -71,6 +87,7 @@ story_after(void)
 	TCase *tcase = tcase_create("stories");
 
 	tcase_add_loop_test(tcase, leader_is_struck_when_tasks_go_on, 0, 6);
+	tcase_add_loop_test(tcase, no_such_task, 0, 3);
 	tcase_set_timeout(tcase, 60);
 	suite_add_tcase(suite, tcase);
 	return suite;

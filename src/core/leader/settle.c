@@ -25,8 +25,11 @@ is_met(const struct condition_znode *znode)
 {
 	const struct awaited *awaited = znode->awaited;
 
-	return awaited && awaited->phase == AWAITED_ENDED &&
-	    (znode->is.kind == CONDITION_AFTER_ANY || (znode->is.kind == CONDITION_AFTER) == (awaited->end == STATE_DONE));
+	if (!awaited || awaited->phase != AWAITED_ENDED)
+		return false;
+	if (znode->is.kind == CONDITION_AFTER_FAIL)	/* that it is gone is no proof: a wrong id must not start a rollback */
+		return awaited->end != STATE_DONE && awaited->end < STATES;
+	return znode->is.kind == CONDITION_AFTER_ANY || awaited->end == STATE_DONE;
 }
 
 /* Also when the other one has not ended yet, but can never start: so all that waits in a row ends together. */
