@@ -68,7 +68,7 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_SCHEDULES_OVERDUE] = { "zkq_schedules_overdue", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Schedules that are not paused, and have had no task done for longer than they should." },
 	[METRIC_SCHEDULE_DONE] = { "zkq_schedule_last_done_timestamp_seconds", METRIC_GAUGE, OF_LEADER, { "queue", "schedule" },
-	    "When a task of the schedule last ended as done, in seconds since 1970; if none has, when the schedule was made." },
+	    "When a task of the schedule last ended as done, in seconds since 1970; if none has, when the schedule was made; the leader looks once a minute." },
 	[METRIC_DISPATCH] = { "zkq_dispatch_duration_seconds", METRIC_HISTOGRAM, OF_LEADER, { 0 },
 	    "Time from when the leader first sees a task until the task is assigned." },
 	[METRIC_FENCED] = { "zkq_fenced_operations_total", METRIC_COUNTER, OF_LEADER, { "kind" },

@@ -51,6 +51,7 @@ emit(struct restore *restore, const char *path, enum node_kind kind, const char 
 	}
 	for (const char *p = path; turn < TURN_TASKS && p && *p; p++)
 		turn += *p == '/';
+	turn += kind == NODE_CURSOR;	/* one that is older than its schedule, or than its pause, would count from now on */
 	*restored = (struct restored){ path, data, len, sets, turn, kind };
 	restore->info->created++;
 }

@@ -3,6 +3,7 @@
 import os
 import signal
 import sys
+import time
 import unittest
 
 import stories
@@ -35,6 +36,34 @@ class Cron(unittest.TestCase):
             told = cluster.audit()["servers"][0]["schedules"]
             self.assertEqual([(one["name"], one["made"], one["skipped"]) for one in told], [("default/often", len(lines), 0)])
             self.assertEqual(told[0]["missed"], sum(int(missed) for _, _, missed in lines))
+
+    def test_moved_to_another_tree(self):
+        """Instants that pass between export and import are made up for, unless the schedule is paused."""
+        with Cluster() as cluster:
+            def cursor(name):
+                return cluster.record("%s/queues/default/schedules/%s.cursor" % (cluster.root, name)) or {}
+
+            def zkq(*words):
+                done = cluster.zkq(*words)
+                self.assertEqual(done.returncode, 0, done.stderr)
+            first = cluster.dispatcher("d1")
+            cluster.ready(0)
+            for name in ("goes", "paused"):
+                zkq("cron", "set", name, "--at=@every 1s", "--overlap=allow", "--catch-up=all", "true")
+            zkq("cron", "pause", "paused")
+            cluster.wait(lambda: cursor("goes").get("made") and cursor("paused").get("skipped"), 20, "both have had an instant")
+            first.terminate()
+            made, later = cursor("paused")["made"], time.time() + 3
+            zkq("admin", "export", "--file=export")
+            cluster.wait(lambda: time.time() > later, 10, "instants have passed")
+            cluster.root = cluster.environment["ZKQ_ROOT"] = "/other"
+            zkq("admin", "import", "--file=export")
+            cluster.dispatcher("d2")
+            now = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+            cluster.wait(lambda: min(cursor(name)["at"] for name in ("goes", "paused")) > now, 20, "both have caught up")
+            self.assertEqual((cursor("paused")["made"], cursor("goes")["missed"]), (made, 0))
+            cluster.stop()
+            cluster.audit()     # each instant that the cursor passes is counted
 
 
 if __name__ == "__main__":

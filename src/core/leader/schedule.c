@@ -43,6 +43,7 @@ struct schedule {
 	struct read *record, *cursor;
 	struct read *pause;		/* NULL = it was never paused */
 	int64_t paused_ms;		/* when it was paused; 0 = that is not known yet */
+	int64_t pause_czxid;
 	int64_t mzxid;			/* of the record when it was looked at; 0 = never */
 	int64_t look_ms;		/* when it is looked at next; NEVER = when it has changed */
 	int64_t ahead_ms;		/* since when the cursor is in the future; 0 = it is not */
@@ -51,6 +52,7 @@ struct schedule {
 	struct arena arena;		/* of: */
 	struct rec_cursor settled;
 	int32_t cursor_version;		/* -1 = there is none */
+	int64_t cursor_czxid;		/* 0 = there is none */
 	int64_t broken_ms;		/* when somebody wrote one that cannot be read; 0 = it can */
 	/* SENT: */
 	struct task_id sent;		/* the last task, once that is applied */
@@ -58,9 +60,8 @@ struct schedule {
 	struct task_id made;		/* the last task; token "" = none */
 	uint32_t mark;			/* a listing of its segment that is sent later tells whether it is there */
 	/* when a task was last done: each round goes on with one of them */
-	struct task_id followed;
+	struct task_id followed;	/* token "" = what became of the last one is known */
 	struct read *result;		/* of that one */
-	bool ended;			/* what became of it is known */
 	bool tell;			/* the cursor is to say so */
 	int64_t created_ms, done_ms;	/* on the servers' clock; done_ms 0 = none yet, as far as is known */
 	int64_t overdue_ms;		/* schedule_overdue_ms(); 0 = its record cannot be used */
@@ -152,6 +153,8 @@ schedule_made(struct schedule *schedule, const struct task_id *id)
 		return;
 	schedule->made = *id;
 	schedule->mark = segment && segment->list ? segment->list->sent : 0;
+	if (!schedule->followed.token[0])
+		schedule->followed = *id;
 }
 
 static void
@@ -329,6 +332,11 @@ decide(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *r
 		leave_alone(d, schedule, NEVER, why);
 		return;
 	}
+	/* An import makes all three anew, the cursor last: then their ctime tells nothing of the instants since the export. */
+	if (schedule->cursor_czxid > reply->stat.czxid)
+		instants.created_ms = 0;
+	if (schedule->paused && schedule->cursor_czxid > schedule->pause_czxid)
+		instants.paused_ms = 1;
 	instants.times = &times;
 	instants.zone = &zone;
 	if (schedule->broken_ms > instants.changed_ms)
@@ -443,6 +451,7 @@ cursor_told(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (schedule->look != LOOK_CURSOR)
 		return;
 	schedule->cursor_version = reply->rc == RC_OK ? reply->stat.version : -1;
+	schedule->cursor_czxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	schedule->broken_ms = 0;
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		leave_alone(d, schedule, d->now_ms + ROUND_MS, rc_word(reply->rc));
@@ -469,6 +478,7 @@ pause_told(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 	(void)tree;
 	schedule->paused_ms = schedule->paused && reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
+	schedule->pause_czxid = reply->stat.czxid;
 }
 
 /* Nobody may have led when it was paused: so what was due before that must be told from what was due later. */
@@ -508,7 +518,10 @@ result_told(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 	schedule->result = NULL;
 	read_free(tree, read);
-	schedule->ended = true;
+	if (strcmp(schedule->followed.token, schedule->made.token) == 0)
+		schedule->followed.token[0] = '\0';
+	else
+		schedule->followed = schedule->made;
 	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
 		return;		/* it may be a dead letter */
 	schedule->done_ms = reply->stat.ctime_ms;
@@ -522,18 +535,18 @@ result_told(struct tree *tree, struct read *read, const struct zk_reply *reply)
 static void
 follow(struct dispatcher *d, struct schedule *schedule)
 {
-	const struct segment *segment = segment_find(schedule->queue, schedule->followed.seg);
+	const struct task_id *id = &schedule->followed;
+	const struct segment *segment = segment_find(schedule->queue, id->seg);
 
-	if (schedule->result)
+	if (schedule->result || !id->token[0] || (segment && segment_by_token(segment, id->token)))
 		return;
-	if (schedule->ended || !schedule->followed.token[0]) {
-		schedule->ended = strcmp(schedule->followed.token, schedule->made.token) == 0;
-		schedule->followed = schedule->made;
-	} else if (!segment || !segment_by_token(segment, schedule->followed.token)) {
-		schedule->result = read_new(d->tree, REQ_GET, node_of_token(NODE_RESULT, schedule->queue->name, schedule->followed.seg,
-		    schedule->followed.token), REC_RESULT, false, result_told, schedule);
-		schedule_ask(d, schedule->result, true);
+	if (segment && segment->list && !segment->final && segment->list->answered <= schedule->mark && id->seg == schedule->made.seg) {
+		read_want(d->tree, segment->list);	/* it may be too new to be in the picture */
+		return;
 	}
+	schedule->result = read_new(d->tree, REQ_GET, node_of_token(NODE_RESULT, schedule->queue->name, id->seg, id->token), REC_RESULT,
+	    false, result_told, schedule);
+	schedule_ask(d, schedule->result, true);
 }
 
 /* ---- all of a queue ---- */

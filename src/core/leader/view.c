@@ -95,7 +95,8 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 			.waiting_max = queue->waiting_max, .oldest_ms = oldest_ms(queue, now_ms), .counts = queue->counts,
 		};
 
-		each(context, &view);
+		if (!queue->gone)
+			each(context, &view);
 	}
 }
 
