@@ -775,9 +775,10 @@ int zkq_schedule_set_wait(struct zkq *handle, const char *queue, const char *nam
 struct zkq_instant {
 	int64_t at_ms;
 	int offset_s;			/* clocks in its time zone are ahead of UTC by so many seconds then */
-	int64_t left_out_ms;		/* what clocks there should show, and never do, as they are changed right before; as if they
+	int64_t left_out_ms;		/* what clocks there should show, and never do, as they are changed since after_ms; as if they
 					 * showed UTC. 0 = they show it */
-	int twice;			/* clocks there show this time again after a change; only this one counts */
+	int twice;			/* clocks there show this time twice, as they are put back; only the first one counts */
+	int each;			/* but every minute counts that clocks really show, and no other: "*" in minute or hour */
 };
 /* The first one after after_ms of the schedule of that name whose record is json. ZKQ_ENOENT: none comes in the next 50 years. */
 int zkq_schedule_next(const char *name, const char *json, int64_t after_ms, struct zkq_instant *instant);

@@ -48,7 +48,8 @@ cron_unknown(struct zkq *handle, const char *name)
 
 	if (cron_read(handle, NULL) == ZKQ_OK)
 		for (int i = 0; i < crons.count; i++)
-			nearest_see(&nearest, crons.items[i].name);
+			if (!crons.items[i].removed)
+				nearest_see(&nearest, crons.items[i].name);
 	return nearest.name[0] ? cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no such schedule; is '%s' meant?", name,
 	    nearest.name) :
 	    cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no such schedule; zkq cron list shows those there are", name);
@@ -206,4 +207,28 @@ bool
 cron_overdue(const struct zkq_schedule_info *info)
 {
 	return info->overdue_ms && info->overdue_ms <= cli_wall();
+}
+
+const char *
+cron_changed(const char *before, const char *record, char text[CRON_CHANGED])
+{
+	/* The rules belong to the time zone. */
+	static const char *const parts[][2] = { { "times", "times" }, { "zone", "time zone" }, { "rule", "time zone" },
+		{ "exceptions", "time zone" }, { "overlap", "overlap" }, { "catch_up", "catch-up" }, { "start_within", "start-within" },
+		{ "task", "task" } };
+	const char *last = "";
+	size_t used = 0;
+
+	text[0] = '\0';
+	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+		size_t old_len = 0, new_len = 0;
+		const char *old = jsontext_member(before, strlen(before), parts[i][0], &old_len);
+		const char *new = jsontext_member(record, strlen(record), parts[i][0], &new_len);
+
+		if (strcmp(last, parts[i][1]) == 0 || (!old && !new) || (old && new && old_len == new_len && memcmp(old, new, old_len) == 0))
+			continue;
+		last = parts[i][1];
+		used += (size_t)snprintf(text + used, CRON_CHANGED - used, "%s%s", used ? ", " : ": ", last);
+	}
+	return text;
 }

@@ -53,3 +53,6 @@ void cron_zone(const char *json, char zone[CRON_ZONE]);
 bool cron_leads(struct zkq *handle);
 /* Whether it has had no task done for longer than it should. */
 bool cron_overdue(const struct zkq_schedule_info *info);
+/* ": times, task": the parts in which two records differ; "" when none is known. */
+#define CRON_CHANGED 80
+const char *cron_changed(const char *before, const char *record, char text[CRON_CHANGED]);

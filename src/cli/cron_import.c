@@ -179,10 +179,13 @@ static void
 cron_import_tell(const struct cron_line *line, int error)
 {
 	const char *change = error == ZKQ_EEXIST ? "unchanged" : line->before ? "changed" : "new";
-	char number[16], zone[CRON_ZONE];
+	char number[16], zone[CRON_ZONE], parts[CRON_CHANGED];
 
 	snprintf(number, sizeof number, "%d", line->number);
 	cron_zone(line->record, zone);
+	if (line->before && error != ZKQ_EEXIST && !settings.quiet)
+		cli_say("line %d: %s the schedule %s, which runs the same command%s", line->number, dry ? "would replace" : "replaces",
+		    line->name, cron_changed(line->before->json, line->record, parts));
 	if (!settings.json) {
 		table_row(listing.table, (const char *[COLUMNS]){ number, line->name, change, line->entry.times, zone,
 		    line->entry.command });

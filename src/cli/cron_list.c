@@ -107,7 +107,9 @@ cron_list_note(const struct zkq_schedule_info *info, char note[256])
 		snprintf(note, 256, "overdue: %s%s", info->done_ms ? "last done " : "no task was ever done",
 		    info->done_ms ? cron_clock_there(info, info->done_ms, time) : "");
 	else {
-		snprintf(note, 256, "%s", last && last->why ? last->why : "");
+		/* With the id that it begins with, little of it fits into a column. */
+		snprintf(note, 256, "%s", !last || !last->why ? "" : strstr(last->why, " had not ended") ? "the last one had not ended" :
+		    last->why);
 		return false;
 	}
 	return true;

@@ -43,10 +43,12 @@ cron_note(const struct zkq_instant *instant, char note[96])
 	gmtime_r(&shown, &tm);
 	strftime(then, sizeof then, "%H:%M", &tm);
 	note[0] = '\0';
-	if (instant->left_out_ms)
+	if (instant->left_out_ms && instant->each)
+		snprintf(note, 96, "%s does not exist on %s: left out", minute, day);
+	else if (instant->left_out_ms)
 		snprintf(note, 96, "%s does not exist on %s: runs at %s", minute, day, then);
 	else if (instant->twice)
-		snprintf(note, 96, "%s comes twice on %s: runs the first time", minute, day);
+		snprintf(note, 96, "%s comes twice on %s: runs %s", minute, day, instant->each ? "both times" : "the first time");
 	return note;
 }
 

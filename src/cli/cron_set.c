@@ -9,7 +9,6 @@
 #include "cli/task.h"
 
 #define NEXT_SHOWN 3	/* times that the answer names */
-#define CRON_CHANGED 80	/* room for the names of all parts */
 
 static struct zkq_schedule schedule = { .size = sizeof schedule };
 static bool dry;
@@ -66,31 +65,6 @@ cron_say_dropped(const struct zkq_schedule_info *before, const char *zone)
 	    (strcmp(before->times, schedule.times) != 0 || strcmp(before->zone, zone) != 0))
 		cli_say("%s: the old times from %s (%s) until now %s made up for: no dispatcher led then", before->name,
 		    cron_clock_there(before, before->next_ms, time), before->zone, dry ? "would not be" : "are not");
-}
-
-/* ": times, task": the parts in which two records differ; "" when none is known. */
-static const char *
-cron_changed(const char *before, const char *record, char text[CRON_CHANGED])
-{
-	/* The rules belong to the time zone. */
-	static const char *const parts[][2] = { { "times", "times" }, { "zone", "time zone" }, { "rule", "time zone" },
-		{ "exceptions", "time zone" }, { "overlap", "overlap" }, { "catch_up", "catch-up" }, { "start_within", "start-within" },
-		{ "task", "task" } };
-	const char *last = "";
-	size_t used = 0;
-
-	text[0] = '\0';
-	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-		size_t old_len = 0, new_len = 0;
-		const char *old = jsontext_member(before, strlen(before), parts[i][0], &old_len);
-		const char *new = jsontext_member(record, strlen(record), parts[i][0], &new_len);
-
-		if (strcmp(last, parts[i][1]) == 0 || (!old && !new) || (old && new && old_len == new_len && memcmp(old, new, old_len) == 0))
-			continue;
-		last = parts[i][1];
-		used += (size_t)snprintf(text + used, CRON_CHANGED - used, "%s%s", used ? ", " : ": ", last);
-	}
-	return text;
 }
 
 static void

@@ -169,13 +169,16 @@ void
 info_print_delayed(const struct zkq_info *info)
 {
 	char time[32], left[DURATION_SIZE];
-	const int64_t now_ms = cli_wall(), until_ms = is(info, "delayed") ? info->delayed_until_ms : 0;
+	const int64_t now_ms = cli_wall(), until_ms = is(info, "delayed") || info->delayed_until_ms > now_ms ? info->delayed_until_ms : 0;
 
 	if (until_ms && info->attempt)
 		printf("%-10suntil %s, %s from now\n", "Delayed", info_time(until_ms, time), duration_age(until_ms - now_ms, left));
 	else if (until_ms)
-		printf("%-10sat %s, in %s\n", "Starts", info_time(until_ms, time), duration_age(until_ms - now_ms, left));
-	if (info->start_by_ms)
+		printf("%-10s%s %s, in %s\n", "Starts", is(info, "delayed") ? "at" : "not before", info_time(until_ms, time),
+		    duration_age(until_ms - now_ms, left));
+	if (info->start_by_ms && info->start_by_ms <= now_ms)
+		printf("%-10s%s: that is over, so the leader ends it as expired\n", "Start by", info_time(info->start_by_ms, time));
+	else if (info->start_by_ms)
 		printf("%-10s%s, in %s, or it expires\n", "Start by", info_time(info->start_by_ms, time),
 		    duration_age(info->start_by_ms - now_ms, left));
 }
@@ -462,11 +465,14 @@ shown_of(const char *text)
 static void
 where(const struct zkq_info *info, const char *outcome, const char *line, char *text, size_t size)
 {
-	const char *message = info->message;
+	const char *message = info->message, *other = info->after ? info->after : info->after_any ? info->after_any : info->after_fail;
 	char left[DURATION_SIZE];
 
 	if (is(info, "delayed") && info->delayed_until_ms)
 		snprintf(text, size, "(%s) for %s", outcome, duration_age(info->delayed_until_ms - cli_wall(), left));
+	else if (is(info, "blocked") && other)
+		snprintf(text, size, "(%s) on %.*s%s", outcome, (int)strcspn(other, ","), other,
+		    strchr(other, ',') || !!info->after + !!info->after_any + !!info->after_fail > 1 ? " and more" : "");
 	else if (info->ended && !is(info, "done"))
 		snprintf(text, size, "%s%s%.*s", outcome, *outcome && *line ? ": " : "", shown_of(line), line);
 	else if (info->ended || !info->worker)

@@ -279,7 +279,7 @@ failures(char *text, size_t size)
 
 /* "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
 static void
-print_schedules(void)
+status_print_schedules(void)
 {
 	const int paused = state.schedules.paused, overdue = state.schedules.overdue;
 	char time[CRON_TEXT];
@@ -316,7 +316,7 @@ print_summary(void)
 	printf("%s%lld waiting%s, %lld running%s%s, %lld result%s kept%s.\n", state.shown ? "\n" : "",
 	    (long long)state.waiting, held, (long long)state.running, inbox, failed, (long long)state.results,
 	    state.results == 1 ? "" : "s", dead);
-	print_schedules();
+	status_print_schedules();
 	if (state.draining || state.lost)
 		snprintf(more, sizeof more, " (%d draining, %d lost)", state.draining, state.lost);
 	if (*state.leader)

@@ -357,6 +357,26 @@ join_others(const struct ids *ids, const char **into)
 	return 0;
 }
 
+/* Whether the list, ids with commas between them, has the id of that length. */
+static bool
+has_other(const char *list, const char *id, size_t len)
+{
+	for (const char *at = list; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL)
+		if (strcspn(at, ",") == len && strncmp(at, id, len) == 0)
+			return true;
+	return false;
+}
+
+static int
+refuse_both_ends(const struct zkq_task *task)
+{
+	for (const char *id = task->after; id; id = strchr(id, ',') ? strchr(id, ',') + 1 : NULL)
+		if (has_other(task->after_fail, id, strcspn(id, ",")))
+			return cli_usage("%.*s cannot both be done (--after) and fail (--after-fail): is --after-any meant?",
+			    (int)strcspn(id, ","), id);
+	return 0;
+}
+
 int
 task_find_others(struct zkq *handle, struct zkq_task *task)
 {
@@ -376,7 +396,7 @@ task_find_others(struct zkq *handle, struct zkq_task *task)
 			code = join_others(&ids, into[i]);
 		cli_ids_free(&ids);
 	}
-	return code;
+	return code ? code : refuse_both_ends(task);
 }
 
 int

@@ -49,7 +49,7 @@ when_conditions(struct arena *arena, const struct when *when, int64_t submitted_
 		return 0;
 	if (when->hold)
 		list[count++] = (struct condition){ CONDITION_HOLD, 0, NULL };
-	if (at_ms > submitted_ms)
+	if (at_ms)	/* also one that seems to be over: the clock of who submits may be ahead */
 		list[count++] = (struct condition){ CONDITION_AT, at_ms, NULL };
 	if (when->by_ms)
 		list[count++] = (struct condition){ CONDITION_START_BY, when->by_ms, NULL };

@@ -17,6 +17,7 @@
 #include "lib/turn.h"
 
 #define PATHS_MAX 8
+#define CHAIN_MAX 100000	/* by hand one can make tasks wait for each other in a circle */
 
 struct told {
 	struct query *query;
@@ -202,21 +203,35 @@ move_remedy(struct told *told, const struct explain_live *live, const char *to)
 	    told->all.info->id);
 }
 
-/* The first task that it waits for, and what that does. */
+/* The first condition of a blocked task that names another one. */
+static const struct condition *
+first_wait(const struct task *task)
+{
+	const struct condition_znode *znode = task->conditions->znodes;
+
+	while (znode->is.kind < CONDITION_AFTER || znode->is.kind > CONDITION_AFTER_FAIL)
+		znode = znode->next;
+	return &znode->is;
+}
+
+/* The first task that it waits for, and what that does; if it is blocked, too, the one with which that chain begins. */
 static const char *
 dependency_remedy(struct told *told, const struct explain_live *live)
 {
-	const struct condition_znode *znode = live->task->conditions->znodes;
+	const struct condition *const first = first_wait(live->task), *last = first;
+	struct task_id id = awaited_task(first->text);
+	const struct task *other = look_task(live->look, &id);
 
-	while (znode->is.kind < CONDITION_AFTER)
-		znode = znode->next;
-	const struct task_id id = awaited_task(znode->is.text);
-	const struct queue *queue = queue_find(look_tree(live->look), id.queue);
-	const struct segment *segment = queue ? segment_find(queue, id.seg) : NULL;
-	const struct task *other = segment ? segment_by_token(segment, id.token) : NULL;
-	return arena_printf(told->arena, "%s must %s%s%s", znode->is.text, znode->is.kind == CONDITION_AFTER ? "end as done" :
-	    znode->is.kind == CONDITION_AFTER_FAIL ? "fail" : "end", other ? "; it is " : "; the leader is about to read its result",
-	    other ? task_state_word(waiting_state(other)) : "");
+	for (int i = 0; i < CHAIN_MAX && other && waiting_state(other) == STATE_BLOCKED; i++) {
+		last = first_wait(other);
+		id = awaited_task(last->text);
+		other = look_task(live->look, &id);
+	}
+	return arena_printf(told->arena, "%s must %s; %s %s", first->text, first->kind == CONDITION_AFTER ? "end as done" :
+	    first->kind == CONDITION_AFTER_FAIL ? "fail" : "end",
+	    last == first ? "it" : arena_printf(told->arena, "it waits in turn, in the end for %s, which", last->text),
+	    other ? arena_printf(told->arena, "is %s", task_state_word(waiting_state(other))) :
+	    look_tree(live->look)->leads.there ? "has ended, and the leader is about to read how" : "has ended, but nobody leads");
 }
 
 static const char *

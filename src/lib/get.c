@@ -503,18 +503,6 @@ tell_wanted(struct get *get, const struct got *asked, struct zkq_info *info)
 	return unknown;
 }
 
-/* Ids that it still waits for by conditions of that kind, separated by commas. */
-static const char *
-waits_for(struct get *get, const struct task *task, enum condition_kind kind)
-{
-	const char *ids = NULL;
-
-	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode; znode = znode->next)
-		if (znode->is.kind == kind)
-			ids = ids ? arena_printf(&get->arena, "%s,%s", ids, znode->is.text) : znode->is.text;
-	return ids;
-}
-
 static void
 tell_live(struct get *get, int index)
 {
@@ -527,9 +515,7 @@ tell_live(struct get *get, int index)
 	info.delayed_until_ms = asked->task->phase == TASK_CLAIMED ? 0 :
 	    asked->delayed_until_ms ? asked->delayed_until_ms : condition_start_ms(look_tree(&get->look), asked->task);
 	info_attempts(&info, &get->arena, asked->retry.attempts, asked->retry.attempt_count);
-	info.after = waits_for(get, asked->task, CONDITION_AFTER);
-	info.after_any = waits_for(get, asked->task, CONDITION_AFTER_ANY);
-	info.after_fail = waits_for(get, asked->task, CONDITION_AFTER_FAIL);
+	live_tell_waits(&info, &get->arena, asked->task);
 	info.submitted_ms = asked->ctime_ms;
 	info.claimed_ms = asked->claimed_ms;
 	info.message = asked->message;

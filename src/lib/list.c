@@ -190,6 +190,7 @@ give_task(struct list *list, int i)
 	info.submitted_ms = shown->ctime_ms;
 	info.claimed_ms = shown->claimed_ms;
 	info.message = shown->message;
+	live_tell_waits(&info, &list->arena, task);
 	info.delayed_until_ms = look_delayed_until(&list->look, task);
 	if (task->phase != TASK_CLAIMED)
 		info.attempt = (int)task->runs;

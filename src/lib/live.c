@@ -27,3 +27,23 @@ live_tell(struct zkq_info *info, struct info_room *room, const struct task *task
 	fence_write(claim->fence, room->fence);
 	info->fence = room->fence;
 }
+
+/* Ids that it still waits for by conditions of that kind, separated by commas. */
+static const char *
+waits_for(struct arena *arena, const struct task *task, enum condition_kind kind)
+{
+	const char *ids = NULL;
+
+	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode; znode = znode->next)
+		if (znode->is.kind == kind)
+			ids = ids ? arena_printf(arena, "%s,%s", ids, znode->is.text) : znode->is.text;
+	return ids;
+}
+
+void
+live_tell_waits(struct zkq_info *info, struct arena *arena, const struct task *task)
+{
+	info->after = waits_for(arena, task, CONDITION_AFTER);
+	info->after_any = waits_for(arena, task, CONDITION_AFTER_ANY);
+	info->after_fail = waits_for(arena, task, CONDITION_AFTER_FAIL);
+}

@@ -139,22 +139,24 @@ schedule_shown(const struct zone *zone, int64_t at_s)
 	return at_s + zone_at(zone, at_s).offset_s;
 }
 
-/* Tells what a change of the clock does to the time of this instant. */
+/* Tells what changes of the clock do to this instant, and to times between after_s and it. */
 static void
-schedule_see_change(const struct times *times, const struct zone *zone, struct zkq_instant *instant)
+schedule_see_change(const struct times *times, const struct zone *zone, int64_t after_s, struct zkq_instant *instant)
 {
-	const int64_t at_s = instant->at_ms / 1000;
+	const int64_t at_s = instant->at_ms / 1000, shown_s = schedule_shown(zone, at_s);
 	const struct zone_period now = zone_at(zone, at_s);
 
-	if (times->every_s || times->each)
+	if (times->every_s)
 		return;
-	if (at_s == now.from_s && times_next(times, schedule_shown(zone, at_s)) != schedule_shown(zone, at_s)) {
-		const int64_t before = schedule_shown(zone, at_s - 1) + 1;
+	instant->each = times->each;
+	for (int64_t change_s = zone_at(zone, after_s).until_s; change_s <= at_s; change_s = zone_at(zone, change_s).until_s) {
+		const int64_t meant_s = times_next(times, schedule_shown(zone, change_s - 1) + 1);
 
-		instant->left_out_ms = times_next(times, before) * 1000;
+		if (meant_s < schedule_shown(zone, change_s) && !instant->left_out_ms)
+			instant->left_out_ms = meant_s * 1000;
 	}
-	if (now.until_s != INT64_MAX && schedule_shown(zone, now.until_s) <= schedule_shown(zone, at_s))
-		instant->twice = 1;
+	instant->twice = (now.until_s != INT64_MAX && schedule_shown(zone, now.until_s) <= shown_s) ||
+	    (now.from_s != INT64_MIN && schedule_shown(zone, now.from_s - 1) >= shown_s);
 }
 
 static int
@@ -173,7 +175,7 @@ schedule_instant(const struct rec_schedule *record, const char *name, int64_t af
 		return ZKQ_ENOENT;
 	instant->at_ms = next_s * 1000;
 	instant->offset_s = zone_at(&zone, next_s).offset_s;
-	schedule_see_change(&times, &zone, instant);
+	schedule_see_change(&times, &zone, after_ms / 1000, instant);
 	return ZKQ_OK;
 }
 

@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Tasks that start at a time, or not after one."""
+"""Tasks that start at a time, or not after one, or after other tasks."""
 import json
 import sys
 import time
 import unittest
 
 import stories
-from stories import QUEUE, Cluster
+from stories import QUEUE, Cluster, Ledger
 
 
 class Later(unittest.TestCase):
@@ -42,6 +42,37 @@ class Later(unittest.TestCase):
             for item in waiting:
                 self.assertEqual(cluster.result(item["id"])["state"], "done")
             cluster.judge([later, never, soon, again, *[item["id"] for item in waiting]], {"done", "expired", "failed"})
+
+    def test_after(self):
+        """A diamond whose first task ends while the leader is killed; and tasks that wait for one whose queue is deleted."""
+        with Cluster() as cluster:
+            ledger = Ledger(cluster.folder)
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 2)
+            cluster.ready(1)
+
+            def submit(word, *options):
+                return cluster.submit(*options, "--shell=echo %s >> %s" % (word, ledger.path))[0]
+            top, = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
+            left, right = submit("side", "--after=" + top), submit("side", "--after=" + top)
+            bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--in=1h")
+            self.assertIn("(Dependency) on " + top, cluster.zkq("status").stdout)
+            told = cluster.zkq("explain", rescue).stdout
+            self.assertIn("Starts    not before ", told)
+            self.assertIn("%s must fail; it waits in turn, in the end for %s, which is held" % (left, top), told)
+            self.assertEqual(cluster.zkq("submit", "--after=" + top, "--after-fail=" + top, "true").returncode, 64)
+            self.assertEqual(cluster.zkq("release", top).returncode, 0)
+            self.assertEqual((cluster.result(bottom)["state"], cluster.result(rescue)["state"]), ("done", "skipped"))
+            self.assertEqual(ledger.lines(), [["side"], ["side"], ["bottom"]])
+
+            self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
+            gone, = cluster.submit("-Q", "other", "true")
+            any_end, failed = submit("any", "--after-any=" + gone), submit("failed", "--after-fail=" + gone)
+            self.assertIn("must end; it is waiting", cluster.zkq("explain", any_end).stdout)
+            self.assertEqual(cluster.zkq("queue", "delete", "--force", "other").returncode, 0)
+            self.assertEqual((cluster.result(any_end)["state"], cluster.result(failed)["state"]), ("done", "skipped"))
+            cluster.stop()
+            cluster.audit()
 
 
 if __name__ == "__main__":

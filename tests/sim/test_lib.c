@@ -3084,6 +3084,17 @@ START_TEST(schedule_in_summer_time)
 	ck_assert_int_eq(zkq_schedule_next("x", json, instant.at_ms, &instant), ZKQ_OK);
 	ck_assert(instant.at_ms == march_ms + 219 * day_ms && !instant.twice);
 	ck_assert_int_eq(zkq_schedule_next("x", "{}", 0, &instant), ZKQ_EINVAL);
+	/* Every half hour that clocks show: none in the gap, each one twice in autumn. */
+	char each[1000];
+	const char *times = strstr(json, "30 2 * * *");
+	snprintf(each, sizeof each, "%.*s*/30 2 28,31 3,10 *%s", (int)(times - json), json, times + strlen("30 2 * * *"));
+	ck_assert_int_eq(zkq_schedule_next("x", each, march_ms, &instant), ZKQ_OK);
+	ck_assert(instant.each && instant.left_out_ms && !instant.twice);
+	ck_assert_int_eq(zkq_schedule_next("x", each, march_ms + 217 * day_ms, &instant), ZKQ_OK);
+	for (int i = 0; i < 4; i++) {
+		ck_assert(instant.twice && !instant.left_out_ms);
+		ck_assert_int_eq(zkq_schedule_next("x", each, instant.at_ms, &instant), ZKQ_OK);
+	}
 	ck_assert_int_eq(zkq_schedule_offset(json, march_ms), 3600);
 	ck_assert_int_eq(zkq_schedule_offset(json, march_ms + 2 * day_ms), 7200);
 	ck_assert_int_eq(zkq_schedule_offset("{}", march_ms), 0);
