@@ -143,6 +143,8 @@ libcore_a_SOURCES += \
 	src/core/tree/task.h \
 	src/core/tree/text.c \
 	src/core/tree/text.h \
+	src/core/tree/unreadable.c \
+	src/core/tree/unreadable.h \
 	src/core/tree/tree.c \
 	src/core/tree/tree.h \
 	src/core/tree/waiting.c \
@@ -1171,6 +1173,7 @@ EXTRA_DIST += \
 	tests/real/dead.py \
 	tests/real/holds.py \
 	tests/real/later.py \
+	tests/real/rights.py \
 	tests/real/commands.py \
 	tests/real/config.py \
 	tests/real/cron.py \

@@ -685,6 +685,7 @@ struct zkq_dispatcher_info {
 	int leads;
 	int64_t since_ms;		/* server time since when it leads or stands by */
 	const char *keys;		/* marks of the keys that it has, separated by spaces: see zkq_key_mark(); NULL = none */
+	const char *unreadable;		/* something that it cannot read, so that tasks wait; NULL = nothing */
 };
 typedef void zkq_dispatcher_fn(void *context, const struct zkq_dispatcher_info *info);
 /* Calls back for each, the leader first. done may be NULL. */
@@ -711,6 +712,8 @@ struct zkq_queue_info {
 	int weight;			/* its share of the workers beside other queues */
 	int64_t limit;			/* at most so many of its tasks run at once; 0 = any number */
 	const char *policy;		/* how workers are chosen for its tasks: "pack" ... (zkq-queue(1)) */
+	const char *unreadable;		/* a part that this handle may not read, "its record": then what is told of the queue is
+					 * incomplete; NULL = none */
 };
 /* Calls back for each, by name. done may be NULL. Costs a listing for each segment. */
 int zkq_queues(struct zkq *handle, zkq_queue_fn *callback, zkq_done_fn *done, void *context);

@@ -147,7 +147,8 @@ explain_print_line(const struct zkq_explanation *all)
 		printf("%lld other task%s for that worker come%s first", (long long)all->before, all->before == 1 ? "" : "s",
 		    all->before == 1 ? "s" : "");
 	else if (all->before >= 0)
-		printf("%lld of a higher priority and %lld of its own come first", (long long)all->higher, (long long)all->before);
+		printf("%lld of a higher priority and %lld of its own%s come first", (long long)all->higher, (long long)all->before,
+		    all->group ? " group" : "");
 	else
 		printf("%lld of a higher priority come first", (long long)all->higher);
 	if (all->behind > 0)
@@ -195,7 +196,10 @@ static void
 print_workers(const struct zkq_explanation *all)
 {
 	/* Of who waits for a limit the others may wait for it, too: they need not be what the room is for. */
-	const bool limited = all->info->reason && strcmp(all->info->reason, "Limit") == 0;
+	bool limited = all->info->reason && strcmp(all->info->reason, "Limit") == 0;
+
+	for (int i = 0; i < all->limit_count; i++)
+		limited |= all->limits[i].running >= all->limits[i].max && !(all->info->reason && strcmp(all->info->reason, "Ready") == 0);
 	const bool first_goes = limited || (all->higher == 0 && all->before == 0);
 
 	if (all->higher < 0)

@@ -47,6 +47,8 @@ queue_add_json(struct jsonout *json, const struct zkq_queue_info *info)
 	}
 	if (info->deleting)
 		jsonout_bool(json, "deleting", true);
+	if (info->unreadable)
+		jsonout_string(json, "unreadable", info->unreadable);
 	jsonout_string(json, "reason", info->reason);
 	jsonout_number(json, "waiting", info->waiting);
 	jsonout_number(json, "held", info->held);
@@ -84,6 +86,12 @@ pause_note(const struct zkq_queue_info *info, char *note, size_t size)
 		snprintf(note + len, size - len, "%s", info->paused_by);
 }
 
+static const char *
+queue_state(const struct zkq_queue_info *info)
+{
+	return info->deleting ? "deleting" : info->paused ? "paused" : info->unreadable ? "unknown" : "active";
+}
+
 static void
 queue_add(void *context, const struct zkq_queue_info *info)
 {
@@ -101,7 +109,9 @@ queue_add(void *context, const struct zkq_queue_info *info)
 	pause_note(info, note, sizeof note);
 	if (!info->paused && info->reason && info->waiting + info->inbox > 0)
 		snprintf(note, sizeof note, "(%s)", info->reason);
-	table_row(listing.table, (const char *[COLUMNS]){ info->name, info->deleting ? "deleting" : info->paused ? "paused" : "active", number[0], number[1],
+	if (info->unreadable)
+		snprintf(note, sizeof note, "you may not read %s", info->unreadable);
+	table_row(listing.table, (const char *[COLUMNS]){ info->name, queue_state(info), number[0], number[1],
 	    slots, number[2], info->oldest_ms < 0 ? NULL : duration_age(info->oldest_ms, oldest),
 	    number[3], number[4], note, info->reason, number[8], number[5], number[6], number[7], number[9],
 	    info->limit ? number[10] : NULL, info->policy });
@@ -137,7 +147,7 @@ queue_print_long(const struct zkq_queue_info *info)
 	if (info->held > 0)
 		snprintf(held, sizeof held, ", %lld held", (long long)info->held);
 	printf("%-10s%s\n", "Queue", info->name);
-	printf("%-10s%s", "State", info->deleting ? "deleting" : info->paused ? "paused" : "active");
+	printf("%-10s%s", "State", queue_state(info));
 	if (info->paused && info->paused_reason) {
 		fputs("  \"", stdout);
 		terminal_print(info->paused_reason);
@@ -152,6 +162,8 @@ queue_print_long(const struct zkq_queue_info *info)
 		    duration_short(info->paused_left_ms, left));
 	printf("\n%-10s%lld waiting%s, %lld running, %lld in the inbox\n", "Tasks", (long long)info->waiting, held,
 	    (long long)info->running, (long long)info->inbox);
+	if (info->unreadable)
+		printf("%-10sand maybe more: you may not read %s\n", "", info->unreadable);
 	if (info->oldest_ms >= 0)
 		printf("%-10s%s\n", "Oldest", duration_age(info->oldest_ms, oldest));
 	printf("%-10s%d with %d slots, %d free%s%s\n", "Workers", info->workers, info->slots, info->free_slots,

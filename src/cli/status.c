@@ -178,6 +178,8 @@ status_take_worker(void *context, const struct zkq_worker_info *info)
 static void
 status_take_queue(void *context, const struct zkq_queue_info *info)
 {
+	if (info->unreadable)
+		cli_say("queue %s: you may not read %s, so not all of its tasks may be shown and counted", info->name, info->unreadable);
 	state.waiting += info->waiting;
 	state.held += info->held;
 	state.running += info->running;

@@ -24,7 +24,7 @@
 /* ---- candidates ---- */
 
 /* Of each kind an object: {"w1.k3v9q7xa":"TEXT"}. */
-static const char *const known_keys[KNOWN_AS] = { "excluded", "doubted", "reserved", "cleared" };
+static const char *const known_keys[KNOWN_AS] = { "excluded", "doubted", "unreadable", "reserved", "cleared" };
 
 static void
 write_known(struct text *text, const void *record)
@@ -42,7 +42,7 @@ write_known(struct text *text, const void *record)
 			if (!count)
 				text_key(text, known_keys[as]);
 			text_words(text, count++ ? "," : "{");
-			text_quoted(text, one->worker, strlen(one->worker));
+			text_quoted(text, one->of, strlen(one->of));
 			text_words(text, ":");
 			text_quoted(text, one->text, strlen(one->text));
 		}

@@ -65,6 +65,7 @@
 	X(MOVE_ROOM, "move-room", "a task is stopped to run elsewhere only when there is room for it") \
 	X(WHY_RATE, "why-rate", "who looks at the tree knows how many tasks the leader assigns in a second") \
 	X(WHY_PAUSED, "why-paused", "tasks of a paused queue wait for that, and not for a worker") \
+	X(WHY_UNREADABLE, "why-unreadable", "who looks at the tree knows what the leader cannot read") \
 	X(WHY_KEPT, "why-kept", "who looks at the tree takes no slot for free that is kept for another task") \
 	/* workers */ \
 	X(STREAK, "streak", "where all tasks of a class fail at once, others get them that may do better") \

@@ -167,17 +167,20 @@ struct rec_result {
 	int64_t ctime_ms;		/* decoded only: server time of the znode; 0 = unknown */
 };
 
-/* What only a leader can know of a worker. */
+/* What only a leader can know. */
 enum known_as {
-	KNOWN_EXCLUDED,		/* it gives it nothing; text: why */
+	KNOWN_EXCLUDED,		/* it gives a worker nothing; text: why */
 	KNOWN_DOUBTED,		/* ... and what its report says of claims counts for nothing */
-	KNOWN_RESERVED,		/* it keeps room there for a task that has waited for long; text: the task's id */
+	KNOWN_UNREADABLE,	/* it assigns none of some tasks, as there is something that it cannot read; text: what */
+	KNOWN_RESERVED,		/* it keeps room on a worker for a task that has waited for long; text: the task's id */
 	KNOWN_CLEARED,		/* ... and tells others to give way to it */
 	KNOWN_AS
 };
 
+#define UNREADABLE_ALL "*"
+
 struct rec_known {
-	const char *worker;	/* "<worker>.<inc>" */
+	const char *of;		/* "<worker>.<inc>"; which tasks are unreadable: UNREADABLE_ALL, "<queue>", "<queue>.<seg>", or an id */
 	enum known_as as;
 	const char *text;
 };

@@ -103,9 +103,9 @@ parent_run(void)
 				return end_by(killed_by, &mask);
 		} else if (number && number != SIGCHLD) {
 			stopping |= number != SIGHUP;
-			if (child)
-				kill(child, number);
-			else if (stopping)
+			if (child && kill(child, number) == 0 && stopping)
+				kill(child, SIGCONT);	/* one that somebody has stopped would never hear of it */
+			else if (!child && stopping)
 				return EXIT_OK;
 		}
 	}

@@ -97,6 +97,10 @@ check_leader(const struct judge *judge)
 		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", TEXT(judge,
 		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher %s; if it runs: journalctl -u zkq-dispatcher",
 		    daemon_options(judge)), "nobody leads: tasks wait");
+	else if (facts->leader_unreadable)
+		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", "its log tells more; give it the key, or mend the rights: zkq admin secure",
+		    "%s on %s leads, but cannot read %s: tasks wait", facts->leader, facts->leader_host ? facts->leader_host : "?",
+		    facts->leader_unreadable);
 	else if (facts->stalled)
 		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", TEXT(judge,
 		    "restart it on %s: systemctl restart zkq-dispatcher; why it stands still may be in journalctl -u zkq-dispatcher",
@@ -187,6 +191,9 @@ check_queue(const struct judge *judge, const struct fact_queue *queue)
 {
 	const char *what = TEXT(judge, "queue %s", queue->name);
 
+	if (queue->unreadable)
+		judge_say(judge, ZKQ_LEVEL_ERROR, what, judge->facts->key_advice, "you may not read %s: not all of its tasks are shown",
+		    queue->unreadable);
 	if (queue->paused)
 		judge_say(judge, ZKQ_LEVEL_NOTE, what, TEXT(judge, "zkq queue resume %s", queue->name), "paused by %s%s%s",
 		    queue->paused_by ? queue->paused_by : "somebody", queue->paused_reason ? ": " : "",

@@ -165,6 +165,7 @@ doctor_take_dispatcher(void *context, const struct zkq_dispatcher_info *info)
 	if (!info->leads)
 		return;
 	facts->leader = arena_string(&doctor->arena, info->name);
+	facts->leader_unreadable = arena_string(&doctor->arena, info->unreadable);
 	facts->leader_host = arena_string(&doctor->arena, info->host);
 	facts->candidate_age_ms = link_wall_ms() - info->since_ms;
 	if (facts->candidate_age_ms < 0)
@@ -223,7 +224,7 @@ doctor_take_queue(void *context, const struct zkq_queue_info *info)
 	if (!queue)
 		return;
 	*queue = (struct fact_queue){ .name = arena_string(arena, info->name), .paused = info->paused,
-		.deleting = info->deleting,
+		.deleting = info->deleting, .unreadable = arena_string(arena, info->unreadable),
 		.paused_by = arena_string(arena, info->paused_by), .paused_reason = arena_string(arena,
 		    info->paused_reason),
 		.waiting = info->waiting, .running = info->running, .inbox = info->inbox, .dead = info->dead, .taken = info->workers > 0 };
@@ -631,19 +632,21 @@ doctor_take(void *context, uint64_t arg, const struct raw_request *request, cons
 	case ASK_PART:
 		if (reply->rc == RC_NOAUTH && !doctor->facts.denied)
 			doctor->facts.denied = arena_string(&doctor->arena, request->path);
+		for (int i = 0; index && reply->rc == RC_OK && i < reply->child_count; i++)
+			ask_path(doctor, ASK_PART, REQ_LIST, 0, arena_printf(&doctor->arena, "%s/%s", request->path, reply->children[i]));
 	}
 }
 
 static const char *const parts[] = { "", "/queues", "/assign", "/workers", "/candidates", "/logkeys" };
 
-/* Finds out which part of the tree may not be read. */
+/* Finds out which part of the tree may not be read; with index 1 the children of one are tried, too. */
 static int
 find_denied(struct doctor *doctor)
 {
 	const char *root = doctor->handle->root;
 
 	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-		ask_path(doctor, ASK_PART, REQ_LIST, 0, arena_printf(&doctor->arena, "%s%s", root, parts[i]));
+		ask_path(doctor, ASK_PART, REQ_LIST, strcmp(parts[i], "/assign") == 0, arena_printf(&doctor->arena, "%s%s", root, parts[i]));
 	doctor->facts.root_state = ROOT_PARTLY;
 	int error = pipeline_wait(&doctor->pipeline, 0);
 	if (!doctor->facts.denied)
@@ -765,10 +768,13 @@ examine_tree(struct doctor *doctor, int64_t deadline)
 		return find_denied(doctor);
 	if (error != ZKQ_OK)
 		return error == ZKQ_ENOTREE ? ZKQ_OK : error;
-	error = fsck_frame(doctor->handle, left_of(deadline), take_broken, doctor);
-	if (error != ZKQ_OK)
-		return error;
 	doctor->facts.frame_known = true;
+	for (int i = 0; i < doctor->facts.queue_count; i++)	/* what cannot be read would seem to be missing */
+		doctor->facts.frame_known &= !doctor->facts.queues[i].unreadable;
+	if (doctor->facts.frame_known && (error = fsck_frame(doctor->handle, left_of(deadline), take_broken, doctor)) != ZKQ_OK) {
+		doctor->facts.frame_known = false;
+		return error;
+	}
 	ask_znodes(doctor);
 	error = pipeline_wait(&doctor->pipeline, 0);
 	if (error != ZKQ_OK || doctor->facts.no_write)

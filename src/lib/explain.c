@@ -12,6 +12,7 @@
 #include "core/tree/request.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
 #include "lib/shortage.h"
 #include "lib/turn.h"
@@ -250,6 +251,11 @@ remedy_of(struct told *told, const struct explain_live *live)
 		return arena_printf(told->arena, "%s %s", reason_remedy(live->reason), id);
 	if (live->reason == REASON_DEPENDENCY)
 		return dependency_remedy(told, live);
+	if (live->reason == REASON_UNREADABLE && unreadable_of_task(tree, live->task))
+		return arena_printf(told->arena, "the leader must be able to read %s; its log tells more", unreadable_of_task(tree, live->task));
+	if (live->reason == REASON_UNKNOWN)
+		return tree->denied ? "not known: your keys do not open all of the tree; zkq doctor tells which part" :
+		    "not known: ZooKeeper has not answered all questions; try again";
 	if (live->reason == REASON_LIMIT)
 		return limit_remedy(told, live);
 	if (to && live->reason >= REASON_NO_WORKER && live->reason < REASON_READY)

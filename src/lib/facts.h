@@ -61,6 +61,7 @@ struct fact_queue {
 	bool deleting;
 	bool full;			/* the leader says so: tasks take too much memory */
 	const char *paused_by, *paused_reason;
+	const char *unreadable;		/* as in struct zkq_queue_info */
 	const char *submitters;		/* as in struct zkq_access */
 	int64_t waiting, running, inbox, dead, waiting_max;
 	int64_t inbox_age_ms;		/* of the oldest task in the inbox */
@@ -104,6 +105,7 @@ struct facts {
 	int candidates;
 	const char *leader, *leader_host;
 	int64_t candidate_age_ms;	/* the leader's: since when it leads no znode tells */
+	const char *leader_unreadable;	/* as in struct zkq_dispatcher_info */
 	int stalled;			/* so many tasks could start, and the leader has assigned none of them */
 	int64_t stalled_ms;		/* ... for so long; */
 	const char *stalled_id;		/* ... this one for example */

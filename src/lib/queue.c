@@ -8,6 +8,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
 #include "lib/error.h"
 #include "lib/look.h"
@@ -79,6 +80,8 @@ queue_count_tasks(struct query *query)
 		struct queue_seen *seen = &queues->list[queues->count];
 
 		HASH_FIND_STR(query->look->queues, queue->name, seen->record);
+		if (!seen->record && unreadable_part(look_tree(query->look), queue))
+			seen->record = arena_alloc(&query->arena, sizeof *seen->record);
 		if (!seen->record || queue->gone || seen->record->conf.deleted || (*queues->only && strcmp(queue->name, queues->only) != 0))
 			continue;
 		seen->queue = queue;
@@ -212,7 +215,7 @@ give_queue(const struct query *query, const struct queue_seen *seen)
 		.deleting = conf->deleting, .oldest_ms = -1, .json = seen->record->json, .weight = queue->round.weight,
 		.limit = queue->round.limit,
 		.policy = policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT),
-		.reason = queue_reason(tree, seen) };
+		.reason = queue_reason(tree, seen), .unreadable = unreadable_part(tree, queue) };
 
 	if (queue->paused) {
 		const bool ends = queue->pause_end_ms != NEVER;

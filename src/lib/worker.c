@@ -272,6 +272,9 @@ give_candidates(struct query *query)
 		struct zkq_dispatcher_info info = { .name = candidate->record.name ? candidate->record.name : candidate->name,
 			.host = candidate->record.host, .http = candidate->record.http, .leads = query->total == 0,
 			.since_ms = candidate->ctime_ms, .keys = candidate->record.keys };
+		for (int k = candidate->record.known_count; k-- > 0;)
+			if (candidate->record.known[k].as == KNOWN_UNREADABLE)
+				info.unreadable = candidate->record.known[k].text;
 		query->total++;
 		all->callback(query->context, &info);
 	}

@@ -622,6 +622,40 @@ unreadable_segment(struct story *story)
 }
 
 static void
+no_record_for_dispatchers(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)context;
+	if (actor && actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_GET && request->node.kind == NODE_QUEUE)
+		*mishap = denied;
+}
+
+/* The queue may be paused, for all that the next leader knows. Who looks has other keys, and sees that it is not. */
+static void
+unreadable_record(struct story *story)
+{
+	runs(story);
+	runs(story);
+	refuse(story, no_record_for_dispatchers);
+	next_leader(story);
+	story_run_ms(story, 1000);
+}
+
+static void
+no_segment_for_observers(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	if (!actor)
+		no_first_segment(context, actor, request, mishap);
+}
+
+static void
+hidden_segment(struct story *story)
+{
+	for (int i = 0; i < 4; i++)
+		runs(story);
+	refuse(story, no_segment_for_observers);
+}
+
+static void
 no_first_class(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
 {
 	static uint64_t first;
@@ -732,6 +766,8 @@ static const struct situation {
 	{ "rate", at_a_rate, "t50", REASON_RATE, 1, 100, 1 },
 	{ "no resource, and a rate", no_resource_at_a_rate, "t2", REASON_NO_RESOURCE, 1, 100, 1 },
 	{ "segment that cannot be read", unreadable_segment, "t4", REASON_UNREADABLE, 1, 1, 0 },
+	{ "record that the leader may not read", unreadable_record, "t2", REASON_UNREADABLE, 1, 1, 0 },
+	{ "segment that only the leader may read", hidden_segment, "t4", REASON_UNKNOWN, 1, 1, 0 },
 	{ "servers that do not answer", overloaded, "t2", REASON_UNKNOWN, 1, 1, 0 },
 	{ "where others fail", failing, "t22", REASON_FAILING, 2, 1, 0 },
 	{ "suspect", suspect, "t1", REASON_NO_FREE_SLOT, 1, 2, 0 },

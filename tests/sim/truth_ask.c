@@ -129,5 +129,5 @@ bool
 truth_is_idle(const struct dispatcher *d)
 {
 	return d->tree->ready && d->number && !d->tree->agenda && !d->tree->reads_out && !d->tree->frozen && !d->tree->place_due &&
-	    !d->tree->record_due && !d->record_busy && !d->reserved_due;
+	    !d->tree->record_due && !d->record_busy && !d->tree->known_due;
 }

@@ -339,7 +339,7 @@ START_TEST(what_only_a_leader_knows)
 	EQ(again.candidate.known[2].text, "default.4.k3v9q7xa2m4t");
 	ck_assert(record_decode(&arena, REC_CANDIDATE, strange, strlen(strange), &again, &why));
 	ck_assert_int_eq(again.candidate.known_count, 1);
-	EQ(again.candidate.known[0].worker, "w2.abcdefgh");
+	EQ(again.candidate.known[0].of, "w2.abcdefgh");
 }
 END_TEST
 

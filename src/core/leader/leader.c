@@ -49,7 +49,6 @@ leader_stop(struct dispatcher *d)
 	d->preempt_ms = 0;
 	d->bridge = NULL;
 	d->reserved_count = 0;
-	d->reserved_due = false;
 	d->number = 0;
 }
 

@@ -73,6 +73,7 @@ struct dispatcher {
 	bool next;		/* ... that is only one */
 	int64_t sign_mzxid;	/* the last sign of life that it gave */
 	int64_t sign_looked_ms, silent_ms;	/* when it was looked for last; how long there has been no other one */
+	int64_t stuck_czxid, stuck_ms;	/* the leader's candidate that says that it cannot begin, 0 = none; and since when */
 	char *suspects[SUSPECTS_MAX];	/* candidates whose processes are being probed */
 	int suspect_count;
 	/* standby.c */
@@ -98,8 +99,7 @@ struct dispatcher {
 		bool cleared;
 	} reserved[RESERVED_MAX];	/* after the last round: where it keeps room for whom */
 	int reserved_count;
-	bool reserved_due;		/* the record does not say it yet */
-	int64_t reserved_at_ms;		/* ... and is not written because of that before */
+	int64_t known_at_ms;		/* the record is not written because of tree.known_due before */
 	int64_t sign_ms;		/* it is written again then, as a sign of life */
 	int max_rate;			/* tasks a second; 0 = any number */
 	int64_t allowance, allowance_ms;	/* thousandths of tasks that may be assigned; when they were counted */

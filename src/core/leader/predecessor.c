@@ -11,6 +11,7 @@
 
 #define INDEX_BITS 4
 #define SIGNS_MISSED 4
+#define STUCK_MS 5000	/* a leader that cannot begin may mend that itself: it deletes an empty folder that it may not read */
 _Static_assert(SUSPECTS_MAX <= 1 << INDEX_BITS, "the index of a suspect must fit into the argument of its probe");
 
 void
@@ -49,6 +50,23 @@ leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 	return d->silent_ms >= (int64_t)d->lower * SIGNS_MISSED * SIGN_OF_LIFE_MS;
 }
 
+/* What the leader may not read, if that has kept it from assigning anything for a while: we may have other keys. If nobody has, the
+ * dispatchers take turns, which does no harm. */
+static const char *
+leader_is_stuck(struct dispatcher *d, const struct zk_reply *reply)
+{
+	const struct rec_candidate *leader = &reply->record.candidate;
+	const char *what = NULL;
+
+	for (int i = 0; !reply->bad && i < leader->known_count; i++)
+		if (leader->known[i].as == KNOWN_UNREADABLE && strcmp(leader->known[i].of, UNREADABLE_ALL) == 0)
+			what = leader->known[i].text;
+	if (!what || d->stuck_czxid != reply->stat.czxid)
+		d->stuck_ms = d->now_ms;
+	d->stuck_czxid = what ? reply->stat.czxid : 0;
+	return d->now_ms - d->stuck_ms >= (int64_t)d->lower * STUCK_MS ? what : NULL;
+}
+
 void
 predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 {
@@ -62,7 +80,15 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 		plan_note(d->plan, NOTE_INFO, "dispatcher %s: stands by behind %s%s%s", d->name, known ? other->name : d->before,
 		    known ? " on " : "", known ? other->host : "");
 	}
-	if (reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text && !strcmp(reply->node.text, d->first) && leader_hangs(d, reply)) {
+	const bool leads = reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text && !strcmp(reply->node.text, d->first);
+	const char *unreadable = leads ? leader_is_stuck(d, reply) : NULL;
+	if (unreadable) {
+		plan_note(d->plan, NOTE_ERROR, "dispatcher %s: removes the leader %s, which assigns nothing as it may not read %s", d->name,
+		    other->name ? other->name : d->first, unreadable);
+		remove_candidate(d, reply->node.text, reply->stat.version);
+		return;
+	}
+	if (leads && leader_hangs(d, reply)) {
 		plan_note(d->plan, NOTE_ERROR, "dispatcher %s: removes the leader %s, which has given no sign of life for %d s though its "
 		    "session lives", d->name, other->name ? other->name : d->first, (int)(d->silent_ms / 1000));
 		remove_candidate(d, reply->node.text, reply->stat.version);	/* not if it has written since */

@@ -13,6 +13,7 @@
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
 #include "core/tree/worker.h"
 
@@ -72,7 +73,7 @@ copy_known(struct arena *arena, const struct rec_candidate *record)
 	struct rec_known *list = arena_alloc(arena, ((size_t)record->known_count + 1) * sizeof *list);
 
 	for (int i = 0; list && i < record->known_count; i++)
-		list[i] = (struct rec_known){ arena_string(arena, record->known[i].worker), record->known[i].as,
+		list[i] = (struct rec_known){ arena_string(arena, record->known[i].of), record->known[i].as,
 			arena_string(arena, record->known[i].text) };
 	return list;
 }
@@ -194,14 +195,24 @@ observer_result(const struct observer *observer)
 		return OBSERVED_NO_TREE;
 	if (observer->tree.over)
 		return observer->tree.refused ? OBSERVED_DENIED : OBSERVED_CHANGED;
+	for (const struct worker *worker = observer->tree.workers; worker; worker = worker->hh.next)
+		if (worker->closed)
+			return OBSERVED_DENIED;		/* no queue was read, as any task may have a claim there */
 	return OBSERVED_OK;
+}
+
+/* We may not read all of the queue, and the leader may. */
+static bool
+only_leader_reads(const struct tree *tree, const struct queue *queue)
+{
+	return unreadable_part(tree, queue) && !unreadable_told(tree, queue->name);
 }
 
 static bool
 is_partial(const struct tree *tree)
 {
 	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		if (queue->partial)
+		if (queue->partial || only_leader_reads(tree, queue))
 			return true;
 	return false;
 }
@@ -226,13 +237,31 @@ reserve_as_leader(struct tree *tree)
 	for (int i = 0; i < tree->leads.known_count && round->reserved_count < RESERVED_MAX; i++) {
 		const struct rec_known *known = &tree->leads.known[i];
 		const struct task *task = known->as >= KNOWN_RESERVED ? task_named(tree, known->text) : NULL;
-		const struct worker *worker = task ? worker_keyed(tree, known->worker) : NULL;
+		const struct worker *worker = task ? worker_keyed(tree, known->of) : NULL;
 
 		if (worker)
 			round->reserved[round->reserved_count++] = (struct round_reserved){
 				.line = &task->class->round.lines[task->suspect], .priority = task->priority, .worker = &worker->place,
 				.hurried = known->as == KNOWN_CLEARED, .seg = task->segment->seg, .seq = task->seq };
 	}
+}
+
+/* What the leader cannot read it does not assign, whatever we see. */
+static void
+quarantine_as_leader(struct tree *tree)
+{
+	bool some = false;
+
+	for (int i = 0; i < tree->leads.known_count; i++)
+		some |= tree->leads.known[i].as == KNOWN_UNREADABLE;
+	for (struct queue *queue = some && !PLANTED(WHY_UNREADABLE) ? tree->queues : NULL; queue; queue = queue->hh.next)
+		for (struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+			for (uint32_t i = 0; i < segment->task_count; i++) {
+				struct task *task = segment->tasks[i];
+
+				if ((task->phase == TASK_WAITING || task->phase == TASK_BOUND) && unreadable_of_task(tree, task))
+					task_move(tree, task, TASK_QUARANTINED);
+			}
 }
 
 /* Takes back the claims of the round: nobody has written them. */
@@ -259,6 +288,7 @@ observer_judge(struct observer *observer, void (*ask)(void *context), void *cont
 	observer->round.mute = true;
 	tree->plan = &observer->round;
 	exclude_workers(observer);
+	quarantine_as_leader(tree);
 	observer->partial = is_partial(tree);
 	/* Nobody knows which tasks the rate lets through, nor which of those that were not read come first: so none takes room from
 	 * others. */
@@ -294,5 +324,7 @@ observer_reason(struct observer *observer, const struct task *task)
 		return REASON_UNKNOWN;
 	const enum reason reason = waiting_reason(&observer->tree, task);
 
+	if (reason == REASON_UNREADABLE && only_leader_reads(&observer->tree, task->segment->queue) && !unreadable_of_task(&observer->tree, task))
+		return REASON_UNKNOWN;
 	return is_uncertain(observer, reason) ? REASON_UNKNOWN : reason;
 }

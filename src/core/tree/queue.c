@@ -140,6 +140,21 @@ to_be_deleted(struct queue *queue, const struct rec_queue *record)
 	return record->deleted;
 }
 
+/* It may say that the queue is paused: so no defaults apply, and nothing of the queue is assigned. */
+static void
+config_denied(struct tree *tree, struct queue *queue)
+{
+	if (queue->ready) {	/* somebody else may have the right that was taken from this leader */
+		read_denied(tree, arena_printf(&tree->plan->arena, "read the record of queue %s any more", queue->name));
+		return;
+	}
+	if (queue->config_read || queue->config->answered == 1)
+		plan_note(tree->plan, NOTE_WARNING, "queue %s: its record cannot be read: not allowed; none of its tasks is assigned",
+		    queue->name);
+	queue->config_read = false;
+	read_want_at(tree, queue->config, tree->now_ms + CLASS_PAUSE_MS);
+}
+
 static void
 config_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -148,6 +163,10 @@ config_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 	if (reply->rc == RC_NONODE) {
 		queue_vanished(tree, queue);
+		return;
+	}
+	if (reply->rc == RC_NOAUTH && !queue->deleted) {
+		config_denied(tree, queue);
 		return;
 	}
 	defaults(queue);

@@ -72,6 +72,14 @@ read_set_late(struct tree *tree, struct read *read, bool late)
 		enqueue(tree, read);
 }
 
+static void
+set_denied(struct tree *tree, struct read *read, bool denied)
+{
+	tree->denied += denied - read->denied;
+	tree->known_due |= denied != read->denied;
+	read->denied = denied;
+}
+
 void
 read_free(struct tree *tree, struct read *read)
 {
@@ -81,6 +89,7 @@ read_free(struct tree *tree, struct read *read)
 		dequeue(tree, read);
 	if (read->busy)
 		tree->reads_out--;
+	set_denied(tree, read, false);
 	HASH_DEL(tree->reads, read);
 	free(read->text);
 	free(read);
@@ -194,6 +203,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 	if (read->kind == REQ_GET && reply->rc == RC_OK)
 		clock_learn_most(tree, read, reply);
 	read->answered = read->sent;
+	set_denied(tree, read, reply->rc == RC_NOAUTH);
 	read->got(tree, read, reply);
 	HASH_FIND(hh, tree->reads, &id, sizeof id, read);
 	if (read && read->dirty && !read->busy && !read->queued)

@@ -19,6 +19,7 @@ struct read {
 	UT_hash_handle hh;
 	struct read *prev, *next;	/* tree.agenda: those that want to be sent */
 	bool queued, busy, dirty;	/* dirty: it is wanted (once more) */
+	bool denied;			/* the last answer was "not allowed" */
 	bool late;			/* it can wait until nothing else is wanted */
 	uint32_t sent;			/* how many were sent: tells an answer from one asked for before */
 	uint32_t answered;		/* the last of these that was answered */

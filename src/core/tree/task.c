@@ -114,6 +114,7 @@ tree_task_count(struct tree *tree, const struct task *task, int more)
 		break;
 	case TASK_QUARANTINED:
 		tree->quarantined += (uint64_t)more;
+		tree->known_due = true;
 		break;
 	case TASK_UNREAD:
 	case TASK_READING:

@@ -11,6 +11,7 @@
 #include "core/tree/seek.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
 
 /* ---- the order of reading ---- */
@@ -147,7 +148,7 @@ check_ready(struct tree *tree)
 	if (tree->ready || !tree->workers_ready || !tree->queues_listed)
 		return;
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		if (!queue->ready && !queue->gone && !queue->deleted && queue->broken == RC_OK)
+		if (!queue->ready && !queue->gone && !queue->deleted && queue->broken == RC_OK && !unreadable_part(tree, queue))
 			return;
 	tree->ready = true;
 	tree->ready_ms = tree->now_ms;

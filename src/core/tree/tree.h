@@ -67,6 +67,7 @@ struct tree {
 	const void *wants_context;
 	uint32_t generation;		/* in the tags of its requests: answers to an earlier one are dropped */
 	int reads_out;
+	int denied;			/* reads that were refused the last time: unreadable.h */
 	/* what there is */
 	struct worker *workers;
 	struct queue *queues;
@@ -94,6 +95,7 @@ struct tree {
 	bool size_changed;		/* what the tree takes of the servers' memory */
 	/* the record of who acts on it: what only a leader knows has changed, or a write is to tell the time */
 	bool record_due;
+	bool known_due;			/* ... something that may change often: what is reserved, what cannot be read */
 	bool aged;			/* a task has waited for longer than was known */
 	bool no_queue;			/* there is none at all */
 	enum node_kind missing;		/* a part of the tree that was to be listed; NODE_STRANGER = none is missing */
@@ -104,7 +106,7 @@ struct tree {
 		bool there;
 		bool reading;		/* it has not read everything yet: it assigns nothing */
 		int max_rate;		/* tasks that it assigns in a second; 0 = any number */
-		const struct rec_known *known;		/* of workers: worker_excluded(); and where it keeps room for whom */
+		const struct rec_known *known;		/* worker_excluded(), unreadable_told(); and where it keeps room for whom */
 		int known_count;
 	} leads;
 	/* for placing tasks, and for telling why one waits */

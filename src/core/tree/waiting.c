@@ -10,6 +10,7 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
 
 /* ---- at workers ---- */
@@ -273,7 +274,9 @@ claimed_reason(const struct tree *tree, const struct task *task)
 enum reason
 waiting_in_inbox(const struct tree *tree)
 {
-	return !tree->leads.there ? REASON_NO_LEADER : tree->leads.reading ? REASON_TAKING_OVER : REASON_INBOX;
+	if (!tree->leads.there)
+		return REASON_NO_LEADER;
+	return unreadable_told(tree, UNREADABLE_ALL) ? REASON_UNREADABLE : tree->leads.reading ? REASON_TAKING_OVER : REASON_INBOX;
 }
 
 enum reason

@@ -424,7 +424,7 @@ static const struct rec_known *
 find_excluded(const struct tree *tree, const struct worker *worker)
 {
 	for (int i = 0; i < tree->leads.known_count; i++)
-		if (tree->leads.known[i].as <= KNOWN_DOUBTED && !strcmp(tree->leads.known[i].worker, worker->key))
+		if (tree->leads.known[i].as <= KNOWN_DOUBTED && !strcmp(tree->leads.known[i].of, worker->key))
 			return &tree->leads.known[i];
 	return NULL;
 }

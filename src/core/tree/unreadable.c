@@ -1,0 +1,52 @@
+#include "core/tree/unreadable.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+
+static bool
+was_denied(const struct read *read)
+{
+	return read && read->denied;
+}
+
+const char *
+unreadable_part(const struct tree *tree, const struct queue *queue)
+{
+	if (!tree->denied || queue->gone || queue->deleted)
+		return NULL;
+	if (was_denied(queue->config))
+		return "its record";
+	if (was_denied(queue->tail) || was_denied(queue->tail_data))
+		return "its folder tasks";
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		if (was_denied(segment->list) || was_denied(segment->retries))
+			return was_denied(segment->list) ? "a folder below tasks" : "a folder below retry";
+	return NULL;
+}
+
+const char *
+unreadable_told(const struct tree *tree, const char *name)
+{
+	for (int i = 0; i < tree->leads.known_count; i++)
+		if (tree->leads.known[i].as == KNOWN_UNREADABLE && strcmp(tree->leads.known[i].of, name) == 0)
+			return tree->leads.known[i].text;
+	return NULL;
+}
+
+const char *
+unreadable_of_task(const struct tree *tree, const struct task *task)
+{
+	const char *queue = task->segment->queue->name, *told = unreadable_told(tree, UNREADABLE_ALL);
+	char name[QUEUE_NAME_MAX + sizeof ".4294967295." + TOKEN_MAX];
+
+	told = told ? told : unreadable_told(tree, queue);
+	snprintf(name, sizeof name, "%s.%u", queue, (unsigned)task->segment->seg);
+	told = told ? told : unreadable_told(tree, name);
+	snprintf(name, sizeof name, "%s.%u.%s", queue, (unsigned)task->segment->seg, task->token);
+	return told ? told : unreadable_told(tree, name);
+}

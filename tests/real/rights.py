@@ -1,0 +1,81 @@
+#!/usr/bin/python3
+"""Somebody has taken the right to read away from a part of the tree. Nobody concludes anything from what he cannot see, the leader says
+what it cannot read, and one that can takes over."""
+import json
+import os
+import sys
+import unittest
+
+import stories
+from stories import QUEUE, ROOT, Cluster
+
+KEY = "x:secret"
+
+
+class Rights(unittest.TestCase):
+    def close(self, cluster, path):
+        """Only who has the key may read it. The options that bring the key."""
+        from kazoo.security import make_acl, make_digest_acl
+        with open(os.open(cluster.folder + "/key", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
+            file.write("digest:%s\n" % KEY)
+        cluster.client.add_auth("digest", KEY)
+        cluster.client.set_acls(path, [make_acl("world", "anyone", write=True, create=True, delete=True, admin=True),
+                                       make_digest_acl(*KEY.split(":"), all=True)])
+        return "--auth-file=%s/key" % cluster.folder
+
+    def errors(self, cluster, *options):
+        items = json.loads(cluster.zkq("doctor", "--json", *options).stdout)["items"]
+        return ["%s: %s" % (item["what"], item["value"]) for item in items if item["level"] == "error"]
+
+    def explained(self, cluster, task, *options):
+        cluster.wait(lambda: "(Unreadable)" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")
+        return cluster.zkq("explain", task, *options).stdout
+
+    def test_folder_of_a_worker(self):
+        with Cluster() as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            first.terminate()
+            folder = "assign/" + cluster.children(ROOT + "/assign")[0]
+            key = self.close(cluster, ROOT + "/" + folder)
+            task, = cluster.submit("true")
+            for words in ("status",), ("queue", "list"), ("explain", task):
+                self.assertEqual(cluster.zkq(*words).returncode, 77, words)
+            self.assertIn(folder + ": cannot be read", self.errors(cluster)[0])
+            cluster.dispatcher("d1")
+            self.assertIn("must be able to read " + folder, self.explained(cluster, task, key))
+            self.assertRegex(self.errors(cluster, key)[0], "d1 on .* leads, but cannot read " + folder)
+            second = cluster.dispatcher("d2", extra=[key])
+            cluster.wait(lambda: "has taken over" in second.log(), 30, "the one with the key leads")
+
+    def test_record_of_a_paused_queue(self):
+        with Cluster() as cluster:
+            first = cluster.dispatcher("d1")
+            cluster.worker("w1", queues="default,other")
+            cluster.ready(1)
+            self.assertEqual([cluster.zkq("queue", *words).returncode for words in (("create", "other"), ("pause", "default"))], [0, 0])
+            task, = cluster.submit("true")
+            first.terminate()
+            key = self.close(cluster, QUEUE)
+            cluster.dispatcher("d1")
+            cluster.submit("-Q", "other", "--wait", "true")
+            self.assertIn("must be able to read queue default: its record", self.explained(cluster, task, key))
+            self.assertEqual(cluster.state(task), "waiting")
+            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* you may not read its record")
+            self.assertIn("you may not read its record", cluster.zkq("status").stderr)
+            self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
+
+    def test_znode_of_a_task(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            task, = cluster.submit("true")
+            key = self.close(cluster, "%s/tasks/0/%s" % (QUEUE, cluster.live()[0]))
+            cluster.worker("w1")
+            self.assertIn("must be able to read a znode of task " + task, self.explained(cluster, task, key))
+            self.assertIn("cannot read a znode of task " + task, self.errors(cluster)[0])
+
+
+if __name__ == "__main__":
+    sys.exit(stories.main(__name__))
