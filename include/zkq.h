@@ -714,6 +714,7 @@ struct zkq_queue_info {
 	const char *policy;		/* how workers are chosen for its tasks: "pack" ... (zkq-queue(1)) */
 	const char *unreadable;		/* a part that this handle may not read, "its record": then what is told of the queue is
 					 * incomplete; NULL = none */
+	int64_t blocked, delayed;	/* of those that wait: for other tasks, and for a time */
 };
 /* Calls back for each, by name. done may be NULL. Costs a listing for each segment. */
 int zkq_queues(struct zkq *handle, zkq_queue_fn *callback, zkq_done_fn *done, void *context);

@@ -52,6 +52,8 @@ queue_add_json(struct jsonout *json, const struct zkq_queue_info *info)
 	jsonout_string(json, "reason", info->reason);
 	jsonout_number(json, "waiting", info->waiting);
 	jsonout_number(json, "held", info->held);
+	jsonout_number(json, "blocked", info->blocked);
+	jsonout_number(json, "delayed", info->delayed);
 	jsonout_number(json, "running", info->running);
 	jsonout_number(json, "inbox", info->inbox);
 	jsonout_number(json, "results", info->results);

@@ -47,7 +47,7 @@ static struct {
 	struct zkq_list_counts ended;
 	char leader[96];
 	int dispatchers, workers, draining, lost;
-	int64_t waiting, held, running, results, dead, inbox;
+	int64_t waiting, blocked, delayed, held, running, results, dead, inbox;
 	struct {
 		int count, paused, overdue, read;
 		int64_t next_ms;	/* 0 = none */
@@ -181,6 +181,8 @@ status_take_queue(void *context, const struct zkq_queue_info *info)
 	if (info->unreadable)
 		cli_say("queue %s: you may not read %s, so not all of its tasks may be shown and counted", info->name, info->unreadable);
 	state.waiting += info->waiting;
+	state.blocked += info->blocked;
+	state.delayed += info->delayed;
 	state.held += info->held;
 	state.running += info->running;
 	state.results += info->results;
@@ -273,7 +275,7 @@ failures(char *text, size_t size)
 
 	if (counts->partial && counts->matching)
 		snprintf(text, size, ", at least %d failed in the last hour (%d results looked at)", counts->matching, counts->looked);
-	else if (counts->partial)
+	else if (counts->partial && state.results + state.dead > 0)
 		snprintf(text, size, ", no failure among %d of the newest results", counts->looked);
 	else if (counts->matching)
 		snprintf(text, size, ", %d failed in the last hour", counts->matching);
@@ -304,9 +306,13 @@ status_print_schedules(void)
 static void
 print_summary(void)
 {
-	char leader[200], held[64] = "", inbox[64] = "", dead[64] = "", more[96] = "", failed[96] = "";
+	char leader[200], later[96] = "", held[64] = "", inbox[64] = "", dead[64] = "", more[96] = "", failed[96] = "";
 
 	terminal_safe(state.leader, strlen(state.leader), leader, sizeof leader);
+	if (state.blocked && state.delayed)
+		snprintf(later, sizeof later, " (%lld blocked, %lld delayed)", (long long)state.blocked, (long long)state.delayed);
+	else if (state.blocked || state.delayed)
+		snprintf(later, sizeof later, " (%lld %s)", (long long)(state.blocked + state.delayed), state.blocked ? "blocked" : "delayed");
 	if (state.held > 0)
 		snprintf(held, sizeof held, ", %lld held", (long long)state.held);
 	if (state.inbox > 0)
@@ -315,8 +321,8 @@ print_summary(void)
 		failures(failed, sizeof failed);
 	if (state.dead > 0)
 		snprintf(dead, sizeof dead, ", %lld dead letter%s", (long long)state.dead, state.dead == 1 ? "" : "s");
-	printf("%s%lld waiting%s, %lld running%s%s, %lld result%s kept%s.\n", state.shown ? "\n" : "",
-	    (long long)state.waiting, held, (long long)state.running, inbox, failed, (long long)state.results,
+	printf("%s%lld waiting%s%s, %lld running%s%s, %lld result%s kept%s.\n", state.shown ? "\n" : "",
+	    (long long)state.waiting, later, held, (long long)state.running, inbox, failed, (long long)state.results,
 	    state.results == 1 ? "" : "s", dead);
 	status_print_schedules();
 	if (state.draining || state.lost)

@@ -18,7 +18,7 @@
 struct queue_seen {
 	struct queue *queue;		/* of the tree */
 	const struct look_queue *record;
-	int64_t live, held, running, results, dead, inbox;
+	int64_t live, held, blocked, delayed, running, results, dead, inbox;
 	const struct task *oldest, *next;	/* next: the first of those that wait for a worker */
 	int64_t oldest_ctime_ms;
 	enum reason reason;		/* why next does */
@@ -60,6 +60,8 @@ count_task(struct queue_seen *seen, const struct task *task)
 
 	seen->live++;
 	seen->held += state == STATE_HELD;
+	seen->blocked += state == STATE_BLOCKED;
+	seen->delayed += state == STATE_DELAYED;
 	seen->running += state == STATE_RUNNING || state == STATE_STOPPING;
 	if (!seen->oldest || comes_before(task, seen->oldest))
 		seen->oldest = task;
@@ -212,6 +214,7 @@ give_queue(const struct query *query, const struct queue_seen *seen)
 	const struct rec_queue *conf = &seen->record->conf;
 	struct zkq_queue_info info = { .name = queue->name, .results = seen->results, .dead = seen->dead, .inbox = seen->inbox,
 		.waiting = seen->live - seen->running - seen->held, .running = seen->running, .held = seen->held,
+		.blocked = seen->blocked, .delayed = seen->delayed,
 		.deleting = conf->deleting, .oldest_ms = -1, .json = seen->record->json, .weight = queue->round.weight,
 		.limit = queue->round.limit,
 		.policy = policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT),

@@ -56,7 +56,7 @@ class Later(unittest.TestCase):
             top, = cluster.submit("--hold", "--shell=kill -9 %d" % cluster.leader_pid())
             left, right = submit("side", "--after=" + top), submit("side", "--after=" + top)
             bottom, rescue = submit("bottom", "--after=%s,%s" % (left, right)), submit("rescue", "--after-fail=" + left, "--in=1h")
-            self.assertIn("(Dependency) on " + top, cluster.zkq("status").stdout)
+            self.assertRegex(cluster.zkq("status").stdout, r"(?s)\(Dependency\) on %s.*4 waiting \(4 blocked\), 1 held" % top)
             told = cluster.zkq("explain", rescue).stdout
             self.assertIn("Starts    not before ", told)
             self.assertIn("%s must fail; it waits in turn, in the end for %s, which is held" % (left, top), told)

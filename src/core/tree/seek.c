@@ -10,6 +10,8 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
+#define FOUND_MAX 2000	/* in one step: a new leader needs 0.1 s for 100,000, and other tasks are not to wait for that */
+
 /*
  * The result lies in done or in dead, and goes from there to done when somebody retries it. So done is looked at twice. If nothing
  * is left, it was removed by retention, or there was no such task.
@@ -101,9 +103,16 @@ void
 seek_run(struct tree *tree)
 {
 	struct awaited *awaited, *next;
+	int found = 0;
 
 	if (!tree->ready)
 		return;		/* there may be many, and nothing is settled before that */
-	DL_FOREACH_SAFE(tree->awaited_new, awaited, next)
+	DL_FOREACH_SAFE(tree->awaited_new, awaited, next) {
+		if (found == FOUND_MAX) {
+			plan_wake(tree->plan, tree->now_ms + 1);
+			return;
+		}
 		seek_task(tree, awaited);
+		found += awaited->phase != AWAITED_NEW;
+	}
 }
