@@ -97,10 +97,6 @@ check_leader(const struct judge *judge)
 		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", TEXT(judge,
 		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher %s; if it runs: journalctl -u zkq-dispatcher",
 		    daemon_options(judge)), "nobody leads: tasks wait");
-	else if (facts->leader_unreadable)
-		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", "its log tells more; give it the key, or mend the rights: zkq admin secure",
-		    "%s on %s leads, but cannot read %s: tasks wait", facts->leader, facts->leader_host ? facts->leader_host : "?",
-		    facts->leader_unreadable);
 	else if (facts->stalled)
 		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", TEXT(judge,
 		    "restart it on %s: systemctl restart zkq-dispatcher; why it stands still may be in journalctl -u zkq-dispatcher",
@@ -108,6 +104,10 @@ check_leader(const struct judge *judge)
 		    "%s on %s leads, but has assigned nothing for %s: %d%s task%s could start, %s for example", facts->leader,
 		    facts->leader_host ? facts->leader_host : "?", judge_seconds(judge, facts->stalled_ms), facts->stalled,
 		    facts->stalled == STALLED_MAX ? " or more" : "", facts->stalled == 1 ? "" : "s", facts->stalled_id);
+	else if (facts->leader_unreadable)
+		judge_say(judge, ZKQ_LEVEL_ERROR, "dispatcher", "its log tells more; give it the key, or mend the rights: zkq admin secure",
+		    "%s on %s leads, but cannot read %s: tasks wait", facts->leader, facts->leader_host ? facts->leader_host : "?",
+		    facts->leader_unreadable);
 	else if (facts->candidates == 1)
 		judge_say(judge, ZKQ_LEVEL_NOTE, "dispatcher",
 		    "start a second one on another host: it takes over when this one fails",

@@ -333,6 +333,15 @@ doctor_take_schedule(void *context, const struct zkq_schedule_info *info)
 	arena_free(&arena);
 }
 
+/* A queue that may not be read is a finding by itself. */
+static int
+ask_schedules(struct doctor *doctor, int64_t deadline)
+{
+	int error = zkq_schedules_wait(doctor->handle, NULL, NULL, -1, left_of(deadline), doctor_take_schedule, doctor);
+
+	return error == ZKQ_ENOAUTH ? ZKQ_OK : error;
+}
+
 /* If there is no time for that, it stays unknown. */
 static int
 ask_stalled(struct doctor *doctor, int64_t deadline)
@@ -367,7 +376,7 @@ ask_cluster(struct doctor *doctor, int64_t deadline)
 	if (error == ZKQ_OK)
 		error = ask_waiting(doctor, deadline);
 	if (error == ZKQ_OK)
-		error = zkq_schedules_wait(handle, NULL, NULL, -1, left_of(deadline), doctor_take_schedule, doctor);
+		error = ask_schedules(doctor, deadline);
 	return error == ZKQ_OK && doctor->facts.leader ? ask_stalled(doctor, deadline) : error;
 }
 

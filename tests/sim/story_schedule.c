@@ -224,6 +224,30 @@ START_TEST(late_ones_in_turn)
 }
 END_TEST
 
+/* Somebody pauses it for a moment while the first of them runs: he wants no more. */
+START_TEST(late_ones_are_paused)
+{
+	begin(EVERY_10_S ",\"catch_up\":\"all\"}");
+	struct cluster *cluster = story_cluster(story);
+
+	until_made(1);
+	story_run_ms(story, 2000);
+	for (int i = 0; i < cluster->conf.dispatchers; i++)
+		actor_kill(cluster->actors[i]);
+	story_run_ms(story, 59000);
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 8 * SECOND_US;
+	for (int i = 0; i < cluster->conf.dispatchers; i++)
+		actor_start(cluster->actors[i]);
+	until_made(2);
+	story_run_ms(story, 1000);
+	person_make(cluster, SIM_ROOT "/queues/default/schedules/s.paused", "");
+	story_run_ms(story, 2000);
+	ck_assert_int_ge(cursor().skipped, 5);
+	person_delete(cluster, SIM_ROOT "/queues/default/schedules/s.paused");
+	end();
+}
+END_TEST
+
 static void
 keep_done(void *context, const struct schedule_view *view)
 {
@@ -378,6 +402,7 @@ story_schedule(void)
 	tcase_add_loop_test(tcase, the_next_one_waits, 0, 2);
 	tcase_add_test(tcase, the_one_that_waits_ends_first);
 	tcase_add_test(tcase, late_ones_in_turn);
+	tcase_add_test(tcase, late_ones_are_paused);
 	tcase_add_test(tcase, last_done);
 	tcase_add_test(tcase, overdue_when_nothing_is_done);
 	tcase_add_test(tcase, clock_leaps);

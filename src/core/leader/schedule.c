@@ -38,7 +38,7 @@ struct schedule {
 	struct queue *queue;
 	bool listed, paused;		/* in the last listing */
 	bool said;			/* what is wrong with it */
-	bool waits;			/* for the end of its last task: nothing need be read before that */
+	struct task_id waits;		/* a late instant waits for its end: nothing need be read before that; token "" = none */
 	bool asked;			/* somebody else asks something of the task that is to be replaced */
 	struct read *record, *cursor;
 	struct read *pause;		/* NULL = it was never paused */
@@ -62,7 +62,6 @@ struct schedule {
 	/* when a task was last done: each round goes on with one of them */
 	struct task_id followed;	/* token "" = what became of the last one is known */
 	struct read *result;		/* of that one */
-	bool tell;			/* the cursor is to say so */
 	int64_t created_ms, done_ms;	/* on the servers' clock; done_ms 0 = none yet, as far as is known */
 	int64_t overdue_ms;		/* schedule_overdue_ms(); 0 = its record cannot be used */
 };
@@ -97,7 +96,7 @@ put(struct schedule *schedule, int64_t look_ms)
 		schedules->looks--;
 	arena_free(&schedule->arena);
 	schedule->look = LOOK_WAITS;
-	schedule->waits = false;
+	schedule->waits.token[0] = '\0';
 	schedule->look_ms = look_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, by_time);
 }
@@ -226,7 +225,6 @@ send(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *rep
 		return;
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
-	schedule->tell = false;
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
 	if (schedule->cursor_version < 0)
 		txn_create(txn, node, &cursor);
@@ -355,15 +353,17 @@ decide(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *r
 		if (instants.wrong || instants.lives)
 			instant_decide(&d->plan->arena, &instants, &decided);
 	}
+	decided.changed |= decided.cursor.done_ms != schedule->done_ms;
 	decided.cursor.done_ms = schedule->done_ms;
 	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
 	schedule->ahead_ms = !decided.ahead ? 0 : schedule->ahead_ms ? schedule->ahead_ms : d->now_ms;
-	if (decided.changed || schedule->tell) {
+	if (decided.changed) {
 		send(d, schedule, reply, &decided);
 		return;
 	}
+	const struct task_id waits = decided.waits ? *instants.lives : (struct task_id){ 0 };
 	put_at(d, schedule, decided.next_ms);
-	schedule->waits = decided.waits;
+	schedule->waits = waits;
 }
 
 /* ---- one that somebody has removed ---- */
@@ -494,11 +494,13 @@ look_at_pause(struct dispatcher *d, struct schedule *schedule)
 static void
 look(struct dispatcher *d, struct schedule *schedule)
 {
-	const struct segment *segment = segment_find(schedule->queue, schedule->made.seg);
+	const struct task_id waits = schedule->waits;
+	const struct segment *segment = waits.token[0] ? segment_find(schedule->queue, waits.seg) : NULL;
+	const bool just_paused = schedule->paused && !schedule->paused_ms;
 
-	if (schedule->waits && segment && segment_by_token(segment, schedule->made.token)) {
+	if (segment && segment_by_token(segment, waits.token) && !just_paused) {
 		put(schedule, d->now_ms + INSTANT_TURN_MS);
-		schedule->waits = true;
+		schedule->waits = waits;
 		return;
 	}
 	if (schedule->paused)
@@ -527,7 +529,6 @@ result_told(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	schedule->done_ms = reply->stat.ctime_ms;
 	if (schedule->look != LOOK_WAITS || schedule->look_ms < tree->now_ms + TELL_MS)
 		return;
-	schedule->tell = true;
 	put(schedule, tree->now_ms);
 }
 

@@ -10,12 +10,8 @@
 static enum dispatcher_role
 role_of(const struct dispatcher *d)
 {
-	bool reading = !d->tree->workers_ready || !d->tree->queues_listed;
-
-	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-		reading = reading || !(queue->ready || queue->gone || queue->deleted || queue->broken != RC_OK);
 	if (d->standing == STAND_LEADING)
-		return reading ? ROLE_TAKING_OVER : ROLE_LEADER;
+		return tree_is_reading(d->tree) ? ROLE_TAKING_OVER : ROLE_LEADER;
 	if (d->standing == STAND_BEHIND || d->standing == STAND_RANK || d->standing == STAND_OWN)
 		return ROLE_CANDIDATE;
 	return ROLE_NONE;

@@ -142,14 +142,20 @@ tree_look_again(struct tree *tree)
 	plan_wake(tree->plan, tree->look_ms);
 }
 
+bool
+tree_is_reading(const struct tree *tree)
+{
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+		if (!queue->ready && !queue->gone && !queue->deleted && queue->broken == RC_OK && !unreadable_part(tree, queue))
+			return true;
+	return !tree->workers_ready || !tree->queues_listed;
+}
+
 static void
 check_ready(struct tree *tree)
 {
-	if (tree->ready || !tree->workers_ready || !tree->queues_listed)
+	if (tree->ready || tree_is_reading(tree))
 		return;
-	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		if (!queue->ready && !queue->gone && !queue->deleted && queue->broken == RC_OK && !unreadable_part(tree, queue))
-			return;
 	tree->ready = true;
 	tree->ready_ms = tree->now_ms;
 }

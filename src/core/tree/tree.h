@@ -130,6 +130,8 @@ void tree_stop(struct tree *tree);
 void tree_reconnected(struct tree *tree);
 /* A watch has fired. */
 void tree_notify(struct tree *tree, const struct node *node);
+/* Whether workers or a queue are still being read for the first time; not what cannot be read. */
+bool tree_is_reading(const struct tree *tree);
 /* At the end of a step: what is due by time. Reads go out in read_run(). */
 void tree_run(struct tree *tree);
 
