@@ -384,6 +384,72 @@ START_TEST(clocks_are_changed)
 }
 END_TEST
 
+static void
+set_in_berlin(const char *name, const char *times, struct rng *rng)
+{
+	char json[250];
+
+	snprintf(json, sizeof json, "{\"v\":1,\"times\":\"%s\",\"zone\":\"Europe/Berlin\",\"rule\":\"CET-1CEST,M3.5.0,M10.5.0/3\","
+	    "\"overlap\":\"%s\",\"catch_up\":\"%s\",\"task\":{\"argv\":[\"true\"]}}", times,
+	    overlap_word((enum overlap)rng_below(rng, OVERLAPS)), catch_up_word((enum catch_up)rng_below(rng, CATCH_UPS)));
+	person_schedule(story_cluster(story), name, json);
+}
+
+/* The same nights from 23:20 to 03:20 UTC. Each ten minutes the leader dies at the very second, the servers' clock leaps, and
+ * somebody changes, pauses or resumes a schedule. Whatever becomes of the instants: there are as many as the calendar has. */
+START_TEST(clocks_are_changed_in_a_storm)
+{
+	static const struct { const char *name, *times; int64_t instants; } rows[] = {
+		{ "a", "30 2 * * *", 1 }, { "b", "*/10 * * * *", 24 },
+		{ "c", "0 1-3 * * *", 2 },	/* in spring 01:00, and 02:00 together with 03:00; in autumn the first 02:00, and 03:00 */
+	};
+	const int64_t from_ms = (_i % 2 ? 1824942000000 : 1806193200000) - 3600000, until_ms = from_ms + 4 * 3600000;
+	char path[100];
+	struct rng rng;
+
+	rng_seed(&rng, 1 + (uint64_t)_i);
+	begin("{\"v\":1,\"times\":\"@yearly\",\"removed\":true,\"task\":{\"argv\":[\"true\"]}}");
+	struct cluster *cluster = story_cluster(story);
+	struct ensemble *ensemble = cluster->ensemble;
+	invariant_jumped(cluster->invariant);
+	ensemble_jump(ensemble, from_ms - ensemble_time_ms(ensemble));
+	for (int i = 0; i < cluster->conf.dispatchers; i++) {
+		actor_kill(cluster->actors[i]);
+		actor_start(cluster->actors[i]);
+	}
+	story_run_ms(story, 20000);
+	for (int i = 0; i < 3; i++)
+		set_in_berlin(rows[i].name, rows[i].times, &rng);
+	while (ensemble_time_ms(ensemble) < until_ms) {
+		const int one = (int)rng_below(&rng, 3);
+
+		story_run_ms(story, 600000 - ensemble_time_ms(ensemble) % 600000 + (int64_t)rng_below(&rng, 20));
+		struct actor *leader = cluster_leader(cluster);
+		ck_assert_ptr_nonnull(leader);
+		actor_kill(leader);
+		story_run_ms(story, 1000 + (int64_t)rng_below(&rng, 20000));
+		actor_start(leader);
+		snprintf(path, sizeof path, SIM_ROOT "/queues/default/schedules/%s.paused", rows[one].name);
+		if (rng_below(&rng, 2))
+			set_in_berlin(rows[one].name, rows[one].times, &rng);
+		else if (tree_find(ensemble_tree(ensemble), path))
+			person_delete(cluster, path);
+		else
+			person_make(cluster, path, "");
+		if (ensemble_time_ms(ensemble) < until_ms - 3600000)	/* by up to 25 minutes: over instants, or back before them */
+			ensemble_jump(ensemble, (int64_t)rng_below(&rng, 3000000) - 1500000);
+		story_run_ms(story, 90000);
+	}
+	for (int i = 0; i < 3; i++) {
+		const struct rec_cursor one = instants_cursor(ensemble_tree(ensemble), SIM_ROOT, rows[i].name);
+
+		ck_assert_int_eq(one.made + one.skipped + one.missed, rows[i].instants);
+		person_schedule(cluster, rows[i].name, EVERY_10_S ",\"removed\":true}");
+	}
+	end();
+}
+END_TEST
+
 Suite *story_schedule(void);
 
 Suite *
@@ -407,6 +473,7 @@ story_schedule(void)
 	tcase_add_test(tcase, overdue_when_nothing_is_done);
 	tcase_add_test(tcase, clock_leaps);
 	tcase_add_loop_test(tcase, clocks_are_changed, 0, 4);
+	tcase_add_loop_test(tcase, clocks_are_changed_in_a_storm, 0, 8);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }
