@@ -167,6 +167,39 @@ START_TEST(nobody_waits_behind_a_long_one)
 }
 END_TEST
 
+static void
+no_segments_yet(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)context;
+	if (actor && actor_kind(actor) == ACTOR_DISPATCHER && request->kind == REQ_LIST && request->node.kind == NODE_TASKS)
+		*mishap = (struct mishap){ .kind = MISHAP_REFUSED, .rc = RC_OTHER, .failed_op = -1 };
+}
+
+/* The next leader has read a segment ahead. It finds a claim of a task in it, and that is given back before it takes up the segment. */
+START_TEST(given_back_while_the_next_one_takes_over)
+{
+	struct cluster_conf conf;
+
+	story_conf(&conf);
+	conf.segment_size = 2;
+	struct story *story = story_one_ahead(&conf);
+	struct cluster *cluster = story_cluster(story);
+
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 5000;
+	user_submit(story_actor(story, "s1"), 1, false, PRIORITY_MIN, CLASS_EXCLUSIVE);	/* closes the segment of t42 */
+	story_run_ms(story, 35000);
+	cluster->on_request = no_segments_yet;
+	actor_kill(story_leader(story));
+	story_run_ms(story, 15000);
+	actor_stop(story_actor(story, "w1"));
+	story_run_ms(story, 1000);
+	cluster->on_request = NULL;
+	actor_start(story_actor(story, "w2"));
+	story_until(story, "w2: starts t42");
+	story_leave(story);
+}
+END_TEST
+
 Suite *story_bridge(void);
 
 Suite *
@@ -182,6 +215,7 @@ story_bridge(void)
 	tcase_add_test(tcase, a_pause_is_one);
 	tcase_add_test(tcase, a_worker_comes);
 	tcase_add_test(tcase, nobody_waits_behind_a_long_one);
+	tcase_add_test(tcase, given_back_while_the_next_one_takes_over);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -91,6 +91,15 @@ look_at_conditions(struct tree *tree, struct segment *segment)
 	}
 }
 
+/* Tasks that task_proceed() has left alone, as it was not known yet which ones have retry records. */
+static void
+proceed_unread(struct tree *tree, struct segment *segment)
+{
+	for (uint32_t i = 0; i < segment->task_count; i++)
+		if (segment->tasks[i]->phase == TASK_UNREAD)
+			task_proceed(tree, segment->tasks[i]);
+}
+
 /* Both of its first listings are there: its queue may be ready now. */
 static void
 been_read(struct segment *segment)
@@ -205,9 +214,7 @@ retries_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	segment->retries_listed = true;
 	read_free(tree, read);
 	segment->retries = NULL;
-	for (uint32_t i = 0; i < segment->task_count; i++)
-		if (segment->tasks[i]->phase == TASK_UNREAD)
-			task_proceed(tree, segment->tasks[i]);
+	proceed_unread(tree, segment);
 	been_read(segment);
 	segment_changed(tree, segment);
 }
@@ -228,6 +235,8 @@ listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 	if (!segment->retries_listed)
 		segment->retries = read_new(tree, REQ_LIST, segment_folder(segment, NODE_RETRY_SEG), REC_NONE, false,
 		    retries_listed, segment);
+	else
+		proceed_unread(tree, segment);	/* known by a claim that was given back meanwhile */
 	if (ahead && ahead->names.task_count && segment->list)
 		listing_take(tree, segment->list, &(struct zk_reply){ .stat = ahead->stat }, &ahead->names);
 	else
