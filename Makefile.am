@@ -912,7 +912,7 @@ tests_bench_load_CPPFLAGS = $(AM_CPPFLAGS) -DTHREADED
 tests_bench_load_LDADD = libzkq.la $(ZOOKEEPER_LIBS)
 tests_bench_load_LINK = $(zkq_LINK)
 tests_bench_stamp_SOURCES = tests/bench/stamp.c
-EXTRA_DIST += tests/bench/RESULTS.md tests/bench/arena.py tests/bench/parts.py tests/bench/run
+EXTRA_DIST += tests/bench/RESULTS.md tests/bench/arena.py tests/bench/large.py tests/bench/parts.py tests/bench/run
 
 if HAVE_CHECK
 check_PROGRAMS += tests/sim/test_lib

@@ -9,6 +9,7 @@ import tempfile
 import threading
 import time
 
+import large
 from arena import NOOP, STEP, Arena, order, processor_share, read_line, resident, stories, wait_until
 
 DEPTHS = 1000, 10000, 100000, 1000000     # so many tasks wait
@@ -302,5 +303,5 @@ def profile(table, quick):
 
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
-         "restart": restart, "width": width, "peers": peers, "profile": profile}
+         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width, "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all
