@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/instant.h"
 #include "tests/planted/planted.h"
 
 #define SCAN_EVERY_US (20 * SECOND_US)
@@ -12,6 +13,7 @@
  * three times its time. */
 #define DRAIN_US (8 * MINUTE_US)
 #define DRAIN_FACTOR 3
+#define INSTANT_REQUESTS 12	/* from one late instant to the next: to settle it, and to assign, start and end its task */
 #define TASK_COST_US 50000	/* besides its own time */
 
 /* ---- chance ---- */
@@ -225,6 +227,16 @@ patience_us(const struct chaos *chaos, int64_t left)
 	    (chaos->swarm.needs ? 1 : conf->slots * conf->workers);	/* in the worst case they run one after another */
 }
 
+/* Late instants of a schedule are settled one after the other, and the task of each may have to end first: then nothing overlaps. */
+static int64_t
+instant_us(const struct cluster_conf *conf)
+{
+	const int64_t request_us = 2 * conf->ensemble.latency_us + conf->ensemble.commit_us + conf->ensemble.lag_us;
+
+	return INSTANT_REQUESTS * request_us + INSTANT_TURN_MS * 1000 + DRAIN_FACTOR * (conf->task_max_us + TASK_COST_US) +
+	    20 * conf->task_max_us * conf->long_ppm / 1000000;
+}
+
 /* Liveness: nobody is restarted any more, and all that was accepted ends in time. */
 static bool
 drain(struct chaos *chaos)
@@ -233,12 +245,11 @@ drain(struct chaos *chaos)
 	int64_t most = 0, limit_us = INT64_MAX;
 
 	while (cluster->agenda.now_us < limit_us) {
-		/* The tasks of late instants may have to run one after the other. */
-		const int64_t left = cluster_left(cluster) + (int64_t)person_overdue(cluster) * cluster->conf.slots * cluster->conf.workers;
+		const int64_t late = person_overdue(cluster), left = cluster_left(cluster) + late;
 
 		if (limit_us == INT64_MAX || left > most) {
 			most = left;
-			limit_us = cluster->agenda.now_us + patience_us(chaos, left);
+			limit_us = cluster->agenda.now_us + patience_us(chaos, left) + late * instant_us(&chaos->swarm.conf);
 		}
 		if (chaos->swarm.children)
 			person_tidy(cluster);
