@@ -161,6 +161,8 @@ settle(struct dispatcher *d, struct txn **txn, struct conditions *conditions)
 	if (!hopeless)
 		return !find_one(conditions, is_met) || delete_met(d, txn, conditions);
 	const char *why = why_never(d, hopeless->awaited);
+	if (!why)
+		return false;	/* memory has run out */
 	task_end(d->tree, task, STATE_SKIPPED, why);
 	awaited_never(d->tree, task, why);
 	return true;
