@@ -258,7 +258,7 @@ list_all(struct zkq *handle, int most, bool for_ever)
 	error = error ? error : asked(zkq_dispatchers(handle, status_take_dispatcher, part_done, NULL));
 	state.error = state.error ? state.error : error;
 	/* Meanwhile the others go on. Whatever goes wrong here goes wrong there, too, or leaves out one line. */
-	if (error == ZKQ_OK && status_plain() && !worker)
+	if (error == ZKQ_OK && status_plain() && !worker && !chosen.brief && (settings.json || (!settings.quiet && !settings.no_header)))
 		zkq_schedules_wait(handle, choice.queue, NULL, SCHEDULES_READ, cli_left(), status_take_schedule, NULL);
 	while (state.left > 0 && (for_ever || !cli_over()))
 		cli_turn(handle, for_ever ? -1 : cli_left(), -1);
