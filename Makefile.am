@@ -1172,6 +1172,7 @@ EXTRA_DIST += \
 	tests/real/retries.py \
 	tests/real/dead.py \
 	tests/real/holds.py \
+	tests/real/failover.py \
 	tests/real/later.py \
 	tests/real/rights.py \
 	tests/real/commands.py \

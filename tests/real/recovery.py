@@ -16,7 +16,6 @@ import unittest
 import unittest.mock
 
 import stories
-from proxy import Forwarder
 from stories import ROOT, Cluster, Ledger
 
 BEAT = ('while :; do read up rest < /proc/uptime; echo "$ZKQ_FENCE" "$ZKQ_WORKER" "$up" >> "$1"; '
@@ -313,28 +312,6 @@ class Recovery(unittest.TestCase):
                 other.close()
             cluster.ready(1, 30)
             cluster.judge(ids + self.works(cluster), {"done"})
-
-    def test_sessions_not_restored(self):
-        """Servers as ClickHouse Keeper never go on with a session: after each cut all of ours are new, while the old ones live on.
-        Nobody waits for these: a new task starts within a second."""
-        cluster = Cluster(session_s=10, lost_after_s=30)
-        server, = cluster.ensemble.servers
-        with cluster, Forwarder((server.address, server.port), restores=False) as forwarder:
-            cluster.environment["ZKQ_ZK"] = forwarder.endpoint
-            cluster.dispatcher("d1", forwarder.endpoint)
-            cluster.dispatcher("d2", forwarder.endpoint)
-            cluster.worker("w1", hosts=forwarder.endpoint)
-            cluster.ready(1)
-            ids, waited = self.works(cluster), []
-            for _ in range(10):
-                forwarder.cut()
-                forwarder.forward()
-                begun = time.monotonic()
-                ids += cluster.submit("--wait", "true")
-                waited.append(time.monotonic() - begun)
-            print("  waited " + " ".join("%.2f" % one for one in waited))
-            self.assertLess(max(waited), 1)
-            cluster.judge(ids, {"done"})
 
     def in_namespace(self, script, command):
         """The command in a mount namespace of its own, in which the script has run."""

@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""How long nothing happens when a leader dies, its machine vanishes, or its session is not restored. These are promises in parts of a
+second: nothing else runs beside them."""
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+import unittest
+
+import stories
+from proxy import Forwarder
+from stories import Cluster, wall_ms
+
+RATE = 70       # tasks a second
+TASK = json.dumps({"argv": ["sleep", "0.05"]}) + "\n"
+
+
+class Failover(unittest.TestCase):
+    def stream_with_kills(self, dispatchers, kills=10):
+        """Tasks of 50 ms come all the time, and every two seconds the leader is killed. Its parent process starts another one at once;
+        the longest pause between two results after each kill, in seconds."""
+        with Cluster(session_s=10, lost_after_s=30) as cluster:
+            for number in range(dispatchers):
+                cluster.dispatcher("d%d" % (number + 1))
+            for name in ("w1", "w2"):
+                cluster.worker(name, 4)
+            cluster.ready(2)
+            killed, begun = [], time.monotonic()
+            with open(cluster.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
+                    cluster.program("zkq") + ["submit", "--file=-"], stdin=subprocess.PIPE, stdout=ids, text=True,
+                    env=cluster.environment, cwd=cluster.folder) as submit:
+                for count in range(RATE * 2 * (kills + 1)):
+                    submit.stdin.write(TASK)
+                    submit.stdin.flush()
+                    if count % (2 * RATE) == 2 * RATE - 1 and len(killed) < kills:
+                        os.kill(cluster.wait(cluster.leader_pid, 10, "a leader"), signal.SIGKILL)
+                        killed.append(wall_ms())
+                    time.sleep(max(0, begun + count / RATE - time.monotonic()))
+                submit.stdin.close()
+                self.assertEqual(submit.wait(30), 0)
+                ids.seek(0)
+                accepted = ids.read().split()
+            cluster.wait_ended(len(accepted), 60)
+            found = cluster.judge(accepted, {"done"})
+        ends = sorted(task.ended_ms for task in found.tasks.values())
+        pauses = []
+        for when, until in zip(killed, killed[1:] + [killed[-1] + 2000]):
+            near = [end for end in ends if when - 100 <= end <= until]
+            pauses.append(max(later - end for end, later in zip(near, near[1:])) / 1000)
+        print("  longest pauses with %d dispatchers: %s" % (dispatchers, " ".join("%.2f" % pause for pause in pauses)))
+        return pauses
+
+    @stories.needs_quick_skip
+    def test_nobody_misses_the_leader(self):
+        """Whether another dispatcher stands by or not."""
+        for dispatchers in (1, 2):
+            pauses = self.stream_with_kills(dispatchers)
+            self.assertLess(sorted(pauses)[len(pauses) * 9 // 10 - 1], 0.5)
+
+    def pause_without_a_leader(self, session_s, lost_after_s, count):
+        """The leader's machine vanishes while many tasks of 50 ms wait for two workers: nobody starts it again, and the next one leads
+        only when its session is over. The longest pause between two results, in seconds."""
+        with Cluster(session_s=session_s, lost_after_s=lost_after_s, tick_ms=500) as cluster:
+            cluster.dispatcher("d1")
+            cluster.dispatcher("d2")
+            for name in ("w1", "w2"):
+                cluster.worker(name, 1)
+            cluster.ready(2)
+            ids = cluster.submit_many([{"argv": ["sleep", "0.05"]}] * count)
+            cluster.wait(lambda: cluster.ended() >= 100, 60, "100 have ended")
+            killed, leader = wall_ms(), cluster.leader()
+            processes = (leader.process.pid, leader.pid)
+            for pid in processes:       # dead ones would be noticed by the other dispatcher, which runs on the same machine
+                os.kill(pid, signal.SIGSTOP)
+            cluster.wait_ended(count, 180)
+            for pid in processes:
+                os.kill(pid, signal.SIGCONT)
+            found = cluster.judge(ids, {"done"})
+        ends = sorted(task.ended_ms for task in found.tasks.values() if task.ended_ms >= killed - 1000)
+        pause = max(later - end for end, later in zip(ends, ends[1:])) / 1000
+        print("  longest pause with a session time-out of %d s: %.2f s" % (session_s, pause))
+        return pause
+
+    @stories.needs_quick_skip
+    def test_workers_bridge_the_loss_of_a_machine(self):
+        self.assertLess(self.pause_without_a_leader(4, 5, 1000), 1)
+
+    def test_sessions_not_restored(self):
+        """Servers as ClickHouse Keeper never go on with a session: after each cut all of ours are new, while the old ones live on.
+        Nobody waits for these: a new task starts within a second."""
+        cluster = Cluster(session_s=10, lost_after_s=30)
+        server, = cluster.ensemble.servers
+        with cluster, Forwarder((server.address, server.port), restores=False) as forwarder:
+            cluster.environment["ZKQ_ZK"] = forwarder.endpoint
+            cluster.dispatcher("d1", forwarder.endpoint)
+            cluster.dispatcher("d2", forwarder.endpoint)
+            cluster.worker("w1", hosts=forwarder.endpoint)
+            cluster.ready(1)
+            ids, waited = cluster.submit("--wait", "true"), []
+            for _ in range(10):
+                forwarder.cut()
+                forwarder.forward()
+                begun = time.monotonic()
+                ids += cluster.submit("--wait", "true")
+                waited.append(time.monotonic() - begun)
+            print("  waited " + " ".join("%.2f" % one for one in waited))
+            self.assertLess(max(waited), 1)
+            cluster.judge(ids, {"done"})
+
+
+if __name__ == "__main__":
+    sys.exit(stories.main(__name__))
