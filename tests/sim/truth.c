@@ -204,7 +204,11 @@ may_differ(const struct truth *truth)
 	for (int i = 0; i < truth->count; i++) {
 		const enum reason observer = truth->list[i].observer, leader = truth->list[i].leader;
 
-		if (observer != leader && (is_by_time(observer) || is_by_time(leader) || observer == REASON_SPREAD))
+		if (observer != leader && (is_by_time(observer) || is_by_time(leader)))
+			return true;
+		/* What the observer takes for kept out by its spread does not come before others, either. */
+		if (observer != leader && truth->lost_spread &&
+		    (observer == REASON_SPREAD || (observer == REASON_NO_SLOT && leader == REASON_PRIORITY)))
 			return true;
 		if (observer == REASON_FAILING || leader == REASON_FAILING)
 			return true;

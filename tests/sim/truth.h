@@ -29,6 +29,7 @@ struct truth {
 	int count, room;
 	bool led;		/* the leader has run a round; else it knows nothing of tasks that wait for a worker */
 	bool misled;		/* it knows a task that is not there: a person has deleted it */
+	bool lost_spread;	/* a lost worker has a task with a spread: only a leader may remember where that worker is */
 	struct observer *observer;	/* while it is asked: */
 	bool whole;			/* ... for observer, else for part */
 };

@@ -7,10 +7,13 @@
 #include "core/leader/leader.h"
 #include "core/observer.h"
 #include "core/planted.h"
+#include "core/tree/claim.h"
+#include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
+#include "core/tree/worker.h"
 
 typedef void each_fn(struct truth *truth, struct tree *tree, const struct task *task);
 
@@ -63,6 +66,8 @@ ask_observer(struct truth *truth, struct tree *tree, const struct task *task)
 	(void)tree;
 	for (const struct asked *asked = task->asked; asked; asked = asked->later)
 		truth->misled |= asked->request->own && asked->request->wanted.cancel;	/* too late: clocks differ a little */
+	if (task->phase == TASK_CLAIMED && task->aux.claim->worker->place.lost)
+		truth->lost_spread |= task->class->round.place.placing.spread_max > 0;
 	if (truth->whole)
 		said->observer = reason;
 	else if (said)		/* else somebody has deleted it while a worker has it: only its segment tells */
