@@ -342,18 +342,15 @@ take_others(const struct option_list *list, struct ids *ids)
 
 /* Their ids, separated by commas. */
 static int
-join_others(const struct ids *ids, const char **into)
+join_others(const struct ids *ids, char **into)
 {
-	char *all = NULL;
-
 	for (int i = 0; i < ids->count; i++) {
 		if (!cli_id_is_whole(ids->items[i]))
 			return cli_fail(EXIT_NO, "NotFound", ids->items[i], true, "%s: " CLI_NO_TASK, ids->items[i]);
-		char *longer = memory_print("%s%s%s", all ? all : "", all ? "," : "", ids->items[i]);
-		free(all);
-		all = longer;
+		char *longer = memory_print("%s%s%s", *into ? *into : "", *into ? "," : "", ids->items[i]);
+		free(*into);
+		*into = longer;
 	}
-	*into = all;
 	return 0;
 }
 
@@ -380,6 +377,7 @@ refuse_both_ends(const struct zkq_task *task)
 int
 task_find_others(struct zkq *handle, struct zkq_task *task)
 {
+	static char *lists[3];		/* the task borrows them until the process ends */
 	const char **into[] = { &task->after, &task->after_any, &task->after_fail };
 	int code = 0;
 
@@ -393,7 +391,8 @@ task_find_others(struct zkq *handle, struct zkq_task *task)
 		if (code == 0)
 			code = cli_find_ids(handle, &ids);
 		if (code == 0)
-			code = join_others(&ids, into[i]);
+			code = join_others(&ids, &lists[i]);
+		*into[i] = lists[i];
 		cli_ids_free(&ids);
 	}
 	return code ? code : refuse_both_ends(task);
