@@ -8,7 +8,7 @@ libbase_a_SOURCES = \
 	%D%/jsonout.c %D%/jsonout.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
-	%D%/memory.c %D%/memory.h \
+	%D%/memory.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
 	%D%/output.c %D%/output.h \
@@ -17,3 +17,5 @@ libbase_a_SOURCES = \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/trusted_path.c %D%/trusted_path.h
+# The zkq program does not link libcore.a.
+libbase_a_SOURCES += src/core/util/alloc.c

@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * memory.h: allocation for programs that end when memory runs out: commands, and daemons while they start.
- * Everything returned is to be freed with free().
- */
+/* memory.h: obsolete names for the functions of core/util/alloc.h. Delete this file with its last user. */
 #pragma once
 
-#include <stdarg.h>
-#include <stddef.h>
+#include "core/util/alloc.h"
 
-void *memory_new(size_t size);                                /* zeroed; size 0 gives one byte */
-void *memory_resize(void *memory, size_t count, size_t size); /* count * size bytes, overflow checked */
-char *memory_string(const char *text);                        /* NULL stays NULL */
-char *memory_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
-char *memory_vprint(const char *format, va_list list) __attribute__((format(printf, 1, 0)));
+#define memory_new(size) xcalloc(1, size)
+#define memory_resize xreallocarray
+#define memory_string xstrdup
+#define memory_print xasprintf
+#define memory_vprint xvasprintf

@@ -10,6 +10,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
+#include "core/util/alloc.h"
 #include "io/loop.h"
 #include "io/self.h"
 
@@ -111,6 +112,13 @@ const struct option_row daemon_common_rows[] = {
 	{ 0 },
 };
 
+static void
+on_out_of_memory(void)
+{
+	log_error("out of memory");
+	exit(EXIT_SYSTEM);
+}
+
 /* Else libevent writes to stderr by itself, and may wait there. */
 static void
 on_libevent(bool fatal, const char *text)
@@ -144,6 +152,7 @@ daemon_options_parse(const struct options *command, int argc, char **argv)
 	}
 	log_open(command->program, LEVEL_INFO);
 	loop_on_trouble(on_libevent);
+	out_of_memory_set_handler(on_out_of_memory);
 	set_log();
 	return -1;
 }

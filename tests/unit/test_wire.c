@@ -246,7 +246,7 @@ START_TEST(refusals_are_named)
 }
 END_TEST
 
-START_TEST(out_of_memory)
+START_TEST(no_memory)
 {
 	struct zk_request request = { .kind = REQ_EXISTS, .node = node_plain(NODE_ROOT) };
 	struct raw_reply raw = { .rc = RC_OK, .failed_op = -1 };
@@ -270,7 +270,7 @@ main(void)
 	tcase_add_test(cases, replies_to_list);
 	tcase_add_test(cases, replies_to_multi);
 	tcase_add_test(cases, refusals_are_named);
-	tcase_add_test(cases, out_of_memory);
+	tcase_add_test(cases, no_memory);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

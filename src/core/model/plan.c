@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/limits.h"
+#include "core/util/alloc.h"
 
 const char *
 rc_word(enum rc rc)
@@ -60,15 +61,8 @@ struct effect *
 plan_effect(struct plan *plan, enum effect_kind kind)
 {
 	if (plan->count == plan->room) {
-		int room = plan->room ? plan->room * 2 : 16;
-		struct effect *effects = realloc(plan->effects, (size_t)room * sizeof *effects);
-
-		if (!effects) {
-			plan->failed = true;
-			return NULL;
-		}
-		plan->effects = effects;
-		plan->room = room;
+		plan->room = plan->room ? plan->room * 2 : 16;
+		plan->effects = xreallocarray(plan->effects, (size_t)plan->room, sizeof *plan->effects);
 	}
 	struct effect *effect = &plan->effects[plan->count++];
 	memset(effect, 0, sizeof *effect);
@@ -88,28 +82,17 @@ plan_note(struct plan *plan, enum note_level level, const char *format, ...)
 	vsnprintf(text, sizeof text, format, list);
 	va_end(list);
 	struct effect *effect = plan_effect(plan, FX_NOTE);
-	if (!effect)
-		return;
 	effect->note.level = level;
 	effect->note.text = arena_string(&plan->arena, text);
-	if (!effect->note.text) {
-		plan->failed = true;
-		plan->count--;
-	}
 }
 
 /* Makes the plan the owner of the node's text. */
-static bool
+static void
 plan_keep(struct plan *plan, struct node *node)
 {
 	const char **text = node->kind == NODE_CONDITION ? &node->condition.text : &node->text;
 
-	if (!*text)
-		return true;
 	*text = arena_string(&plan->arena, *text);
-	if (!*text)
-		plan->failed = true;
-	return *text != NULL;
 }
 
 static struct zk_request *
@@ -117,17 +100,12 @@ add_request(struct plan *plan, enum zk_request_kind kind, uint32_t tag, uint64_t
 {
 	struct effect *effect = plan_effect(plan, FX_REQUEST);
 
-	if (!effect)
-		return NULL;
 	effect->request.kind = kind;
 	effect->request.tag = tag;
 	effect->request.arg = arg;
 	if (node) {
 		effect->request.node = *node;
-		if (!plan_keep(plan, &effect->request.node)) {
-			plan->count--;
-			return NULL;
-		}
+		plan_keep(plan, &effect->request.node);
 	}
 	return &effect->request;
 }
@@ -137,10 +115,8 @@ plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum r
 {
 	struct zk_request *request = add_request(plan, REQ_GET, tag, arg, &node);
 
-	if (request) {
-		request->record_kind = kind;
-		request->watch = watch;
-	}
+	request->record_kind = kind;
+	request->watch = watch;
 }
 
 void
@@ -148,8 +124,7 @@ plan_list(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool 
 {
 	struct zk_request *request = add_request(plan, REQ_LIST, tag, arg, &node);
 
-	if (request)
-		request->watch = watch;
+	request->watch = watch;
 }
 
 void
@@ -157,8 +132,7 @@ plan_exists(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, boo
 {
 	struct zk_request *request = add_request(plan, REQ_EXISTS, tag, arg, &node);
 
-	if (request)
-		request->watch = watch;
+	request->watch = watch;
 }
 
 void
@@ -172,10 +146,6 @@ plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg)
 {
 	struct zk_request *multi = add_request(plan, REQ_MULTI, tag, arg, NULL);
 
-	if (!multi) {
-		multi = &plan->unsent;
-		memset(multi, 0, sizeof *multi);
-	}
 	multi->name = name;
 	multi->item = -1;
 	return multi;
@@ -191,10 +161,6 @@ add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const str
 		size_t room = count ? (size_t)count * 2 : 8;
 		struct op *ops = arena_alloc(&plan->arena, room * sizeof *ops);
 
-		if (!ops) {
-			plan->failed = true;
-			return NULL;
-		}
 		if (count)
 			memcpy(ops, multi->ops, (size_t)count * sizeof *ops);
 		multi->ops = ops;
@@ -203,8 +169,7 @@ add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const str
 	op->kind = kind;
 	op->node = *node;
 	op->item = multi->item;
-	if (!plan_keep(plan, &op->node))
-		return NULL;
+	plan_keep(plan, &op->node);
 	multi->op_count++;
 	return op;
 }
@@ -234,8 +199,6 @@ add_check(struct plan *plan, struct zk_request *multi, struct node node, int32_t
 {
 	struct op *op = add_op(plan, multi, OP_CHECK, &node);
 
-	if (!op)
-		return -1;
 	op->version = version;
 	return multi->op_count - 1;
 }
@@ -250,17 +213,10 @@ used_size(const struct record *record)
 	return record->kind == REC_RESULT ? offsetof(struct record, result) + sizeof record->result : sizeof *record;
 }
 
-/* False when memory runs out. */
-static bool
-copy_record(struct plan *plan, struct op *op, const struct record *record)
+static const struct record *
+copy_record(struct plan *plan, const struct record *record)
 {
-	struct record *copy = record ? arena_alloc(&plan->arena, used_size(record)) : NULL;
-
-	if (copy)
-		memcpy(copy, record, used_size(record));
-	op->record = copy;
-	plan->failed |= record && !copy;
-	return !record || copy;
+	return record ? memcpy(arena_alloc(&plan->arena, used_size(record)), record, used_size(record)) : NULL;
 }
 
 int
@@ -268,10 +224,9 @@ add_create(struct plan *plan, struct zk_request *multi, struct node node, int fl
 {
 	struct op *op = add_op(plan, multi, OP_CREATE, &node);
 
-	if (!op)
-		return -1;
 	op->flags = flags;
-	return copy_record(plan, op, record) ? multi->op_count - 1 : -1;
+	op->record = copy_record(plan, record);
+	return multi->op_count - 1;
 }
 
 int
@@ -279,10 +234,9 @@ add_set(struct plan *plan, struct zk_request *multi, struct node node, int32_t v
 {
 	struct op *op = add_op(plan, multi, OP_SET, &node);
 
-	if (!op)
-		return -1;
 	op->version = version;
-	return copy_record(plan, op, record) ? multi->op_count - 1 : -1;
+	op->record = copy_record(plan, record);
+	return multi->op_count - 1;
 }
 
 int
@@ -290,8 +244,6 @@ add_delete(struct plan *plan, struct zk_request *multi, struct node node, int32_
 {
 	struct op *op = add_op(plan, multi, OP_DELETE, &node);
 
-	if (!op)
-		return -1;
 	op->version = version;
 	return multi->op_count - 1;
 }

@@ -367,10 +367,9 @@ struct plan {
 	int count, room;
 	int64_t wake_ms; /* the next EV_TICK must not come later; NEVER = none wanted */
 	struct arena arena;
-	bool failed;              /* memory ran out: effects are missing. A daemon exits (71); libzkq reports it */
-	bool quiet;               /* set by the driver: nobody reads notes of NOTE_DEBUG */
-	bool mute;                /* ... nor any other */
-	struct zk_request unsent; /* stands in for a multi for which there was no memory */
+	bool failed; /* obsolete: do not test it */
+	bool quiet;  /* set by the driver: nobody reads notes of NOTE_DEBUG */
+	bool mute;   /* ... nor any other */
 };
 
 /* Empties the plan and sets wake_ms to NEVER. Called by the driver before each step. */
@@ -378,7 +377,7 @@ void plan_reset(struct plan *plan);
 void plan_free(struct plan *plan);
 /* Lowers wake_ms to at_ms. */
 void plan_wake(struct plan *plan, int64_t at_ms);
-/* Appends an effect, zeroed but for its kind; NULL when memory runs out. */
+/* Appends an effect, zeroed but for its kind. The pointer is valid until the next effect is appended. */
 struct effect *plan_effect(struct plan *plan, enum effect_kind kind);
 void plan_note(struct plan *plan, enum note_level level, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* What tells of each task: its arguments are made only when somebody reads it. */
@@ -397,12 +396,11 @@ void plan_exists(struct plan *plan, uint32_t tag, uint64_t arg, struct node node
 void plan_sync(struct plan *plan, uint32_t tag, uint64_t arg, struct node node);
 /*
  * Appends an empty multi for the transaction of that name in zkq-znodes(7); the add_* calls that follow put ops into
- * it. The pointer is valid until the next effect is appended, and never NULL: when memory has run out, what it points
- * to is not sent.
+ * it. The pointer is valid until the next effect is appended.
  */
 struct zk_request *plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg);
-/* Each appends one op and returns its index in the multi, or -1 when memory runs out. node.text is
- * copied. The record's strings are not: they must live as long as the plan (use plan->arena). */
+/* Each appends one op and returns its index in the multi. node.text is copied.
+ * The record's strings are not: they must live as long as the plan (use plan->arena). */
 int add_check(struct plan *plan, struct zk_request *multi, struct node node, int32_t version);
 int add_create(struct plan *plan, struct zk_request *multi, struct node node, int flags, const struct record *record);
 int add_set(struct plan *plan, struct zk_request *multi, struct node node, int32_t version,

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 #ifndef ARENA_BLOCK_SIZE
 #define ARENA_BLOCK_SIZE 16384 /* holds the plan of an ordinary step; 0 = each allocation has a block of its own */
 #endif
@@ -24,18 +26,12 @@ arena_alloc(struct arena *arena, size_t size)
 {
 	struct arena_block *block = arena->blocks;
 
-	if (size > SIZE_MAX / 2) {
-		arena->failed = true;
-		return NULL;
-	}
+	if (size > SIZE_MAX / 2)
+		out_of_memory();
 	if (!block || block->size - block->used < size) {
 		size_t room = size > ARENA_BLOCK_SIZE ? size : ARENA_BLOCK_SIZE;
 
-		block = malloc(sizeof *block + room);
-		if (!block) {
-			arena->failed = true;
-			return NULL;
-		}
+		block = xmalloc(sizeof *block + room);
 		block->size = room;
 		block->used = 0;
 		block->next = arena->blocks;
@@ -52,7 +48,7 @@ arena_copy(struct arena *arena, const void *data, size_t len)
 {
 	char *copy = arena_alloc(arena, len + 1);
 
-	if (copy && len)
+	if (len)
 		memcpy(copy, data, len);
 	return copy;
 }
@@ -72,10 +68,8 @@ arena_printf(struct arena *arena, const char *format, ...)
 	int len = vsnprintf(NULL, 0, format, list);
 	va_end(list);
 	if (len < 0)
-		return NULL;
+		out_of_memory();
 	char *text = arena_alloc(arena, (size_t)len + 1);
-	if (!text)
-		return NULL;
 	va_start(list, format);
 	vsnprintf(text, (size_t)len + 1, format, list);
 	va_end(list);

@@ -13,13 +13,12 @@ struct arena_block;
 /* Zero-initialised is a valid empty arena. */
 struct arena {
 	struct arena_block *blocks; /* newest first */
-	bool failed;                /* an allocation failed since the last reset */
+	bool failed;                /* obsolete: never set */
 };
 
-/* Zeroed memory, aligned for any type, alive until arena_reset() or arena_free().
- * NULL when memory runs out; then failed is set and stays set until the reset. */
+/* Returns zeroed memory, aligned for any type and valid until arena_reset() or arena_free(). Never fails. */
 void *arena_alloc(struct arena *arena, size_t size);
-/* Copies len bytes of data and appends a NUL. data may be NULL when len is 0. NULL on failure. */
+/* Copies len bytes of data and appends a NUL. data may be NULL when len is 0. */
 char *arena_copy(struct arena *arena, const void *data, size_t len);
 /* Copies a string; NULL gives NULL. */
 char *arena_string(struct arena *arena, const char *string);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/util/array.h"
 
-#include <stdlib.h>
 #include <string.h>
+
+#include "core/util/alloc.h"
 
 #define ROOM_FIRST 64
 
@@ -15,9 +16,7 @@ array_add(void *list, int *count, int *room, size_t size)
 	if (*count == *room) {
 		int more = *room ? *room * 2 : ROOM_FIRST;
 
-		elements = realloc(elements, (size_t)more * size);
-		if (!elements)
-			return NULL;
+		elements = xreallocarray(elements, (size_t)more, size);
 		memcpy(list, &elements, sizeof elements);
 		*room = more;
 	}

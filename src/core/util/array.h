@@ -7,8 +7,7 @@
 #include <stddef.h>
 
 /*
- * Adds an element of size bytes, all zero, behind the last one, and counts it. list is the address of a pointer to the
- * first element, or to NULL while room is 0; the elements may move. Returns the new one; NULL when memory runs out:
- * then nothing has changed. The caller frees the list.
+ * Appends a zeroed element of size bytes, increments *count and returns the element. list is the address of the pointer
+ * to the first element, which is NULL while *room is 0. The elements may move. Never fails. The caller frees the list.
  */
 void *array_add(void *list, int *count, int *room, size_t size);
