@@ -16,7 +16,7 @@ LINK = $(CCLD) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) -o $@
 LIBTOOL_LINK = $(LIBTOOL) $(AM_V_lt) --tag=CC $(AM_LIBTOOLFLAGS) $(LIBTOOLFLAGS) --mode=link $(LINK)
 
 # The layers of src/README, in link order.
-CLIENT_LIBS = libclient.a libzk.a libcodec.a libcore.a
+CLIENT_LIBS = libclient.a libzk.a libbase.a libcodec.a libcore.a
 DAEMON_LIBS = libdaemon.a libzk.a libio.a libbase.a libcodec.a libcore.a
 
 bin_PROGRAMS =

@@ -54,14 +54,14 @@ enum zkq_error {
 	ZKQ_ECANCELLED = -14, /* the handle was closed before the answer came, or a callback wanted to stop */
 	ZKQ_EEXIST = -15,     /* it exists already, or is so already */
 	ZKQ_EBUSY = -16,      /* in use: a worker has the task, or the queue is not empty */
-	/* zkq_open(): which of the options is wrong */
-	ZKQ_EOPTIONS = -17, /* size, or session_timeout_ms below 0 */
-	ZKQ_EHOSTS = -18,
-	ZKQ_EROOT = -19,
-	ZKQ_ECREDENTIAL = -20, /* auth */
-	ZKQ_EQUOTA = -21,      /* a quota that somebody has set in ZooKeeper is used up: nothing can be added */
-	ZKQ_EREMARK = -22,     /* a reason, or by of the options, has more than 256 bytes; nothing was sent */
-	ZKQ_EFORMAT = -23,     /* the tree or export has a format that this version does not support */
+	ZKQ_EREQUEST = -17,   /* unknown method, invalid request, or a synchronous call from a callback */
+	ZKQ_ECONFIG = -18,    /* invalid options, configuration file or key file */
+	ZKQ_ENOFILE = -19,    /* a key file cannot be opened */
+	ZKQ_EIO = -20,        /* a key file cannot be read */
+	ZKQ_EAMBIGUOUS = -25, /* several task ids begin with the given prefix */
+	ZKQ_EQUOTA = -21,     /* a quota that somebody has set in ZooKeeper is used up: nothing can be added */
+	ZKQ_EREMARK = -22,    /* a reason, or by of the options, has more than 256 bytes; nothing was sent */
+	ZKQ_EFORMAT = -23,    /* the tree or export has a format that this version does not support */
 	/* the handle has an access key, but the tree is not sealed with it: another client may have created the tree */
 	ZKQ_EFOREIGN = -30,
 	ZKQ_EUNTRUSTED = -31, /* a client without an access key may have changed this queue or schedule */
@@ -74,6 +74,10 @@ enum zkq_error {
  * recently found, and it is valid until that thread ends.
  */
 const char *zkq_strerror(int error);
+/* Returns the stable name of an error, as in the member "code" of an error object: "NoQueue". Static. */
+const char *zkq_error_code(int error);
+/* Describes why the last zkq_open() or synchronous call of this thread failed. Valid until its next such call. */
+const char *zkq_last_error(void);
 /* "1.0.0", static. */
 const char *zkq_version(void);
 
@@ -81,28 +85,30 @@ const char *zkq_version(void);
 
 struct zkq;
 
+/* Also use a tree that another client may have created. By default, a handle with an access key refuses one. */
+#define ZKQ_ANY_TREE 1
+/* If the first connection is slow, probe the servers, so that the error message can name the cause. */
+#define ZKQ_PROBE_SERVERS 2
+/* Probe them, and do not wait for the timeout if every server refuses connections. */
+#define ZKQ_FAIL_FAST 4
+
+/* Zero selects the default, which is found as the zkq command finds it; see zkq.conf(5). */
 struct zkq_options {
-	size_t size;
-	const char *hosts;      /* "host[:port],...[/chroot]"; the chroot is put before root */
-	const char *root;       /* NULL = "/zkq" */
-	const char *auth;       /* keys "digest:NAME:SECRET", one per line, as in key files; NULL or "" = none */
-	int session_timeout_ms; /* 0 = 10000 */
-	const char *by;         /* who submits, for people to read; NULL = "<user>@<host>" */
-	/*
-	 * what zkq_doctor_sync() says when a key is missing, so that people know where to get it; NULL = "present the
-	 * key of this tree"
-	 */
-	const char *key_advice;
-	/*
-	 * Not 0: also use a tree that another client may have created. By default, all calls on such a tree fail with
-	 * ZKQ_EFOREIGN or ZKQ_ENOAUTH before anything is sent, provided that auth is set.
-	 */
-	int any_tree;
+	const char *hosts;      /* "host[:port],...[/chroot]"; default: ZKQ_ZK, zkq.conf, 127.0.0.1:2181 */
+	const char *root;       /* the path of the tree; default: ZKQ_ROOT, zkq.conf, /zkq */
+	const char *auth;       /* access keys "digest:NAME:SECRET", one per line; "" = none; default: auth_file */
+	const char *auth_file;  /* a key file; default: ZKQ_AUTH, zkq.conf, the directories "keys" beside zkq.conf */
+	const char *config;     /* the only configuration file; default: ZKQ_CONFIG, the user's and the system's */
+	const char *by;         /* recorded as the submitter, at most 256 bytes; default: USER@HOST */
+	int session_timeout_ms; /* default: 10 s */
+	int timeout_ms;         /* of calls that set none; negative = no limit; default: zkq.conf, 10 s */
+	int flags;              /* ZKQ_ANY_TREE, ZKQ_PROBE_SERVERS, ZKQ_FAIL_FAST */
 	/*
 	 * Called once, inside zkq_dispatch(), if auth is set but the tree is open, so that every client can read what
 	 * is submitted; root is the path of the tree. May be NULL.
 	 */
 	void (*on_open_tree)(const char *root);
+	void *reserved[8]; /* must be zero */
 };
 
 /*
@@ -144,6 +150,50 @@ void zkq_interrupt(struct zkq *handle);
 int zkq_probe_servers(struct zkq *handle, int timeout_ms);
 /* The state of the connection, one line for people: "connecting to 127.0.0.1:2181". Valid until the next call. */
 const char *zkq_state_text(struct zkq *handle);
+
+/* ---- methods ---- */
+
+struct zkq_call;
+
+/* item and reply are JSON objects on one line, and are valid until the callback returns. */
+typedef void zkq_item_fn(void *context, const char *item);
+typedef void zkq_reply_fn(void *context, int error, const char *reply);
+
+/*
+ * Starts a method, such as "task.list". request is a JSON object, or NULL for an empty one. zkq(3) lists the methods,
+ * and openapi.json describes their requests and replies. Nothing is sent before the next zkq_dispatch().
+ *
+ * on_item receives the items of the method as they arrive. If it is NULL, they are collected in the member "items" of
+ * the reply. on_reply, which may be NULL, is called exactly once, at the end. Unless error is ZKQ_OK, its reply has the
+ * schema "zkq.error/1". This includes invalid requests. If call is not NULL, *call identifies the call until on_reply
+ * returns.
+ *
+ * Returns ZKQ_OK, ZKQ_ESYSTEM if no thread can be created, or ZKQ_ECANCELLED during zkq_close(). After an error, no
+ * callback runs.
+ */
+int zkq_call(struct zkq *handle, const char *method, const char *request, zkq_item_fn *on_item, zkq_reply_fn *on_reply,
+    void *context, struct zkq_call **call);
+/*
+ * Runs a method to its end, and returns its error. timeout_ms replaces the request's "timeout_seconds" unless it is 0;
+ * a negative value means no limit. If reply is not NULL, *reply is always set; free it with zkq_free(). Other calls of
+ * the handle continue meanwhile.
+ */
+int zkq_call_sync(struct zkq *handle, const char *method, const char *request, int timeout_ms, char **reply);
+/*
+ * Ends a call at the next zkq_dispatch(). Its reply has ZKQ_ECANCELLED, unless it was complete already. What it has
+ * written to ZooKeeper is not undone.
+ */
+void zkq_call_cancel(struct zkq_call *call);
+
+/*
+ * zkq_call() for programs that use Jansson, which saves formatting and parsing. It takes ownership of request. The
+ * callbacks receive borrowed references.
+ */
+struct json_t;
+typedef void zkq_json_item_fn(void *context, struct json_t *item);
+typedef void zkq_json_reply_fn(void *context, int error, struct json_t *reply);
+int zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
+    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **call);
 
 /* ---- submit ---- */
 

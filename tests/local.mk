@@ -41,6 +41,7 @@ include %D%/client/local.mk
 include %D%/examples/local.mk
 include %D%/fuzz/local.mk
 include %D%/integration/local.mk
+include %D%/lib/local.mk
 include %D%/lint/local.mk
 include %D%/model/local.mk
 include %D%/mutation/local.mk

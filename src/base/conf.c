@@ -12,8 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/memory.h"
 #include "base/trusted_path.h"
+#include "core/util/alloc.h"
 
 #define FILE_MAX (256 * 1024) /* a hundred times what a full configuration needs */
 #define READ_SIZE 8192
@@ -113,12 +113,12 @@ add_value(struct conf_parser *reading, const char *section, const char *key, con
 {
 	struct conf *conf = reading->conf;
 
-	conf->values = memory_resize(conf->values, (size_t)conf->count + 1, sizeof *conf->values);
+	conf->values = xreallocarray(conf->values, (size_t)conf->count + 1, sizeof *conf->values);
 	conf->values[conf->count++] = (struct conf_value){
-		.section = memory_string(section),
-		.key = memory_string(key),
-		.text = memory_string(text),
-		.file = memory_string(reading->file),
+		.section = xstrdup(section),
+		.key = xstrdup(key),
+		.text = xstrdup(text),
+		.file = xstrdup(reading->file),
 		.line = reading->line,
 	};
 }
@@ -150,7 +150,7 @@ continue_list(struct conf_parser *reading, struct conf_value *value, const char 
 		    value->key);
 		return;
 	}
-	value->text = memory_resize(value->text, len + more + 1, 1);
+	value->text = xreallocarray(value->text, len + more + 1, 1);
 	memcpy(value->text + len, text, more);
 	value->text[len + more] = '\0';
 }
@@ -230,7 +230,7 @@ read_all(struct conf_parser *reading, int fd, size_t *len)
 
 	while (*len <= FILE_MAX) {
 		if (*len == room)
-			text = memory_resize(text, room += READ_SIZE, 1);
+			text = xreallocarray(text, room += READ_SIZE, 1);
 		ssize_t n = read(fd, text + *len, room - *len);
 		if (n < 0 && errno == EINTR)
 			continue;
@@ -319,7 +319,76 @@ conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, s
 	return !reading.failed;
 }
 
+/* ---- finding the files ---- */
+
+static char *
+user_directory(void)
+{
+	const char *base = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+	char *path = NULL, why[512];
+
+	if (base && base[0] == '/')
+		path = xasprintf("%s/zkq", base);
+	else if (home && home[0] == '/')
+		path = xasprintf("%s/.config/zkq", home[1] ? home : "");
+	/* sudo may keep the caller's HOME, and a file there could name servers that would receive root's key. */
+	if (path && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED) {
+		free(path);
+		return NULL;
+	}
+	return path;
+}
+
+void
+conf_locate(struct conf_location *location, const char *file, bool service)
+{
+	*location = (struct conf_location){ .file = file && *file ? file : NULL, .service = service };
+	if (!location->file) {
+		char *user = service && geteuid() == 0 ? NULL : user_directory();
+
+		location->directories[0] = user;
+		location->directories[user ? 1 : 0] = xstrdup(CONF_SYSTEM_DIRECTORY);
+	} else if (strcmp(file, CONF_NO_FILE) != 0) {
+		const char *slash = strrchr(file, '/');
+
+		location->directories[0] =
+		    slash ? xasprintf("%.*s", slash > file ? (int)(slash - file) : 1, file) : xstrdup(".");
+	}
+}
+
+void
+conf_location_free(struct conf_location *location)
+{
+	free(location->directories[0]);
+	free(location->directories[1]);
+	*location = (struct conf_location){ 0 };
+}
+
+bool
+conf_read_all(struct conf *conf, const struct conf_location *location, char *why, size_t why_size)
+{
+	char *user = location->directories[1] ? xasprintf("%s/zkq.conf", location->directories[0]) : NULL;
+	const char *file = location->file ? location->file : CONF_SYSTEM_FILE;
+	bool good = location->service ? conf_read_trusted(conf, file, !location->file, why, why_size)
+				      : conf_read(conf, file, !location->file, why, why_size);
+
+	good = good && (!user || conf_read(conf, user, true, why, why_size));
+	free(user);
+	return good;
+}
+
 /* ---- hints ---- */
+
+bool
+has_word(const char *words, const char *word)
+{
+	const size_t len = strlen(word);
+
+	for (const char *at = words; *at; at += strcspn(at, " "), at += *at == ' ')
+		if (strcspn(at, " ") == len && strncmp(at, word, len) == 0)
+			return true;
+	return false;
+}
 
 static int
 min_of(int a, int b, int c)

@@ -29,6 +29,23 @@ struct conf {
 bool conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, size_t why_size);
 /* Like conf_read(), but root refuses a file that another user can change or replace; see trusted_path.h. */
 bool conf_read_trusted(struct conf *conf, const char *file, bool may_be_missing, char *why, size_t why_size);
+
+#define CONF_SYSTEM_DIRECTORY SYSCONFDIR "/zkq"
+#define CONF_SYSTEM_FILE CONF_SYSTEM_DIRECTORY "/zkq.conf"
+
+/* The configuration files of a program. */
+struct conf_location {
+	const char *file;     /* the only one, borrowed; NULL = the system's and the user's */
+	bool service;         /* as root, ignore the home directory and refuse files that other users can change */
+	char *directories[3]; /* of the files, the user's first; ends with NULL */
+};
+
+/* file may be NULL or empty. Release the location with conf_location_free(). */
+void conf_locate(struct conf_location *location, const char *file, bool service);
+void conf_location_free(struct conf_location *location);
+/* Reads the files of the location, with the result of conf_read(). The user's file overrides the system's. */
+bool conf_read_all(struct conf *conf, const struct conf_location *location, char *why, size_t why_size);
+
 void conf_free(struct conf *conf);
 /* The last value of the key, or NULL. */
 const struct conf_value *conf_find(const struct conf *conf, const char *section, const char *key);
@@ -37,6 +54,8 @@ const char *conf_name(const char *section, const char *kind);
 /* Whether any of our programs has that section; [queue NAME] has a name of its own. */
 bool conf_section_known(const char *section);
 
+/* Returns whether word is in a list of words that are separated by spaces. */
+bool has_word(const char *words, const char *word);
 /*
  * How many letters must be changed, put in or left out, or swapped with their neighbour, to make a from b; for hints.
  * Looks at 63 of each.

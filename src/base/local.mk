@@ -8,6 +8,7 @@ libbase_a_SOURCES = \
 	%D%/jsonout.c %D%/jsonout.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
+	%D%/members.c %D%/members.h \
 	%D%/memory.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \

@@ -18,15 +18,11 @@
 #include "base/memory.h"
 #include "base/size.h"
 #include "base/terminal.h"
-#include "base/trusted_path.h"
 
 #define ROWS_MAX 128   /* options of one program; collect_rows() asserts this */
 #define LONG_BASE 1000 /* getopt's value of row i is LONG_BASE + i */
 #define HELP_COLUMN 28
 #define WHY_SIZE 512
-#define SYSTEM_FOLDER SYSCONFDIR "/zkq"
-#define SYSTEM_FILE SYSTEM_FOLDER "/zkq.conf"
-#define USER_FILE "%s/zkq.conf" /* in the user's folder */
 
 enum value_origin {
 	FROM_NOWHERE,
@@ -44,7 +40,7 @@ static struct {
 	const char *file; /* OPTION_CONFIG's, or NULL */
 	char *name;       /* of options.named: the operand that getopt was helped over; NULL = none yet */
 	bool name_certain;
-	char *folders[3]; /* of the files that count, the user's first; NULL-terminated */
+	struct conf_location location;
 	struct origin {
 		enum value_origin from;
 		char *text;         /* in effect; NULL = none, or a flag's */
@@ -320,47 +316,6 @@ check_value(const struct option_row *const *rows, int count, const struct conf_v
 	return true;
 }
 
-/* NULL: there is none, or it does not count. */
-static char *
-user_directory(const struct options *options)
-{
-	const char *base = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
-	char *path = NULL, why[WHY_SIZE];
-
-	if (options->service && geteuid() == 0)
-		return NULL;
-	if (base && base[0] == '/')
-		path = memory_print("%s/zkq", base);
-	else if (home && home[0] == '/')
-		path = memory_print("%s/.config/zkq", home[1] ? home : "");
-	/* sudo may keep the caller's HOME, and a file there could name servers that would receive root's key. */
-	if (path && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED) {
-		free(path);
-		return NULL;
-	}
-	return path;
-}
-
-static void
-find_directories(const struct options *options)
-{
-	const char *slash = last.file ? strrchr(last.file, '/') : NULL;
-	int count = 0;
-
-	if (last.file && strcmp(last.file, CONF_NO_FILE) == 0)
-		return;
-	if (last.file) {
-		last.folders[0] = slash
-		    ? memory_print("%.*s", slash > last.file ? (int)(slash - last.file) : 1, last.file)
-		    : memory_string(".");
-		return;
-	}
-	char *user = user_directory(options);
-	if (user)
-		last.folders[count++] = user;
-	last.folders[count] = memory_string(SYSTEM_FOLDER);
-}
-
 bool
 options_name_is_certain(void)
 {
@@ -379,21 +334,15 @@ options_given(const char *name)
 const char *const *
 options_directories(void)
 {
-	return (const char *const *)last.folders;
+	return (const char *const *)last.location.directories;
 }
 
 /* Reads the files that count and checks all that is in them. */
 static bool
-read_files(const struct options *options, const struct option_row *const *rows, int count, struct conf *conf, char *why,
-    size_t size)
+read_files(const struct option_row *const *rows, int count, struct conf *conf, char *why, size_t size)
 {
-	char *user = !last.file && last.folders[1] ? memory_print(USER_FILE, last.folders[0]) : NULL;
-	const char *file = last.file ? last.file : SYSTEM_FILE;
-	bool good = options->service ? conf_read_trusted(conf, file, !last.file, why, size)
-				     : conf_read(conf, file, !last.file, why, size);
+	bool good = conf_read_all(conf, &last.location, why, size);
 
-	good = good && (!user || conf_read(conf, user, true, why, size));
-	free(user);
 	for (int i = 0; good && i < conf->count; i++)
 		good = check_value(rows, count, &conf->values[i], why, size);
 	return good;
@@ -407,7 +356,7 @@ find_hint(const struct options *options, const char *name)
 
 	for (int i = 0; i < 2; i++)
 		for (const struct option_hint *hint = lists[i]; hint && hint->names; hint++)
-			if (options_has_word(hint->names, name))
+			if (has_word(hint->names, name))
 				return hint->text;
 	return NULL;
 }
@@ -452,10 +401,7 @@ forget_last(void)
 	conf_free(&last.again);
 	last.reloaded = false;
 	last.file = NULL;
-	for (int i = 0; last.folders[i]; i++) {
-		free(last.folders[i]);
-		last.folders[i] = NULL;
-	}
+	conf_location_free(&last.location);
 }
 
 static bool
@@ -503,7 +449,7 @@ options_reload(const struct options *options)
 	struct conf conf = { 0 };
 	char why[WHY_SIZE] = "";
 	int count = collect_rows(options, rows);
-	bool good = read_files(options, rows, count, &conf, why, sizeof why);
+	bool good = read_files(rows, count, &conf, why, sizeof why);
 
 	if (!good)
 		log_error("%s; the configuration stays as it was", why);
@@ -550,7 +496,7 @@ options_reload(const struct options *options)
 const char *
 options_file(void)
 {
-	return last.file ? last.file : SYSTEM_FILE;
+	return last.file ? last.file : CONF_SYSTEM_FILE;
 }
 
 void
@@ -667,17 +613,6 @@ options_free_arguments(char **list)
 }
 
 /* ---- command lines ---- */
-
-bool
-options_has_word(const char *words, const char *word)
-{
-	const size_t len = strlen(word);
-
-	for (const char *at = words; *at; at += strcspn(at, " "), at += *at == ' ')
-		if (strcspn(at, " ") == len && strncmp(at, word, len) == 0)
-			return true;
-	return false;
-}
 
 /* What other tools call so, and we do not. It is no abbreviation of ours either: "--on x" is not --on-lost. */
 static bool
@@ -842,8 +777,8 @@ load_files(const struct options *options, const struct option_row *const *rows, 
 		return 0; /* to be told of in its turn */
 	if (last.file && !*last.file)
 		last.file = NULL;
-	find_directories(options);
-	if (options->without_files || read_files(options, rows, count, &last.conf, why, sizeof why))
+	conf_locate(&last.location, last.file, options->service);
+	if (options->without_files || read_files(rows, count, &last.conf, why, sizeof why))
 		return 0;
 	if (last.file && access(last.file, F_OK) != 0)
 		add_letter_hint(options, spelling, why);

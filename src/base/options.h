@@ -147,8 +147,5 @@ void options_version(const struct options *options, FILE *out);
 /* Prints "program: message; where to find help"; returns OPTIONS_WRONG. */
 int options_error(const struct options *options, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Whether word is one of words, "ps ls list". */
-bool options_has_word(const char *words, const char *word);
-
 void option_list_add(struct option_list *list, const char *item);
 void option_list_free(struct option_list *list);

@@ -12,6 +12,7 @@ libcli_a_SOURCES = \
 	%D%/cluster/ping.c \
 	%D%/cluster/worker_drain.c \
 	%D%/cluster/worker_list.c \
+	%D%/common/call.c %D%/common/call.h \
 	%D%/common/cli.c %D%/common/cli.h \
 	%D%/common/ids.c \
 	%D%/common/json_text.c %D%/common/json_text.h \
@@ -22,6 +23,7 @@ libcli_a_SOURCES = \
 	%D%/common/request.c %D%/common/request.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/task_info.c %D%/common/task_info.h \
+	%D%/common/task_view.c %D%/common/task_view.h \
 	%D%/cron/compare.c %D%/cron/compare.h \
 	%D%/cron/cron.c %D%/cron/cron.h \
 	%D%/cron/crontab.c %D%/cron/crontab.h \

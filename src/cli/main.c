@@ -188,7 +188,7 @@ suggest_command(const char *wanted, const char *group, struct nearest *nearest)
 		char name[64];
 
 		snprintf(name, sizeof name, "%s%s", group ? group : "", others[i].meant);
-		if (second == !group || !options_has_word(others[i].names + second, wanted))
+		if (second == !group || !has_word(others[i].names + second, wanted))
 			continue;
 		if (others[i].meant[0] == '-')
 			return others[i].meant;
@@ -211,7 +211,7 @@ find_alias(const char *word, const char *next, bool group)
 	for (size_t i = 0; wanted && i < sizeof others / sizeof others[0]; i++) {
 		char name[64];
 
-		if ((others[i].names[0] == ' ') != group || !options_has_word(others[i].names + group, wanted))
+		if ((others[i].names[0] == ' ') != group || !has_word(others[i].names + group, wanted))
 			continue;
 		snprintf(name, sizeof name, "%s%s", group ? word : "", others[i].meant);
 		for (int k = 0; k < COMMANDS; k++)

@@ -13,6 +13,10 @@ libclient_a_SOURCES = \
 	%D%/admin/restore.c %D%/admin/restore.h \
 	%D%/admin/tree.c %D%/admin/tree.h \
 	%D%/admin/violation.c %D%/admin/violation.h \
+	%D%/api/invoke.c \
+	%D%/api/method.h \
+	%D%/api/methods.c \
+	%D%/api/params.c \
 	%D%/cluster/drain.c \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \
@@ -29,15 +33,19 @@ libclient_a_SOURCES = \
 	%D%/doctor/facts.c %D%/doctor/facts.h \
 	%D%/doctor/finding.c %D%/doctor/finding.h \
 	%D%/doctor/stalled.c %D%/doctor/stalled.h \
-	%D%/handle/call.c %D%/handle/call.h \
+	%D%/handle/call.c %D%/handle/pending.h \
+	%D%/handle/connect.c %D%/handle/connect.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
 	%D%/handle/open.c \
+	%D%/handle/pending.c %D%/handle/pending.h \
 	%D%/handle/pipeline.c %D%/handle/pipeline.h \
 	%D%/handle/query.c %D%/handle/query.h \
 	%D%/handle/reads.c %D%/handle/reads.h \
+	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
+	%D%/handle/submission.c %D%/handle/submission.h \
 	%D%/output/fetch.c \
 	%D%/output/follow.c %D%/output/follow.h \
 	%D%/output/http.c %D%/output/http.h \
@@ -47,6 +55,7 @@ libclient_a_SOURCES = \
 	%D%/schedule/schedule_edit.c \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/batch.c \
+	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c %D%/task/explain.h \
 	%D%/task/find.c \
 	%D%/task/get.c \
@@ -75,7 +84,7 @@ libzkq_la_DEPENDENCIES = $(CLIENT_LIBS) $(srcdir)/%D%/libzkq.sym
 # The library must never be unloaded, because codec/json_memory.c registers an allocator with jansson.
 # The archives are passed inside -Wl because libtool warns about static archives in a shared library.
 libzkq_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -Wl,-z,nodelete -export-symbols $(srcdir)/%D%/libzkq.sym \
-	-Wl,--whole-archive,libclient.a,--no-whole-archive,libzk.a,libcodec.a,libcore.a \
-	-Wl,-lzookeeper_mt,-ljansson,-lnettle,-lpthread
+	-Wl,--whole-archive,libclient.a,--no-whole-archive,libzk.a,libbase.a,libcodec.a,libcore.a \
+	-Wl,-lzookeeper_mt,-linih,-ljansson,-lnettle,-lpthread
 
 EXTRA_DIST += %D%/README %D%/libzkq.sym

@@ -121,10 +121,9 @@ on_submitted(void *context, int index, int error, const char *id, int existed, c
 static void
 open_connections(int number, int size, int under_way, const char *json)
 {
-	struct zkq_options options = { .size = sizeof options,
-		.hosts = getenv("ZKQ_ZK"),
-		.root = getenv("ZKQ_ROOT"),
-		.session_timeout_ms = 30000 };
+	struct zkq_options options = {
+		.hosts = getenv("ZKQ_ZK"), .root = getenv("ZKQ_ROOT"), .session_timeout_ms = 30000
+	};
 
 	if (number < 1 || number > CONNECTIONS_MAX || size < 1 || size > BATCH_MAX || under_way < size)
 		fail("tasks", "numbers out of range");

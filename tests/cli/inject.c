@@ -13,11 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/members.h"
 #include "zkq.h"
 
 #define REAL(function) __real_##function
 #define WRAP(type, function, parameters) \
-	type __real_##function parameters; \
+	type __real_##function parameters __attribute__((weak)); \
 	type __wrap_##function parameters; \
 	type __wrap_##function parameters
 
@@ -49,6 +50,84 @@ injected(const char *name)
 		if (strncmp(word, name, len) == 0 && word[len] == '=')
 			return atoi(word + len + 1);
 	return 0;
+}
+
+/*
+ * "METHOD=ERROR", as in "task.get=ETIMEOUT": the method fails without running.
+ * "METHOD.after=ERROR": the method runs, and then fails.
+ * "METHOD.each=ERROR from=N": the method runs, and its items from the Nth on get the member "error".
+ */
+struct intercepted {
+	int error, item_error;
+	zkq_json_item_fn *on_item;
+	zkq_json_reply_fn *on_reply;
+	void *context;
+};
+
+static int
+injected_for(const char *method, const char *suffix)
+{
+	char name[64];
+
+	snprintf(name, sizeof name, "%s%s", method, suffix);
+	return injected(name);
+}
+
+static void
+put_error(json_t *object, int error)
+{
+	json_t *member = put_value(object, "error", json_object());
+
+	put_string(member, "code", zkq_error_code(error));
+	put_string(member, "message", zkq_strerror(error));
+	put_bool(member, "retry_safe", error != ZKQ_EUNKNOWN && error != ZKQ_ETIMEOUT);
+}
+
+static void
+alter_item(const struct intercepted *call, json_t *item)
+{
+	static int items;
+
+	if (call->item_error && ++items >= injected("from"))
+		put_error(item, call->item_error);
+}
+
+static void
+intercept_item(void *context, json_t *item)
+{
+	const struct intercepted *call = context;
+
+	alter_item(call, item);
+	call->on_item(call->context, item);
+}
+
+static void
+intercept_reply(void *context, int error, json_t *reply)
+{
+	struct intercepted *call = context;
+	const json_t *items = json_object_get(reply, "items");
+
+	for (size_t i = 0; i < json_array_size(items); i++)
+		alter_item(call, json_array_get(items, i));
+	if (call->error) {
+		json_object_clear(reply);
+		put_string(reply, "schema", "zkq.error/1");
+		put_error(reply, call->error);
+	}
+	call->on_reply(call->context, call->error ? call->error : error, reply);
+	free(call);
+}
+
+WRAP(int, zkq_call_json,
+    (HANDLE, const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_json_reply_fn *on_reply, void *context,
+	struct zkq_call **started))
+{
+	struct intercepted *call = malloc(sizeof *call);
+
+	*call = (struct intercepted){ injected(method) ? injected(method) : injected_for(method, ".after"),
+		injected_for(method, ".each"), on_item, on_reply, context };
+	return REAL(zkq_call_json)(handle, injected(method) ? "" : method, request, on_item ? intercept_item : NULL,
+	    intercept_reply, call, started);
 }
 
 /* clang-format off */

@@ -8,6 +8,7 @@ check_PROGRAMS += %D%/zkq_inject
 %C%_zkq_inject_LDADD = $(zkq_LDADD)
 %C%_zkq_inject_LINK = $(LIBTOOL_LINK) \
 	-Wl,--wrap=zkq_bench_sync \
+	-Wl,--wrap=zkq_call_json \
 	-Wl,--wrap=zkq_cancel_brief_sync \
 	-Wl,--wrap=zkq_connect_sync \
 	-Wl,--wrap=zkq_dispatch \

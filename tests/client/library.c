@@ -30,9 +30,7 @@ static void __attribute__((noreturn)) fail(const char *file, int line, const cha
 static struct zkq *
 open_handle(const char *root)
 {
-	struct zkq_options options = {
-		.size = sizeof options, .hosts = server_hosts(server), .root = root, .session_timeout_ms = SESSION_MS
-	};
+	struct zkq_options options = { .hosts = server_hosts(server), .root = root, .session_timeout_ms = SESSION_MS };
 	struct zkq *opened;
 
 	CHECK(zkq_open(&options, &opened) == ZKQ_OK);

@@ -148,10 +148,9 @@ finish(struct batch *batch)
 int
 main(void)
 {
-	struct zkq_options options = { .size = sizeof options,
-		.hosts = getenv("ZKQ_ZK"),
-		.root = getenv("ZKQ_ROOT"),
-		.auth = getenv("ZKQ_AUTH") };
+	struct zkq_options options = {
+		.hosts = getenv("ZKQ_ZK"), .root = getenv("ZKQ_ROOT"), .auth = getenv("ZKQ_AUTH")
+	};
 	int at = 0;
 
 	if (!options.hosts)

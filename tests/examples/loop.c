@@ -90,10 +90,9 @@ int
 main(int argc, char **argv)
 {
 	struct program program = { .failed = 1 };
-	struct zkq_options options = { .size = sizeof options,
-		.hosts = getenv("ZKQ_ZK"),
-		.root = getenv("ZKQ_ROOT"),
-		.auth = getenv("ZKQ_AUTH") };
+	struct zkq_options options = {
+		.hosts = getenv("ZKQ_ZK"), .root = getenv("ZKQ_ROOT"), .auth = getenv("ZKQ_AUTH")
+	};
 	struct zkq_task task = {
 		.size = sizeof task, .argv = (const char *const *)argv + 1, .priority = -1, .kill_grace_ms = -1
 	};

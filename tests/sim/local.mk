@@ -63,10 +63,9 @@ check_PROGRAMS += %D%/calendar_year %D%/memory %D%/replies %D%/run
 %C%_run_LDADD = $(SIM_LIBS) -lm
 
 if HAVE_CHECK
-check_PROGRAMS += %D%/test_ensemble %D%/test_lib %D%/test_stories
-TESTS += %D%/test_ensemble %D%/test_lib %D%/test_stories
+check_PROGRAMS += %D%/test_ensemble %D%/test_stories
+TESTS += %D%/test_ensemble %D%/test_stories
 endif
-%C%_test_lib_LDFLAGS = -Wl,--wrap=calloc,--wrap=malloc,--wrap=realloc,--wrap=strdup
 %C%_test_stories_SOURCES = \
 	%D%/story.c %D%/story.h \
 	%D%/story_after.c \

@@ -2,17 +2,11 @@
 /* zkq limit list, set, remove. */
 #include "config.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/duration.h"
-#include "base/exit_codes.h"
-#include "cli/common/cli.h"
-#include "cli/common/listing.h"
-#include "cli/common/task_info.h"
-
-#define MAX_MOST 1000000000
+#include "cli/common/call.h"
+#include "cli/common/task_view.h"
 
 static const struct table_column columns[] = {
 	{ .title = "LIMIT", .field = "name" },
@@ -22,87 +16,25 @@ static const struct table_column columns[] = {
 	{ .title = "AGO", .field = "set", .right = true },
 };
 
-#define COLUMNS ((int)(sizeof columns / sizeof columns[0]))
-
-static struct listing listing;
-
 static void
-on_limit(void *context, const struct zkq_limit_info *info)
+format_limit(const json_t *limit, json_t *cells)
 {
-	char max[24], running[24], ago[DURATION_SIZE];
+	char age[32];
 
-	if (settings.json) {
-		struct jsonout *json = &listing.json;
-
-		jsonout_object(json, NULL);
-		jsonout_string(json, "name", info->name);
-		jsonout_number(json, "max", info->max);
-		jsonout_bool(json, "set", info->set);
-		jsonout_number(json, "running", info->running);
-		jsonout_string(json, "by", info->by);
-		if (info->at_ms)
-			jsonout_time(json, "at", info->at_ms);
-		jsonout_end(json);
-		return;
-	}
-	snprintf(max, sizeof max, "%lld", (long long)info->max);
-	snprintf(running, sizeof running, "%lld", (long long)info->running);
-	table_row(listing.table,
-	    (const char *[COLUMNS]){
-		info->name, max, running, info->set ? info->by : "(tasks)", task_info_age(info->at_ms, ago) });
-}
-
-static int
-fetch_limits(struct zkq *handle)
-{
-	return zkq_limits_sync(handle, cli_left(), on_limit, NULL);
+	if (!get_bool(limit, "set"))
+		put_string(cells, "by", "(tasks)");
+	put_string(cells, "set", cli_format_age(get_time(limit, "at"), age));
 }
 
 static int
 cmd_limit_list(int argc, char **argv)
 {
-	return listing_run(&listing, "zkq.limit.list/1", columns, COLUMNS, fetch_limits,
-	    "no limit is set, and no task that is running at this moment uses one; limits of waiting tasks are not "
-	    "listed, see 'zkq explain ID'");
-}
+	static const struct item_table layout = {
+		columns, sizeof columns / sizeof *columns, format_limit,
+		"no limit is set, and no running task uses one; for the limits of a waiting task, see 'zkq explain ID'"
+	};
 
-/* max -1 = removed */
-static void
-print_changed(const char *name, int64_t max)
-{
-	struct jsonout json;
-
-	if (settings.json) {
-		task_info_json_done(&json, max < 0 ? "zkq.limit.remove/1" : "zkq.limit.set/1", name);
-		if (max >= 0)
-			jsonout_number(&json, "max", max);
-		jsonout_end(&json);
-	} else if (!settings.quiet && max < 0) {
-		cli_message("%s: removed; the numbers of the tasks count again", name);
-	} else if (!settings.quiet) {
-		cli_message("%s: at most %lld at once; running tasks go on", name, (long long)max);
-	}
-}
-
-static int
-change_limit(const char *name, int64_t max)
-{
-	struct zkq *handle;
-	int code = cli_open(&handle, true);
-
-	if (code)
-		return code;
-	int error = zkq_limit_set_sync(handle, name, max, cli_left());
-	if (error == ZKQ_OK)
-		print_changed(name, max);
-	else if (error == ZKQ_EINVAL)
-		code = cli_usage("'%s': not a name for a limit: a letter or digit, then up to 31 of a-z 0-9 _ -", name);
-	else if (error == ZKQ_ENOENT)
-		code = cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: nobody has set this limit", name);
-	else
-		code = cli_fail_error(error, name, NULL);
-	zkq_close(handle);
-	return code;
+	return cli_list("limit.list", NULL, &layout);
 }
 
 static int
@@ -111,16 +43,22 @@ cmd_limit_set(int argc, char **argv)
 	if (argc != 2)
 		return cli_usage(argc < 2 ? "give a name and a number, as in zkq limit set db 3"
 					  : "one limit at a time");
-	long max = argv[1][0] && strspn(argv[1], "0123456789") == strlen(argv[1]) ? strtol(argv[1], NULL, 10) : -1;
-	if (max < 0 || max > MAX_MOST)
-		return cli_usage("'%s': must be a number from 0 to %d", argv[1], MAX_MOST);
-	return change_limit(argv[0], max);
+	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]))
+		return cli_usage("'%s': must be a number, 0 or more", argv[1]);
+	const long long max = strtoll(argv[1], NULL, 10);
+	json_t *request = json_object();
+	put_string(request, "name", argv[0]);
+	put_int(request, "max", max);
+	return cli_change("limit.set", request, "%s: at most %lld at once; running tasks go on", argv[0], max);
 }
 
 static int
 cmd_limit_remove(int argc, char **argv)
 {
-	return change_limit(argv[0], -1);
+	json_t *request = json_object();
+
+	put_string(request, "name", argv[0]);
+	return cli_change("limit.remove", request, "%s: removed; the numbers of the tasks count again", argv[0]);
 }
 
 const struct command command_limit_list = {

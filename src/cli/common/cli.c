@@ -23,6 +23,7 @@
 #include "base/memory.h"
 #include "base/terminal.h"
 #include "base/timestamp.h"
+#include "cli/common/call.h"
 
 #define CONNECT_MS 600        /* who is not connected by then asks why */
 #define LONG_SESSION_MS 40000 /* within two thirds of it such a listing must come */
@@ -214,10 +215,9 @@ static const struct {
 	{ ZKQ_ESYSTEM, EXIT_SYSTEM, "System", true },
 	{ ZKQ_EEXIST, EXIT_NO, "Exists", true },
 	{ ZKQ_EBUSY, EXIT_NO, "NotWaiting", true },
-	{ ZKQ_EOPTIONS, EXIT_CONFIG, "Config", true },
-	{ ZKQ_EHOSTS, EXIT_CONFIG, "Config", true },
-	{ ZKQ_EROOT, EXIT_CONFIG, "Config", true },
-	{ ZKQ_ECREDENTIAL, EXIT_CONFIG, "Config", true },
+	{ ZKQ_ECONFIG, EXIT_CONFIG, "Config", true },
+	{ ZKQ_ENOFILE, EXIT_NO_INPUT, "NoInput", true },
+	{ ZKQ_EIO, EXIT_IO, "IO", true },
 	{ ZKQ_ECANCELLED, EXIT_SOFTWARE, "Internal", false },
 };
 
@@ -296,11 +296,29 @@ cli_confirm(const char *format, ...)
 	return answered && (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
 }
 
+json_t *
+cli_error_reply(const char *code, const char *id, bool retry_safe, const char *message)
+{
+	json_t *reply = json_object();
+
+	put_string(reply, "schema", "zkq.error/1");
+	json_t *error = put_value(reply, "error", json_object());
+	put_string(error, "code", code);
+	put_format(error, "message", "%s", message);
+	put_string(error, "id", id && *id ? id : NULL);
+	put_bool(error, "retry_safe", retry_safe && !accepted);
+	return reply;
+}
+
 static void
 print_error(int code, const char *word, const char *id, bool retry_safe, const char *text)
 {
+	json_t *reply = cli_error_reply(word, id, retry_safe, text);
+
+	put_int(json_object_get(reply, "error"), "exit", code);
 	if (settings.json)
-		jsonout_error(stdout, code, word, id, retry_safe && !accepted, text);
+		cli_print_json(reply);
+	json_decref(reply);
 }
 
 int
@@ -327,6 +345,18 @@ void
 cli_accepted(void)
 {
 	accepted = true;
+}
+
+bool
+cli_only_reads(void)
+{
+	return running->reads;
+}
+
+bool
+cli_has_accepted(void)
+{
+	return accepted;
 }
 
 int
@@ -672,40 +702,12 @@ cli_run(const struct command *command, int argc, char **argv)
 					  : "");
 	if (command->operand && argc - first != (*command->operand ? 1 : 0))
 		return report_operand_error(command->operand, argv + first);
-	return command->run(argc - first, argv + first);
+	const int code = command->run(argc - first, argv + first);
+	cli_close();
+	return code;
 }
 
 /* ---- handle ---- */
-
-static bool
-cli_root_ok(const char *root)
-{
-	size_t len = strlen(root);
-
-	return root[0] == '/' && len > 1 && root[len - 1] != '/' && !strstr(root, "//");
-}
-
-/*
- * Takes the keys, and looks at what the library would refuse without saying why. Returns 0, or the exit code after
- * having said what is wrong.
- */
-static int
-check_connection(void)
-{
-	char why[1024];
-	int code = credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why);
-
-	if (code)
-		return cli_fail(code,
-		    code == EXIT_CONFIG   ? "Config"
-			: code == EXIT_IO ? "IO"
-					  : "NoInput",
-		    NULL, true, "%s", why);
-	if (!cli_root_ok(settings.root))
-		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
-		    "cannot use root '%s': it must be a path such as /zkq", settings.root);
-	return 0;
-}
 
 static void
 on_open_tree(const char *root)
@@ -716,30 +718,32 @@ on_open_tree(const char *root)
 }
 
 int
+cli_open_handle(struct zkq **handle)
+{
+	const struct zkq_options options = { .hosts = settings.zk,
+		.root = settings.root,
+		.auth_file = settings.auth_file,
+		.config = settings.config,
+		.session_timeout_ms = settings.session_ms,
+		.timeout_ms = (int)settings.timeout_ms,
+		/* A user who gives a timeout may be waiting for a server to start. */
+		.flags = (settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST) |
+		    (settings.any_tree ? ZKQ_ANY_TREE : 0),
+		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
+
+	return zkq_open(&options, handle);
+}
+
+int
 cli_open(struct zkq **handle, bool connect)
 {
-	char advice[1024];
-	int code = check_connection();
+	char why[1024];
+	const int error = cli_open_handle(handle);
+	int code;
 
-	*handle = NULL;
-	if (code)
-		return code;
-	struct zkq_options options = { .size = sizeof options,
-		.hosts = settings.zk,
-		.root = settings.root,
-		.session_timeout_ms = settings.session_ms,
-		.auth = credential.keys,
-		.any_tree = settings.any_tree,
-		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL,
-		.key_advice = credential_advice(&credential, advice, sizeof advice) };
-	int error = zkq_open(&options, handle);
-	if (error == ZKQ_EHOSTS || error == ZKQ_EROOT)
-		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
-		    "cannot use servers '%s' with root '%s': they must be "
-		    "host[:port],...[/chroot] and a path such as /zkq, not below /zookeeper",
-		    settings.zk, settings.root);
 	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
+		return cli_fail(cli_error_exit(error), zkq_error_code(error), NULL, true, "%s", zkq_last_error());
+	credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why);
 	code = connect ? cli_connect(*handle) : 0;
 	if (code) {
 		zkq_close(*handle);

@@ -85,6 +85,11 @@ int cli_fail(int code, const char *word, const char *id, bool retry_safe, const 
     __attribute__((format(printf, 5, 6)));
 /* From now on no error says that the command may be repeated: tasks were accepted, and would be once more. */
 void cli_accepted(void);
+bool cli_has_accepted(void);
+/* Returns the member "reads" of the running command. */
+bool cli_only_reads(void);
+/* Returns a new reply with the schema zkq.error/1. id may be NULL. */
+struct json_t *cli_error_reply(const char *code, const char *id, bool retry_safe, const char *message);
 /* The same for a wait whose time is over: EXIT_WAITED. */
 int cli_fail_timeout(const char *id, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /*
@@ -128,6 +133,8 @@ int cli_check_worker(const char *name);
 
 /* ---- handle ---- */
 
+/* Calls zkq_open() with the connection options, and returns its error. */
+int cli_open_handle(struct zkq **handle);
 /* Opens a handle and, with connect, waits for the session. Returns 0, or the exit code after having said why. */
 int cli_open(struct zkq **handle, bool connect);
 /*

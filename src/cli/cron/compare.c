@@ -104,10 +104,10 @@ compare_objects(struct comparison *result, struct value existing, struct value w
 	char key[KEY_SIZE];
 
 	for (struct value rest = existing; next_key(&rest, key);)
-		if (!options_has_word(ignored, key))
+		if (!has_word(ignored, key))
 			compare_member(result, key, member(existing, key), member(wanted, key));
 	for (struct value rest = wanted; next_key(&rest, key);)
-		if (!options_has_word(ignored, key) && !member(existing, key).len)
+		if (!has_word(ignored, key) && !member(existing, key).len)
 			compare_member(result, key, member(existing, key), member(wanted, key));
 }
 

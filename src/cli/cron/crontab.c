@@ -124,7 +124,7 @@ set_variable(struct crontab *table, const char *name, const char *value)
 		add_note(table, "no mail is sent; use 'zkq cron list' for results and 'zkq cron logs' for output");
 		table->mail_reported = true;
 	}
-	if (options_has_word("RANDOM_DELAY START_HOURS_RANGE", name))
+	if (has_word("RANDOM_DELAY START_HOURS_RANGE", name))
 		add_note(table, "%s does not delay the jobs, as under Debian's cron; see ~ in zkq-cron(1)", name);
 	if (strcmp(name, "SHELL") == 0)
 		table->shell = value;

@@ -205,7 +205,7 @@ change_schedule(const char *name)
 	struct zkq *handle;
 
 	for (const struct option_row *row = task_options; row->name; row++)
-		if (options_given(row->name) && !options_has_word("queue overlap", row->name))
+		if (options_given(row->name) && !has_word("queue overlap", row->name))
 			return cli_usage("option '--%s' changes the task, which is replaced as a whole: repeat the "
 					 "command and its other options, which 'zkq cron show %s' prints",
 			    row->name, name);

@@ -57,7 +57,7 @@ uses_program(const char *command, const char *programs)
 	struct word word;
 
 	while (next_word(&command, &word))
-		if (options_has_word(programs, word.program))
+		if (has_word(programs, word.program))
 			return true;
 	return false;
 }
@@ -80,15 +80,15 @@ shell_line_subject(const char *command, size_t *len)
 	while (next_word(&command, &word)) {
 		const bool is_cat = strcmp(word.program, "cat") == 0;
 
-		if (options_has_word(PREPARATIONS, word.program) || is_cat) {
+		if (has_word(PREPARATIONS, word.program) || is_cat) {
 			fallback = is_cat ? word : fallback;
 			command += strcspn(command, ";&|");
-		} else if (options_has_word(LAUNCHERS, word.program)) {
+		} else if (has_word(LAUNCHERS, word.program)) {
 			fallback = word;
 			skip_operand = strcmp(word.program, "flock") == 0; /* the lock file */
 		} else if (word.len == 2 && strncmp(word.start, "-u", 2) == 0) {
-			skip_operand = fallback.len && options_has_word("sudo runuser", fallback.program);
-		} else if (may_be_program(&word) && !options_has_word(KEYWORDS, word.program)) {
+			skip_operand = fallback.len && has_word("sudo runuser", fallback.program);
+		} else if (may_be_program(&word) && !has_word(KEYWORDS, word.program)) {
 			if (!skip_operand) {
 				fallback = word;
 				break;
@@ -103,7 +103,7 @@ shell_line_subject(const char *command, size_t *len)
 bool
 shell_line_is_builtin(const char *word)
 {
-	return options_has_word(PREPARATIONS " " KEYWORDS, word);
+	return has_word(PREPARATIONS " " KEYWORDS, word);
 }
 
 /* Finds the first "&" that may start a background job, outside a comment. NULL if there is none. */

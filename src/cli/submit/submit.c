@@ -277,8 +277,8 @@ on_explained(void *context, int index, int error, const struct zkq_explanation *
 	for (int i = 0; i < explanation->worker_count; i++) {
 		const struct zkq_candidate *worker = &explanation->workers[i];
 
-		if (!worker->reason || !options_has_word("NoMatch WorkerLost", worker->reason)) {
-			if (options_has_word("NoLeader QueuePaused Draining", reason) && explanation->remedy)
+		if (!worker->reason || !has_word("NoMatch WorkerLost", worker->reason)) {
+			if (has_word("NoLeader QueuePaused Draining", reason) && explanation->remedy)
 				cli_message("warning: %s cannot start yet (%s): %s", id, reason, explanation->remedy);
 			return;
 		}
@@ -286,7 +286,7 @@ on_explained(void *context, int index, int error, const struct zkq_explanation *
 			example = worker;
 	}
 	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
-	if (options_has_word("NoMatch NoWorker", reason) && explanation->remedy)
+	if (has_word("NoMatch NoWorker", reason) && explanation->remedy)
 		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, explanation->remedy, id);
 	else if (example)
 		cli_message("warning: no worker can run %s (%s: %s); see 'zkq explain %s'", id, example->worker,

@@ -180,7 +180,7 @@ on_target(void *context, int index, int error, const struct zkq_info *info)
 {
 	/* A running task has a reason if it has not started yet, or if its worker is lost. */
 	const bool runs = error == ZKQ_OK && strcmp(info->state, "running") == 0 &&
-	    !(info->reason && options_has_word("NotStarted WorkerLost", info->reason));
+	    !(info->reason && has_word("NotStarted WorkerLost", info->reason));
 
 	if (runs && !dry_run) {
 		targets.ids[targets.count] = targets.chosen[index];

@@ -91,10 +91,10 @@ keys_of(const char *lines, bool ignore_more, struct keys *keys)
 		size_t len = strcspn(lines, "\r\n");
 
 		if (len && (keys->count == KEYS_MAX || !acl_key_id(lines, len, keys->ids[keys->count++])))
-			return ZKQ_ECREDENTIAL;
+			return ZKQ_ECONFIG;
 		lines += len + (lines[len] != '\0');
 	}
-	return keys->count ? ZKQ_OK : ZKQ_ECREDENTIAL;
+	return keys->count ? ZKQ_OK : ZKQ_ECONFIG;
 }
 
 static int

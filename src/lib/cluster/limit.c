@@ -1,138 +1,151 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * limit.c: named limits: how many tasks that name a limit may run at once.
+ * limit.c: named limits, which bound the number of tasks that run at once.
  */
+#include "config.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/util/array.h"
+#include "lib/api/method.h"
 #include "lib/cluster/setting.h"
-#include "lib/handle/loop.h"
 #include "lib/handle/snapshot.h"
 
-struct limit_seen {
-	char name[LIMIT_NAME_MAX + 1];
-	const struct snapshot_limit *set; /* NULL = nobody has */
-	int64_t said, running;            /* said: the smallest of running tasks, -1 = none names it */
+#define LIMIT_VALUE_MAX 1000000000
+
+struct limit_usage {
+	const char *name;
+	const struct snapshot_limit *set; /* NULL = only tasks define it */
+	int64_t smallest;                 /* the smallest maximum that a running task gives */
+	int64_t running;
 };
 
-struct limits {
-	struct query query;
-	struct tree_snapshot look;
-	zkq_limit_fn *callback;
-	struct limit_seen *list;
+struct limit_list {
+	struct limit_usage *items;
 	int count, room;
-	bool failed; /* memory ran out */
 };
 
-static struct limit_seen *
-limit_find(struct limits *limits, const char *name)
+static struct limit_usage *
+find_or_add(struct limit_list *list, const char *name)
 {
-	for (int i = 0; i < limits->count; i++)
-		if (strcmp(limits->list[i].name, name) == 0)
-			return &limits->list[i];
-	struct limit_seen *limit = array_add(&limits->list, &limits->count, &limits->room, sizeof *limit);
-	if (!limit) {
-		limits->failed = true;
-		return NULL;
-	}
-	limit->said = -1;
-	memcpy(limit->name, name, strlen(name) + 1);
-	return limit;
+	for (int i = 0; i < list->count; i++)
+		if (strcmp(list->items[i].name, name) == 0)
+			return &list->items[i];
+	struct limit_usage *usage = array_add(&list->items, &list->count, &list->room, sizeof *usage);
+	*usage = (struct limit_usage){ .name = name, .smallest = INT64_MAX };
+	return usage;
 }
 
-/* Gathers the limits that were set, and those that running tasks name. */
 static void
-limit_gather(struct limits *limits)
+count_running(struct limit_list *list, const struct class *class)
 {
-	for (const struct snapshot_limit *set = limits->look.limits; set; set = set->hh.next) {
-		struct limit_seen *limit = limit_find(limits, set->name);
+	for (int i = 0; class->round.claims && i < class->round.place.placing.limit_count; i++) {
+		const struct limit *limit = &class->round.place.placing.limits[i];
+		struct limit_usage *usage = find_or_add(list, limit->name);
 
-		if (limit)
-			limit->set = set;
+		usage->running += class->round.claims;
+		if (limit->max < usage->smallest)
+			usage->smallest = limit->max;
 	}
-	for (const struct queue *queue = tree_snapshot_tree(&limits->look)->queues; queue; queue = queue->hh.next)
+}
+
+static int
+compare_names(const void *a, const void *b)
+{
+	return strcmp(((const struct limit_usage *)a)->name, ((const struct limit_usage *)b)->name);
+}
+
+static json_t *
+describe(const struct limit_usage *usage)
+{
+	json_t *item = json_object();
+
+	put_string(item, "name", usage->name);
+	put_int(item, "max", usage->set ? usage->set->max : usage->smallest);
+	put_bool(item, "set", usage->set != NULL);
+	put_int(item, "running", usage->running);
+	put_string_or_null(item, "by", usage->set ? usage->set->by : NULL);
+	put_time(item, "at", usage->set ? usage->set->mtime_ms : 0);
+	return item;
+}
+
+static void
+emit_limits(struct zkq_call *call, const struct tree_snapshot *snapshot)
+{
+	struct limit_list list = { 0 };
+
+	for (const struct snapshot_limit *set = snapshot->limits; set; set = set->hh.next)
+		find_or_add(&list, set->name)->set = set;
+	for (const struct queue *queue = tree_snapshot_tree(snapshot)->queues; queue; queue = queue->hh.next)
 		for (const struct class *class = queue->classes; class; class = class->hh.next)
-			for (int i = 0; class->round.claims && i < class->round.place.placing.limit_count; i++) {
-				const struct limit *said = &class->round.place.placing.limits[i];
-				struct limit_seen *limit = limit_find(limits, said->name);
-
-				if (!limit)
-					return;
-				limit->running += class->round.claims;
-				limit->said = limit->said < 0 || said->max < limit->said ? said->max : limit->said;
-			}
+			count_running(&list, class);
+	if (list.count)
+		qsort(list.items, (size_t)list.count, sizeof *list.items, compare_names);
+	for (int i = 0; i < list.count; i++)
+		call_emit(call, describe(&list.items[i]));
+	free(list.items);
 }
 
 static int
-compare_limits(const void *a, const void *b)
+list_limits(struct zkq_call *call, const json_t *request)
 {
-	return strcmp(((const struct limit_seen *)a)->name, ((const struct limit_seen *)b)->name);
+	struct tree_snapshot snapshot = { .conf.no_queues = true };
+	const int error = tree_snapshot_load(call, &snapshot);
+
+	if (error == ZKQ_OK)
+		emit_limits(call, &snapshot);
+	tree_snapshot_free(&snapshot);
+	return error;
 }
 
 static int
-deliver_limits(struct query *query)
+set_limit(struct zkq_call *call, const json_t *request)
 {
-	struct limits *limits = (struct limits *)query;
+	const struct record record = { .kind = REC_LIMIT,
+		.limit = { .max = get_int(request, "max", 0), .by = call->handle->by, .at_wall_ms = link_wall_ms() } };
 
-	limit_gather(limits);
-	if (limits->failed)
-		return ZKQ_ENOMEM;
-	if (limits->count)
-		qsort(limits->list, (size_t)limits->count, sizeof *limits->list, compare_limits);
-	for (int i = 0; i < limits->count; i++) {
-		const struct limit_seen *limit = &limits->list[i];
-		const struct snapshot_limit *set = limit->set;
-		struct zkq_limit_info info = { .name = limit->name,
-			.max = set ? set->max : limit->said,
-			.set = set != NULL,
-			.running = limit->running,
-			.by = set ? set->by : NULL,
-			.at_ms = set ? set->mtime_ms : 0 };
-
-		query->total++;
-		limits->callback(query->context, &info);
-	}
-	return ZKQ_OK;
+	put_string(call->reply, "name", get_string(request, "name"));
+	put_int(call->reply, "max", record.limit.max);
+	return setting_store(call, node_of_queue(NODE_LIMIT, get_string(request, "name")), &record);
 }
 
-static void
-free_limits(struct query *query)
+static int
+remove_limit(struct zkq_call *call, const json_t *request)
 {
-	struct limits *limits = (struct limits *)query;
+	const char *name = get_string(request, "name");
+	const int error = setting_store(call, node_of_queue(NODE_LIMIT, name), NULL);
 
-	tree_snapshot_free(&limits->look);
-	free(limits->list);
+	put_string(call->reply, "name", name);
+	return error == ZKQ_ENOENT ? call_fail(call, error, "%s: this limit is not set", name) : error;
 }
 
-int
-zkq_limits_sync(struct zkq *handle, int timeout_ms, zkq_limit_fn *callback, void *context)
-{
-	static query_step_fn *const steps[] = { SNAPSHOT_STEPS, deliver_limits, NULL };
+const struct method method_limit_list = {
+	.name = "limit.list",
+	.run = list_limits,
+	.reads = true,
+	.items = true,
+};
 
-	if (!callback || handle->inside)
-		return ZKQ_EINVAL;
-	struct limits *limits = query_new(sizeof *limits, handle, steps, context);
-	if (!limits)
-		return ZKQ_ENOMEM;
-	limits->look.conf.no_queues = true;
-	limits->query.look = &limits->look;
-	limits->query.free = free_limits;
-	limits->callback = callback;
-	query_begin(&limits->query, NULL);
-	return loop_query(handle, ZKQ_OK, loop_deadline(timeout_ms), NULL);
-}
+const struct method method_limit_remove = {
+	.name = "limit.remove",
+	.params =
+	    (const struct param[]){
+		{ "name", PARAM_STRING, .required = true, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = remove_limit,
+};
 
-int
-zkq_limit_set_sync(struct zkq *handle, const char *name, int64_t max, int timeout_ms)
-{
-	struct record record = { .kind = REC_LIMIT,
-		.limit = { .max = max, .by = handle->by, .at_wall_ms = link_wall_ms() } };
-
-	if (handle->inside || !name || !queue_name_ok(name) || max < -1 || max > INT32_MAX)
-		return ZKQ_EINVAL;
-	return setting_write(handle, node_of_queue(NODE_LIMIT, name), max < 0 ? NULL : &record,
-	    loop_deadline(timeout_ms));
-}
+const struct method method_limit_set = {
+	.name = "limit.set",
+	.params =
+	    (const struct param[]){
+		{ "name", PARAM_STRING, .required = true, .check = check_queue_name },
+		{ "max", PARAM_INTEGER, .required = true, .max = LIMIT_VALUE_MAX },
+		{ 0 },
+	    },
+	.run = set_limit,
+};

@@ -51,3 +51,33 @@ setting_write(struct zkq *handle, struct node node, const struct record *record,
 	reads_free(&reads);
 	return error;
 }
+
+int
+setting_store(struct zkq_call *call, struct node node, const struct record *record)
+{
+	bool exists = !record;
+	enum rc rc;
+
+	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
+	int error = call_result(call, &rc);
+	if (error != ZKQ_OK || rc != RC_OK)
+		return error != ZKQ_OK ? error : ZKQ_ENOTREE;
+	for (;;) {
+		struct zk_request *multi = plan_multi(&call->plan, node.kind == NODE_LIMIT ? "limit" : "drain", 0, 0);
+
+		/* The znode is replaced, because its creation time is the time of the setting. */
+		if (exists)
+			add_delete(&call->plan, multi, node, ANY_VERSION);
+		if (record)
+			add_create(&call->plan, multi, node, 0, record);
+		error = call_result(call, &rc);
+		if (error != ZKQ_OK || rc == RC_OK)
+			return error;
+		if (record && rc == (exists ? RC_NONODE : RC_NODEEXISTS))
+			exists = !exists;
+		else if (record && rc == RC_NONODE)
+			return ZKQ_ENOTREE;
+		else if (rc != RC_UNKNOWN) /* repeating the transaction does no harm */
+			return error_of_rc(rc);
+	}
+}

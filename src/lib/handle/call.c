@@ -1,318 +1,272 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "lib/handle/call.h"
 
+#include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
+#include <utlist.h>
 
-#include "lib/handle/error.h"
-#include "lib/task/info.h"
+#include "core/util/alloc.h"
 
-/* ---- answers ---- */
-
-static void
-take_answered(struct pending_call *pending, int index)
-{
-	pending->answered[index] = true;
-	pending->left--;
-}
-
-/* Tells the caller that one of its tasks or ids will get no answer. */
-static void
-deliver_error(struct pending_call *pending, int index, int error, const char *id)
-{
-	if (pending->answered[index])
-		return;
-	take_answered(pending, index);
-	if (pending->on_answer)
-		pending->on_answer(pending->context, index, error, NULL);
-	else if (pending->on_submit)
-		pending->on_submit(pending->context, index, error, id, 0, NULL);
-	else if (pending->on_info)
-		pending->on_info(pending->context, index, error, NULL);
-}
+/* Methods keep large data on the heap. The deepest recursion is that of the JSON parser. */
+#define STACK_SIZE (1024 * 1024)
+/* Bounds the memory for streamed items, and spreads the cost of a thread switch over many of them. */
+#define ITEMS_BUFFERED_MAX 256
+/* Ready sockets beyond this number are found by the next dispatch. */
+#define EVENTS_MAX 64
 
 static void
-deliver_submit(struct zkq *handle, struct pending_call *pending, int index, const struct answer *answer)
+wait_for_turn(sem_t *turn)
 {
-	char id[ID_MAX + 1] = "";
-	int error = ZKQ_OK;
-
-	if (answer->kind == ANSWER_REFUSED)
-		error = error_of_refusal(answer);
-	else
-		id_write(&answer->task_id, id);
-	if (answer->kind == ANSWER_UNKNOWN)
-		error = ZKQ_EUNKNOWN;
-	if (handle->closing && error == ZKQ_EUNREACHABLE)
-		error = ZKQ_ECANCELLED;
-	pending->on_submit(pending->context, index, error, id, answer->kind == ANSWER_EXISTS, answer->text);
+	while (sem_wait(turn) != 0)
+		assert(errno == EINTR);
 }
+
+/* ---- on the thread of the call ---- */
 
 static void
-deliver_info(struct pending_call *pending, int index, const struct answer *answer)
+yield(struct zkq_call *call, int state)
 {
-	struct info_room room;
-	struct zkq_info info;
-	struct arena arena = { 0 };
-
-	if (answer->kind == ANSWER_CANCELLED) {
-		info_of_id(&info, &room, &answer->task_id);
-		info.state = task_state_word(STATE_CANCELLED);
-		info.ended = 1;
-		pending->on_info(pending->context, index, ZKQ_OK, &info);
-		return;
-	}
-	if (answer->kind != ANSWER_RESULT) {
-		pending->on_info(pending->context, index,
-		    answer->kind == ANSWER_REFUSED ? error_of_refusal(answer) : ZKQ_ENOENT, NULL);
-		return;
-	}
-	info_of_result(&info, &room, &answer->task_id, &answer->result, answer->dead);
-	struct record record = { .kind = REC_RESULT, .result = answer->result };
-	size_t len;
-	info.json = record_encode(&arena, &record, &len);
-	pending->on_info(pending->context, index, ZKQ_OK, &info);
-	arena_free(&arena);
+	assert(call->state == CALL_RUNNING);
+	call->state = state;
+	sem_post(&call->yielded);
+	wait_for_turn(&call->resumed);
 }
 
-static struct pending_call **
-find_call(struct zkq *handle, uint64_t id)
+static void *
+run_thread(void *context)
 {
-	struct pending_call **at = &handle->calls[id % CALL_BUCKETS];
+	struct zkq_call *call = context;
 
-	while (*at && (*at)->call.id != id)
-		at = &(*at)->next;
-	return at;
-}
-
-static void
-drop_call(struct zkq *handle, uint64_t id)
-{
-	struct pending_call **at = find_call(handle, id), *pending = *at;
-
-	if (!pending)
-		return;
-	*at = pending->next;
-	call_free(pending);
-}
-
-static void
-deliver_answer(struct zkq *handle, const struct answer *answer)
-{
-	struct pending_call *pending = *find_call(handle, answer->call_id);
-
-	if (!pending)
-		return;
-	int index = pending->index ? pending->index[answer->index] : answer->index;
-	if (pending->answered[index])
-		return;
-	take_answered(pending, index);
-	bool last = pending->left == 0;
-	if (pending->on_answer)
-		pending->on_answer(pending->context, index, ZKQ_OK, answer);
-	else if (pending->call.kind == CALL_SUBMIT)
-		deliver_submit(handle, pending, index, answer);
-	else
-		deliver_info(pending, index, answer);
-	if (last)
-		drop_call(handle, answer->call_id);
-}
-
-/* ---- steps ---- */
-
-void
-call_fail_all(struct zkq *handle, int error)
-{
-	handle->broken = error;
-	for (int i = 0; i < CALL_BUCKETS; i++) {
-		while (handle->calls[i]) {
-			struct pending_call *pending = handle->calls[i];
-
-			handle->calls[i] = pending->next;
-			for (int k = 0; k < pending->count; k++)
-				deliver_error(pending, k,
-				    pending->call.kind == CALL_SUBMIT && error == ZKQ_ENOMEM ? ZKQ_EUNKNOWN : error,
-				    "");
-			call_free(pending);
-		}
-	}
-}
-
-/*
- * Sends the requests before it gives answers: a callback may make calls, and the submitter must not take its next step
- * before this plan has been carried out.
- */
-void
-call_step(struct zkq *handle, const struct core_event *event)
-{
-	struct plan *plan = &handle->plan;
-
-	if (handle->broken)
-		return;
-	plan_reset(plan);
-	submitter_step(handle->submitter, event, plan);
-	handle->wake_ms = plan->wake_ms;
-	for (int i = 0; i < plan->count; i++)
-		if (plan->effects[i].kind == FX_REQUEST)
-			link_request(handle->link, &plan->effects[i].request);
-	for (int i = 0; i < plan->count; i++)
-		if (plan->effects[i].kind == FX_ANSWER)
-			deliver_answer(handle, plan->effects[i].answer);
-	if (plan->failed)
-		call_fail_all(handle, ZKQ_ENOMEM);
-}
-
-static void
-begin_call(struct zkq *handle, struct pending_call *pending)
-{
-	uint64_t id = pending->call.id;
-	struct core_event event = {
-		.kind = EV_CALL, .now_ms = link_now_ms(), .wall_ms = link_wall_ms(), .call = &pending->call
-	};
-	int count = pending->call.kind == CALL_SUBMIT ? pending->call.submit.count : pending->call.ids.count;
-
-	struct pending_call **at = &handle->calls[id % CALL_BUCKETS];
-	pending->next = *at;
-	*at = pending;
-	for (int i = 0; pending->refused && i < pending->count; i++)
-		if (pending->refused[i] != ZKQ_OK)
-			deliver_error(pending, i, pending->refused[i], "");
-	if (handle->broken) {
-		for (int i = 0; i < pending->count; i++)
-			deliver_error(pending, i, handle->broken, "");
-		count = 0;
-	}
-	if (count)
-		call_step(handle, &event);
-	else
-		drop_call(handle, id);
-}
-
-/* Takes out the next one that is to be begun; NULL = there is none. */
-static struct pending_call *
-next_queued(struct zkq *handle)
-{
-	struct pending_call *pending = handle->queued;
-
-	if (pending)
-		handle->queued = pending->next;
-	if (!handle->queued)
-		handle->queued_last = &handle->queued;
-	return pending;
+	wait_for_turn(&call->resumed);
+	call->result = call->run(call);
+	call->state = CALL_FINISHED;
+	sem_post(&call->yielded);
+	return NULL;
 }
 
 void
-call_work(struct zkq *handle)
+call_emit(struct zkq_call *call, json_t *item)
 {
-	struct pending_call *pending;
-
-	while ((pending = next_queued(handle)))
-		begin_call(handle, pending);
-}
-
-/* ---- calls ---- */
-
-struct pending_call *
-call_make(enum call_kind kind, int count)
-{
-	struct pending_call *pending = calloc(1, sizeof *pending);
-
-	if (!pending)
-		return NULL;
-	pending->call.kind = kind;
-	pending->count = pending->left = count;
-	pending->answered = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->answered);
-	if (!pending->answered) {
-		call_free(pending);
-		return NULL;
-	}
-	return pending;
-}
-
-void
-call_free(struct pending_call *pending)
-{
-	if (!pending)
-		return;
-	arena_free(&pending->arena);
-	free(pending);
+	add_value(call->items, item);
+	if (call->on_item && call->state == CALL_RUNNING && json_array_size(call->items) >= ITEMS_BUFFERED_MAX)
+		yield(call, CALL_FLUSHING);
 }
 
 int
-call_set_ids(struct pending_call *pending, const char *const *ids, int count)
+call_fail(struct zkq_call *call, int error, const char *format, ...)
 {
-	struct task_id *list = arena_alloc(&pending->arena, (size_t)count * sizeof *list);
-	int good = 0;
+	va_list list;
 
-	pending->index = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->index);
-	pending->refused = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->refused);
-	if (!list || !pending->index || !pending->refused)
-		return ZKQ_ENOMEM;
-	for (int i = 0; i < count; i++) {
-		if (!ids[i] || !id_parse(ids[i], &list[good])) {
-			pending->refused[i] = ZKQ_EINVAL;
-			continue;
-		}
-		pending->index[good++] = i;
-	}
-	pending->call.ids.ids = list;
-	pending->call.ids.count = good;
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	put_format(call->error, "message", "%s", message);
+	free(message);
+	return error;
+}
+
+void
+call_wake(struct zkq_call *call)
+{
+	if (call->state != CALL_DETACHED)
+		call->woken = true;
+}
+
+void
+call_progress(struct zkq_call *call)
+{
+	call->deadline_ms = call->timeout_ms == NEVER ? NEVER : link_now_ms() + call->timeout_ms;
+}
+
+void
+call_set_timeout(struct zkq_call *call, int64_t timeout_ms)
+{
+	call->timeout_ms = timeout_ms < 0 ? NEVER : timeout_ms;
+	call_progress(call);
+}
+
+int
+call_check(const struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+
+	if (handle->broken)
+		return handle->broken;
+	if (call->cancelled || handle->closing)
+		return ZKQ_ECANCELLED;
+	if (link_now_ms() >= call->deadline_ms)
+		return handle->connected ? ZKQ_ETIMEOUT : ZKQ_EUNREACHABLE;
 	return ZKQ_OK;
 }
 
-uint64_t
-call_begin(struct zkq *handle, struct pending_call *pending)
+int
+call_wait(struct zkq_call *call, int64_t until_ms)
 {
-	pending->call.id = ++handle->calls_drawn;
-	pending->next = NULL;
-	*handle->queued_last = pending;
-	handle->queued_last = &pending->next;
-	return pending->call.id;
+	const int error = call_check(call);
+
+	if (error != ZKQ_OK)
+		return error;
+	call->wake_ms = until_ms < call->deadline_ms ? until_ms : call->deadline_ms;
+	yield(call, CALL_WAITING);
+	return ZKQ_OK;
+}
+
+int
+call_sleep(struct zkq_call *call, int64_t ms)
+{
+	const int64_t until_ms = link_now_ms() + ms;
+	int error = ZKQ_OK;
+
+	call->polling = true;
+	while (error == ZKQ_OK && link_now_ms() < until_ms)
+		error = call_wait(call, until_ms);
+	return error;
+}
+
+int
+call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms)
+{
+	struct zkq *handle = call->handle;
+	int error = ZKQ_OK;
+
+	_Static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT, "poll and epoll use the same bits");
+	for (int i = 0; i < count; i++) {
+		struct epoll_event event = { .events = (uint32_t)fds[i].events, .data.ptr = call };
+
+		if (fds[i].fd >= 0 && epoll_ctl(handle->epoll_fd, EPOLL_CTL_ADD, fds[i].fd, &event) != 0)
+			error = ZKQ_ESYSTEM;
+	}
+	handle->polling_calls++;
+	if (error == ZKQ_OK)
+		error = call_wait(call, until_ms);
+	handle->polling_calls--;
+	for (int i = 0; i < count; i++)
+		epoll_ctl(handle->epoll_fd, EPOLL_CTL_DEL, fds[i].fd, NULL);
+	poll(fds, (nfds_t)count, 0);
+	return error;
 }
 
 void
-call_forget(struct zkq *handle, uint64_t call_id)
+call_blocking(struct zkq_call *call, void (*function)(void *context), void *context)
 {
-	struct call call = { .kind = CALL_FORGET, .id = call_id };
-	struct core_event event = {
-		.kind = EV_CALL, .now_ms = link_now_ms(), .wall_ms = link_wall_ms(), .call = &call
-	};
-
-	bool inside = handle->inside;
-	handle->inside = true;
-	call_work(handle);
-	call_step(handle, &event);
-	drop_call(handle, call_id);
-	handle->inside = inside;
+	assert(call->state == CALL_RUNNING);
+	call->state = CALL_DETACHED;
+	call->woken = false;
+	call->wake_ms = NEVER;
+	sem_post(&call->yielded);
+	function(context);
+	call->woken = true;
+	link_wake(call->handle->link);
+	wait_for_turn(&call->resumed);
 }
 
-/* A submit is told whether its tasks may be in the tree, so the submitter has to give these calls up itself. */
-void
-call_end_all(struct zkq *handle)
+/* ---- on the caller's thread ---- */
+
+int
+call_start(struct zkq_call *call)
 {
-	struct core_event gone = { .kind = EV_DISCONNECTED, .now_ms = link_now_ms(), .wall_ms = link_wall_ms() };
+	pthread_attr_t attributes;
+	sigset_t all, before;
 
-	call_step(handle, &gone); /* so that giving one call up does not send the next */
-	for (int i = 0; i < CALL_BUCKETS; i++) {
-		while (handle->calls[i]) {
-			struct pending_call *pending = handle->calls[i];
-			uint64_t id = pending->call.id;
-			struct call call = { .kind = CALL_FORGET, .id = id };
-			struct core_event event = {
-				.kind = EV_CALL, .now_ms = link_now_ms(), .wall_ms = link_wall_ms(), .call = &call
-			};
+	sem_init(&call->resumed, 0, 0);
+	sem_init(&call->yielded, 0, 0);
+	pthread_attr_init(&attributes);
+	pthread_attr_setstacksize(&attributes, STACK_SIZE);
+	/* The program's signal handlers must not run on a thread of the library. */
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	const int error = pthread_create(&call->thread, &attributes, run_thread, call);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	pthread_attr_destroy(&attributes);
+	if (error)
+		return ZKQ_ESYSTEM;
+	call->woken = true;
+	DL_APPEND(call->handle->running, call);
+	return ZKQ_OK;
+}
 
-			if (pending->call.kind == CALL_SUBMIT)
-				call_step(handle, &event);
-			if (*find_call(handle, id) != pending)
-				continue;
-			for (int k = 0; k < pending->count; k++)
-				deliver_error(pending, k, ZKQ_ECANCELLED, "");
-			drop_call(handle, id);
-		}
+static void
+deliver_items(struct zkq_call *call)
+{
+	if (!call->on_item || json_array_size(call->items) == 0)
+		return;
+	const int64_t began_ms = link_now_ms();
+	for (size_t i = 0; i < json_array_size(call->items); i++)
+		call->on_item(call->context, json_array_get(call->items, i));
+	json_array_clear(call->items);
+	/* A slow consumer, such as a pager, must not make the call time out. */
+	if (call->deadline_ms != NEVER)
+		call->deadline_ms += link_now_ms() - began_ms;
+}
+
+static void
+resume(struct zkq_call *call)
+{
+	call->woken = false;
+	do {
+		call->state = CALL_RUNNING;
+		sem_post(&call->resumed);
+		wait_for_turn(&call->yielded);
+		deliver_items(call);
+	} while (call->state == CALL_FLUSHING);
+}
+
+static void
+finish(struct zkq_call *call)
+{
+	pthread_join(call->thread, NULL);
+	if (call->on_reply)
+		call->on_reply(call->context, call->result, call->reply);
+	DL_DELETE(call->handle->running, call);
+	json_decref(call->request);
+	json_decref(call->reply);
+	json_decref(call->error);
+	json_decref(call->items);
+	free(call);
+}
+
+static void
+wake_polling_calls(struct zkq *handle)
+{
+	struct epoll_event events[EVENTS_MAX];
+	const int count = epoll_wait(handle->epoll_fd, events, EVENTS_MAX, 0);
+
+	for (int i = 0; i < count; i++)
+		if (events[i].data.ptr)
+			call_wake(events[i].data.ptr);
+}
+
+void
+calls_run(struct zkq *handle)
+{
+	const int64_t now_ms = link_now_ms();
+	struct zkq_call *call, *next;
+
+	if (handle->polling_calls)
+		wake_polling_calls(handle);
+	DL_FOREACH_SAFE (handle->running, call, next) {
+		deliver_items(call);
+		if (call->woken || now_ms >= call->wake_ms)
+			resume(call);
+		if (call->state == CALL_FINISHED)
+			finish(call);
 	}
-	for (struct pending_call *pending; (pending = next_queued(handle));) {
-		for (int k = 0; k < pending->count; k++)
-			deliver_error(pending, k, ZKQ_ECANCELLED, "");
-		call_free(pending);
+}
+
+int64_t
+calls_due_ms(const struct zkq *handle)
+{
+	int64_t due_ms = NEVER;
+
+	for (const struct zkq_call *call = handle->running; call; call = call->next) {
+		if (call->woken || (call->on_item && json_array_size(call->items)))
+			return 0;
+		if (call->wake_ms < due_ms)
+			due_ms = call->wake_ms;
 	}
+	return due_ms;
 }

@@ -1,50 +1,96 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * call.h: calls to the submitter (core/submitter.h): submit, wait, cancel ... Each promises one answer for each of its
- * tasks or ids.
+ * call.h: a running method.
+ *
+ * A method is ordinary sequential code that blocks in the functions of this file, requests.h and submission.h. To make
+ * it asynchronous, each call runs as a coroutine: it has a thread of its own, but that thread runs only while
+ * zkq_dispatch() waits for it. At most one thread works on a handle at any time, so methods need no locks, and they run
+ * in a deterministic order. Threads are used instead of makecontext(3) because sanitizers and debuggers support them.
+ *
+ * Every function that blocks returns ZKQ_OK or an error that the method should return: ZKQ_ECANCELLED, ZKQ_ETIMEOUT,
+ * ZKQ_EUNREACHABLE, or the reason why the handle refuses the tree. Callbacks for replies and answers must not block.
  */
 #pragma once
 
-#include "core/submitter.h"
+#include <poll.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+
+#include "base/members.h"
 #include "lib/handle/handle.h"
 
-struct pending_call {
-	struct pending_call *next;
-	struct call call;
-	struct arena arena; /* tasks or ids, index, answered */
-	int count;          /* answers promised */
-	int left;           /* not given yet */
-	bool *answered;     /* [count] */
-	int *index;         /* of the call's tasks or ids: the caller's index; NULL = the same */
-	int *refused;       /* [count] error known beforehand, or NULL */
-	/* Who gets the answers: one of the three. */
-	zkq_submit_fn *on_submit;
-	zkq_info_fn *on_info; /* of results */
-	/* As they are. answer is NULL when the handle ends or memory runs out: error says how. */
-	void (*on_answer)(void *context, int index, int error, const struct answer *answer);
+struct zkq_call {
+	/* For methods: */
+	struct zkq *handle;
+	json_t *request;     /* validated against the parameters of the method */
+	json_t *reply;       /* the method adds its members */
+	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	struct arena arena;  /* freed when the call ends */
+	struct plan plan;    /* the requests that call_read() sends next */
+	int outstanding;     /* requests without a reply */
+	bool cancelled;      /* a method may clear this in order to clean up in ZooKeeper */
+	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
+	int64_t deadline_ms; /* by link_now_ms() */
+	bool reads;          /* as in struct method */
+	bool wrote;          /* call_read() or call_send() has sent a transaction */
+	bool polling;        /* replies do not count as progress; see call_sleep() */
+
+	/* Private: */
+	struct zkq_call *prev, *next;
+	const struct method *method;
+	int (*run)(struct zkq_call *call);
+	zkq_json_item_fn *on_item;
+	zkq_json_reply_fn *on_reply;
 	void *context;
+	json_t *items; /* not yet delivered */
+	int result;
+	enum {
+		CALL_WAITING,
+		CALL_RUNNING,
+		CALL_FLUSHING, /* paused only to deliver items */
+		CALL_DETACHED, /* in call_blocking() */
+		CALL_FINISHED,
+	} state;
+	atomic_bool woken;
+	int64_t wake_ms;
+	int wake_outstanding; /* the argument of call_drain() */
+	pthread_t thread;
+	sem_t resumed, yielded;
 };
 
-/* A call with room for count answers, to be filled in; NULL when memory runs out. */
-struct pending_call *call_make(enum call_kind kind, int count);
-void call_free(struct pending_call *pending);
-/* Parses the ids that it is about; malformed ones will be answered with ZKQ_EINVAL. ZKQ_OK or ZKQ_ENOMEM. */
-int call_set_ids(struct pending_call *pending, const char *const *ids, int count);
-/* Takes the call over: the next zkq_dispatch() begins it, and it is freed after its last answer. Returns its number. */
-uint64_t call_begin(struct zkq *handle, struct pending_call *pending);
-/*
- * Gives the call up. What is still owed of a submit comes in here: nothing was sent, or unknown; of others nothing
- * comes.
- */
-void call_forget(struct zkq *handle, uint64_t call_id);
+/* Adds an item to the reply, or streams it to the caller. Takes ownership. May be used in callbacks. */
+void call_emit(struct zkq_call *call, json_t *item);
+/* Sets the message of the error object, and returns error. Without it, the message is that of zkq_strerror(). */
+int call_fail(struct zkq_call *call, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* For loop.c and open.c. */
-void call_work(struct zkq *handle); /* begins those that were taken over */
-void call_step(struct zkq *handle,
-    const struct core_event *event); /* one step of the submitter, and what comes of it */
 /*
- * Nothing that is under way can be trusted to end: memory ran out in the middle of a step (error: ZKQ_ENOMEM), or the
- * tree has another format (ZKQ_EFORMAT). Everybody is told, and nothing more is begun.
+ * Blocks until call_wake() is called, the connection state changes, or until_ms (by link_now_ms(), or NEVER) is
+ * reached. It may return early, so use it in a loop: while (!condition && !error) error = call_wait(call, NEVER).
  */
-void call_fail_all(struct zkq *handle, int error);
-void call_end_all(struct zkq *handle);
+int call_wait(struct zkq_call *call, int64_t until_ms);
+void call_wake(struct zkq_call *call);
+/* Blocks for ms milliseconds between two polls. From then on, only call_progress() restarts the timeout. */
+int call_sleep(struct zkq_call *call, int64_t ms);
+/* Returns the error that call_wait() would return now. Use it before starting work that cannot be taken back. */
+int call_check(const struct zkq_call *call);
+/* Sets and restarts the timeout. A negative value means no limit. */
+void call_set_timeout(struct zkq_call *call, int64_t timeout_ms);
+/* Restarts the timeout. Replies to call_read() and call_send() do so implicitly. */
+void call_progress(struct zkq_call *call);
+/* Like call_wait(), but also returns when one of the sockets is ready, and fills in their revents. */
+int call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms);
+/*
+ * Runs a function that blocks in the system, such as getaddrinfo(), while other calls continue. The function must not
+ * use the handle or the call. It cannot be cancelled, so it must end in bounded time.
+ */
+void call_blocking(struct zkq_call *call, void (*function)(void *context), void *context);
+
+/* ---- for the event loop ---- */
+
+/* Starts call->run at the next calls_run(), which frees the call after on_reply. Returns ZKQ_OK or ZKQ_ESYSTEM. */
+int call_start(struct zkq_call *call);
+/* Resumes the calls that can continue, and runs the caller's callbacks. */
+void calls_run(struct zkq *handle);
+/* Returns when calls_run() is needed next, by link_now_ms(), or NEVER. */
+int64_t calls_due_ms(const struct zkq *handle);

@@ -10,8 +10,58 @@
 #include "zk/zk.h"
 #include "zkq.h"
 
+static const struct error_row {
+	int error;
+	const char *code; /* stable; listed in zkq(3) */
+	bool retry_safe;  /* nothing has changed, and the same request may succeed later */
+	const char *message;
+} errors[] = {
+	{ ZKQ_OK, "OK", false, "done" },
+	{ ZKQ_EAMBIGUOUS, "Ambiguous", false, "several task ids begin like this" },
+	{ ZKQ_EBUSY, "Busy", true, "in use: a worker has the task, or the queue is not empty" },
+	{ ZKQ_ECANCELLED, "Cancelled", false, "the call was cancelled" },
+	{ ZKQ_ECONFIG, "Config", true, "invalid configuration" },
+	{ ZKQ_EENDED, "Ended", true, "the task has ended already" },
+	{ ZKQ_EEXIST, "Exists", true, "already exists" },
+	{ ZKQ_EFOREIGN, "ForeignTree", true, ZK_FOREIGN_MESSAGE },
+	{ ZKQ_EFORMAT, "OtherFormat", true, "the tree has a format that this version of zkq does not support" },
+	{ ZKQ_EFULL, "QueueFull", true, "the queue is full for now" },
+	{ ZKQ_EINVAL, "Invalid", false, "malformed, or not possible" },
+	{ ZKQ_EIO, "IO", true, "cannot read a file" },
+	{ ZKQ_EKEYREUSED, "KeyReused", false, "the idempotency key is already in use" },
+	{ ZKQ_ENOAUTH, "NotAllowed", true, "not allowed" },
+	{ ZKQ_ENOENT, "NotFound", true, "not found; a result may have been removed by retention" },
+	{ ZKQ_ENOFILE, "NoInput", true, "cannot open a file" },
+	{ ZKQ_ENOMEM, "NoMemory", true, "out of memory" },
+	{ ZKQ_ENOQUEUE, "NoQueue", true, "no such queue" },
+	{ ZKQ_ENOTREE, "NoTree", true, "no zkq tree here" },
+	{ ZKQ_EQUOTA, "Quota", true,
+	    "not accepted: a quota that somebody has set in ZooKeeper is used up: see listquota and setquota in zkCli.sh" },
+	{ ZKQ_EREMARK, "TooLarge", false, "the reason or your name is too long: at most 256 bytes; nothing was sent" },
+	{ ZKQ_EREQUEST, "Usage", false, "invalid request, or a synchronous call from a callback" },
+	{ ZKQ_ESASL, "SaslRequired", true, ZK_SASL_MESSAGE },
+	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },
+	{ ZKQ_ESYSTEM, "System", true, "the system refused it" },
+	{ ZKQ_ETIMEOUT, "NoAnswer", false, "no answer in time" },
+	{ ZKQ_EUNKNOWN, "OutcomeUnknown", false, "outcome unknown: the connection broke after it was sent" },
+	{ ZKQ_EUNREACHABLE, "Unreachable", true, "cannot reach ZooKeeper; nothing was sent" },
+	{ ZKQ_EUNTRUSTED, "Untrusted", true, "a client without an access key may have changed this queue or schedule" },
+};
+
+static _Thread_local char last_message[1024];
 /* The text of the most recent ZKQ_EFORMAT in this thread. */
 static _Thread_local char format_error[512];
+
+static const struct error_row *
+find_error(int error)
+{
+	static const struct error_row unknown = { 0, "Internal", false, "unknown error" };
+
+	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++)
+		if (errors[i].error == error)
+			return &errors[i];
+	return &unknown;
+}
 
 int
 error_of_format(const char *what, const char *root, int format)
@@ -23,67 +73,68 @@ error_of_format(const char *what, const char *root, int format)
 const char *
 zkq_strerror(int error)
 {
-	switch (error) {
-	case ZKQ_OK:
-		return "done";
-	case ZKQ_EUNREACHABLE:
-		return "cannot reach ZooKeeper; nothing was sent";
-	case ZKQ_EUNKNOWN:
-		return "outcome unknown: the connection broke after it was sent";
-	case ZKQ_ETIMEOUT:
-		return "no answer in time";
-	case ZKQ_EINVAL:
-		return "malformed, or not possible";
-	case ZKQ_ENOQUEUE:
-		return "no such queue";
-	case ZKQ_EFULL:
-		return "the queue is full for now";
-	case ZKQ_ENOAUTH:
-		return "not allowed";
-	case ZKQ_ENOTREE:
-		return "no zkq tree here";
-	case ZKQ_ENOENT:
-		return "not found; a result may have been removed by retention";
-	case ZKQ_ESIZE:
-		return "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input";
-	case ZKQ_ENOMEM:
-		return "out of memory";
-	case ZKQ_EENDED:
-		return "the task has ended already";
-	case ZKQ_ESYSTEM:
-		return "the system refused it";
-	case ZKQ_ECANCELLED:
-		return "given up before the answer came";
-	case ZKQ_EEXIST:
-		return "there already";
-	case ZKQ_EBUSY:
-		return "in use: a worker has the task, or the queue is not empty";
-	case ZKQ_EQUOTA:
-		return "not accepted: a quota that somebody has set in ZooKeeper is used up: see listquota and "
-		       "setquota in zkCli.sh";
-	case ZKQ_EREMARK:
-		return "the reason or your name is too long: at most 256 bytes; nothing was sent";
-	case ZKQ_EKEYREUSED:
-		return "the idempotency key is already in use";
-	case ZKQ_EOPTIONS:
-		return "options: their size must be that of their structure, and no time below 0";
-	case ZKQ_EHOSTS:
-		return "hosts: must be host[:port],...[/chroot]";
-	case ZKQ_EROOT:
-		return "root: must be a path such as /zkq, not below /zookeeper";
-	case ZKQ_ECREDENTIAL:
-		return "auth: must be digest:user:password";
-	case ZKQ_EFORMAT:
-		return *format_error ? format_error : "the tree has a format that this version of zkq does not support";
-	case ZKQ_EFOREIGN:
-		return ZK_FOREIGN_MESSAGE;
-	case ZKQ_EUNTRUSTED:
-		return rc_word(RC_UNTRUSTED);
-	case ZKQ_ESASL:
-		return ZK_SASL_MESSAGE;
-	default:
-		return "unknown error";
-	}
+	return error == ZKQ_EFORMAT && *format_error ? format_error : find_error(error)->message;
+}
+
+const char *
+zkq_error_code(int error)
+{
+	return find_error(error)->code;
+}
+
+const char *
+zkq_last_error(void)
+{
+	return last_message;
+}
+
+int
+error_remember(int error, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	vsnprintf(last_message, sizeof last_message, format, list);
+	va_end(list);
+	return error;
+}
+
+bool
+error_is_retry_safe(int error)
+{
+	return find_error(error)->retry_safe;
+}
+
+json_t *
+error_object(const struct zkq *handle, int error)
+{
+	const int format = zk_other_format(link_zk(handle->link));
+	const bool default_root = strcmp(handle->relative_root, "/zkq") == 0;
+	json_t *object = json_object();
+
+	put_string(object, "code", zkq_error_code(error));
+	put_string(object, "message", zkq_strerror(error));
+	put_bool(object, "retry_safe", error_is_retry_safe(error));
+	if (error == ZKQ_EFORMAT && format)
+		put_format(object, "message", OTHER_FORMAT_MESSAGE("the tree at", handle->root, format));
+	else if (error == ZKQ_ENOAUTH)
+		put_format(object, "hint", "%s", handle->key_advice);
+	else if (error == ZKQ_ENOTREE)
+		put_format(object, "hint", "make it with zkq admin init --zk %s%s%s", handle->connect_string,
+		    default_root ? "" : " --root ", default_root ? "" : handle->relative_root);
+	return object;
+}
+
+json_t *
+error_item(const struct zkq *handle, const char *id, int error, const char *message)
+{
+	json_t *item = json_object();
+
+	put_string(item, "id", id);
+	json_t *object = put_value(item, "error", error_object(handle, error));
+	if (message)
+		put_format(object, "message", "%s", message);
+	return item;
 }
 
 const char *

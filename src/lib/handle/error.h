@@ -4,7 +4,17 @@
  */
 #pragma once
 
+#include "base/members.h"
 #include "core/submitter.h"
+#include "lib/handle/handle.h"
+
+/* Returns a new object with the "code", "message", "retry_safe" and, if one is known, "hint" of the error. */
+json_t *error_object(const struct zkq *handle, int error);
+/* Returns a new item {"id", "error"} for one task of many. id and message may be NULL. */
+json_t *error_item(const struct zkq *handle, const char *id, int error, const char *message);
+bool error_is_retry_safe(int error);
+/* Sets the text of zkq_last_error(), and returns error. Use it only on the caller's thread. */
+int error_remember(int error, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Of what the submitter refused. */
 int error_of_refusal(const struct answer *answer);

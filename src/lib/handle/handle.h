@@ -10,6 +10,7 @@
 #pragma once
 
 #include <signal.h>
+#include <stdatomic.h>
 
 #include "codec/json.h"
 #include "codec/path.h"
@@ -25,15 +26,17 @@ struct zkq {
 	struct link *link;
 	struct submitter *submitter;
 	char *hosts, *root, *by;
-	char *key_advice;
-	char *auth;   /* the keys that it presents, one a line */
-	char *chroot; /* of the connect string: the beginning of root, "" = none */
+	char *connect_string, *relative_root; /* hosts and root as the user gave them */
+	char *key_advice;                     /* what to do if permission is denied */
+	int flags;                            /* as in struct zkq_options */
+	int64_t timeout_ms;                   /* the default for calls */
+	char *auth;                           /* the keys that it presents, one a line */
+	char *chroot;                         /* of the connect string: the beginning of root, "" = none */
 	bool connected;
 	bool ever_connected;
 	bool inside; /* in zkq_dispatch() */
 	/* why the handle has stopped: ZKQ_ENOMEM in an operation, ZKQ_EFORMAT, or a refused tree; 0 = it has not */
 	int broken;
-	bool any_tree; /* as in struct zkq_options, and so is: */
 	void (*on_open_tree)(const char *root);
 	bool closing;
 	volatile sig_atomic_t interrupted; /* by zkq_interrupt() */
@@ -45,8 +48,15 @@ struct zkq {
 	int session_timeout_ms; /* as negotiated */
 	int asked_timeout_ms;   /* of the servers */
 	char text[512];
-	char trouble[160]; /* why there is no connection, when that is known */
-	/* call.c's: */
+	char trouble[160];               /* why there is no connection, when that is known */
+	int epoll_fd;                    /* the link's descriptor, and the sockets of call_poll() */
+	int polling_calls;               /* calls in call_poll() */
+	atomic_bool cancel_requested;    /* by zkq_interrupt() */
+	struct zkq_call *running;        /* in the order of their start */
+	struct outstanding *outstanding; /* requests without a reply, in the order of sending */
+	int64_t resend_ms;               /* when requests_resend() is due */
+	struct submission *submissions;  /* by id */
+	/* pending.c's: */
 	struct plan plan;
 	struct pending_call *queued, **queued_last; /* to be begun */
 	struct pending_call *calls[CALL_BUCKETS];   /* begun, by id */

@@ -3,10 +3,19 @@
 
 #include <time.h>
 
-#include "lib/handle/call.h"
 #include "lib/handle/error.h"
+#include "lib/handle/pending.h"
+#include "lib/handle/requests.h"
+#include "lib/handle/submission.h"
 
 #define MOMENT_MS 100
+
+static void
+wake_all(struct zkq *handle)
+{
+	for (struct zkq_call *call = handle->running; call; call = call->next)
+		call_wake(call);
+}
 
 void
 loop_event(void *context, const struct core_event *event)
@@ -24,8 +33,14 @@ loop_event(void *context, const struct core_event *event)
 		handle->connected = false;
 	if (event->kind == EV_REPLY && event->reply.tag == TAG_READS)
 		reads_reply(handle, &event->reply);
+	else if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
+		requests_on_reply(handle, &event->reply);
 	else
-		call_step(handle, event);
+		submissions_step(handle, event);
+	if (event->kind == EV_CONNECTED)
+		requests_resend(handle);
+	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
+		wake_all(handle);
 	if (event->kind == EV_CONNECTED && handle->reads)
 		reads_send(handle);
 }
@@ -33,7 +48,7 @@ loop_event(void *context, const struct core_event *event)
 void
 loop_accept_any_tree(struct zkq *handle, bool any)
 {
-	zk_set_accept(link_zk(handle->link), any || handle->any_tree ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN);
+	zk_set_accept(link_zk(handle->link), any || handle->flags & ZKQ_ANY_TREE ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN);
 	if (any && (handle->broken == ZKQ_EFOREIGN || handle->broken == ZKQ_ENOAUTH))
 		handle->broken = 0;
 }
@@ -48,9 +63,9 @@ check_tree(struct zkq *handle)
 	if (handle->broken)
 		return;
 	if (format) {
-		call_fail_all(handle, error_of_format("the tree at", handle->root, format));
+		pending_fail_all(handle, error_of_format("the tree at", handle->root, format));
 	} else if (refusal != TREE_UNCHECKED) {
-		call_fail_all(handle,
+		pending_fail_all(handle,
 		    refusal == TREE_NEEDS_SASL   ? ZKQ_ESASL
 			: refusal == TREE_LOCKED ? ZKQ_ENOAUTH
 						 : ZKQ_EFOREIGN);
@@ -58,6 +73,8 @@ check_tree(struct zkq *handle)
 		handle->on_open_tree(handle->root);
 		handle->on_open_tree = NULL;
 	}
+	if (handle->broken)
+		wake_all(handle);
 }
 
 void
@@ -66,13 +83,13 @@ zkq_dispatch(struct zkq *handle)
 	if (handle->inside)
 		return;
 	handle->inside = true;
-	call_work(handle);
+	pending_work(handle);
 	link_dispatch(handle->link);
 	int64_t now = link_now_ms();
 	if (now >= handle->wake_ms) {
 		struct core_event event = { .kind = EV_TICK, .now_ms = now, .wall_ms = link_wall_ms() };
 
-		call_step(handle, &event);
+		submissions_step(handle, &event);
 	}
 	if (now >= handle->after_ms) {
 		handle->after_ms = NEVER;
@@ -81,17 +98,25 @@ zkq_dispatch(struct zkq *handle)
 	if (handle->reads && now >= handle->reads_again_ms)
 		reads_send(handle);
 	if (link_failed(handle->link) && !handle->broken)
-		call_fail_all(handle, ZKQ_ENOMEM);
+		pending_fail_all(handle, ZKQ_ENOMEM);
 	check_tree(handle);
+	if (now >= handle->resend_ms)
+		requests_resend(handle);
+	if (atomic_exchange(&handle->cancel_requested, false))
+		for (struct zkq_call *call = handle->running; call; call = call->next) {
+			call->cancelled = true;
+			call_wake(call);
+		}
+	calls_run(handle);
 	query_work(handle);
-	call_work(handle);
+	pending_work(handle);
 	handle->inside = false;
 }
 
 int
 zkq_fd(const struct zkq *handle)
 {
-	return link_fd(handle->link);
+	return handle->epoll_fd;
 }
 
 int
@@ -104,6 +129,11 @@ zkq_timeout(const struct zkq *handle)
 		return 0;
 	if (handle->reads && handle->reads_again_ms < due)
 		due = handle->reads_again_ms;
+	if (handle->resend_ms < due)
+		due = handle->resend_ms;
+	const int64_t calls_ms = calls_due_ms(handle);
+	if (calls_ms < due)
+		due = calls_ms;
 	if (due == NEVER)
 		return timeout;
 	int64_t left = due - link_now_ms();
@@ -123,6 +153,7 @@ void
 zkq_interrupt(struct zkq *handle)
 {
 	handle->interrupted = 1;
+	handle->cancel_requested = true;
 	link_wake(handle->link);
 }
 

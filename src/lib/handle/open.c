@@ -9,14 +9,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "lib/handle/call.h"
+#include "base/conf.h"
+#include "base/credential.h"
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "core/util/alloc.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pending.h"
 #include "lib/handle/pipeline.h"
+#include "lib/handle/requests.h"
+#include "lib/handle/submission.h"
 #include "zk/four_letter.h"
+
+#define DEFAULT_TIMEOUT_MS 10000
+#define MESSAGE_SIZE 1024
 
 static void
 on_state(void *context, enum zk_state state, const char *detail)
@@ -38,39 +49,23 @@ on_state(void *context, enum zk_state state, const char *detail)
 static char *
 default_by(void)
 {
-	char host[256] = "", buffer[4096], *by = NULL;
+	char host[256] = "", buffer[4096];
 	struct passwd entry, *found = NULL;
 
 	if (gethostname(host, sizeof host - 1))
 		host[0] = '\0';
 	if (getpwuid_r(geteuid(), &entry, buffer, sizeof buffer, &found))
 		found = NULL;
-	int len = found ? asprintf(&by, "%s@%s", found->pw_name, host)
-			: asprintf(&by, "%lu@%s", (unsigned long)geteuid(), host);
-	return len < 0 ? NULL : by;
-}
-
-static struct zkq *
-handle_new(const struct zkq_options *options, const char *hosts, const char *root, uint64_t seed)
-{
-	struct zkq *handle = calloc(1, sizeof *handle);
-
-	if (!handle)
-		return NULL;
-	handle->wake_ms = handle->after_ms = handle->reads_again_ms = NEVER;
-	handle->queued_last = &handle->queued;
-	handle->hosts = strdup(hosts);
-	handle->root = strdup(root);
-	handle->auth = strdup(options->auth ? options->auth : "");
-	handle->by = options->by ? strdup(options->by) : default_by();
-	handle->key_advice = strdup(options->key_advice ? options->key_advice : "present the key of this tree");
-	handle->submitter = submitter_new(seed);
-	return handle;
+	return found ? xasprintf("%s@%s", found->pw_name, host) : xasprintf("%lu@%s", (unsigned long)geteuid(), host);
 }
 
 static void
 handle_free(struct zkq *handle)
 {
+	if (handle->link)
+		link_free(handle->link);
+	requests_free(handle);
+	pipeline_forget_all(handle);
 	submitter_free(handle->submitter);
 	plan_free(&handle->plan);
 	free(handle->hosts);
@@ -79,6 +74,9 @@ handle_free(struct zkq *handle)
 	free(handle->auth);
 	free(handle->by);
 	free(handle->key_advice);
+	free(handle->connect_string);
+	free(handle->relative_root);
+	close(handle->epoll_fd);
 	free(handle);
 }
 
@@ -96,61 +94,133 @@ keys_ok(const char *keys)
 	return true;
 }
 
-/* Copies the options, fills in defaults, and splits hosts into servers and chroot. ZKQ_OK, or which option is wrong. */
-static int
-take_options(const struct zkq_options *given, struct zkq_options *options, char hosts[PATH_BUFFER],
-    char root[ROOT_MAX + 1])
+/* Returns the first that is set of an option, an environment variable and a key of section [zookeeper]. */
+static char *
+choose_setting(const char *option, const char *variable, const struct conf *conf, const char *key, const char *preset)
 {
-	if (!given || given->size < sizeof given->size + sizeof given->hosts)
-		return ZKQ_EOPTIONS;
-	memcpy(options, given, given->size < sizeof *options ? given->size : sizeof *options);
-	if (!options->root)
-		options->root = "/zkq";
-	if (!root_ok(options->root))
-		return ZKQ_EROOT;
-	if (!options->hosts ||
-	    !connect_string_split(options->hosts, options->root, hosts, PATH_BUFFER, root, ROOT_MAX + 1))
-		return ZKQ_EHOSTS;
-	if (!keys_ok(options->auth))
-		return ZKQ_ECREDENTIAL;
-	return options->session_timeout_ms < 0 ? ZKQ_EOPTIONS : error_of_remark(options->by);
+	const struct conf_value *value = conf_find(conf, "zookeeper", key);
+	const char *text = getenv(variable);
+
+	if (option)
+		return xstrdup(option);
+	if (text && *text)
+		return xstrdup(text);
+	return xstrdup(value ? value->text : preset);
+}
+
+static int
+read_keys(struct zkq *handle, const struct zkq_options *options, const struct conf *conf, char *const *directories)
+{
+	const struct conf_value *configured = conf_find(conf, "zookeeper", "auth-file");
+	const char *file = options->auth_file, *variable = getenv("ZKQ_AUTH");
+	struct credential credential = { .count = 0 };
+	char text[MESSAGE_SIZE];
+	int status = EXIT_OK;
+
+	if (options->auth && !keys_ok(options->auth))
+		return error_remember(ZKQ_ECONFIG, "auth: each line must have the form digest:NAME:SECRET");
+	if (!file && configured && !(variable && *variable))
+		file = configured->text;
+	if (!options->auth)
+		status = credential_read(&credential, file, (const char *const *)directories, text, sizeof text);
+	if (status == EXIT_CONFIG)
+		return error_remember(ZKQ_ECONFIG, "%s", text);
+	if (status != EXIT_OK)
+		return error_remember(status == EXIT_IO ? ZKQ_EIO : ZKQ_ENOFILE, "%s", text);
+	handle->auth = xstrdup(options->auth ? options->auth : credential.keys);
+	handle->key_advice = xstrdup(options->auth ? "present the access key of this tree"
+						   : credential_advice(&credential, text, sizeof text));
+	return ZKQ_OK;
+}
+
+/* Takes each setting from the options, the environment or the configuration files, in this order. */
+static int
+configure(struct zkq *handle, const struct zkq_options *options)
+{
+	const char *file = options->config ? options->config : getenv("ZKQ_CONFIG");
+	struct conf_location location;
+	struct conf conf = { 0 };
+	char why[MESSAGE_SIZE];
+	int error = ZKQ_OK;
+
+	conf_locate(&location, file, false);
+	if (!conf_read_all(&conf, &location, why, sizeof why))
+		error = error_remember(ZKQ_ECONFIG, "%s", why);
+	handle->connect_string = choose_setting(options->hosts, "ZKQ_ZK", &conf, "zk", "127.0.0.1:2181");
+	handle->relative_root = choose_setting(options->root, "ZKQ_ROOT", &conf, "root", "/zkq");
+	const struct conf_value *timeout = conf_find(&conf, "client", "timeout");
+	handle->timeout_ms = options->timeout_ms ? options->timeout_ms : DEFAULT_TIMEOUT_MS;
+	if (!options->timeout_ms && timeout && duration_parse(timeout->text, &handle->timeout_ms) != NULL)
+		error = error_remember(ZKQ_ECONFIG, "%s:%d: invalid timeout", timeout->file, timeout->line);
+	if (error == ZKQ_OK)
+		error = read_keys(handle, options, &conf, location.directories);
+	conf_free(&conf);
+	conf_location_free(&location);
+	return error;
+}
+
+static int
+open_link(struct zkq *handle)
+{
+	char hosts[PATH_BUFFER], root[ROOT_MAX + 1];
+	struct epoll_event readable = { .events = EPOLLIN };
+	uint64_t seeds[2];
+
+	if (!root_ok(handle->relative_root))
+		return error_remember(ZKQ_ECONFIG,
+		    "cannot use root '%s': it must be a path such as /zkq, not below /zookeeper",
+		    handle->relative_root);
+	if (!connect_string_split(handle->connect_string, handle->relative_root, hosts, sizeof hosts, root,
+		sizeof root))
+		return error_remember(ZKQ_ECONFIG,
+		    "cannot use servers '%s' with root '%s': they must be host[:port],...[/chroot] and a path such as /zkq, "
+		    "not below /zookeeper",
+		    handle->connect_string, handle->relative_root);
+	handle->hosts = xstrdup(hosts);
+	handle->root = xstrdup(root);
+	handle->chroot = xasprintf("%.*s", (int)(strlen(root) - strlen(handle->relative_root)), root);
+	if (handle->epoll_fd >= 0 && getrandom(seeds, sizeof seeds, 0) == sizeof seeds) {
+		const struct zk_conf conf = { .hosts = hosts,
+			.auth = handle->auth,
+			.accept = handle->flags & ZKQ_ANY_TREE ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN,
+			.seed = seeds[1],
+			.session_timeout_ms = handle->asked_timeout_ms };
+
+		handle->submitter = submitter_new(seeds[0]);
+		handle->link = link_new(&conf, root, loop_event, handle);
+	}
+	if (!handle->link || epoll_ctl(handle->epoll_fd, EPOLL_CTL_ADD, link_fd(handle->link), &readable) != 0)
+		return error_remember(ZKQ_ESYSTEM, "cannot create a ZooKeeper client: %s", strerror(errno));
+	link_on_state(handle->link, on_state, handle);
+	return ZKQ_OK;
 }
 
 int
-zkq_open(const struct zkq_options *given, struct zkq **out)
+zkq_open(const struct zkq_options *given, struct zkq **opened)
 {
-	struct zkq_options options = { 0 };
-	char hosts[PATH_BUFFER], root[ROOT_MAX + 1];
-	uint64_t seeds[2];
+	const struct zkq_options options = given ? *given : (struct zkq_options){ 0 };
 
-	*out = NULL;
-	int error = take_options(given, &options, hosts, root);
-	if (error != ZKQ_OK)
-		return error;
-	if (getrandom(seeds, sizeof seeds, 0) != sizeof seeds)
-		return ZKQ_ESYSTEM;
-	struct zkq *handle = handle_new(&options, hosts, root, seeds[0]);
-	if (!handle)
-		return ZKQ_ENOMEM;
-	handle->chroot = strndup(root, strlen(root) - strlen(options.root));
+	*opened = NULL;
+	if (options.session_timeout_ms < 0 || options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
+		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
+	if (error_of_remark(options.by) != ZKQ_OK)
+		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
+	struct zkq *handle = xcalloc(1, sizeof *handle);
+	handle->wake_ms = handle->after_ms = handle->reads_again_ms = handle->resend_ms = NEVER;
+	handle->queued_last = &handle->queued;
+	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	handle->by = options.by ? xstrdup(options.by) : default_by();
 	handle->asked_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
-	handle->any_tree = options.any_tree;
+	handle->flags = options.flags;
 	handle->on_open_tree = options.on_open_tree;
-	struct zk_conf conf = { .hosts = hosts,
-		.auth = options.auth,
-		.accept = options.any_tree ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN,
-		.seed = seeds[1],
-		.session_timeout_ms = handle->asked_timeout_ms };
-	if (handle->hosts && handle->root && handle->auth && handle->by && handle->key_advice && handle->submitter)
-		handle->link = link_new(&conf, root, loop_event, handle);
-	if (!handle->link) {
-		error = errno == ENOMEM || !handle->submitter ? ZKQ_ENOMEM : ZKQ_ESYSTEM;
+	int error = configure(handle, &options);
+	if (error == ZKQ_OK)
+		error = open_link(handle);
+	if (error == ZKQ_OK)
+		*opened = handle;
+	else
 		handle_free(handle);
-		return error;
-	}
-	link_on_state(handle->link, on_state, handle);
-	*out = handle;
-	return ZKQ_OK;
+	return error;
 }
 
 void
@@ -159,12 +229,21 @@ zkq_close(struct zkq *handle)
 	if (!handle || handle->inside)
 		return;
 	handle->inside = handle->closing = true;
+	/* Otherwise, giving up one submission could make the submitter send the next one. */
+	submissions_step(handle,
+	    &(struct core_event){ .kind = EV_DISCONNECTED, .now_ms = link_now_ms(), .wall_ms = link_wall_ms() });
+	handle->connected = false;
+	while (handle->running) {
+		for (struct zkq_call *call = handle->running; call; call = call->next)
+			call_wake(call);
+		calls_run(handle);
+		if (handle->running) /* in call_blocking() */
+			poll(NULL, 0, 1);
+	}
 	do { /* callbacks may begin others */
-		call_end_all(handle);
+		pending_end_all(handle);
 		query_end_all(handle, ZKQ_ECANCELLED);
 	} while (handle->queued || handle->queries);
-	link_free(handle->link);
-	pipeline_forget_all(handle);
 	handle_free(handle);
 }
 

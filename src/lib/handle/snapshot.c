@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/handle/snapshot.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -233,6 +234,63 @@ tree_snapshot_fetch_drains(struct query *query)
 			    false);
 	query_request(query, on_drain, look);
 	return look->arena.failed ? ZKQ_ENOMEM : ZKQ_OK;
+}
+
+static void
+observe(struct tree_snapshot *look, struct core_event *event)
+{
+	struct plan *plan = &look->call->plan;
+	const int first = plan->count;
+
+	event->now_ms = link_now_ms();
+	event->wall_ms = link_wall_ms();
+	observer_step(look->observer, event, plan);
+	for (int i = first; i < plan->count; i++) {
+		struct zk_request *request = &plan->effects[i].request;
+
+		if (plan->effects[i].kind == FX_REQUEST && request->kind == REQ_GET && keeps(request->record_kind))
+			request->record_kind = REC_BYTES;
+	}
+}
+
+static void
+on_observed(void *context, const struct zk_reply *reply)
+{
+	struct tree_snapshot *look = context;
+	struct core_event event = { .kind = EV_REPLY, .reply = *reply, .more = look->call->outstanding > 0 };
+
+	if (reply->rc == RC_OK && reply->kind == REQ_GET && reply->record.kind == REC_BYTES)
+		decode_raw(look, &event.reply);
+	else if (reply->rc == RC_OK && !reply->bad && reply->node.kind == NODE_LIMIT)
+		keep_limit(look, reply);
+	observe(look, &event);
+}
+
+int
+tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look)
+{
+	enum observed result = OBSERVED_CHANGED;
+
+	look->call = call;
+	look->conf.reads_max = READS_MAX;
+	for (int tries = 0; result == OBSERVED_CHANGED; tries++) {
+		if (tries == TRIES)
+			return ZKQ_ETIMEOUT;
+		observer_free(look->observer);
+		look->observer = observer_new(&look->conf);
+		observe(look, &(struct core_event){ .kind = EV_CONNECTED });
+		const int error = call_read(call, on_observed, look);
+		if (error != ZKQ_OK)
+			return error;
+		assert(observer_done(look->observer));
+		result = observer_result(look->observer);
+	}
+	if (result != OBSERVED_OK)
+		return result == OBSERVED_NO_TREE ? ZKQ_ENOTREE : ZKQ_ENOAUTH;
+	for (const struct worker *worker = tree_snapshot_tree(look)->workers; worker; worker = worker->hh.next)
+		if (worker->draining && tree_snapshot_record(look, worker))
+			plan_get(&call->plan, 0, 0, node_of_worker(NODE_DRAIN_WORKER, worker->name), REC_DRAIN, false);
+	return call_read(call, on_drain, look);
 }
 
 void

@@ -8,6 +8,7 @@
 #include "core/observer.h"
 #include "core/tree/worker.h"
 #include "lib/handle/query.h"
+#include "lib/handle/requests.h"
 
 /* What a worker's report says: of one life of it. */
 struct snapshot_report {
@@ -56,7 +57,14 @@ struct tree_snapshot {
 	struct snapshot_limit *limits;   /* hash by name: those that were read */
 	struct snapshot_queue *queues;   /* hash by name: as above */
 	int tries;
+	struct zkq_call *call;
 };
+
+/*
+ * Reads the cluster state into look, which must be zero except for conf. Returns an error of call_read(), ZKQ_ENOTREE
+ * or ZKQ_ENOAUTH. In any case, call tree_snapshot_free() afterwards.
+ */
+int tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look);
 
 /*
  * The steps of a query that read query->look, which is zeroed but for conf. They end with ZKQ_ENOTREE, ZKQ_ENOAUTH or

@@ -17,8 +17,8 @@
 #include <string.h>
 
 #include "core/model/retry.h"
-#include "lib/handle/call.h"
 #include "lib/handle/error.h"
+#include "lib/handle/pending.h"
 #include "lib/task/info.h"
 
 #define LOOK_FIRST_MS 25 /* most short tasks are over by then and need no look at the claims */
@@ -54,15 +54,15 @@ static uint64_t
 begin_wait(struct follow *follow)
 {
 	const char *id = follow->text;
-	struct pending_call *pending = call_make(CALL_WAIT, 1);
+	struct pending_call *pending = pending_make(CALL_WAIT, 1);
 
-	if (!pending || call_set_ids(pending, &id, 1) != ZKQ_OK) {
-		call_free(pending);
+	if (!pending || pending_set_ids(pending, &id, 1) != ZKQ_OK) {
+		pending_free(pending);
 		return 0;
 	}
 	pending->on_answer = keep_answer;
 	pending->context = follow;
-	return call_begin(follow->handle, pending);
+	return pending_begin(follow->handle, pending);
 }
 
 /* ---- the loop ---- */
@@ -272,7 +272,7 @@ follow_all(struct follow *follow, zkq_info_fn *done)
 		return ZKQ_ENOMEM;
 	follow_attempts(follow);
 	if (!follow->answered) {
-		call_forget(follow->handle, call_id);
+		pending_forget(follow->handle, call_id);
 		follow->error = loop_late(follow->handle);
 	}
 	if (follow->answered && follow->error == ZKQ_OK)

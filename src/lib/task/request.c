@@ -17,10 +17,10 @@
 
 #include "codec/path.h"
 #include "codec/signal.h"
-#include "lib/handle/call.h"
 #include "lib/handle/error.h"
 #include "lib/handle/handle.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pending.h"
 #include "lib/task/info.h"
 
 #define REQUESTS_MAX 100000 /* ids of one call */
@@ -217,7 +217,7 @@ static struct pending_call *
 new_call(struct request_batch *all, enum call_kind kind, enum request_stage stage)
 {
 	const int count = all->end - all->first;
-	struct pending_call *pending = call_make(kind, count);
+	struct pending_call *pending = pending_make(kind, count);
 	int n = 0;
 
 	if (!pending)
@@ -227,7 +227,7 @@ new_call(struct request_batch *all, enum call_kind kind, enum request_stage stag
 	pending->index = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->index);
 	pending->refused = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->refused);
 	if (!ids || !requests || !pending->index || !pending->refused) {
-		call_free(pending);
+		pending_free(pending);
 		return NULL;
 	}
 	for (int i = 0; i < count; i++) {
@@ -269,7 +269,7 @@ start_call(struct request_batch *all, enum call_kind kind, enum request_stage st
 		if (all->stage[i] == REQUEST_NEW)
 			all->stage[i] = REQUEST_ASKED;
 	if (pending)
-		all->call_id = call_begin(all->handle, pending);
+		all->call_id = pending_begin(all->handle, pending);
 	return pending;
 }
 
@@ -515,7 +515,7 @@ read_running(struct zkq *handle, struct request_batch *all)
 	free(ids);
 	free(index);
 	if (!all->open)
-		call_forget(handle, all->call_id); /* nobody answers for tasks that run */
+		pending_forget(handle, all->call_id); /* nobody answers for tasks that run */
 	continue_requests(all);
 }
 
@@ -531,7 +531,7 @@ give_up(struct zkq *handle, struct request_batch *all)
 
 	all->given_up = true;
 	if (all->left && all->call_id)
-		call_forget(handle, all->call_id);
+		pending_forget(handle, all->call_id);
 	for (int i = 0; i < all->count; i++) {
 		if (all->stage[i] == REQUEST_OVER)
 			continue;

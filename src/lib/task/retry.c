@@ -13,9 +13,9 @@
 #include <string.h>
 
 #include "core/util/array.h"
-#include "lib/handle/call.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pending.h"
 #include "lib/task/retry_set.h"
 
 #define ID_LIST_SIZE (AFTER_MAX * (ID_MAX + 1) + 1)
@@ -374,7 +374,7 @@ static int
 submit_wave(struct retry *retry, struct wave *wave)
 {
 	struct zkq *handle = retry->set.handle;
-	struct pending_call *pending = call_make(CALL_SUBMIT, wave->count);
+	struct pending_call *pending = pending_make(CALL_SUBMIT, wave->count);
 	const int64_t deadline = loop_deadline(retry->set.timeout_ms);
 	int count = 0, error = ZKQ_OK;
 
@@ -394,14 +394,14 @@ submit_wave(struct retry *retry, struct wave *wave)
 	if (pending->arena.failed || retry->set.arena.failed)
 		error = ZKQ_ENOMEM;
 	if (error != ZKQ_OK || !count) {
-		call_free(pending);
+		pending_free(pending);
 		return error;
 	}
-	const uint64_t call = call_begin(handle, pending);
+	const uint64_t call = pending_begin(handle, pending);
 	while (wave->unanswered > 0 && error == ZKQ_OK)
 		if (!loop_turn(handle, deadline, NULL, 0))
 			error = loop_late(handle);
-	call_forget(handle, call); /* answers for the remaining tasks */
+	pending_forget(handle, call); /* answers for the remaining tasks */
 	return error;
 }
 

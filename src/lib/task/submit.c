@@ -8,8 +8,8 @@
 #include "codec/hash.h"
 #include "codec/placing.h"
 #include "codec/signal.h"
-#include "lib/handle/call.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pending.h"
 #include "lib/task/submit.h"
 
 /*
@@ -330,7 +330,7 @@ begin_submit(struct zkq *handle, const char *queue, const struct zkq_task *tasks
 		queue = "default";
 	if (!queue_name_ok(queue))
 		return ZKQ_EINVAL;
-	struct pending_call *pending = call_make(CALL_SUBMIT, count);
+	struct pending_call *pending = pending_make(CALL_SUBMIT, count);
 	if (!pending)
 		return ZKQ_ENOMEM;
 	pending->on_submit = callback;
@@ -342,10 +342,10 @@ begin_submit(struct zkq *handle, const char *queue, const struct zkq_task *tasks
 	pending->call.submit.at_wall_ms = link_wall_ms();
 	int error = pending->call.submit.queue ? encode_all(handle, pending, tasks, count, invalid) : ZKQ_ENOMEM;
 	if (error != ZKQ_OK) {
-		call_free(pending);
+		pending_free(pending);
 		return error;
 	}
-	*call_id = call_begin(handle, pending);
+	*call_id = pending_begin(handle, pending);
 	return ZKQ_OK;
 }
 
@@ -394,6 +394,6 @@ zkq_submit_sync(struct zkq *handle, const char *queue, const struct zkq_task *ta
 		return error;
 	while (!submitted.done)
 		if (!loop_turn(handle, deadline, NULL, 0))
-			call_forget(handle, call_id); /* this calls on_one_submitted() */
+			pending_forget(handle, call_id); /* this calls on_one_submitted() */
 	return submitted.error;
 }

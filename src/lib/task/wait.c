@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/handle/call.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pending.h"
 
 static int
 wait_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *callback, void *context,
@@ -14,17 +14,17 @@ wait_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *c
 {
 	if (!ids || count < 1 || !callback)
 		return ZKQ_EINVAL;
-	struct pending_call *pending = call_make(CALL_WAIT, count);
+	struct pending_call *pending = pending_make(CALL_WAIT, count);
 	if (!pending)
 		return ZKQ_ENOMEM;
 	pending->on_info = callback;
 	pending->context = context;
-	int error = call_set_ids(pending, ids, count);
+	int error = pending_set_ids(pending, ids, count);
 	if (error != ZKQ_OK) {
-		call_free(pending);
+		pending_free(pending);
 		return error;
 	}
-	*call_id = call_begin(handle, pending);
+	*call_id = pending_begin(handle, pending);
 	return ZKQ_OK;
 }
 
@@ -68,7 +68,7 @@ zkq_wait_sync(struct zkq *handle, const char *id, int timeout_ms, zkq_info_fn *c
 		return error;
 	while (!waited.done) {
 		if (!loop_turn(handle, deadline, NULL, 0)) {
-			call_forget(handle, call_id);
+			pending_forget(handle, call_id);
 			return waited.done ? waited.error : loop_late(handle);
 		}
 	}

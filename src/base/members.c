@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "base/members.h"
+
+#include <math.h>
+#include <nettle/base64.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "core/util/alloc.h"
+
+#define KEY_SIZE 64
+/* A double has no thousandths beyond this value. */
+#define THOUSANDTHS_MAX 9e12
+
+const char *
+get_string(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+bool
+has_string(const json_t *object, const char *key, const char *text)
+{
+	const char *value = get_string(object, key);
+
+	return value && strcmp(value, text) == 0;
+}
+
+char *
+get_bytes(const json_t *object, const char *key, size_t *len)
+{
+	char encoded_key[KEY_SIZE];
+	struct base64_decode_ctx decoder;
+
+	snprintf(encoded_key, sizeof encoded_key, "%s_base64", key);
+	const char *encoded = get_string(object, encoded_key);
+	const json_t *plain = json_object_get(object, key);
+	*len = json_string_length(plain);
+	if (json_is_string(plain))
+		return memcpy(xcalloc(1, *len + 1), json_string_value(plain), *len);
+	if (!encoded)
+		return NULL;
+	char *data = xcalloc(1, BASE64_DECODE_LENGTH(strlen(encoded)) + 1);
+	base64_decode_init(&decoder);
+	if (base64_decode_update(&decoder, len, (uint8_t *)data, strlen(encoded), encoded))
+		return data;
+	free(data);
+	return NULL;
+}
+
+bool
+get_bool(const json_t *object, const char *key)
+{
+	return json_is_true(json_object_get(object, key));
+}
+
+int64_t
+get_int(const json_t *object, const char *key, int64_t absent)
+{
+	const json_t *value = json_object_get(object, key);
+
+	return json_is_integer(value) ? json_integer_value(value) : absent;
+}
+
+double
+get_real(const json_t *object, const char *key)
+{
+	return json_number_value(json_object_get(object, key));
+}
+
+static int64_t
+to_thousandths(double value)
+{
+	return (int64_t)(value * 1000 + (value < 0 ? -0.5 : 0.5));
+}
+
+int64_t
+get_ms(const json_t *object, const char *key, int64_t absent)
+{
+	const json_t *value = json_object_get(object, key);
+	const double seconds = json_number_value(value);
+
+	return json_is_number(value) && fabs(seconds) < THOUSANDTHS_MAX ? to_thousandths(seconds) : absent;
+}
+
+int64_t
+get_time(const json_t *object, const char *key)
+{
+	const char *text = get_string(object, key);
+	struct tm date = { 0 }, zone = { 0 };
+	int ms = 0;
+
+	text = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &date) : NULL;
+	if (text && *text == '.')
+		for (int unit = 100; *++text >= '0' && *text <= '9'; unit /= 10)
+			ms += unit * (*text - '0');
+	text = text ? strptime(text, "%z", &zone) : NULL;
+	return text && !*text ? (int64_t)(timegm(&date) - zone.tm_gmtoff) * 1000 + ms : 0;
+}
+
+json_t *
+put_value(json_t *object, const char *key, json_t *value)
+{
+	if (json_object_set_new_nocheck(object, key, value) != 0)
+		out_of_memory();
+	return value;
+}
+
+void
+put_bytes(json_t *object, const char *key, const char *data, size_t len)
+{
+	json_t *text = json_stringn(data, len);
+	char encoded_key[KEY_SIZE];
+
+	if (text) {
+		put_value(object, key, text);
+		return;
+	}
+	char *encoded = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(len) + 1);
+	base64_encode_raw(encoded, len, (const uint8_t *)data);
+	snprintf(encoded_key, sizeof encoded_key, "%s_base64", key);
+	put_value(object, encoded_key, json_string_nocheck(encoded));
+	free(encoded);
+}
+
+void
+put_string(json_t *object, const char *key, const char *text)
+{
+	if (text)
+		put_bytes(object, key, text, strlen(text));
+}
+
+void
+put_string_or_null(json_t *object, const char *key, const char *text)
+{
+	if (text)
+		put_string(object, key, text);
+	else
+		put_value(object, key, json_null());
+}
+
+/* Messages may quote any bytes, and must remain readable. */
+static json_t *
+readable_string(const char *text)
+{
+	json_t *value = json_string(text);
+
+	if (value)
+		return value;
+	char *ascii = xstrdup(text);
+	for (char *at = ascii; *at; at++)
+		if (*at & 0x80)
+			*at = '?';
+	value = json_string(ascii);
+	free(ascii);
+	return value;
+}
+
+void
+put_format(json_t *object, const char *key, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *text = xvasprintf(format, list);
+	va_end(list);
+	put_value(object, key, readable_string(text));
+	free(text);
+}
+
+void
+put_bool(json_t *object, const char *key, bool value)
+{
+	put_value(object, key, json_boolean(value));
+}
+
+void
+put_int(json_t *object, const char *key, int64_t value)
+{
+	put_value(object, key, json_integer(value));
+}
+
+void
+put_real(json_t *object, const char *key, double value)
+{
+	if (fabs(value) < THOUSANDTHS_MAX)
+		put_ms(object, key, to_thousandths(value));
+	else
+		put_value(object, key, isfinite(value) ? json_real(value) : json_null());
+}
+
+void
+put_ms(json_t *object, const char *key, int64_t ms)
+{
+	put_value(object, key, ms % 1000 ? json_real((double)ms / 1000) : json_integer(ms / 1000));
+}
+
+void
+put_time(json_t *object, const char *key, int64_t wall_ms)
+{
+	const time_t seconds = (time_t)(wall_ms / 1000);
+	char text[64];
+	struct tm tm;
+
+	if (wall_ms <= 0 || !gmtime_r(&seconds, &tm))
+		return;
+	const size_t len = strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm);
+	snprintf(text + len, sizeof text - len, ".%03dZ", (int)(wall_ms % 1000));
+	put_value(object, key, json_string_nocheck(text));
+}
+
+void
+put_json(json_t *object, const char *key, const char *text, size_t len)
+{
+	json_t *value = json_loadb(text, len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+
+	if (value)
+		put_value(object, key, value);
+	else
+		put_bytes(object, key, text, len);
+}
+
+json_t *
+add_value(json_t *array, json_t *value)
+{
+	if (json_array_append_new(array, value) != 0)
+		out_of_memory();
+	return value;
+}
+
+void
+add_string(json_t *array, const char *text)
+{
+	add_value(array, readable_string(text));
+}

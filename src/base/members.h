@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * members.h: reads and writes the members of JSON objects, in the conventions of the API: durations are numbers of
+ * seconds, times are RFC 3339 strings in UTC, and text that is not UTF-8 becomes a member "KEY_base64".
+ *
+ * Getters accept a NULL object, and treat a member of another type as absent. Setters abort if memory runs out.
+ */
+#pragma once
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Returns a borrowed string, or NULL. */
+const char *get_string(const json_t *object, const char *key);
+/* Returns whether the member is the given string. */
+bool has_string(const json_t *object, const char *key, const char *text);
+/* Returns a copy of KEY or the decoded KEY_base64, with a NUL appended, or NULL. The caller frees it. */
+char *get_bytes(const json_t *object, const char *key, size_t *len);
+bool get_bool(const json_t *object, const char *key);
+int64_t get_int(const json_t *object, const char *key, int64_t absent);
+/* Returns 0 if the member is absent. */
+double get_real(const json_t *object, const char *key);
+/* Reads a number of seconds and returns milliseconds. */
+int64_t get_ms(const json_t *object, const char *key, int64_t absent);
+/* Returns milliseconds since 1970, or 0 if the member is absent or is not a valid time. */
+int64_t get_time(const json_t *object, const char *key);
+
+/* Takes ownership of value, and returns it as a borrowed reference. */
+json_t *put_value(json_t *object, const char *key, json_t *value);
+/* Omits the member if text is NULL. */
+void put_string(json_t *object, const char *key, const char *text);
+void put_string_or_null(json_t *object, const char *key, const char *text);
+/* For messages: bytes that are not UTF-8 are replaced by question marks. */
+void put_format(json_t *object, const char *key, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void put_bytes(json_t *object, const char *key, const char *data, size_t len);
+void put_bool(json_t *object, const char *key, bool value);
+void put_int(json_t *object, const char *key, int64_t value);
+/* Rounds to three decimal places. A value that is not finite becomes null. */
+void put_real(json_t *object, const char *key, double value);
+/* Writes milliseconds as a number of seconds. */
+void put_ms(json_t *object, const char *key, int64_t ms);
+/* Writes "2026-11-20T08:41:07.123Z". Omits the member unless wall_ms is positive. */
+void put_time(json_t *object, const char *key, int64_t wall_ms);
+/* Embeds JSON text. If the text is not valid JSON, it is stored as with put_bytes(). */
+void put_json(json_t *object, const char *key, const char *text, size_t len);
+
+/* Appends to an array. Takes ownership of value, and returns it as a borrowed reference. */
+json_t *add_value(json_t *array, json_t *value);
+/* Appends a string to an array. Bytes that are not UTF-8 are replaced by question marks. */
+void add_string(json_t *array, const char *text);

@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/common/call.h"
+
+#include <assert.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/exit_codes.h"
+#include "core/util/alloc.h"
+
+#define COLUMNS_MAX 32
+#define NUMBER_SIZE 32
+
+volatile sig_atomic_t cli_signal;
+
+static struct zkq *volatile handle;
+static json_t *last_reply;
+
+/* ---- errors ---- */
+
+static const struct {
+	const char *codes;
+	int exit;
+} exit_codes[] = {
+	{ "Busy Ended Exists NoQueue NotFound", EXIT_NO },
+	{ "Usage", EXIT_USAGE },
+	{ "Ambiguous Invalid KeyReused TooLarge", EXIT_DATA },
+	{ "NoInput", EXIT_NO_INPUT },
+	{ "Unreachable", EXIT_UNAVAILABLE },
+	{ "NoMemory System", EXIT_SYSTEM },
+	{ "IO", EXIT_IO },
+	{ "NoAnswer OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
+	{ "NotAllowed Untrusted", EXIT_NOT_ALLOWED },
+	{ "Config ForeignTree NoTree OtherFormat SaslRequired", EXIT_CONFIG },
+};
+
+int
+cli_exit_code(const json_t *error)
+{
+	const char *code = get_string(error, "code");
+
+	if (has_string(error, "code", "Cancelled") && cli_signal)
+		return EXIT_SIGNAL + cli_signal;
+	/* A command that only reads and got no answer cannot have had an effect. */
+	if (has_string(error, "code", "NoAnswer") && cli_only_reads())
+		return EXIT_UNAVAILABLE;
+	for (size_t i = 0; code && i < sizeof exit_codes / sizeof *exit_codes; i++)
+		if (has_word(exit_codes[i].codes, code))
+			return exit_codes[i].exit;
+	return EXIT_SOFTWARE;
+}
+
+int
+cli_report(json_t *reply)
+{
+	json_t *error = json_object_get(reply, "error");
+	const char *message = get_string(error, "message"), *hint = get_string(error, "hint");
+	const int code = cli_own(cli_exit_code(error));
+
+	if (has_string(error, "code", "Usage"))
+		return cli_usage("%s", message);
+	if (hint)
+		cli_message("%s%s %s", message, strstr(message, ": ") ? ";" : ":", hint);
+	else
+		cli_message("%s", message);
+	put_int(error, "exit", code);
+	if (cli_has_accepted())
+		put_bool(error, "retry_safe", false);
+	if (settings.json)
+		cli_print_json(reply);
+	return code;
+}
+
+/* ---- calls ---- */
+
+struct zkq_call *
+cli_start(const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_json_reply_fn *on_reply, void *context)
+{
+	struct zkq *opened = handle;
+	struct zkq_call *call = NULL;
+	int error = opened ? ZKQ_OK : cli_open_handle(&opened);
+	const char *message = zkq_last_error();
+
+	handle = opened;
+	if (!request)
+		request = json_object();
+	if (settings.timeout_given && !json_object_get(request, "timeout_seconds"))
+		put_ms(request, "timeout_seconds", settings.timeout_ms);
+	if (error != ZKQ_OK)
+		json_decref(request);
+	else if ((error = zkq_call_json(handle, method, request, on_item, on_reply, context, &call)) != ZKQ_OK)
+		message = "cannot create a thread";
+	if (call)
+		return call;
+	json_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, message);
+	on_reply(context, error, reply);
+	json_decref(reply);
+	return NULL;
+}
+
+void
+cli_poll(int64_t limit_ms, int also_fd)
+{
+	struct pollfd fds[] = { { .fd = zkq_fd(handle), .events = POLLIN }, { .fd = also_fd, .events = POLLIN } };
+	int wait_ms = zkq_timeout(handle);
+
+	if (limit_ms >= 0 && (wait_ms < 0 || wait_ms > limit_ms))
+		wait_ms = limit_ms > INT_MAX ? INT_MAX : (int)limit_ms;
+	poll(fds, 2, wait_ms);
+	zkq_dispatch(handle);
+}
+
+struct pending {
+	zkq_json_item_fn *on_item;
+	void *context;
+	json_t *reply;
+	int error;
+};
+
+static void
+pass_item(void *context, json_t *item)
+{
+	const struct pending *pending = context;
+
+	pending->on_item(pending->context, item);
+}
+
+static void
+keep_reply(void *context, int error, json_t *reply)
+{
+	struct pending *pending = context;
+
+	pending->reply = json_incref(reply);
+	pending->error = error;
+}
+
+int
+cli_try(const char *method, json_t *request, zkq_json_item_fn *on_item, void *context, json_t **reply)
+{
+	struct pending pending = { .on_item = on_item, .context = context };
+
+	cli_start(method, request, on_item ? pass_item : NULL, keep_reply, &pending);
+	while (!pending.reply)
+		cli_poll(-1, -1);
+	json_decref(last_reply);
+	last_reply = pending.reply;
+	if (reply)
+		*reply = last_reply;
+	return pending.error;
+}
+
+int
+cli_call(const char *method, json_t *request, json_t **reply)
+{
+	return cli_try(method, request, NULL, NULL, reply) == ZKQ_OK ? EXIT_OK : cli_report(last_reply);
+}
+
+int
+cli_change(const char *method, json_t *request, const char *format, ...)
+{
+	va_list list;
+	const int code = cli_call(method, request, NULL);
+
+	if (code != EXIT_OK)
+		return code;
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	if (settings.json)
+		cli_print_json(last_reply);
+	else if (!settings.quiet)
+		cli_message("%s", message);
+	free(message);
+	return EXIT_OK;
+}
+
+static void
+on_signal(int number)
+{
+	cli_signal = number;
+	if (handle)
+		zkq_interrupt(handle);
+}
+
+void
+cli_cancel_on_signal(void)
+{
+	cli_catch_signals(on_signal);
+}
+
+void
+cli_close(void)
+{
+	struct zkq *closing = handle;
+
+	handle = NULL;
+	zkq_close(closing);
+	json_decref(last_reply);
+	last_reply = NULL;
+}
+
+/* ---- output ---- */
+
+void
+cli_print_json(const json_t *value)
+{
+	/* 15 digits print a rounded decimal such as 0.1 as it was written. */
+	char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15)));
+	const size_t len = strlen(text);
+	size_t written = 0;
+
+	for (size_t at = 0; at < len;) {
+		unsigned c = (unsigned char)text[at];
+		bool cut;
+		const size_t size = c < 0x7f ? 1 : (size_t)terminal_decode(text + at, len - at, &c, &cut);
+
+		at += size;
+		if (c < 0x7f || terminal_printable(c))
+			continue;
+		fwrite(text + written, 1, at - size - written, stdout);
+		written = at;
+		if (c < 0x10000)
+			printf("\\u%04x", c);
+		else
+			printf("\\u%04x\\u%04x", 0xd800 + ((c - 0x10000) >> 10), 0xdc00 + ((c - 0x10000) & 0x3ff));
+	}
+	puts(text + written);
+	free(text);
+}
+
+int
+cli_table_new(const struct table_column *columns, int count, struct table **table)
+{
+	char names[512] = "";
+	const char *wrong;
+	int len;
+
+	*table = table_new(columns, count);
+	if (table_choose(*table, settings.fields, &wrong, &len))
+		return EXIT_OK;
+	table_free(*table);
+	*table = NULL;
+	for (int i = 0; i < count; i++)
+		snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", i ? ", " : "", columns[i].field);
+	return cli_usage("option '--output': no field '%.*s'; there are: %s", len, wrong, names);
+}
+
+void
+cli_table_print(struct table *table)
+{
+	if (table && table_rows(table))
+		table_print(table, stdout, !settings.no_header, terminal_color(stdout, settings.color),
+		    terminal_columns(stdout));
+	table_free(table);
+}
+
+static const char *
+cell_text(const json_t *value, char buffer[NUMBER_SIZE])
+{
+	if (json_is_boolean(value))
+		return json_is_true(value) ? "yes" : "no";
+	if (!json_is_number(value))
+		return json_string_value(value);
+	snprintf(buffer, NUMBER_SIZE, "%.15g", json_number_value(value));
+	return buffer;
+}
+
+void
+cli_table_add(struct table *table, const struct item_table *layout, const json_t *item)
+{
+	char numbers[COLUMNS_MAX][NUMBER_SIZE];
+	const char *texts[COLUMNS_MAX];
+	json_t *cells = json_object();
+
+	assert(layout->count <= COLUMNS_MAX);
+	if (layout->format)
+		layout->format(item, cells);
+	for (int i = 0; i < layout->count; i++) {
+		const json_t *value = json_object_get(cells, layout->columns[i].field);
+
+		texts[i] = cell_text(value ? value : json_object_get(item, layout->columns[i].field), numbers[i]);
+	}
+	table_row(table, texts);
+	json_decref(cells);
+}
+
+int
+cli_list(const char *method, json_t *request, const struct item_table *layout)
+{
+	struct table *table;
+	json_t *reply = NULL;
+	int code = cli_table_new(layout->columns, layout->count, &table);
+
+	if (code == EXIT_OK)
+		code = cli_call(method, request, &reply);
+	else
+		json_decref(request);
+	const json_t *items = json_object_get(reply, "items");
+	if (code == EXIT_OK && settings.json)
+		cli_print_json(reply);
+	else if (code == EXIT_OK && json_array_size(items) == 0 && layout->empty && !settings.quiet)
+		cli_message("%s", layout->empty);
+	for (size_t i = 0; code == EXIT_OK && !settings.json && i < json_array_size(items); i++)
+		cli_table_add(table, layout, json_array_get(items, i));
+	cli_table_print(table);
+	return code;
+}

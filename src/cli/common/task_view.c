@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/common/task_view.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "base/timestamp.h"
+#include "core/util/alloc.h"
+
+/* Bytes of a task's own text that are shown in a column beside other text. */
+#define QUOTE_MAX 200
+#define STATE_COLUMN 3
+
+const struct table_column task_columns[TASK_COLUMNS] = {
+	{ .title = "ID", .field = "id", .least = 24, .whole = true },
+	{ .title = "NAME", .field = "name", .max = 20, .least = 8 },
+	{ .title = "QUEUE", .field = "queue", .drop = 1 },
+	{ .title = "STATE", .field = "state" },
+	{ .title = "TRY", .field = "try", .right = true, .drop = 2 },
+	{ .title = "AGE", .field = "age", .right = true },
+	{ .title = "TIME", .field = "time", .right = true, .drop = 3 },
+	{ .title = "WORKER / REASON", .field = "where" },
+	{ .title = "WORKER", .field = "worker", .extra = true },
+	{ .title = "REASON", .field = "reason", .extra = true },
+	{ .title = "PRIO", .field = "priority", .right = true, .extra = true },
+	{ .title = "SUBMITTED", .field = "submitted", .extra = true },
+	{ .title = "STARTED", .field = "started", .extra = true },
+	{ .title = "ENDED", .field = "ended", .extra = true },
+	{ .title = "EXIT", .field = "exit", .right = true, .extra = true },
+	{ .title = "SIGNAL", .field = "signal", .right = true, .extra = true },
+	{ .title = "FENCE", .field = "fence", .extra = true },
+	{ .title = "OUTPUT", .field = "output", .extra = true },
+	{ .title = "MESSAGE", .field = "message", .extra = true },
+};
+
+static bool
+is_in_state(const json_t *task, const char *states)
+{
+	const char *state = get_string(task, "state");
+
+	return state && has_word(states, state);
+}
+
+bool
+task_has_ended(const json_t *task)
+{
+	return is_in_state(task, "done failed timeout cancelled expired skipped lost dead discarded");
+}
+
+bool
+task_has_failed(const json_t *task)
+{
+	return is_in_state(task, "failed timeout expired lost dead");
+}
+
+int
+task_exit_code(const json_t *task)
+{
+	const int signal = (int)get_int(task, "signal", 0), code = (int)get_int(task, "exit", 0);
+
+	if (is_in_state(task, "done"))
+		return EXIT_OK;
+	if (!task_has_ended(task) || is_in_state(task, "discarded lost"))
+		return EXIT_OURS;
+	if (signal > 0)
+		return EXIT_SIGNAL + signal;
+	if (code > 0)
+		return code;
+	/* A task that exits with 0 after it was told to stop has not succeeded. */
+	return is_in_state(task, "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_OURS;
+}
+
+static void
+append_clause(char buffer[TASK_TEXT_SIZE], const char *prefix, const char *text)
+{
+	const size_t len = strlen(buffer);
+
+	snprintf(buffer + len, TASK_TEXT_SIZE - len, "%s%s%s", len ? ", " : "", prefix, text);
+}
+
+const char *
+task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE])
+{
+	const int signal = (int)get_int(task, "signal", 0), code = (int)get_int(task, "exit", -1);
+	const char *reason = get_string(task, "reason"), *retried_as = get_string(task, "retried_as");
+
+	buffer[0] = '\0';
+	if (signal > 0)
+		snprintf(buffer, TASK_TEXT_SIZE, "signal %d (%s)", signal, strsignal(signal));
+	else if (code >= 0)
+		snprintf(buffer, TASK_TEXT_SIZE, "exit %d", code);
+	if (is_in_state(task, "timeout"))
+		append_clause(buffer, "", "time limit");
+	else if (reason && !has_string(task, "state", reason))
+		append_clause(buffer, "", reason);
+	/* The reason of a dead letter that was retried already names the new task. */
+	if (retried_as && !strstr(buffer, retried_as))
+		append_clause(buffer, "retried as ", retried_as);
+	return buffer;
+}
+
+const char *
+task_state_title(const json_t *task, char buffer[32])
+{
+	const char *state = get_string(task, "state");
+	size_t i = 0;
+
+	for (; state && state[i] && i < 31; i++)
+		buffer[i] = (char)toupper((unsigned char)state[i]);
+	buffer[i] = '\0';
+	return buffer;
+}
+
+int
+task_color(const json_t *task)
+{
+	if (is_in_state(task, "done"))
+		return 32;
+	if (is_in_state(task, "running stopping"))
+		return 36;
+	return task_has_ended(task) ? 31 : 0;
+}
+
+char *
+task_last_line(const json_t *task)
+{
+	size_t end;
+	char *tail = get_bytes(task, "tail", &end);
+
+	while (end > 0 && (tail[end - 1] == '\n' || tail[end - 1] == '\r'))
+		end--;
+	size_t start = end;
+	while (start > 0 && tail[start - 1] != '\n')
+		start--;
+	const size_t size = (end - start) * 4 + 1;
+	char *line = xcalloc(size, 1);
+	if (end > start)
+		terminal_safe(tail + start, end - start, line, size);
+	free(tail);
+	return line;
+}
+
+/* default.4.q8w2e5r1ty0u  date  DONE  exit 0  0.002 s on w1    "Fri Nov 20 09:41:07 UTC 2026" */
+void
+task_print_line(const json_t *task)
+{
+	const char *name = get_string(task, "name"), *worker = get_string(task, "worker");
+	char state[32], outcome[TASK_TEXT_SIZE];
+	char *line = task_last_line(task);
+
+	terminal_print(get_string(task, "id"));
+	fputs("  ", stdout);
+	terminal_print(name ? name : "-");
+	printf("  %s", task_state_title(task, state));
+	if (*task_outcome(task, outcome)) {
+		fputs("  ", stdout);
+		terminal_print(outcome);
+	}
+	if (task_has_ended(task) && get_string(task, "started"))
+		printf("  %.3f s", get_real(task, "run_seconds"));
+	if (worker) {
+		fputs(" on ", stdout);
+		terminal_print(worker);
+	}
+	if (*line)
+		printf("    \"%s\"", line);
+	putchar('\n');
+	free(line);
+}
+
+const char *
+cli_format_time(int64_t wall_ms, char buffer[32])
+{
+	return timestamp_format(wall_ms, settings.utc, buffer);
+}
+
+const char *
+cli_format_age(int64_t wall_ms, char buffer[32])
+{
+	return wall_ms > 0 ? duration_age(cli_wall() - wall_ms, buffer) : "-";
+}
+
+/* ---- table rows ---- */
+
+/* Returns at most QUOTE_MAX, without splitting a character. */
+static int
+quoted_length(const char *text)
+{
+	size_t len = strnlen(text, QUOTE_MAX);
+
+	for (int i = 0; i < 3 && len > 0 && ((unsigned char)text[len] & 0xc0) == 0x80; i++)
+		len--;
+	return (int)len;
+}
+
+static char *
+describe_waiting(const json_t *task, const char *reason)
+{
+	static const char *const kinds[] = { "after", "after_any", "after_fail" };
+	const int64_t until_ms = get_time(task, "delayed_until");
+	const char *first = NULL;
+	char left[DURATION_SIZE];
+	bool more = false;
+
+	if (is_in_state(task, "delayed") && until_ms)
+		return xasprintf("(%s) for %s", reason, duration_age(until_ms - cli_wall(), left));
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+		const char *ids = get_string(task, kinds[i]);
+
+		more |= ids && (first || strchr(ids, ','));
+		first = first ? first : ids;
+	}
+	if (is_in_state(task, "blocked") && first)
+		return xasprintf("(%s) on %.*s%s", reason, (int)strcspn(first, ","), first, more ? " and more" : "");
+	return *reason ? xasprintf("(%s)", reason) : xstrdup("-");
+}
+
+/* The most informative column: the worker of a running task, the reason of a waiting one, the end of a failed one. */
+static char *
+summarize(const json_t *task, const char *outcome, const char *line, const char *message)
+{
+	const char *worker = get_string(task, "worker");
+
+	if (is_in_state(task, "done"))
+		return xstrdup(worker ? worker : outcome);
+	if (task_has_ended(task))
+		return xasprintf("%s%s%.*s", outcome, *outcome && *line ? ": " : "", quoted_length(line), line);
+	if (!worker || is_in_state(task, "delayed blocked"))
+		return describe_waiting(task, outcome);
+	return xasprintf("%s%s%s%s%s%.*s", worker, *outcome ? " (" : "", outcome, *outcome ? ")" : "",
+	    message ? ": " : "", message ? quoted_length(message) : 0, message ? message : "");
+}
+
+static const char *
+format_run_time(const json_t *task, int64_t started_ms, char buffer[DURATION_SIZE])
+{
+	const int64_t ran_ms = task_has_ended(task) ? get_ms(task, "run_seconds", 0) : cli_wall() - started_ms;
+
+	return started_ms > 0 ? duration_clock(ran_ms < 0 ? 0 : ran_ms, buffer) : NULL;
+}
+
+static const char *
+format_integer(const json_t *task, const char *key, char buffer[32])
+{
+	const int64_t value = get_int(task, key, -1);
+
+	snprintf(buffer, 32, "%lld", (long long)value);
+	return value >= 0 ? buffer : NULL;
+}
+
+void
+task_add_row(struct table *table, const json_t *task)
+{
+	const int64_t submitted_ms = get_time(task, "submitted"), ended_ms = get_time(task, "ended");
+	const int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
+	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32];
+	size_t len;
+	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
+	char *summary = summarize(task, task_outcome(task, outcome), line, message);
+
+	table_row(table,
+	    (const char *[TASK_COLUMNS]){
+		get_string(task, "id"),
+		get_string(task, "name"),
+		get_string(task, "queue"),
+		task_state_title(task, text[0]),
+		format_integer(task, "attempt", text[1]),
+		cli_format_age(ended_ms ? ended_ms : submitted_ms, text[2]),
+		format_run_time(task, started_ms, text[3]),
+		summary,
+		get_string(task, "worker"),
+		*outcome ? outcome : NULL,
+		format_integer(task, "priority", text[4]),
+		cli_format_time(submitted_ms, text[5]),
+		cli_format_time(started_ms, text[6]),
+		cli_format_time(ended_ms, text[7]),
+		format_integer(task, "exit", text[8]),
+		format_integer(task, "signal", text[9]),
+		get_string(task, "fence"),
+		*line ? line : NULL,
+		message,
+	    });
+	table_color(table, STATE_COLUMN, task_color(task));
+	free(line);
+	free(message);
+	free(summary);
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_view.h: presents a task object, as the methods task.get, task.list and task.wait return it.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+/* A reason can name files and directories. */
+#define TASK_TEXT_SIZE 768
+#define TASK_COLUMNS 19
+
+extern const struct table_column task_columns[TASK_COLUMNS];
+
+bool task_has_ended(const json_t *task);
+/* Returns whether the task ended in a way that no user asked for: not done, cancelled, skipped or discarded. */
+bool task_has_failed(const json_t *task);
+/* Returns the exit code of a command that exits as the task did, or EXIT_OURS if the task has none. */
+int task_exit_code(const json_t *task);
+/* Describes how the task ended or why it waits: "exit 2", "signal 9 (Killed)", "exit 143, time limit". */
+const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);
+/* Returns the state in upper case. */
+const char *task_state_title(const json_t *task, char buffer[32]);
+/* Returns the SGR number for the state, or 0. */
+int task_color(const json_t *task);
+/* Returns the last line of the output, escaped for a terminal, or "". The caller frees it. */
+char *task_last_line(const json_t *task);
+/* Prints a summary on one line of standard output. */
+void task_print_line(const json_t *task);
+/* Adds a row to a table of task_columns. */
+void task_add_row(struct table *table, const json_t *task);
+
+/* Format a time in milliseconds since 1970: as "2026-11-20 08:31:02" (see --utc), or as its age, "5m". */
+const char *cli_format_time(int64_t wall_ms, char buffer[32]);
+const char *cli_format_age(int64_t wall_ms, char buffer[32]);

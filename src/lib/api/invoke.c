@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * invoke.c: zkq_call() and its variants. Validates the request, runs the method, and completes the reply.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
+#include "lib/handle/connect.h"
+
+/* 15 digits print a rounded decimal such as 0.1 as it was written. */
+#define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
+/* The longest wait for the names of the queues, which only improve an error message. */
+#define HINT_TIMEOUT_MS 2000
+
+static void
+consider_queues(void *context, const struct zk_reply *reply)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_QUEUE)
+			nearest_consider(context, reply->children[i].queue);
+}
+
+static void
+explain_missing_queue(struct zkq_call *call)
+{
+	const char *queue = get_string(call->request, "queue");
+	struct nearest nearest = { .wanted = queue ? queue : "default" };
+
+	call_set_timeout(call, HINT_TIMEOUT_MS);
+	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	call_read(call, consider_queues, &nearest);
+	call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
+	if (nearest.name[0])
+		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+	else
+		put_string(call->error, "hint", "zkq queue list shows those there are");
+}
+
+static void
+make_error_reply(struct zkq_call *call, int error)
+{
+	if (error == ZKQ_ENOQUEUE && !get_string(call->error, "message"))
+		explain_missing_queue(call);
+	json_t *object = error_object(call->handle, error);
+	put_bool(object, "retry_safe", error_is_retry_safe(error) || call->reads);
+	json_object_update(object, call->error);
+	json_object_clear(call->reply);
+	put_string(call->reply, "schema", "zkq.error/1");
+	put_value(call->reply, "error", object);
+}
+
+static int
+run_method(struct zkq_call *call)
+{
+	const struct method *method = call->method;
+	int error = params_validate(call, method->params);
+
+	if (error != ZKQ_OK)
+		return error;
+	call->reads = method->reads;
+	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
+	const int64_t timeout_ms = requested_ms ? requested_ms : method->timeout_ms;
+	/* Even a method that waits without a limit gives up if it cannot connect, unless the caller says otherwise. */
+	call_set_timeout(call, requested_ms ? requested_ms : call->handle->timeout_ms);
+	error = method->offline ? ZKQ_OK : call_connect(call);
+	if (error != ZKQ_OK)
+		return error;
+	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
+	put_format(call->reply, "schema", "zkq.%s/1", method->name);
+	put_time(call->reply, "time", link_wall_ms());
+	return method->run(call, call->request);
+}
+
+static int
+run_call(struct zkq_call *call)
+{
+	int error = call->method ? run_method(call) : ZKQ_EREQUEST;
+
+	/* ZKQ_EUNREACHABLE promises that nothing was sent. */
+	if (error == ZKQ_EUNREACHABLE && call->wrote && !call->reads)
+		error = ZKQ_EUNKNOWN;
+	call_discard(call);
+	if (error != ZKQ_OK)
+		make_error_reply(call, error);
+	/* After an error, the items show what was done before it. */
+	if (!call->on_item && (json_array_size(call->items) || (error == ZKQ_OK && call->method->items)))
+		put_value(call->reply, "items", json_incref(call->items));
+	plan_free(&call->plan);
+	arena_free(&call->arena);
+	return error;
+}
+
+int
+zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zkq_json_item_fn *on_item,
+    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started)
+{
+	struct zkq_call *call = xcalloc(1, sizeof *call);
+
+	call->handle = handle;
+	call->method = method_find(method);
+	call->run = run_call;
+	call->on_item = on_item;
+	call->on_reply = on_reply;
+	call->context = context;
+	const int error = handle->closing ? ZKQ_ECANCELLED : call_start(call);
+	if (started)
+		*started = error == ZKQ_OK ? call : NULL;
+	if (error != ZKQ_OK) {
+		free(call);
+		json_decref(request);
+		return error;
+	}
+	call->request = request ? request : json_object();
+	call->reply = json_object();
+	call->error = json_object();
+	call->items = json_array();
+	if (!call->method)
+		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq(3)", method);
+	return ZKQ_OK;
+}
+
+void
+zkq_call_cancel(struct zkq_call *call)
+{
+	call->cancelled = true;
+	call_wake(call);
+}
+
+/* ---- JSON as text ---- */
+
+struct text_callbacks {
+	zkq_item_fn *on_item;
+	zkq_reply_fn *on_reply;
+	void *context;
+};
+
+static char *
+dump(const json_t *value)
+{
+	return xcheck(json_dumps(value, DUMP_FLAGS));
+}
+
+/* Text that is not valid JSON becomes null, which fails the validation. */
+static json_t *
+parse_request(const char *text)
+{
+	json_t *request = text ? json_loads(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, NULL) : json_object();
+
+	return request ? request : json_null();
+}
+
+static void
+pass_item(void *context, json_t *item)
+{
+	const struct text_callbacks *callbacks = context;
+	char *text = dump(item);
+
+	callbacks->on_item(callbacks->context, text);
+	free(text);
+}
+
+static void
+pass_reply(void *context, int error, json_t *reply)
+{
+	struct text_callbacks *callbacks = context;
+	char *text = dump(reply);
+
+	if (callbacks->on_reply)
+		callbacks->on_reply(callbacks->context, error, text);
+	free(text);
+	free(callbacks);
+}
+
+int
+zkq_call(struct zkq *handle, const char *method, const char *request, zkq_item_fn *on_item, zkq_reply_fn *on_reply,
+    void *context, struct zkq_call **started)
+{
+	struct text_callbacks *callbacks = xcalloc(1, sizeof *callbacks);
+
+	*callbacks = (struct text_callbacks){ on_item, on_reply, context };
+	const int error = zkq_call_json(handle, method, parse_request(request), on_item ? pass_item : NULL, pass_reply,
+	    callbacks, started);
+	if (error != ZKQ_OK)
+		free(callbacks);
+	return error;
+}
+
+/* ---- the synchronous form ---- */
+
+struct sync_result {
+	int error;
+	json_t *reply;
+};
+
+static void
+keep_reply(void *context, int error, json_t *reply)
+{
+	*(struct sync_result *)context = (struct sync_result){ error, json_incref(reply) };
+}
+
+int
+call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **reply)
+{
+	struct sync_result result = { .error = ZKQ_EREQUEST };
+	struct pollfd ready = { .fd = zkq_fd(handle), .events = POLLIN };
+
+	if (timeout_ms && json_is_object(request))
+		put_ms(request, "timeout_seconds", timeout_ms < 0 ? -1000 : timeout_ms);
+	if (handle->inside)
+		json_decref(request);
+	else
+		result.error = zkq_call_json(handle, method, request, NULL, keep_reply, &result, NULL);
+	if (result.error != ZKQ_OK)
+		result.reply =
+		    json_pack("{ss so}", "schema", "zkq.error/1", "error", error_object(handle, result.error));
+	while (!result.reply) {
+		poll(&ready, 1, zkq_timeout(handle));
+		zkq_dispatch(handle);
+	}
+	*reply = result.reply;
+	if (result.error != ZKQ_OK)
+		error_remember(result.error, "%s", get_string(json_object_get(*reply, "error"), "message"));
+	return result.error;
+}
+
+int
+zkq_call_sync(struct zkq *handle, const char *method, const char *request, int timeout_ms, char **reply)
+{
+	json_t *value;
+	const int error = call_sync(handle, method, parse_request(request), timeout_ms, &value);
+
+	if (reply)
+		*reply = dump(value);
+	json_decref(value);
+	return error;
+}

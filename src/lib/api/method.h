@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * method.h: the description of a method. methods.c lists all methods, and lib/README explains how to write one.
+ */
+#pragma once
+
+#include "lib/handle/error.h"
+#include "lib/handle/requests.h"
+
+enum param_type {
+	PARAM_ARRAY,
+	PARAM_BOOLEAN,
+	PARAM_INTEGER, /* from min to max */
+	PARAM_OBJECT,
+	PARAM_SECONDS, /* a duration; from min to max milliseconds if max is not 0, else not negative */
+	PARAM_STRING,
+	PARAM_STRINGS, /* an array of strings */
+	PARAM_TIME,    /* RFC 3339 */
+};
+
+/* A member of a request. A member whose value is null counts as absent. */
+struct param {
+	const char *name; /* NULL ends a list */
+	enum param_type type;
+	bool required;
+	int64_t min, max;
+	const char *words;                      /* the allowed strings, "finish requeue kill"; NULL = any */
+	const char *(*check)(const char *text); /* returns NULL, or what a valid string looks like */
+};
+
+/* Checks for struct param. A remark is free text that is stored in the tree, such as a reason. */
+const char *check_queue_name(const char *text);
+const char *check_worker_name(const char *text);
+const char *check_remark(const char *text);
+
+struct method {
+	const char *name;           /* "limit.set"; the schema of the reply is "zkq.limit.set/1" */
+	const struct param *params; /* besides "timeout_seconds", which every method has; may be NULL */
+	/* Returns ZKQ_OK after filling in call->reply, or an error; see call_fail(). */
+	int (*run)(struct zkq_call *call, const json_t *request);
+	bool reads;     /* changes nothing, so it is always safe to retry */
+	bool items;     /* uses call_emit() */
+	bool offline;   /* starts without a ZooKeeper session; see call_connect() */
+	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
+};
+
+/* Returns the method with this name, or NULL. */
+const struct method *method_find(const char *name);
+/* Validates call->request. Returns ZKQ_OK or ZKQ_EREQUEST. */
+int params_validate(struct zkq_call *call, const struct param *params);
+/* zkq_call_sync() with JSON values. Takes ownership of request. *reply is always set, and belongs to the caller. */
+int call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **reply);

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * methods.c: the table of all methods. openapi.json describes their requests and replies.
+ */
+#include "config.h"
+
+#include <string.h>
+
+#include "lib/api/method.h"
+
+/* clang-format off */
+#define EACH_METHOD(X) \
+	/* admin */ \
+	\
+	/* cluster */ \
+	\
+	/* limits */ \
+	X(limit_list) \
+	X(limit_remove) \
+	X(limit_set) \
+	\
+	/* queues and workers */ \
+	\
+	/* schedules */ \
+	\
+	/* creating tasks */ \
+	\
+	/* reading tasks */ \
+	\
+	/* listing tasks */ \
+	\
+	/* task output */ \
+	\
+	/* changing tasks */ \
+	\
+	/* tools */
+/* clang-format on */
+
+#define DECLARE(name) extern const struct method method_##name;
+EACH_METHOD(DECLARE)
+#define LIST(name) &method_##name,
+static const struct method *const methods[] = { EACH_METHOD(LIST) };
+
+const struct method *
+method_find(const char *name)
+{
+	for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
+		if (strcmp(methods[i]->name, name) == 0)
+			return methods[i];
+	return NULL;
+}

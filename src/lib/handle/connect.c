@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/handle/connect.h"
+
+#include <stdio.h>
+
+#include "base/duration.h"
+#include "zk/four_letter.h"
+
+/* A connection that takes longer than this is probably failing, so the servers are probed, for at most as long. */
+#define PROBE_MS 600
+
+struct probe {
+	const char *hosts;
+	int timeout_ms;
+	struct four_letter *result;
+};
+
+static void
+run_probe(void *context)
+{
+	struct probe *probe = context;
+
+	probe->result = four_letter_probe(probe->hosts, probe->timeout_ms);
+}
+
+/* Records why no server answers. Returns true if every server refuses connections or does not exist. */
+static bool
+probe_servers(struct zkq_call *call, int timeout_ms)
+{
+	struct zkq *handle = call->handle;
+	struct probe probe = { .hosts = handle->hosts, .timeout_ms = timeout_ms };
+	int silent = 0, refused = 0;
+
+	call_blocking(call, run_probe, &probe);
+	const int count = probe.result ? probe.result->count : 0;
+	for (int i = 0; i < count; i++) {
+		silent += probe.result->servers[i].why != NULL;
+		refused += probe.result->servers[i].refused;
+	}
+	if (count && silent == count && !handle->trouble[0])
+		snprintf(handle->trouble, sizeof handle->trouble, ": %s", probe.result->servers[0].why);
+	four_letter_free(probe.result);
+	return count && refused == count;
+}
+
+static int
+wait_for_session(struct zkq_call *call, int64_t until_ms)
+{
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && !call->handle->ever_connected && link_now_ms() < until_ms)
+		error = call_wait(call, until_ms);
+	return error;
+}
+
+int
+call_connect(struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+	const int probe_ms = call->timeout_ms / 2 < PROBE_MS ? (int)(call->timeout_ms / 2) : PROBE_MS;
+	char waited[DURATION_SIZE];
+	bool refused = false;
+
+	int error = wait_for_session(call, link_now_ms() + probe_ms);
+	if (error == ZKQ_OK && !handle->ever_connected && handle->flags & (ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
+		refused = probe_servers(call, probe_ms) && handle->flags & ZKQ_FAIL_FAST;
+	if (error == ZKQ_OK)
+		error = refused ? ZKQ_EUNREACHABLE : wait_for_session(call, NEVER);
+	if (error != ZKQ_EUNREACHABLE)
+		return error;
+	const char *why = handle->trouble[0] ? NULL : zk_trouble(link_zk(handle->link));
+	put_format(call->error, "hint", "%stry again, or name other servers (--zk, ZKQ_ZK)",
+	    call->reads ? "" : "nothing was sent: ");
+	return call_fail(call, error, "cannot reach ZooKeeper at %s%s%s%s%s%s", handle->connect_string,
+	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), handle->trouble,
+	    why ? ": " : "", why ? why : "");
+}

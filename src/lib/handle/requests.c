@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/handle/requests.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "core/util/alloc.h"
+#include "zk/request.h"
+
+/* The delay before a request is sent again on a connection that appears to work. */
+#define RESEND_DELAY_MS 50
+
+/* A request belongs to the handle, because its reply may arrive after its call has ended. */
+struct outstanding {
+	struct outstanding *prev, *next;
+	struct zkq *handle;
+	struct zkq_call *call;          /* NULL = discarded */
+	const struct zk_request *typed; /* borrowed from call_read(), or NULL */
+	reply_fn *on_reply;
+	struct raw_request *raw; /* owned, or NULL */
+	raw_reply_fn *on_raw_reply;
+	void *context;
+	uint64_t arg;
+	bool sent, repeated;
+};
+
+static void
+release(struct outstanding *request)
+{
+	DL_DELETE(request->handle->outstanding, request);
+	free(request->raw);
+	free(request);
+}
+
+/* Returns whether the reply is to be delivered. If not, the request has been freed or will be sent again. */
+static bool
+accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
+{
+	struct zkq_call *call = request->call;
+
+	if (!call) {
+		release(request);
+		return false;
+	}
+	if (rc == RC_NOTSENT || (rc == RC_UNKNOWN && may_repeat)) {
+		request->sent = false;
+		request->repeated |= rc == RC_UNKNOWN;
+		request->handle->resend_ms = link_now_ms() + RESEND_DELAY_MS;
+		return false;
+	}
+	if (!call->polling)
+		call_progress(call);
+	if (--call->outstanding <= call->wake_outstanding)
+		call_wake(call);
+	return true;
+}
+
+static void
+on_raw_reply(void *context, const struct raw_reply *reply)
+{
+	struct outstanding *request = context;
+
+	if (!accept_reply(request, reply->rc, true))
+		return;
+	request->on_raw_reply(request->context, request->arg, request->raw, reply, request->repeated);
+	release(request);
+}
+
+void
+requests_on_reply(struct zkq *handle, const struct zk_reply *reply)
+{
+	struct outstanding *request = (struct outstanding *)(uintptr_t)reply->arg;
+	struct zk_reply own = *reply;
+
+	assert(request->handle == handle);
+	if (!accept_reply(request, reply->rc, reply->kind != REQ_MULTI))
+		return;
+	own.tag = request->typed->tag;
+	own.arg = request->typed->arg;
+	request->on_reply(request->context, &own);
+	release(request);
+}
+
+static void
+transmit(struct outstanding *request)
+{
+	request->sent = true;
+	request->call->wrote |= (request->raw ? request->raw->kind : request->typed->kind) == REQ_MULTI;
+	if (request->raw) {
+		link_raw(request->handle->link, request->raw, on_raw_reply, request);
+		return;
+	}
+	struct zk_request typed = *request->typed;
+	typed.tag = TAG_CALL;
+	typed.arg = (uintptr_t)request;
+	link_request(request->handle->link, &typed);
+}
+
+void
+requests_resend(struct zkq *handle)
+{
+	handle->resend_ms = NEVER;
+	for (struct outstanding *request = handle->outstanding; request && handle->connected; request = request->next)
+		if (!request->sent)
+			transmit(request);
+}
+
+static void
+enqueue(struct zkq_call *call, struct outstanding description)
+{
+	struct zkq *handle = call->handle;
+	struct outstanding *request = xcalloc(1, sizeof *request);
+
+	*request = description;
+	request->handle = handle;
+	request->call = call;
+	call->outstanding++;
+	DL_APPEND(handle->outstanding, request);
+	/* A cancelled call must not start another write, and new requests must not overtake those to be repeated. */
+	if (handle->connected && handle->resend_ms == NEVER && !call->cancelled)
+		transmit(request);
+}
+
+void
+call_send(struct zkq_call *call, const struct raw_request *request, raw_reply_fn *on_reply, void *context, uint64_t arg)
+{
+	if (!request_bytes(request)) {
+		on_reply(context, arg, request, &(struct raw_reply){ .rc = RC_INVALID, .failed_op = -1 }, false);
+		return;
+	}
+	enqueue(call,
+	    (struct outstanding){
+		.raw = request_copy(request), .on_raw_reply = on_reply, .context = context, .arg = arg });
+}
+
+void
+call_discard(struct zkq_call *call)
+{
+	struct outstanding *request, *next;
+
+	for (request = call->handle->outstanding; request && call->outstanding; request = next) {
+		next = request->next;
+		if (request->call != call)
+			continue;
+		call->outstanding--;
+		request->call = NULL;
+		if (!request->sent)
+			release(request);
+	}
+	plan_reset(&call->plan);
+}
+
+int
+call_drain(struct zkq_call *call, int most)
+{
+	int error = ZKQ_OK;
+
+	call->wake_outstanding = most;
+	while (error == ZKQ_OK && call->outstanding > most)
+		error = call_wait(call, NEVER);
+	if (error != ZKQ_OK)
+		call_discard(call);
+	return error;
+}
+
+int
+call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
+{
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && call->plan.count) {
+		struct plan round = call->plan;
+
+		call->plan = (struct plan){ 0 };
+		for (int i = 0; error == ZKQ_OK && i < round.count; i++) {
+			if (round.effects[i].kind != FX_REQUEST)
+				continue;
+			enqueue(call,
+			    (struct outstanding){
+				.typed = &round.effects[i].request, .on_reply = on_reply, .context = context });
+			if (call->outstanding >= REQUESTS_MAX)
+				error = call_drain(call, REQUESTS_MAX / 2);
+		}
+		if (error == ZKQ_OK)
+			error = call_drain(call, 0);
+		plan_free(&round);
+	}
+	return error;
+}
+
+static void
+keep_result(void *context, const struct zk_reply *reply)
+{
+	*(enum rc *)context = reply->rc;
+}
+
+int
+call_result(struct zkq_call *call, enum rc *rc)
+{
+	*rc = RC_NOTSENT;
+	return call_read(call, keep_result, rc);
+}
+
+void
+requests_free(struct zkq *handle)
+{
+	while (handle->outstanding)
+		release(handle->outstanding);
+}

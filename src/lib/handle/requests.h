@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * requests.h: the ZooKeeper requests of a call. Requests are pipelined, and replies arrive in the order of sending
+ * unless the connection was lost. A read without a reply is sent again when the connection is back.
+ */
+#pragma once
+
+#include "codec/raw.h"
+#include "lib/handle/call.h"
+
+/* Replies with this tag belong to this file, and all others to the submitter. */
+#define TAG_CALL 0x4c494253u
+/* Requests of one call that may be outstanding. This bounds memory, and the delay for other clients of the server. */
+#define REQUESTS_MAX 1000
+
+/*
+ * The reply has the tag and arg of its request, and is valid until the function returns. Its rc is never RC_NOTSENT.
+ * RC_UNKNOWN occurs only for transactions. The function may add requests to call->plan.
+ */
+typedef void reply_fn(void *context, const struct zk_reply *reply);
+
+/*
+ * Sends the requests that were added to call->plan with plan_get(), plan_list(), plan_multi() and so on, any number of
+ * them, and then those that on_reply adds. Blocks until all have a reply. After an error, the plan is empty and
+ * on_reply is not called any more.
+ */
+int call_read(struct zkq_call *call, reply_fn *on_reply, void *context);
+/* Like call_read() for a plan whose only interesting result is that of its last request. */
+int call_result(struct zkq_call *call, enum rc *rc);
+
+/*
+ * For requests about any znode, in terms of paths and bytes. rc is never RC_NOTSENT or RC_UNKNOWN, because transactions
+ * are sent again too: if repeated is true, an earlier copy may have been applied, so RC_NODEEXISTS and RC_NONODE can
+ * mean success. The function may use call_send().
+ */
+typedef void raw_reply_fn(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply,
+    bool repeated);
+
+/* Copies and sends the request. Does not block. */
+void call_send(struct zkq_call *call, const struct raw_request *request, raw_reply_fn *on_reply, void *context,
+    uint64_t arg);
+/* Blocks until at most "most" requests are outstanding. After an error, their callbacks are not called any more. */
+int call_drain(struct zkq_call *call, int most);
+/* Discards the outstanding requests of the call: their callbacks are not called any more. */
+void call_discard(struct zkq_call *call);
+
+/* ---- for the event loop ---- */
+
+void requests_on_reply(struct zkq *handle, const struct zk_reply *reply);
+/* Sends the requests that are waiting for a connection. */
+void requests_resend(struct zkq *handle);
+/* Call this after the link has been freed. */
+void requests_free(struct zkq *handle);

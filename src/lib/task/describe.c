@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/task/describe.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/json.h"
+
+void
+put_id(json_t *object, const char *key, const struct task_id *id)
+{
+	char text[ID_MAX + 1];
+
+	if (!id->token[0])
+		return;
+	id_write(id, text);
+	put_string(object, key, text);
+}
+
+json_t *
+describe_task(const struct task_id *id, const char *state)
+{
+	json_t *task = json_object();
+
+	put_id(task, "id", id);
+	put_string(task, "queue", id->queue);
+	put_string(task, "state", state);
+	put_value(task, "reason", json_null());
+	return task;
+}
+
+static void
+describe_outcome(json_t *task, const struct outcome *outcome)
+{
+	put_value(task, "exit", outcome->has_exit ? json_integer(outcome->exit_code) : json_null());
+	put_value(task, "signal", outcome->signal > 0 ? json_integer(outcome->signal) : json_null());
+	put_real(task, "run_seconds", outcome->run_seconds);
+	put_real(task, "cpu_seconds", outcome->cpu_seconds);
+	if (outcome->paused_seconds > 0)
+		put_real(task, "paused_seconds", outcome->paused_seconds);
+	if (outcome->orphans_killed)
+		put_bool(task, "orphans_killed", true);
+	put_int(task, "max_rss_bytes", (int64_t)outcome->max_rss_bytes);
+	put_int(task, "stdout_bytes", (int64_t)outcome->stdout_bytes);
+	put_int(task, "stderr_bytes", (int64_t)outcome->stderr_bytes);
+	put_int(task, "dropped_bytes", (int64_t)outcome->dropped_bytes);
+	put_bool(task, "log_complete", outcome->log_complete);
+	if (outcome->tail)
+		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
+}
+
+json_t *
+describe_result(const struct task_id *id, const struct rec_result *result, bool dead)
+{
+	const struct outcome *outcome = &result->outcome;
+	json_t *task = describe_task(id, task_state_word(outcome->state));
+	char fence[33];
+
+	put_string(task, "name", result->name);
+	put_string(task, "reason", outcome->reason);
+	put_string(task, "worker", result->worker);
+	if (result->attempt > 0)
+		put_int(task, "attempt", result->attempt);
+	/* A task that ended while it waited has no fencing token. */
+	if (result->fence.leader || result->fence.counter) {
+		fence_write(result->fence, fence);
+		put_string(task, "fence", fence);
+	}
+	put_time(task, "submitted", result->submitted_wall_ms);
+	put_time(task, "started", outcome->started_wall_ms);
+	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
+	put_bool(task, "dead", dead);
+	put_string(task, "message", result->message);
+	put_string(task, "cancelled_by", result->cancelled_by);
+	describe_outcome(task, outcome);
+	if (result->task)
+		put_json(task, "task", result->task, strlen(result->task));
+	return task;
+}
+
+void
+describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms)
+{
+	put_json(task, "task", json, len);
+	const json_t *definition = json_object_get(task, "task");
+	const char *name = get_string(definition, "name");
+	const char *program = json_string_value(json_array_get(json_object_get(definition, "argv"), 0));
+	const char *slash = program ? strrchr(program, '/') : NULL;
+	const int64_t submitted_ms = get_time(definition, "at");
+
+	if (!name)
+		name = slash && slash[1] ? slash + 1 : program;
+	put_string(task, "name", name);
+	/* An updated task is in a newer znode, but its definition still has the time of submission. */
+	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
+}
+
+static json_t *
+describe_attempt(const struct rec_attempt *attempt)
+{
+	json_t *object = json_object();
+
+	put_int(object, "attempt", attempt->number);
+	put_string(object, "state", attempt_end_word(attempt->end));
+	if (attempt->has_exit)
+		put_int(object, "exit", attempt->exit_code);
+	if (attempt->signal)
+		put_int(object, "signal", attempt->signal);
+	put_string(object, "reason", attempt->reason);
+	put_string(object, "worker", attempt->worker);
+	put_time(object, "started", attempt->started_wall_ms);
+	put_time(object, "ended", attempt->ended_wall_ms);
+	put_real(object, "run_seconds", attempt->run_seconds);
+	if (attempt->paused_seconds > 0)
+		put_real(object, "paused_seconds", attempt->paused_seconds);
+	if (attempt->orphans_killed)
+		put_bool(object, "orphans_killed", true);
+	return object;
+}
+
+void
+describe_attempts(json_t *task, const struct rec_attempt *attempts, int count)
+{
+	if (count == 0)
+		return;
+	json_t *list = put_value(task, "attempts", json_array());
+	for (int i = 0; i < count; i++)
+		add_value(list, describe_attempt(&attempts[i]));
+	/* Of many attempts, only the first and the last ones are stored. */
+	const int64_t missing = (int64_t)attempts[count - 1].number - attempts[0].number + 1 - count;
+	if (missing > 0)
+		put_int(task, "attempts_missing", missing);
+}

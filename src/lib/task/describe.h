@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * describe.h: the JSON object for a task, as the methods task.get, task.list and task.wait return it.
+ */
+#pragma once
+
+#include "base/members.h"
+#include "codec/path.h"
+#include "core/model/record.h"
+
+/* Returns a new object with the members "id", "queue" and "state", and a null "reason". */
+json_t *describe_task(const struct task_id *id, const char *state);
+/* Returns a new object for a task that has ended. */
+json_t *describe_result(const struct task_id *id, const struct rec_result *result, bool dead);
+/*
+ * Adds "task", "name" and "submitted" from the stored JSON of a live task. created_ms is the creation time of its
+ * znode, or 0.
+ */
+void describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms);
+/* Adds "attempts" and "attempts_missing", unless count is 0. */
+void describe_attempts(json_t *task, const struct rec_attempt *attempts, int count);
+/* Adds a member whose value is a task id, unless the token of the id is empty. */
+void put_id(json_t *object, const char *key, const struct task_id *id);

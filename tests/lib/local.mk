@@ -1,0 +1,13 @@
+# libzkq on the simulated ensemble; see fixture.h.
+if HAVE_CHECK
+check_LIBRARIES += %D%/libfixture.a
+%C%_libfixture_a_SOURCES = %D%/fixture.c %D%/fixture.h %D%/link.c
+
+LIBRARY_TESTS = \
+	%D%/test_call \
+	%D%/test_limit
+check_PROGRAMS += $(LIBRARY_TESTS)
+TESTS += $(LIBRARY_TESTS)
+%C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
+endif

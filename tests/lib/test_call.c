@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The machinery that all methods share: validation, streaming, timeouts, cancellation. */
+#include "config.h"
+
+#include "tests/lib/fixture.h"
+
+#define CONCURRENT_CALLS 200
+
+struct seen {
+	int items, replies, error;
+	bool has_items;
+};
+
+static void
+count_item(void *context, const char *item)
+{
+	((struct seen *)context)->items++;
+	ck_assert_ptr_nonnull(strstr(item, "\"name\":"));
+}
+
+static void
+count_reply(void *context, int error, const char *text)
+{
+	struct seen *seen = context;
+
+	seen->replies++;
+	seen->error = error;
+	seen->has_items = strstr(text, "\"items\"") != NULL;
+}
+
+static void
+finish_call(const struct seen *seen)
+{
+	while (!seen->replies)
+		zkq_dispatch(handle);
+}
+
+static const char *
+error_member(const char *key)
+{
+	return get_string(json_object_get(reply, "error"), key);
+}
+
+START_TEST(invalid_requests)
+{
+	static const struct {
+		const char *method, *request, *message;
+	} cases[] = {
+		{ "limit.lost", "{}", "unknown method 'limit.lost'" },
+		{ "limit.list", "[", "must be a JSON object" },
+		{ "limit.list", "[]", "must be a JSON object" },
+		{ "limit.list", "{'queue':'a'}", "limit.list has no parameter 'queue'" },
+		{ "limit.list", "{'timeout_seconds':'1s'}", "timeout_seconds: expected a number" },
+		{ "limit.set", "{'name':'a','name':'b','max':1}", "duplicate" },
+		{ "limit.set", "{'name':'db'}", "limit.set requires 'max'" },
+		{ "limit.set", "{'name':'db','max':null}", "limit.set requires 'max'" },
+		{ "limit.set", "{'name':'db','max':-1}", "max: expected an integer from 0 to" },
+		{ "limit.set", "{'name':'db','max':1.5}", "max: expected an integer" },
+		{ "limit.set", "{'name':'No such','max':1}", "invalid name 'No such'" },
+		{ "limit.set", "{'name':'a\\u0000b','max':1}", "without NUL" },
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		ck_assert_int_eq(invoke(cases[i].method, "%s", cases[i].request), ZKQ_EREQUEST);
+		ck_assert_str_eq(get_string(reply, "schema"), "zkq.error/1");
+		ck_assert_str_eq(error_member("code"), "Usage");
+		ck_assert_msg(strstr(error_member("message"), cases[i].message), "%s", error_member("message"));
+		ck_assert_str_eq(zkq_last_error(), error_member("message"));
+	}
+	ck_assert_int_eq(reads_sent + writes_sent, 0);
+}
+END_TEST
+
+START_TEST(items_are_streamed_or_collected)
+{
+	struct seen streamed = { 0 }, collected = { 0 };
+
+	for (int i = 0; i < 300; i++)
+		make("/zkq/limits/l%d", "{\"v\":1,\"max\":1}", i);
+	ck_assert_int_eq(zkq_call(handle, "limit.list", NULL, count_item, count_reply, &streamed, NULL), ZKQ_OK);
+	ck_assert_int_eq(zkq_call(handle, "limit.list", NULL, NULL, count_reply, &collected, NULL), ZKQ_OK);
+	ck_assert_int_eq(reads_sent, 0);
+	ck_assert_int_eq(zkq_timeout(handle), 0);
+	finish_call(&streamed);
+	finish_call(&collected);
+	ck_assert_int_eq(streamed.items, 300);
+	ck_assert(!streamed.has_items && collected.has_items);
+}
+END_TEST
+
+START_TEST(calls_run_concurrently)
+{
+	struct seen seen = { 0 };
+	const int64_t began_ms = link_now_ms();
+	char request[64];
+
+	for (int i = 0; i < CONCURRENT_CALLS; i++) {
+		snprintf(request, sizeof request, "{\"name\":\"l%d\",\"max\":1}", i);
+		ck_assert_int_eq(zkq_call(handle, "limit.set", request, NULL, count_reply, &seen, NULL), ZKQ_OK);
+	}
+	while (seen.replies < CONCURRENT_CALLS)
+		zkq_dispatch(handle);
+	/* In virtual time. One after the other, they would need two round trips each. */
+	ck_assert_int_lt(link_now_ms() - began_ms, 2 * CONCURRENT_CALLS);
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), CONCURRENT_CALLS);
+}
+END_TEST
+
+START_TEST(cancel_ends_one_call)
+{
+	struct seen cancelled = { 0 }, other = { 0 };
+	struct zkq_call *call;
+
+	zkq_call(handle, "limit.list", NULL, NULL, count_reply, &cancelled, &call);
+	zkq_call(handle, "limit.list", NULL, NULL, count_reply, &other, NULL);
+	while (reads_sent == 0)
+		zkq_dispatch(handle);
+	zkq_call_cancel(call);
+	finish_call(&other);
+	ck_assert_int_eq(cancelled.replies, 1);
+	ck_assert_int_eq(cancelled.error, ZKQ_ECANCELLED);
+	ck_assert_int_eq(other.error, ZKQ_OK);
+}
+END_TEST
+
+START_TEST(interrupt_is_not_permanent)
+{
+	zkq_interrupt(handle);
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':1}"), ZKQ_ECANCELLED);
+	ck_assert_int_eq(writes_sent, 0);
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':1}"), ZKQ_OK);
+}
+END_TEST
+
+START_TEST(close_ends_all_calls)
+{
+	struct seen seen = { 0 };
+
+	zkq_call(handle, "limit.list", NULL, NULL, count_reply, &seen, NULL);
+	while (reads_sent == 0)
+		zkq_dispatch(handle);
+	zkq_call(handle, "limit.list", NULL, NULL, count_reply, &seen, NULL);
+	zkq_close(handle);
+	handle = NULL;
+	ck_assert_int_eq(seen.replies, 2);
+	ck_assert_int_eq(seen.error, ZKQ_ECANCELLED);
+}
+END_TEST
+
+START_TEST(unreachable_means_nothing_was_sent)
+{
+	cut_off();
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':1,'timeout_seconds':30}"), ZKQ_EUNREACHABLE);
+	ck_assert(get_bool(json_object_get(reply, "error"), "retry_safe"));
+	ck_assert_int_eq(writes_sent, 0);
+}
+END_TEST
+
+static void
+cut_after_write(void)
+{
+	if (writes_sent)
+		cut_off();
+}
+
+START_TEST(lost_reply_is_an_unknown_outcome)
+{
+	world = cut_after_write;
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':1,'timeout_seconds':30}"), ZKQ_EUNKNOWN);
+	ck_assert(!get_bool(json_object_get(reply, "error"), "retry_safe"));
+}
+END_TEST
+
+static void
+call_from_callback(void *context, int error, const char *text)
+{
+	count_reply(context, zkq_call_sync(handle, "limit.list", NULL, 0, NULL), text);
+	ck_assert_int_eq(error, ZKQ_OK);
+}
+
+START_TEST(callbacks_cannot_block)
+{
+	struct seen seen = { 0 };
+
+	zkq_call(handle, "limit.list", NULL, NULL, call_from_callback, &seen, NULL);
+	finish_call(&seen);
+	ck_assert_int_eq(seen.error, ZKQ_EREQUEST);
+}
+END_TEST
+
+START_TEST(other_format_ends_calls)
+{
+	other_format = 7;
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_EFORMAT);
+	ck_assert_ptr_nonnull(strstr(error_member("message"), "/zkq has format 7"));
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
+	    cancel_ends_one_call, interrupt_is_not_permanent, close_ends_all_calls, unreachable_means_nothing_was_sent,
+	    lost_reply_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls);
+}
