@@ -280,6 +280,21 @@ answer_waiting(struct web *web)
 		timer_stop(web->late);
 }
 
+/*
+ * A request stays in the list after its connection has been dropped to make room for another. Refusing the new request
+ * instead of the oldest would let clients that are already gone make a health check fail.
+ */
+static void
+refuse_oldest(struct web *web)
+{
+	struct waiting *oldest = web->waiting;
+
+	DL_DELETE(web->waiting, oldest);
+	web->waiting_count--;
+	http_reply(oldest->request, 503, "too many requests at once\n");
+	free(oldest);
+}
+
 static void
 web_serve(struct web *web, const struct page *page, struct http_request *request)
 {
@@ -289,11 +304,13 @@ web_serve(struct web *web, const struct page *page, struct http_request *request
 		page->page(web, request);
 		return;
 	}
-	struct waiting *waiting = web->waiting_count < WEB_WAITING_MAX ? malloc(sizeof *waiting) : NULL;
+	struct waiting *waiting = malloc(sizeof *waiting);
 	if (!waiting) {
-		http_reply(request, 503, "too many requests at once\n");
+		http_reply(request, 503, "out of memory\n");
 		return;
 	}
+	if (web->waiting_count == WEB_WAITING_MAX)
+		refuse_oldest(web);
 	waiting->request = request;
 	waiting->page = page;
 	DL_APPEND(web->waiting, waiting);

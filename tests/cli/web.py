@@ -296,6 +296,25 @@ def impatient(server):
     return ()
 
 
+def full_waiting_list(server):
+    """More requests than the limit wait for the first snapshot: the newest is still answered. Needs a new server."""
+    released = threading.Event()
+    server.meanwhile = released.wait
+    server.get(b"/")    # the process has started
+    peers = []
+    for _ in range(CONNECTIONS_MAX + 50):
+        peers.append(server.connect())
+        peers[-1].sendall(GOOD)
+    server.get(b"/")    # it has read the requests
+    released.set()
+    code, _, body = read_answer(peers[-1])
+    # On a loaded machine the snapshot may have been withheld for more than SILENT_S.
+    if code != 200 and b"has not answered" not in body:
+        yield "the newest request got %d %r" % (code, body)
+    for peer in peers:
+        peer.close()
+
+
 def promtool(server):
     if not shutil.which("promtool"):
         print("web: no promtool: its checks are left out")
@@ -383,9 +402,9 @@ def greedy(server):
         except (BlockingIOError, ConnectionError):
             pass
         greedy_ones.append(peer)
-    began = time.monotonic()
-    if server.ask(GOOD)[0] != 200:
-        yield "beside those that do not read: no answer for %.1f s" % (time.monotonic() - began)
+    code, _, body = server.ask(GOOD)
+    if code != 200:
+        yield "beside clients that do not read, a good request got %d %r" % (code, body)
     if value_of(server, b"zkq_http_connections") > CONNECTIONS_MAX + 2:
         yield "beside those that do not read there are %d" % value_of(server, b"zkq_http_connections")
     grown = memory(server) - before
@@ -483,7 +502,7 @@ def main():
     build = sys.argv[1] if len(sys.argv) > 1 else os.environ.get("top_builddir", ".")
     # The silence test waits for a real timeout, so it runs concurrently on a server of its own.
     groups = [(rows, truncated, pages, impatient, promtool, pipeline, crowd, greedy), (pages, silence),
-              (confined, no_busy_loop), (few_descriptors,)]
+              (full_waiting_list, confined, no_busy_loop), (few_descriptors,)]
     servers = [Server(build, FEW_FILES if few_descriptors in group else None) for group in groups]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         faults = sum(pool.map(run_parts, servers, groups), [])
