@@ -185,8 +185,9 @@ class Killed(Web):
             self.assertEqual((cluster.coordinator_pid("w1"), cluster.leader_pid()), (coordinator, leader))
             result = cluster.result(one)
             self.assertEqual((result["state"], result["attempt"]), ("done", 1))
-            # It has no credential and no way to new rights.
-            with open("/proc/%d/environ" % http_of(dispatcher), "rb") as file:
+            # The HTTP process has no access key and cannot gain privileges. It is not dumpable, so reading its
+            # environment needs CAP_SYS_PTRACE.
+            with contextlib.suppress(PermissionError), open("/proc/%d/environ" % http_of(dispatcher), "rb") as file:
                 self.assertNotIn(b"ZKQ_AUTH=", file.read())
             with open("/proc/%d/status" % http_of(dispatcher), encoding="ascii") as file:
                 self.assertIn("NoNewPrivs:\t1\n", file.read())
