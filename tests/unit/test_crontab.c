@@ -68,12 +68,15 @@ START_TEST(test_invalid_lines)
 	parse("* * * * * * * echo hi", CRONTAB_INVALID, "write '@every 1s'");
 	parse("0 15 10 * * MON-FRI job", CRONTAB_INVALID, "write '15 10 * * MON-FRI'");
 	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "a year cannot be expressed");
+	parse("0 0 12 * * H job", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 12 * * H(1-5) job", CRONTAB_INVALID, "more than five time fields");
 	parse("@daily *.sh", CRONTAB_INVALID, "cannot begin with '*'");
 	parse("@daily -x job", CRONTAB_INVALID, "and a command");
 	parse("@daily -n", CRONTAB_INVALID, "and a command");
 	table.system = true;
 	parse("0 0 2 * * ? root job", CRONTAB_INVALID, "more than five time fields");
-	parse("0 2 * * * mon job", CRONTAB_ENTRY, NULL);
+	parse("0 0 12 * * mon root job", CRONTAB_INVALID, "more than five time fields");
+	parse("0 2 * * * monitor job", CRONTAB_ENTRY, NULL);
 }
 END_TEST
 
@@ -163,6 +166,7 @@ static const char *const refusals[][2] = {
 	{ "30 0 2 * * ?", "a second other than 0" },
 	{ "0 0 12 ? * 2", "write '0 12 * * mon' for Quartz, '0 12 * * 2' for Spring" },
 	{ "0 0 12 ? * 2-6/2 *", "write '0 12 * * mon-fri/2'" },
+	{ "0 0 9 1-7 * MON", "write '0 9 1-7 * *' and let the command check the weekday" },
 	{ "0 0 12 ? * 5#3", "cannot be expressed" },
 	{ "cron(0 12 * * ? *)", "as in AWS: write '0 12 * * *'" },
 	{ "0 12 ? * 1 *", "write '0 12 * * sun'" },

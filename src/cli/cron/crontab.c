@@ -278,8 +278,6 @@ check_field_count(struct crontab *table, const char *times, const char *rest)
 
 	if (*rest != '*' && (*times == '@' || !dialect_is_time_field(rest, len)))
 		return true;
-	if (table->system && islower((unsigned char)*rest) && len == 3)
-		return true; /* a user such as "mon" */
 	if (*times == '@' || !dialect_is_time_field(rest, len)) {
 		add_note(table, "a command cannot begin with '*'");
 		return false;

@@ -30,12 +30,14 @@ is_weekday(const char *text, size_t len)
 bool
 dialect_is_time_field(const char *word, size_t len)
 {
+	if (len > 2 && strncmp(word, "H(", 2) == 0)
+		return true;
 	for (size_t at = 0; at <= len;) {
 		size_t part = strcspn(word + at, ",-/#");
 
 		if (part > len - at)
 			part = len - at;
-		if (part == 0 || (strspn(word + at, DIGITS "*?L") < part && !is_weekday(word + at, part)))
+		if (part == 0 || (strspn(word + at, DIGITS "*?LH") < part && !is_weekday(word + at, part)))
 			return false;
 		at += part + 1;
 	}
@@ -79,6 +81,10 @@ advise_five_fields(char **fields, const char *year, const char *problem, bool ma
 		if (is_any(fields[i]) || (i < 2 && strncmp(fields[i], "0/", 2) == 0))
 			fields[i][0] = '*';
 	snprintf(first, sizeof first, "%s %s %s %s", fields[0], fields[1], fields[2], fields[3]);
+	if (*fields[2] != '*' && *fields[4] != '*')
+		return memory_print("%s, and both day fields must match there but only one here: write '%s *' and let "
+				    "the command check the weekday, as in \"Other dialects\" in zkq-cron(1)",
+		    problem, first);
 	name_weekdays(fields[4], names);
 	if (strcmp(names, fields[4]) == 0 || strchr(fields[4], '0'))
 		return memory_print("%s: write '%s %s'", problem, first, fields[4]);
