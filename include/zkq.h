@@ -675,8 +675,8 @@ typedef void zkq_finding_fn(void *context, const struct zkq_finding *finding);
 /*
  * Looks at each server, the session, the tree, dispatchers, workers and queues, and calls found for each thing found,
  * at the end. Leaves out what it cannot learn. Writes nothing that stays: one ephemeral znode for a moment, and creates
- * that are deleted in the same transaction. ZKQ_EUNREACHABLE: no session within timeout_ms; the findings say more. Slow
- * name servers may make it take longer.
+ * that are deleted in the same transaction. ZKQ_EUNREACHABLE: no session within timeout_ms; ZKQ_ESASL: the ensemble
+ * requires SASL. The findings explain both. Slow name servers may make it take longer.
  */
 int zkq_doctor_sync(struct zkq *handle, int flags, int timeout_ms, zkq_finding_fn *found, void *context);
 

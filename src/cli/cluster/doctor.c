@@ -151,17 +151,15 @@ run_checks(struct zkq *handle)
 	if (settings.json)
 		task_info_json_begin(&json, "zkq.doctor/1");
 	int error = zkq_doctor_sync(handle, no_write ? ZKQ_DOCTOR_NO_WRITE : 0, cli_left(), on_finding, NULL);
-	bool told = error == ZKQ_OK || error == ZKQ_EUNREACHABLE;
+	bool told = error == ZKQ_OK || error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL;
 	if (settings.json) {
 		jsonout_end(&json);
 		task_info_json_finish(&json, told);
 	} else if (told) {
 		print_counts();
 	}
-	if (error == ZKQ_EUNREACHABLE)
-		return EXIT_UNAVAILABLE;
 	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
+		return told ? cli_error_exit(error) : cli_fail_error(error, NULL, NULL);
 	return counts[ZKQ_LEVEL_ERROR] ? EXIT_NO : EXIT_OK;
 }
 

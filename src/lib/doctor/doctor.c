@@ -962,10 +962,8 @@ doctor_examine(struct doctor *doctor, int timeout_ms)
 		return ZKQ_EUNREACHABLE;
 	int error = zkq_ping_sync(doctor->handle, left_of(deadline), on_ping, doctor);
 	doctor->facts.trust = zk_trust(link_zk(doctor->handle->link));
-	if (error == ZKQ_ESASL) {
+	if (error == ZKQ_ESASL)
 		doctor->facts.connected = false;
-		return ZKQ_EUNREACHABLE;
-	}
 	if (error != ZKQ_OK && error != ZKQ_ENOAUTH)
 		return error;
 	pipeline_begin(&doctor->pipeline, doctor->handle, left_of(deadline), on_reply, doctor);
