@@ -55,13 +55,13 @@ class Dead(unittest.TestCase):
             self.assertIn("was retried before as " + first[0], done.stderr)
             more = self.retried(cluster, "retry", "--again", bad[0])
             self.assertEqual(cluster.result(more[0])["state"], "failed")
-            # All that failed, but for what has been retried: two of the batch, and the two that were retries.
+            # All that failed, but for what has been retried: two of the batch, and the latest retry of the third.
             every = self.retried(cluster, "retry", "--failed", "--since=1h")
-            self.assertEqual(len(every), 4)
+            self.assertEqual(len(every), 3)
             done = cluster.zkq("wait", *every)
             self.assertEqual(done.returncode, 3, done.stderr)
             names = sorted(self.payload(cluster, one)["name"] for one in every)
-            self.assertEqual(names, ["n0", "n0", "n1", "n2"])
+            self.assertEqual(names, ["n0", "n1", "n2"])
             cluster.judge([again, *bad, *first, *more, *every])
 
     @stories.sanitized

@@ -337,8 +337,11 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 	to->text = task_text_again(arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    retry->set.handle->by, link_wall_ms(), &to->len);
 	to->condition_count = start_rule_conditions(arena, &when, link_wall_ms(), &to->conditions);
-	if (!task->retried_as.token[0]) {
-		to->idempotency_hash = info_retry_key(&task->id, key);
+	/* A repeated retry is recorded as the successor of the latest one, so that the latest no longer counts. */
+	struct retry_task *latest = find_latest(&retry->set, &task->id);
+	if (!latest->retried_as.token[0] && !latest->key_used && (latest == task || !latest->selected)) {
+		latest->key_used = true;
+		to->idempotency_hash = info_retry_key(&latest->id, key);
 		to->key = arena_string(arena, key);
 	}
 	arena->failed |= !to->text;
@@ -505,8 +508,8 @@ zkq_retry_sync(struct zkq *handle, const char *const *ids, int count, int flags,
 		}
 	}
 	int error = retry_set_read(set);
-	if (error == ZKQ_OK && select_named(&retry) && !retry.no_deps)
-		error = find_dependents(&retry, &why);
+	if (error == ZKQ_OK && select_named(&retry))
+		error = retry.no_deps ? read_related(set) : find_dependents(&retry, &why);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
 	for (int i = 0; i < set->count; i++)

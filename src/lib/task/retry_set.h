@@ -18,6 +18,7 @@ struct retry_task {
 
 	/* Set by retry_set_read(). */
 	bool read;
+	bool key_used;             /* this call has given the retry key of the task to a new task */
 	struct task_id retried_as; /* by an earlier call; token "" = none. If set, nothing below is. */
 	bool live, ended, dead;
 	struct rec_result result; /* if ended; its state is STATES if it cannot be decoded */
