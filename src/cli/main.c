@@ -11,6 +11,7 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/cli.h"
+#include "cli/common/output_stream.h"
 
 /* In the order in which the help lists them. */
 /* clang-format off */
@@ -390,5 +391,7 @@ main(int argc, char **argv)
 	} else {
 		code = dispatch_command(argc - 1, argv + 1);
 	}
+	if (output_stream_lost_stderr())
+		code = cli_own(EXIT_IO);
 	return output_close("zkq", code, cli_own(EXIT_IO));
 }

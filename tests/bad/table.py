@@ -244,11 +244,11 @@ for word, code in LOOK.items():
         Command("%s: an id %s" % (word, title), ["$ZKQ", word, text], code, r"no task id: '.*' \(ids look like")
     if strict:
         for title, text in (("of 64 letters", "x" * 64), ("%00", "%00"), ("with a blank", "a b"), ("that looks like an option", "-")):
-            Command("%s: an id %s" % (word, title), ["$ZKQ", word, "--", text], 0 if text == "-" else code,
-                    None if text == "-" else "no task id", tasks=TASKS if text == "-" else None)
+            Command("%s: an id %s" % (word, title), ["$ZKQ", word, "--", text], 1 if text == "-" and word != "wait" else code,
+                    "no task id")
     Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: holds a NUL byte")
     Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: longer than any line", stdin=b"x" * 300)
-Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,\n$',
+Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',
         tasks=TASKS)
 Command("show: a name of the inbox that is not there", ["$ZKQ", "show", "x" * 128], 1, "no such task", tasks=TASKS)
 NotApplicable("a chosen id that is used already", "ids are made by zkq; --key makes a submit repeatable")

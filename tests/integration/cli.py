@@ -174,7 +174,7 @@ def last_task():
                err_has="last: this user has submitted nothing to HOSTS with root /zkq")
         expect("submit", run(["submit", "true"], tree=here, env=last), 0, out="default.1.tok000000001\n")
         expect("last", run(["results", "--no-header", "last"], tree=here, env=last), 1,
-               out="default.1.tok000000001,true,waiting,,,\n")
+               out="default.1.tok000000001,true,waiting,,,,\n")
         expect("last of another cluster", run(["show", "last"], tree=elsewhere, env=last), 1,
                err_has="last: this user has submitted nothing to HOSTS")
         expect("last of another root", run(["show", "--root=/zkq2", "last"], tree=here, env=last), 1,
@@ -498,7 +498,10 @@ def waiting():
                               "default.1.bbbbbbbbbbbb"]), 0)
     expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"]), 124,
            err_has="1 of 2 ended; the tasks go on")
-    expect("wait: nothing to wait for", run(["wait", "-"], stdin=""), 0, out="", err="")
+    for words in (["wait"], ["wait", "default.1.aaaaaaaaaaaa"], ["results"], ["show"], ["explain"], ["logs"],
+                  ["status"], ["cancel"], ["hold"], ["retry"], ["dead", "retry"]):
+        expect("%s: no ids come" % words, run([*words, "-"], tree=tree, stdin="\n"), 125 if "wait" in words else 1,
+               out="", err_has="standard input contains no task id")
     expect("wait --progress", run(["wait", "--progress", "-"], stdin=ids), 2, out="",
            err_has=["     2/2  100 %   done 1   failed 1   lost 0   "])
     lines = [json.loads(text) for text in run(["wait", "--json", "-"], stdin=ids).stdout.splitlines()]
@@ -729,15 +732,18 @@ def listing():
     expect("results", run(["results", "-"],
                           stdin="default.1.bbbbbbbbbbbb\ndefault.1.aaaaaaaaaaaa\ndefault.1.cccccccccccc\n"
                           "default.1.kkkkkkkkkkkk\n"), 0, err="",
-           out="id,name,state,exit,seconds,tail\n"
-           "default.1.bbbbbbbbbbbb,frame.sh,failed,2,1.500,no such table: users\n"
-           "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well\n"
-           "default.1.cccccccccccc,sleep,failed,137,1.500,\n"
-           "default.1.kkkkkkkkkkkk,e\x1b[2Jvil\u202e,done,0,1.500,\"a \"\"q\"\", b\x1b]0;x\x07\"\n")
+           out="id,name,state,exit,seconds,tail,orphans_killed\n"
+           "default.1.bbbbbbbbbbbb,frame.sh,failed,2,1.500,no such table: users,\n"
+           "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n"
+           "default.1.cccccccccccc,sleep,failed,137,1.500,,\n"
+           "default.1.kkkkkkkkkkkk,e\x1b[2Jvil\u202e,done,0,1.500,\"a \"\"q\"\", b\x1b]0;x\x07\",\n")
+    for command, text in (("results", "all is well,true\n"), ("status", "(exit 0, orphaned processes killed)")):
+        expect(command + ": orphans", run([command, "default.1.aaaaaaaaaaaa"], result={"orphans_killed": True}), 0,
+               out_has=text)
     expect("results: not ended", run(["results", "--no-header", "default.1.hhhhhhhhhhhh"]), 1,
-           out="default.1.hhhhhhhhhhhh,run,running,,,\n")
+           out="default.1.hhhhhhhhhhhh,run,running,,,,\n")
     expect("results: unknown", run(["results", "--no-header", "default.1.zzzzzzzzzzzz", "default.1.aaaaaaaaaaaa"]), 1,
-           out="default.1.zzzzzzzzzzzz,,unknown,,,\ndefault.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well\n",
+           out="default.1.zzzzzzzzzzzz,,unknown,,,,\ndefault.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n",
            err_has="no such task")
     lines = [json.loads(text) for text in run(["results", "--json", "default.1.bbbbbbbbbbbb",
         "default.1.zzzzzzzzzzzz"]).stdout.splitlines()]
@@ -864,10 +870,7 @@ def listing():
            "name, state, waiting", queue={"paused": True}, leaders=1)
     expect("status -W", run(["status", "-W", "w9"]), 0,
            err="zkq-status: no worker w9 is registered now, and no task names it\n")
-    expect("status: no ids come", run(["status", "-q", "--no-header", "-"]), 0, out="", err="")
-    if json.loads(run(["status", "--json", "-"]).stdout)["items"]:
-        failures.append("status --json: lists what no id names")
-    expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 0, out="", err="")
+    expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
     expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--limit=0 shows all)")
     expect("status -Q", run(["status", "-Q", "none"]), 1, err_has="no such queue")
     expect("status ID", run(["status", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]), 1,
@@ -1047,6 +1050,8 @@ def workers_and_queues():
         "by anna: fan; then it ends"])
     expect("worker show", run(["worker", "show", "w1"]), 0, err="", out_has=[
         "Worker    w1\nState     up\n", "Labels    ssd,zone=eu\n", "Output    127.0.0.1:1\n", "1 assigned, 1 running"])
+    expect("worker show: unenforced", run(["worker", "show", "w5"], more=worker_znodes("w5", unenforced="no cgroups")),
+           0, out_has="Warning   no cgroups\n")
     expect("worker show --json", run(["worker", "show", "--json", "w1"]), 0, out_has=["zkq.worker.show/1", '"slots":4'])
     expect("worker show: drained", run(["worker", "show", "w9"], more=away), 0, out_has=["absent", "by anna: fan"])
     expect("worker show: unknown", run(["worker", "show", "w12"]), 1, out="", err_has="no such worker; is 'w1' meant?")
@@ -1427,6 +1432,11 @@ def with_worker():
     expect("run", live(["run", *script]), 2, out="out \u00e4\n", err="zkq-run: default.1.tok000000001\nerr\n")
     expect("run -q", live(["run", "-q", *script]), 2, out="out \u00e4\n", err="err\n")
     expect("run: a pipe as input", live(["run", "-q", "cat"], stdin="hello\n"), 0, out="hello\n", err="")
+    for option in ("-w", "-f"):
+        expect("submit %s: a pipe as input" % option, live(["submit", option, "cat"], stdin="hello\n"), 0,
+               err_has="standard input is not sent with the task; use '-i -'")
+    for words in (["submit", "-w"], ["submit", "-f"], ["run"]):
+        expect("%s: the key of a failed task" % words, live([*words, "--key=failed", *script]), 2)
     expect("run --no-stdin", live(["run", "-q", "--no-stdin", "cat"], stdin="hello\n"), 0, out="", err="")
     with tempfile.TemporaryFile() as file:
         file.write(b"echo ran; exit 7\n")
@@ -1463,8 +1473,30 @@ def with_worker():
         open(again[-1], "w", encoding="ascii").close()
         out, err = process.stdout.read(), process.stderr.read()
     done = subprocess.CompletedProcess([], process.returncode, first + out, err)
-    expect("run: started again", done, 2, out="out 1\nout 2\n",
-           err_has=": started again, attempt 2; the output so far is of an earlier one\nerr 2\n")
+    expect("run: started again", done, 125, out="out 1\nout 2\n",
+           err_has=[": started again, attempt 2; the output so far is of an earlier one\nerr 2\n",
+                    "standard output also holds the output of an earlier attempt"])
+    # The first attempt fails after its output has arrived in the file. It may append to that file as another writer.
+    for number, (redirect, other, code, text) in enumerate((
+            (">", "", 0, "out 2\n"), (">>", "", 0, "old\nout 2\n"),
+            (">>", "echo other >>$0; ", 125, "old\nout 1\nother\nout 2\n"))):
+        path = "%s/attempts-%d" % (CLUSTER.folder, number)
+        with open(path, "w+", encoding="ascii") as file:
+            print("old", file=file, flush=True)
+            first_fails = ("echo out $ZKQ_ATTEMPT; [ $ZKQ_ATTEMPT = 2 ] && exit; "
+                           "until grep -q out $0; do sleep 0.05; done; %sexit 1" % other)
+            done = live(["run", "-r1", "--retry-delay=0", "sh", "-c", first_fails, path], redirect=redirect + path)
+            file.seek(0)
+            done.stdout = file.read().encode()
+        expect("run: started again, %s %s" % (redirect, other), done, code, out=text)
+    failed = run(["submit", "-w", "-nflaky", "test", "-e", CLUSTER.folder + "/repaired"],
+                 tree=tree).stdout.decode().strip()
+    for words, code in (([], 1), (["--again"], 1), (["--again", "--no-deps"], 0)):
+        if code == 0:
+            open(CLUSTER.folder + "/repaired", "w", encoding="ascii").close()
+        new = run(["retry", *words, failed], tree=tree).stdout
+        expect("retry %s" % words, run(["wait", "-"], tree=tree, stdin=new), code)
+        expect("wait --name after retry %s" % words, run(["wait", "--name=flaky"], tree=tree), code)
     retried = ID.search(err)[0].decode()
     expect("logs --attempt", run(["logs", "--attempt", "1", retried], tree=tree), 0, out="out 1\n")
     lines = [json.loads(text) for text in live(["run", "--json", *script]).stdout.splitlines()]
@@ -1485,6 +1517,10 @@ def with_worker():
     expect("full disk, run", live(["run", *script], redirect="> /dev/full"), 125, err_has=["tok000000001",
         "cannot write standard output"])
     expect("closed, run", live(["run", *script], redirect=">&-"), 125, err_has="cannot write standard output")
+    for redirect in ("2> /dev/full", "2>&-"):
+        expect("run " + redirect, live(["run", *script], redirect=redirect), 125, out="out \u00e4\n")
+        expect("logs " + redirect, run(["logs", retried], tree=tree, redirect=redirect), 74)
+    expect("run: only messages are lost", live(["run", "echo", "x"], redirect="2>&-"), 0, out="x\n")
     expect("all closed, run", live(["run", *script], redirect="<&- >&- 2>&-"), 125)
     expect("full disk, submit -w", live(["submit", "-w", "true"], redirect="> /dev/full"), 125,
            err_has="accepted as default.1.tok000000001")
@@ -1887,8 +1923,8 @@ def broken_output():
     expect("closed", run(["status"], redirect=">&-"), 74, err_has="cannot write standard output")
     expect("closed, nothing to print", run(["queue", "pause", "default"], redirect=">&-"), 0)
     script = '{ "$0" results --no-header - ; echo code $? >&2; } | head -1'
-    for missing, first, code in ((5, "default.1.zzzzzzzzzzzz,,unknown,,,\n", 1),
-                                 (0, "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well\n", 0)):
+    for missing, first, code in ((5, "default.1.zzzzzzzzzzzz,,unknown,,,,\n", 1),
+                                 (0, "default.1.aaaaaaaaaaaa,frame.sh,done,0,1.500, all is well,\n", 0)):
         done = subprocess.run(["sh", "-c", script, cases.program(stories.OPTIONS.build, "zkq")],
                               input=b"default.1.zzzzzzzzzzzz\n" * missing + b"default.1.aaaaaaaaaaaa\n" * 5000,
                               capture_output=True, env=environment(Tree(CLUSTER)), check=False)

@@ -285,7 +285,7 @@ class Commands(unittest.TestCase):
             self.assertEqual(attempt, "1")
             dev.kill(worker)
             out, err = run.communicate(timeout=60)
-            self.assertEqual((run.returncode, out), (0, "2 %s\n" % ({"w1", "w2"} - {worker}).pop()))
+            self.assertEqual((run.returncode, out), (125, "2 %s\n" % ({"w1", "w2"} - {worker}).pop()))
             self.assertIn("started again, attempt 2; the output so far is of an earlier one", err)
 
     def test_without_dispatchers(self):

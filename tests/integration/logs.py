@@ -24,7 +24,7 @@ def stored_function(cluster):
 
 
 def wait_output(cluster, task, text):
-    """Waits until a task has written this text. "zkq logs -f --attempt" does not wait for its attempt to start."""
+    """Waits until a task has written this text."""
     cluster.wait(lambda: cluster.zkq("logs", task).stdout == text, 30, "the output %r" % text)
 
 
@@ -95,7 +95,7 @@ class Logs(unittest.TestCase):
                 "logs -f": Follower(cluster, "logs", "-f", submitted),
                 "logs -f --timestamps": Follower(cluster, "logs", "-f", "--timestamps", submitted),
             }
-            wait_output(cluster, submitted, "attempt 1\n")
+            two = Follower(cluster, "logs", "-f", "--attempt=2", submitted)
             one = Follower(cluster, "logs", "-f", "--attempt=1", submitted)
             for follower in [*followers.values(), one]:
                 follower.wait_text("attempt 1\n")
@@ -109,10 +109,11 @@ class Logs(unittest.TestCase):
                 self.assertEqual("timestamps" in name, plain != out)
                 if name.startswith("submit"):
                     plain = plain.partition("\n")[2]    # the id
-                self.assertEqual(plain, "attempt 1\nattempt 2\nend\n", name)
+                self.assertEqual(plain, ("attempt 1\n" if name.startswith("logs") else "") + "attempt 2\nend\n", name)
                 self.assertRegex(err, "started again, attempt 2", name)
                 self.assertRegex(err, "(?m)again$", name)
                 self.assertEqual(cluster.result(submitted)["worker"], "w2")
+            self.assertEqual((two.end(), two.text()), (0, "attempt 2\nend\n"))
             # That attempt has ended, whatever became of the task.
             self.assertEqual((one.end(), one.text()), (1, "attempt 1\n"))
             self.assertIn("could not be fetched", one.text("err"))

@@ -62,7 +62,9 @@ class Rights(unittest.TestCase):
             self.assertIn("must be able to read queue default: its record", self.explained(cluster, task, key))
             self.assertEqual(cluster.state(task), "waiting")
             self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* you may not read its record")
-            self.assertIn("you may not read its record", cluster.zkq("status").stderr)
+            done = cluster.zkq("status")
+            self.assertIn("you may not read its record", done.stderr)
+            self.assertEqual((done.returncode, cluster.zkq("status", "-Q", "other").returncode), (1, 0))
             self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
 
     def test_znode_of_a_task(self):

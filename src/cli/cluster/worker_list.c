@@ -319,6 +319,7 @@ print_worker(const struct zkq_worker_info *info)
 	print_field("Queues", info->queues);
 	print_field("Users", info->users);
 	print_field("Unserved", info->unserved);
+	print_field("Warning", info->unenforced);
 	print_field("Labels", info->labels);
 	resources_of(info, false, text, sizeof text);
 	print_field("Resources", text);

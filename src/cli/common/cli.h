@@ -165,7 +165,7 @@ void show_task(const struct zkq_info *info);
 struct ids {
 	char **items;
 	int count;
-	bool given;  /* there were operands, even if standard input named none */
+	bool given;  /* there were operands */
 	bool stream; /* some came from stdin */
 	bool inbox;  /* names of an inbox will do, too */
 	/* What cli_find_ids() does about a whole id of no task: nothing, it says so and goes on, it refuses. */

@@ -122,14 +122,19 @@ read_ids(struct ids *ids)
 {
 	char text[LINE_MAX_ID];
 	struct line_input line = { .in = stdin, .name = "standard input", .text = text, .size = sizeof text };
+	const int before = ids->count;
 	int code = 0;
 
-	ids->stream = true;
 	while (code == 0 && line_reader_next(&line, &code) > 0) {
 		text[strcspn(text, " \t")] = '\0';
 		if (*text)
 			cli_ids_add(ids, text);
 	}
+	/* The exit status of a pipeline would otherwise hide that the command before this one has failed. */
+	if (code == 0 && ids->count == before && !ids->stream)
+		code = cli_fail(EXIT_NO, "NotFound", NULL, true,
+		    "standard input contains no task id; check the command or file that provides the ids");
+	ids->stream = true;
 	return code;
 }
 
@@ -166,7 +171,7 @@ add_all(struct ids *ids, const struct ids *texts)
 		else
 			add_sanitized(ids, text);
 	}
-	return good || !texts->count ? 0 : cli_ids_take(ids, texts->items[0], ids->inbox);
+	return good ? 0 : cli_ids_take(ids, texts->items[0], ids->inbox);
 }
 
 int

@@ -3,9 +3,12 @@
 
 #include "cli/common/output_stream.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -18,6 +21,9 @@ static struct {
 	char held[4]; /* for JSON: beginning of a character whose rest is still to come */
 	size_t held_len;
 } streams[2];
+
+static bool stderr_lost;
+static off_t attempt_start = -1; /* offset in standard output of the current attempt; -1 = none, or not seekable */
 
 void
 output_stream_begin(bool raw)
@@ -107,11 +113,43 @@ output_stream_show(int stream, const void *data, size_t size)
 {
 	struct terminal_stream *to = &streams[stream - 1].to;
 
+	if (attempt_start < 0 && size)
+		attempt_start = lseek(STDOUT_FILENO, 0, fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND ? SEEK_END : SEEK_CUR);
+	clearerr(stderr); /* a lost message of our own is not lost output */
 	if (settings.json)
 		show_json(stream, data, size);
 	else
 		terminal_stream_write(to, size ? data : NULL, size);
+	/* As on standard output, a reader that has gone away is not an error. */
+	stderr_lost |= ferror(stderr) && errno != EPIPE;
 	fflush(settings.json ? stdout : to->out);
+}
+
+bool
+output_stream_lost_stderr(void)
+{
+	return stderr_lost;
+}
+
+bool
+output_stream_discard(uint64_t stdout_bytes, uint64_t stderr_bytes)
+{
+	const off_t start = attempt_start;
+	struct stat out, err;
+
+	attempt_start = -1;
+	if (stdout_bytes == 0)
+		return true;
+	if (fstat(STDOUT_FILENO, &out) != 0 || fstat(STDERR_FILENO, &err) != 0)
+		return false;
+	if (S_ISCHR(out.st_mode))
+		return true; /* a terminal or /dev/null */
+	const bool shared = out.st_dev == err.st_dev && out.st_ino == err.st_ino;
+	const off_t written = (off_t)(stdout_bytes + (shared ? stderr_bytes : 0));
+	/* Any other size means that truncating would destroy what another process has written. */
+	if (settings.json || !S_ISREG(out.st_mode) || start < 0 || out.st_size != start + written)
+		return false;
+	return ftruncate(STDOUT_FILENO, start) == 0 && lseek(STDOUT_FILENO, start, SEEK_SET) == start;
 }
 
 void

@@ -524,6 +524,8 @@ where_column(const struct zkq_info *info, const char *outcome, const char *line,
 												     : "");
 	else if (info->ended && !has_state(info, "done"))
 		snprintf(text, size, "%s%s%.*s", outcome, *outcome && *line ? ": " : "", shown_length(line), line);
+	else if (info->ended && info->worker && info->orphans_killed)
+		snprintf(text, size, "%s (%s)", info->worker, outcome);
 	else if (info->ended || !info->worker)
 		snprintf(text, size, *outcome && !info->ended ? "(%s)" : "%s",
 		    info->ended && info->worker ? info->worker
@@ -543,6 +545,9 @@ task_row_format(struct task_row *row, const struct zkq_info *info)
 	char *line = task_info_last_line(info);
 
 	task_info_outcome(info, outcome);
+	const size_t len = strlen(outcome);
+	if (info->ended && info->orphans_killed)
+		snprintf(outcome + len, sizeof outcome - len, "%sorphaned processes killed", len ? ", " : "");
 	where_column(info, outcome, line, last, sizeof last);
 	snprintf(attempt, sizeof attempt, "%d", info->attempt);
 	snprintf(priority, sizeof priority, "%d", info->priority);

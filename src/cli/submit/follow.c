@@ -31,6 +31,7 @@ static struct {
 	bool ended;
 	uint64_t shown[2]; /* bytes of the last attempt's standard output and standard error that were passed on */
 	bool output;       /* the output is wanted */
+	bool mixed;        /* standard output also holds the output of an earlier attempt */
 	char *incomplete;  /* why the output of the last attempt is incomplete; NULL if it is complete */
 } state;
 
@@ -117,11 +118,12 @@ bytes_shown(void)
 	return state.shown[0] + state.shown[1];
 }
 
-/* Output of two attempts in one stream: its reader must be able to know. */
+/* Separates the output of a new attempt from that of the previous one. */
 static void
-print_restart_notice(int attempt)
+begin_attempt(int attempt)
 {
 	output_stream_end();
+	state.mixed |= !output_stream_discard(state.shown[0], state.shown[1]);
 	cli_message("%s: started again, attempt %d%s", state.id, attempt,
 	    bytes_shown() ? "; the output so far is of an earlier one" : "");
 	state.shown[0] = state.shown[1] = 0;
@@ -151,7 +153,7 @@ static void
 on_output(void *context, int stream, const void *data, size_t size)
 {
 	if (stream == 0) {
-		print_restart_notice((int)size);
+		begin_attempt((int)size);
 		return;
 	}
 	state.shown[stream - 1] += size;
@@ -302,6 +304,11 @@ follow_task(struct zkq *handle, const char *id, bool output, bool owner, int64_t
 		state.code = cli_fail(EXIT_OURS, "OutputIncomplete", id, false,
 		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, state.code,
 		    state.incomplete);
+	else if (state.mixed && !state.interrupted)
+		state.code = cli_fail(EXIT_OURS, "OutputMixed", id, false,
+		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
+		    "last attempt, and 'zkq wait %s' returns its exit status",
+		    id, id, id);
 	else if (missed > 0)
 		cli_message("%s: some output could not be fetched from the worker of an earlier attempt", id);
 	free(state.incomplete);

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -302,12 +303,26 @@ submit_warn_if_stuck(struct zkq *handle, const char *id)
 		zkq_explain_sync(handle, &id, 1, EXPLAIN_MS, on_explained, NULL);
 }
 
+/* Whether standard input is an unread file or, if pipes is set, a pipe that has not reached its end. */
+static bool
+has_input(bool pipes)
+{
+	struct pollfd poll_fd = { .fd = STDIN_FILENO, .events = POLLIN };
+	struct stat input;
+
+	if (fstat(STDIN_FILENO, &input) != 0)
+		return false;
+	if (S_ISFIFO(input.st_mode))
+		return pipes && (poll(&poll_fd, 1, 0) == 0 || (poll_fd.revents & POLLIN));
+	/* In a "while read" loop, the file is not at its start. */
+	return S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0;
+}
+
 /* Warns about options and redirections that do not do what they seem to do. */
 static void
 warn_about_usage(const struct zkq_task *task, enum submit_then then)
 {
-	const bool terminal = isatty(STDERR_FILENO);
-	struct stat input;
+	const bool terminal = isatty(STDERR_FILENO), waits = then == SUBMIT_WAIT || then == SUBMIT_FOLLOW;
 
 	if (settings.quiet)
 		return;
@@ -315,9 +330,7 @@ warn_about_usage(const struct zkq_task *task, enum submit_then then)
 	    (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
 		cli_message(
 		    "warning: --timeout only limits the wait for ZooKeeper; use --time-limit to limit the task");
-	/* In a "while read" loop, the file is not at its start. */
-	if (terminal && then != SUBMIT_RUN && !task->input && fstat(STDIN_FILENO, &input) == 0 &&
-	    S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0)
+	if ((terminal || waits) && then != SUBMIT_RUN && !task->input && has_input(waits))
 		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
 }
 

@@ -56,7 +56,7 @@ format_csv(FILE *out, const struct zkq_info *info)
 	putc(',', out);
 	if (info->ended && info->tail)
 		output_csv(out, info->tail, info->tail_size);
-	putc('\n', out);
+	fputs(info->orphans_killed ? ",true\n" : ",\n", out);
 }
 
 static void
@@ -79,7 +79,7 @@ static void
 format_unknown(FILE *out, const char *id)
 {
 	output_csv(out, id, strlen(id));
-	fputs(",,unknown,,,\n", out);
+	fputs(",,unknown,,,,\n", out);
 }
 
 static void
@@ -184,7 +184,7 @@ cmd_results(int argc, char **argv)
 	if (state.tabled)
 		listing_begin(&state.listing, "zkq.result/1", info_columns, TASK_INFO_COLUMNS);
 	else if (!settings.json && !settings.no_header)
-		puts("id,name,state,exit,seconds,tail");
+		puts("id,name,state,exit,seconds,tail,orphans_killed");
 	int error = ZKQ_OK;
 	for (; state.first < ids.count && error == ZKQ_OK && !output_broken(); state.first += CHUNK) {
 		int count = ids.count - state.first < CHUNK ? ids.count - state.first : CHUNK;

@@ -249,9 +249,11 @@ on_worker(void *context, const struct zkq_worker_info *info)
 static void
 on_queue(void *context, const struct zkq_queue_info *info)
 {
-	if (info->unreadable)
+	if (info->unreadable) {
 		cli_message("queue %s: you may not read %s, so not all of its tasks may be shown and counted",
 		    info->name, info->unreadable);
+		state.code = EXIT_NO;
+	}
 	state.waiting += info->waiting;
 	state.blocked += info->blocked;
 	state.delayed += info->delayed;

@@ -37,8 +37,14 @@ fetch_select_attempt(struct follow *follow, const char *worker, int number)
 		follow->output(follow->context, 0, NULL, (size_t)number);
 	follow->told = number;
 	snprintf(attempt->worker, sizeof attempt->worker, "%s", worker);
+	fetch_expect_more(follow);
+}
+
+void
+fetch_expect_more(struct follow *follow)
+{
 	for (int i = 0; i < 2; i++)
-		attempt->ended[i] = follow->options.streams && !(follow->options.streams & 1 << i);
+		follow->attempt.ended[i] = follow->options.streams && !(follow->options.streams & 1 << i);
 }
 
 /* The token as it lies in logkeys: {"v":1,"token":"..."}. */

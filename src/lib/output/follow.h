@@ -63,6 +63,8 @@ struct follow {
 bool fetch_is_over(const struct attempt *attempt);
 /* Turns to this attempt, unless it is being read already. Tells the caller if the task was started again. */
 void fetch_select_attempt(struct follow *follow, const char *worker, int number);
+/* Marks the wanted streams of the attempt as not ended, so that the next request continues them. */
+void fetch_expect_more(struct follow *follow);
 /* Asks the worker for what has not been read of the attempt. False if the worker cannot be reached now. */
 bool fetch_open(struct follow *follow);
 /* Gives the caller what has come. False if nothing more will come by these connections. */

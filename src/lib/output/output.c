@@ -8,6 +8,9 @@
 
 #include "lib/output/follow.h"
 
+#define POLL_FIRST_MS 25
+#define POLL_MAX_MS 1000
+
 struct present {
 	struct follow *follow;
 	zkq_info_fn *done;
@@ -94,12 +97,14 @@ read_present(struct follow *follow, const struct present *present)
 	if (!present->attempt || number > present->attempt)
 		return;
 	/* The stored end has no times. */
-	if (last && present->ended && !follow->options.times && tail_is_all(&follow->result.outcome)) {
+	if (last && present->ended && !follow->attempt.given && !follow->options.times &&
+	    tail_is_all(&follow->result.outcome)) {
 		tail_deliver(follow);
 		follow->source = ZKQ_OUTPUT_WORKER;
 		return;
 	}
-	bool found = last ? fetch_from_worker(follow, present->worker, number) : fetch_from_all_workers(follow, number);
+	const char *worker = follow->attempt.given ? follow->attempt.worker : last ? present->worker : NULL;
+	bool found = worker ? fetch_from_worker(follow, worker, number) : fetch_from_all_workers(follow, number);
 	if (found || (last && present->ended && follow->attempt.given && tail_deliver_rest(follow))) {
 		follow->source = ZKQ_OUTPUT_WORKER;
 		if (last && present->ended)
@@ -112,21 +117,56 @@ read_present(struct follow *follow, const struct present *present)
 }
 
 static int
+get_present(struct present *present)
+{
+	struct follow *follow = present->follow;
+	const char *id = follow->text;
+	int64_t left = follow->deadline - link_now_ms();
+	int timeout_ms = left > INT32_MAX ? -1 : left < 1 ? 1 : (int)left;
+	int error = zkq_get_sync(follow->handle, &id, 1, timeout_ms, keep_present, present);
+
+	return error == ZKQ_OK ? follow->error : error;
+}
+
+/* Waits for the requested attempt to start, and passes on its output until it is over or the task has ended. */
+static int
+follow_one_attempt(struct follow *follow)
+{
+	const int number = follow->options.attempt;
+
+	for (int64_t pause = POLL_FIRST_MS; link_now_ms() < follow->deadline; pause *= pause < POLL_MAX_MS ? 2 : 1) {
+		struct present present = { .follow = follow };
+		int error = get_present(&present);
+
+		if (error != ZKQ_OK || present.ended || present.attempt > number ||
+		    (present.attempt == number && !present.worker[0]))
+			return error;
+		follow->answered = false;
+		if (present.attempt == number && fetch_from_worker(follow, present.worker, number))
+			pause = POLL_FIRST_MS;
+		/* A response can end before the attempt does; see read_rest() in follow.c. */
+		fetch_expect_more(follow);
+		const int64_t until = link_now_ms() + pause;
+		while (loop_turn(follow->handle, until < follow->deadline ? until : follow->deadline, NULL, 0))
+			continue;
+	}
+	return loop_late(follow->handle);
+}
+
+static int
 read_once(struct follow *follow, zkq_info_fn *done)
 {
 	struct present present = { .follow = follow, .done = done };
-	const struct zkq_output_options *options = &follow->options;
-	const char *id = follow->text;
-	int64_t left = follow->deadline == NEVER ? -1 : follow->deadline - link_now_ms();
-	int error = zkq_get_sync(follow->handle, &id, 1, left > INT32_MAX ? -1 : (int)left, keep_present, &present);
 
+	follow->result.attempt = (uint32_t)follow->options.attempt;
+	int error = follow->options.follow ? follow_one_attempt(follow) : ZKQ_OK;
 	if (error == ZKQ_OK)
-		error = follow->error;
-	if (error != ZKQ_OK)
+		error = get_present(&present);
+	if (error != ZKQ_OK) {
+		fetch_forget(follow);
 		return error;
-	/* If nothing more can come, follow_read() need not wait for it as long. */
-	follow->answered = !options->follow || present.ended || options->attempt != present.attempt;
-	follow->result.attempt = (uint32_t)options->attempt;
+	}
+	follow->answered = true; /* follow_read() need not wait for more output */
 	read_present(follow, &present);
 	fetch_forget(follow);
 	follow->output(follow->context, 1, NULL, 0);
