@@ -1,5 +1,6 @@
 # libzkq, the client library. Tests link the archive; the shared library exports only the names in libzkq.sym.
 noinst_LIBRARIES += libclient.a
+libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
 	%D%/admin/export.c \
 	%D%/admin/fsck.c \

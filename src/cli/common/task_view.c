@@ -227,6 +227,8 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 {
 	const char *worker = get_string(task, "worker");
 
+	if (is_in_state(task, "done") && worker && get_bool(task, "orphans_killed"))
+		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker ? worker : outcome);
 	if (task_has_ended(task))
@@ -262,8 +264,11 @@ task_add_row(struct table *table, const json_t *task)
 	char outcome[TASK_TEXT_SIZE], text[TASK_COLUMNS][32];
 	size_t len;
 	char *line = task_last_line(task), *message = get_bytes(task, "message", &len);
-	char *summary = summarize(task, task_outcome(task, outcome), line, message);
 
+	task_outcome(task, outcome);
+	if (task_has_ended(task) && get_bool(task, "orphans_killed"))
+		append_clause(outcome, "", "orphaned processes killed");
+	char *summary = summarize(task, outcome, line, message);
 	table_row(table,
 	    (const char *[TASK_COLUMNS]){
 		get_string(task, "id"),

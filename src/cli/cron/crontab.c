@@ -10,6 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/conf.h"
 #include "base/memory.h"
 #include "cli/cron/dialect.h"
 #include "cli/cron/shell_line.h"

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/last_id.h"
