@@ -45,6 +45,7 @@ libcore_a_SOURCES = \
 	%D%/model/record.c %D%/model/record.h \
 	%D%/model/retry.c %D%/model/retry.h \
 	%D%/model/start_rule.c %D%/model/start_rule.h \
+	%D%/model/task_end.c %D%/model/task_end.h \
 	%D%/observer.h \
 	%D%/placement/hash_ring.c %D%/placement/hash_ring.h \
 	%D%/placement/location.c %D%/placement/location.h \

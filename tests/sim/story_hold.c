@@ -363,7 +363,7 @@ START_TEST(held_changed_and_cancelled)
 	ck_assert_str_eq(user_knows(s1, 2), "cancelled");
 	story_expect(story,
 	    "s1: +request t2 cancel\n"
-	    "leader: -task t2 -hold t2 +result t2 cancelled\n"
+	    "leader: -task t2 +result t2 cancelled -hold t2\n"
 	    "leader: -request t2\n");
 	user_update(s1, 3, 9, -1);
 	story_run_ms(story, 500);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* end_task.c: a task that no worker has ends: somebody cancelled it, or it can never start any more. */
-#include <string.h>
-
 #include "core/leader/request_apply.h"
 #include "core/model/retry.h"
+#include "core/model/task_end.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/counters.h"
@@ -30,29 +29,21 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 {
 	const struct task *task = asked->task;
 	struct segment *segment = task->segment;
-	struct record record = { .kind = REC_RESULT };
-	struct rec_result *result = &record.result;
+	struct rec_result result = task_payload_result(d->tree, asked->text, task);
 
-	strcpy(result->queue, segment->queue->name);
-	result->seg = segment->seg;
-	strcpy(result->token, task->token);
-	result->outcome.state = asked->request->end;
-	result_set_remark(&d->plan->arena, result, asked->request->wanted.by, asked->request->wanted.reason);
-	result->attempt = task->runs;
-	result->held = result->outcome.state == STATE_SKIPPED && condition_holds(task);
-	task_payload_into(d->tree, asked->text, task, result);
-	result->by = d->by;
-	result->at_wall_ms = d->wall_ms;
-	txn_delete(txn, task_node(task), ANY_VERSION);
-	if (task->retry_there)
-		txn_delete(txn, task_retry_node(task), ANY_VERSION);
-	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
-	     znode = znode->next)
-		txn_delete(txn, condition_node(task->conditions, znode), ANY_VERSION);
+	result.outcome.state = asked->request->end;
+	result_set_remark(&d->plan->arena, &result, asked->request->wanted.by, asked->request->wanted.reason);
+	result.attempt = task->runs;
+	result.held = result.outcome.state == STATE_SKIPPED && condition_holds(task);
+	result.by = d->by;
 	if (segment->closing.done_missing)
 		txn_create(txn, segment_dir(segment, NODE_DONE_SEG), NULL);
 	segment->closing.done_missing = false;
-	txn_create(txn, node_of_token(NODE_RESULT, segment->queue->name, segment->seg, task->token), &record);
+	add_task_end(d->plan, txn->multi,
+	    &(struct task_ending){ .source = task_node(task), .has_retry = task->retry_there, .result = &result });
+	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
+	     znode = znode->next)
+		txn_delete(txn, condition_node(task->conditions, znode), ANY_VERSION);
 }
 
 static void

@@ -18,6 +18,7 @@
 
 #include "core/leader/create_task.h"
 #include "core/leader/txn.h"
+#include "core/model/task_end.h"
 #include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
@@ -473,11 +474,28 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		inbox->most = inbox->most > 1 ? inbox->most / 2 : 1;
 }
 
+/* The task is invalid, or the queue has no room for it. */
+static void
+add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *task, const struct task_id *id)
+{
+	struct arena *arena = &d->plan->arena;
+	const struct rec_result result = {
+		.id = *id,
+		.outcome.state = STATE_DEAD,
+		.outcome.reason = arena_printf(arena, task->refused ? "%s" : "invalid: %s", task->invalid),
+		.by = d->by,
+		.at_wall_ms = d->wall_ms,
+		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
+	};
+
+	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
+}
+
 static void
 add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_t seg)
 {
 	struct queue *queue = task->queue;
-	struct record record = { .kind = REC_RESULT }, where = { .kind = REC_MOVED };
+	struct record where = { .kind = REC_MOVED };
 
 	rng_token(&d->rng, task->token, TOKEN_LEN);
 	where.moved.id = task_id_of(queue->name, seg, task->token);
@@ -485,19 +503,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 		where.moved.id = task->original;
 		txn_check(txn, key_node(task, NODE_KEY), ANY_VERSION);
 	} else if (task->invalid) {
-		struct rec_result *result = &record.result;
-
-		strcpy(result->queue, queue->name);
-		result->seg = seg;
-		strcpy(result->token, task->token);
-		result->outcome.state = STATE_DEAD;
-		result->outcome.reason =
-		    arena_printf(&d->plan->arena, task->refused ? "%s" : "invalid: %s", task->invalid);
-		result->by = d->by;
-		result->at_wall_ms = d->wall_ms;
-		result->task =
-		    task->changed || task->refused ? NULL : arena_copy(&d->plan->arena, task->text, task->len);
-		txn_create(txn, node_of_token(NODE_DEAD, queue->name, seg, task->token), &record);
+		add_dead_letter(d, txn, task, &where.moved.id);
 	} else {
 		const struct rec_task made = { .text = arena_copy(&d->plan->arena, task->text, task->len),
 			.len = task->len,

@@ -7,10 +7,8 @@
  * it waits again, perhaps as a suspect, perhaps held; or, when it was marked as started in too many such losses, it
  * becomes a dead letter; or it ends as lost, when it must not run twice or its class wants it so.
  */
-#include <stdlib.h>
-#include <string.h>
-
 #include "core/leader/txn.h"
+#include "core/model/task_end.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -20,6 +18,8 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include <stdlib.h>
+
 
 /* claims in one transaction, and what else has one znode with the last: up to six operations each, and */
 #define REVOKES_MAX 100
@@ -178,27 +178,18 @@ static void
 add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 {
 	struct task *task = claim->task;
-	const struct segment *segment = task->segment;
-	bool dead = claim->fate == FATE_DEAD;
-	struct record record = { .kind = REC_RESULT };
-	struct rec_result *result = &record.result;
+	const bool dead = claim->fate == FATE_DEAD;
+	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_there;
+	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
-	strcpy(result->queue, segment->queue->name);
-	result->seg = segment->seg;
-	strcpy(result->token, task->token);
-	result->outcome.state = dead ? STATE_DEAD : STATE_LOST;
-	result->outcome.reason = dead ? "crash limit" : "worker lost";
-	result->attempt = claim->run;
-	result->fence = claim->fence;
-	result->worker = claim->worker->name;
-	result->by = d->by;
-	result->at_wall_ms = d->wall_ms;
-	task_payload_into(d->tree, &claim->text, task, result);
-	txn_delete(txn, task_node(task), ANY_VERSION);
-	if (claim->run > 1 && !claim->retry_gone && task->retry_there)
-		txn_delete(txn, task_retry_node(task), ANY_VERSION);
-	txn_create(txn, node_of_token(dead ? NODE_DEAD : NODE_RESULT, segment->queue->name, segment->seg, task->token),
-	    &record);
+	result.outcome.state = dead ? STATE_DEAD : STATE_LOST;
+	result.outcome.reason = dead ? "crash limit" : "worker lost";
+	result.attempt = claim->run;
+	result.fence = claim->fence;
+	result.worker = claim->worker->name;
+	result.by = d->by;
+	add_task_end(d->plan, txn->multi,
+	    &(struct task_ending){ .source = task_node(task), .has_retry = has_retry, .result = &result });
 }
 
 /* beside: it has one znode with the claim before. */

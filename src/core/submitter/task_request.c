@@ -31,6 +31,7 @@
 #include <string.h>
 
 #include "core/model/retry.h"
+#include "core/model/task_end.h"
 #include "core/submitter/answer.h"
 #include "core/submitter/state.h"
 
@@ -405,16 +406,17 @@ void
 discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep, const char *reason,
     const char *by, int64_t at_wall_ms)
 {
-	struct record record = { .kind = REC_RESULT, .result = *dead };
+	struct rec_result result = *dead;
+	const struct task_ending end = {
+		.source = node_of_token(NODE_DEAD, dead->queue, dead->seg, dead->token),
+		.result = keep ? &result : NULL,
+	};
 
-	add_delete(plan, multi, node_of_token(NODE_DEAD, dead->queue, dead->seg, dead->token), ANY_VERSION);
-	if (!keep)
-		return;
-	record.result.outcome.state = STATE_DISCARDED;
-	record.result.outcome.reason = reason;
-	record.result.by = by;
-	record.result.at_wall_ms = at_wall_ms;
-	add_create(plan, multi, node_of_token(NODE_RESULT, dead->queue, dead->seg, dead->token), 0, &record);
+	result.outcome.state = STATE_DISCARDED;
+	result.outcome.reason = reason;
+	result.by = by;
+	result.at_wall_ms = at_wall_ms;
+	add_task_end(plan, multi, &end);
 }
 
 /* Reads what each task carries, or what became of each that is not live. */

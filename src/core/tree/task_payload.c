@@ -183,19 +183,21 @@ task_payload_free(struct tree *tree, struct task_payload *text)
 	memset(text, 0, sizeof *text);
 }
 
-void
-task_payload_into(struct tree *tree, const struct task_payload *text, const struct task *task,
-    struct rec_result *result)
+struct rec_result
+task_payload_result(struct tree *tree, const struct task_payload *text, const struct task *task)
 {
-	result->task = text->text ? arena_copy(&tree->plan->arena, text->text, text->len) : NULL;
-	result->name = arena_string(&tree->plan->arena, text->name);
-	result->class_hash = task->class->hash;
-	result->priority = task->priority;
-	if (!text->past)
-		return;
-	struct rec_retry copy;
-	if (retry_copy(&tree->plan->arena, &text->past->retry, &copy)) {
-		result->attempts = copy.attempts;
-		result->attempt_count = copy.attempt_count;
-	}
+	struct arena *arena = &tree->plan->arena;
+	struct rec_retry past;
+
+	retry_copy(arena, history_of(text->past), &past);
+	return (struct rec_result){
+		.id = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
+		.name = arena_string(arena, text->name),
+		.at_wall_ms = tree->wall_ms,
+		.attempts = past.attempts,
+		.attempt_count = past.attempt_count,
+		.task = text->text ? arena_copy(arena, text->text, text->len) : NULL,
+		.class_hash = task->class->hash,
+		.priority = task->priority,
+	};
 }

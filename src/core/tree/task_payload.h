@@ -5,9 +5,8 @@
  *
  * Whoever wants several tasks of one batch at a time reads it once.
  *
- * A result of a task that the leader ends: task_payload_read() before the transaction, with a function that goes on;
- * what it finds is put into the result by task_payload_into(), whether there was a text or not: one that cannot be read
- * keeps nobody from ending.
+ * To end a task, the leader calls task_payload_read() and then builds the result with task_payload_result(). A task
+ * whose text cannot be read is ended all the same.
  */
 #pragma once
 
@@ -48,8 +47,7 @@ bool task_payload_busy(const struct task_payload *text);
 /* Stops reading, frees what was read; it is all zero then. May be called with one that is. */
 void task_payload_free(struct tree *tree, struct task_payload *text);
 /*
- * Fills in the fields of a result that make the task once more: task (NULL when it could not be read), name, class and
- * priority, and its attempts, all in the plan's arena.
+ * Returns the part of a result that describes the task: its id, name, class, priority, earlier attempts and text (NULL
+ * if it could not be read), and the current time. The strings are in the arena of the plan.
  */
-void task_payload_into(struct tree *tree, const struct task_payload *text, const struct task *task,
-    struct rec_result *result);
+struct rec_result task_payload_result(struct tree *tree, const struct task_payload *text, const struct task *task);

@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "core/model/task_end.h"
 #include "core/worker/state.h"
 
 /* Estimates, in bytes; the codec refuses what is too large all the same, and then the batch is halved. */
@@ -75,53 +76,48 @@ can_leave(const struct claim *claim)
 
 /* ---- the transaction ---- */
 
-static void
-write_result(struct worker *worker, const struct claim *claim, struct rec_result *result)
+static struct rec_result
+build_result(struct worker *worker, const struct claim *claim)
 {
 	const struct node *node = &claim->node;
 	const struct rec_retry *past = history_of(claim->past);
+	struct rec_result result = {
+		.id = task_id_of(node->queue, node->seg, node->task.token),
+		.outcome = claim->outcome,
+		.attempt = node->run,
+		.fence = node->fence,
+		.worker = worker->name,
+		.name = payload_of(claim)->name,
+		.message = claim->message,
+		.by = arena_printf(&worker->plan->arena, "worker %s", worker->name),
+		.at_wall_ms = worker->wall_ms,
+		.attempts = past->attempts,
+		.attempt_count = past->attempt_count,
+	};
 
-	strcpy(result->queue, node->queue);
-	result->seg = node->seg;
-	strcpy(result->token, node->task.token);
-	result->outcome = claim->outcome;
-	result->attempt = node->run;
-	result->fence = node->fence;
-	result->worker = worker->name;
-	result->name = payload_of(claim)->name;
-	result->message = claim->message;
-	result->by = arena_printf(&worker->plan->arena, "worker %s", worker->name);
-	result->at_wall_ms = worker->wall_ms;
-	result->attempts = past->attempts;
-	result->attempt_count = past->attempt_count;
 	if (claim->outcome.state == STATE_CANCELLED)
-		result_set_remark(&worker->plan->arena, result, claim->cancelled_by, claim->cancel_reason);
-	if (!carries_task(claim))
-		return;
-	result->task = payload_of(claim)->text;
-	result->class_hash = node->task.class_hash;
-	result->priority = node->task.priority;
+		result_set_remark(&worker->plan->arena, &result, claim->cancelled_by, claim->cancel_reason);
+	if (carries_task(claim)) {
+		result.task = payload_of(claim)->text;
+		result.class_hash = node->task.class_hash;
+		result.priority = node->task.priority;
+	}
+	return result;
 }
 
 /* "finish": delete the claim and the task, create done or dead. */
 static void
 add_finish(struct worker *worker, struct zk_request *multi, const struct claim *claim)
 {
-	struct plan *plan = worker->plan;
 	const struct node *node = &claim->node;
-	struct record record = { .kind = REC_RESULT };
+	const struct rec_result result = build_result(worker, claim);
+	const struct task_ending end = {
+		.source = node_task(node->queue, node->seg, &node->task),
+		.has_retry = claim->has_retry,
+		.result = claim->leave == LEAVE_UNRECORDED ? NULL : &result,
+	};
 
-	add_delete(plan, multi, node_task(node->queue, node->seg, &node->task), ANY_VERSION);
-	if (claim->has_retry)
-		add_delete(plan, multi, node_of_token(NODE_RETRY, node->queue, node->seg, node->task.token),
-		    ANY_VERSION);
-	if (claim->leave == LEAVE_UNRECORDED)
-		return;
-	write_result(worker, claim, &record.result);
-	add_create(plan, multi,
-	    node_of_token(claim->leave == LEAVE_DEAD ? NODE_DEAD : NODE_RESULT, node->queue, node->seg,
-		node->task.token),
-	    0, &record);
+	add_task_end(worker->plan, multi, &end);
 }
 
 /*

@@ -6,6 +6,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/model/task_end.h"
 #include "core/util/array.h"
 
 #define ROOT "/r" /* any: paths are parsed below it */
@@ -198,23 +199,29 @@ static void
 emit_lost(struct restore *restore, int index, const struct node *claim)
 {
 	const struct node *node = &restore->nodes[index];
-	struct record record = { .kind = REC_RESULT }, task;
+	struct rec_result result = {
+		.id = task_id_of(node->queue, node->seg, node->task.token),
+		.outcome = { .state = STATE_LOST, .reason = "import" },
+		.attempt = claim->run,
+		.fence = claim->fence,
+		.worker = claim->worker,
+		.by = restore->by,
+		.at_wall_ms = restore->wall_ms,
+	};
+	struct zk_request creates = { 0 };
+	struct plan plan = { 0 };
+	struct record task;
 
-	memcpy(record.result.queue, node->queue, sizeof node->queue);
-	record.result.seg = node->seg;
-	memcpy(record.result.token, node->task.token, sizeof node->task.token);
-	record.result.outcome.state = STATE_LOST;
-	record.result.outcome.reason = "import";
-	record.result.attempt = claim->run;
-	record.result.fence = claim->fence;
-	record.result.worker = arena_string(&restore->arena, claim->worker);
-	record.result.by = restore->by;
-	record.result.at_wall_ms = restore->wall_ms;
 	if (dump_record(&restore->arena, &restore->znodes[index], REC_TASK, &task) && !task.task.invalid) {
-		record.result.name = task.task.name;
-		record.result.task = restore->znodes[index].data;
+		result.name = task.task.name;
+		result.task = restore->znodes[index].data;
 	}
-	emit_node(restore, node_of_token(NODE_RESULT, node->queue, node->seg, node->task.token), &record);
+	/* The task was never created in this tree, so its end consists of creates only. */
+	add_task_end(&plan, &creates, &(struct task_ending){ .result = &result });
+	for (int i = 0; i < creates.op_count; i++)
+		emit_node(restore, creates.ops[i].node, creates.ops[i].record);
+	restore->arena.failed |= plan.failed;
+	plan_free(&plan);
 }
 
 /* The attempt ended with the old cluster: writes a retry record, so that the next one gets the next number. */

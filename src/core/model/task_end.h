@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_end.h: the operations that end a task.
+ *
+ * Every result and every dead letter is written by add_task_end(): by a worker, the leader, a client that discards a
+ * dead letter, or an import. Anything that must happen atomically with the end of a task belongs there.
+ */
+#pragma once
+
+#include "core/model/plan.h"
+
+struct task_ending {
+	/*
+	 * The znode that holds the task until now, NODE_TASK or NODE_DEAD. NODE_STRANGER if the task ends before it has
+	 * such a znode: in the inbox, or in an import.
+	 */
+	struct node source;
+	bool has_retry; /* the task has a retry record */
+	/*
+	 * The result, with its id and a final state. Its strings must live as long as the plan. NULL if no result is to
+	 * be written, because one exists already or its parent znode has expired.
+	 */
+	const struct rec_result *result;
+};
+
+/*
+ * Appends to multi the deletion of the source and of the retry record, and the creation of the result: below dead/ for
+ * STATE_DEAD, otherwise below done/. The deletion of the source fails if the task has ended already, so a task gets
+ * only one result. The caller adds the checks that entitle it to end the task, and deletes the claim if there is one.
+ */
+void add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end);
