@@ -172,6 +172,7 @@ struct field {
 	bool required;       /* a record without the field is wrong */
 	bool always;   /* else a number is written only if it is above 0; a negative one also if least is negative */
 	bool zero_too; /* 0 is written, too. Implied if absent is -1 */
+	bool lenient;  /* WORD: an unknown word, perhaps of a later version, counts as absent */
 	bool (*ok)(const char *text);        /* STRING: others are wrong; may be NULL */
 	const char *(*word)(unsigned value); /* WORD: the word for a value; NULL = it is not written */
 	const char *phrase;                  /* STRING, WORD, LIST: the error message */

@@ -36,6 +36,7 @@ static const struct field attempt_fields[] = { FIELD(rec_attempt, "attempt", num
 	FIELD(rec_attempt, "worker", worker),
 	WORD(rec_attempt, "state", end, attempt_end_word, ATTEMPT_ENDS - 1, .required = true),
 	OWN(write_attempt_exit, read_attempt_exit), FIELD(rec_attempt, "signal", signal, .most = SIGNAL_SAID_MAX),
+	WORD(rec_attempt, "reason_code", reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
 	FIELD(rec_attempt, "reason", reason), TIME(rec_attempt, "started", started_wall_ms),
 	TIME(rec_attempt, "ended", ended_wall_ms), FIELD(rec_attempt, "run_seconds", run_seconds, .always = true),
 	FIELD(rec_attempt, "paused_seconds", paused_seconds), FIELD(rec_attempt, "orphans_killed", orphans_killed),
@@ -194,7 +195,9 @@ read_task(struct reader *reader, void *record)
 
 const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, FIELD(rec_result, "name", name),
 	WORD(rec_result, "state", outcome.state, task_state_word, STATES - 1, .least = STATE_DONE, .required = true),
-	OWN(write_exit, read_exit), FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
+	OWN(write_exit, read_exit),
+	WORD(rec_result, "reason_code", outcome.reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
+	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "held", held), FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
 	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), END };

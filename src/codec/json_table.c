@@ -123,7 +123,7 @@ read_word(struct reader *reader, const struct field *field)
 		if (word && strcmp(word, text) == 0)
 			return value;
 	}
-	if (text)
+	if (text && !field->lenient)
 		reader_fail(reader, field->key, field->phrase ? field->phrase : "unknown");
 	return (unsigned)field->absent;
 }

@@ -62,7 +62,7 @@ attempt_is_alive(const struct attempt *attempt)
 
 /* The outcome of an attempt that never had a process. */
 static void
-end_at_once(struct attempt *attempt, enum task_state state, const char *reason)
+end_at_once(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	struct outcome *outcome = &attempt->outcome;
 
@@ -70,17 +70,14 @@ end_at_once(struct attempt *attempt, enum task_state state, const char *reason)
 	attempt->io = NULL;
 	enter_phase(attempt, ATTEMPT_ENDED);
 	outcome->state = state;
-	if (reason) {
-		snprintf(attempt->reason, sizeof attempt->reason, "%s", reason);
-		outcome->reason = attempt->reason;
-	}
+	outcome->reason_code = reason;
 	outcome->ended_wall_ms = clock_wall_ms();
 	outcome->log_complete = true;
 }
 
-/* The machine cannot start the task, which can run elsewhere or later. reason: "spawn" or "unreachable". */
+/* The machine cannot start the task, which can run elsewhere or later. reason: as of fault_of(). */
 static void
-refuse_start(struct attempt *attempt, const char *reason, const char *why)
+refuse_start(struct attempt *attempt, enum end_reason reason, const char *why)
 {
 	log_error("task %s: cannot start a process: %s", attempt->id, why);
 	end_at_once(attempt, STATE_LOST, reason);
@@ -168,14 +165,14 @@ begin_grace(struct attempt *attempt, int64_t grace_ms)
 }
 
 static void
-keep_stop(struct attempt *attempt, enum task_state state, const char *reason)
+keep_stop(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	attempt->stop_state = state;
-	snprintf(attempt->stop_reason, sizeof attempt->stop_reason, "%s", reason ? reason : "");
+	attempt->stop_reason = reason;
 }
 
 void
-attempt_stop(struct attempt *attempt, enum task_state state, const char *reason, int64_t grace_ms)
+attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms)
 {
 	if (attempt->phase == ATTEMPT_PREPARING) {
 		end_at_once(attempt, state, reason);
@@ -196,14 +193,11 @@ static void
 on_warn_timer(void *context)
 {
 	struct attempt *attempt = context;
-	char reason[sizeof attempt->stop_reason];
 
-	if (!attempt->stop_due) {
+	if (attempt->stop_due)
+		attempt_stop(attempt, attempt->stop_state, attempt->stop_reason, -1);
+	else
 		attempt_warn(attempt, 0);
-		return;
-	}
-	memcpy(reason, attempt->stop_reason, sizeof reason);
-	attempt_stop(attempt, attempt->stop_state, reason, -1);
 }
 
 void
@@ -240,7 +234,7 @@ attempt_warn(struct attempt *attempt, int64_t left_ms)
 }
 
 void
-attempt_stop_warned(struct attempt *attempt, enum task_state state, const char *reason)
+attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	if (!attempt->warn_signal || attempt->phase != ATTEMPT_RUNNING || attempt->stopping || attempt->paused) {
 		attempt_stop(attempt, state, reason, -1);
@@ -258,21 +252,21 @@ attempt_stop_warned(struct attempt *attempt, enum task_state state, const char *
 /* ---- ending ---- */
 
 /*
- * Whose fault is it that the child did not become the task? "spawn": the worker's, which may have it for every task.
- * "unreachable": the machine's, for what this task names, as on a mount whose server is gone. NULL: the task's,
- * anywhere.
+ * Classifies a failure to execute the command. END_SPAWN_FAILED is a problem of the worker that may affect every task.
+ * END_UNAVAILABLE is a problem of this machine with a path of this task, such as a mount whose server is gone.
+ * END_CANNOT_EXECUTE is a problem of the task, which would occur on any worker.
  */
-static const char *
+static enum end_reason
 fault_of(const struct attempt *attempt, const struct spawn_error *error)
 {
 	if (error->stage == SPAWN_SETUP || (error->stage == SPAWN_CHDIR && attempt->own_cwd))
-		return "spawn";
+		return END_SPAWN_FAILED;
 	switch (error->error) {
 	case EAGAIN:
 	case ENOMEM:
 	case ENFILE:
 	case EMFILE:
-		return "spawn";
+		return END_SPAWN_FAILED;
 	case E2BIG:
 	case EACCES:
 	case EFAULT:
@@ -286,9 +280,9 @@ fault_of(const struct attempt *attempt, const struct spawn_error *error)
 	case ENOTDIR:
 	case EPERM:
 	case ETXTBSY:
-		return NULL;
+		return END_CANNOT_EXECUTE;
 	default:
-		return "unreachable";
+		return END_UNAVAILABLE;
 	}
 }
 
@@ -298,7 +292,6 @@ attempt_not_started(struct attempt *attempt)
 {
 	struct outcome *outcome = &attempt->outcome;
 	const struct spawn_error *error = attempt->error;
-	const char *fault = fault_of(attempt, error);
 	const char *hint = error->stage == SPAWN_CHDIR ? "; make it, or name another (-C)"
 	    : error->stage == SPAWN_NICE ? "; below 0 only root can have it, unless the worker's service has LimitNICE="
 	    : error->there || error->error != ENOENT ? ""
@@ -308,12 +301,12 @@ attempt_not_started(struct attempt *attempt)
 	snprintf(where, sizeof where, " on %s", attempt->claim.worker);
 	snprintf(text, sizeof text, "%s%s", spawn_error_text(error, where, why), hint);
 	utf8_copy(text, strlen(text), attempt->reason, sizeof attempt->reason);
+	outcome->reason_code = fault_of(attempt, error);
 	outcome->reason = attempt->reason;
 	attempt->failed_at = (int)error->stage;
-	if (fault) {
+	if (outcome->reason_code != END_CANNOT_EXECUTE) {
 		log_error("task %s: cannot start: %s", attempt->id, attempt->reason);
 		outcome->state = STATE_LOST;
-		outcome->reason = fault;
 		attempt->not_started = true;
 		return;
 	}
@@ -359,6 +352,7 @@ explain_memory_limit(struct attempt *attempt)
 	snprintf(attempt->reason, sizeof attempt->reason,
 	    "possibly out of memory: each process was limited to %llu MiB; raise --mem",
 	    (unsigned long long)(attempt->process_memory_max >> 20));
+	outcome->reason_code = END_MEMORY_LIMIT;
 	outcome->reason = attempt->reason;
 }
 
@@ -377,19 +371,21 @@ evaluate_exit(struct attempt *attempt)
 	bool success = outcome->has_exit && outcome->exit_code == 0;
 	if (attempt->stopping || (attempt->stop_due && !success)) {
 		outcome->state = attempt->stop_state;
-		outcome->reason = attempt->stop_reason[0] ? attempt->stop_reason : NULL;
+		outcome->reason_code = attempt->stop_reason;
 	} else if ((attempt->timed_out || attempt->fenced) && died_of_sigkill(attempt)) {
 		outcome->state = attempt->timed_out ? STATE_TIMEOUT : STATE_LOST;
-		outcome->reason = attempt->timed_out ? "timeout" : "lease";
+		outcome->reason_code = attempt->timed_out ? END_TIME_LIMIT : END_LEASE_EXPIRED;
 	} else {
 		outcome->orphans_killed = attempt->left_overs > 0;
 		outcome->state = success ? STATE_DONE : STATE_FAILED;
-		if (attempt->out_of_memory && outcome->state == STATE_FAILED)
-			outcome->reason = "oom";
-		else if (outcome->state == STATE_FAILED && has_carriage_return(attempt))
+		if (attempt->out_of_memory && !success) {
+			outcome->reason_code = END_OUT_OF_MEMORY;
+		} else if (!success && has_carriage_return(attempt)) {
+			outcome->reason_code = END_CANNOT_EXECUTE;
 			outcome->reason = SPAWN_CARRIAGE_RETURN;
-		else if (outcome->state == STATE_FAILED && attempt->process_memory_max)
+		} else if (!success && attempt->process_memory_max) {
 			explain_memory_limit(attempt);
+		}
 	}
 }
 
@@ -406,7 +402,7 @@ end_when_finished(struct attempt *attempt)
 		attempt->left_overs = 0; /* they have exited by themselves */
 	if (error->stage == SPAWN_SETUP && error->error == ETIME) {
 		outcome->state = STATE_LOST;
-		outcome->reason = "lease";
+		outcome->reason_code = END_LEASE_EXPIRED;
 		outcome->started_wall_ms = 0;
 	} else if (error->error && !attempt->stopping) {
 		attempt_not_started(attempt);
@@ -604,7 +600,7 @@ attempt_on_report(struct attempt *attempt, const struct watchdog_message *report
 		/* If the runner was delayed, the task may have ended before its limit. */
 		attempt->timed_out = true;
 		if (main_process_runs(attempt))
-			attempt_stop(attempt, STATE_TIMEOUT, "timeout", -1);
+			attempt_stop(attempt, STATE_TIMEOUT, END_TIME_LIMIT, -1);
 		break;
 	case WATCHDOG_PAUSED:
 		handle_pause(attempt);
@@ -771,7 +767,7 @@ find_user(struct attempt *attempt, const struct user **user)
 		return true;
 	/* The worker does not serve this queue: the leader has old data, or the claim was written by hand. */
 	log_warning("task %s: not started, queue %s: %s", attempt->id, attempt->claim.queue, why);
-	end_at_once(attempt, STATE_LOST, "unreachable");
+	end_at_once(attempt, STATE_LOST, END_UNAVAILABLE);
 	attempt->not_started = true;
 	return false;
 }
@@ -780,9 +776,9 @@ static void
 fail_to_spawn(struct attempt *attempt, int error)
 {
 	if (error == ESRCH)
-		refuse_start(attempt, "unreachable", "the watchdog is being restarted");
+		refuse_start(attempt, END_UNAVAILABLE, "the watchdog is being restarted");
 	else
-		refuse_start(attempt, "spawn", strerror(error));
+		refuse_start(attempt, END_SPAWN_FAILED, strerror(error));
 	attempt->failed_at = attempt->started > 0 ? SPAWN_FORK : SPAWN_SETUP;
 }
 
@@ -912,11 +908,12 @@ attempt_new(const struct attempt_host *host, const struct message *message)
 		return NULL;
 	}
 	if (message->start.invalid) {
-		end_at_once(attempt, STATE_FAILED, message->start.invalid);
+		end_at_once(attempt, STATE_FAILED, END_INVALID);
+		attempt->outcome.reason = arena_string(&attempt->arena, message->start.invalid);
 	} else if (attempt->exclusive && !lease_holds(&host->lease, clock_boot_ms())) {
-		end_at_once(attempt, STATE_LOST, "lease");
+		end_at_once(attempt, STATE_LOST, END_LEASE_EXPIRED);
 	} else if (spec->noop || !spec->argv) {
-		end_at_once(attempt, STATE_DONE, NULL);
+		end_at_once(attempt, STATE_DONE, END_NONE);
 		attempt->outcome.has_exit = true;
 		attempt->outcome.started_wall_ms = attempt->outcome.ended_wall_ms;
 	} else {
@@ -950,7 +947,7 @@ poll_processes(struct attempt *attempt)
 	/* The child still waits to enter its directory, which is on a mount that does not answer. */
 	if (attempt->error->stage == SPAWN_CHDIR && !attempt->error->error && !attempt->killed &&
 	    clock_boot_seconds() > attempt->started + CHDIR_MAX_S)
-		attempt_stop(attempt, STATE_LOST, attempt->own_cwd ? "spawn" : "unreachable", 0);
+		attempt_stop(attempt, STATE_LOST, attempt->own_cwd ? END_SPAWN_FAILED : END_UNAVAILABLE, 0);
 	if (attempt->termination && attempt->polls >= TERMINATE_POLLS && termination_cancel_group(attempt->termination))
 		terminate_group(attempt);
 	if (!attempt->killed)
@@ -972,7 +969,7 @@ attempt_poll(struct attempt *attempt)
 	} else if (attempt->io && attempt->polls == SLOW_DISK_POLLS) {
 		notify_host(attempt, NEWS_SLOW_DISK);
 	} else if (attempt->phase == ATTEMPT_PREPARING && attempt->polls == PREPARE_POLLS) {
-		refuse_start(attempt, "unreachable", "creating its files in the state directory has timed out");
+		refuse_start(attempt, END_UNAVAILABLE, "creating its files in the state directory has timed out");
 		notify_host(attempt, NEWS_ENDED);
 	} else if (attempt->io && attempt->polls == FINISH_POLLS) {
 		abandon_output(attempt);

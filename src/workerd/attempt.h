@@ -92,7 +92,7 @@ struct attempt {
 	bool prepared;       /* it is or was PREPARING */
 	int64_t start_by_ms; /* the end of the lease under which it was accepted; 0 = it needs none */
 	struct spawn_error *error;
-	bool not_started;    /* the machine's fault: "spawn", "unreachable" */
+	bool not_started;    /* the machine's fault: END_SPAWN_FAILED, END_UNAVAILABLE */
 	bool own_cwd;        /* it is started in the worker's own directory */
 	int failed_at;       /* enum spawn_stage; SPAWN_STAGES = it was started, or never tried */
 	const char *hint;    /* for when its program is not found; static */
@@ -123,7 +123,7 @@ struct attempt {
 	bool stop_due;            /* it has been warned of a stop that follows with warn_timer */
 	bool stopping;            /* stop_state and stop_reason are its outcome */
 	enum task_state stop_state;
-	char stop_reason[64];
+	enum end_reason stop_reason;
 	bool in_grace;                   /* the watchdog has a time at which it kills it */
 	bool terminated;                 /* SIGTERM has been ordered */
 	struct termination *termination; /* may be NULL even then */
@@ -159,12 +159,12 @@ bool attempt_is_alive(const struct attempt *attempt);
  * A paused attempt is killed at once, and one that is PREPARING ends at once, so the host may have freed it on return.
  * When it is called again the first reason stays, and the end can only come earlier.
  */
-void attempt_stop(struct attempt *attempt, enum task_state state, const char *reason, int64_t grace_ms);
+void attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms);
 /*
  * The same with the task's own grace. But if the task has asked for a warning signal it gets that first, and SIGTERM
  * warn_before_ms later. An attempt that fails in between counts as stopped, too.
  */
-void attempt_stop_warned(struct attempt *attempt, enum task_state state, const char *reason);
+void attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_reason reason);
 /*
  * The attempt will be stopped in left_ms: it gets its warning signal warn_before_ms before that, and only once. left_ms
  * 0: now, even if it has had one.
@@ -174,7 +174,7 @@ void attempt_warn(struct attempt *attempt, int64_t left_ms);
 void attempt_send_signal(struct attempt *attempt, int number);
 /*
  * Kills an attempt that has a process, because it may not run any longer, and logs why. It ends as lost with the reason
- * "lease", unless it has ended by itself or is being stopped.
+ * END_LEASE_EXPIRED, unless it has ended by itself or is being stopped.
  */
 void attempt_fence(struct attempt *attempt, const char *why);
 #define ATTEMPT_LEASE_ENDED "ZooKeeper has not answered in time, and the lease has ended"

@@ -102,7 +102,7 @@ on_poll(void *context)
 }
 
 void
-attempts_kill(struct attempts *attempts, const char *reason)
+attempts_kill(struct attempts *attempts, enum end_reason reason)
 {
 	struct attempt *attempt, *next;
 

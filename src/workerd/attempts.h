@@ -43,6 +43,6 @@ void attempts_start(struct attempts *attempts, const struct message *message);
 /* Frees one that has ENDED. */
 void attempts_drop(struct attempts *attempts, struct attempt *attempt);
 /* Kills all attempts. Those that were running end as lost, with that reason. */
-void attempts_kill(struct attempts *attempts, const char *reason);
+void attempts_kill(struct attempts *attempts, enum end_reason reason);
 /* The lease has ended: kills the exclusive attempts that the watchdog has neither frozen nor killed. */
 void attempts_fence(struct attempts *attempts);

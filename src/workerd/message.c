@@ -76,6 +76,13 @@ walk_state(struct walk *walk, enum task_state *value)
 		walk->failed = true;
 }
 
+static void
+walk_reason(struct walk *walk, enum end_reason *value)
+{
+	FIELD(walk, *value);
+	walk->failed |= !walk->writing && *value >= END_REASONS;
+}
+
 #define HAS_END(text) (memchr((text), '\0', sizeof(text)) != NULL)
 
 /* A borrowed string of known length; NULL stays NULL. */
@@ -205,6 +212,7 @@ static void
 walk_outcome(struct walk *walk, struct outcome *out)
 {
 	walk_state(walk, &out->state);
+	walk_reason(walk, &out->reason_code);
 	walk_string(walk, &out->reason);
 	walk_flag(walk, &out->has_exit);
 	FIELD(walk, out->exit_code);
@@ -327,7 +335,7 @@ walk_message(struct walk *walk, struct message *message)
 		break;
 	case MSG_KILL:
 		FIELD(walk, message->kill.n);
-		walk_string(walk, &message->kill.reason);
+		walk_reason(walk, &message->kill.reason);
 		walk_state(walk, &message->kill.state);
 		FIELD(walk, message->kill.grace_ms);
 		walk_flag(walk, &message->kill.warn);

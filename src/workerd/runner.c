@@ -310,13 +310,13 @@ runner_forget(struct runner *runner, uint64_t n)
 		return;
 	}
 	attempt->forgotten = true;
-	attempt_stop(attempt, STATE_LOST, "revoked", 0);
+	attempt_stop(attempt, STATE_LOST, END_REVOKED, 0);
 }
 
 void
 runner_abandon(struct runner *runner, int exit_code)
 {
-	attempts_kill(&runner->attempts, "drain");
+	attempts_kill(&runner->attempts, END_DRAINED);
 	runner->leaving = true;
 	runner->exit_code = exit_code;
 	leave_when_empty(runner);

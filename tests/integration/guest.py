@@ -139,8 +139,8 @@ class Guest(unittest.TestCase):
                 ["sh", "-c", "%s & %s" % (pair, pair)], ["true"])])
             for one in (large, child, together):
                 result = cluster.result(one, 40)
-                self.assertEqual((result["state"], result.get("reason"), result.get("signal")), ("failed", "oom", 9), result)
-                self.assertIn("oom", cluster.zkq("show", one).stdout)
+                self.assertEqual((result["state"], result.get("reason_code"), result.get("signal")), ("failed", "OutOfMemory", 9), result)
+                self.assertIn("out of memory", cluster.zkq("show", one).stdout)
             for one in (small, after):
                 self.assertEqual(cluster.result(one)["state"], "done")
             now = cluster.record(cluster.root + "/workers/guest")

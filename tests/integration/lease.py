@@ -184,7 +184,7 @@ class Lease(unittest.TestCase):
             self.assertGreater(shown["paused_seconds"], 1)
             for task, paused in ((never, False), (briefly, True)):
                 result = cluster.result(task)
-                self.assertEqual((result["state"], result["reason"], "paused_seconds" in result), ("lost", "lease", paused))
+                self.assertEqual((result["state"], result["reason_code"], "paused_seconds" in result), ("lost", "LeaseExpired", paused))
             cluster.judge([one, never, briefly])
 
     @stories.slow

@@ -60,4 +60,4 @@ class Resources(unittest.TestCase):
             result = cluster.result(small)
             self.assertEqual(result["state"], "failed")
             # Without a control group of its own tail cannot get what it wants, and says so.
-            self.assertTrue(result.get("reason") == "oom" or result.get("exit") == 1, result)
+            self.assertTrue(result.get("reason_code") == "OutOfMemory" or result.get("exit") == 1, result)

@@ -31,8 +31,7 @@ struct attempt {
 	int64_t frozen_at_us;   /* since when */
 	int64_t end_us;         /* of the planned end; a pause moves it */
 	struct outcome outcome; /* what it will be, then what it was */
-	char reason[64];
-	uint64_t generation; /* of the planned end */
+	uint64_t generation;    /* of the planned end */
 	char inc[INC_MAX + 1];
 	bool orphan;      /* of a dead life */
 	const char *said; /* static */
@@ -68,7 +67,7 @@ struct message {
 	struct core_event event;
 	struct held_attempt *held;
 	struct grant *grants; /* of these; of a START the one */
-	char reason[64], inc[INC_MAX + 1];
+	char inc[INC_MAX + 1];
 	char ends[64];    /* START: see user_submit_fields() */
 	int64_t limit_ms; /* START: time limit of the task; 0 = none */
 };
@@ -284,9 +283,6 @@ tell_attempt(struct runner *runner, const struct attempt *attempt, enum event_ki
 	message->event.kind = kind;
 	message->event.attempt.n = attempt->claim.n;
 	message->event.attempt.outcome = attempt->outcome;
-	memcpy(message->reason, attempt->reason, sizeof message->reason);
-	if (message->reason[0])
-		message->event.attempt.outcome.reason = message->reason;
 	tell(runner, message);
 }
 
@@ -355,7 +351,6 @@ runner_hello(struct runner *runner)
 			held->claim = attempt->claim;
 			held->ended = attempt->state == ATTEMPT_ENDED;
 			held->outcome = attempt->outcome;
-			/* The words are static: see kill_reason(). */
 		}
 	tell(runner, message);
 	for (struct attempt *attempt = runner->attempts; attempt; attempt = attempt->next) {
@@ -428,21 +423,8 @@ plan_end(struct runner *runner, struct attempt *attempt, int64_t at_us)
 	agenda_at(&runner->cluster->agenda, at_us, end_due, NULL, runner, attempt->generation);
 }
 
-/* Words that live for ever, so that outcomes can be passed on. */
-static const char *
-kill_reason(const char *reason)
-{
-	static const char *const words[] = { "lease", "cancelled", "revoked", "drain", "lost", "timeout", "requeued",
-		"stop" };
-
-	for (size_t i = 0; reason && i < sizeof words / sizeof *words; i++)
-		if (strcmp(reason, words[i]) == 0)
-			return words[i];
-	return reason ? "killed" : NULL;
-}
-
 static void
-kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state state, const char *reason,
+kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state state, enum end_reason reason,
     int64_t grace_us)
 {
 	if (attempt->state != ATTEMPT_RUNNING)
@@ -452,7 +434,7 @@ kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state sta
 	if (!attempt->frozen)
 		invariant_stopping(runner->cluster->invariant, &attempt->claim);
 	attempt->outcome.state = state;
-	attempt->outcome.reason = kill_reason(reason);
+	attempt->outcome.reason_code = reason;
 	attempt->outcome.has_exit = false;
 	attempt->outcome.signal = 9;
 	plan_end(runner, attempt, now_us(runner) + agenda_between(&runner->cluster->agenda, 1000, grace_us));
@@ -460,14 +442,14 @@ kill_attempt(struct runner *runner, struct attempt *attempt, enum task_state sta
 
 /* FX_KILL. */
 static void
-stop_attempt(struct runner *runner, struct attempt *attempt, const struct fx_kill *kill, const char *reason)
+stop_attempt(struct runner *runner, struct attempt *attempt, const struct fx_kill *kill)
 {
 	int64_t grace_ms = kill->grace_ms < 0 ? GRACE_MS : kill->grace_ms;
 
 	if (is_paused(attempt))
 		reached(runner->cluster, REACHED_FROZEN_KILLED);
 	deadlines_stop(&attempt->deadlines, actor_now_ms(runner->actor) + grace_ms);
-	kill_attempt(runner, attempt, kill->state, reason, grace_ms ? grace_ms * 1000 : 50000);
+	kill_attempt(runner, attempt, kill->state, kill->reason, grace_ms ? grace_ms * 1000 : 50000);
 }
 
 static void
@@ -541,7 +523,7 @@ execute_action(struct runner *runner, struct attempt *attempt, enum deadline_act
 	case DEADLINE_NONE:
 		break;
 	case DEADLINE_TIMEOUT:
-		kill_attempt(runner, attempt, STATE_TIMEOUT, "timeout", GRACE_MS * 1000);
+		kill_attempt(runner, attempt, STATE_TIMEOUT, END_TIME_LIMIT, GRACE_MS * 1000);
 		break;
 	case DEADLINE_FREEZE:
 		agenda_at(&cluster->agenda,
@@ -555,7 +537,7 @@ execute_action(struct runner *runner, struct attempt *attempt, enum deadline_act
 		break;
 	case DEADLINE_KILL_LEASE:
 		reached(cluster, attempt->frozen ? REACHED_PAUSE_LIMIT : REACHED_SELF_KILL);
-		kill_attempt(runner, attempt, STATE_LOST, "lease", LEASE_KILL_TIME_MS * 1000);
+		kill_attempt(runner, attempt, STATE_LOST, END_LEASE_EXPIRED, LEASE_KILL_TIME_MS * 1000);
 		/* fall through */
 	case DEADLINE_KILL:
 		/* SIGKILL cuts a kill grace short. */
@@ -669,7 +651,7 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 		reached(cluster, REACHED_START_REFUSED);
 		attempt->state = ATTEMPT_ENDED;
 		attempt->outcome.state = STATE_LOST;
-		attempt->outcome.reason = "lease";
+		attempt->outcome.reason_code = END_LEASE_EXPIRED;
 		tell_attempt(runner, attempt, EV_RUNNER_ENDED);
 		return;
 	}
@@ -744,7 +726,7 @@ obey(void *context, void *object, uint64_t arg)
 	case FX_KILL:
 		attempt = find(runner, effect->kill.n);
 		if (attempt)
-			stop_attempt(runner, attempt, &effect->kill, message->reason[0] ? message->reason : NULL);
+			stop_attempt(runner, attempt, &effect->kill);
 		break;
 	case FX_FORGET:
 		attempt = find(runner, effect->kill.n);
@@ -821,8 +803,6 @@ runner_effect(struct runner *runner, const struct effect *effect)
 		if (!effect->start.task)
 			invariant_break(cluster->invariant, "%s: FX_START without a task", actor_name(runner->actor));
 	}
-	if (effect->kind == FX_KILL && effect->kill.reason)
-		snprintf(message->reason, sizeof message->reason, "%s", effect->kill.reason);
 	int64_t at_us = agenda->now_us + agenda_between(agenda, 20, 300);
 	if (at_us < runner->in_us)
 		at_us = runner->in_us;

@@ -155,7 +155,7 @@ START_TEST(retries_used_up)
 	    "w1: starts t1\n"
 	    "w1: -claim w1#1 t1 -task t1 -retry t1 +dead t1 retries used up\n");
 	says(story, "dead", 1,
-	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,\"reason\":\"retries used up\",\"attempt\":4");
+	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":4");
 	says(story, "dead", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"snoozed\",\"exit\":75");
 	says(story, "dead", 1, "{\"attempt\":3,\"worker\":\"w1\",\"state\":\"failed\",\"signal\":9");
 	says(story, "dead", 1, "\"task\":{\"argv\":[\"S1\"]");
@@ -230,9 +230,10 @@ START_TEST(drained)
 	story_until(story, "w2: starts t1");
 	says(story, "retry", 1, "\"runs\":1,\"failures\":0,\"losses\":0,\"crashes\":0,\"suspect\":false,\"error\":");
 	says(story, "retry", 1,
-	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"returned\",\"signal\":9,\"reason\":\"drain\"");
+	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"returned\",\"signal\":9,\"reason_code\":\"Drained\",\"reason\":\"worker drained\"");
 	story_drain(story);
-	says(story, "dead", 1, "\"exit\":3,\"signal\":null,\"reason\":\"retries used up\",\"attempt\":3");
+	says(story, "dead", 1,
+	    "\"exit\":3,\"signal\":null,\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":3");
 	story_end(story);
 }
 END_TEST
@@ -261,7 +262,8 @@ START_TEST(lost_and_tried_again)
 
 	story_until(story, "w2: starts t1");
 	says(story, "retry", 1, "\"runs\":1,\"failures\":0,\"losses\":1,\"crashes\":0,\"suspect\":false");
-	says(story, "retry", 1, "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"lost\",\"reason\":\"worker lost\"");
+	says(story, "retry", 1,
+	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"lost\",\"reason_code\":\"WorkerLost\",\"reason\":\"worker lost\"");
 	story_drain(story);
 	says(story, "done", 1, "\"state\":\"done\"");
 	says(story, "done", 1, "\"attempt\":3");
@@ -276,7 +278,7 @@ START_TEST(lost_and_failed)
 	story_drain(story);
 	ck_assert_int_eq(story_count(story, "w1: =claim w1#1 t1 started"), 1);
 	ck_assert_int_eq(story_count(story, "leader: -claim w1#1 t1 -task t1 +result t1 lost"), 1);
-	says(story, "done", 1, "\"reason\":\"worker lost\",\"attempt\":1");
+	says(story, "done", 1, "\"reason_code\":\"WorkerLost\",\"reason\":\"worker lost\",\"attempt\":1");
 	says(story, "done", 1, "\"task\":{\"argv\":[\"S1\"]");
 	ck_assert_str_eq(user_knows(story_actor(story, "s1"), 1), "lost");
 	story_end(story);
@@ -400,9 +402,10 @@ START_TEST(lapsed_lease)
 	client_silence(actor_client(story_actor(story, "w1")), cluster->agenda.now_us + 60 * SECOND_US);
 	story_run_ms(story, 90000);
 	says(story, "retry", 1, "\"runs\":1,\"failures\":0,\"losses\":0,\"crashes\":0,\"suspect\":false");
-	says(story, "retry", 1, "\"state\":\"returned\",\"signal\":9,\"reason\":\"lease\"");
+	says(story, "retry", 1,
+	    "\"state\":\"returned\",\"signal\":9,\"reason_code\":\"LeaseExpired\",\"reason\":\"lease expired\"");
 	says(story, "done", 2, "\"state\":\"lost\"");
-	says(story, "done", 2, "\"reason\":\"lease\"");
+	says(story, "done", 2, "\"reason_code\":\"LeaseExpired\",\"reason\":\"lease expired\"");
 	says(story, "retry", 3, "\"hold\":true");
 	says(story, "done", 4, "\"state\":\"lost\"");
 	actor_start(leader);
@@ -505,7 +508,7 @@ START_TEST(the_folder_of_retry_records_is_missing)
 	    (unsigned)strtoul(strchr(id, '.') + 1, NULL, 10));
 	person_delete(story_cluster(story), path);
 	story_drain(story);
-	says(story, "dead", 1, "\"reason\":\"retries used up\",\"attempt\":2");
+	says(story, "dead", 1, "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":2");
 	story_end(story);
 }
 END_TEST

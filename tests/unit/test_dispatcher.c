@@ -1810,7 +1810,8 @@ START_TEST(test_end_without_a_request)
 	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 ");
 	const char *result = data_of(QUEUE "/done/0/aaaaaaaaaaa1");
 	ck_assert_msg(strstr(result, "\"state\":\"skipped\"") &&
-		strstr(result, "\"reason\":\"default.0.x has failed\"") && strstr(result, "\"argv\""),
+		strstr(result, "\"reason_code\":\"DependencyNotMet\",\"reason\":\"default.0.x has failed\"") &&
+		strstr(result, "\"argv\""),
 	    "%s", result);
 	leader_ends("aaaaaaaaaaa2", STATE_EXPIRED, NULL);
 	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 ");
@@ -1911,8 +1912,9 @@ START_TEST(test_start_by)
 	run_ms(3000);
 	ck_assert_str_eq(children(QUEUE "/done/0"), "aaaaaaaaaaa1 aaaaaaaaaaa2 aaaaaaaaaaa3 ");
 	const char *result = data_of(QUEUE "/done/0/aaaaaaaaaaa1");
-	ck_assert_msg(strstr(result, "\"state\":\"expired\"") && strstr(result, "\"reason\":\"not started by 2"), "%s",
-	    result);
+	ck_assert_msg(strstr(result, "\"state\":\"expired\"") &&
+		strstr(result, "\"reason_code\":\"StartDeadline\",\"reason\":\"not started by 2"),
+	    "%s", result);
 	ck_assert_int_eq(strncmp(conditions(), "c.aaaaaaaaaaa4.start-by.", 24), 0);
 	/* a new leader, after the time */
 	op(OP_SET, 0, "{\"v\":1}", QUEUE);

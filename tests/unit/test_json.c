@@ -224,14 +224,20 @@ static const struct rec_attempt two_attempts[] = {
 	    .run_seconds = 1.2,
 	    .paused_seconds = 40.5,
 	    .orphans_killed = true },
-	{ .number = 2, .end = ATTEMPT_LOST, .reason = "worker lost", .worker = "w2", .ended_wall_ms = NOW + 5000 },
+	{ .number = 2,
+	    .end = ATTEMPT_LOST,
+	    .reason_code = END_WORKER_LOST,
+	    .reason = "worker lost",
+	    .worker = "w2",
+	    .ended_wall_ms = NOW + 5000 },
 };
 
 #define TWO_ATTEMPTS \
 	"\"attempts\":[{\"attempt\":1,\"worker\":\"w1\",\"state\":\"failed\",\"exit\":2," \
 	"\"started\":\"2026-11-20T08:31:02.114Z\",\"ended\":\"2026-11-20T08:31:03.314Z\",\"run_seconds\":1.2," \
 	"\"paused_seconds\":40.5,\"orphans_killed\":true}," \
-	"{\"attempt\":2,\"worker\":\"w2\",\"state\":\"lost\",\"reason\":\"worker lost\"," \
+	"{\"attempt\":2,\"worker\":\"w2\",\"state\":\"lost\",\"reason_code\":\"WorkerLost\"," \
+	"\"reason\":\"worker lost\"," \
 	"\"ended\":\"2026-11-20T08:31:07.114Z\",\"run_seconds\":0.0}]"
 
 START_TEST(records_tell_of_earlier_attempts)
@@ -240,7 +246,7 @@ START_TEST(records_tell_of_earlier_attempts)
 	    result = { .kind = REC_RESULT,
 		    .result = { .queue = "q",
 			.token = "k3v9q7xa2m4t",
-			.outcome = { .state = STATE_CANCELLED, .reason = "cancelled" },
+			.outcome = { .state = STATE_CANCELLED, .reason_code = END_CANCELLED, .reason = "cancelled" },
 			.attempts = two_attempts,
 			.attempt_count = 2,
 			.message = "half way",
@@ -250,13 +256,22 @@ START_TEST(records_tell_of_earlier_attempts)
 
 	round_trip(&result, &again,
 	    "{\"v\":1,\"id\":\"q.0.k3v9q7xa2m4t\",\"state\":\"cancelled\",\"exit\":null,\"signal\":null,"
-	    "\"reason\":\"cancelled\"," TWO_ATTEMPTS ",\"message\":\"half way\",\"task\":{\"argv\":[\"a\"]},"
+	    "\"reason_code\":\"Cancelled\",\"reason\":\"cancelled\"," TWO_ATTEMPTS
+	    ",\"message\":\"half way\",\"task\":{\"argv\":[\"a\"]},"
 	    "\"class\":\"0000000000000abc\",\"priority\":7}");
 	ck_assert(again.result.attempt_count == 2 && again.result.class_hash == 0xabc && again.result.priority == 7);
 	ck_assert(again.result.attempts[0].end == ATTEMPT_FAILED && again.result.attempts[0].exit_code == 2);
 	ck_assert(again.result.attempts[1].end == ATTEMPT_LOST && !again.result.attempts[1].has_exit);
 	EQ(again.result.attempts[1].worker, "w2");
 	EQ(again.result.message, "half way");
+	ck_assert_int_eq(again.result.outcome.reason_code, END_CANCELLED);
+	ck_assert_int_eq(again.result.attempts[1].reason_code, END_WORKER_LOST);
+
+	/* A code of a later version must not make the result unreadable. */
+	static const char later[] = "{\"id\":\"q.0.k3v9q7xa2m4t\",\"state\":\"failed\",\"reason_code\":\"New\"}";
+	const char *error;
+	ck_assert(record_decode(&arena, REC_RESULT, later, strlen(later), &again, &error));
+	ck_assert_int_eq(again.result.outcome.reason_code, END_NONE);
 
 	struct record retry = { .kind = REC_RETRY,
 		.retry = { .runs = 2,

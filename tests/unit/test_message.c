@@ -123,6 +123,7 @@ START_TEST(hello)
 
 	held[1].outcome = (struct outcome){
 		.state = STATE_TIMEOUT,
+		.reason_code = END_TIME_LIMIT,
 		.reason = "timeout",
 		.signal = 15,
 		.run_seconds = 1.5,
@@ -147,6 +148,7 @@ START_TEST(hello)
 	ck_assert(!back.hello.attempts[0].ended);
 	ck_assert_ptr_null(back.hello.attempts[0].grant);
 	ck_assert_int_eq(back.hello.attempts[1].outcome.state, STATE_TIMEOUT);
+	ck_assert_int_eq(back.hello.attempts[1].outcome.reason_code, END_TIME_LIMIT);
 	ck_assert_str_eq(back.hello.attempts[1].outcome.reason, "timeout");
 	ck_assert_str_eq(back.hello.attempts[1].outcome.message, "half");
 	ck_assert_int_eq(back.hello.attempts[1].outcome.tail_len, 3);
@@ -159,12 +161,12 @@ START_TEST(others)
 	struct message message = { .kind = MSG_KILL };
 
 	message.kill.n = 9;
-	message.kill.reason = "cancelled";
+	message.kill.reason = END_CANCELLED;
 	message.kill.state = STATE_CANCELLED;
 	message.kill.grace_ms = -1;
 	struct message back = round_trip(&message);
 	ck_assert_int_eq(back.kill.grace_ms, -1);
-	ck_assert_str_eq(back.kill.reason, "cancelled");
+	ck_assert_int_eq(back.kill.reason, END_CANCELLED);
 	message = (struct message){ .kind = MSG_WARN };
 	message.warn.n = 9;
 	message.warn.left_ms = 1234;

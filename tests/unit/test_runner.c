@@ -536,7 +536,7 @@ START_TEST(no_process)
 	send_message(&message);
 	struct message answer = expect(MSG_ENDED);
 	ck_assert_int_eq(answer.ended.outcome.state, STATE_LOST);
-	ck_assert_str_eq(answer.ended.outcome.reason, "spawn");
+	ck_assert_int_eq(answer.ended.outcome.reason_code, END_SPAWN_FAILED);
 	ck_assert_int_eq(answer.ended.outcome.started_wall_ms, 0);
 	ck_assert_int_ge(clock_boot_ms() - began, 900);
 	ck_assert_int_eq(limit_files(runner_pid, 1000), 0);
@@ -634,10 +634,10 @@ START_TEST(too_much_memory)
 	message.start.grant = &grant;
 	struct outcome outcome = run_message(&message);
 	ck_assert_int_eq(outcome.state, STATE_FAILED);
-	ck_assert_msg(outcome.reason &&
-		(strcmp(outcome.reason, "oom") == 0 || strstr(outcome.reason, "limited to 16 MiB")),
-	    "%s", outcome.reason);
-	if (strcmp(outcome.reason, "oom") == 0)
+	ck_assert_msg(outcome.reason_code == END_OUT_OF_MEMORY ||
+		(outcome.reason_code == END_MEMORY_LIMIT && strstr(outcome.reason, "limited to 16 MiB")),
+	    "reason %d", outcome.reason_code);
+	if (outcome.reason_code == END_OUT_OF_MEMORY)
 		return;
 	/* Without a cgroup, Java and Node.js can still reserve address space, and Java sizes its heap by the limit. */
 	message = task("[ $(ulimit -v) = unlimited ] && [ \"$JAVA_TOOL_OPTIONS\" = '-XX:MaxRAM=16777216 -Dx=y' ]");
@@ -794,7 +794,7 @@ START_TEST(time_limit)
 	message.start.spec.kill_grace_ms = DEADLINE_MS;
 	struct outcome outcome = run_message(&message);
 	ck_assert_int_eq(outcome.state, STATE_TIMEOUT);
-	ck_assert_str_eq(outcome.reason, "timeout");
+	ck_assert_int_eq(outcome.reason_code, END_TIME_LIMIT);
 	ck_assert_int_eq(outcome.signal, SIGTERM);
 	message = task("trap '' TERM; echo $$ > ready; sleep 1000; sleep 1000");
 	start_with_time_limit(&message);
@@ -927,12 +927,12 @@ START_TEST(stopped)
 	expect(MSG_STARTED);
 	kill_message.kill.n = message.start.claim.n;
 	kill_message.kill.state = STATE_CANCELLED;
-	kill_message.kill.reason = "cancelled";
+	kill_message.kill.reason = END_CANCELLED;
 	kill_message.kill.grace_ms = -1;
 	send_message(&kill_message);
 	struct outcome outcome = expect(MSG_ENDED).ended.outcome;
 	ck_assert_int_eq(outcome.state, STATE_CANCELLED);
-	ck_assert_str_eq(outcome.reason, "cancelled");
+	ck_assert_int_eq(outcome.reason_code, END_CANCELLED);
 	ck_assert_int_eq(outcome.signal, SIGTERM);
 }
 END_TEST
@@ -951,7 +951,7 @@ warn_and_stop(const char *handler, int64_t warn_before_ms, int64_t *elapsed_ms)
 	ck_assert(start_before(&message, clock_boot_ms() + DEADLINE_MS));
 	stop.kill.n = message.start.claim.n;
 	stop.kill.state = STATE_LOST;
-	stop.kill.reason = "requeued";
+	stop.kill.reason = END_REQUEUED;
 	stop.kill.grace_ms = -1;
 	stop.kill.warn = true;
 	int64_t sent_ms = clock_boot_ms();
@@ -970,11 +970,11 @@ START_TEST(stopped_after_warning)
 	ck_assert_int_eq(warn_and_stop("exit 0", 2 * DEADLINE_MS, &elapsed_ms).state, STATE_DONE);
 	struct outcome outcome = warn_and_stop("exit 3", 2 * DEADLINE_MS, &elapsed_ms);
 	ck_assert_int_eq(outcome.state, STATE_LOST);
-	ck_assert_str_eq(outcome.reason, "requeued");
+	ck_assert_int_eq(outcome.reason_code, END_REQUEUED);
 	while ((outcome = warn_and_stop("echo saved", wait_ms, &elapsed_ms)).tail_len == 0)
 		wait_ms = longer_timer(wait_ms); /* the handler had not run yet */
 	ck_assert_int_eq(outcome.state, STATE_LOST);
-	ck_assert_str_eq(outcome.reason, "requeued");
+	ck_assert_int_eq(outcome.reason_code, END_REQUEUED);
 	ck_assert_int_eq(outcome.signal, SIGTERM);
 	ck_assert_uint_eq(outcome.tail_len, 6);
 	ck_assert_int_eq(memcmp(outcome.tail, "saved\n", 6), 0);
@@ -1188,7 +1188,7 @@ START_TEST(lease)
 	send_message(&message);
 	answer = expect(MSG_ENDED);
 	ck_assert_int_eq(answer.ended.outcome.state, STATE_LOST);
-	ck_assert_str_eq(answer.ended.outcome.reason, "lease");
+	ck_assert_int_eq(answer.ended.outcome.reason_code, END_LEASE_EXPIRED);
 	/* The coordinator renews the lease once, and then stays attached but silent. */
 	struct message forever = task("while ! [ -e stop ]; do sleep 0.01; done");
 	send_message(&forever);
@@ -1208,7 +1208,7 @@ START_TEST(lease)
 	if (test_all())
 		ck_assert_int_lt(clock_boot_ms(), kill_by + 2000);
 	ck_assert_int_eq(answer.ended.outcome.state, STATE_LOST);
-	ck_assert_str_eq(answer.ended.outcome.reason, "lease");
+	ck_assert_int_eq(answer.ended.outcome.reason_code, END_LEASE_EXPIRED);
 	ck_assert(!runs(left));
 	/* Renewed, it starts again; the one that is not exclusive has not noticed anything. */
 	renew_lease(DEADLINE_MS);
@@ -1401,7 +1401,7 @@ START_TEST(watchdog_dies)
 	kill(watchdog, SIGKILL);
 	struct outcome outcome = expect(MSG_ENDED).ended.outcome;
 	ck_assert_int_eq(outcome.state, STATE_LOST);
-	ck_assert_str_eq(outcome.reason, "lease");
+	ck_assert_int_eq(outcome.reason_code, END_LEASE_EXPIRED);
 	ck_assert(!runs(pid));
 	await_watchdog(watchdog);
 	ck_assert_int_eq(run("exit 0").state, STATE_DONE);
@@ -1433,7 +1433,7 @@ START_TEST(watchdog_hangs)
 		struct message answer;
 		while ((answer = next_message()).kind != MSG_ENDED)
 			;
-		ck_assert_str_eq(answer.ended.outcome.reason, "lease");
+		ck_assert_int_eq(answer.ended.outcome.reason_code, END_LEASE_EXPIRED);
 	}
 }
 END_TEST
@@ -1639,7 +1639,7 @@ static bool
 was_refused(const struct outcome *outcome)
 {
 	return outcome->state == STATE_LOST && !outcome->started_wall_ms &&
-	    (strcmp(outcome->reason, "spawn") == 0 || strcmp(outcome->reason, "unreachable") == 0);
+	    (outcome->reason_code == END_SPAWN_FAILED || outcome->reason_code == END_UNAVAILABLE);
 }
 
 /* A task with all that there is, then another coordinator, and another task. */

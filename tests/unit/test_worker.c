@@ -225,13 +225,13 @@ hello_of(const struct held_attempt *attempts, int count, uint32_t r)
 }
 
 static void
-ended(uint64_t n, enum task_state state, const char *reason, double run_seconds)
+ended(uint64_t n, enum task_state state, enum end_reason reason, double run_seconds)
 {
 	struct core_event event = { .kind = EV_RUNNER_ENDED };
 
 	event.attempt.n = n;
 	event.attempt.outcome = (struct outcome){ .state = state,
-		.reason = reason,
+		.reason_code = reason,
 		.has_exit = true,
 		.started_wall_ms = 5,
 		.ended_wall_ms = 6,
@@ -381,7 +381,7 @@ START_TEST(registers_starts_finishes)
 	ck_assert(view.registered);
 	ck_assert_int_eq(view.kill_by_ms, lease_kill_by(1000, LOST_AFTER)); /* from the sending, not from the answer */
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	int place = open_request(REQ_MULTI, NODE_RESULT);
 	ck_assert_int_ge(place, 0);
 	const struct zk_request *multi = &pending[place].request;
@@ -422,7 +422,7 @@ START_TEST(claim_deleted_by_hand)
 	ck_assert_int_eq(effect(FX_KILL)->kill.grace_ms, 0);
 	tick(1000);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
-	ended(1, STATE_LOST, "revoked", 2.0);
+	ended(1, STATE_LOST, END_REVOKED, 2.0);
 	struct pending multi = take(REQ_MULTI, NODE_FOLDER);
 	const struct rec_report *report = &op_of(&multi.request, OP_SET, NODE_FOLDER)->record->report;
 	ck_assert_uint_eq(report->returned_total, 1);
@@ -458,7 +458,7 @@ START_TEST(claim_left_by_a_lie)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_DELETE, NODE_CLAIM, RC_NONODE);
 	while (open_request(REQ_MULTI, NODE_FOLDER) >= 0)
 		answer(REQ_MULTI, NODE_FOLDER, RC_OK);
@@ -489,10 +489,10 @@ START_TEST(what_ends_while_others_wait_leaves_together)
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 6; i++)
 		answer_task("{\"argv\":[\"true\"]}");
-	ended(1, STATE_DONE, NULL, 0.001);
+	ended(1, STATE_DONE, END_NONE, 0.001);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
-	ended(2, STATE_DONE, NULL, 0.001);
-	ended(3, STATE_DONE, NULL, 0.001);
+	ended(2, STATE_DONE, END_NONE, 0.001);
+	ended(3, STATE_DONE, END_NONE, 0.001);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	tick(20);
 	struct pending multi = take(REQ_MULTI, NODE_RESULT);
@@ -501,7 +501,7 @@ START_TEST(what_ends_while_others_wait_leaves_together)
 	ck_assert_int_eq(together, 2);
 	struct core_event event = reply_to(&multi, RC_OK);
 	step(&event);
-	ended(4, STATE_DONE, NULL, 0.001); /* the last one has begun */
+	ended(4, STATE_DONE, END_NONE, 0.001); /* the last one has begun */
 	ck_assert_int_ge(open_request(REQ_MULTI, NODE_RESULT), 0);
 }
 END_TEST
@@ -511,7 +511,7 @@ START_TEST(lost_finish_that_was_applied)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	simple(EV_DISCONNECTED);
 	answer(REQ_MULTI, NODE_RESULT, RC_UNKNOWN);
 	ck_assert_int_eq(pending_count, 0);
@@ -528,7 +528,7 @@ START_TEST(lost_finish_that_was_applied)
 	if (open_request(REQ_LIST, NODE_FOLDER) >= 0)
 		answer_list(NODE_FOLDER, children, 1);
 	run_one(2, "bbbbbbbbbbbb");
-	ended(2, STATE_DONE, NULL, 2.0);
+	ended(2, STATE_DONE, END_NONE, 2.0);
 	struct pending finish = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_int_eq(op_of(&finish.request, OP_SET, NODE_FOLDER)->version, 1);
 }
@@ -538,7 +538,7 @@ START_TEST(lost_finish_that_was_not_applied)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	simple(EV_DISCONNECTED);
 	answer(REQ_MULTI, NODE_RESULT, RC_UNKNOWN);
 	connect_session(SESSION, false);
@@ -577,7 +577,7 @@ START_TEST(session_lost_and_claim_revoked)
 	answer_list(NODE_FOLDER, children, 1);
 	ck_assert_ptr_nonnull(effect(FX_KILL));
 	ck_assert_int_eq(effect(FX_KILL)->kill.grace_ms, 0);
-	ended(1, STATE_LOST, "revoked", 2.0);
+	ended(1, STATE_LOST, END_REVOKED, 2.0);
 	ck_assert_ptr_nonnull(effect(FX_FORGET));
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 }
@@ -588,12 +588,12 @@ START_TEST(what_a_finish_answers_to_each_code)
 	register_first();
 	/* The claim is gone: the result counts for nothing. */
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_DELETE, NODE_CLAIM, RC_NONODE);
 	ck_assert_uint_eq(effect(FX_FORGET)->kill.n, 1);
 	/* The task is gone: only the claim is deleted. */
 	run_one(2, "bbbbbbbbbbbb");
-	ended(2, STATE_DONE, NULL, 2.0);
+	ended(2, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_DELETE, NODE_TASK, RC_NONODE);
 	int place = open_request(REQ_MULTI, NODE_CLAIM);
 	ck_assert_int_ge(place, 0);
@@ -602,7 +602,7 @@ START_TEST(what_a_finish_answers_to_each_code)
 	answer(REQ_MULTI, NODE_CLAIM, RC_OK);
 	/* A result is there already: claim and task go, with an alarm. */
 	run_one(3, "cccccccccccc");
-	ended(3, STATE_DONE, NULL, 2.0);
+	ended(3, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_CREATE, NODE_RESULT, RC_NODEEXISTS);
 	ck_assert_int_eq(effect(FX_NOTE)->note.level, NOTE_ERROR);
 	struct pending rest = take(REQ_MULTI, NODE_TASK);
@@ -611,13 +611,13 @@ START_TEST(what_a_finish_answers_to_each_code)
 	step(&event);
 	/* The folder of results is gone: it is made. */
 	run_one(4, "dddddddddddd");
-	ended(4, STATE_DONE, NULL, 2.0);
+	ended(4, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_CREATE, NODE_RESULT, RC_NONODE);
 	answer(REQ_MULTI, NODE_DONE_SEG, RC_OK);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
 	/* The report has another version: it is read, and the batch goes again. */
 	run_one(5, "eeeeeeeeeeee");
-	ended(5, STATE_DONE, NULL, 2.0);
+	ended(5, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_SET, NODE_FOLDER, RC_BADVERSION);
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 1;
@@ -703,6 +703,7 @@ START_TEST(a_failure_is_tried_again)
 	exits(2, 3);
 	struct pending dead = take(REQ_MULTI, NODE_DEAD);
 	const struct rec_result *letter = &op_of(&dead.request, OP_CREATE, NODE_DEAD)->record->result;
+	ck_assert_int_eq(letter->outcome.reason_code, END_RETRIES_EXHAUSTED);
 	ck_assert_str_eq(letter->outcome.reason, "retries used up");
 	ck_assert(letter->outcome.state == STATE_DEAD && letter->outcome.exit_code == 3 &&
 	    letter->outcome.tail_len == 3);
@@ -764,13 +765,13 @@ END_TEST
 /* Where no process can be started it is no fault of the task's; but it must not come back at once, for ever. */
 START_TEST(cannot_be_started_here)
 {
-	static const char *const reasons[] = { "spawn", "unreachable" };
+	static const enum end_reason reasons[] = { END_SPAWN_FAILED, END_UNAVAILABLE };
 
 	register_first();
 	run_asking(1, "aaaaaaaaaaaa", NULL, ON_LOST_FAIL);
 	struct core_event event = { .kind = EV_RUNNER_ENDED };
 	event.attempt.n = 1;
-	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason = reasons[_i] };
+	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason_code = reasons[_i] };
 	step(&event);
 	struct pending back = take(REQ_MULTI, NODE_RETRY);
 	const struct rec_retry *retry = &op_of(&back.request, OP_CREATE, NODE_RETRY)->record->retry;
@@ -786,14 +787,14 @@ END_TEST
 START_TEST(a_lapsed_lease_holds)
 {
 	static const struct {
-		const char *reason;
+		enum end_reason reason;
 		enum on_lost on_lost;
 		bool asked, hold;
 	} cases[] = {
-		{ "lease", ON_LOST_HOLD, false, true },
-		{ "drain", ON_LOST_HOLD, false, false },
-		{ "lease", ON_LOST_REQUEUE, false, false },
-		{ "drain", ON_LOST_REQUEUE, true, true },
+		{ END_LEASE_EXPIRED, ON_LOST_HOLD, false, true },
+		{ END_DRAINED, ON_LOST_HOLD, false, false },
+		{ END_LEASE_EXPIRED, ON_LOST_REQUEUE, false, false },
+		{ END_DRAINED, ON_LOST_REQUEUE, true, true },
 	};
 	struct rec_retry past = { .runs = 1, .hold = cases[_i].asked };
 
@@ -814,7 +815,7 @@ START_TEST(strangers_below_a_task)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_DELETE, NODE_TASK, RC_NOTEMPTY);
 	struct task_name name = { .priority = 5, .class_hash = 11, .seq = 1 };
 	strcpy(name.token, "aaaaaaaaaaaa");
@@ -854,11 +855,11 @@ START_TEST(failure_is_logged)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	ck_assert_int_eq(count_notes("ended as"), 0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
 	run_one(2, "bbbbbbbbbbbb");
-	ended(2, STATE_FAILED, NULL, 2.0);
+	ended(2, STATE_FAILED, END_NONE, 2.0);
 	ck_assert_int_eq(count_notes("ended as failed in attempt 1"), 1);
 }
 END_TEST
@@ -868,7 +869,7 @@ START_TEST(second_coordinator)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_SET, NODE_FOLDER, RC_BADVERSION);
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 2;
@@ -892,7 +893,7 @@ START_TEST(starts_by_priority)
 	ck_assert_str_eq(pending[place].request.node.task.token, "dddddddddddd");
 	for (int i = 0; i < 4; i++)
 		answer_task("{\"argv\":[\"true\"]}");
-	ended(4, STATE_DONE, NULL, 2.0);
+	ended(4, STATE_DONE, END_NONE, 2.0);
 	ck_assert_uint_eq(effect(FX_START)->start.claim.n, 2);
 }
 END_TEST
@@ -974,7 +975,7 @@ START_TEST(gaps_are_returned)
 	answer_task("{}");
 	folder_changed();
 	answer_list(NODE_FOLDER, children, 3);
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
 	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
 	ck_assert_uint_eq(report->low, 2);
@@ -996,7 +997,7 @@ START_TEST(gap_between_leaders)
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	answer_task("{}");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
 	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
 	ck_assert_uint_eq(report->low, first + 1);
@@ -1141,12 +1142,12 @@ claims_in(const struct zk_request *multi)
 START_TEST(ends_of_many)
 {
 	run_five();
-	ended(2, STATE_DONE, NULL, 0);
+	ended(2, STATE_DONE, END_NONE, 0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_str_eq(claims_in(&out.request), "=1-5");
 	for (uint64_t n = 1; n <= 5; n++)
 		if (n != 2)
-			ended(n, STATE_DONE, NULL, 0);
+			ended(n, STATE_DONE, END_NONE, 0);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	out = take(REQ_MULTI, NODE_RESULT);
@@ -1170,13 +1171,13 @@ START_TEST(many_part)
 	struct pending told = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert(told.request.ops[1].kind == OP_SET && told.request.ops[1].node.n == 3 &&
 	    told.request.ops[1].node.together <= 1);
-	ended(1, STATE_LOST, "requeued", 1);
+	ended(1, STATE_LOST, END_REQUEUED, 1);
 	out = take(REQ_MULTI, NODE_FOLDER);
 	ck_assert_str_eq(claims_in(&out.request), "-1-2 +2");
 	/* Nobody knows whether that was done, and it was: what it was about is found out from the folder. */
 	event = reply_to(&out, RC_UNKNOWN);
 	step(&event);
-	ended(2, STATE_DONE, NULL, 0);
+	ended(2, STATE_DONE, END_NONE, 0);
 	struct record report = { .kind = REC_REPORT };
 	report.report = op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
 	answer(REQ_SYNC, NODE_ROOT, RC_OK);
@@ -1193,8 +1194,8 @@ END_TEST
 START_TEST(znode_of_many_is_gone)
 {
 	run_five();
-	ended(1, STATE_DONE, NULL, 0);
-	ended(4, STATE_DONE, NULL, 0);
+	ended(1, STATE_DONE, END_NONE, 0);
+	ended(4, STATE_DONE, END_NONE, 0);
 	refuse(NODE_RESULT, OP_CHECK, NODE_CLAIM, RC_NONODE);
 	tick(200);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
@@ -1279,7 +1280,7 @@ START_TEST(suspect_is_marked_first)
 	ck_assert_int_eq(op_of(&pending[place].request, OP_SET, NODE_CLAIM)->version, 0);
 	refuse(NODE_CLAIM, OP_SET, NODE_CLAIM, RC_BADVERSION);
 	ck_assert_ptr_nonnull(effect(FX_START));
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending finish = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_ptr_nonnull(op_of(&finish.request, OP_DELETE, NODE_RETRY));
 }
@@ -1358,6 +1359,7 @@ START_TEST(orders)
 	const struct rec_result *result = &op_of(&out.request, OP_CREATE, NODE_RESULT)->record->result;
 	ck_assert_uint_eq(op_of(&out.request, OP_DELETE, NODE_ORDER)->node.n, 3);
 	ck_assert_int_eq(result->outcome.state, STATE_CANCELLED);
+	ck_assert_int_eq(result->outcome.reason_code, END_CANCELLED);
 	ck_assert_str_eq(result->outcome.reason, "wrong input");
 	ck_assert_str_eq(result->cancelled_by, "anna@desk3");
 	ck_assert_uint_eq(take(REQ_GET, NODE_ORDER).request.node.n, 1);
@@ -1428,7 +1430,7 @@ START_TEST(orphan_beside_a_refusal)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1),
 		node_order("w1", "aaaaaaaa", 9, VERB_KILL) };
 	folder_changed();
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending first = take(REQ_MULTI, NODE_RESULT); /* is out while the order is seen */
 	answer_list(NODE_FOLDER, children, 3);
 	struct core_event event = reply_to(&first, RC_NONODE);
@@ -1564,7 +1566,7 @@ START_TEST(disk_full)
 	ck_assert_int_eq(report->ahead, 0);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
-	ended(1, STATE_DONE, NULL, 1.0);
+	ended(1, STATE_DONE, END_NONE, 1.0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
 	/* What the leader gave before it knew comes back as well. */
 	struct node more[] = { live(1), children[2], children[4] };
@@ -1643,12 +1645,12 @@ START_TEST(a_large_task_is_passed_for_a_while)
 		simple(EV_RUNNER_PONG);
 		answer(REQ_MULTI, NODE_LIVE, RC_OK);
 	}
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_null(effect(FX_START));
-	ended(3, STATE_DONE, NULL, 2.0);
+	ended(3, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(2));
 	ck_assert_ptr_null(start_of(4));
-	ended(2, STATE_DONE, NULL, 2.0);
+	ended(2, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(4));
 }
 END_TEST
@@ -1671,11 +1673,11 @@ START_TEST(older_ones_of_another_class_come_later)
 	answer_need(UNIT, 0, 0);
 	for (int i = 0; i < 5; i++)
 		answer_task("{}");
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(5));
-	ended(2, STATE_DONE, NULL, 2.0);
+	ended(2, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(3));
-	ended(5, STATE_DONE, NULL, 2.0);
+	ended(5, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(4));
 }
 END_TEST
@@ -1703,14 +1705,14 @@ START_TEST(single_things_are_chosen)
 	ck_assert_str_eq(start_of(3)->start.grant->things[0], "b");
 	answer_task("{}");
 	ck_assert_ptr_null(start_of(4));
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
 	const struct amounts *taken = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.taken;
 	ck_assert_int_eq(amount_of(taken, "gpu"), UNIT + UNIT / 2);
 	ck_assert_int_eq(amount_of(taken, "licence"), 2 * UNIT);
-	ended(3, STATE_DONE, NULL, 2.0);
+	ended(3, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_null(start_of(4));
-	ended(2, STATE_DONE, NULL, 2.0);
+	ended(2, STATE_DONE, END_NONE, 2.0);
 	ck_assert_str_eq(start_of(4)->start.grant->things[0], "a,b");
 }
 END_TEST
@@ -1772,7 +1774,7 @@ START_TEST(grants_survive_a_restart)
 	ck_assert_str_eq(start_of(2)->start.grant->things[0], "a");
 	answer_task("{}");
 	ck_assert_ptr_null(effect(FX_START)); /* both slots are taken */
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	ck_assert_ptr_nonnull(start_of(3));
 }
 END_TEST
@@ -1904,7 +1906,7 @@ START_TEST(requeue_order)
 	ck_assert_uint_eq(effect(FX_KILL)->kill.n, 2);
 	ck_assert(!effect(FX_KILL)->kill.warn);
 	ck_assert_int_eq(effect(FX_KILL)->kill.state, STATE_CANCELLED);
-	ended(1, STATE_LOST, "requeued", 2.0);
+	ended(1, STATE_LOST, END_REQUEUED, 2.0);
 	struct pending back = take(REQ_MULTI, NODE_RETRY);
 	const struct rec_retry *retry = &op_of(&back.request, OP_CREATE, NODE_RETRY)->record->retry;
 	ck_assert_uint_eq(retry->runs, 1);
@@ -1935,12 +1937,12 @@ START_TEST(drains)
 	ck_assert(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.draining);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
 	/* The deadline: the other is stopped and given back, not failed. */
 	tick(60000);
 	ck_assert_ptr_nonnull(effect(FX_KILL));
-	ended(2, STATE_LOST, "drain", 60.0);
+	ended(2, STATE_LOST, END_DRAINED, 60.0);
 	struct pending back = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_ptr_null(op_of(&back.request, OP_CREATE, NODE_RESULT));
 	event = reply_to(&back, RC_OK);
@@ -2039,7 +2041,7 @@ kills(int64_t grace_ms, bool warn)
 
 	for (int i = 0; i < plan->count; i++)
 		count += plan->effects[i].kind == FX_KILL && plan->effects[i].kill.grace_ms == grace_ms &&
-		    plan->effects[i].kill.warn == warn && strcmp(plan->effects[i].kill.reason, "drain") == 0;
+		    plan->effects[i].kill.warn == warn && plan->effects[i].kill.reason == END_DRAINED;
 	return count;
 }
 
@@ -2062,13 +2064,13 @@ START_TEST(drained_and_resumed)
 	ck_assert(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.draining);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
-	ended(1, STATE_DONE, NULL, 2.0);
+	ended(1, STATE_DONE, END_NONE, 2.0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
 	tick(written_ms + 59999 - now);
 	ck_assert_ptr_null(effect(FX_KILL));
 	tick(1);
 	ck_assert_int_eq(kills(-1, false), 1);
-	ended(2, STATE_LOST, "drain", 60.0);
+	ended(2, STATE_LOST, END_DRAINED, 60.0);
 	answer(REQ_MULTI, NODE_RETRY, RC_OK);
 	tick(100000);
 	ck_assert_ptr_null(effect(FX_EXIT));
@@ -2193,7 +2195,7 @@ START_TEST(beyond_limits)
 	event.unkillable.pid = 4711;
 	step(&event);
 	ck_assert_str_eq(unfit(), "process 4711 of a task cannot be killed");
-	ended(7, STATE_LOST, "drain", 2.0);
+	ended(7, STATE_LOST, END_DRAINED, 2.0);
 	ck_assert_str_eq(unfit(), "");
 }
 END_TEST
@@ -2285,12 +2287,12 @@ END_TEST
 
 /* The attempt at claim n, which has been given, cannot be started. */
 static void
-fail_to_start(uint64_t n, const char *token, const char *reason)
+fail_to_start(uint64_t n, const char *token, enum end_reason reason)
 {
 	run_one(n, token);
 	struct core_event event = { .kind = EV_RUNNER_ENDED };
 	event.attempt.n = n;
-	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason = reason };
+	event.attempt.outcome = (struct outcome){ .state = STATE_LOST, .reason_code = reason };
 	step(&event);
 	answer(REQ_MULTI, NODE_RETRY, RC_OK);
 }
@@ -2308,9 +2310,9 @@ report_all(void)
 START_TEST(cannot_start_some_tasks)
 {
 	register_first();
-	fail_to_start(1, "aaaaaaaaaaaa", "unreachable");
-	fail_to_start(2, "bbbbbbbbbbbb", "unreachable");
-	fail_to_start(3, "cccccccccccc", "unreachable");
+	fail_to_start(1, "aaaaaaaaaaaa", END_UNAVAILABLE);
+	fail_to_start(2, "bbbbbbbbbbbb", END_UNAVAILABLE);
+	fail_to_start(3, "cccccccccccc", END_UNAVAILABLE);
 	ck_assert_str_eq(unfit(), "");
 }
 END_TEST
@@ -2319,17 +2321,17 @@ END_TEST
 START_TEST(cannot_start_tasks)
 {
 	register_first();
-	fail_to_start(1, "aaaaaaaaaaaa", "spawn");
-	fail_to_start(2, "bbbbbbbbbbbb", "spawn");
+	fail_to_start(1, "aaaaaaaaaaaa", END_SPAWN_FAILED);
+	fail_to_start(2, "bbbbbbbbbbbb", END_SPAWN_FAILED);
 	ck_assert_str_eq(unfit(), "");
-	fail_to_start(3, "cccccccccccc", "spawn");
+	fail_to_start(3, "cccccccccccc", END_SPAWN_FAILED);
 	ck_assert_str_eq(unfit(), "cannot start tasks: 3 in a row could not be");
 	tick(59000);
 	ck_assert_str_ne(unfit(), "");
 	tick(1000);
 	ck_assert_str_eq(unfit(), "");
 	report_all();
-	fail_to_start(4, "dddddddddddd", "spawn");
+	fail_to_start(4, "dddddddddddd", END_SPAWN_FAILED);
 	ck_assert_str_eq(unfit(), "cannot start tasks: 4 in a row could not be");
 	tick(60000);
 	report_all();
@@ -2640,8 +2642,8 @@ long_story(void)
 	record = (struct record){ .kind = REC_REMARK, .remark = { .by = "anna", .reason = "typo" } };
 	answer_record(NODE_ORDER, &record, 0, 0);
 	answer(REQ_MULTI, NODE_RESULT, RC_OK);
-	ended(1, STATE_FAILED, "why", 1.0);
-	ended(2, STATE_DONE, NULL, 1.0);
+	ended(1, STATE_FAILED, END_OUT_OF_MEMORY, 1.0);
+	ended(2, STATE_DONE, END_NONE, 1.0);
 	simple(EV_STOP);
 }
 

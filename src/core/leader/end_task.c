@@ -17,6 +17,12 @@ number_ended(struct queue_counts *counts, enum task_state state)
 				      : &counts->cancelled;
 }
 
+static const enum end_reason reason_by_state[STATES] = {
+	[STATE_CANCELLED] = END_CANCELLED,
+	[STATE_EXPIRED] = END_START_DEADLINE,
+	[STATE_SKIPPED] = END_DEPENDENCY,
+};
+
 static struct txn *
 end_begin(struct dispatcher *d, txn_done *done)
 {
@@ -32,6 +38,7 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 	struct rec_result result = task_payload_result(d->tree, asked->text, task);
 
 	result.outcome.state = asked->request->end;
+	result.outcome.reason_code = reason_by_state[result.outcome.state];
 	result_set_remark(&d->plan->arena, &result, asked->request->wanted.by, asked->request->wanted.reason);
 	result.attempt = task->runs;
 	result.held = result.outcome.state == STATE_SKIPPED && condition_holds(task);

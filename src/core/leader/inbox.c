@@ -482,7 +482,8 @@ add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *
 	const struct rec_result result = {
 		.id = *id,
 		.outcome.state = STATE_DEAD,
-		.outcome.reason = arena_printf(arena, task->refused ? "%s" : "invalid: %s", task->invalid),
+		.outcome.reason_code = task->refused ? END_QUEUE_FULL : END_INVALID,
+		.outcome.reason = task->refused ? NULL : arena_printf(arena, "invalid: %s", task->invalid),
 		.by = d->by,
 		.at_wall_ms = d->wall_ms,
 		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
@@ -603,7 +604,7 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 		count -= task->refused;
 	for (int i = 0; i < count && i < inbox->most && inbox->fresh; i++) {
 		task = inbox->fresh->prev;
-		task->invalid = alloc_string(d->tree, "the queue is full: submit it again later");
+		task->invalid = alloc_string(d->tree, end_reason_text(END_QUEUE_FULL, NULL));
 		if (!task->invalid)
 			return;
 		remove_from_list(task);

@@ -20,7 +20,6 @@
 #include "core/tree/worker.h"
 #include <stdlib.h>
 
-
 /* claims in one transaction, and what else has one znode with the last: up to six operations each, and */
 #define REVOKES_MAX 100
 #define REVOKE_BYTES 2048 /* ... so many bytes, texts and attempts not counted */
@@ -138,7 +137,8 @@ attempt_lost(struct dispatcher *d, const struct claim *claim)
 {
 	return (struct rec_attempt){ .number = claim->run,
 		.end = ATTEMPT_LOST,
-		.reason = claim->started == STARTED_NO ? "worker lost before it began" : "worker lost",
+		.reason_code = END_WORKER_LOST,
+		.reason = claim->started == STARTED_NO ? "worker lost before it began" : NULL,
 		.worker = claim->worker->name,
 		.ended_wall_ms = d->wall_ms };
 }
@@ -183,7 +183,7 @@ add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
 	result.outcome.state = dead ? STATE_DEAD : STATE_LOST;
-	result.outcome.reason = dead ? "crash limit" : "worker lost";
+	result.outcome.reason_code = dead ? END_CRASH_LIMIT : END_WORKER_LOST;
 	result.attempt = claim->run;
 	result.fence = claim->fence;
 	result.worker = claim->worker->name;

@@ -288,7 +288,7 @@ enum effect_kind {
 	FX_REGISTERED, /* lease.r: remember this registration number */
 	FX_LEASE,      /* lease.*: exclusive attempts are paused or killed by then unless a later one comes */
 	FX_THAW,       /* thaw.*: resume a paused attempt; see deadlines_thaw() */
-	FX_START,      /* start.*: fork; when now is already past the lease the runner refuses (LOST, "lease") */
+	FX_START,      /* start.*: fork; when now is already past the lease the runner refuses (END_LEASE_EXPIRED) */
 	FX_KILL,       /* kill.* */
 	FX_WARN,       /* warn.*: an attempt will be stopped: it gets the signal that its task asked for, if any */
 	FX_FORGET,     /* kill.n: its result is recorded or void; drop what is held of it */
@@ -339,8 +339,8 @@ struct effect {
 		} start;
 		struct fx_kill {
 			uint64_t n;
-			const char *reason;    /* "cancelled", "revoked", "drain" ...: becomes outcome.reason */
-			enum task_state state; /* becomes outcome.state */
+			enum end_reason reason; /* becomes outcome.reason_code */
+			enum task_state state;  /* becomes outcome.state */
 			int64_t grace_ms; /* SIGTERM, this long, SIGKILL; 0 = SIGKILL at once; < 0 = the task's own */
 			/* first the signal that the task asked for, if any, and the time that it wants after it */
 			bool warn;

@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/model/end_reason.h"
 #include "core/model/node.h"
 #include "core/model/start_rule.h"
 #include "core/placement/resources.h"
@@ -127,7 +128,9 @@ bool task_state_is_failure(enum task_state state);
 /* How an attempt ended, as the runner saw it. */
 struct outcome {
 	enum task_state state; /* DONE FAILED TIMEOUT CANCELLED LOST */
-	const char *reason;    /* NULL or a word: "spawn", "lease", "timeout", "cancelled", ... */
+	enum end_reason reason_code;
+	const char
+	    *reason; /* for people, never compared; NULL = the standard text, which is filled in when it is stored */
 	bool has_exit;
 	int exit_code;                          /* when has_exit */
 	int signal;                             /* 0 = none */
@@ -158,9 +161,10 @@ struct rec_attempt {
 	uint32_t number; /* from 1: the run of its claim */
 	enum attempt_end end;
 	bool has_exit;
-	int exit_code;      /* when has_exit */
-	int signal;         /* 0 = none */
-	const char *reason; /* may be NULL */
+	int exit_code; /* when has_exit */
+	int signal;    /* 0 = none */
+	enum end_reason reason_code;
+	const char *reason; /* as in struct outcome */
 	const char *worker; /* may be NULL */
 	/* worker's clock; 0 = unknown. Of a lost one ended is when that was seen */
 	int64_t started_wall_ms, ended_wall_ms;

@@ -191,9 +191,7 @@ copy_remark(struct arena *arena, const char *text)
 void
 result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason)
 {
-	const char *copy = copy_remark(arena, reason);
-
-	result->outcome.reason = copy ? copy : task_state_word(result->outcome.state);
+	result->outcome.reason = copy_remark(arena, reason);
 	if (result->outcome.state == STATE_CANCELLED)
 		result->cancelled_by = copy_remark(arena, by);
 }
@@ -214,9 +212,10 @@ retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt
 	for (int i = 0; i < count; i++)
 		if (i < ATTEMPTS_KEPT || i >= ATTEMPTS_KEPT + drop)
 			attempts[to++] = retry->attempts[i];
-	attempts[to++] = *attempt;
+	attempts[to] = *attempt;
+	attempts[to].reason = end_reason_text(attempt->reason_code, attempt->reason);
 	retry->attempts = attempts;
-	retry->attempt_count = to;
+	retry->attempt_count = to + 1;
 }
 
 struct rec_attempt
@@ -227,6 +226,7 @@ attempt_of(uint32_t number, enum attempt_end end, const char *worker, const stru
 		.has_exit = outcome->has_exit,
 		.exit_code = outcome->exit_code,
 		.signal = outcome->signal,
+		.reason_code = outcome->reason_code,
 		.reason = outcome->reason,
 		.worker = worker,
 		.started_wall_ms = outcome->started_wall_ms,

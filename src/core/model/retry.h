@@ -75,7 +75,7 @@ bool result_copy(struct arena *arena, const struct rec_result *result, struct re
 #define RESULT_REMARK_MAX 200 /* bytes; results are numerous, and all of them are in the servers' memory */
 /*
  * Records who ended a task and why, each cut to RESULT_REMARK_MAX bytes and allocated from arena. The state of the
- * result must be set; its name is the default reason. by and reason may be NULL.
+ * result must be set. by and reason may be NULL.
  */
 void result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason);
 /*

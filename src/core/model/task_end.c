@@ -19,10 +19,12 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	if (!end->result)
 		return;
 
-	const struct record record = { .kind = REC_RESULT, .result = *end->result };
+	struct record record = { .kind = REC_RESULT, .result = *end->result };
 	const struct task_id *id = &record.result.id;
-	const enum node_kind kind = record.result.outcome.state == STATE_DEAD ? NODE_DEAD : NODE_RESULT;
+	struct outcome *outcome = &record.result.outcome;
+	const enum node_kind kind = outcome->state == STATE_DEAD ? NODE_DEAD : NODE_RESULT;
 
-	assert(record.result.outcome.state >= STATE_DONE && record.result.outcome.state < STATES);
+	assert(outcome->state >= STATE_DONE && outcome->state < STATES);
+	outcome->reason = end_reason_text(outcome->reason_code, outcome->reason);
 	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
 }

@@ -236,7 +236,8 @@ add_retry(struct plan *plan, struct zk_request *multi, const struct group *group
 	const char *reason =
 	    arena_printf(&plan->arena, "retried as %s.%u.%s", group->queue->name, group->seg, item->token);
 
-	discard_add(plan, multi, item->dead_letter, !item->no_result, reason, item->owner->by, item->owner->at_wall_ms);
+	discard_add(plan, multi, item->dead_letter, !item->no_result, END_RETRIED, reason, item->owner->by,
+	    item->owner->at_wall_ms);
 }
 
 static void

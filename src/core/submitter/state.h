@@ -123,7 +123,7 @@ void task_request_forget(struct submitter *s, uint64_t call_id, struct plan *pla
 void task_request_free(struct submitter *s);
 /*
  * Adds the operations of "discard" in zkq-znodes(7). keep: a result stays with all that the dead letter said, and with
- * reason, by and at_wall_ms.
+ * code, reason (may be NULL), by and at_wall_ms.
  */
 void discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep,
-    const char *reason, const char *by, int64_t at_wall_ms);
+    enum end_reason code, const char *reason, const char *by, int64_t at_wall_ms);

@@ -403,8 +403,8 @@ request_write(struct submitter *s, struct task_request *request, const struct co
 }
 
 void
-discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep, const char *reason,
-    const char *by, int64_t at_wall_ms)
+discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep, enum end_reason code,
+    const char *reason, const char *by, int64_t at_wall_ms)
 {
 	struct rec_result result = *dead;
 	const struct task_ending end = {
@@ -413,6 +413,7 @@ discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result
 	};
 
 	result.outcome.state = STATE_DISCARDED;
+	result.outcome.reason_code = code;
 	result.outcome.reason = reason;
 	result.by = by;
 	result.at_wall_ms = at_wall_ms;
@@ -453,8 +454,7 @@ send_requests(struct submitter *s, struct task_request *request, const struct co
 		request_list(request, plan);
 	else if (request->state == REQUEST_WRITE && request->kind == CALL_DISCARD)
 		discard_add(plan, plan_multi(plan, "discard", TAG_REQUEST_DISCARD, request->series), &request->letter,
-		    !request->no_result, request->wanted.reason ? request->wanted.reason : "discarded",
-		    request->wanted.by, event->wall_ms);
+		    !request->no_result, END_DISCARDED, request->wanted.reason, request->wanted.by, event->wall_ms);
 	else if (request->state == REQUEST_WRITE)
 		request_write(s, request, event, plan);
 	else if (request->state == REQUEST_LOOK) /* a read, as it leaves no watch when there is nothing */

@@ -198,7 +198,7 @@ claim_keep_outcome(struct worker *worker, struct claim *claim, const struct outc
 }
 
 static struct effect *
-kill_effect(struct worker *worker, struct claim *claim, const char *reason, enum task_state state, int64_t grace_ms)
+kill_effect(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state, int64_t grace_ms)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_KILL);
 
@@ -213,13 +213,13 @@ kill_effect(struct worker *worker, struct claim *claim, const char *reason, enum
 }
 
 void
-claim_kill(struct worker *worker, struct claim *claim, const char *reason, enum task_state state, int64_t grace_ms)
+claim_kill(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state, int64_t grace_ms)
 {
 	kill_effect(worker, claim, reason, state, grace_ms);
 }
 
 void
-claim_requeue(struct worker *worker, struct claim *claim, const char *reason)
+claim_requeue(struct worker *worker, struct claim *claim, enum end_reason reason)
 {
 	struct effect *effect = claim->killed ? NULL : kill_effect(worker, claim, reason, STATE_LOST, -1);
 

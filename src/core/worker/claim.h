@@ -131,10 +131,10 @@ void claim_return_unstarted(struct worker *worker);
 /* Keeps a copy of the outcome, with as much of the end of the output as a result holds. False when memory ran out. */
 bool claim_keep_outcome(struct worker *worker, struct claim *claim, const struct outcome *outcome);
 /* FX_KILL: reason and state become those of its outcome. */
-void claim_kill(struct worker *worker, struct claim *claim, const char *reason, enum task_state state,
+void claim_kill(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state,
     int64_t grace_ms);
 /* A running one is warned, stopped and given back; nothing when that has begun, or it is being killed. */
-void claim_requeue(struct worker *worker, struct claim *claim, const char *reason);
+void claim_requeue(struct worker *worker, struct claim *claim, enum end_reason reason);
 void claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms); /* FX_WARN */
 const char *claim_id(struct worker *worker, const struct claim *claim); /* "<queue>.<seg>.<token>" in the plan */
 

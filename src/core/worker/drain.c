@@ -19,7 +19,7 @@ stop_attempts(struct worker *worker, int64_t grace_ms)
 
 		if (claim->state != CLAIM_RUNNING || (claim->killed && !claim->returning && grace_ms < 0))
 			continue;
-		claim_kill(worker, claim, "drain", STATE_LOST, grace_ms);
+		claim_kill(worker, claim, END_DRAINED, STATE_LOST, grace_ms);
 		claim->returning = true;
 	}
 }
@@ -136,7 +136,7 @@ drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime
 		stop_attempts(worker, 0);
 	for (int i = 0; i < worker->claims.count && drain->mode == DRAIN_REQUEUE; i++)
 		if (worker->claims.list[i]->state == CLAIM_RUNNING)
-			claim_requeue(worker, worker->claims.list[i], "drain");
+			claim_requeue(worker, worker->claims.list[i], END_DRAINED);
 	if (drain->mode == DRAIN_FINISH && drain->end_ms != NEVER)
 		warn_attempts(worker, drain->end_ms - worker->now_ms);
 }

@@ -82,7 +82,7 @@ is_failure(const struct claim *claim)
 		if (outcome_code(outcome) == policy->snoozes[i].exit_code)
 			return false;
 	return outcome->state == STATE_FAILED || outcome->state == STATE_TIMEOUT ||
-	    (outcome->reason && strcmp(outcome->reason, "unreachable") == 0);
+	    outcome->reason_code == END_UNAVAILABLE;
 }
 
 bool

@@ -41,7 +41,7 @@ check_complete(struct worker *worker, struct claim *claim)
 	}
 	const char *invalid = payload_of(claim)->invalid;
 	if (invalid) {
-		struct outcome outcome = { .state = STATE_DEAD, .log_complete = true };
+		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
 
 		outcome.reason = arena_printf(&worker->plan->arena, "invalid: %s", invalid);
 		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be run: %s; it becomes a dead letter",

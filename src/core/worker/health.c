@@ -138,11 +138,10 @@ void
 health_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 {
 	struct health *health = &worker->health;
-	bool refused = outcome->reason && strcmp(outcome->reason, "spawn") == 0;
 
 	if (health->unkillable == n)
 		health->unkillable = 0;
-	if (refused) {
+	if (outcome->reason_code == END_SPAWN_FAILED) {
 		health->start_failures++;
 		health->probe = 0;
 		health->probe_at_ms = worker->now_ms + PROBE_PAUSE_MS;

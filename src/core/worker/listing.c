@@ -44,7 +44,7 @@ listing_gone(struct worker *worker, struct claim *claim)
 		 * Told when nothing of it runs any more: if nobody else has revoked it, its task is then assigned
 		 * again.
 		 */
-		claim_kill(worker, claim, "revoked", STATE_LOST, 0);
+		claim_kill(worker, claim, END_REVOKED, STATE_LOST, 0);
 		claim_move(worker, claim, CLAIM_DOOMED);
 		worker->total.revoked++;
 		break;

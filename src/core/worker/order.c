@@ -35,7 +35,7 @@ mark_done(struct worker *worker, struct claim *claim, enum verb verb)
 static void
 execute_unstarted(struct worker *worker, struct claim *claim)
 {
-	struct outcome outcome = { .state = STATE_CANCELLED, .reason = "cancelled", .log_complete = true };
+	struct outcome outcome = { .state = STATE_CANCELLED, .reason_code = END_CANCELLED, .log_complete = true };
 
 	mark_done(worker, claim, VERB_SIGNAL); /* there is no process to receive it */
 	if (claim->orders & 1u << VERB_KILL) {
@@ -59,11 +59,11 @@ execute_running(struct worker *worker, struct claim *claim)
 	if (cancel) {
 		claim->returning = false;
 		plan_note(worker->plan, NOTE_INFO, "task %s: cancelled, stopping it", claim_id(worker, claim));
-		claim_kill(worker, claim, "cancelled", STATE_CANCELLED, -1);
+		claim_kill(worker, claim, END_CANCELLED, STATE_CANCELLED, -1);
 	} else if (claim->orders & 1u << VERB_REQUEUE) {
 		plan_note(worker->plan, NOTE_INFO, "task %s: stopping it, to run it elsewhere",
 		    claim_id(worker, claim));
-		claim_requeue(worker, claim, "requeued");
+		claim_requeue(worker, claim, END_REQUEUED);
 	}
 }
 

@@ -6,8 +6,6 @@
  */
 #include "core/worker/state.h"
 
-#include <string.h>
-
 #define SPAWN_PAUSE_MS 1000 /* what cannot be started now cannot be a moment later: no task goes round and round */
 
 /* Runs at most once, as far as we know. */
@@ -17,19 +15,34 @@ runs_once(const struct claim *claim)
 	return claim->class && (claim->class->missing || claim->class->mode == MODE_AT_MOST_ONCE);
 }
 
-/* By the fault of the machine. */
+/* Whether the attempt did not start because of a problem of the machine. */
 static bool
-handle_not_started(const struct outcome *outcome)
+machine_failed(const struct outcome *outcome)
 {
-	return outcome->state == STATE_LOST && outcome->reason &&
-	    (strcmp(outcome->reason, "spawn") == 0 || strcmp(outcome->reason, "unreachable") == 0);
+	return outcome->reason_code == END_SPAWN_FAILED || outcome->reason_code == END_UNAVAILABLE;
+}
+
+/* Whether the attempt ended through no fault of the task, which then runs again without using a retry. */
+static bool
+was_interrupted(const struct outcome *outcome)
+{
+	const enum end_reason reason = outcome->reason_code;
+
+	return machine_failed(outcome) || reason == END_LEASE_EXPIRED || reason == END_DRAINED ||
+	    reason == END_REQUEUED || reason == END_REVOKED;
+}
+
+/* Returns NULL if the outcome has no reason. */
+static const char *
+reason_text(const struct outcome *outcome)
+{
+	return end_reason_text(outcome->reason_code, outcome->reason);
 }
 
 static void
 return_task(struct claim *claim)
 {
-	const char *reason = claim->outcome.reason ? claim->outcome.reason : "";
-	bool spawn = handle_not_started(&claim->outcome), lease = strcmp(reason, "lease") == 0;
+	const bool spawn = machine_failed(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
 	const struct class_known *class = claim->class;
 
 	claim->back = claim->outcome.started_wall_ms || spawn ? BACK_STOPPED : BACK_UNUSED;
@@ -49,11 +62,12 @@ static void
 record_dead(struct worker *worker, struct claim *claim)
 {
 	const struct outcome *outcome = &claim->outcome;
-	const char *why = outcome->state == STATE_TIMEOUT ? "timeout" : outcome->reason;
+	const char *why = outcome->state == STATE_TIMEOUT ? "timeout" : reason_text(outcome);
 	struct outcome end = *outcome;
 
 	end.state = STATE_DEAD;
-	end.reason = why ? arena_printf(&worker->plan->arena, "retries used up: %s", why) : "retries used up";
+	end.reason_code = END_RETRIES_EXHAUSTED;
+	end.reason = why ? arena_printf(&worker->plan->arena, "retries used up: %s", why) : NULL;
 	plan_note(worker->plan, NOTE_INFO,
 	    "task %s: attempt %u failed, its retries are used up: it becomes a dead letter", claim_id(worker, claim),
 	    claim->node.run);
@@ -73,7 +87,7 @@ describe_end(struct worker *worker, const struct outcome *outcome)
 		return arena_printf(arena, "exit %d", outcome->exit_code);
 	if (outcome->signal)
 		return arena_printf(arena, "signal %d", outcome->signal);
-	return outcome->reason ? arena_string(arena, outcome->reason) : "failed";
+	return reason_text(outcome) ? arena_string(arena, reason_text(outcome)) : "failed";
 }
 
 static void
@@ -132,9 +146,9 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		return false;
 	case BACK_STOPPED:
 		end = ATTEMPT_RETURNED;
-		error = handle_not_started(outcome) ? "the machine could not start it"
-						    : arena_printf(arena, "stopped and given back: %s",
-							  outcome->reason ? outcome->reason : "no reason known");
+		error = machine_failed(outcome) ? "the machine could not start it"
+						: arena_printf(arena, "stopped and given back: %s",
+						      reason_text(outcome) ? reason_text(outcome) : "no reason known");
 		break;
 	case BACK_FAILED:
 		retry->failures++;
@@ -179,18 +193,11 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 	/* What fails at once must not make the leader send more of it, unless it does so everywhere. */
 	if (failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_ran(worker, outcome);
-	/*
-	 * Stopped by us or by the lease, or never started by the machine's fault, not by its own doing: it runs again,
-	 * and nothing is counted.
-	 */
-	const char *reason = outcome->reason ? outcome->reason : "";
-	bool again = handle_not_started(outcome) ||
-	    (outcome->state == STATE_LOST &&
-		(strcmp(reason, "lease") == 0 || strcmp(reason, "drain") == 0 || strcmp(reason, "requeued") == 0 ||
-		    strcmp(reason, "revoked") == 0));
+	const bool again = was_interrupted(outcome);
 	const char *word = again ? "stopped and given back" : task_state_word(outcome->state);
-	bool says_more = reason[0] && strcmp(reason, word) != 0;
-	PLAN_DEBUG(worker->plan, "task %s: %s%s%s, run %u", claim_id(worker, claim), word, says_more ? ", " : "",
-	    says_more ? reason : "", claim->node.run);
+	const char *reason =
+	    outcome->state == STATE_CANCELLED || outcome->state == STATE_TIMEOUT ? NULL : reason_text(outcome);
+	PLAN_DEBUG(worker->plan, "task %s: %s%s%s, run %u", claim_id(worker, claim), word, reason ? ", " : "",
+	    reason ? reason : "", claim->node.run);
 	claim_leave(worker, claim, again ? LEAVE_RETURN : LEAVE_DONE);
 }

@@ -51,7 +51,7 @@ drain_attempt(struct worker *worker, struct claim *claim)
 {
 	plan_note(worker->plan, NOTICE, "task %s: killing it because it is paused and the worker is draining",
 	    claim_id(worker, claim));
-	claim_kill(worker, claim, "drain", STATE_LOST, 0);
+	claim_kill(worker, claim, END_DRAINED, STATE_LOST, 0);
 	claim->returning = true;
 }
 

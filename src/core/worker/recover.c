@@ -222,7 +222,7 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 	struct node retry = node_of_token(NODE_RETRY, node->queue, node->seg, node->task.token);
 	struct rec_attempt attempt = { .number = node->run,
 		.end = ATTEMPT_LOST,
-		.reason = "worker ended",
+		.reason_code = END_WORKER_RESTARTED,
 		.worker = worker->name,
 		.ended_wall_ms = worker->wall_ms };
 

@@ -181,7 +181,9 @@ start_expire(struct worker *worker)
 		struct claim *claim = worker->claims.list[i];
 		const int64_t by_ms = claim->state == CLAIM_READY ? start_by_of(claim) : 0;
 		const int64_t late_ms = worker->now_ms + by_ms - servers_ms;
-		struct outcome outcome = { .state = STATE_EXPIRED, .log_complete = true };
+		struct outcome outcome = {
+			.state = STATE_EXPIRED, .reason_code = END_START_DEADLINE, .log_complete = true
+		};
 
 		if (!by_ms)
 			continue;

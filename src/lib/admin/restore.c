@@ -201,7 +201,7 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 	const struct node *node = &restore->nodes[index];
 	struct rec_result result = {
 		.id = task_id_of(node->queue, node->seg, node->task.token),
-		.outcome = { .state = STATE_LOST, .reason = "import" },
+		.outcome = { .state = STATE_LOST, .reason_code = END_IMPORTED },
 		.attempt = claim->run,
 		.fence = claim->fence,
 		.worker = claim->worker,

@@ -128,9 +128,11 @@ timeline_end(struct step *step, const struct task *task, const struct change *ch
 void
 timeline_discarded(struct step *step, const struct task *task, const struct change *change)
 {
-	const char *reason = json_string_value(json_object_get(record_read(step->audit, change), "reason"));
+	const json_t *record = record_read(step->audit, change);
+	const char *code = json_string_value(json_object_get(record, "reason_code"));
+	const char *reason = json_string_value(json_object_get(record, "reason"));
 
-	if (reason && strncmp(reason, "retried as ", 11) == 0)
+	if (reason && code && strcmp(code, "Retried") == 0)
 		timeline_add(step, task, "dead letter %s", reason);
 	else if (reason && strcmp(reason, "discarded") != 0)
 		timeline_add(step, task, "dead letter discarded: %s", reason);

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/model/end_reason.h"
+
+#include <assert.h>
+
+/* The codes are stored in results and compared by users' programs: never change one. */
+static const struct {
+	const char *code, *text;
+} reasons[END_REASONS] = {
+	[END_CANCELLED] = { "Cancelled", "cancelled" },
+	[END_TIME_LIMIT] = { "TimeLimit", "timeout" },
+	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
+	[END_MEMORY_LIMIT] = { "MemoryLimit", "possibly out of memory" },
+	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
+	[END_INVALID] = { "Invalid", "invalid" },
+	[END_QUEUE_FULL] = { "QueueFull", "the queue is full: submit it again later" },
+	[END_START_DEADLINE] = { "StartDeadline", "not started in time" },
+	[END_DEPENDENCY] = { "DependencyNotMet", "a dependency can no longer be met" },
+	[END_RETRIES_EXHAUSTED] = { "RetriesExhausted", "retries used up" },
+	[END_CRASH_LIMIT] = { "CrashLimit", "crash limit" },
+	[END_WORKER_LOST] = { "WorkerLost", "worker lost" },
+	[END_WORKER_RESTARTED] = { "WorkerRestarted", "worker ended" },
+	[END_LEASE_EXPIRED] = { "LeaseExpired", "lease expired" },
+	[END_DRAINED] = { "Drained", "worker drained" },
+	[END_REQUEUED] = { "Requeued", "requeued" },
+	[END_REVOKED] = { "Revoked", "claim revoked" },
+	[END_SPAWN_FAILED] = { "SpawnFailed", "the worker could not create a process" },
+	[END_UNAVAILABLE] = { "Unavailable", "something that the task needs was unavailable on the worker" },
+	[END_IMPORTED] = { "Imported", "it had started when the tree was exported" },
+	[END_DISCARDED] = { "Discarded", "discarded" },
+	[END_RETRIED] = { "Retried", "retried" },
+};
+
+const char *
+end_reason_code(enum end_reason reason)
+{
+	assert(reason < END_REASONS);
+	return reasons[reason].code;
+}
+
+const char *
+end_reason_text(enum end_reason reason, const char *detail)
+{
+	assert(reason < END_REASONS);
+	return detail ? detail : reasons[reason].text;
+}
