@@ -32,7 +32,6 @@ libcore_a_SOURCES = \
 	%D%/leader/schedule.c \
 	%D%/leader/segment_close.c \
 	%D%/leader/segment_roll.c \
-	%D%/leader/standby.c \
 	%D%/leader/status.c \
 	%D%/leader/sweep.c %D%/leader/sweep.h \
 	%D%/leader/txn.c %D%/leader/txn.h \
@@ -91,7 +90,6 @@ libcore_a_SOURCES = \
 	%D%/tree/quarantine.c %D%/tree/quarantine.h \
 	%D%/tree/queue.c %D%/tree/queue.h \
 	%D%/tree/read.c %D%/tree/read.h \
-	%D%/tree/read_ahead.c %D%/tree/read_ahead.h \
 	%D%/tree/request.c %D%/tree/request.h \
 	%D%/tree/request_queue.c %D%/tree/request_queue.h \
 	%D%/tree/segment.c %D%/tree/segment.h \

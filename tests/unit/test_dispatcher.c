@@ -917,13 +917,13 @@ START_TEST(test_two_hang)
 }
 END_TEST
 
-/* The next in line has read closed segments before it leads, and lists again only what has changed since. */
-START_TEST(test_read_ahead)
+/* A standby reads no segment. When it takes over, it sees each closed segment as it is then. */
+START_TEST(test_closed_segment_at_takeover)
 {
 	static const struct {
 		const char *change;
 		int lists, claimed;
-	} rows[] = { { NULL, 0, 3 },
+	} rows[] = { { NULL, 1, 3 },
 		/* who holds a task watches its segment from then on */ { "+c.aaaaaaaaaaa2.hold", 2, 2 },
 		{ "-aaaaaaaaaaa2", 1, 2 }, { "-aaaaaaaaaaa2 +", 1, 3 }, { "retry/0/aaaaaaaaaaa2", 1, 2 },
 		{ "cut", 1, 3 } };
@@ -942,8 +942,7 @@ START_TEST(test_read_ahead)
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	struct driver *d2 = driver_new("d2");
 	run_ms(100000);
-	ck_assert_int_eq(d2->listed, 1);
-	d2->listed = 0;
+	ck_assert_int_eq(d2->listed, 0);
 	snprintf(name, sizeof name, QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa2-0000000001",
 	    (unsigned long long)class_default_hash());
 	if (rows[_i].change && *rows[_i].change == '+')
@@ -1371,8 +1370,8 @@ START_TEST(test_after)
 }
 END_TEST
 
-/* Who takes over has read a closed segment before, and does not list it: it knows all the same who is there. */
-START_TEST(test_after_read_ahead)
+/* A new leader resolves a dependency within a closed segment. */
+START_TEST(test_after_in_closed_segment)
 {
 	register_class();
 	submit(5, "aaaaaaaaaaa1");
@@ -2474,7 +2473,7 @@ main(void)
 	tcase_add_test(tcase, test_take_over);
 	tcase_add_test(tcase, test_requests);
 	tcase_add_loop_test(tcase, test_after, 0, 4);
-	tcase_add_test(tcase, test_after_read_ahead);
+	tcase_add_test(tcase, test_after_in_closed_segment);
 	tcase_add_test(tcase, test_many_conditions);
 	tcase_add_test(tcase, test_condition_that_stays);
 	tcase_add_test(tcase, test_after_busy);
@@ -2489,7 +2488,7 @@ main(void)
 	tcase_add_test(tcase, test_requests_in_order);
 	tcase_add_test(tcase, test_leader_hangs);
 	tcase_add_test(tcase, test_two_hang);
-	tcase_add_loop_test(tcase, test_read_ahead, 0, 6);
+	tcase_add_loop_test(tcase, test_closed_segment_at_takeover, 0, 6);
 	tcase_add_test(tcase, test_end_of_what_is_to_be_held);
 	tcase_add_test(tcase, test_to_a_worker);
 	tcase_add_test(tcase, test_at);

@@ -7,7 +7,6 @@
 #include "core/leader/election.h"
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
-#include "core/tree/read_ahead.h"
 
 static char *
 dispatcher_copy(const char *string)
@@ -63,7 +62,6 @@ dispatcher_free(struct dispatcher *d)
 	if (!d)
 		return;
 	leader_stop(d);
-	standby_forget(d);
 	free(d->tree);
 	free(d->mine);
 	free(d->before);
@@ -95,9 +93,6 @@ handle_reply(struct dispatcher *d, const struct zk_reply *reply)
 	case TAG_READ:
 		if (generation == d->tree->generation)
 			read_reply(d->tree, reply);
-		break;
-	case TAG_LOOK:
-		standby_reply(d, reply);
 		break;
 	case TAG_TXN:
 		if (generation == d->tree->generation)
@@ -134,19 +129,15 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 		break;
 	case EV_DISCONNECTED:
 		d->tree->connected = false;
-		standby_forget(d);
 		break;
 	case EV_EXPIRED:
 		d->tree->connected = false;
-		standby_forget(d);
 		election_lost(d);
 		break;
 	case EV_REPLY:
 		handle_reply(d, &event->reply);
 		break;
 	case EV_WATCH:
-		if (d->ahead)
-			read_ahead_changed(d->ahead, &event->watch.node);
 		election_watch(d, &event->watch.node);
 		if (d->standing == STAND_LEADING)
 			leader_notify(d, &event->watch.node);

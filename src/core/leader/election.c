@@ -241,7 +241,6 @@ static void
 become_leader(struct dispatcher *d)
 {
 	set_phase(d, STAND_LEADING);
-	d->next = false;
 	d->elections_won_total++;
 	d->tree->claim_base = (uint64_t)suffix(d->mine) * CLAIMS_PER_LEADER;
 	plan_note(d->plan, d->refused_said ? NOTE_DEBUG : NOTICE, "dispatcher %s: leads", d->name);
@@ -304,7 +303,6 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 
 		if (!rename_to(d, &d->before, before) || !rename_to(d, &d->first, first))
 			return;
-		d->next = lower == 1;
 		d->lower = lower;
 		set_phase(d, STAND_BEHIND);
 		d->look_ms = d->now_ms + RIGHTS_MS;
@@ -486,7 +484,6 @@ election_tick(struct dispatcher *d)
 			plan_list(d->plan, make_tag(d), ASK_RANK, node_plain(NODE_CANDIDATES), false);
 		}
 	}
-	standby_run(d);
 	if (d->standing != STAND_LATER)
 		return;
 	if (d->now_ms < d->stand_at_ms || !d->tree->connected)

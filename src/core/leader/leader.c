@@ -14,7 +14,6 @@
 void
 leader_start(struct dispatcher *d)
 {
-	d->tree->ahead = d->ahead;
 	tree_start(d->tree);
 	fence_start(d);
 	limit_start(d->tree);
@@ -81,7 +80,6 @@ log_ready(struct dispatcher *d)
 		claims += worker->unresolved;
 	d->ready_said = true;
 	d->tree->record_due = true;
-	standby_forget(d); /* from now on the tree knows more */
 	d->refused_said = false;
 	plan_note(d->plan, NOTICE,
 	    "dispatcher %s: has taken over: %u queues, %u workers, %llu tasks waiting, %llu claimed", d->name,

@@ -14,7 +14,6 @@
 
 #define STRANGER_PAUSE_MS 60000 /* a folder that something strange keeps in the tree is looked at this often */
 
-struct read_ahead;
 struct claim;
 struct queue;
 struct segment;
@@ -74,18 +73,12 @@ struct dispatcher {
 	char *find_name;                   /* candidate whose owner is being looked at */
 	char *first;                       /* the leader's candidate */
 	int lower;                         /* candidates before the own one */
-	bool next;                         /* ... that is only one */
 	int64_t sign_mzxid;                /* the last sign of life that it gave */
 	int64_t sign_looked_ms, silent_ms; /* when it was looked for last; how long there has been no other one */
 	/* the leader's candidate that says that it cannot begin, 0 = none; and since when */
 	int64_t stuck_czxid, stuck_ms;
 	char *suspects[SUSPECTS_MAX]; /* candidates whose processes are being probed */
 	int suspect_count;
-	/* standby.c */
-	struct read_ahead *ahead; /* what it has read; NULL = nothing */
-	struct tree *looks;       /* the reads of the round under way, and nothing else; NULL = there is none */
-	uint32_t look_number;
-	int64_t look_ahead_ms; /* the next round */
 	/* leading */
 	struct txn *txns; /* hash by id */
 	bool deposed;     /* the own candidate is gone */
@@ -127,11 +120,6 @@ struct dispatcher {
 
 /* checkpoint.c: the checkpoints of core/tree/clock.h are passed on to the next leader */
 void checkpoint_run(struct dispatcher *d);
-
-/* standby.c: the next in line reads ahead */
-void standby_run(struct dispatcher *d);
-void standby_reply(struct dispatcher *d, const struct zk_reply *reply);
-void standby_forget(struct dispatcher *d); /* what it has read */
 
 /* ---- leading ---- */
 

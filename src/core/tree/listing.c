@@ -8,7 +8,6 @@
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
-#include "core/tree/read_ahead.h"
 #include "core/tree/segment.h"
 #include "core/tree/segment_names.h"
 #include "core/tree/size.h"
@@ -225,24 +224,19 @@ listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 {
 	const struct node folder = segment_dir(segment, NODE_SEGMENT);
 	const bool open = segment->seg >= segment->queue->tail_seg;
-	const struct read_ahead_segment *ahead =
-	    taken_over && tree->ahead && !open ? read_ahead_find(tree->ahead, &folder) : NULL;
 
 	if (segment->list)
 		return;
 	segment->counted = true;
 	segment->queue->unread++;
 	segment->list = read_new(tree, REQ_LIST, folder, REC_NONE, open, on_listed, segment);
-	segment->retries_listed = !taken_over || (ahead && ahead->no_retries);
-	if (!segment->retries_listed)
+	segment->retries_listed = !taken_over;
+	if (taken_over)
 		segment->retries = read_new(tree, REQ_LIST, segment_dir(segment, NODE_RETRY_SEG), REC_NONE, false,
 		    on_retries_listed, segment);
 	else
 		proceed_unread(tree, segment); /* known by a claim that was given back meanwhile */
-	if (ahead && ahead->names.task_count && segment->list)
-		apply_listing(tree, segment->list, &(struct zk_reply){ .stat = ahead->stat }, &ahead->names);
-	else
-		read_want(tree, segment->list);
+	read_want(tree, segment->list);
 	read_want(tree, segment->retries);
 }
 

@@ -520,7 +520,6 @@ queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 		break;
 	case NODE_SEGMENT:
 		segment = segment_find(queue, node->seg);
-		/* else it is one of standby.c */
 		if (segment && !segment->gone && segment->list && segment->list->watch)
 			read_want(tree, segment->list);
 		break;

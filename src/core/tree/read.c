@@ -128,7 +128,7 @@ static void
 read_send(struct tree *tree, struct read *read)
 {
 	const uint32_t tag = TAG_OF_READ(tree);
-	const bool watch = read->watch && (!tree->once || tree->watches);
+	const bool watch = read->watch && !tree->once;
 
 	dequeue(tree, read);
 	read->dirty = false;

@@ -39,7 +39,6 @@
 #define RIGHTS_MS 10000
 
 struct limit_set;
-struct read_ahead;
 struct awaited;
 struct lost_numbers;
 struct conditions;
@@ -54,8 +53,7 @@ struct tree {
 	struct plan *plan;
 	int64_t now_ms, wall_ms;
 	bool connected;
-	bool once;                 /* who only looks: each znode is read once, and no watch is set, */
-	bool watches;              /* ... but by the next in line: leader/standby.c */
+	bool once;                 /* who only looks: each znode is read once, and no watch is set */
 	struct dispatcher *leader; /* who acts on it; the tree never looks into it; NULL = who only looks */
 	/* ... has another worker give it back; NULL = nobody does */
 	void (*call_back)(struct tree *tree, struct task *task);
@@ -86,7 +84,6 @@ struct tree {
 	struct lost_numbers *lost_numbers;
 	uint64_t claim_base; /* claims of new workers are numbered above this: no number is used twice */
 	struct read *worker_list, *queue_list, *limit_list;
-	const struct read_ahead *ahead; /* segments that were listed before; NULL = none */
 	/* what is known */
 	bool workers_listed, workers_ready; /* ready: all that were there at first have been read */
 	bool queues_listed, limits_listed;
