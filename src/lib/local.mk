@@ -59,7 +59,8 @@ libclient_a_SOURCES = \
 	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c %D%/task/explain.h \
 	%D%/task/find.c \
-	%D%/task/get.c \
+	%D%/task/get.c %D%/task/get.h \
+	%D%/task/get_old.c \
 	%D%/task/info.c %D%/task/info.h \
 	%D%/task/list.c %D%/task/list.h \
 	%D%/task/list_filter.c \
@@ -69,6 +70,7 @@ libclient_a_SOURCES = \
 	%D%/task/refusal_text.c %D%/task/refusal_text.h \
 	%D%/task/request.c \
 	%D%/task/retry.c \
+	%D%/task/retry_key.c %D%/task/retry_key.h \
 	%D%/task/retry_set.c \
 	%D%/task/retry_set.h \
 	%D%/task/submit.c %D%/task/submit.h \

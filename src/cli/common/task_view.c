@@ -50,13 +50,13 @@ is_in_state(const json_t *task, const char *states)
 bool
 task_has_ended(const json_t *task)
 {
-	return is_in_state(task, "done failed timeout cancelled expired skipped lost dead discarded");
+	return is_in_state(task, "done failed timeout cancelled expired skipped lost dead discarded unknown");
 }
 
 bool
 task_has_failed(const json_t *task)
 {
-	return is_in_state(task, "failed timeout expired lost dead");
+	return is_in_state(task, "failed timeout expired lost dead unknown");
 }
 
 int

@@ -7,6 +7,13 @@
 #include <string.h>
 
 #include "codec/json.h"
+#include "core/tree/claim.h"
+#include "core/tree/condition.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/waiting.h"
+#include "core/tree/worker.h"
 
 void
 put_id(json_t *object, const char *key, const struct task_id *id)
@@ -80,21 +87,75 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	return task;
 }
 
+json_t *
+describe_unreadable(const struct task_id *id, bool dead)
+{
+	json_t *task = describe_task(id, dead ? "dead" : "unknown");
+
+	put_string(task, "reason", "unreadable");
+	put_bool(task, "dead", dead);
+	return task;
+}
+
+/* Adds the ids that the task still waits for, separated by commas. */
+static void
+put_dependencies(json_t *object, const char *key, const struct task *task, enum condition_kind kind)
+{
+	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
+	     znode = znode->next) {
+		const char *earlier = get_string(object, key);
+
+		if (znode->is.kind == kind)
+			put_format(object, key, "%s%s%s", earlier ? earlier : "", earlier ? "," : "", znode->is.text);
+	}
+}
+
+json_t *
+describe_live(const struct task *task, enum reason reason)
+{
+	const struct task_id id = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
+	json_t *object = describe_task(&id, task_state_word(waiting_state(task)));
+	char fence[33];
+
+	put_string(object, "reason", reason_word(reason));
+	put_int(object, "priority", task->priority);
+	put_dependencies(object, "after", task, CONDITION_AFTER);
+	put_dependencies(object, "after_any", task, CONDITION_AFTER_ANY);
+	put_dependencies(object, "after_fail", task, CONDITION_AFTER_FAIL);
+	if (task->phase != TASK_CLAIMED) {
+		put_time(object, "start_by", condition_start_by_ms(task));
+		return object;
+	}
+	put_string(object, "worker", task->aux.claim->worker->name);
+	put_int(object, "attempt", task->aux.claim->run);
+	fence_write(task->aux.claim->fence, fence);
+	put_string(object, "fence", fence);
+	return object;
+}
+
 void
 describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms)
 {
-	put_json(task, "task", json, len);
+	struct arena arena = { 0 };
+	struct task_spec spec;
+	const char *why;
+
+	if (json)
+		put_json(task, "task", json, len);
 	const json_t *definition = json_object_get(task, "task");
 	const char *name = get_string(definition, "name");
 	const char *program = json_string_value(json_array_get(json_object_get(definition, "argv"), 0));
-	const char *slash = program ? strrchr(program, '/') : NULL;
 	const int64_t submitted_ms = get_time(definition, "at");
 
+	if (!name && json_object_get(definition, "argv_base64") && task_decode(&arena, json, len, &spec, &why))
+		program = spec.argv ? spec.argv[0] : NULL;
+	const char *slash = program ? strrchr(program, '/') : NULL;
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
 	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
+	arena_free(&arena);
 }
 
 static json_t *

@@ -7,14 +7,21 @@
 #include "base/members.h"
 #include "codec/path.h"
 #include "core/model/record.h"
+#include "core/placement/reason.h"
+
+struct task;
 
 /* Returns a new object with the members "id", "queue" and "state", and a null "reason". */
 json_t *describe_task(const struct task_id *id, const char *state);
 /* Returns a new object for a task that has ended. */
 json_t *describe_result(const struct task_id *id, const struct rec_result *result, bool dead);
+/* Returns a new object for a task whose result or dead letter cannot be decoded. */
+json_t *describe_unreadable(const struct task_id *id, bool dead);
+/* Returns a new object with what a snapshot knows about a live task. */
+json_t *describe_live(const struct task *task, enum reason reason);
 /*
- * Adds "task", "name" and "submitted" from the stored JSON of a live task. created_ms is the creation time of its
- * znode, or 0.
+ * Adds "task", "name" and "submitted" from the stored JSON of a live task, which may be NULL. created_ms is the
+ * creation time of its znode, or 0.
  */
 void describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms);
 /* Adds "attempts" and "attempts_missing", unless count is 0. */
