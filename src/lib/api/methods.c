@@ -13,6 +13,8 @@
 	/* admin */ \
 	\
 	/* cluster */ \
+	X(cluster_ping) \
+	X(dispatcher_list) \
 	\
 	/* limits */ \
 	X(limit_list) \
@@ -20,6 +22,15 @@
 	X(limit_set) \
 	\
 	/* queues and workers */ \
+	X(queue_create) \
+	X(queue_delete) \
+	X(queue_list) \
+	X(queue_pause) \
+	X(queue_resume) \
+	X(queue_set) \
+	X(worker_drain) \
+	X(worker_list) \
+	X(worker_resume) \
 	\
 	/* schedules */ \
 	\

@@ -1,138 +1,145 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ping.c: checks whether the cluster answers: makes a round trip to the leader of the ensemble, and looks which
- * dispatcher leads.
+ * ping.c: checks whether the cluster is ready: ZooKeeper answers, a dispatcher leads, and there is a queue.
  */
-#include <stdlib.h>
+#include "config.h"
+
 #include <string.h>
 
+#include "lib/api/method.h"
+#include "lib/cluster/worker.h"
+#include "lib/handle/connect.h"
 #include "lib/handle/loop.h"
-#include "lib/handle/query.h"
+
+#define POLL_MS 200
+/* The reason for waiting is reported only after this time. */
+#define QUIET_MS 1000
+
+static void
+set_not_ready(json_t *reply, const char *reason, const char *message)
+{
+	put_bool(reply, "ready", false);
+	put_string(reply, "reason", reason);
+	put_format(reply, "message", "%s", message);
+}
 
 struct ping {
-	struct query query;
-	zkq_ping_fn *callback;
-	double sent_ms;
-	struct zkq_ping_info info;
-	const char *leads; /* name of the lowest candidate's znode */
-	unsigned long seq;
-	bool denied;
-	char server[64];
+	bool tree, denied;
+	int queues;
 };
 
 static void
-take_candidates(struct ping *ping, const struct zk_reply *reply)
+on_reply(void *context, const struct zk_reply *reply)
 {
-	for (int i = 0; i < reply->child_count; i++) {
-		const char *name = reply->children[i].text, *digits = name ? strrchr(name, '_') : NULL;
+	struct ping *ping = context;
 
-		if (reply->children[i].kind != NODE_CANDIDATE || !digits)
-			continue;
-		unsigned long seq = strtoul(digits + 1, NULL, 10);
-		ping->info.candidates++;
-		if (ping->leads && seq > ping->seq)
-			continue;
-		ping->leads = arena_string(&ping->query.arena, name);
-		ping->seq = seq;
+	ping->denied |= reply->rc == RC_NOAUTH;
+	ping->tree |= reply->rc == RC_OK && reply->kind == REQ_EXISTS;
+	if (reply->rc == RC_OK && reply->kind == REQ_LIST)
+		ping->queues = reply->child_count;
+}
+
+static void
+describe_cluster(struct zkq_call *call, const struct ping *ping, const json_t *dispatchers)
+{
+	static const char *const stale[] = { "reason", "message", "leader_host", "candidate_since" };
+	const json_t *leader = json_array_get(dispatchers, 0);
+	json_t *reply = call->reply;
+	char server[64];
+
+	for (size_t i = 0; i < sizeof stale / sizeof *stale; i++)
+		json_object_del(reply, stale[i]);
+	put_bool(reply, "ready", true);
+	put_string_or_null(reply, "server",
+	    zk_server(link_zk(call->handle->link), server, sizeof server) ? server : NULL);
+	put_ms(reply, "session_timeout_seconds", call->handle->session_timeout_ms);
+	put_bool(reply, "tree", ping->tree);
+	put_int(reply, "queues", ping->queues);
+	put_int(reply, "candidates", (int64_t)json_array_size(dispatchers));
+	put_string_or_null(reply, "leader", get_string(leader, "name"));
+	put_string(reply, "leader_host", get_string(leader, "host"));
+	put_string(reply, "candidate_since", get_string(leader, "since"));
+	if (!ping->tree)
+		set_not_ready(reply, "NoTree", "there is no zkq tree; make it: zkq admin init");
+	else if (!leader)
+		set_not_ready(reply, "NoLeader", "no dispatcher leads; start one: zkq-dispatcher");
+	else if (!ping->queues)
+		set_not_ready(reply, "NoQueue",
+		    "there is no queue yet; the leader creates the first one; others: zkq queue create");
+}
+
+static int
+ping_once(struct zkq_call *call)
+{
+	const double sent_ms = loop_precise_ms();
+	struct ping ping = { 0 };
+	json_t *dispatchers;
+
+	/* The sync goes to the leader of the ensemble and back. */
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
+	plan_list(&call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	int error = call_read(call, on_reply, &ping);
+	if (error != ZKQ_OK || ping.denied)
+		return error != ZKQ_OK ? error : ZKQ_ENOAUTH;
+	put_real(call->reply, "round_trip_ms", loop_precise_ms() - sent_ms);
+	error = describe_dispatchers(call, &dispatchers);
+	if (error == ZKQ_ENOTREE)
+		error = ZKQ_OK;
+	if (error == ZKQ_OK)
+		describe_cluster(call, &ping, dispatchers);
+	json_decref(dispatchers);
+	return error;
+}
+
+/* An outage is a reason to wait like any other. */
+static int
+wait_until_ready(struct zkq_call *call, int64_t wait_ms)
+{
+	const int64_t began_ms = link_now_ms(), end_ms = began_ms + wait_ms;
+	const char *reported = "";
+
+	for (;;) {
+		call_set_timeout(call, end_ms > link_now_ms() ? end_ms - link_now_ms() : 0);
+		int error = call->handle->connected ? ping_once(call) : ZKQ_EUNREACHABLE;
+		if (error != ZKQ_OK && error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
+			return error;
+		/* The last request may time out only because the wait ends, so the earlier reason remains. */
+		if (error == ZKQ_EUNREACHABLE || !json_object_get(call->reply, "ready"))
+			set_not_ready(call->reply, zkq_error_code(error), zkq_state_text(call->handle));
+		if (get_bool(call->reply, "ready") || link_now_ms() >= end_ms)
+			return ZKQ_OK;
+		if (link_now_ms() - began_ms >= QUIET_MS && !has_string(call->reply, "message", reported)) {
+			reported = arena_string(&call->arena, get_string(call->reply, "message"));
+			call_emit(call,
+			    json_pack("{ss ss}", "reason", get_string(call->reply, "reason"), "message", reported));
+		}
+		call_set_timeout(call, -1);
+		error = call_wait(call, link_now_ms() + POLL_MS < end_ms ? link_now_ms() + POLL_MS : end_ms);
+		if (error != ZKQ_OK)
+			return error;
 	}
 }
 
-static void
-on_first(void *context, const struct zk_reply *reply)
-{
-	struct ping *ping = context;
-
-	ping->info.round_trip_ms = loop_precise_ms() - ping->sent_ms; /* of the last answer */
-	ping->denied = ping->denied || reply->rc == RC_NOAUTH;
-	if (reply->rc != RC_OK)
-		return;
-	if (reply->node.kind == NODE_ROOT && reply->kind == REQ_EXISTS)
-		ping->info.tree = 1;
-	else if (reply->node.kind == NODE_CANDIDATES)
-		take_candidates(ping, reply);
-	else if (reply->node.kind == NODE_QUEUES)
-		ping->info.queues = reply->child_count;
-}
-
-static void
-on_leader(void *context, const struct zk_reply *reply)
-{
-	struct ping *ping = context;
-	struct record record;
-	const char *why;
-
-	if (reply->rc != RC_OK)
-		return;
-	ping->info.leader = ping->leads;
-	ping->info.candidate_since_ms = reply->stat.ctime_ms;
-	if (!record_decode(&ping->query.arena, REC_CANDIDATE, reply->record.bytes.data, reply->record.bytes.len,
-		&record, &why))
-		return;
-	ping->info.leader = record.candidate.name ? record.candidate.name : ping->leads;
-	ping->info.leader_host = record.candidate.host;
-}
-
-/* The sync goes to the leader of the ensemble and back. */
 static int
-fetch_first(struct query *query)
+ping_cluster(struct zkq_call *call, const json_t *request)
 {
-	struct ping *ping = (struct ping *)query;
-	struct plan *plan = &query->reads.plan;
+	const int64_t wait_ms = get_ms(request, "wait_seconds", 0);
 
-	ping->sent_ms = loop_precise_ms();
-	plan_sync(plan, 0, 0, node_plain(NODE_ROOT));
-	plan_exists(plan, 0, 0, node_plain(NODE_ROOT), false);
-	plan_list(plan, 0, 0, node_plain(NODE_CANDIDATES), false);
-	plan_list(plan, 0, 0, node_plain(NODE_QUEUES), false);
-	query_request(query, on_first, query);
-	return ZKQ_OK;
+	if (wait_ms)
+		return wait_until_ready(call, wait_ms);
+	const int error = call_connect(call);
+	return error != ZKQ_OK ? error : ping_once(call);
 }
 
-static int
-fetch_leader(struct query *query)
-{
-	struct ping *ping = (struct ping *)query;
-
-	if (ping->denied)
-		return ZKQ_ENOAUTH;
-	if (ping->leads)
-		plan_get(&query->reads.plan, 0, 0, node_of_text(NODE_CANDIDATE, "", 0, ping->leads), REC_BYTES, false);
-	query_request(query, on_leader, query);
-	return ZKQ_OK;
-}
-
-static int
-deliver_ping(struct query *query)
-{
-	struct ping *ping = (struct ping *)query;
-	struct zkq *handle = query->handle;
-
-	if (ping->query.arena.failed)
-		return ZKQ_ENOMEM;
-	ping->info.server = zk_server(link_zk(handle->link), ping->server, sizeof ping->server) ? ping->server : NULL;
-	ping->info.session_timeout_ms = handle->session_timeout_ms;
-	query->total = 1;
-	ping->callback(query->context, &ping->info);
-	return ZKQ_OK;
-}
-
-int
-zkq_ping(struct zkq *handle, zkq_ping_fn *callback, zkq_done_fn *done, void *context)
-{
-	static query_step_fn *const steps[] = { fetch_first, fetch_leader, deliver_ping, NULL };
-
-	if (!callback)
-		return ZKQ_EINVAL;
-	struct ping *ping = query_new(sizeof *ping, handle, steps, context);
-	if (!ping)
-		return ZKQ_ENOMEM;
-	ping->callback = callback;
-	query_begin(&ping->query, done);
-	return ZKQ_OK;
-}
-
-int
-zkq_ping_sync(struct zkq *handle, int timeout_ms, zkq_ping_fn *callback, void *context)
-{
-	return loop_query(handle, zkq_ping(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
-}
+const struct method method_cluster_ping = {
+	.name = "cluster.ping",
+	.params =
+	    (const struct param[]){
+		{ .name = "wait_seconds", .type = PARAM_SECONDS },
+		{ 0 },
+	    },
+	.run = ping_cluster,
+	.reads = true,
+	.offline = true,
+};

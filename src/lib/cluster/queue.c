@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.c: queues, their pause and their settings.
+ * queue.c: lists queues, with the numbers of their tasks, results and workers.
  */
+#include "config.h"
+
+#include "lib/cluster/queue.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,39 +15,39 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
-#include "lib/cluster/queue.h"
-#include "lib/handle/error.h"
-#include "lib/handle/loop.h"
-#include "lib/handle/snapshot.h"
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
 
-struct queue_seen {
-	struct queue *queue; /* of the tree */
+struct queue_summary {
+	const struct queue *queue;
 	const struct snapshot_queue *record;
 	int64_t live, held, blocked, delayed, running, results, dead, inbox;
-	const struct task *oldest, *next; /* next: the first of those that wait for a worker */
+	const struct task *oldest;
 	int64_t oldest_ctime_ms;
-	enum reason reason; /* why next does */
+	const struct task *next; /* the first task that waits for a worker */
+	enum reason reason;      /* why next waits */
 };
 
-/* ---- what the tree tells ---- */
+struct queue_list {
+	struct zkq_call *call;
+	const struct tree_snapshot *snapshot;
+	struct queue_summary *items;
+	size_t count;
+};
 
-static int
-compare_queues(const void *a, const void *b)
-{
-	return strcmp(((const struct queue_seen *)a)->queue->name, ((const struct queue_seen *)b)->queue->name);
-}
+/* ---- counting ---- */
 
 static bool
-comes_before(const struct task *task, const struct task *other)
+is_older(const struct task *task, const struct task *other)
 {
 	if (task->segment->seg != other->segment->seg)
 		return task->segment->seg < other->segment->seg;
 	return task->seq < other->seq;
 }
 
-/* Whether it starts first if there is room for both. */
+/* Returns whether task starts first if there is room for both. */
 static bool
-goes_first(const struct task *task, const struct task *other)
+starts_before(const struct task *task, const struct task *other)
 {
 	const bool delayed = task->phase == TASK_DELAYED;
 
@@ -51,356 +55,220 @@ goes_first(const struct task *task, const struct task *other)
 		return !delayed;
 	if (delayed)
 		return task->seen_ms < other->seen_ms;
-	return task->priority != other->priority ? task->priority > other->priority : comes_before(task, other);
+	return task->priority != other->priority ? task->priority > other->priority : is_older(task, other);
 }
 
 static void
-count_task(struct queue_seen *seen, const struct task *task)
+count_task(struct queue_summary *counts, const struct task *task)
 {
 	const enum task_state state = waiting_state(task);
 
-	seen->live++;
-	seen->held += state == STATE_HELD;
-	seen->blocked += state == STATE_BLOCKED;
-	seen->delayed += state == STATE_DELAYED;
-	seen->running += state == STATE_RUNNING || state == STATE_STOPPING;
-	if (!seen->oldest || comes_before(task, seen->oldest))
-		seen->oldest = task;
-	if ((state == STATE_WAITING || state == STATE_DELAYED) && (!seen->next || goes_first(task, seen->next)))
-		seen->next = task;
+	counts->live++;
+	counts->held += state == STATE_HELD;
+	counts->blocked += state == STATE_BLOCKED;
+	counts->delayed += state == STATE_DELAYED;
+	counts->running += state == STATE_RUNNING || state == STATE_STOPPING;
+	if (!counts->oldest || is_older(task, counts->oldest))
+		counts->oldest = task;
+	if ((state == STATE_WAITING || state == STATE_DELAYED) && (!counts->next || starts_before(task, counts->next)))
+		counts->next = task;
 }
 
-int
-queue_count_tasks(struct query *query)
+/* Counts the live tasks of a queue, and plans the reads for the numbers that are not in the snapshot. */
+static void
+add_queue(struct queue_list *list, const struct queue *queue, const struct snapshot_queue *record)
 {
-	struct queues *queues = query->queues;
-	struct queue *all = tree_snapshot_tree(query->look)->queues;
+	const uint64_t index = list->count++;
+	struct queue_summary *counts = &list->items[index];
+	struct plan *plan = &list->call->plan;
 
-	queues->list = arena_alloc(&query->arena, (HASH_COUNT(all) + 1) * sizeof *queues->list);
-	if (!queues->list)
-		return ZKQ_ENOMEM;
-	for (struct queue *queue = all; queue; queue = queue->hh.next) {
-		struct queue_seen *seen = &queues->list[queues->count];
-
-		HASH_FIND_STR(query->look->queues, queue->name, seen->record);
-		if (!seen->record && unreadable_part(tree_snapshot_tree(query->look), queue))
-			seen->record = arena_alloc(&query->arena, sizeof *seen->record);
-		if (!seen->record || queue->gone || seen->record->conf.deleted ||
-		    (*queues->only && strcmp(queue->name, queues->only) != 0))
-			continue;
-		seen->queue = queue;
-		queues->count++;
-		for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
-			for (uint32_t i = 0; i < segment->task_count; i++)
-				count_task(seen, segment->tasks[i]);
-	}
-	if (queues->count)
-		qsort(queues->list, (size_t)queues->count, sizeof *queues->list, compare_queues);
-	return ZKQ_OK;
+	*counts = (struct queue_summary){ .queue = queue, .record = record, .reason = REASON_NONE };
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		for (uint32_t i = 0; i < segment->task_count; i++)
+			count_task(counts, segment->tasks[i]);
+	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
+	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
+	plan_list(plan, 0, index, node_of_queue(NODE_DEAD_ALL, queue->name), false);
+	if (counts->oldest)
+		plan_exists(plan, 0, index, task_node(counts->oldest), false);
 }
 
 static void
-fetch_first_wait_reason(void *context)
+find_reasons(void *context)
 {
-	const struct query *query = context;
-	const struct queues *queues = query->queues;
+	const struct queue_list *list = context;
 
-	for (int i = 0; i < queues->count; i++)
-		if (queues->list[i].next)
-			queues->list[i].reason = tree_snapshot_reason(query->look, queues->list[i].next);
+	for (size_t i = 0; i < list->count; i++)
+		if (list->items[i].next)
+			list->items[i].reason = tree_snapshot_reason(list->snapshot, list->items[i].next);
 }
-
-int
-queue_fetch_reasons(struct query *query)
-{
-	return observer_evaluate(query->look->observer, fetch_first_wait_reason, query) ? ZKQ_OK : ZKQ_ENOMEM;
-}
-
-/* ---- what is not in it: inbox and results ---- */
 
 static void
-on_dir(void *context, const struct zk_reply *reply)
+on_count(void *context, const struct zk_reply *reply)
 {
-	struct query *query = context;
-	struct queue_seen *seen = &query->queues->list[reply->arg];
+	const struct queue_list *list = context;
+	struct queue_summary *counts = &list->items[reply->arg];
 
 	if (reply->rc != RC_OK)
 		return;
-	switch (reply->node.kind) {
-	case NODE_INBOX:
-		seen->inbox = reply->stat.children;
-		break;
-	case NODE_DONE_SEG:
-		seen->results += reply->stat.children;
-		break;
-	case NODE_DEAD_SEG:
-		seen->dead += reply->stat.children;
-		break;
-	case NODE_TASK:
-		seen->oldest_ctime_ms = reply->stat.ctime_ms;
-		break;
-	default:
-		for (int i = 0; i < reply->child_count; i++)
-			if (reply->children[i].kind == NODE_DONE_SEG || reply->children[i].kind == NODE_DEAD_SEG)
-				plan_exists(&query->later, 0, reply->arg, reply->children[i], false);
-		break;
-	}
+	if (reply->node.kind == NODE_INBOX)
+		counts->inbox = reply->stat.children;
+	else if (reply->node.kind == NODE_DONE_SEG)
+		counts->results += reply->stat.children;
+	else if (reply->node.kind == NODE_DEAD_SEG)
+		counts->dead += reply->stat.children;
+	else if (reply->node.kind == NODE_TASK)
+		counts->oldest_ctime_ms = reply->stat.ctime_ms;
+	for (int i = 0; i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_DONE_SEG || reply->children[i].kind == NODE_DEAD_SEG)
+			plan_exists(&list->call->plan, 0, reply->arg, reply->children[i], false);
 }
 
-int
-queue_fetch_dirs(struct query *query)
-{
-	const struct queues *queues = query->queues;
-	struct plan *plan = &query->reads.plan;
-
-	for (int i = 0; i < queues->count; i++) {
-		const struct queue_seen *seen = &queues->list[i];
-
-		plan_exists(plan, 0, (uint64_t)i, node_of_queue(NODE_INBOX, seen->queue->name), false);
-		plan_list(plan, 0, (uint64_t)i, node_of_queue(NODE_DONE_ALL, seen->queue->name), false);
-		plan_list(plan, 0, (uint64_t)i, node_of_queue(NODE_DEAD_ALL, seen->queue->name), false);
-		if (seen->oldest)
-			plan_exists(plan, 0, (uint64_t)i, task_node(seen->oldest), false);
-	}
-	query_request(query, on_dir, query);
-	return ZKQ_OK;
-}
-
-int
-queue_fetch_results(struct query *query)
-{
-	query_request_later(query, on_dir, query);
-	return ZKQ_OK;
-}
-
-/* ---- the answer ---- */
+/* ---- describing ---- */
 
 static void
-count_workers(const struct tree *tree, const struct queue *queue, struct zkq_queue_info *info)
+add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 {
 	const struct place_class any = { .queue = queue->name };
+	int64_t workers = 0, slots = 0, free_slots = 0, done = 0, failed = 0;
 
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
-		const int64_t free = worker->place.load.free;
-
 		if (worker->live != LIVE_THERE)
 			continue;
 		for (int i = 0; i < worker->tally_count; i++)
-			if (!strcmp(worker->tallies[i].queue, queue->name)) {
-				info->done += (int64_t)worker->tallies[i].done;
-				info->failed += (int64_t)worker->tallies[i].failed;
+			if (strcmp(worker->tallies[i].queue, queue->name) == 0) {
+				done += (int64_t)worker->tallies[i].done;
+				failed += (int64_t)worker->tallies[i].failed;
 			}
 		if (worker->draining || worker->unfit || place_allowed(&any, &worker->place, NULL) != REFUSAL_NONE)
 			continue;
-		info->workers++;
-		info->slots += worker->slots;
-		info->free_slots += free > 0 ? (int)(free / UNIT) : 0;
+		workers++;
+		slots += worker->slots;
+		free_slots += worker->place.load.free > 0 ? worker->place.load.free / UNIT : 0;
 	}
-}
-
-/* Why the first task does not start: that may be in the inbox still. */
-static const char *
-queue_reason(const struct tree *tree, const struct queue_seen *seen)
-{
-	const enum reason reason = seen->next ? seen->reason : !seen->inbox ? REASON_NONE : waiting_in_inbox(tree);
-
-	return reason == REASON_READY ? NULL : reason_word(reason);
+	put_int(item, "workers", workers);
+	put_int(item, "slots", slots);
+	put_int(item, "free_slots", free_slots);
+	put_int(item, "done", done);
+	put_int(item, "failed", failed);
 }
 
 static void
-deliver_queue(const struct query *query, const struct queue_seen *seen)
+add_pause(json_t *item, const struct tree *tree, const struct queue *queue, const struct snapshot_queue *record)
 {
-	const struct tree *tree = tree_snapshot_tree(query->look);
-	const struct queue *queue = seen->queue;
-	const struct rec_queue *conf = &seen->record->conf;
-	struct zkq_queue_info info = { .name = queue->name,
-		.results = seen->results,
-		.dead = seen->dead,
-		.inbox = seen->inbox,
-		.waiting = seen->live - seen->running - seen->held,
-		.running = seen->running,
-		.held = seen->held,
-		.blocked = seen->blocked,
-		.delayed = seen->delayed,
-		.deleting = conf->deleting,
-		.oldest_ms = -1,
-		.json = seen->record->json,
-		.weight = queue->round.weight,
-		.limit = queue->round.limit,
-		.policy = policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT),
-		.reason = queue_reason(tree, seen),
-		.unreadable = unreadable_part(tree, queue) };
-
-	if (queue->paused) {
-		const bool ends = queue->pause_end_ms != NEVER;
-
-		info.paused = 1;
-		info.paused_by = conf->paused_by;
-		info.paused_reason = conf->paused_reason;
-		info.paused_until_ms = ends ? queue_pause_end(conf, seen->record->mtime_ms) : 0;
-		info.paused_left_ms = ends ? queue->pause_end_ms - tree->now_ms : -1;
-	}
-	if (seen->oldest_ctime_ms)
-		info.oldest_ms = clock_age(tree, seen->oldest_ctime_ms);
-	count_workers(tree, queue, &info);
-	query->queues->callback(query->context, &info);
-}
-
-int
-queue_deliver_all(struct query *query)
-{
-	for (int i = 0; i < query->queues->count; i++)
-		deliver_queue(query, &query->queues->list[i]);
-	query->total = query->queues->count;
-	return ZKQ_OK;
-}
-
-struct queues_query {
-	struct query query;
-	struct tree_snapshot look;
-	struct queues queues;
-};
-
-int
-zkq_queues(struct zkq *handle, zkq_queue_fn *callback, zkq_done_fn *done, void *context)
-{
-	static query_step_fn *const steps[] = { SNAPSHOT_STEPS, QUEUE_STEPS, NULL };
-
-	if (!callback)
-		return ZKQ_EINVAL;
-	struct queues_query *of = query_new(sizeof *of, handle, steps, context);
-	if (!of)
-		return ZKQ_ENOMEM;
-	of->query.look = &of->look;
-	of->query.free = tree_snapshot_free_query;
-	of->query.queues = &of->queues;
-	of->queues = (struct queues){ .only = "", .callback = callback };
-	query_begin(&of->query, done);
-	return ZKQ_OK;
-}
-
-int
-zkq_queues_sync(struct zkq *handle, int timeout_ms, zkq_queue_fn *callback, void *context)
-{
-	return loop_query(handle, zkq_queues(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
-}
-
-/* ---- changes ---- */
-
-/* Returns the text of the configuration with the change, or NULL. */
-typedef const char *change_fn(struct arena *arena, const char *text, const void *change, const char *by);
-
-struct queue_change {
-	struct zkq *handle;
-	struct reads reads;
-	struct arena arena;
-	const char *name;
-	const char *json; /* what its record says now */
-	int32_t version;
-	bool tree;
-	enum rc read, written;
-};
-
-static void
-on_change_reply(void *context, const struct zk_reply *reply)
-{
-	struct queue_change *changing = context;
-
-	if (reply->kind == REQ_MULTI) {
-		changing->written = reply->rc;
-	} else if (reply->node.kind == NODE_ROOT) {
-		changing->tree = reply->rc == RC_OK;
-	} else {
-		changing->read = reply->rc;
-		if (reply->rc != RC_OK)
-			return;
-		changing->version = reply->stat.version;
-		changing->json = arena_copy(&changing->arena, reply->record.bytes.data, reply->record.bytes.len);
+	put_string_or_null(item, "paused_by", record->conf.paused_by);
+	put_string_or_null(item, "paused_reason", record->conf.paused_reason);
+	if (queue->pause_end_ms != NEVER) {
+		put_time(item, "paused_until", queue_pause_end(&record->conf, record->mtime_ms));
+		put_ms(item, "paused_left_seconds", queue->pause_end_ms - tree->now_ms);
 	}
 }
 
-/* Reads the configuration, and writes it with the change unless somebody else has written meanwhile. */
-static int
-try_change(struct queue_change *changing, change_fn *change, const void *what, int64_t deadline)
+static json_t *
+describe_queue(const struct tree *tree, const struct queue_summary *counts)
 {
-	struct zkq *handle = changing->handle;
-	struct reads *reads = &changing->reads;
-	const struct node node = node_of_queue(NODE_QUEUE, changing->name);
+	const struct queue *queue = counts->queue;
+	const char *config = counts->record->json;
+	const enum reason reason = !counts->next && counts->inbox ? waiting_in_inbox(tree) : counts->reason;
+	const int64_t oldest_ms = counts->oldest_ctime_ms ? clock_age(tree, counts->oldest_ctime_ms) : -1;
+	json_t *item = json_object();
 
-	plan_exists(&reads->plan, 0, 0, node_plain(NODE_ROOT), false);
-	plan_get(&reads->plan, 0, 0, node, REC_BYTES, false);
-	int error = loop_read(handle, reads, on_change_reply, changing, deadline);
-	if (error != ZKQ_OK)
-		return error;
-	if (changing->read == RC_NONODE)
-		return changing->tree ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
-	if (changing->read != RC_OK)
-		return error_of_rc(changing->read);
-	const char *text = change(&changing->arena, changing->json, what, handle->by);
-	if (!text)
-		return changing->arena.failed ? ZKQ_ENOMEM : ZKQ_EINVAL;
-	struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
-	add_set(&reads->plan, plan_multi(&reads->plan, "configure", 0, 0), node, changing->version, &record);
-	return loop_read(handle, reads, on_change_reply, changing, deadline);
+	put_string(item, "name", queue->name);
+	put_bool(item, "paused", queue->paused);
+	if (queue->paused)
+		add_pause(item, tree, queue, counts->record);
+	if (counts->record->conf.deleting)
+		put_bool(item, "deleting", true);
+	put_string(item, "unreadable", unreadable_part(tree, queue));
+	put_string_or_null(item, "reason", reason == REASON_READY ? NULL : reason_word(reason));
+	put_int(item, "waiting", counts->live - counts->running - counts->held);
+	put_int(item, "held", counts->held);
+	put_int(item, "blocked", counts->blocked);
+	put_int(item, "delayed", counts->delayed);
+	put_int(item, "running", counts->running);
+	put_int(item, "inbox", counts->inbox);
+	put_int(item, "results", counts->results);
+	put_int(item, "dead", counts->dead);
+	add_workers(item, tree, queue);
+	put_int(item, "weight", queue->round.weight);
+	put_int(item, "max_running", queue->round.limit);
+	put_int(item, "max_waiting", counts->record->conf.waiting_max);
+	put_string(item, "policy",
+	    policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT));
+	if (oldest_ms >= 0)
+		put_ms(item, "oldest_seconds", oldest_ms);
+	if (config && *config)
+		put_json(item, "config", config, strlen(config));
+	return item;
 }
 
 static int
-change_sync(struct zkq *handle, const char *name, change_fn *change, const void *what, int timeout_ms)
+compare_queues(const void *a, const void *b)
 {
-	struct queue_change changing = { .handle = handle, .name = name };
-	int64_t deadline = loop_deadline(timeout_ms);
-	int error;
+	return strcmp(((const struct queue_summary *)a)->queue->name, ((const struct queue_summary *)b)->queue->name);
+}
 
-	if (handle->inside || !name || !queue_name_ok(name))
-		return ZKQ_EINVAL;
-	do
-		error = try_change(&changing, change, what, deadline);
-	while (error == ZKQ_OK && (changing.written == RC_BADVERSION || changing.written == RC_UNKNOWN));
-	if (error == ZKQ_OK)
-		error = error_of_rc(changing.written);
-	reads_free(&changing.reads);
-	arena_free(&changing.arena);
+int
+describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t **array)
+{
+	static const struct snapshot_queue unreadable;
+	const char *only = get_string(call->request, "queue");
+	const struct tree *tree = tree_snapshot_tree(snapshot);
+	struct queue_list list = { call, snapshot, xcalloc(HASH_COUNT(tree->queues), sizeof *list.items), 0 };
+
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
+		const struct snapshot_queue *record;
+
+		HASH_FIND_STR(snapshot->queues, queue->name, record);
+		if (!record && unreadable_part(tree, queue))
+			record = &unreadable;
+		if (record && !queue->gone && !record->conf.deleted && (!only || strcmp(queue->name, only) == 0))
+			add_queue(&list, queue, record);
+	}
+	observer_evaluate(snapshot->observer, find_reasons, &list);
+	const int error = call_read(call, on_count, &list);
+	qsort(list.items, list.count, sizeof *list.items, compare_queues);
+	*array = json_array();
+	for (size_t i = 0; error == ZKQ_OK && i < list.count; i++)
+		add_value(*array, describe_queue(tree, &list.items[i]));
+	free(list.items);
 	return error;
 }
 
-struct pause {
-	bool paused;
-	int64_t for_ms;
-	const char *reason;
+int
+queue_read_all(struct zkq_call *call, json_t **array)
+{
+	struct tree_snapshot snapshot = { 0 };
+	int error = tree_snapshot_load(call, &snapshot);
+
+	if (error == ZKQ_OK)
+		error = describe_queues(call, &snapshot, array);
+	else
+		*array = json_array();
+	tree_snapshot_free(&snapshot);
+	return error == ZKQ_OK && get_string(call->request, "queue") && !json_array_size(*array) ? ZKQ_ENOQUEUE : error;
+}
+
+static int
+list_queues(struct zkq_call *call, const json_t *request)
+{
+	json_t *queues;
+	const int error = queue_read_all(call, &queues);
+
+	for (size_t i = 0; i < json_array_size(queues); i++)
+		call_emit(call, json_incref(json_array_get(queues, i)));
+	json_decref(queues);
+	return error;
+}
+
+const struct method method_queue_list = {
+	.name = "queue.list",
+	.params =
+	    (const struct param[]){
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = list_queues,
+	.reads = true,
+	.items = true,
 };
-
-static const char *
-change_pause(struct arena *arena, const char *text, const void *change, const char *by)
-{
-	const struct pause *pause = change;
-
-	return queue_text_paused(arena, text, pause->paused, pause->for_ms, by, pause->reason, link_wall_ms());
-}
-
-int
-zkq_queue_pause_sync(struct zkq *handle, const char *name, int paused, int64_t for_ms, const char *reason,
-    int timeout_ms)
-{
-	struct pause pause = { .paused = paused, .for_ms = for_ms, .reason = reason };
-
-	if (error_of_remark(reason) != ZKQ_OK)
-		return ZKQ_EREMARK;
-	return for_ms < 0 ? ZKQ_EINVAL : change_sync(handle, name, change_pause, &pause, timeout_ms);
-}
-
-static const char *
-change_settings(struct arena *arena, const char *text, const void *change, const char *by)
-{
-	return queue_text_set(arena, text, change, by, link_wall_ms());
-}
-
-int
-zkq_queue_set_sync(struct zkq *handle, const char *name, int weight, int64_t limit, const char *policy, int64_t keep_ms,
-    int timeout_ms)
-{
-	struct rec_queue settings = { .weight = weight, .limit = limit, .retain_age_ms = keep_ms };
-
-	if (keep_ms < 0 || weight < 0 || weight > WEIGHT_MAX || limit < -1 || !policy_parse(policy, &settings.policy))
-		return ZKQ_EINVAL;
-	return change_sync(handle, name, change_settings, &settings, timeout_ms);
-}

@@ -1,119 +1,157 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.c: lists workers and dispatchers.
+ * worker.c: lists workers and dispatchers, and drains workers. A drain is the znode R/drain/<worker>, which the worker
+ * watches.
  */
+#include "config.h"
+
+#include "lib/cluster/worker.h"
+
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/cluster/worker.h"
-#include "lib/handle/loop.h"
-#include "lib/handle/snapshot.h"
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
+#include "lib/cluster/setting.h"
 
-static const char *
-worker_join(struct arena *arena, const char *const *list, int count)
+#define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
+#define DRAIN_POLL_MS 500
+
+/* Adds the words of a text, which may be NULL, as an array. */
+static void
+put_words(json_t *object, const char *key, const char *text)
 {
-	const char *text = arena_string(arena, "");
+	json_t *words = put_value(object, key, json_array());
+	char *copy = xstrdup(text), *rest = copy;
 
-	for (int i = 0; text && i < count; i++)
-		text = arena_printf(arena, "%s%s%s", text, i ? "," : "", list[i]);
-	return text;
+	while (rest && *rest)
+		add_string(words, strsep(&rest, " "));
+	free(copy);
 }
 
-static const char *
-labels_text(struct arena *arena, const struct labels *labels)
+/* ---- workers ---- */
+
+static json_t *
+describe_drain(const struct rec_drain *drain, int64_t since_ms)
 {
-	const char *text = NULL;
+	json_t *object = json_object();
 
-	for (int i = 0; i < labels->count; i++) {
-		const struct label *label = &labels->list[i];
-
-		text = arena_printf(arena, "%s%s%s%s%s", text ? text : "", text ? "," : "", label->name,
-		    label->value[0] ? "=" : "", label->value);
-	}
-	return text;
+	put_string(object, "mode", drain_mode_word(drain->mode));
+	put_string(object, "then", drain->leave ? "exit" : "stay");
+	if (drain->deadline_ms)
+		put_ms(object, "deadline_seconds", drain->deadline_ms);
+	put_string(object, "by", drain->by);
+	put_string(object, "reason", drain->reason);
+	put_time(object, "since", since_ms);
+	return object;
 }
 
 static void
-deliver_resources(struct arena *arena, const struct amounts *all, const struct amounts *taken,
-    struct zkq_worker_info *info)
-{
-	struct zkq_resource *list = arena_alloc(arena, (size_t)(all->count + 1) * sizeof *list);
-
-	for (int i = 0; list && i < all->count; i++) {
-		const struct amount *one = &all->list[i];
-		double unit = strcmp(one->name, MEMORY) == 0 ? 1 : UNIT;
-
-		list[i] = (struct zkq_resource){ .name = one->name,
-			.all = (double)one->amount / unit,
-			.free = (double)(one->amount - amount_of(taken, one->name)) / unit };
-	}
-	info->resources = list;
-	info->resource_count = list ? all->count : 0;
-}
-
-static void
-deliver_report(const struct tree_snapshot *look, const struct snapshot_report *seen, struct zkq_worker_info *info)
+add_report(json_t *item, const struct tree *tree, const struct snapshot_report *seen)
 {
 	const struct rec_report *report = &seen->report;
+	const int64_t age_ms = clock_age(tree, seen->mtime_ms);
 
-	for (int i = 0; i < report->streak_count && !info->failing; i++)
+	for (int i = report->streak_count - 1; i >= 0; i--)
 		if (report->streaks[i].failed >= streak_limit(report->streaks[i].worst))
-			info->failing = report->streaks[i].queue;
-	info->keys = report->keys;
-	info->running = report->in_use;
-	info->lost_after_ms = report->lost_after_ms;
-	info->load1 = report->load1;
-	info->mem_total_bytes = report->mem_total_bytes;
-	info->mem_free_bytes = report->mem_free_bytes;
-	info->disk_free_bytes = report->disk_free_bytes;
-	info->reported_ms = clock_age(tree_snapshot_tree(look), seen->mtime_ms);
+			put_string(item, "failing", report->streaks[i].queue);
+	put_string(item, "host", report->process.host);
+	put_words(item, "keys", report->keys);
+	if (report->load1 >= 0)
+		put_real(item, "load1", report->load1);
+	if (report->mem_total_bytes) {
+		put_int(item, "mem_total_bytes", (int64_t)report->mem_total_bytes);
+		put_int(item, "mem_free_bytes", (int64_t)report->mem_free_bytes);
+	}
+	if (report->disk_free_bytes)
+		put_int(item, "disk_free_bytes", (int64_t)report->disk_free_bytes);
+	if (age_ms >= 0)
+		put_ms(item, "reported_seconds", age_ms);
+	if (report->lost_after_ms > 0)
+		put_ms(item, "lost_after_seconds", report->lost_after_ms);
 }
 
 static void
-deliver_record(struct arena *arena, const struct snapshot_record *seen, const struct worker *worker,
-    struct zkq_worker_info *info)
+add_resources(json_t *item, const struct amounts *all, const struct amounts *taken)
+{
+	json_t *resources = put_value(item, "resources", json_object());
+
+	for (int i = 0; i < all->count; i++) {
+		const struct amount *amount = &all->list[i];
+		const double unit = strcmp(amount->name, MEMORY) == 0 ? 1 : UNIT;
+		json_t *resource = put_value(resources, amount->name, json_object());
+
+		put_real(resource, "all", (double)amount->amount / unit);
+		put_real(resource, "free", (double)(amount->amount - amount_of(taken, amount->name)) / unit);
+	}
+}
+
+/* The record lists the users in the order of the queues, separated by commas. */
+static void
+add_queues(json_t *item, const struct rec_worker *record)
+{
+	json_t *queues = put_value(item, "queues", json_array());
+	json_t *users = put_value(item, "users", json_object());
+	char *copy = xstrdup(record->users), *rest = copy;
+
+	for (int i = 0; i < record->queue_count; i++) {
+		const char *user = strsep(&rest, ",");
+
+		add_string(queues, record->queues[i]);
+		put_string(users, record->queues[i], user && *user ? user : NULL);
+	}
+	free(copy);
+}
+
+static void
+add_record(json_t *item, const struct snapshot_record *seen, const struct worker *worker)
 {
 	const struct rec_worker *record = &seen->record;
 
-	info->version = record->version;
-	info->unserved = record->unserved;
-	info->unenforced = record->unenforced;
-	info->users = record->users;
-	info->log = record->log;
-	info->queues = worker_join(arena, record->queues, record->queue_count);
-	info->json = seen->json;
-	info->since_ms = seen->ctime_ms;
-	info->labels = labels_text(arena, &record->labels);
-	deliver_resources(arena, &record->resources, &worker->place.taken, info);
+	put_string(item, "host", record->process.host);
+	put_string(item, "version", record->version);
+	put_string(item, "log", record->log);
+	put_time(item, "since", seen->ctime_ms);
+	put_string(item, "unserved", record->unserved);
+	put_string(item, "unenforced", record->unenforced);
+	add_queues(item, record);
+	json_t *labels = put_value(item, "labels", json_object());
+	for (int i = 0; i < record->labels.count; i++)
+		put_string(labels, record->labels.list[i].name, record->labels.list[i].value);
+	add_resources(item, &record->resources, &worker->place.taken);
+	if (seen->drain.at_wall_ms)
+		put_value(item, "drain", describe_drain(&seen->drain, seen->drain.at_wall_ms));
 }
 
-static int
-deliver_worker(struct query *query, const struct worker *worker, zkq_worker_fn *callback)
+static json_t *
+describe_worker(const struct tree_snapshot *snapshot, const struct worker *worker)
 {
-	struct tree_snapshot *look = query->look;
-	const struct snapshot_report *report = tree_snapshot_report(look, worker);
-	const struct snapshot_record *record = tree_snapshot_record(look, worker);
+	const struct snapshot_report *report = tree_snapshot_report(snapshot, worker);
+	const struct snapshot_record *record = tree_snapshot_record(snapshot, worker);
 	const struct policy_worker *load = &worker->place.load;
-	struct zkq_worker_info info = {
-		.name = worker->name, .claims = (int)worker->unresolved, .load1 = -1, .reported_ms = -1
-	};
+	const char *unfit = record ? tree_snapshot_unhealthy(snapshot, worker) : NULL;
+	const char *state = unfit ? "degraded" : "up";
+	json_t *item = json_object();
 
-	if (!record && !worker->unresolved)
-		return 0; /* an earlier life that has left nothing; the leader removes its folder */
-	info.unfit = record ? tree_snapshot_unhealthy(look, worker) : NULL;
-	info.state = !record ? "lost" : worker->draining ? "draining" : info.unfit ? "degraded" : "up";
+	if (!record || worker->draining)
+		state = record ? "draining" : "lost";
+	/* The worker has restarted, but is still responsible for the tasks of this incarnation. */
 	if (!record && worker->live == LIVE_THERE && worker->draining)
-		/* it has started again, but still answers for its tasks */
-		info.unfit = "processes of its earlier life do not die";
-	info.host = record && !record->bad ? record->record.process.host : report ? report->report.process.host : NULL;
-	info.slots = record && !record->bad ? record->record.slots : worker->slots;
-	info.slots_used = (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT;
+		unfit = "processes of its earlier life do not die";
+	put_string(item, "name", worker->name);
+	put_string(item, "state", state);
+	put_string(item, "unfit", unfit);
+	put_int(item, "slots", record && !record->bad ? record->record.slots : worker->slots);
+	put_real(item, "slots_used", (double)(load->free > 0 ? load->slots - load->free : load->slots) / UNIT);
+	put_int(item, "running", report ? report->report.in_use : 0);
+	put_int(item, "claims", (int64_t)worker->unresolved);
 	if (report)
-		deliver_report(look, report, &info);
+		add_report(item, tree_snapshot_tree(snapshot), report);
 	if (record)
-		deliver_record(&look->arena, record, worker, &info);
-	callback(query->context, &info);
-	return 1;
+		add_record(item, record, worker);
+	return item;
 }
 
 static int
@@ -122,195 +160,371 @@ compare_workers(const void *a, const void *b)
 	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
 }
 
-int
-worker_deliver_all(struct query *query, zkq_worker_fn *callback)
+json_t *
+describe_workers(const struct tree_snapshot *snapshot)
 {
-	struct tree_snapshot *look = query->look;
-	const struct worker *all = tree_snapshot_tree(look)->workers;
-	const struct worker **sorted = arena_alloc(&look->arena, (HASH_COUNT(all) + 1) * sizeof *sorted);
+	const struct worker *all = tree_snapshot_tree(snapshot)->workers;
+	const struct worker **sorted = xcalloc(HASH_COUNT(all), sizeof *sorted);
+	json_t *array = json_array();
 	size_t count = 0;
 
-	if (!sorted)
-		return ZKQ_ENOMEM;
+	/* The leader removes an incarnation that has neither a session nor claims. */
 	for (const struct worker *worker = all; worker; worker = worker->hh.next)
-		sorted[count++] = worker;
-	if (count)
-		qsort(sorted, count, sizeof *sorted, compare_workers);
+		if (worker->unresolved || tree_snapshot_record(snapshot, worker))
+			sorted[count++] = worker;
+	qsort(sorted, count, sizeof *sorted, compare_workers);
 	for (size_t i = 0; i < count; i++)
-		query->total += deliver_worker(query, sorted[i], callback);
-	return look->arena.failed ? ZKQ_ENOMEM : ZKQ_OK;
-}
-
-struct workers {
-	struct query query;
-	struct tree_snapshot look;
-	zkq_worker_fn *callback;
-};
-
-static int
-deliver_workers(struct query *query)
-{
-	return worker_deliver_all(query, ((struct workers *)query)->callback);
+		add_value(array, describe_worker(snapshot, sorted[i]));
+	free(sorted);
+	return array;
 }
 
 int
-zkq_workers(struct zkq *handle, zkq_worker_fn *callback, zkq_done_fn *done, void *context)
+worker_read_all(struct zkq_call *call, json_t **array)
 {
-	static query_step_fn *const steps[] = { SNAPSHOT_STEPS, deliver_workers, NULL };
+	struct tree_snapshot snapshot = { .conf.no_queues = true };
+	const int error = tree_snapshot_load(call, &snapshot);
 
-	if (!callback)
-		return ZKQ_EINVAL;
-	struct workers *workers = query_new(sizeof *workers, handle, steps, context);
-	if (!workers)
-		return ZKQ_ENOMEM;
-	workers->look.conf.no_queues = true;
-	workers->query.look = &workers->look;
-	workers->query.free = tree_snapshot_free_query;
-	workers->callback = callback;
-	query_begin(&workers->query, done);
+	*array = error == ZKQ_OK ? describe_workers(&snapshot) : json_array();
+	tree_snapshot_free(&snapshot);
+	return error;
+}
+
+struct listing {
+	struct zkq_call *call;
+	json_t *items;
+	enum rc rc; /* of the request for the children */
+};
+
+static void
+on_drain(void *context, const struct zk_reply *reply)
+{
+	struct listing *workers = context;
+	bool listed = false;
+
+	if (reply->kind == REQ_LIST)
+		workers->rc = reply->rc;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_DRAIN_WORKER)
+			plan_get(&workers->call->plan, 0, 0, reply->children[i], REC_DRAIN, false);
+	if (reply->rc != RC_OK || reply->kind != REQ_GET)
+		return;
+	json_t *drain =
+	    describe_drain(reply->bad ? &(struct rec_drain){ 0 } : &reply->record.drain, reply->stat.mtime_ms);
+	for (size_t i = 0; i < json_array_size(workers->items); i++) {
+		json_t *worker = json_array_get(workers->items, i);
+
+		if (has_string(worker, "name", reply->node.worker)) {
+			put_value(worker, "drain", json_incref(drain));
+			listed = true;
+		}
+	}
+	if (!listed)
+		add_value(workers->items,
+		    json_pack("{ss ss sO}", "name", reply->node.worker, "state", "absent", "drain", drain));
+	json_decref(drain);
+}
+
+/* Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. */
+static int
+read_workers_and_drains(struct zkq_call *call, json_t **array)
+{
+	int error = worker_read_all(call, array);
+	struct listing workers = { .call = call, .items = *array };
+
+	if (error != ZKQ_OK)
+		return error;
+	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
+	error = call_read(call, on_drain, &workers);
+	return error != ZKQ_OK || workers.rc == RC_NONODE ? error : error_of_rc(workers.rc);
+}
+
+/* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
+static int
+require_worker(struct zkq_call *call, const json_t *workers, const char *name)
+{
+	struct nearest nearest = { .wanted = name };
+
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		if (has_string(json_array_get(workers, i), "name", name))
+			return ZKQ_OK;
+		nearest_consider(&nearest, get_string(json_array_get(workers, i), "name"));
+	}
+	if (nearest.name[0])
+		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+	else
+		put_string(call->error, "hint", "see 'zkq worker list'");
+	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);
+}
+
+static int
+list_workers(struct zkq_call *call, const json_t *request)
+{
+	const char *name = get_string(request, "worker");
+	json_t *workers;
+	int error = read_workers_and_drains(call, &workers);
+
+	if (error == ZKQ_OK && name)
+		error = require_worker(call, workers, name);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(workers); i++)
+		if (!name || has_string(json_array_get(workers, i), "name", name))
+			call_emit(call, json_incref(json_array_get(workers, i)));
+	json_decref(workers);
+	return error;
+}
+
+/* ---- draining ---- */
+
+static bool
+has_session(const json_t *worker)
+{
+	return !has_string(worker, "state", "lost") && !has_string(worker, "state", "absent");
+}
+
+/* Stores the drain of one worker, or removes it if record is NULL, and emits the item. */
+static int
+store_drain(struct zkq_call *call, const json_t *workers, const char *name, const struct record *record)
+{
+	const int error = setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record);
+	bool registered = false;
+
+	if (error != ZKQ_OK && error != ZKQ_ENOENT)
+		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
+	for (size_t i = 0; i < json_array_size(workers); i++)
+		registered |=
+		    has_string(json_array_get(workers, i), "name", name) && has_session(json_array_get(workers, i));
+	json_t *item = json_pack("{ss sb sb}", "name", name, "drained", record != NULL, "registered", registered);
+	if (error == ZKQ_ENOENT)
+		put_value(item, "error",
+		    json_pack("{ss ss sb}", "code", "NotDrained", "message", "is not drained", "retry_safe", true));
+	call_emit(call, item);
 	return ZKQ_OK;
 }
 
-int
-zkq_workers_sync(struct zkq *handle, int timeout_ms, zkq_worker_fn *callback, void *context)
+/* Applies a drain, or NULL to resume, to the workers of the request. */
+static int
+store_drains(struct zkq_call *call, const struct record *record)
 {
-	return loop_query(handle, zkq_workers(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
+	const json_t *names = json_object_get(call->request, "workers");
+	json_t *workers;
+
+	if (json_array_size(names) == 0)
+		return call_fail(call, ZKQ_EREQUEST, "the name of a worker is missing");
+	int error = read_workers_and_drains(call, &workers);
+	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
+	const bool must_exist = record && !get_bool(call->request, "absent");
+	for (size_t i = 0; error == ZKQ_OK && must_exist && i < json_array_size(names); i++)
+		error = require_worker(call, workers, json_string_value(json_array_get(names, i)));
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
+		error = store_drain(call, workers, json_string_value(json_array_get(names, i)), record);
+	json_decref(workers);
+	return error;
+}
+
+/* Returns the names, separated by commas, of the requested workers that have not finished draining, or NULL. */
+static char *
+find_unfinished(const json_t *request, const json_t *workers)
+{
+	const json_t *names = json_object_get(request, "workers");
+	char *list = NULL;
+
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+		bool busy = false;
+
+		for (size_t k = 0; k < json_array_size(workers); k++) {
+			const json_t *worker = json_array_get(workers, k);
+			/* A worker can get tasks until it has reported that it drains. */
+			const bool stopped =
+			    has_string(worker, "state", "draining") && !has_string(request, "then", "exit");
+
+			if (has_string(worker, "name", name))
+				busy |= get_int(worker, "claims", 0) > 0 || (has_session(worker) && !stopped);
+		}
+		if (busy) {
+			char *longer = list ? xasprintf("%s, %s", list, name) : xstrdup(name);
+
+			free(list);
+			list = longer;
+		}
+	}
+	return list;
+}
+
+static int
+wait_until_drained(struct zkq_call *call)
+{
+	int error = ZKQ_OK;
+
+	call_set_timeout(call, get_ms(call->request, "timeout_seconds", -1));
+	while (error == ZKQ_OK) {
+		json_t *workers;
+
+		error = worker_read_all(call, &workers);
+		char *unfinished = find_unfinished(call->request, workers);
+		json_decref(workers);
+		if (!unfinished)
+			break;
+		call_fail(call, ZKQ_ETIMEOUT, "%s: has not finished in time; the drain continues", unfinished);
+		free(unfinished);
+		error = call_sleep(call, DRAIN_POLL_MS);
+	}
+	if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+		return ZKQ_ETIMEOUT;
+	json_object_clear(call->error);
+	return error;
+}
+
+static int
+drain_workers(struct zkq_call *call, const json_t *request)
+{
+	struct record record = { .kind = REC_DRAIN,
+		.drain = { .deadline_ms = get_ms(request, "deadline_seconds", 0),
+		    .leave = has_string(request, "then", "exit"),
+		    .reason = get_string(request, "reason"),
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
+
+	drain_mode_parse(get_string(request, "mode"), &record.drain.mode);
+	const int error = store_drains(call, &record);
+	return error == ZKQ_OK && get_bool(request, "wait") ? wait_until_drained(call) : error;
+}
+
+static int
+resume_workers(struct zkq_call *call, const json_t *request)
+{
+	return store_drains(call, NULL);
 }
 
 /* ---- dispatchers ---- */
 
-struct candidate {
-	const char *name; /* of the znode */
-	unsigned long seq;
-	struct rec_candidate record;
-	int64_t ctime_ms;
-	bool there;
-};
+static unsigned long
+sequence_of(const struct node *candidate)
+{
+	const char *digits = candidate->kind == NODE_CANDIDATE ? strrchr(candidate->text, '_') : NULL;
 
-struct candidates {
-	struct query query;
-	zkq_dispatcher_fn *callback;
-	struct candidate *list;
-	int count;
-	bool tree, denied;
-};
+	return digits ? strtoul(digits + 1, NULL, 10) : ULONG_MAX;
+}
 
 static int
 compare_candidates(const void *a, const void *b)
 {
-	const struct candidate *one = a, *other = b;
-
-	return one->seq < other->seq ? -1 : one->seq > other->seq;
+	return (sequence_of(a) > sequence_of(b)) - (sequence_of(a) < sequence_of(b));
 }
 
-static void
-on_candidates(void *context, const struct zk_reply *reply)
+static json_t *
+describe_candidate(const struct zk_reply *reply)
 {
-	struct candidates *all = context;
+	const struct rec_candidate record = reply->bad ? (struct rec_candidate){ 0 } : reply->record.candidate;
+	json_t *item = json_object();
 
-	if (reply->rc == RC_NOAUTH)
-		all->denied = true;
-	if (reply->rc != RC_OK)
-		return;
-	all->tree = true;
-	all->list = arena_alloc(&all->query.arena, (size_t)(reply->child_count + 1) * sizeof *all->list);
-	for (int i = 0; all->list && i < reply->child_count; i++) {
-		const char *name = reply->children[i].text;
-		const char *digits = name ? strrchr(name, '_') : NULL;
-
-		if (reply->children[i].kind != NODE_CANDIDATE || !digits)
-			continue;
-		all->list[all->count].name = arena_string(&all->query.arena, name);
-		all->list[all->count++].seq = strtoul(digits + 1, NULL, 10);
-	}
-	if (all->count)
-		qsort(all->list, (size_t)all->count, sizeof *all->list, compare_candidates);
+	put_string(item, "name", record.name ? record.name : reply->node.text);
+	put_bool(item, "leads", false);
+	put_string(item, "host", record.host);
+	put_string(item, "http", record.http);
+	put_time(item, "since", reply->stat.ctime_ms);
+	put_words(item, "keys", record.keys);
+	for (int i = record.known_count - 1; i >= 0; i--)
+		if (record.known[i].as == KNOWN_UNREADABLE)
+			put_string(item, "unreadable", record.known[i].text);
+	return item;
 }
 
+/* Until all replies are in, items has a null for each candidate, in the order of the election. */
 static void
 on_candidate(void *context, const struct zk_reply *reply)
 {
-	struct candidates *all = context;
-	struct candidate *candidate = &all->list[reply->arg];
-	struct record record;
-	const char *why;
+	struct listing *dispatchers = context;
 
-	if (reply->rc != RC_OK)
+	if (reply->kind == REQ_LIST)
+		dispatchers->rc = reply->rc;
+	if (reply->rc == RC_OK && reply->kind == REQ_GET)
+		json_array_set_new(dispatchers->items, reply->arg, describe_candidate(reply));
+	if (reply->rc != RC_OK || reply->child_count == 0)
 		return;
-	candidate->there = true;
-	candidate->ctime_ms = reply->stat.ctime_ms;
-	if (record_decode(&all->query.arena, REC_CANDIDATE, reply->record.bytes.data, reply->record.bytes.len, &record,
-		&why))
-		candidate->record = record.candidate;
-}
-
-static int
-fetch_candidates(struct query *query)
-{
-	plan_list(&query->reads.plan, 0, 0, node_plain(NODE_CANDIDATES), false);
-	query_request(query, on_candidates, query);
-	return ZKQ_OK;
-}
-
-static int
-fetch_each_candidate(struct query *query)
-{
-	const struct candidates *all = (struct candidates *)query;
-
-	if (!all->tree)
-		return all->denied ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
-	for (int i = 0; i < all->count; i++)
-		plan_get(&query->reads.plan, 0, (uint64_t)i, node_of_text(NODE_CANDIDATE, "", 0, all->list[i].name),
-		    REC_BYTES, false);
-	query_request(query, on_candidate, query);
-	return ZKQ_OK;
-}
-
-static int
-deliver_candidates(struct query *query)
-{
-	const struct candidates *all = (struct candidates *)query;
-
-	if (all->query.arena.failed)
-		return ZKQ_ENOMEM;
-	for (int i = 0; i < all->count; i++) {
-		const struct candidate *candidate = &all->list[i];
-
-		if (!candidate->there)
-			continue;
-		struct zkq_dispatcher_info info = { .name = candidate->record.name ? candidate->record.name
-										   : candidate->name,
-			.host = candidate->record.host,
-			.http = candidate->record.http,
-			.leads = query->total == 0,
-			.since_ms = candidate->ctime_ms,
-			.keys = candidate->record.keys };
-		for (int k = candidate->record.known_count; k-- > 0;)
-			if (candidate->record.known[k].as == KNOWN_UNREADABLE)
-				info.unreadable = candidate->record.known[k].text;
-		query->total++;
-		all->callback(query->context, &info);
+	const size_t count = (size_t)reply->child_count;
+	struct node *sorted = memcpy(xcalloc(count, sizeof *sorted), reply->children, count * sizeof *sorted);
+	qsort(sorted, count, sizeof *sorted, compare_candidates);
+	for (size_t i = 0; i < count && sequence_of(&sorted[i]) != ULONG_MAX; i++) {
+		plan_get(&dispatchers->call->plan, 0, i, sorted[i], REC_CANDIDATE, false);
+		add_value(dispatchers->items, json_null());
 	}
-	return ZKQ_OK;
+	free(sorted);
 }
 
 int
-zkq_dispatchers(struct zkq *handle, zkq_dispatcher_fn *callback, zkq_done_fn *done, void *context)
+describe_dispatchers(struct zkq_call *call, json_t **array)
 {
-	static query_step_fn *const steps[] = { fetch_candidates, fetch_each_candidate, deliver_candidates, NULL };
+	struct listing dispatchers = { .call = call, .items = json_array() };
 
-	if (!callback)
-		return ZKQ_EINVAL;
-	struct candidates *all = query_new(sizeof *all, handle, steps, context);
-	if (!all)
-		return ZKQ_ENOMEM;
-	all->callback = callback;
-	query_begin(&all->query, done);
-	return ZKQ_OK;
+	plan_list(&call->plan, 0, 0, node_plain(NODE_CANDIDATES), false);
+	const int error = call_read(call, on_candidate, &dispatchers);
+	*array = dispatchers.items;
+	for (size_t i = json_array_size(*array); i-- > 0;)
+		if (error != ZKQ_OK || json_is_null(json_array_get(*array, i)))
+			json_array_remove(*array, i);
+	if (json_array_size(*array))
+		put_bool(json_array_get(*array, 0), "leads", true);
+	if (error != ZKQ_OK || dispatchers.rc == RC_OK)
+		return error;
+	return dispatchers.rc == RC_NOAUTH ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
 }
 
-int
-zkq_dispatchers_sync(struct zkq *handle, int timeout_ms, zkq_dispatcher_fn *callback, void *context)
+static int
+list_dispatchers(struct zkq_call *call, const json_t *request)
 {
-	return loop_query(handle, zkq_dispatchers(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
+	json_t *dispatchers;
+	const int error = describe_dispatchers(call, &dispatchers);
+
+	for (size_t i = 0; i < json_array_size(dispatchers); i++)
+		call_emit(call, json_incref(json_array_get(dispatchers, i)));
+	json_decref(dispatchers);
+	return error;
 }
+
+const struct method method_dispatcher_list = {
+	.name = "dispatcher.list",
+	.run = list_dispatchers,
+	.reads = true,
+	.items = true,
+};
+
+const struct method method_worker_drain = {
+	.name = "worker.drain",
+	.params =
+	    (const struct param[]){
+		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+		{ "mode", PARAM_STRING, .words = "finish requeue kill" },
+		{ "deadline_seconds", PARAM_SECONDS, .min = 1, .max = DEADLINE_MAX_MS },
+		{ "then", PARAM_STRING, .words = "stay exit" },
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ .name = "absent", .type = PARAM_BOOLEAN },
+		{ .name = "wait", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = drain_workers,
+	.items = true,
+};
+
+const struct method method_worker_list = {
+	.name = "worker.list",
+	.params =
+	    (const struct param[]){
+		{ "worker", PARAM_STRING, .check = check_worker_name },
+		{ 0 },
+	    },
+	.run = list_workers,
+	.reads = true,
+	.items = true,
+};
+
+const struct method method_worker_resume = {
+	.name = "worker.resume",
+	.params =
+	    (const struct param[]){
+		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+		{ 0 },
+	    },
+	.run = resume_workers,
+	.items = true,
+};

@@ -1,13 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.h: what a look at the tree tells of workers: for zkq_workers(), and for a list that tells of them, too.
+ * worker.h: the JSON objects for workers and dispatchers, as worker.list and dispatcher.list return them.
  */
 #pragma once
 
-#include "lib/handle/query.h"
+#include "lib/handle/snapshot.h"
 
+/* Returns a new array of the workers that have a session or claims, sorted by name. */
+json_t *describe_workers(const struct tree_snapshot *snapshot);
+/* Like describe_workers(), with a snapshot of its own. *array is always a new array, and is empty after an error. */
+int worker_read_all(struct zkq_call *call, json_t **array);
 /*
- * Calls back for each worker that the look of this query has seen, and adds their number to its total. ZKQ_OK or
- * ZKQ_ENOMEM.
+ * Reads the dispatchers, the leader first. *array is always a new array, and is empty after an error. Returns an error
+ * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.
  */
+int describe_dispatchers(struct zkq_call *call, json_t **array);
+
+/* Obsolete; see worker_old.c. */
 int worker_deliver_all(struct query *query, zkq_worker_fn *callback);

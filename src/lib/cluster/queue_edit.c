@@ -1,0 +1,436 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue_edit.c: creates, configures and deletes queues.
+ */
+#include "config.h"
+
+#include <string.h>
+
+#include "core/placement/policy.h"
+#include "lib/api/method.h"
+#include "lib/cluster/queue.h"
+#include "lib/cluster/worker.h"
+
+#define PAUSE_MAX_MS (366LL * 86400000)
+#define KEEP_MIN_MS 60000
+#define KEEP_MAX_MS (3660LL * 86400000)
+#define RUNNING_MAX 1000000000
+#define DELETE_POLL_MS 100
+/* The wait for a deletion while no dispatcher runs that could carry it out. */
+#define NO_DISPATCHER_WAIT_MS 1000
+
+#define QUEUE_PARAM \
+	{ \
+		"queue", PARAM_STRING, .required = true, .check = check_queue_name \
+	}
+
+/* The znode of a queue. */
+struct config {
+	struct arena *arena;
+	bool tree_exists;
+	enum rc rc;
+	int32_t version;
+	const char *text;
+	size_t len;
+	bool valid;
+	struct rec_queue record; /* zero unless valid */
+};
+
+static void
+on_config(void *context, const struct zk_reply *reply)
+{
+	struct config *config = context;
+	struct record record;
+	const char *why;
+
+	if (reply->node.kind == NODE_ROOT) {
+		config->tree_exists = reply->rc == RC_OK;
+		return;
+	}
+	config->rc = reply->rc;
+	if (reply->rc != RC_OK)
+		return;
+	config->version = reply->stat.version;
+	config->len = reply->record.bytes.len;
+	config->text = arena_copy(config->arena, reply->record.bytes.data, config->len);
+	config->valid = record_decode(config->arena, REC_QUEUE, config->text, config->len, &record, &why);
+	if (config->valid)
+		config->record = record.queue;
+}
+
+/* Returns ZKQ_ENOQUEUE if the queue does not exist. */
+static int
+read_config(struct zkq_call *call, const char *name, struct config *config)
+{
+	*config = (struct config){ .arena = &call->arena };
+	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
+	plan_get(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name), REC_BYTES, false);
+	const int error = call_read(call, on_config, config);
+	if (error == ZKQ_OK && config->rc == RC_NONODE)
+		return config->tree_exists ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
+	return error != ZKQ_OK ? error : error_of_rc(config->rc);
+}
+
+/* ---- creating ---- */
+
+/* What is left of a queue with the same name: one that was deleted, or one that a user has begun to create by hand. */
+struct remains {
+	enum rc retired_rc;
+	int32_t retired_version;
+	uint32_t first_segment;
+	bool has_part[QUEUE_PARTS];
+	bool used; /* it may have had tasks outside its inbox, so completing it could use an id twice */
+};
+
+static void
+on_remains(void *context, const struct zk_reply *reply)
+{
+	struct remains *remains = context;
+	const struct znode_stat *stat = &reply->stat;
+
+	if (reply->node.kind == NODE_RETIRED) {
+		remains->retired_rc = reply->rc;
+		remains->retired_version = stat->version;
+		remains->first_segment = reply->rc == RC_OK && !reply->bad ? reply->record.tail.tail : 0;
+	}
+	if (reply->rc == RC_NONODE)
+		return;
+	remains->used |= reply->node.kind == NODE_TASKS;
+	for (int i = 0; i < QUEUE_PARTS; i++) {
+		if (queue_part(reply->node.queue, i).kind != reply->node.kind)
+			continue;
+		remains->has_part[i] = true;
+		/* The pzxid of a znode that has never had a child is that of its own creation. */
+		if (reply->rc != RC_OK ||
+		    (reply->node.kind != NODE_INBOX && (stat->children || stat->pzxid != stat->czxid)))
+			remains->used = true;
+	}
+}
+
+/* One transaction creates the whole queue, so that no client sees a part of it. */
+static void
+plan_creation(struct plan *plan, const char *name, const struct config *config, const struct remains *remains)
+{
+	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const struct record defaults = { .kind = REC_QUEUE,
+		.queue = { .retain_age_ms = RETAIN_AGE_MS,
+		    .retain_count = RETAIN_COUNT,
+		    .retain_bytes = RETAIN_BYTES,
+		    .waiting_max = WAITING_DEFAULT_MAX } };
+	const struct record tail = { .kind = REC_TAIL, .tail.tail = remains->first_segment };
+	const struct node queue = node_of_queue(NODE_QUEUE, name);
+	struct zk_request *multi = plan_multi(plan, "create-queue", 0, 0);
+
+	if (config->rc == RC_NONODE)
+		add_create(plan, multi, queue, 0, &defaults);
+	else if (config->len == 0)
+		add_set(plan, multi, queue, config->version, &defaults);
+	else
+		add_check(plan, multi, queue, config->version);
+	add_create(plan, multi, node_of_queue(NODE_TASKS, name), 0, &tail);
+	for (int i = 0; i < QUEUE_PARTS; i++)
+		if (!remains->has_part[i])
+			add_create(plan, multi, queue_part(name, i), 0, NULL);
+	for (size_t i = 0; i < sizeof segments / sizeof *segments; i++)
+		add_create(plan, multi, node_of_segment(segments[i], name, remains->first_segment), 0, NULL);
+	if (remains->retired_rc == RC_OK)
+		add_check(plan, multi, node_of_queue(NODE_RETIRED, name), remains->retired_version);
+}
+
+static int
+read_remains(struct zkq_call *call, const char *name, const struct config *config, struct remains *remains)
+{
+	*remains = (struct remains){ .used = config->len && !config->valid };
+	if (config->rc == RC_OK) {
+		plan_sync(&call->plan, 0, 0, node_of_queue(NODE_QUEUE, name));
+		plan_exists(&call->plan, 0, 0, node_of_queue(NODE_TASKS, name), false);
+		for (int i = 0; i < QUEUE_PARTS; i++)
+			plan_exists(&call->plan, 0, 0, queue_part(name, i), false);
+	}
+	plan_get(&call->plan, 0, 0, node_of_queue(NODE_RETIRED, name), REC_TAIL, false);
+	const int error = call_read(call, on_remains, remains);
+	if (error == ZKQ_OK && remains->used)
+		return ZKQ_EEXIST;
+	return error != ZKQ_OK || remains->retired_rc == RC_NONODE ? error : error_of_rc(remains->retired_rc);
+}
+
+int
+queue_create(struct zkq_call *call, const char *name)
+{
+	struct config config;
+	struct remains remains;
+	enum rc rc;
+
+	do {
+		int error = read_config(call, name, &config);
+
+		if (config.record.deleted || config.record.deleting)
+			return ZKQ_EBUSY;
+		if (error == ZKQ_OK || error == ZKQ_ENOQUEUE)
+			error = read_remains(call, name, &config, &remains);
+		if (error != ZKQ_OK)
+			return error;
+		plan_creation(&call->plan, name, &config, &remains);
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+		/* Start over if a record has changed, or if our server did not know the queue yet. */
+	} while (rc == RC_BADVERSION || (rc == RC_NODEEXISTS && config.rc == RC_NONODE));
+	if (rc == RC_NODEEXISTS)
+		return ZKQ_EEXIST;
+	return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
+}
+
+static int
+create_queue(struct zkq_call *call, const json_t *request)
+{
+	const char *name = get_string(request, "queue");
+	const int error = queue_create(call, name);
+
+	put_string(call->reply, "name", name);
+	if (error == ZKQ_EBUSY) {
+		put_string(call->error, "code", "Deleting");
+		return call_fail(call, error, "%s: the queue of this name is still being deleted", name);
+	}
+	return error == ZKQ_EEXIST ? call_fail(call, error, "%s: the queue already exists", name) : error;
+}
+
+/* ---- configuring ---- */
+
+/* Returns the new text of the record, config->text if there is nothing to change, or NULL if it is not an object. */
+typedef const char *edit_fn(struct zkq_call *call, const struct config *config);
+
+/* Edits the record of the requested queue, and adds its "name" to the reply. */
+static int
+edit_config(struct zkq_call *call, edit_fn *edit)
+{
+	const char *name = get_string(call->request, "queue");
+	struct config config;
+	enum rc rc;
+
+	put_string(call->reply, "name", name);
+	do {
+		int error = read_config(call, name, &config);
+		if (error != ZKQ_OK)
+			return error;
+		const char *text = edit(call, &config);
+		if (!text)
+			return call_fail(call, ZKQ_EINVAL, "%s: its record is not a JSON object; see 'zkq admin fsck'",
+			    name);
+		if (text == config.text)
+			return ZKQ_OK;
+		add_set(&call->plan, plan_multi(&call->plan, "configure", 0, 0), node_of_queue(NODE_QUEUE, name),
+		    config.version, &(struct record){ .kind = REC_BYTES, .bytes = { text, strlen(text) } });
+		if ((error = call_result(call, &rc)) != ZKQ_OK)
+			return error;
+	} while (rc == RC_BADVERSION || rc == RC_UNKNOWN);
+	return rc == RC_NONODE ? ZKQ_ENOQUEUE : error_of_rc(rc);
+}
+
+static const char *
+edit_pause(struct zkq_call *call, const struct config *config)
+{
+	return queue_text_paused(&call->arena, config->text, true, get_ms(call->request, "for_seconds", 0),
+	    call->handle->by, get_string(call->request, "reason"), link_wall_ms());
+}
+
+static const char *
+edit_resume(struct zkq_call *call, const struct config *config)
+{
+	return queue_text_paused(&call->arena, config->text, false, 0, call->handle->by, NULL, link_wall_ms());
+}
+
+static int
+pause_queue(struct zkq_call *call, const json_t *request)
+{
+	const int error = edit_config(call, edit_pause);
+
+	put_bool(call->reply, "paused", true);
+	json_object_set(call->reply, "for_seconds", json_object_get(request, "for_seconds"));
+	return error;
+}
+
+static int
+resume_queue(struct zkq_call *call, const json_t *request)
+{
+	const int error = edit_config(call, edit_resume);
+
+	put_bool(call->reply, "paused", false);
+	return error;
+}
+
+static const char *
+edit_settings(struct zkq_call *call, const struct config *config)
+{
+	struct rec_queue settings = { .weight = (int)get_int(call->request, "weight", 0),
+		.limit = get_int(call->request, "max_running", -1),
+		.retain_age_ms = get_ms(call->request, "keep_seconds", 0) };
+
+	policy_parse(get_string(call->request, "policy"), &settings.policy);
+	return queue_text_set(&call->arena, config->text, &settings, call->handle->by, link_wall_ms());
+}
+
+static int
+set_queue(struct zkq_call *call, const json_t *request)
+{
+	static const char *const members[] = { "weight", "max_running", "policy", "keep_seconds" };
+	int given = 0;
+
+	put_string(call->reply, "name", get_string(request, "queue"));
+	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
+		given += json_object_set(call->reply, members[i], json_object_get(request, members[i])) == 0;
+	if (!given)
+		return call_fail(call, ZKQ_EREQUEST,
+		    "nothing to change: set the weight, policy, retention or maximum of running tasks");
+	return edit_config(call, edit_settings);
+}
+
+/* ---- deleting ---- */
+
+static void
+count_schedules(void *context, const struct zk_reply *reply)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		*(json_int_t *)context += reply->children[i].kind == NODE_SCHEDULE;
+}
+
+/* Adds "empty" and "contents" to the reply. Unless the request has "force", refuses a queue that is in use. */
+static int
+check_contents(struct zkq_call *call, const json_t *queue)
+{
+	const char *name = get_string(queue, "name");
+	const json_int_t waiting = get_int(queue, "waiting", 0) + get_int(queue, "held", 0);
+	const json_int_t running = get_int(queue, "running", 0), inbox = get_int(queue, "inbox", 0);
+	const json_int_t results = get_int(queue, "results", 0), dead = get_int(queue, "dead", 0);
+	json_int_t schedules = 0;
+
+	plan_list(&call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, name), false);
+	const int error = call_read(call, count_schedules, &schedules);
+	const bool empty = waiting + running + inbox + results + dead + schedules == 0;
+	put_string(call->reply, "name", name);
+	put_bool(call->reply, "empty", empty);
+	json_t *contents = put_value(call->reply, "contents",
+	    json_pack("{sI sI sI sI sI sI}", "waiting", waiting, "running", running, "inbox", inbox, "results", results,
+		"dead", dead, "schedules", schedules));
+	put_format(contents, "summary",
+	    "%lld waiting, %lld running, %lld in the inbox, %lld result%s, %lld dead letter%s%s", waiting, running,
+	    inbox, results, results == 1 ? "" : "s", dead, dead == 1 ? "" : "s",
+	    schedules ? arena_printf(&call->arena, ", %lld schedule%s", schedules, schedules == 1 ? "" : "s") : "");
+	if (error != ZKQ_OK || get_bool(call->request, "force"))
+		return error;
+	if (get_string(queue, "unreadable"))
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not deleted: you may not read %s", name,
+		    get_string(queue, "unreadable"));
+	const bool is_default = strcmp(name, "default") == 0;
+	if (!is_default && (empty || get_bool(queue, "deleting")))
+		return ZKQ_OK;
+	put_string(call->error, "code", "InUse");
+	if (is_default)
+		return call_fail(call, ZKQ_EBUSY,
+		    "default: not deleted without --force, because tasks without a queue go there");
+	put_format(call->error, "hint", "zkq queue delete --force %s deletes all of that, too", name);
+	return call_fail(call, ZKQ_EBUSY, "%s: not deleted: %s", name, get_string(contents, "summary"));
+}
+
+static const char *
+edit_deleting(struct zkq_call *call, const struct config *config)
+{
+	const bool force = get_bool(call->request, "force");
+
+	if (config->record.deleted || (config->record.deleting && (config->record.delete_force || !force)))
+		return config->text;
+	return queue_text_deleting(&call->arena, config->text, force, call->handle->by, link_wall_ms());
+}
+
+/* Returns ZKQ_ENOQUEUE when the leader has deleted the queue. */
+static int
+wait_for_deletion(struct zkq_call *call)
+{
+	struct config config;
+	json_t *dispatchers;
+	int error = describe_dispatchers(call, &dispatchers);
+
+	put_int(call->reply, "dispatchers", (int64_t)json_array_size(dispatchers));
+	if (json_array_size(dispatchers) == 0 && call->timeout_ms > NO_DISPATCHER_WAIT_MS)
+		call_set_timeout(call, NO_DISPATCHER_WAIT_MS);
+	json_decref(dispatchers);
+	while (error == ZKQ_OK && (error = call_sleep(call, DELETE_POLL_MS)) == ZKQ_OK) {
+		error = read_config(call, get_string(call->request, "queue"), &config);
+		/* A new queue has taken the name. */
+		if (error == ZKQ_OK && config.valid && !config.record.deleting && !config.record.deleted)
+			return ZKQ_ENOQUEUE;
+	}
+	return error;
+}
+
+static int
+delete_queue(struct zkq_call *call, const json_t *request)
+{
+	json_t *queues;
+	int error = queue_read_all(call, &queues);
+
+	if (error == ZKQ_OK)
+		error = check_contents(call, json_array_get(queues, 0));
+	json_decref(queues);
+	put_bool(call->reply, "deleted", false);
+	put_bool(call->reply, "requested", !get_bool(request, "dry_run"));
+	if (error != ZKQ_OK || get_bool(request, "dry_run"))
+		return error;
+	error = edit_config(call, edit_deleting);
+	if (error == ZKQ_OK) {
+		error = wait_for_deletion(call);
+		if (error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE)
+			return ZKQ_OK;
+	}
+	put_bool(call->reply, "deleted", true);
+	return error == ZKQ_ENOQUEUE ? ZKQ_OK : error;
+}
+
+const struct method method_queue_create = {
+	.name = "queue.create",
+	.params = (const struct param[]){ QUEUE_PARAM, { 0 } },
+	.run = create_queue,
+};
+
+const struct method method_queue_delete = {
+	.name = "queue.delete",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ .name = "force", .type = PARAM_BOOLEAN },
+		{ .name = "dry_run", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = delete_queue,
+};
+
+const struct method method_queue_pause = {
+	.name = "queue.pause",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ "for_seconds", PARAM_SECONDS, .min = 1, .max = PAUSE_MAX_MS },
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ 0 },
+	    },
+	.run = pause_queue,
+};
+
+const struct method method_queue_resume = {
+	.name = "queue.resume",
+	.params = (const struct param[]){ QUEUE_PARAM, { 0 } },
+	.run = resume_queue,
+};
+
+const struct method method_queue_set = {
+	.name = "queue.set",
+	.params =
+	    (const struct param[]){
+		QUEUE_PARAM,
+		{ "weight", PARAM_INTEGER, .min = 1, .max = WEIGHT_MAX },
+		{ "max_running", PARAM_INTEGER, .max = RUNNING_MAX },
+		{ "policy", PARAM_STRING, .words = "random round-robin weighted least-loaded nearest hash pack" },
+		{ "keep_seconds", PARAM_SECONDS, .min = KEEP_MIN_MS, .max = KEEP_MAX_MS },
+		{ 0 },
+	    },
+	.run = set_queue,
+};
