@@ -27,6 +27,7 @@ libclient_a_SOURCES = \
 	%D%/cluster/queue_edit.c \
 	%D%/cluster/queue_old.c \
 	%D%/cluster/setting.c %D%/cluster/setting.h \
+	%D%/cluster/watch.c \
 	%D%/cluster/worker.c %D%/cluster/worker.h \
 	%D%/cluster/worker_old.c \
 	%D%/doctor/check_access.c \
@@ -62,21 +63,28 @@ libclient_a_SOURCES = \
 	%D%/task/batch.c \
 	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c %D%/task/explain.h \
+	%D%/task/filter.c %D%/task/filter.h \
 	%D%/task/find.c \
 	%D%/task/get.c %D%/task/get.h \
 	%D%/task/get_old.c \
 	%D%/task/info.c %D%/task/info.h \
 	%D%/task/list.c %D%/task/list.h \
+	%D%/task/list_ended.c \
+	%D%/task/list_live.c \
+	%D%/task/list_old.c %D%/task/list_old.h \
 	%D%/task/list_filter.c \
 	%D%/task/list_results.c \
 	%D%/task/live_task.c %D%/task/live_task.h \
+	%D%/task/overview.c %D%/task/overview.h \
 	%D%/task/position.c %D%/task/position.h \
 	%D%/task/refusal_text.c %D%/task/refusal_text.h \
 	%D%/task/request.c \
+	%D%/task/resolve.c %D%/task/resolve.h \
 	%D%/task/retry.c \
 	%D%/task/retry_key.c %D%/task/retry_key.h \
 	%D%/task/retry_set.c \
 	%D%/task/retry_set.h \
+	%D%/task/select.c %D%/task/select.h \
 	%D%/task/submit.c %D%/task/submit.h \
 	%D%/task/wait.c
 

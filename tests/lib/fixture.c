@@ -93,12 +93,12 @@ make_record(const struct node *node, const struct record *record)
 }
 
 void
-make_queue(const char *queue, const char *conf)
+make_queue(const char *queue, const char *settings)
 {
 	static const char *const firsts[] = { "tasks/0", "retry/0", "done/0", "dead/0" };
 	const struct record nothing = { .kind = REC_NONE };
 
-	make("/zkq/queues/%s", conf, queue);
+	make("/zkq/queues/%s", settings, queue);
 	make("/zkq/queues/%s/tasks", "{\"v\":1,\"tail\":0}", queue);
 	for (int i = 0; i < QUEUE_PARTS; i++) {
 		const struct node part = queue_part(queue, i);
@@ -127,11 +127,11 @@ make_tree(void)
 struct node
 find_task(const char *id_text)
 {
-	struct task_id id;
+	struct task_id parsed;
 	char path[PATH_BUFFER];
 
-	ck_assert(id_parse(id_text, &id));
-	struct node segment = node_of_segment(NODE_SEGMENT, id.queue, id.seg);
+	ck_assert(id_parse(id_text, &parsed));
+	struct node segment = node_of_segment(NODE_SEGMENT, parsed.queue, parsed.seg);
 	path_write("/zkq", &segment, false, path, sizeof path);
 	const struct znode *folder = tree_find(ensemble_tree(ensemble), path);
 	ck_assert_ptr_nonnull(folder);
@@ -139,7 +139,7 @@ find_task(const char *id_text)
 		struct node node;
 
 		name_parse(&segment, child->name, &node);
-		if (node.kind == NODE_TASK && !strcmp(node.task.token, id.token))
+		if (node.kind == NODE_TASK && !strcmp(node.task.token, parsed.token))
 			return node;
 	}
 	ck_abort_msg("no live task %s", id_text);

@@ -70,7 +70,7 @@ extern const char *kept_task;
 void make(const char *format, const char *data, ...) __attribute__((format(printf, 1, 3)));
 enum rc do_op(enum op_kind kind, const char *path, const char *data, int flags);
 void make_record(const struct node *node, const struct record *record);
-void make_queue(const char *queue, const char *conf);
+void make_queue(const char *queue, const char *settings);
 void make_tree(void);
 struct node find_task(const char *id_text);
 void finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead);

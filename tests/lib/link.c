@@ -116,7 +116,7 @@ on_state(void *context, int state, int64_t session, int32_t timeout_ms, bool fre
 }
 
 struct link *
-link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, void *context)
+link_new(const struct zk_conf *settings, const char *root, link_event_fn *on_event, void *context)
 {
 	static const struct client_callbacks callbacks = { on_reply, on_watch, on_state };
 	struct link *link = calloc(1, sizeof *link);
@@ -125,7 +125,7 @@ link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, 
 	link->on_event = on_event;
 	link->context = context;
 	link->fd = eventfd(1, EFD_CLOEXEC);
-	link->client = client_new(ensemble, &callbacks, link, conf->session_timeout_ms);
+	link->client = client_new(ensemble, &callbacks, link, settings->session_timeout_ms);
 	return the_link = link;
 }
 
@@ -236,9 +236,9 @@ zk_refusal(const struct zk *zk)
 }
 
 enum znode_trust
-zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *reply)
+zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *raw)
 {
-	(void)zk, (void)kind, (void)reply;
+	(void)zk, (void)kind, (void)raw;
 	return ZNODE_PROTECTED;
 }
 

@@ -205,8 +205,8 @@ cli_close(void)
 
 /* ---- output ---- */
 
-void
-cli_print_json(const json_t *value)
+static void
+write_json(FILE *out, const json_t *value)
 {
 	/* 15 digits print a rounded decimal such as 0.1 as it was written. */
 	char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15)));
@@ -221,15 +221,54 @@ cli_print_json(const json_t *value)
 		at += size;
 		if (c < 0x7f || terminal_printable(c))
 			continue;
-		fwrite(text + written, 1, at - size - written, stdout);
+		fwrite(text + written, 1, at - size - written, out);
 		written = at;
 		if (c < 0x10000)
-			printf("\\u%04x", c);
+			fprintf(out, "\\u%04x", c);
 		else
-			printf("\\u%04x\\u%04x", 0xd800 + ((c - 0x10000) >> 10), 0xdc00 + ((c - 0x10000) & 0x3ff));
+			fprintf(out, "\\u%04x\\u%04x", 0xd800 + ((c - 0x10000) >> 10),
+			    0xdc00 + ((c - 0x10000) & 0x3ff));
 	}
-	puts(text + written);
+	fputs(text + written, out);
 	free(text);
+}
+
+void
+cli_print_json(const json_t *value)
+{
+	write_json(stdout, value);
+	putchar('\n');
+}
+
+void
+json_stream_add(struct json_stream *stream, const json_t *item)
+{
+	if (stream->out)
+		putc(',', stream->out);
+	else
+		stream->out = xcheck(open_memstream(&stream->text, &stream->size));
+	write_json(stream->out, item);
+}
+
+void
+json_stream_print(struct json_stream *stream, json_t *reply)
+{
+	const char *key;
+	const json_t *value;
+
+	if (stream->out && fclose(stream->out) != 0)
+		out_of_memory();
+	if (reply) {
+		putchar('{');
+		json_object_foreach (reply, key, value) {
+			printf("\"%s\":", key);
+			write_json(stdout, value);
+			putchar(',');
+		}
+		printf("\"items\":[%s]}\n", stream->text ? stream->text : "");
+	}
+	free(stream->text);
+	*stream = (struct json_stream){ 0 };
 }
 
 int

@@ -40,6 +40,16 @@ void cli_close(void);
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const json_t *value);
 
+/* Collects streamed items as text, which needs a tenth of the memory of JSON values. Initialize it with zeros. */
+struct json_stream {
+	FILE *out;
+	char *text;
+	size_t size;
+};
+void json_stream_add(struct json_stream *stream, const json_t *item);
+/* Prints the reply with the items, unless reply is NULL, and frees the stream. */
+void json_stream_print(struct json_stream *stream, json_t *reply);
+
 /* The table for the items of a reply. A column shows the member that has the name of its field. */
 struct item_table {
 	const struct table_column *columns;

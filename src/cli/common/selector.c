@@ -10,10 +10,87 @@
 #include <strings.h>
 
 #include "base/exit_codes.h"
+#include "base/timestamp.h"
+#include "core/util/alloc.h"
 
 #define CHUNK 1000 /* ids asked for at once */
 
 struct choice choice;
+
+bool
+selector_has_filter(void)
+{
+	return choice.queue || choice.name || choice.states || choice.worker || choice.user || choice.since ||
+	    choice.until;
+}
+
+static int
+add_time(json_t *request, const char *option, const char *text)
+{
+	int64_t wall_ms = 0;
+	const char *problem =
+	    text && strcmp(text, "0") != 0 ? timestamp_parse(text, settings.utc, cli_wall(), &wall_ms) : NULL;
+
+	if (problem)
+		return cli_usage("option '--%s': '%s': %s", option, text, problem);
+	/* A time before 1970 must not turn into "no bound". */
+	if (text)
+		put_time(request, option, wall_ms > 0 ? wall_ms : 1);
+	return EXIT_OK;
+}
+
+static int
+add_ids(json_t *request, char **operands)
+{
+	struct ids ids;
+	const int code = cli_ids(operands, cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO, &ids);
+	json_t *array = put_value(request, "ids", json_array());
+
+	for (int i = 0; i < ids.count; i++)
+		add_string(array, ids.items[i]);
+	cli_ids_free(&ids);
+	return code;
+}
+
+int
+selector_request(char **operands, json_t *request)
+{
+	put_string(request, "queue", choice.queue);
+	put_string(request, "name", choice.name);
+	put_string(request, "worker", choice.worker);
+	put_string(request, "submitter", choice.user);
+	if (choice.states) {
+		json_t *states = put_value(request, "states", json_array());
+		char *copy = xstrdup(choice.states);
+
+		for (char *rest = copy; rest;)
+			add_string(states, strsep(&rest, ","));
+		free(copy);
+	}
+	int code = add_time(request, "since", choice.since);
+	if (code == EXIT_OK)
+		code = add_time(request, "until", choice.until);
+	return code == EXIT_OK && operands && operands[0] ? add_ids(request, operands) : code;
+}
+
+int
+selector_missing(void)
+{
+	return cli_usage("an id is missing ('-' reads ids from standard input); or choose tasks with -Q, --name or -s");
+}
+
+int
+selector_report_item(const json_t *item)
+{
+	const json_t *error = json_object_get(item, "error");
+	const char *id = get_string(item, "id");
+
+	if (has_string(error, "code", "NotFound"))
+		cli_message("%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
+	else
+		cli_message("%s: %s", id, get_string(error, "message"));
+	return cli_exit_code(error);
+}
 
 const char *const choice_live[] = { "waiting", "held", "blocked", "delayed", "running", "stopping", NULL };
 const char *const choice_waiting[] = { "waiting", "held", "blocked", "delayed", NULL };

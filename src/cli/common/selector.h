@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cli/common/cli.h"
+#include "cli/common/call.h"
 
 #define SELECTOR_TEXT 256
 #define SELECTOR_STATES 16
@@ -12,31 +12,40 @@
 /* What the options say; NULL = any. */
 extern struct choice {
 	const char *queue, *name, *states;
+	const char *worker, *since, *until;
 	const char *user; /* the submitter, "anna" or "anna@desk3"; results of successful tasks do not record it */
 	/* Set by a command for which it is a success that no task is in the chosen queue or states. */
 	bool may_be_empty;
 	bool skip_retried; /* without ids: leave out ended tasks that a retry has replaced */
 } choice;
 
-/* Rows of the options of a command. */
+/* The options that select tasks, as rows of the table of a command. */
+/* clang-format off */
+#define SELECTOR_ROW(LETTER, NAME, ARGUMENT, MEMBER, HELP) \
+	{ .letter = LETTER, .name = NAME, .argument = ARGUMENT, .kind = OPTION_TEXT, .into = &choice.MEMBER, \
+	    .once = true, .help = HELP }
 #define SELECTOR_ROWS \
-	{ .letter = 'Q', \
-		.name = "queue", \
-		.argument = "NAME", \
-		.kind = OPTION_TEXT, \
-		.into = &choice.queue, \
-		.once = true, \
-		.help = "tasks of this queue" }, \
-	    { .name = "name", \
-		    .argument = "PATTERN", \
-		    .kind = OPTION_TEXT, \
-		    .into = &choice.name, \
-		    .once = true, \
-		    .help = "tasks of this name: 'sim-*'" }, \
-	{ \
-		.letter = 's', .name = "state", .argument = "STATE[,...]", .kind = OPTION_TEXT, \
-		.into = &choice.states, .once = true, .help = "tasks in these states: waiting, running, done, ..." \
-	}
+	SELECTOR_ROW('Q', "queue", "NAME", queue, "tasks of this queue"), \
+	SELECTOR_ROW(0, "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \
+	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ..."), \
+	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that this worker has or had"), \
+	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \
+	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
+	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time")
+/* clang-format on */
+
+/*
+ * Adds the selector to a request: the options, and the operands as "ids". operands is NULL-terminated, or NULL. "last"
+ * stands for the task that was submitted last, and "-" for the ids on standard input. Returns 0, or the exit code after
+ * printing an error.
+ */
+int selector_request(char **operands, json_t *request);
+/* Returns whether one of the options was given. */
+bool selector_has_filter(void);
+/* Prints the usage error for a command line that selects nothing, and returns the exit code. */
+int selector_missing(void);
+/* Prints the message for an item that has the member "error", and returns its exit code. */
+int selector_report_item(const json_t *item);
 
 /* all live states; those of tasks that no worker has; NULL ends them */
 extern const char *const choice_live[], *const choice_waiting[];

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq results: id, name, state, exit, seconds and end of output, as CSV or JSON lines, in the order given; or a table
- * of columns chosen.
+ * zkq results: prints tasks as CSV, as JSON lines, or as a table of chosen columns.
  */
 #include "config.h"
 
@@ -10,200 +9,141 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "base/output.h"
-#include "cli/common/cli.h"
-#include "cli/common/listing.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_info.h"
-
-#define CHUNK 500 /* ids asked for at once */
+#include "cli/common/task_view.h"
+#include "core/util/alloc.h"
 
 static const struct option_row options[] = { SELECTOR_ROWS, { 0 } };
 
-static struct {
-	const struct ids *ids;
-	int first;
-	bool tabled; /* columns are chosen: */
-	struct listing listing;
-	struct task_row rows[CHUNK];
-	char *lines[CHUNK]; /* of ids answered out of order; NULL = none yet */
-	size_t sizes[CHUNK];
-	int code;
-} state;
+struct printer {
+	struct table *table; /* NULL unless columns were chosen */
+	struct zkq_call *call;
+	json_t *reply;
+	int64_t count;
+	int error, code;
+};
 
 static void
-format_csv(FILE *out, const struct zkq_info *info)
+write_text(FILE *out, const json_t *task, const char *key)
 {
-	char number[32];
+	size_t len;
+	char *text = get_bytes(task, key, &len);
 
-	output_csv(out, info->id, strlen(info->id));
+	if (text)
+		output_csv(out, text, len);
 	putc(',', out);
-	if (info->name)
-		output_csv(out, info->name, strlen(info->name));
-	putc(',', out);
-	output_csv(out, info->state, strlen(info->state));
-	putc(',', out);
-	if (info->ended && info->signal > 0)
-		fprintf(out, "%d", EXIT_SIGNAL + info->signal);
-	else if (info->ended && info->exit_code >= 0)
-		fprintf(out, "%d", info->exit_code);
-	putc(',', out);
-	if (info->ended && info->started_ms > 0) {
-		snprintf(number, sizeof number, "%.3f", info->run_seconds);
-		fputs(number, out);
-	}
-	putc(',', out);
-	if (info->ended && info->tail)
-		output_csv(out, info->tail, info->tail_size);
-	fputs(info->orphans_killed ? ",true\n" : ",\n", out);
+	free(text);
 }
 
 static void
-format_json(FILE *out, const char *id, int error, const struct zkq_info *info)
+write_csv(FILE *out, const json_t *task)
 {
-	struct jsonout json;
+	const int64_t signal = get_int(task, "signal", 0), code = get_int(task, "exit", -1);
 
-	jsonout_start(&json, out);
-	jsonout_object(&json, NULL);
-	jsonout_string(&json, "schema", "zkq.result/1");
-	if (error == ZKQ_OK)
-		task_info_json(&json, info);
-	else
-		task_info_json_error(&json, id, error);
-	jsonout_end(&json);
-}
-
-/* Lines stand beside the ids. */
-static void
-format_unknown(FILE *out, const char *id)
-{
-	output_csv(out, id, strlen(id));
-	fputs(",,unknown,,,,\n", out);
+	write_text(out, task, "id");
+	write_text(out, task, "name");
+	write_text(out, task, "state");
+	if (signal > 0 || code >= 0)
+		fprintf(out, "%d", (int)(signal > 0 ? EXIT_SIGNAL + signal : code));
+	putc(',', out);
+	if (task_has_ended(task) && get_string(task, "started"))
+		fprintf(out, "%.3f", get_real(task, "run_seconds"));
+	putc(',', out);
+	write_text(out, task, "tail");
+	fputs(get_bool(task, "orphans_killed") ? "true\n" : "\n", out);
 }
 
 static void
-print_line(const char *line, size_t size)
+print_csv(const json_t *task, bool first)
 {
-	if (!settings.json && isatty(STDOUT_FILENO))
-		terminal_write(stdout, line, size, true);
-	else
-		fwrite(line, 1, size, stdout);
-}
+	static bool terminal;
+	char *line;
+	size_t size;
 
-/* What is known of the index-th id of the chunk, as a line that is printed in its turn. */
-static void
-format_result(int index, const char *id, int error, const struct zkq_info *info)
-{
-	char *line = NULL;
-	size_t size = 0;
-	FILE *out = open_memstream(&line, &size);
-
-	if (!out) {
-		state.code = EXIT_SYSTEM;
+	if (first)
+		terminal = isatty(STDOUT_FILENO);
+	if (!terminal) {
+		write_csv(stdout, task);
 		return;
 	}
+	FILE *out = xcheck(open_memstream(&line, &size));
+	write_csv(out, task);
+	fclose(out);
+	terminal_write(stdout, line, size, true);
+	free(line);
+}
+
+static void
+print_header(const struct printer *printer)
+{
+	if (!printer->table && !settings.json && !settings.no_header)
+		puts("id,name,state,exit,seconds,tail,orphans_killed");
+}
+
+static void
+on_task(void *context, json_t *task)
+{
+	struct printer *printer = context;
+	int code = task_has_ended(task) ? EXIT_OK : EXIT_NO;
+
+	if (printer->count++ == 0)
+		print_header(printer);
+	if (json_object_get(task, "error")) {
+		code = selector_report_item(task);
+		/* Every id gets a line, so that the lines can be pasted beside the ids. */
+		if (!settings.json)
+			put_string(task, "state", "unknown");
+	}
+	printer->code = printer->code ? printer->code : code;
+	put_string(task, "schema", settings.json ? "zkq.result/1" : NULL);
 	if (settings.json)
-		format_json(out, id, error, info);
-	else if (error == ZKQ_OK)
-		format_csv(out, info);
-	else if (error == ZKQ_ENOENT)
-		format_unknown(out, id);
-	if (fclose(out) != 0)
-		state.code = EXIT_SYSTEM;
-	free(state.lines[index]);
-	state.lines[index] = line;
-	state.sizes[index] = size;
+		cli_print_json(task);
+	else if (printer->table)
+		task_add_row(printer->table, task);
+	else
+		print_csv(task, printer->count == 1);
+	if (output_broken())
+		zkq_call_cancel(printer->call);
 }
 
 static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
+on_reply(void *context, int error, json_t *reply)
 {
-	const char *id = state.ids->items[state.first + index];
+	struct printer *printer = context;
 
-	error = cli_id_error(id, error);
-	if (state.tabled && error == ZKQ_OK)
-		task_row_format(&state.rows[index], info);
-	else if (!state.tabled)
-		format_result(index, id, error, info);
-	if (error != ZKQ_OK) {
-		cli_message_id(id, error);
-		state.code = state.code ? state.code : cli_error_exit(error);
-	} else if (!info->ended && state.code == EXIT_OK) {
-		state.code = EXIT_NO;
-	}
-}
-
-static void
-add_chunk(int count)
-{
-	for (int i = 0; i < count; i++) {
-		struct zkq_info unknown = {
-			.id = state.ids->items[state.first + i], .state = "unknown", .priority = -1, .exit_code = -1
-		};
-
-		if (!state.rows[i].cells[0])
-			task_row_format(&state.rows[i], &unknown);
-		task_row_move(&state.rows[i], state.listing.table);
-	}
-}
-
-static void
-print_chunk(int count)
-{
-	for (int i = 0; i < count; i++) {
-		if (state.lines[i])
-			print_line(state.lines[i], state.sizes[i]);
-		free(state.lines[i]);
-		state.lines[i] = NULL;
-	}
+	printer->error = error;
+	printer->reply = json_incref(reply);
 }
 
 static int
-open_tasks(char **operands, struct zkq **handle, struct ids *ids)
+print_results(struct printer *printer, json_t *request)
 {
-	if (choice.queue || choice.name || choice.states || !operands[0])
-		return selector_open(operands, &(struct zkq_list_options){ .ended = 1 }, handle, ids);
-	int code = cli_ids(operands, true, ids); /* also accepts the names of inbox znodes */
-	return code ? code : cli_open_ids(handle, ids);
+	put_string(request, "scope", "all");
+	printer->call = cli_start("task.list", json_incref(request), on_task, on_reply, printer);
+	while (!printer->reply)
+		cli_poll(-1, -1);
+	if (printer->error != ZKQ_OK && !output_broken())
+		return cli_report(printer->reply);
+	if (printer->count == 0)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	return printer->code;
 }
 
 static int
 cmd_results(int argc, char **argv)
 {
-	struct zkq *handle;
-	struct ids ids;
+	struct printer printer = { 0 };
+	json_t *request = json_object();
+	int code = argc > 0 || selector_has_filter() ? selector_request(argv, request) : selector_missing();
 
-	state.tabled = settings.fields && !settings.json;
-	int code = listing_check(info_columns, TASK_INFO_COLUMNS);
-	if (code == 0)
-		code = open_tasks(argv, &handle, &ids);
-	if (code)
-		return code;
-	state.ids = &ids;
-	if (state.tabled)
-		listing_begin(&state.listing, "zkq.result/1", info_columns, TASK_INFO_COLUMNS);
-	else if (!settings.json && !settings.no_header)
-		puts("id,name,state,exit,seconds,tail,orphans_killed");
-	int error = ZKQ_OK;
-	for (; state.first < ids.count && error == ZKQ_OK && !output_broken(); state.first += CHUNK) {
-		int count = ids.count - state.first < CHUNK ? ids.count - state.first : CHUNK;
-
-		/* Each chunk gets the whole time: a long list is no reason to give up. */
-		error = zkq_get_sync(handle, (const char *const *)ids.items + state.first, count,
-		    (int)settings.timeout_ms, on_result, NULL);
-		if (state.tabled)
-			add_chunk(count);
-		else
-			print_chunk(count);
-	}
-	if (state.tabled) {
-		listing_rows(&state.listing, error == ZKQ_OK);
-		listing_end(&state.listing, error == ZKQ_OK);
-	}
-	code = error == ZKQ_OK ? state.code : cli_fail_error(error, NULL, NULL);
-	zkq_close(handle);
-	cli_ids_free(&ids);
+	if (code == EXIT_OK && settings.fields && !settings.json)
+		code = cli_table_new(task_columns, TASK_COLUMNS, &printer.table);
+	if (code == EXIT_OK)
+		code = print_results(&printer, request);
+	cli_table_print(printer.table);
+	json_decref(printer.reply);
+	json_decref(request);
 	return code;
 }
 

@@ -9,52 +9,35 @@
 
 #include "base/exit_codes.h"
 #include "base/output.h"
-#include "cli/common/listing.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_info.h"
+#include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
 
-#define CHUNK 1000               /* ids asked for at once */
-#define FAILED_WITHIN_MS 3600000 /* failures that are shown beside the active tasks: so long ago, */
-#define FAILED_SHOWN 10          /* so many, */
-#define FAILED_LOOKED 5000 /* among so many of the newest results: each is a read; looked for elsewhere: --failed */
-#define SCHEDULES_READ 200 /* more are only counted: each is two reads */
-#define LINES_LEFT 7       /* of a terminal that is redrawn: header, summary, hints */
+/* The lines of a redrawn terminal that are not rows: the header, the summary, hints and some recent failures. */
+#define RESERVED_LINES 7
+#define FAILURE_LINES 5
+#define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
-static const char *worker, *since;
-static bool ended, only_failed;
-static int limit;
-static int64_t since_ms, watch_ms; /* since_ms: of the wall clock, 0 = any time */
+static bool all, only_failed;
+static int count;
+static int64_t watch_ms;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	{ .letter = 'W',
-	    .name = "worker",
-	    .argument = "NAME",
-	    .kind = OPTION_TEXT,
-	    .into = &worker,
-	    .once = true,
-	    .help = "tasks that this worker has or had" },
 	{ .letter = 'a',
 	    .name = "all",
 	    .kind = OPTION_FLAG,
-	    .into = &ended,
+	    .into = &all,
 	    .help = "also ended tasks, as long as results are kept" },
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &only_failed,
 	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
-	{ .name = "since",
-	    .argument = "TIME",
-	    .kind = OPTION_TEXT,
-	    .into = &since,
-	    .once = true,
-	    .help = "also ended since: 1h, yesterday, 08:30, 2026-11-20" },
 	{ .letter = 'n',
-	    .name = "limit",
+	    .name = "count",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
-	    .into = &limit,
+	    .into = &count,
 	    .preset = "50",
 	    .max = 100000000,
 	    .help = "at most N tasks; 0 = no limit" },
@@ -70,504 +53,341 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* The reply about a task that was named by id, formatted while its data was valid. */
-struct named_task {
-	int error;
-	bool selected;
-	char *json;          /* with --json */
-	struct task_row row; /* otherwise */
+static const struct option_hint hints[] = { { "limit", "--count limits the number of rows" }, { 0 } };
+
+/* One list that is being printed. */
+struct view {
+	bool named; /* the user gave ids */
+	struct table *table;
+	struct json_stream stream; /* with --json */
+	int64_t shown, shown_failed, known;
+	int code;
 };
 
-static struct {
-	struct listing listing;
-	int shown, shown_failed, matching;
-	struct zkq_list_counts ended;
-	char leader[96];
-	int dispatchers, workers, draining, lost;
-	int64_t waiting, blocked, delayed, held, running, results, dead, inbox;
-	struct {
-		int count, paused, overdue, read;
-		int64_t next_ms; /* 0 = none */
-		char next[65];   /* whose time that is */
-	} schedules;
-	int code;
-	struct named_task named[CHUNK]; /* of the ids asked for at once */
-	bool named_known;               /* one of the ids is that of a task */
-	bool worker_known;
-	int left, error; /* of the questions asked at once */
-} state;
-
-/* Neither ids nor options that say which tasks: what is active, and what has failed of late. */
+/* Without a condition that would select ended tasks, the list has the live tasks and the recent failures. */
 static bool
-is_unfiltered(void)
+is_overview(void)
 {
-	return !choice.states && !choice.name && !ended && !only_failed && since_ms == 0;
+	return !choice.states && !choice.name && !choice.user && !choice.since && !choice.until && !all && !only_failed;
 }
 
 static bool
-is_selected(const struct zkq_info *info)
+wants_summary(void)
 {
-	if (!selector_matches(info))
-		return false;
-	if (worker && !(info->worker && strcmp(info->worker, worker) == 0))
-		return false;
-	if (only_failed && !task_info_failed(info))
-		return false;
-	if (since_ms > 0 && info->ended && info->ended_ms < since_ms)
-		return false;
-	return true;
+	return !settings.quiet && !settings.no_header;
 }
 
 static void
-add_row(const struct zkq_info *info)
+add_task(void *context, json_t *task)
 {
-	state.shown++;
-	state.shown_failed += task_info_failed(info);
-	if (settings.json) {
-		jsonout_object(&state.listing.json, NULL);
-		task_info_json(&state.listing.json, info);
-		jsonout_end(&state.listing.json);
+	struct view *view = context;
+	const bool unknown = json_object_get(task, "error") != NULL;
+
+	if (unknown) {
+		const int code = selector_report_item(task);
+
+		view->code = view->code ? view->code : code;
 	} else {
-		task_info_row(state.listing.table, info);
+		view->known++;
+		if (only_failed && !task_has_failed(task))
+			return;
+		if (view->named && options_given("count") && count && view->shown >= count)
+			return;
+		view->shown++;
+		view->shown_failed += task_has_failed(task);
 	}
+	if (settings.json)
+		json_stream_add(&view->stream, task);
+	else if (!unknown)
+		task_add_row(view->table, task);
 }
 
-/* ---- named ones ---- */
+/* ---- the summary ---- */
 
-/* Returns the task as a JSON object, which the caller frees. */
-static char *
-format_json(const struct zkq_info *info)
+static const char *
+plural(int64_t number)
 {
-	struct jsonout json;
-	char *text = NULL;
-	size_t size = 0;
-	FILE *out = open_memstream(&text, &size);
-
-	if (out) {
-		jsonout_start(&json, out);
-		jsonout_object(&json, NULL);
-		task_info_json(&json, info);
-		jsonout_end(&json);
-	}
-	if (!out || fclose(out) != 0)
-		exit(cli_fail_error(ZKQ_ENOMEM, NULL, NULL));
-	text[size - 1] = '\0'; /* the newline */
-	return text;
+	return number == 1 ? "" : "s";
 }
 
-/* Answers come in any order and are shown in that of the ids. */
+/* Prints " (1 paused, 2 overdue)", without the parts that are 0. */
 static void
-on_named(void *context, int index, int error, const struct zkq_info *info)
+print_pair(long long first, const char *first_word, long long second, const char *second_word)
 {
-	struct named_task *named = &state.named[index];
-
-	named->error = error;
-	named->selected = error == ZKQ_OK && is_selected(info);
-	if (named->selected && settings.json)
-		named->json = format_json(info);
-	else if (named->selected)
-		task_row_format(&named->row, info);
-}
-
-/* Prints the reply and frees it. */
-static void
-show_named(const char *id, struct named_task *named)
-{
-	int error = cli_id_error(id, named->error);
-
-	if (error == ZKQ_OK) {
-		const bool shown = named->selected && (!options_given("limit") || limit == 0 || state.shown < limit);
-
-		state.named_known = true;
-		state.shown += shown;
-		if (shown && settings.json)
-			jsonout_text(&state.listing.json, NULL, named->json, strlen(named->json));
-		task_row_move(&named->row, shown && !settings.json ? state.listing.table : NULL);
-		free(named->json);
-		named->json = NULL;
-		return;
-	}
-	if (settings.json) {
-		jsonout_object(&state.listing.json, NULL);
-		task_info_json_error(&state.listing.json, id, error);
-		jsonout_end(&state.listing.json);
-	}
-	state.code = state.code ? state.code : cli_error_exit(error);
-	cli_message_id(id, error);
-}
-
-static int
-list_named(struct zkq *handle, const struct ids *ids)
-{
-	int error = ZKQ_OK;
-
-	for (int first = 0; first < ids->count && error == ZKQ_OK; first += CHUNK) {
-		int count = ids->count - first < CHUNK ? ids->count - first : CHUNK;
-
-		for (int i = 0; i < count; i++)
-			state.named[i].error = ZKQ_ECANCELLED;
-		cli_restart(); /* each chunk has its time */
-		error =
-		    zkq_get_sync(handle, (const char *const *)ids->items + first, count, cli_left(), on_named, NULL);
-		for (int i = 0; i < count; i++)
-			show_named(ids->items[first + i], &state.named[i]);
-	}
-	return error;
-}
-
-/* ---- all ---- */
-
-static void
-on_listed(void *context, int index, int error, const struct zkq_info *info)
-{
-	cli_restart(); /* a long list is no reason to give up */
-	if (error == ZKQ_OK && info)
-		add_row(info);
+	if (first && second)
+		printf(" (%lld %s, %lld %s)", first, first_word, second, second_word);
+	else if (first || second)
+		printf(" (%lld %s)", first + second, first ? first_word : second_word);
 }
 
 static void
-on_dispatcher(void *context, const struct zkq_dispatcher_info *info)
+print_failures(const json_t *summary)
 {
-	state.dispatchers++;
-	if (info->leads)
-		snprintf(state.leader, sizeof state.leader, "%s", info->name ? info->name : "?");
+	const long long failed = get_int(summary, "failed_last_hour", 0),
+			examined = get_int(summary, "results_examined", 0);
+	const bool partial = is_overview() && !get_bool(summary, "failed_all_seen");
+
+	if (partial && failed)
+		printf(", at least %lld failed in the last hour (%lld results looked at)", failed, examined);
+	else if (partial)
+		printf(", no failure among %lld of the newest results", examined);
+	else if (failed)
+		printf(", %lld failed in the last hour", failed);
 }
 
+/* "4 waiting, 2 running, 1204 results kept." */
 static void
-on_worker(void *context, const struct zkq_worker_info *info)
+print_counts(const json_t *summary)
 {
-	if (worker && strcmp(info->name, worker) == 0)
-		state.worker_known = true;
-	if (strcmp(info->state, "lost") == 0)
-		state.lost++;
-	else
-		state.workers++;
-	if (strcmp(info->state, "draining") == 0)
-		state.draining++;
-}
+	const long long held = get_int(summary, "held", 0), inbox = get_int(summary, "inbox", 0);
+	const long long results = get_int(summary, "results", 0), dead = get_int(summary, "dead", 0);
 
-static void
-on_queue(void *context, const struct zkq_queue_info *info)
-{
-	if (info->unreadable) {
-		cli_message("queue %s: you may not read %s, so not all of its tasks may be shown and counted",
-		    info->name, info->unreadable);
-		state.code = EXIT_NO;
-	}
-	state.waiting += info->waiting;
-	state.blocked += info->blocked;
-	state.delayed += info->delayed;
-	state.held += info->held;
-	state.running += info->running;
-	state.results += info->results;
-	state.dead += info->dead;
-	state.inbox += info->inbox;
-}
-
-static void
-on_schedule(void *context, const struct zkq_schedule_info *info)
-{
-	state.schedules.count++;
-	state.schedules.read += info->json != NULL;
-	state.schedules.paused += info->paused;
-	state.schedules.overdue += cron_overdue(info) || (info->wrong && !info->paused);
-	if (!info->next_ms || (state.schedules.next_ms && state.schedules.next_ms <= info->next_ms))
-		return;
-	state.schedules.next_ms = info->next_ms;
-	snprintf(state.schedules.next, sizeof state.schedules.next, "%s", info->name);
-}
-
-static void
-on_part_done(void *context, int error, int total)
-{
-	state.left--;
-	state.error = state.error ? state.error : error;
-}
-
-static void
-on_list_done(void *context, int error, int total)
-{
-	state.matching = total;
-	on_part_done(context, error, total);
-}
-
-/* What the options choose. text and words hold what it points to. */
-static struct zkq_list_options
-build_filter(char text[SELECTOR_TEXT], const char *words[SELECTOR_STATES + 1], int most)
-{
-	struct zkq_list_options chosen = { .size = sizeof chosen,
-		.worker = worker,
-		.limit = most,
-		.failed = only_failed,
-		.latest = 1,
-		.brief = settings.fields && !settings.json && strcmp(settings.fields, "id") == 0,
-		.counts = &state.ended,
-		.since_ms = since_ms,
-		.each_worker = on_worker,
-		.each_queue = on_queue };
-
-	selector_fill(&chosen, text, words);
-	if (is_unfiltered()) {
-		chosen.ended = chosen.failed = 1;
-		chosen.since_ms = cli_wall() - FAILED_WITHIN_MS;
-		chosen.ended_limit = most ? FAILED_SHOWN : 0;
-		chosen.newest = FAILED_LOOKED;
-	} else if (only_failed) {
-		chosen.ended = 2;
-	} else if (!chosen.ended && (ended || since_ms > 0)) {
-		chosen.ended = 1;
-	}
-	return chosen;
-}
-
-static int
-asked(int error)
-{
-	state.left += error == ZKQ_OK;
-	return error;
-}
-
-/* The list tells of queues and workers, too: so the tree is read once, and counts are of the same moment as rows. */
-static int
-list_all(struct zkq *handle, int most, bool for_ever)
-{
-	char text[SELECTOR_TEXT];
-	const char *words[SELECTOR_STATES + 1];
-	struct zkq_list_options chosen = build_filter(text, words, most);
-
-	int error = asked(zkq_list(handle, &chosen, on_listed, on_list_done, NULL));
-	error = error ? error : asked(zkq_dispatchers(handle, on_dispatcher, on_part_done, NULL));
-	state.error = state.error ? state.error : error;
-	/* Meanwhile the others go on. Whatever goes wrong here goes wrong there, too, or leaves out one line. */
-	if (error == ZKQ_OK && is_unfiltered() && !worker && !chosen.brief &&
-	    (settings.json || (!settings.quiet && !settings.no_header)))
-		zkq_schedules_sync(handle, choice.queue, NULL, SCHEDULES_READ, cli_left(), on_schedule, NULL);
-	while (state.left > 0 && (for_ever || !cli_timed_out()))
-		cli_dispatch(handle, for_ever ? -1 : cli_left(), -1);
-	return state.left > 0 ? ZKQ_ETIMEOUT : state.error;
-}
-
-/* ---- what is printed ---- */
-
-/* ", 2 failed in the last hour", and of how many results when that is not of all. */
-static void
-describe_failures(char *text, size_t size)
-{
-	const struct zkq_list_counts *counts = &state.ended;
-
-	if (counts->partial && counts->matching)
-		snprintf(text, size, ", at least %d failed in the last hour (%d results looked at)", counts->matching,
-		    counts->looked);
-	else if (counts->partial && state.results + state.dead > 0)
-		snprintf(text, size, ", no failure among %d of the newest results", counts->looked);
-	else if (counts->matching)
-		snprintf(text, size, ", %d failed in the last hour", counts->matching);
+	printf("%lld waiting", (long long)get_int(summary, "waiting", 0));
+	print_pair(get_int(summary, "blocked", 0), "blocked", get_int(summary, "delayed", 0), "delayed");
+	if (held)
+		printf(", %lld held", held);
+	printf(", %lld running", (long long)get_int(summary, "running", 0));
+	if (inbox)
+		printf(", %lld in the inbox", inbox);
+	print_failures(summary);
+	printf(", %lld result%s kept", results, plural(results));
+	if (dead)
+		printf(", %lld dead letter%s", dead, plural(dead));
+	puts(".");
 }
 
 /* "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
 static void
-print_schedules(void)
+print_schedules(const json_t *summary)
 {
-	const int paused = state.schedules.paused, overdue = state.schedules.overdue;
+	const long long schedules = get_int(summary, "schedules", 0);
+	const char *next = get_string(summary, "next_schedule");
 	char time[CRON_TEXT];
 
-	if (!state.schedules.count)
+	if (!schedules)
 		return;
-	printf("%d schedule%s", state.schedules.count, state.schedules.count == 1 ? "" : "s");
-	if (paused && overdue)
-		printf(" (%d paused, %d overdue)", paused, overdue);
-	else if (paused || overdue)
-		printf(" (%d %s)", paused + overdue, paused ? "paused" : "overdue");
-	if (!state.schedules.read)
+	printf("%lld schedule%s", schedules, plural(schedules));
+	print_pair(get_int(summary, "schedules_paused", 0), "paused", get_int(summary, "schedules_overdue", 0),
+	    "overdue");
+	if (!json_object_get(summary, "schedules_overdue"))
 		fputs("; zkq cron list tells how they are doing", stdout);
-	else if (state.schedules.next_ms)
-		printf("; next: %s, %s", state.schedules.next, cron_clock_here(state.schedules.next_ms, time));
+	else if (next)
+		printf("; next: %s, %s", next, cron_clock_here(get_time(summary, "next_run"), time));
 	puts(".");
 }
 
-/* "4 waiting, 2 running, 1204 results kept.", "Leader d1, 6 workers (1 draining)." */
+/* "Leader d1, 6 workers (1 draining, 0 lost)." */
 static void
-print_summary(void)
+print_daemons(const json_t *summary)
 {
-	char leader[200], later[96] = "", held[64] = "", inbox[64] = "", dead[64] = "", more[96] = "", failed[96] = "";
+	const long long workers = get_int(summary, "workers", 0), dispatchers = get_int(summary, "dispatchers", 0);
+	const long long draining = get_int(summary, "workers_draining", 0), lost = get_int(summary, "workers_lost", 0);
+	const char *leader = get_string(summary, "leader");
+	char connection[CLI_DAEMON_OPTIONS];
 
-	terminal_safe(state.leader, strlen(state.leader), leader, sizeof leader);
-	if (state.blocked && state.delayed)
-		snprintf(later, sizeof later, " (%lld blocked, %lld delayed)", (long long)state.blocked,
-		    (long long)state.delayed);
-	else if (state.blocked || state.delayed)
-		snprintf(later, sizeof later, " (%lld %s)", (long long)(state.blocked + state.delayed),
-		    state.blocked ? "blocked" : "delayed");
-	if (state.held > 0)
-		snprintf(held, sizeof held, ", %lld held", (long long)state.held);
-	if (state.inbox > 0)
-		snprintf(inbox, sizeof inbox, ", %lld in the inbox", (long long)state.inbox);
-	if (is_unfiltered())
-		describe_failures(failed, sizeof failed);
-	if (state.dead > 0)
-		snprintf(dead, sizeof dead, ", %lld dead letter%s", (long long)state.dead, state.dead == 1 ? "" : "s");
-	printf("%s%lld waiting%s%s, %lld running%s%s, %lld result%s kept%s.\n", state.shown ? "\n" : "",
-	    (long long)state.waiting, later, held, (long long)state.running, inbox, failed, (long long)state.results,
-	    state.results == 1 ? "" : "s", dead);
-	print_schedules();
-	if (state.draining || state.lost)
-		snprintf(more, sizeof more, " (%d draining, %d lost)", state.draining, state.lost);
-	if (*state.leader)
-		printf("Leader %s, ", leader);
-	else
-		printf("No leader: %s, ", state.dispatchers ? "an election is going on" : "no dispatcher is up");
-	printf("%d worker%s%s.\n", state.workers, state.workers == 1 ? "" : "s", more);
+	if (leader) {
+		fputs("Leader ", stdout);
+		terminal_print(leader);
+	} else {
+		printf("No leader: %s", dispatchers ? "an election is going on" : "no dispatcher is up");
+	}
+	printf(", %lld worker%s", workers, plural(workers));
+	if (draining || lost)
+		printf(" (%lld draining, %lld lost)", draining, lost);
+	puts(".");
+	if (!dispatchers)
+		printf("No task starts without one:  zkq-dispatcher %s\n", cli_daemon_options(connection));
+	if (!workers)
+		printf("No task can run. On a worker's host:  zkq-worker %s\n", cli_daemon_options(connection));
 }
 
-/* What to do when there is nothing to see, or nobody to do it. */
 static void
-print_hints(void)
+print_summary(const struct view *view, const json_t *summary)
 {
-	char daemon[CLI_DAEMON_OPTIONS], of[64] = "";
-
-	if (choice.queue)
-		terminal_safe(choice.queue, strlen(choice.queue), of, sizeof of);
-	if (!state.shown && !is_unfiltered())
-		puts("No tasks match.");
-	else if (!state.shown && state.results + state.dead > 0)
-		printf("No active tasks. What has ended:  zkq status --all\n");
-	else if (!state.shown && !state.inbox)
-		printf("No tasks yet. A first one:  zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "", of,
-		    choice.queue ? " " : "");
-	print_summary();
-	if (!state.dispatchers)
-		printf("No task starts without one:  zkq-dispatcher %s\n", cli_daemon_options(daemon));
-	if (!state.workers)
-		printf("No task can run. On a worker's host:  zkq-worker %s\n", cli_daemon_options(daemon));
-}
-
-/* What a limit left out; that of failures in a plain list is another one. */
-static void
-print_omitted(void)
-{
-	int more = state.matching - state.shown;
-	int failed = is_unfiltered() ? state.ended.matching - state.shown_failed : 0;
+	const long long more = get_int(summary, "matching", 0) - view->shown;
+	const long long failed = is_overview() ? get_int(summary, "failed_last_hour", 0) - view->shown_failed : 0;
 
 	if (more > failed)
-		printf("... and %d more (--limit=0 shows all)\n", more - failed);
+		printf("... and %lld more (--count=0 shows all)\n", more - failed);
 	if (failed > 0)
-		printf("... and %d more that failed (--failed shows all)\n", failed);
+		printf("... and %lld more that failed (--failed shows all)\n", failed);
+	if (view->shown)
+		putchar('\n');
+	else if (!is_overview())
+		puts("No tasks match.");
+	else if (get_int(summary, "results", 0) + get_int(summary, "dead", 0) > 0)
+		puts("No active tasks. What has ended:  zkq status --all");
+	else if (!get_int(summary, "inbox", 0))
+		printf("No tasks yet. A first one:  zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",
+		    choice.queue ? choice.queue : "", choice.queue ? " " : "");
+	print_counts(summary);
+	print_schedules(summary);
+	print_daemons(summary);
+}
+
+/* Prints the rows and the summary. Returns the exit code. */
+static int
+finish_view(struct view *view, json_t *summary)
+{
+	const char *queue;
+	const json_t *part;
+
+	json_object_foreach (json_object_get(summary, "unreadable"), queue, part) {
+		cli_message("queue %s: you may not read %s, so not all of its tasks may be shown and counted", queue,
+		    json_string_value(part));
+		view->code = EXIT_NO;
+	}
+	cli_table_print(view->table);
+	if (settings.json)
+		json_stream_print(&view->stream, summary);
+	else if (!view->named && wants_summary())
+		print_summary(view, summary);
+	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
+		cli_message("no worker %s is registered now, and no task names it", choice.worker);
+	return view->code;
+}
+
+/* ---- --watch ---- */
+
+struct watch {
+	json_t *summary, *tasks; /* the latest picture; tasks maps ids to tasks, in the order of the list */
+	json_t *failure;         /* the reply, when the call has ended */
+};
+
+static void
+on_update(void *context, json_t *update)
+{
+	struct watch *watch = context;
+	const json_t *difference = json_object_get(update, "tasks"), *keys = json_object_get(difference, "keys");
+	const json_t *changed = json_object_get(difference, "changed");
+
+	json_decref(watch->summary);
+	watch->summary = json_pack("{ss sO}", "schema", "zkq.task.list/1", "time", json_object_get(update, "time"));
+	json_object_update(watch->summary, json_object_get(update, "summary"));
+	if (!difference)
+		return;
+	for (size_t i = 0; i < json_array_size(changed); i++)
+		json_object_set(watch->tasks, get_string(json_array_get(changed, i), "id"), json_array_get(changed, i));
+	json_t *tasks = json_object();
+	for (size_t i = 0; i < json_array_size(keys); i++) {
+		const char *id = json_string_value(json_array_get(keys, i));
+
+		json_object_set(tasks, id, json_object_get(watch->tasks, id));
+	}
+	json_decref(watch->tasks);
+	watch->tasks = tasks;
 }
 
 static void
-print_status(bool named, bool good)
+on_watch_ended(void *context, int error, json_t *reply)
 {
-	struct jsonout *json = &state.listing.json;
-
-	listing_rows(&state.listing, good);
-	if (settings.json && !named) {
-		jsonout_number(json, "matching", state.matching);
-		jsonout_string(json, "leader", *state.leader ? state.leader : NULL);
-		jsonout_number(json, "dispatchers", state.dispatchers);
-		jsonout_number(json, "workers", state.workers);
-		jsonout_number(json, "workers_draining", state.draining);
-		jsonout_number(json, "workers_lost", state.lost);
-		jsonout_number(json, "waiting", state.waiting);
-		jsonout_number(json, "held", state.held);
-		jsonout_number(json, "running", state.running);
-		jsonout_number(json, "results", state.results);
-		jsonout_number(json, "dead", state.dead);
-		jsonout_number(json, "inbox", state.inbox);
-		if (is_unfiltered()) {
-			jsonout_number(json, "failed_last_hour", state.ended.matching);
-			jsonout_bool(json, "failed_all_seen", !state.ended.partial);
-		}
-		if (state.schedules.count)
-			jsonout_number(json, "schedules", state.schedules.count);
-		if (state.schedules.read)
-			jsonout_number(json, "schedules_overdue", state.schedules.overdue);
-	}
-	if (!settings.json && !named && !settings.quiet && !settings.no_header && good) {
-		print_omitted();
-		print_hints();
-	}
-	listing_end(&state.listing, good);
+	((struct watch *)context)->failure = json_incref(reply);
 }
 
-/* A limit is for people: others get all. On a terminal that is redrawn, no more than it holds. */
+/* Returns false if there is nothing left to watch. */
+static bool
+redraw(const struct watch *watch, bool named, bool first, int *code)
+{
+	struct view view = { .named = named };
+	const char *id;
+	json_t *task;
+
+	if (!settings.json && (isatty(STDOUT_FILENO) || !first))
+		fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n", stdout);
+	cli_table_new(task_columns, TASK_COLUMNS, &view.table);
+	json_object_foreach (watch->tasks, id, task)
+		add_task(&view, task);
+	*code = finish_view(&view, watch->summary);
+	fflush(stdout);
+	return !output_broken() && (!named || view.known);
+}
+
+static int
+watch_tasks(json_t *request, bool named)
+{
+	struct watch watch = { .tasks = json_object() };
+	int64_t due_ms = 0;
+	int code = EXIT_OK;
+
+	/* The picture is read twice as often as it is drawn, so that a change shows within one period. */
+	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
+	struct zkq_call *call = cli_start("cluster.watch", request, on_update, on_watch_ended, &watch);
+	while (!watch.failure) {
+		if (watch.summary && cli_now() >= due_ms) {
+			if (!redraw(&watch, named, due_ms == 0, &code))
+				break;
+			due_ms = cli_now() + watch_ms;
+		}
+		const int64_t left_ms = due_ms - cli_now();
+		cli_poll(!watch.summary ? -1 : left_ms > 0 ? left_ms : 0, -1);
+	}
+	if (watch.failure)
+		code = cli_report(watch.failure);
+	else
+		zkq_call_cancel(call);
+	while (!watch.failure)
+		cli_poll(-1, -1);
+	json_decref(watch.failure);
+	json_decref(watch.summary);
+	json_decref(watch.tasks);
+	return code;
+}
+
+/* ---- the command ---- */
+
+/* By default, only a terminal gets a limited list, and a redrawn one no more than fits. */
 static int
 max_rows(void)
 {
 	struct winsize size;
 
-	if (options_given("limit") || (!settings.json && isatty(STDOUT_FILENO) && !watch_ms))
-		return limit;
+	if (options_given("count"))
+		return count;
 	if (settings.json || !isatty(STDOUT_FILENO))
 		return 0;
-	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row <= LINES_LEFT + 1)
-		return limit;
-	int room = size.ws_row - LINES_LEFT - (is_unfiltered() ? FAILED_SHOWN / 2 : 0);
-	return room < 1 ? 1 : room < limit ? room : limit;
+	if (!watch_ms || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row <= RESERVED_LINES + 1)
+		return count;
+	const int room = size.ws_row - RESERVED_LINES - (is_overview() ? FAILURE_LINES : 0);
+	return room < 1 ? 1 : room < count ? room : count;
 }
 
-/* One look. again: it is not the first one. */
-static int
-show_once(struct zkq *handle, const struct ids *ids, bool again)
+static const char *
+choose_scope(void)
 {
-	int code = state.code;
-
-	memset(&state, 0, sizeof state);
-	state.code = again ? code : EXIT_OK;
-	cli_since(since, &since_ms); /* "1h" moves on while one watches */
-	code = listing_begin(&state.listing, "zkq.status/1", info_columns, TASK_INFO_COLUMNS);
-	if (code)
-		return code;
-	int error = ids->given ? list_named(handle, ids) : list_all(handle, max_rows(), again);
-	if (again && error == ZKQ_OK && !settings.json)
-		fputs(isatty(STDOUT_FILENO) ? "\x1b[H\x1b[2J" : "\n", stdout);
-	print_status(ids->given, error == ZKQ_OK);
-	if (error == ZKQ_OK && !ids->given && worker && state.shown == 0 && !state.worker_known)
-		cli_message("no worker %s is registered now, and no task names it", worker);
-	return error == ZKQ_OK ? state.code : cli_fail_error(error, error == ZKQ_ENOQUEUE ? choice.queue : NULL, NULL);
-}
-
-/* Until something fails, or, of tasks that are named, none is there any more. */
-static int
-show_repeatedly(struct zkq *handle, const struct ids *ids)
-{
-	int code = EXIT_OK;
-
-	if (isatty(STDOUT_FILENO) && !settings.json)
-		fputs("\x1b[H\x1b[2J", stdout);
-	for (bool again = false; (code == EXIT_OK || code == EXIT_NO) && !output_broken(); again = true) {
-		code = show_once(handle, ids, again);
-		fflush(stdout);
-		if (ids->given && !state.named_known)
-			break;
-		int64_t next_ms = cli_now() + watch_ms;
-		while (cli_now() < next_ms)
-			cli_dispatch(handle, next_ms - cli_now(), -1);
-		cli_restart();
-	}
-	return code;
+	if (only_failed)
+		return "failed";
+	if (is_overview())
+		return "recent";
+	return all || choice.since || choice.until ? "all" : "live";
 }
 
 static int
 cmd_status(int argc, char **argv)
 {
-	struct zkq *handle;
-	struct ids ids = { 0 };
-	int code = selector_check();
+	struct view view = { .named = argc > 0 };
+	json_t *request = json_object(), *reply;
+	int code = selector_request(argv, request);
 
-	if (code == 0)
-		code = cli_since(since, &since_ms);
-	if (code == 0 && argc > 0)
-		code = cli_ids(argv, true, &ids);
-	if (code == 0)
-		code = listing_check(info_columns, TASK_INFO_COLUMNS);
-	if (code == 0)
-		code = cli_open_ids(&handle, &ids);
-	if (code == 0) {
-		code = watch_ms ? show_repeatedly(handle, &ids) : show_once(handle, &ids, false);
-		zkq_close(handle);
+	if (code == EXIT_OK)
+		code = cli_table_new(task_columns, TASK_COLUMNS, &view.table);
+	if (code != EXIT_OK) {
+		json_decref(request);
+		return code;
 	}
-	cli_ids_free(&ids);
-	return code;
+	put_string(request, "scope", choose_scope());
+	put_int(request, "count", max_rows());
+	put_bool(request, "newest_first", true);
+	put_bool(request, "summary", true);
+	put_bool(request, "brief", !settings.json && settings.fields && strcmp(settings.fields, "id") == 0);
+	if (watch_ms) {
+		table_free(view.table);
+		return watch_tasks(request, view.named);
+	}
+	if (cli_try("task.list", request, add_task, &view, &reply) == ZKQ_OK)
+		return finish_view(&view, reply);
+	table_free(view.table);
+	json_stream_print(&view.stream, NULL);
+	return cli_report(reply);
 }
 
 const struct command command_status = {
@@ -576,10 +396,11 @@ const struct command command_status = {
 	.usage = "zkq status [OPTIONS] [ID...]",
 	.notes = "Without ids it shows live tasks, in the order in which they start, and those that failed within the "
 		 "last hour.\nEnded "
-		 "tasks come after live ones, the latest first unless --limit=0. It works without a dispatcher.\nWhy "
+		 "tasks come after live ones, the latest first unless --count=0. It works without a dispatcher.\nWhy "
 		 "tasks wait: "
 		 "zkq-status(1), and zkq explain.",
 	.options = options,
+	.hints = hints,
 	.reads = true,
 	.lists = true,
 	.run = cmd_status,

@@ -39,6 +39,9 @@
 	/* reading tasks */ \
 	\
 	/* listing tasks */ \
+	X(cluster_watch) \
+	X(task_list) \
+	X(task_select) \
 	\
 	/* task output */ \
 	\

@@ -23,20 +23,24 @@
 struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
-	json_t *request;     /* validated against the parameters of the method */
-	json_t *reply;       /* the method adds its members */
-	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
-	struct arena arena;  /* freed when the call ends */
-	struct plan plan;    /* the requests that call_read() sends next */
-	int outstanding;     /* requests without a reply */
-	bool cancelled;      /* a method may clear this in order to clean up in ZooKeeper */
-	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
-	int64_t deadline_ms; /* by link_now_ms() */
-	bool reads;          /* as in struct method */
-	bool wrote;          /* call_read() or call_send() has sent a transaction */
-	bool polling;        /* replies do not count as progress; see call_sleep() */
+	json_t *request;      /* validated against the parameters of the method */
+	json_t *reply;        /* the method adds its members */
+	json_t *error;        /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	struct arena arena;   /* freed when the call ends */
+	struct plan plan;     /* the requests that call_read() sends next */
+	int outstanding;      /* requests without a reply */
+	bool cancelled;       /* a method may clear this in order to clean up in ZooKeeper */
+	int64_t timeout_ms;   /* the longest time without progress; NEVER = no limit */
+	int64_t deadline_ms;  /* by link_now_ms() */
+	bool reads;           /* as in struct method */
+	bool wrote;           /* call_read() or call_send() has sent a transaction */
+	bool polling;         /* replies do not count as progress; see call_sleep() */
+	bool sets_watches;    /* call_read() leaves a watch with every read */
+	bool watch_fired;     /* set when a watch of the handle fires or may have been lost */
+	int reads_per_second; /* the pace of call_read(); 0 = no limit */
 
 	/* Private: */
+	int64_t next_read_us; /* with reads_per_second */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);

@@ -17,6 +17,16 @@ wake_all(struct zkq *handle)
 		call_wake(call);
 }
 
+static void
+notify_watchers(struct zkq *handle)
+{
+	for (struct zkq_call *call = handle->running; call; call = call->next)
+		if (call->sets_watches && !call->watch_fired) {
+			call->watch_fired = true;
+			call_wake(call);
+		}
+}
+
 void
 loop_event(void *context, const struct core_event *event)
 {
@@ -37,6 +47,8 @@ loop_event(void *context, const struct core_event *event)
 		requests_on_reply(handle, &event->reply);
 	else
 		submissions_step(handle, event);
+	if (event->kind == EV_WATCH || event->kind == EV_CONNECTED)
+		notify_watchers(handle);
 	if (event->kind == EV_CONNECTED)
 		requests_resend(handle);
 	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)

@@ -12,6 +12,8 @@
 
 /* The delay before a request is sent again on a connection that appears to work. */
 #define RESEND_DELAY_MS 50
+/* A paced call that has been idle may send the requests of this period at once. */
+#define BURST_MS 100
 
 /* A request belongs to the handle, because its reply may arrive after its call has ended. */
 struct outstanding {
@@ -94,6 +96,10 @@ transmit(struct outstanding *request)
 		return;
 	}
 	struct zk_request typed = *request->typed;
+	/* Definitions and results never change, so their watches would only use memory in the server. */
+	if (request->call->sets_watches && typed.kind != REQ_SYNC)
+		typed.watch =
+		    typed.node.kind != NODE_TASK && typed.node.kind != NODE_BATCH && typed.node.kind != NODE_RESULT;
 	typed.tag = TAG_CALL;
 	typed.arg = (uintptr_t)request;
 	link_request(request->handle->link, &typed);
@@ -166,6 +172,23 @@ call_drain(struct zkq_call *call, int most)
 	return error;
 }
 
+/* Blocks until the call may send another request. */
+static int
+keep_pace(struct zkq_call *call)
+{
+	const int64_t earliest_us = (link_now_ms() - BURST_MS) * 1000;
+	int error = ZKQ_OK;
+
+	if (!call->reads_per_second)
+		return ZKQ_OK;
+	if (call->next_read_us < earliest_us)
+		call->next_read_us = earliest_us;
+	call->next_read_us += 1000000 / call->reads_per_second;
+	while (error == ZKQ_OK && link_now_ms() < call->next_read_us / 1000)
+		error = call_wait(call, call->next_read_us / 1000);
+	return error;
+}
+
 int
 call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 {
@@ -181,11 +204,13 @@ call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 			enqueue(call,
 			    (struct outstanding){
 				.typed = &round.effects[i].request, .on_reply = on_reply, .context = context });
-			if (call->outstanding >= REQUESTS_MAX)
-				error = call_drain(call, REQUESTS_MAX / 2);
+			error =
+			    call->outstanding >= REQUESTS_MAX ? call_drain(call, REQUESTS_MAX / 2) : keep_pace(call);
 		}
 		if (error == ZKQ_OK)
 			error = call_drain(call, 0);
+		else
+			call_discard(call);
 		plan_free(&round);
 	}
 	return error;

@@ -5,7 +5,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
-#include "lib/task/list.h"
+#include "lib/task/list_old.h"
 
 void
 list_filter_deliver(struct list *list, const struct zkq_info *info)

@@ -8,7 +8,7 @@
 #include "core/tree/queue.h"
 #include "core/util/array.h"
 #include "lib/task/info.h"
-#include "lib/task/list.h"
+#include "lib/task/list_old.h"
 
 #define NEWEST_LEAST 20    /* look at so many results of each queue, however many queues there are */
 #define NEWEST_SEGMENTS 32 /* ... in so many segments, those that have changed last */

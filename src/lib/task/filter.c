@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/task/filter.h"
+
+#include <fnmatch.h>
+#include <string.h>
+#include <strings.h>
+
+enum {
+	WAITING = 1 << 0,
+	HELD = 1 << 1,
+	BLOCKED = 1 << 2,
+	DELAYED = 1 << 3,
+	RUNNING = 1 << 4,
+	STOPPING = 1 << 5,
+	DONE = 1 << 6,
+	FAILED = 1 << 7,
+	TIMEOUT = 1 << 8,
+	CANCELLED = 1 << 9,
+	EXPIRED = 1 << 10,
+	SKIPPED = 1 << 11,
+	LOST = 1 << 12,
+	DEAD = 1 << 13,
+	DISCARDED = 1 << 14,
+	UNREADABLE = 1 << 15, /* a result that cannot be decoded */
+
+	ANY_WAITING = WAITING | HELD | BLOCKED | DELAYED,
+	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING,
+	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | DEAD | UNREADABLE,
+	ANY_STATE = (UNREADABLE << 1) - 1,
+};
+
+static const struct {
+	const char *word;
+	unsigned states;
+} words[] = {
+	{ "waiting", WAITING },
+	{ "held", HELD },
+	{ "blocked", BLOCKED },
+	{ "delayed", DELAYED },
+	{ "running", RUNNING },
+	{ "stopping", STOPPING },
+	{ "done", DONE },
+	{ "failed", FAILED },
+	{ "timeout", TIMEOUT },
+	{ "cancelled", CANCELLED },
+	{ "expired", EXPIRED },
+	{ "skipped", SKIPPED },
+	{ "lost", LOST },
+	{ "dead", DEAD },
+	{ "discarded", DISCARDED },
+	{ "unknown", UNREADABLE },
+	/* The names that other schedulers use. */
+	{ "pending", ANY_WAITING },
+	{ "queued", ANY_WAITING },
+	{ "completed", DONE },
+	{ "succeeded", DONE },
+	{ "canceled", CANCELLED },
+};
+
+static unsigned
+parse_state(const char *word)
+{
+	for (size_t i = 0; word && i < sizeof words / sizeof *words; i++)
+		if (strcasecmp(words[i].word, word) == 0)
+			return words[i].states;
+	return 0;
+}
+
+const char *
+check_state(const char *text)
+{
+	if (parse_state(text))
+		return NULL;
+	return "waiting, held, blocked, delayed, running, stopping, done, failed, timeout, cancelled, expired, skipped, "
+	       "lost, dead or discarded";
+}
+
+static const struct {
+	const char *word;
+	unsigned states;
+} scopes[] = {
+	[SELECT_WAITING] = { "waiting", ANY_WAITING },
+	[SELECT_LIVE] = { "live", ANY_LIVE },
+	[SELECT_ALL] = { "all", ANY_STATE },
+	[SELECT_FAILED] = { "failed", ANY_FAILURE },
+	[SELECT_DEAD] = { "dead", DEAD },
+};
+
+enum select_scope
+filter_scope(const json_t *request, enum select_scope absent)
+{
+	for (size_t i = 0; i < sizeof scopes / sizeof *scopes; i++)
+		if (has_string(request, "scope", scopes[i].word))
+			return (enum select_scope)i;
+	return absent;
+}
+
+struct filter
+filter_parse(const json_t *request, enum select_scope scope)
+{
+	const json_t *states = json_object_get(request, "states");
+	struct filter filter = {
+		.queue = get_string(request, "queue"),
+		.name = get_string(request, "name"),
+		.worker = get_string(request, "worker"),
+		.submitter = get_string(request, "submitter"),
+		.since_ms = get_time(request, "since"),
+		.until_ms = get_time(request, "until"),
+		.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE,
+	};
+
+	for (size_t i = 0; i < json_array_size(states); i++)
+		filter.states |= parse_state(json_string_value(json_array_get(states, i)));
+	if (!states)
+		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
+	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
+	    filter.until_ms;
+	return filter;
+}
+
+void
+filter_add_failures(struct filter *filter, int64_t since_ms)
+{
+	filter->states |= ANY_FAILURE;
+	filter->since_ms = since_ms;
+	filter->since_submitted = false;
+}
+
+bool
+filter_allows_state(const struct filter *filter, const char *state)
+{
+	return filter->states == ANY_STATE || filter->states & parse_state(state);
+}
+
+bool
+filter_allows_live(const struct filter *filter)
+{
+	return filter->states & ANY_LIVE;
+}
+
+bool
+filter_allows_ended(const struct filter *filter)
+{
+	return filter->states & ~(unsigned)ANY_LIVE;
+}
+
+bool
+filter_allows_all_results(const struct filter *filter)
+{
+	return filter->states == ANY_STATE && !filter->worker && !filter->since_ms && !filter_needs_definition(filter);
+}
+
+bool
+filter_allows_only(const struct filter *filter, const char *state)
+{
+	return filter->states == parse_state(state);
+}
+
+bool
+filter_needs_definition(const struct filter *filter)
+{
+	return filter->name || filter->submitter || filter->until_ms || (filter->since_ms && filter->since_submitted);
+}
+
+/* "anna" matches "anna@desk3". */
+static bool
+matches_submitter(const char *wanted, const json_t *task)
+{
+	const char *by = get_string(task, "submitter");
+	const size_t len = strlen(wanted);
+
+	if (!by)
+		by = get_string(json_object_get(task, "task"), "by");
+	return by && strncmp(by, wanted, len) == 0 && (by[len] == '\0' || by[len] == '@');
+}
+
+/* The time of a task is that of its end, or of its submission while it is live. */
+static bool
+matches_time(const struct filter *filter, const json_t *task)
+{
+	const bool live = parse_state(get_string(task, "state")) & ANY_LIVE;
+	const int64_t time_ms = get_time(task, live ? "submitted" : "ended");
+
+	if (filter->until_ms && (time_ms >= filter->until_ms || (live && !time_ms)))
+		return false;
+	return time_ms >= filter->since_ms || (live && !filter->since_submitted);
+}
+
+bool
+filter_matches(const struct filter *filter, const json_t *task)
+{
+	const char *name = get_string(task, "name");
+
+	if (!filter_allows_state(filter, get_string(task, "state")))
+		return false;
+	if (filter->queue && !has_string(task, "queue", filter->queue))
+		return false;
+	if (filter->worker && !has_string(task, "worker", filter->worker))
+		return false;
+	if (filter->name && fnmatch(filter->name, name ? name : "", 0) != 0)
+		return false;
+	if (filter->submitter && !matches_submitter(filter->submitter, task))
+		return false;
+	return !(filter->since_ms || filter->until_ms) || matches_time(filter, task);
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * filter.h: the conditions of a selector. All methods that take many tasks share them; see zkq-api(7).
+ */
+#pragma once
+
+#include "lib/api/method.h"
+
+/* The members of a request that select tasks. */
+/* clang-format off */
+#define SELECTOR_PARAMS \
+	{ "ids", .type = PARAM_STRINGS }, \
+	{ "literal_ids", .type = PARAM_BOOLEAN }, \
+	{ "name", .type = PARAM_STRING }, \
+	{ "queue", PARAM_STRING, .check = check_queue_name }, \
+	{ "since", .type = PARAM_TIME }, \
+	{ "states", PARAM_STRINGS, .check = check_state }, \
+	{ "submitter", .type = PARAM_STRING }, \
+	{ "until", .type = PARAM_TIME }, \
+	{ "worker", PARAM_STRING, .check = check_worker_name }
+/* clang-format on */
+
+/* The tasks that a selector without ids and states applies to. */
+enum select_scope {
+	SELECT_WAITING, /* those that no worker has */
+	SELECT_LIVE,
+	SELECT_ALL,
+	SELECT_FAILED,
+	SELECT_DEAD,
+};
+#define SCOPE_WORDS "waiting live all failed dead"
+
+struct filter {
+	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
+	int64_t since_ms, until_ms;                    /* 0 = no bound */
+	bool since_submitted;                          /* since_ms applies to live tasks too */
+	unsigned states;                               /* a bit for each allowed state */
+	bool given;                                    /* the request has a condition */
+};
+
+const char *check_state(const char *text);
+/* Returns the scope that the member "scope" of a request names, or absent. */
+enum select_scope filter_scope(const json_t *request, enum select_scope absent);
+/* Reads the conditions of a validated request. The scope limits the states unless the request has ids or states. */
+struct filter filter_parse(const json_t *request, enum select_scope scope);
+/* Extends a filter for live tasks to the failures since the given time. */
+void filter_add_failures(struct filter *filter, int64_t since_ms);
+bool filter_allows_state(const struct filter *filter, const char *state);
+bool filter_allows_live(const struct filter *filter);
+bool filter_allows_ended(const struct filter *filter);
+/* Returns whether every result of the selected queues matches. */
+bool filter_allows_all_results(const struct filter *filter);
+/* Returns whether the state is the only one that the filter allows. */
+bool filter_allows_only(const struct filter *filter, const char *state);
+/* Returns whether the filter needs the definitions of live tasks, which cost a read each. */
+bool filter_needs_definition(const struct filter *filter);
+bool filter_matches(const struct filter *filter, const json_t *task);

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/task/overview.h"
+
+#include "lib/cluster/queue.h"
+#include "lib/cluster/worker.h"
+#include "lib/task/select.h"
+
+/* The scope "recent" adds the failures of this period to the live tasks, */
+#define RECENT_MS 3600000
+/* at most this many if the request has a count, */
+#define RECENT_SHOWN 10
+/* and finds them among this many of the newest results, because each costs a read. */
+#define RECENT_SAMPLE 5000
+/* More schedules than this are only counted, because each costs two reads. */
+#define SCHEDULES_READ 200
+
+static void
+add_to(json_t *summary, const char *key, int64_t amount)
+{
+	put_int(summary, key, get_int(summary, key, 0) + amount);
+}
+
+static void
+summarize_dispatchers(json_t *summary, const json_t *dispatchers)
+{
+	const json_t *first = json_array_get(dispatchers, 0);
+	const char *name = get_string(first, "name");
+
+	put_string_or_null(summary, "leader", !get_bool(first, "leads") ? NULL : name ? name : "?");
+	put_int(summary, "dispatchers", (int64_t)json_array_size(dispatchers));
+}
+
+static void
+summarize_workers(json_t *summary, const json_t *workers, const char *selected)
+{
+	int64_t draining = 0, lost = 0;
+	bool known = false;
+
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *worker = json_array_get(workers, i);
+
+		known |= selected && has_string(worker, "name", selected);
+		draining += has_string(worker, "state", "draining");
+		lost += has_string(worker, "state", "lost");
+	}
+	put_int(summary, "workers", (int64_t)json_array_size(workers) - lost);
+	put_int(summary, "workers_draining", draining);
+	put_int(summary, "workers_lost", lost);
+	if (selected)
+		put_bool(summary, "worker_known", known);
+}
+
+static void
+summarize_queues(json_t *summary, const json_t *queues)
+{
+	static const char *const counts[] = { "waiting", "blocked", "delayed", "held", "running", "results", "dead",
+		"inbox" };
+	json_t *unreadable = put_value(summary, "unreadable", json_object());
+
+	for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
+		put_int(summary, counts[k], 0);
+	for (size_t i = 0; i < json_array_size(queues); i++) {
+		const json_t *queue = json_array_get(queues, i);
+
+		put_string(unreadable, get_string(queue, "name"), get_string(queue, "unreadable"));
+		for (size_t k = 0; k < sizeof counts / sizeof *counts; k++)
+			add_to(summary, counts[k], get_int(queue, counts[k], 0));
+	}
+}
+
+static void
+summarize_schedules(json_t *summary, const json_t *schedules)
+{
+	for (size_t i = 0; i < json_array_size(schedules); i++) {
+		const json_t *schedule = json_array_get(schedules, i);
+		const int64_t next_ms = get_time(schedule, "next"), first_ms = get_time(summary, "next_run");
+		const bool paused = get_bool(schedule, "paused");
+
+		add_to(summary, "schedules", 1);
+		add_to(summary, "schedules_paused", paused);
+		if (json_array_size(schedules) <= SCHEDULES_READ)
+			add_to(summary, "schedules_overdue",
+			    get_bool(schedule, "overdue") || (get_string(schedule, "wrong") && !paused));
+		if (next_ms && (!first_ms || next_ms < first_ms)) {
+			put_time(summary, "next_run", next_ms);
+			put_string(summary, "next_schedule", get_string(schedule, "name"));
+		}
+	}
+}
+
+/* Uses the snapshot of the list, so that the counts are of the same moment as the tasks. */
+static int
+summarize(struct task_list *list, const struct overview *overview)
+{
+	json_t *workers = describe_workers(&list->snapshot), *queues = NULL, *dispatchers = NULL, *schedules = NULL;
+	int error = describe_queues(list->call, &list->snapshot, &queues);
+
+	if (error == ZKQ_OK)
+		error = describe_dispatchers(list->call, &dispatchers);
+	if (error == ZKQ_OK && list->sample && !list->filter.worker)
+		summarize_schedules(overview->summary, schedules);
+	summarize_dispatchers(overview->summary, dispatchers);
+	summarize_workers(overview->summary, workers, list->filter.worker);
+	summarize_queues(overview->summary, queues);
+	if (error == ZKQ_OK && overview->cluster) {
+		put_value(overview->cluster, "dispatchers", json_incref(dispatchers));
+		put_value(overview->cluster, "queues", json_incref(queues));
+		put_value(overview->cluster, "workers", json_incref(workers));
+	}
+	json_decref(workers);
+	json_decref(queues);
+	json_decref(dispatchers);
+	json_decref(schedules);
+	return error;
+}
+
+int
+overview_read(struct zkq_call *call, const struct overview *overview)
+{
+	const json_t *request = call->request;
+	struct task_list list = {
+		.call = call,
+		.filter = filter_parse(request, filter_scope(request, SELECT_LIVE)),
+		.each = overview->each,
+		.context = overview->context,
+		.max = get_int(request, "count", 0),
+		.brief = get_bool(request, "brief"),
+		.newest_first = get_bool(request, "newest_first"),
+		.all_counts = get_bool(request, "summary"),
+		.cache = overview->cache,
+	};
+
+	if (json_object_get(request, "ids"))
+		return select_objects(call, &list.filter, list.brief, list.each, list.context);
+	if (has_string(request, "scope", "recent")) {
+		filter_add_failures(&list.filter, link_wall_ms() - RECENT_MS);
+		list.newest_first = true;
+		list.max_ended = list.max ? RECENT_SHOWN : 0;
+		list.sample = RECENT_SAMPLE;
+	}
+	int error = list_tasks(&list);
+	put_int(overview->summary, "matching", list.matching);
+	if (list.sample) {
+		put_int(overview->summary, "failed_last_hour", list.matching_ended);
+		put_int(overview->summary, "results_examined", list.examined);
+		put_bool(overview->summary, "failed_all_seen", !list.partial);
+	}
+	if (error == ZKQ_OK && list.all_counts)
+		error = summarize(&list, overview);
+	tree_snapshot_free(&list.snapshot);
+	return error;
+}
+
+static int
+run_list(struct zkq_call *call, const json_t *request)
+{
+	return overview_read(call, &(struct overview){ .each = emit_task, .context = call, .summary = call->reply });
+}
+
+const struct method method_task_list = {
+	.name = "task.list",
+	.params = (const struct param[]){ LIST_PARAMS, { 0 } },
+	.run = run_list,
+	.reads = true,
+	.items = true,
+};
