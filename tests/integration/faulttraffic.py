@@ -54,12 +54,11 @@ class Traffic:
 
     def finish(self, seconds):
         """Waits until the goal is reached, then ends the clients: until then they go on."""
-        reached = self.reached.wait(seconds)
+        if not self.reached.wait(seconds):
+            self.odd.append("only %d of %d tasks were accepted in time" % (len(self.accepted), self.goal))
         self.closing.set()
         for thread in self.threads:
             thread.join(PROCESS_MAX_S)
-        if not reached:
-            self.odd.append("only %d of %d tasks were accepted" % (len(self.accepted), self.goal))
 
     def guarded(self, work, who):
         try:
