@@ -23,8 +23,6 @@ struct tries {
 	int64_t delay_ms, at_ms; /* at_ms: the record's mtime */
 };
 
-#define SLOWEST_MS 10000 /* a request */
-
 /* after, after-any or after-fail: it waits for another task. */
 struct wait {
 	struct wait *next;
@@ -908,10 +906,7 @@ slack_of(const struct invariant *invariant, int64_t time_ms)
 static void
 look_at_expired(struct invariant *invariant, const struct itask *task, int64_t time_ms)
 {
-	/* A worker takes the servers' clock for later than it is, by as much as its last report took. */
-	const int64_t slack_ms = slack_of(invariant, time_ms) + (invariant->from_dispatcher ? 0 : SLOWEST_MS);
-
-	if (!task->start_by_ms || (!invariant->jumped && time_ms < task->start_by_ms - slack_ms))
+	if (!task->start_by_ms || (!invariant->jumped && time_ms < task->start_by_ms - slack_of(invariant, time_ms)))
 		invariant_break(invariant, "task %s expires before its time", task->key);
 	if (task->starts)
 		invariant_break(invariant, "task %s expires, and it has started", task->key);

@@ -1399,8 +1399,13 @@ START_TEST(too_late_to_start)
 		answer_record(NODE_TASK, &task, 0, 0);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	ck_assert_ptr_null(effect(FX_START));
-	answer_report(600000 + now);
-	tick(4800);
+	/* A slow reply leaves the servers' clock uncertain, which must not make a task expire early. */
+	struct pending report = take(REQ_MULTI, NODE_FOLDER);
+	tick(300);
+	struct core_event reply = reply_to(&report, RC_OK);
+	reply.reply.stat.mtime_ms = 600000 + now;
+	step(&reply);
+	tick(4500);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	tick(200);
 	if (open_request(REQ_MULTI, NODE_RESULT) < 0)

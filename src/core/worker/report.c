@@ -197,6 +197,7 @@ update_server_clock(struct worker *worker, int64_t least_ms, int64_t most_ms)
 			return false;
 	}
 	report->servers_ms = most_ms;
+	report->servers_error_ms = most_ms - least_ms;
 	return true;
 }
 

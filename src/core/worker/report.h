@@ -31,6 +31,7 @@ struct reports {
 	struct reported_values told, telling; /* telling: the one on its way */
 	int64_t clock_ahead_ms;               /* so much ours is ahead of the servers'; 0 = hardly */
 	int64_t servers_ms;                   /* theirs less now_ms, at most; 0 = not known yet */
+	int64_t servers_error_ms;             /* servers_ms may be too high by this much */
 	int64_t leap_ms;                      /* since when it is much more than that; 0 = it is not */
 	int64_t started_ms;                   /* when the last task started */
 	double run_seconds_mean;              /* smoothed; 0 = unknown */

@@ -168,7 +168,16 @@ start_marked(struct worker *worker, const struct zk_reply *reply)
 
 /* ---- too late ---- */
 
-/* What should have begun by now ends here: given back, it might come again. */
+/* Whether the task's start-by time may have passed. It expires only when that is certain. */
+static bool
+may_be_late(const struct worker *worker, const struct claim *claim)
+{
+	const int64_t by_ms = start_by_of(claim), servers_ms = report_servers_ms(worker);
+
+	return by_ms && (!servers_ms || servers_ms >= by_ms);
+}
+
+/* Ends the tasks whose start-by time has passed. If they were returned, they might be assigned again. */
 static void
 start_expire(struct worker *worker)
 {
@@ -180,7 +189,7 @@ start_expire(struct worker *worker)
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
 		const int64_t by_ms = claim->state == CLAIM_READY ? start_by_of(claim) : 0;
-		const int64_t late_ms = worker->now_ms + by_ms - servers_ms;
+		const int64_t late_ms = worker->now_ms + by_ms - servers_ms + worker->report.servers_error_ms;
 		struct outcome outcome = { .state = STATE_EXPIRED, .log_complete = true };
 
 		if (!by_ms)
@@ -221,7 +230,7 @@ start_drive(struct worker *worker)
 	    health_may_start(worker) && (claim = next_start(worker, &from))) {
 		const struct need *need = need_of(claim);
 
-		if (start_by_of(claim) && !report_servers_ms(worker)) {
+		if (may_be_late(worker, claim)) {
 			claim->class->passed = worker->starting.round;
 			continue;
 		} else if (!capacity_fits(worker, need, &taken)) {
