@@ -522,6 +522,9 @@ on_load(void *context)
 		notify_status(c);
 	timer_set(c->load, every_ms);
 	watch_runner(c, every_ms);
+	/* The core pings only once, and a watchdog may have died between reading the ping and answering it. */
+	if (c->watchdog_silent)
+		ping_watchdog(c);
 	send_number(c, MSG_PING, 0);
 	expect_answer(c);
 	measure_load(c);

@@ -2073,6 +2073,8 @@ START_TEST(drained_and_resumed)
 	ck_assert_ptr_null(effect(FX_KILL));
 	tick(1);
 	ck_assert_int_eq(kills(-1, false), 1);
+	simple(EV_RUNNER_PONG);
+	answer(REQ_MULTI, NODE_LIVE, RC_OK);
 	ended(2, STATE_LOST, "drain", 60.0);
 	answer(REQ_MULTI, NODE_RETRY, RC_OK);
 	tick(100000);
@@ -2227,6 +2229,40 @@ START_TEST(another_reason)
 }
 END_TEST
 
+/* Commits the pending report, which must give that reason for being unhealthy and must not renew the lease. */
+static void
+expect_report_without_lease(const char *why)
+{
+	struct pending out = take(REQ_MULTI, NODE_FOLDER);
+	struct core_event event = reply_to(&out, RC_OK);
+
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.unfit, why);
+	step(&event);
+	ck_assert_ptr_null(effect(FX_LEASE));
+	ck_assert_int_eq(pending_count, 0);
+}
+
+/* Health is reported while the watchdog is silent, but the lease is renewed only when it answers again. */
+START_TEST(health_is_reported_without_watchdog)
+{
+	static const char why[] = "its runner does not answer";
+
+	register_first();
+	run_one(1, "aaaaaaaaaaaa");
+	tick(lease_interval(LOST_AFTER));
+	ck_assert_ptr_nonnull(effect(FX_PING));
+	step(&(struct core_event){ .kind = EV_HEALTH, .health = why });
+	expect_report_without_lease(why);
+	tick(5000);
+	step(&(struct core_event){ .kind = EV_HEALTH });
+	expect_report_without_lease("its watchdog does not answer");
+	simple(EV_RUNNER_PONG);
+	ck_assert_str_eq(unfit(), "");
+	answer(REQ_MULTI, NODE_FOLDER, RC_OK);
+	ck_assert_ptr_nonnull(effect(FX_LEASE));
+}
+END_TEST
+
 /* A machine that may be sick takes nothing before its health command has said that it is not. */
 START_TEST(not_yet_examined)
 {
@@ -2300,7 +2336,7 @@ fail_to_start(uint64_t n, const char *token, const char *reason)
 	answer(REQ_MULTI, NODE_RETRY, RC_OK);
 }
 
-/* Its reports go out and are answered: the lease, too, is new. */
+/* The watchdog answers, and all pending reports are committed. */
 static void
 report_all(void)
 {
@@ -2341,6 +2377,7 @@ START_TEST(cannot_start_tasks)
 	struct node children[] = { live(1), claim(5, "eeeeeeeeeeee", 5, 1), claim(6, "ffffffffffff", 5, 1) };
 	folder_changed();
 	answer_list(NODE_FOLDER, children, 3);
+	answer(REQ_MULTI, NODE_LIVE, RC_OK); /* the report of its health has not renewed the lease */
 	answer_task("{}");
 	ck_assert_uint_eq(effect(FX_START)->start.claim.n, 5);
 	answer_task("{}");
@@ -2736,6 +2773,7 @@ main(void)
 	tcase_add_test(tests, drained_before_it_began);
 	tcase_add_test(tests, beyond_limits);
 	tcase_add_test(tests, another_reason);
+	tcase_add_test(tests, health_is_reported_without_watchdog);
 	tcase_add_test(tests, not_yet_examined);
 	tcase_add_test(tests, clock_ahead);
 	tcase_add_test(tests, entry_changed);

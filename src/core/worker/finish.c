@@ -220,6 +220,7 @@ finish_send(struct worker *worker, const struct record *report)
 	order_delete(worker, multi, worker->inc, &finish->orders);
 	add_set(worker->plan, multi, node_dir(worker->name, worker->inc), worker->folder.version, report);
 	finish->busy = true;
+	finish->renews_lease = renew_allowed(worker);
 	finish->sent_ms = worker->now_ms;
 }
 
@@ -270,6 +271,14 @@ finish_gather(struct worker *worker)
 	worker->orders.count = 0;
 }
 
+/* A routine report waits for the watchdog, so that it also renews the lease. A change of health cannot wait. */
+static bool
+may_report(struct worker *worker)
+{
+	return worker->stop.wanted || strcmp(worker->report.told.unfit, worker->health.unfit) != 0 ||
+	    renew_runner_answers(worker);
+}
+
 void
 finish_drive(struct worker *worker)
 {
@@ -288,8 +297,7 @@ finish_drive(struct worker *worker)
 	    !step_due(worker, finish->sent_ms + GATHER_MS))
 		return;
 	finish_gather(worker);
-	if (!finish->count && !finish->orders.count && !finish->split_wanted &&
-	    (!due || (!worker->stop.wanted && !renew_runner_answers(worker))))
+	if (!finish->count && !finish->orders.count && !finish->split_wanted && (!due || !may_report(worker)))
 		return;
 	if (write_report(worker, &report.report))
 		finish_send(worker, &report);
@@ -502,7 +510,8 @@ finish_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->rc == RC_OK) {
 		worker->folder.version++;
 		report_sent(worker, reply);
-		renew_proved(worker, reply->sent_ms);
+		if (finish->renews_lease)
+			renew_proved(worker, reply->sent_ms);
 		finish_applied(worker);
 		worker->pause_ms = RETRY_MIN_MS;
 		finish->limit = finish->limit * 2 > FINISH_TASKS_MAX ? FINISH_TASKS_MAX : finish->limit * 2;

@@ -9,6 +9,7 @@
 /* The one multi that may set the report: finishes, returns, deletes orders without a claim, or only reports. */
 struct finish {
 	bool busy;
+	bool renews_lease; /* renew_allowed() was true when it was sent */
 	bool unknown;      /* its outcome must be found out */
 	bool verifying;    /* ... and is being asked for */
 	bool relist;       /* it was refused for a znode of many claims: the folder is listed first */

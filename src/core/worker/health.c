@@ -14,6 +14,7 @@
 #define START_FAILURES_MAX 3 /* in a row, then it is not the tasks */
 #define PROBE_PAUSE_MS 60000
 #define PROBE_MS 5000 /* an attempt that lives so long has been started: the runner tells of others after a second */
+#define WATCHDOG_SILENT_MS 5000 /* a watchdog that takes longer to answer a ping makes the worker unhealthy */
 #define MIB (1024.0 * 1024.0)
 
 bool
@@ -185,6 +186,8 @@ health_evaluate(struct worker *worker, char *why, size_t size)
 		snprintf(why, size, "cannot start tasks: %d in a row could not be", health->start_failures);
 	else if (health->sick[0])
 		snprintf(why, size, "%s", health->sick);
+	else if (worker->runner.ping_ms && step_due(worker, worker->runner.ping_ms + WATCHDOG_SILENT_MS))
+		snprintf(why, size, "its watchdog does not answer");
 	else if (health->short_of_memory)
 		snprintf(why, size, "%s", health->memory_shortage);
 	else if (health->short_of_disk)

@@ -72,7 +72,10 @@ void deregister_reply(struct worker *worker, const struct zk_reply *reply);
 
 /* renew.c */
 bool renew_holds(const struct worker *worker, bool exclusive); /* long enough to start something under it */
-bool renew_runner_answers(struct worker *worker);              /* lately; asks it if not */
+/* Whether the watchdog or the runner has answered recently. Only then may a report or a check renew the lease. */
+bool renew_allowed(const struct worker *worker);
+/* Returns renew_allowed(), and pings the watchdog if that is false. */
+bool renew_runner_answers(struct worker *worker);
 void renew_proved(struct worker *worker, int64_t sent_ms);
 int64_t renew_due_ms(const struct worker *worker); /* when the next proof is to be sent; NEVER = none is needed */
 void renew_drive(struct worker *worker);

@@ -18,11 +18,17 @@ renew_holds(const struct worker *worker, bool exclusive)
 }
 
 bool
+renew_allowed(const struct worker *worker)
+{
+	return worker->now_ms < worker->runner.seen_ms + lease_interval(worker->lost_after_ms);
+}
+
+bool
 renew_runner_answers(struct worker *worker)
 {
 	int64_t interval = lease_interval(worker->lost_after_ms);
 
-	if (worker->now_ms < worker->runner.seen_ms + interval)
+	if (renew_allowed(worker))
 		return true;
 	if (!worker->runner.ping_ms) {
 		plan_effect(worker->plan, FX_PING);
@@ -94,7 +100,7 @@ renew_drive(struct worker *worker)
 	if (worker->proof.busy || due_ms == NEVER)
 		return;
 	/* A multi that is under way for another reason proves as much. */
-	if (worker->finish.busy && worker->finish.sent_ms + interval > due_ms)
+	if (worker->finish.busy && worker->finish.renews_lease && worker->finish.sent_ms + interval > due_ms)
 		due_ms = worker->finish.sent_ms + interval;
 	if (!step_due(worker, due_ms) || !renew_runner_answers(worker))
 		return;
