@@ -63,7 +63,9 @@ kill_incarnation(const char *inc)
 static char lives[LIVES_SIZE];
 static char *own; /* the last line */
 static bool written;
-static int state; /* descriptor of the directory */
+static int state;     /* descriptor of the directory */
+static int caller_fd; /* the end of the keeper's packet socket that others send to */
+static pid_t (*get_watchdog_pid)(void);
 
 void
 keeper_write_incarnations(bool gone)
@@ -109,21 +111,27 @@ on_started(void *context, int fd)
 	bool told = send(fd, own, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
 	for (const char *inc = lives; told && inc < own; inc += INC_MAX + 1)
 		told = send(fd, inc, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
+	/* A watchdog announces itself only once, possibly to an earlier keeper. */
+	const uint64_t watchdog = (uint64_t)get_watchdog_pid();
+	if (told && watchdog)
+		told = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
 	if (!told)
 		log_warning("runner: the keeper does not listen: %s", strerror(errno));
 }
 
 struct helper *
-keeper_start(struct event_base *base, int state_fd, const char *inc, int calls)
+keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2], pid_t (*watchdog_pid)(void))
 {
 	state = state_fd;
+	caller_fd = calls[1];
+	get_watchdog_pid = watchdog_pid;
 	kill_earlier_incarnations(inc);
 	return helper_new(base,
 	    &(struct helper_conf){
 		.owner = "runner",
 		.argument = HELPER_KEEPER,
 		.name = "keeper",
-		.listener = calls,
+		.listener = calls[0],
 		.without_secrets = true,
 		.arguments = worker_options_arguments,
 		.started = on_started,

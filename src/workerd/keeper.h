@@ -22,9 +22,11 @@ bool keeper_sweep(const char *inc, struct process_sweep *found);
 
 /*
  * For the runner, whose life is inc: ends earlier lives with the same state directory, waiting a second for each, and
- * starts the keeper. state_fd: the directory, borrowed for ever. calls: as for keeper_run(). NULL with errno.
+ * starts the keeper. state_fd: the directory, borrowed for ever. calls: a socket pair whose end 0 goes to keeper_run().
+ * watchdog_pid: returns the pid of the current watchdog, or 0. Returns NULL with errno on failure.
  */
-struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, int calls);
+struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2],
+    pid_t (*watchdog_pid)(void));
 /* Writes the list of lives again if it is not in the state directory: gone tells that it cannot be there any more. */
 void keeper_write_incarnations(bool gone);
 

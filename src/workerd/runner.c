@@ -23,6 +23,7 @@
 #include "io/spawn.h"
 #include "workerd/attempts.h"
 #include "workerd/users.h"
+#include "workerd/watchdog_client.h"
 
 #define UNREAD_WAIT_MS 5 /* for the loop to read messages that have arrived */
 
@@ -560,6 +561,12 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 		runner->attempts.host.cgroup = cgroup_new(group);
 	report_unenforced(runner);
 	return runner;
+}
+
+pid_t
+runner_watchdog_pid(const struct runner *runner)
+{
+	return watchdog_client_pid(runner->attempts.host.watchdog);
 }
 
 void

@@ -55,6 +55,8 @@ struct runner *runner_new(struct event_base *base, const struct runner_conf *con
 /* Does not stop attempts: their processes die with this one. The loop must not run afterwards. */
 void runner_free(struct runner *runner);
 const char *runner_inc(const struct runner *runner);
+/* Returns the pid of the current watchdog, or 0 while there is none. */
+pid_t runner_watchdog_pid(const struct runner *runner);
 const struct worker_counters *runner_counts(const struct runner *runner);
 /*
  * Talks from now on to the coordinator at the other end of fd, and to no earlier one. Takes fd. 0, or -1 when memory

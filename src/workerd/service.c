@@ -344,6 +344,12 @@ open_runner(const char *log_token, const char *logs_path)
 	    loop_signal(loop, SIGHUP, on_reload_signal, NULL) == 0;
 }
 
+static pid_t
+get_watchdog_pid(void)
+{
+	return runner_watchdog_pid(runner);
+}
+
 /* Starts the other processes. */
 static bool
 open_service(void)
@@ -352,7 +358,7 @@ open_service(void)
 	if (worker_options.http_address)
 		log_feed_listen(NULL, NULL);
 	serve_queues();
-	keeper = keeper_start(loop, directories_state(folders), runner_inc(runner), keeper_socket[0]);
+	keeper = keeper_start(loop, directories_state(folders), runner_inc(runner), keeper_socket, get_watchdog_pid);
 	return keeper && coordinators_begin(loop, runner, keeper_socket[1], watchdog_socket[1], read_users);
 }
 

@@ -18,10 +18,10 @@ def family(ledger, then):
 
 
 class LeftOvers(unittest.TestCase):
-    def begin(self, cluster, then='[ -e "$1.go" ] || exec sleep 1000'):
+    def begin(self, cluster, then='[ -e "$1.go" ] || exec sleep 1000', slots=1):
         ledger = Ledger(cluster.folder)
         cluster.dispatcher("d1")
-        worker = cluster.worker("w1", 1)
+        worker = cluster.worker("w1", slots)
         cluster.ready(1)
         one, = cluster.submit_many([family(ledger, then)])
         cluster.wait(lambda: len(ledger.lines()) >= 2, 20, "task and grandchild run")
@@ -107,8 +107,20 @@ class LeftOvers(unittest.TestCase):
             self.gone(cluster, self.pids(ledger), 5)
 
     def test_watchdog_killed_while_runner_is_stopped(self):
+        self.check_keeper_watches_watchdog(restart_keeper=False)
+
+    def test_restarted_keeper_watches_watchdog(self):
+        self.check_keeper_watches_watchdog(restart_keeper=True)
+
+    def check_keeper_watches_watchdog(self, restart_keeper):
         with Cluster() as cluster:
-            ledger, worker, _ = self.begin(cluster)
+            ledger, worker, _ = self.begin(cluster, slots=2)
+            if restart_keeper:
+                first = cluster.wait(worker.keeper_pid, 20, "the keeper runs")
+                os.kill(first, signal.SIGKILL)
+                cluster.wait(lambda: worker.keeper_pid() not in (None, first), 20, "another keeper runs")
+                # A runner that runs a task has finished starting the keeper.
+                self.assertEqual(cluster.zkq("run", "true").returncode, 0)
             helpers = cluster.coordinator_pid("w1"), cluster.wait(worker.watchdog_pid, 20, "the watchdog runs")
             worker.expected = True
             worker.signal(signal.SIGSTOP)

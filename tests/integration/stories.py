@@ -134,14 +134,20 @@ class Worker(Daemon):
         self.kill()
 
     def watchdog_pid(self):
-        """Returns the process id of its watchdog, or None."""
+        return self.helper_pid(b"zkq-watchdog")
+
+    def keeper_pid(self):
+        return self.helper_pid(b"zkq-keeper")
+
+    def helper_pid(self, name):
+        """Returns the process id of its child with that name, or None."""
         for path in glob.glob("/proc/%d/task/*/children" % self.pid):
             try:
                 with open(path, encoding="ascii") as file:
                     children = file.read().split()
                 for child in children:
                     with open("/proc/%s/comm" % child, "rb") as file:
-                        if file.read() == b"zkq-watchdog\n":
+                        if file.read() == name + b"\n":
                             return int(child)
             except OSError:
                 pass
