@@ -31,6 +31,8 @@
 #define PREPARE_POLLS 6     /* then the task is better off on another worker */
 #define FINISH_POLLS 11     /* then the result is more important than the end of the output */
 #define UNKILLABLE_POLLS 60 /* a process that outlives SIGKILL for so long hangs in the kernel */
+/* RLIMIT_DATA also counts writable pages that are never touched, such as most of the stack of each thread. */
+#define UNTOUCHED_MIB 128
 #define CHDIR_MAX_S 30
 #define NOT_STARTED_DELAY_MS 1000 /* so a machine out of processes does not spin its tasks round */
 
@@ -357,8 +359,8 @@ explain_memory_limit(struct attempt *attempt)
 		    memmem(attempt->tail, outcome->tail_len, "alloc", 5))))
 		return;
 	snprintf(attempt->reason, sizeof attempt->reason,
-	    "possibly out of memory: each process was limited to %llu MiB; raise --mem",
-	    (unsigned long long)(attempt->process_memory_max >> 20));
+	    "possibly out of memory: each process was limited to %llu MiB plus a margin of %d MiB; raise --mem",
+	    (unsigned long long)(attempt->process_memory_max >> 20), UNTOUCHED_MIB);
 	outcome->reason = attempt->reason;
 }
 
@@ -651,13 +653,15 @@ limit_memory(struct attempt *attempt, struct spawn *wanted)
 		share = step < 0 ? share * 5 / 4 : share * 4 / 5;
 	if (attempt->group[0] && cgroup_limit(attempt->host->cgroup, attempt->group, memory, share))
 		return;
-	wanted->memory_max = attempt->process_memory_max = memory;
-	if (memory)
-		wanted->environ = environment_add_memory_limit(&attempt->arena, wanted->environ, memory);
-	if (memory && !told)
+	if (!memory)
+		return;
+	attempt->process_memory_max = memory;
+	wanted->memory_max = memory + ((uint64_t)UNTOUCHED_MIB << 20);
+	wanted->environ = environment_add_memory_limit(&attempt->arena, wanted->environ, memory);
+	if (!told)
 		log_info("runner: no control group can limit the memory of tasks here; the memory of each process is "
 			 "limited instead");
-	told = told || memory;
+	told = true;
 }
 
 static void

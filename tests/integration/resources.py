@@ -54,10 +54,10 @@ class Resources(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", SLOTS)
             cluster.ready(1)
-            argv = ["sh", "-c", "head -c 40000000 /dev/zero | tail -c 30000000 > /dev/null"]
+            argv = ["dd", "if=/dev/zero", "of=/dev/null", "count=1", "bs=160M"]
             small, large = cluster.submit_many([{"argv": argv, "resources": {"mem": 16 << 20}}, {"argv": argv}])
             self.assertEqual(cluster.result(large)["state"], "done")
             result = cluster.result(small)
             self.assertEqual(result["state"], "failed")
-            # Without a control group of its own tail cannot get what it wants, and says so.
+            # Without a control group of its own dd cannot get what it wants, and says so.
             self.assertTrue(result.get("reason") == "oom" or result.get("exit") == 1, result)

@@ -626,11 +626,11 @@ END_TEST
 /* One that takes more memory than it asked for ends, and no other; where a control group can limit it, this is said. */
 START_TEST(too_much_memory)
 {
-	struct message message = task("head -c 40000000 /dev/zero | tail -c 30000000 > /dev/null");
+	struct message message = task("dd if=/dev/zero of=/dev/null count=1 bs=160M");
 	struct grant grant = { .need = { .slots = 1000, .resources = { { { "mem", 16 << 20 } }, 1 } } };
 
 	ck_assert_int_eq(run_message(&message).state, STATE_DONE);
-	message = task("head -c 40000000 /dev/zero | tail -c 30000000 > /dev/null");
+	message = task("dd if=/dev/zero of=/dev/null count=1 bs=160M");
 	message.start.grant = &grant;
 	struct outcome outcome = run_message(&message);
 	ck_assert_int_eq(outcome.state, STATE_FAILED);
@@ -643,6 +643,10 @@ START_TEST(too_much_memory)
 	message = task("[ $(ulimit -v) = unlimited ] && [ \"$JAVA_TOOL_OPTIONS\" = '-XX:MaxRAM=16777216 -Dx=y' ]");
 	message.start.grant = &grant;
 	message.start.spec.env = (const char *[]){ "JAVA_TOOL_OPTIONS=-Dx=y", NULL };
+	ck_assert_int_eq(run_message(&message).state, STATE_DONE);
+	/* Java needs about 100 MiB of writable pages to start, and touches few of them, as dd does with this buffer. */
+	message = task("echo | dd of=/dev/null bs=100M");
+	message.start.grant = &grant;
 	ck_assert_int_eq(run_message(&message).state, STATE_DONE);
 }
 END_TEST
