@@ -54,6 +54,7 @@
 #define UNRESPONSIVE_MS 5000   /* a runner that takes longer to answer makes the worker unhealthy */
 #define SILENT_MIN_MS 30000    /* a runner that is silent for so long, and for two lost_after, hangs and is killed */
 #define GONE_POLL_MS 50        /* between two checks for the processes of a dead runner */
+#define GONE_POLL_MAX_MS 1000  /* the interval doubles up to this while they do not die */
 #define KEEPER_WAIT_MS 10000   /* for the keeper of a dead runner, which may see processes that we cannot */
 #define KEEPER_FD HELPER_LISTENER
 #define WATCHDOG_FD HELPER_EXTRA
@@ -90,6 +91,7 @@ struct coordinator {
 	int64_t asked_ms; /* when it got the first message that it has not answered; 0 = none */
 	bool timing_answer, unresponsive;
 	int64_t runner_gone_ms; /* since when it is dead; 0 = it is not */
+	int64_t gone_poll_ms;   /* until the next check for its processes */
 	bool stopped_said;
 	bool outdated;                   /* attached: it leaves to become the version that is installed */
 	int stopping;                    /* attached: what the runner was asked for, as MSG_STOP has it */
@@ -351,9 +353,11 @@ on_gone_poll(void *context)
 		driver_end(&c->driver, c->stopping ? EXIT_OK : EXIT_SYSTEM);
 		return;
 	}
-	if (keeper_done)
+	if (keeper_done) {
 		report_unhealthy(c, "its runner is dead, and processes of its tasks do not die");
-	timer_set(c->gone, GONE_POLL_MS);
+		c->gone_poll_ms = 2 * c->gone_poll_ms < GONE_POLL_MAX_MS ? 2 * c->gone_poll_ms : GONE_POLL_MAX_MS;
+	}
+	timer_set(c->gone, c->gone_poll_ms);
 }
 
 /* The main processes of the tasks have died with the runner. The keeper kills what else they had started. */
@@ -365,6 +369,7 @@ handle_runner_exit(struct coordinator *c, const char *what)
 	if (!c->stopping)
 		log_error("worker %s: the runner %s; its tasks are killed", c->name, what);
 	c->runner_gone_ms = clock_boot_ms();
+	c->gone_poll_ms = GONE_POLL_MS;
 	on_gone_poll(c);
 }
 
