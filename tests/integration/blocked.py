@@ -11,31 +11,46 @@ from lease import BEAT, assert_no_overlap
 from proxy import Forwarder
 from stories import Cluster, Ledger, running
 
+# Part of the task scripts below. The process that they wait for makes only one system call that can sleep.
+WAIT_BLOCKED = """
+import time
+def wait_blocked(pid, states):
+    while True:
+        with open("/proc/%d/stat" % pid) as file:
+            if file.read().rpartition(")")[2].split()[0] in states:
+                return
+        time.sleep(0.01)
+"""
+
 # The kernel holds the lock of a pipe while splice(2) waits for data to write to it. The line on standard error makes
 # the worker read the task's output. The alarm lets a failed test clean up a worker that is blocked by the lock.
-SPLICE = """
-import os, signal, socket, sys, time
+SPLICE = WAIT_BLOCKED + """
+import os, signal, socket, sys
 quiet, other = socket.socketpair()
-if os.fork() == 0:
+child = os.fork()
+if child == 0:
     signal.alarm(120)
     os.splice(quiet.fileno(), 1, 65536)
-time.sleep(1)
+wait_blocked(child, "S")
 os.write(2, b"a line\\n")
 open(sys.argv[1], "w").close()
 time.sleep(1000)
 """
 
 # Leaves an orphan that has the mark of no task and waits for the lock of a pipe, where SIGKILL does not reach it.
-STUCK_ORPHAN = """
-import os, resource, signal, socket, sys, time
+STUCK_ORPHAN = WAIT_BLOCKED + """
+import os, resource, signal, socket, sys
 RLIMIT_LOCKS = 10
 reader, writer = os.pipe()
 if os.fork() == 0:
-    time.sleep(0.5)
-    if os.fork() == 0:
+    wait_blocked(os.getppid(), "S")
+    orphan = os.fork()
+    if orphan == 0:
         resource.setrlimit(RLIMIT_LOCKS, (int(os.environ["ZKQ_MARK"]) + 1000, -1))
-        open(sys.argv[1], "w").close()
         os.read(reader, 1)
+    else:
+        wait_blocked(orphan, "DS")
+        open(sys.argv[1], "w").close()
     os._exit(0)
 quiet, other = socket.socketpair()
 signal.alarm(120)

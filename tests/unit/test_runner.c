@@ -1230,15 +1230,20 @@ START_TEST(orphan_grace)
 {
 	/* The orphan waits until the main process has been reaped. */
 	struct message message = task("(while kill -0 $$ 2>/dev/null; do sleep 0.01; done; echo late) & exit 0");
+	const int64_t deadline_ms = clock_boot_ms() + DEADLINE_MS / 2;
+	struct outcome outcome;
 
 	message.start.spec.kill_grace_ms = KILL_GRACE_MS;
-	struct outcome outcome = run_message(&message);
-	ck_assert_int_eq(outcome.state, STATE_DONE);
-	if (outcome.orphans_killed)
-		ck_assert_int_ge(outcome.ended_wall_ms - outcome.started_wall_ms,
-		    ORPHAN_GRACE_MS); /* an overloaded machine */
-	else
-		ck_assert_int_eq(outcome.stdout_bytes, 5);
+	/* On an overloaded machine the orphan may need more than its grace, but not every time. */
+	do {
+		message.start.claim.n = next_n++;
+		outcome = run_message(&message);
+		ck_assert_int_eq(outcome.state, STATE_DONE);
+		if (outcome.orphans_killed)
+			ck_assert_int_ge(outcome.ended_wall_ms - outcome.started_wall_ms, ORPHAN_GRACE_MS);
+	} while (outcome.orphans_killed && clock_boot_ms() < deadline_ms);
+	ck_assert(!outcome.orphans_killed);
+	ck_assert_int_eq(outcome.stdout_bytes, 5);
 }
 END_TEST
 
@@ -1322,38 +1327,48 @@ stop_process(pid_t pid)
 /* The watchdog enforces a time limit without the runner. A task that has ended in time is not affected. */
 START_TEST(time_limit_without_runner)
 {
-	struct message message = task("echo $$ > ready; while ! [ -e stop ]; do sleep 0.01; done");
-	struct message endless = task("trap '' TERM; echo $$ > ready; exec sleep 1000");
+	struct message punctual = task("echo $$ > ready; while ! [ -e stop ]; do sleep 0.01; done");
+	struct message endless = task("trap '' TERM; echo $$ > endless; exec sleep 1000");
 	char command[sizeof dir + 16];
+	bool in_time = false;
 
+	snprintf(command, sizeof command, "touch %s/stop", dir);
 	for (int64_t limit_ms = 4 * FIRST_TIMER_MS;; limit_ms = longer_timer(limit_ms)) {
 		const int64_t limit_at_ms = clock_boot_ms() + limit_ms;
 
 		remove_file("stop");
-		message.start.claim.n = next_n++;
-		message.start.spec.time_limit_ms = limit_ms;
-		pid_t punctual = start_before(&message, limit_at_ms);
-		if (!punctual)
+		remove_file("endless");
+		punctual.start.claim.n = next_n++;
+		endless.start.claim.n = next_n++;
+		punctual.start.spec.time_limit_ms = endless.start.spec.time_limit_ms = limit_ms;
+		const pid_t punctual_pid = start_before(&punctual, limit_at_ms);
+		if (!punctual_pid)
 			continue;
-		stop_process(runner_pid);
-		snprintf(command, sizeof command, "touch %s/stop", dir);
-		ck_assert_int_eq(system(command), 0);
-		wait_gone(punctual);
-		const bool in_time = clock_boot_ms() < limit_at_ms;
-		while (clock_boot_ms() < limit_at_ms + FIRST_TIMER_MS)
-			poll(NULL, 0, 10);
-		kill(runner_pid, SIGCONT);
-		struct outcome outcome = expect(MSG_ENDED).ended.outcome;
-		if (!in_time)
-			continue;
-		ck_assert_int_eq(outcome.state, STATE_DONE);
-		break;
+		send_message(&endless);
+		int running = next_message().kind == MSG_ENDED ? 1 : 2;
+		const pid_t endless_pid = read_pid_before("endless", limit_at_ms);
+		if (endless_pid) {
+			stop_process(runner_pid);
+			ck_assert_int_eq(system(command), 0);
+			wait_gone(punctual_pid);
+			in_time = clock_boot_ms() < limit_at_ms;
+			/* It started second, so by its death the watchdog has acted on both time limits. */
+			wait_gone(endless_pid);
+			kill(runner_pid, SIGCONT);
+		}
+		while (running > 0) {
+			const struct message answer = next_message();
+
+			if (answer.kind != MSG_ENDED)
+				continue;
+			running--;
+			if (in_time)
+				ck_assert_int_eq(answer.ended.outcome.state,
+				    answer.ended.n == punctual.start.claim.n ? STATE_DONE : STATE_TIMEOUT);
+		}
+		if (in_time)
+			break;
 	}
-	pid_t pid = start_with_time_limit(&endless);
-	stop_process(runner_pid);
-	wait_gone(pid);
-	kill(runner_pid, SIGCONT);
-	ck_assert_int_eq(expect(MSG_ENDED).ended.outcome.state, STATE_TIMEOUT);
 }
 END_TEST
 
@@ -1455,16 +1470,23 @@ ticks(void)
 	return file_size(path);
 }
 
-/* Starts an exclusive task, and lets the lease end. Returns the pid of the paused task, or skips the test. */
+static bool
+can_make_cgroup(void)
+{
+	char name[32];
+
+	snprintf(name, sizeof name, "zkq-probe-%d", (int)getpid());
+	struct cgroup *cgroup = cgroup_new(name);
+	if (!cgroup)
+		return false;
+	cgroup_free(cgroup);
+	return true;
+}
+
+/* Starts an exclusive task, and lets the lease end. Returns the pid of the paused task. */
 static pid_t
 start_and_pause(struct message *message, int64_t pause_limit_ms)
 {
-	const char *unenforced = attach().hello.unenforced;
-
-	if (unenforced && strstr(unenforced, "no cgroup v2")) {
-		print_skipped("pausing", "needs cgroup v2");
-		return 0;
-	}
 	message->start.exclusive = true;
 	message->start.spec.pause_limit_ms = pause_limit_ms;
 	message->start.spec.kill_grace_ms = 100 * DEADLINE_MS;
@@ -1501,8 +1523,6 @@ START_TEST(pause_and_thaw)
 	const pid_t pid = start_and_pause(&message, PAUSE_LIMIT_MS);
 	char command[sizeof dir + 16];
 
-	if (!pid)
-		return;
 	const int64_t paused_at_ms = clock_boot_ms();
 	const long long before = ticks();
 	kill(-pid, SIGCONT);
@@ -1530,10 +1550,8 @@ START_TEST(killed_while_paused)
 {
 	struct message message = task(TICKS);
 	const pid_t pid = start_and_pause(&message, _i ? 2 * FIRST_TIMER_MS : PAUSE_LIMIT_MS);
-
-	if (!pid)
-		return;
 	const long long before = ticks();
+
 	if (_i == 0)
 		cancel(&message);
 	struct outcome outcome = expect(MSG_ENDED).ended.outcome;
@@ -1856,8 +1874,12 @@ main(int argc, char **argv)
 		tcase_add_test(both, watchdog_dies);
 		tcase_add_test(both, watchdog_hangs);
 	}
-	tcase_add_test(pausing, pause_and_thaw);
-	tcase_add_loop_test(pausing, killed_while_paused, 0, 2);
+	if (can_make_cgroup()) {
+		tcase_add_test(pausing, pause_and_thaw);
+		tcase_add_loop_test(pausing, killed_while_paused, 0, 2);
+	} else {
+		print_skipped("pause_and_thaw, killed_while_paused", "needs a writable cgroup v2");
+	}
 	if (can_switch_user())
 		tcase_add_test(others, coordinator_lies);
 	else
