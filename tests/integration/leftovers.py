@@ -64,7 +64,9 @@ class LeftOvers(unittest.TestCase):
             os.kill(worker.watchdog_pid(), signal.SIGKILL)
             self.gone(cluster, self.pids(ledger))
             result = cluster.result(one)
-            self.assertEqual((result["state"], result["attempt"]), ("done", 2))
+            self.assertEqual(result["state"], "done")
+            # An attempt that arrives before the new watchdog runs is returned without executing anything.
+            self.assertEqual([line[2] for line in ledger.lines() if line[0] == "task"], ["1", str(result["attempt"])])
             cluster.judge([one], {"done"})
 
     def test_cancel(self):
