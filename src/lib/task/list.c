@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/tree/queue.h"
+#include "core/util/alloc.h"
 
 /* Of other queues, the first segment is enough to predict which workers will be busy. */
 static bool

@@ -13,6 +13,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
+#include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/task/describe.h"
 #include "lib/task/list.h"

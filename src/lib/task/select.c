@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "core/util/alloc.h"
 #include "lib/task/get.h"
 #include "lib/task/list.h"
 #include "lib/task/resolve.h"
