@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The selector, task.list and cluster.watch. */
+#include "config.h"
+
+#include <stdlib.h>
+
+#include "tests/lib/fixture.h"
+
+/* Returns the number of tasks that the text stands for, or the error. */
+static int
+resolve(const char *text)
+{
+	const int error = invoke("task.select", "{'ids':['%s']}", text);
+
+	if (error != ZKQ_OK)
+		return error;
+	return json_object_get(item_at(0), "error") ? 0 : (int)item_count();
+}
+
+static const char *
+first_id(void)
+{
+	return get_string(item_at(0), "id");
+}
+
+START_TEST(prefixes)
+{
+	char text[ZKQ_ID_SIZE], path[PATH_BUFFER];
+
+	submit_one();
+	const char *token = strrchr(id, '.') + 1;
+	ck_assert_int_eq(resolve(token), 1);
+	ck_assert_str_eq(first_id(), id);
+	snprintf(text, sizeof text, "%.*s", (int)(token - id) + 4, id);
+	ck_assert_int_eq(resolve(text), 1);
+	finish(id, STATE_DEAD, 0, "", 1, true);
+	ck_assert_int_eq(resolve(text), 1);
+	ck_assert_str_eq(items_as("state"), "dead");
+	text[8] = '7'; /* another segment */
+	ck_assert_int_eq(resolve(text), 0);
+
+	submit_many(100); /* one batch: the tokens differ only after the x */
+	snprintf(text, sizeof text, "%.12s", strrchr(ids[0], '.') + 1);
+	ck_assert_int_eq(resolve(text), 100);
+	text[11] = '\0'; /* this may be meant for one of them */
+	ck_assert_int_eq(resolve(text), ZKQ_EAMBIGUOUS);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "100 ids begin like this"));
+	ck_assert_int_eq(resolve(strrchr(ids[1], '.') + 1), 1); /* x1, not x10 */
+	ck_assert_str_eq(first_id(), ids[1]);
+	const struct node gone = find_task(ids[1]);
+	path_write("/zkq", &gone, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+	ck_assert_int_eq(resolve(strrchr(ids[1], '.') + 1), 0);
+	ck_assert_int_eq(resolve("No"), 0);
+	ck_assert_int_eq(resolve("default.x.k"), 0);
+	ck_assert_int_eq(resolve("default.1."), 0);
+}
+END_TEST
+
+/* Creates the task when the first search has ended. */
+static void
+arrive_late(void)
+{
+	if (reads_sent < 5)
+		return;
+	world = NULL;
+	make("/zkq/queues/default/tasks/0/5.0123456789abcdef.-.k3v9q7xa2m4t-0000000009", "");
+}
+
+START_TEST(prefix_of_a_task_from_another_server)
+{
+	submit_one();
+	reads_sent = 0;
+	world = arrive_late;
+	ck_assert_int_eq(resolve("default.0.k3v9q"), 1);
+	ck_assert_ptr_null(world);
+}
+END_TEST
+
+START_TEST(batch_ids)
+{
+	char batch[ZKQ_ID_SIZE], path[PATH_BUFFER];
+
+	submit_one();
+	submit_many(120);
+	finish(ids[11], STATE_DONE, 0, "", 1, false);
+	finish(ids[12], STATE_DEAD, 0, "", 1, true);
+	/* This task ends between two listings, so it is seen in both places. */
+	const struct node task = find_task(ids[13]);
+	const struct node result = node_of_token(NODE_RESULT, task.queue, task.seg, task.task.token);
+	path_write("/zkq", &result, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_CREATE, path, "{}", 0), RC_OK);
+	snprintf(batch, sizeof batch, "%.*s", (int)(strrchr(ids[0], 'x') - ids[0]), ids[0]);
+	ck_assert_int_eq(invoke("task.select", "{'ids':['%s','%s','%s','no id']}", batch, batch, ids[3]), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 2 * 120 + 2);
+	for (size_t i = 0; i < 2 * 120; i++)
+		ck_assert_str_eq(get_string(item_at(i), "id"), ids[i % 120]);
+	ck_assert_int_eq(invoke("task.select", "{'ids':['%s'],'literal_ids':true}", batch), ZKQ_OK);
+	ck_assert_str_eq(items_as("error.code"), "NotFound");
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all','brief':true}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 121);
+}
+END_TEST
+
+static const char *
+list_names(const char *request)
+{
+	ck_assert_int_eq(invoke("task.list", "%s", request), ZKQ_OK);
+	return items_as("name");
+}
+
+START_TEST(conditions)
+{
+	make_worker(NULL);
+	submit_json("'name':'sim-1'");
+	claim(1);
+	submit_json("'name':'sim-2'");
+	submit_json("'name':'urgent','priority':9");
+	submit_json("'name':'held','hold':true");
+	ck_assert_str_eq(list_names("{}"), "urgent sim-1 sim-2 held");
+	ck_assert_str_eq(list_names("{'name':'sim-*'}"), "sim-1 sim-2");
+	ck_assert_str_eq(list_names("{'name':'sim-*','count':1}"), "sim-1");
+	ck_assert_int_eq(get_int(reply, "matching", 0), 2);
+	ck_assert_str_eq(list_names("{'worker':'w1'}"), "sim-1");
+	ck_assert_str_eq(list_names("{'states':['PENDING']}"), "urgent sim-2 held");
+	ck_assert_str_eq(list_names("{'scope':'waiting','submitter':'anna'}"), "urgent sim-2 held");
+	ck_assert_str_eq(list_names("{'submitter':'ann'}"), "");
+	ck_assert_int_eq(invoke("task.list", "{'ids':['%s'],'states':['running']}", id), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 0);
+	ck_assert_int_eq(invoke("task.list", "{'states':['sleeping']}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("task.list", "{'queue':'defautl'}"), ZKQ_ENOQUEUE);
+	ck_assert_str_eq(get_string(json_object_get(reply, "error"), "hint"), "is 'default' meant?");
+}
+END_TEST
+
+static const char *
+list_states(const char *request)
+{
+	ck_assert_int_eq(invoke("task.list", "%s", request), ZKQ_OK);
+	return items_as("state");
+}
+
+/* finish() lets tasks end in 1970. The live one was submitted after the year 2000. */
+START_TEST(time_bounds)
+{
+	submit_one();
+	finish(id, STATE_DONE, 0, "", 1, false);
+	submit_one();
+	ck_assert_str_eq(list_states("{'scope':'all'}"), "waiting done");
+	ck_assert_str_eq(list_states("{'scope':'all','until':'2000-01-01T00:00:00Z'}"), "done");
+	ck_assert_str_eq(list_states("{'scope':'all','since':'2000-01-01T01:00:00+01:00'}"), "waiting");
+	/* A live task has not ended before any time, but a command that changes live tasks means their submission. */
+	ck_assert_str_eq(list_states("{'scope':'all','since':'2100-01-01T00:00:00Z'}"), "waiting");
+	ck_assert_str_eq(list_states("{'scope':'live','since':'2100-01-01T00:00:00Z'}"), "");
+	ck_assert_int_eq(invoke("task.list", "{'since':'yesterday'}"), ZKQ_EREQUEST);
+}
+END_TEST
+
+START_TEST(ended_with_a_claim_left)
+{
+	make_worker(NULL);
+	submit_one();
+	claim(1);
+	finish(id, STATE_DONE, 0, "", 1, false);
+	ck_assert_str_eq(list_states("{'scope':'all'}"), "done");
+}
+END_TEST
+
+static void
+make_result(const char *queue, uint32_t seg, int number, enum task_state state)
+{
+	struct record record = { .kind = REC_RESULT,
+		.result = { .priority = -1, .outcome = { .state = state, .ended_wall_ms = link_wall_ms() } } };
+	char token[TOKEN_MAX + 1];
+
+	snprintf(token, sizeof token, "%012d", number);
+	record.result.id = task_id_of(queue, seg, token);
+	const struct node node = node_of_token(NODE_RESULT, queue, seg, token);
+	make_record(&node, &record);
+}
+
+START_TEST(recent_failures_are_sampled)
+{
+	make_queue("render", "{\"v\":1}");
+	for (int i = 0; i < 15; i++)
+		make_result("render", 0, i, STATE_FAILED);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'recent','count':50}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 10);
+	ck_assert_int_eq(get_int(reply, "failed_last_hour", 0), 15);
+	ck_assert(get_bool(reply, "failed_all_seen"));
+
+	/* A busy queue does not hide the failures of another. */
+	for (int i = 0; i < 5100; i++)
+		make_result("default", 0, i, STATE_DONE);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'recent'}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 15);
+	ck_assert_int_eq(get_int(reply, "results_examined", 0), 5000);
+	ck_assert(!get_bool(reply, "failed_all_seen"));
+	ck_assert_int_eq(invoke("task.list", "{'scope':'failed','count':1}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 1);
+	ck_assert_int_eq(get_int(reply, "matching", 0), 15);
+}
+END_TEST
+
+START_TEST(summary_reads_the_tree_once)
+{
+	make_queue("render", "{\"v\":1}");
+	make_worker(NULL);
+	submit_many(2);
+	submit_one();
+	claim(1);
+	list_states("{'brief':true}");
+	reads_sent = 0;
+	list_states("{'brief':true}");
+	const int plain = reads_sent;
+	list_states("{'brief':true,'summary':true}");
+	/* For each queue its inbox and results, the age of the first task, and the dispatchers. */
+	ck_assert_int_le(reads_sent - plain, plain + 6 + 5 + 2);
+	ck_assert_int_eq(get_int(reply, "waiting", 0), 2);
+	ck_assert_int_eq(get_int(reply, "running", 0), 1);
+	ck_assert_int_eq(get_int(reply, "workers", 0), 1);
+	list_states("{'queue':'render','summary':true}");
+	ck_assert_int_eq(get_int(reply, "waiting", -1), 0);
+}
+END_TEST
+
+/* ---- cluster.watch ---- */
+
+static json_t *updates;
+
+static void
+keep_update(void *context, json_t *update)
+{
+	add_value(context, json_incref(update));
+}
+
+static void
+start_watch(const char *request)
+{
+	updates = json_array();
+	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", json_loads(request, 0, NULL), keep_update, NULL,
+			     updates, NULL),
+	    ZKQ_OK);
+	while (json_array_size(updates) == 0)
+		zkq_dispatch(handle);
+}
+
+static void
+run_for(int64_t ms)
+{
+	for (const int64_t until_ms = link_now_ms() + ms; link_now_ms() < until_ms;)
+		zkq_dispatch(handle);
+}
+
+static void
+stop_watch(void)
+{
+	zkq_close(handle);
+	handle = NULL;
+	json_decref(updates);
+}
+
+static const json_t *
+last_change(const char *part, const char *member)
+{
+	return json_object_get(json_object_get(json_array_get(updates, json_array_size(updates) - 1), part), member);
+}
+
+START_TEST(watch_delivers_only_changes)
+{
+	make_worker(NULL);
+	submit_json("'name':'first'");
+	start_watch("{\"summary\":true}");
+	ck_assert_str_eq(members_of(last_change("tasks", "changed"), "name state"), "first:waiting");
+	ck_assert_str_eq(members_of(last_change("workers", "changed"), "name"), "w1");
+	reads_sent = 0;
+	run_for(10000);
+	ck_assert_int_eq(reads_sent, 0);
+	ck_assert_uint_eq(json_array_size(updates), 1);
+
+	submit_json("'name':'second'");
+	claim(1);
+	run_for(3000);
+	ck_assert_str_eq(members_of(last_change("tasks", "changed"), "name state"), "second:running");
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 2);
+	finish(id, STATE_DONE, 0, "", 1, false);
+	run_for(3000);
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 1);
+	stop_watch();
+}
+END_TEST
+
+START_TEST(watch_has_a_bounded_read_rate)
+{
+	for (int i = 0; i < 1200; i++)
+		make("/zkq/queues/default/tasks/0/5.0123456789abcdef.-.%012d-%010d", "{\"argv\":[\"true\"]}", i, i);
+	start_watch("{\"interval_seconds\":0.1}");
+	for (int second = 0; second < 6; second++) {
+		make("/zkq/limits/l%d", "{\"v\":1,\"max\":1}", second);
+		reads_sent = 0;
+		run_for(1000);
+		ck_assert_int_le(reads_sent, 550);
+		ck_assert_int_ge(reads_sent, 300);
+	}
+	stop_watch();
+}
+END_TEST
+
+START_TEST(watch_reads_a_result_once)
+{
+	for (int i = 0; i < 300; i++)
+		make_result("default", 0, i, i == 7 ? STATE_FAILED : STATE_DONE);
+	start_watch("{\"scope\":\"recent\"}");
+	reads_sent = 0;
+	make_result("default", 0, 300, STATE_TIMEOUT);
+	run_for(3000);
+	ck_assert_int_lt(reads_sent, 100);
+	ck_assert_str_eq(members_of(last_change("tasks", "changed"), "state"), "timeout");
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 2);
+	stop_watch();
+}
+END_TEST
+
+START_TEST(watch_survives_an_expired_session)
+{
+	start_watch("{}");
+	client_silence(library_client(), agenda.now_us + 30 * SECOND_US);
+	make("/zkq/queues/default/tasks/0/5.0123456789abcdef.-.k3v9q7xa2m4t-0000000009", "{\"argv\":[\"late\"]}");
+	run_for(45000);
+	ck_assert_str_eq(members_of(last_change("tasks", "changed"), "name"), "late");
+	stop_watch();
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, batch_ids, conditions, time_bounds,
+	    ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once,
+	    watch_delivers_only_changes, watch_has_a_bounded_read_rate, watch_reads_a_result_once,
+	    watch_survives_an_expired_session);
+}
