@@ -4,7 +4,8 @@
  *
  * Threads: a handle belongs to the thread that uses it; different threads use different handles. The library starts
  * threads of its own, as ZooKeeper's client does, but all callbacks run on the caller's thread, inside zkq_dispatch(),
- * zkq_close() or a blocking call. The library needs no event loop, never ends the program and never prints.
+ * zkq_close() or a blocking call. The library needs no event loop, and never prints or ends the program, except
+ * that it aborts with a message if a small allocation fails.
  *
  * Asynchronous calls return at once. ZKQ_OK means that the promised callbacks will come; after an error none comes.
  * Nothing is sent and no callback runs before the next zkq_dispatch(): poll zkq_fd() for at most zkq_timeout(), then

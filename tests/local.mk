@@ -3,8 +3,6 @@
 # The default for test programs. The linker takes only the objects that a program needs.
 LDADD = tests/fuzz/libfuzz.a tests/sim/libensemble.a libaudit.a librunner.a libdaemon.a libclient.a libzk.a libio.a \
 	libbase.a libcodec.a libcore.a $(CHECK_LIBS) $(FUZZER_LIBS) -lm
-# Lets tests/unit/alloc_fail.c make allocations fail.
-WRAP_ALLOCATOR = -Wl,--wrap=calloc,--wrap=free,--wrap=malloc,--wrap=realloc,--wrap=strdup
 
 # The timeouts of libcheck (4 s by default) are there to catch a hang, so they are raised for busy machines.
 AM_TESTS_ENVIRONMENT = \

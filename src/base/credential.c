@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "base/terminal.h"
+#include "core/util/alloc.h"
 
 #define FORM "digest:NAME:SECRET"
 #define KEY_FOLDER "keys"
@@ -180,14 +180,14 @@ load_found_file(struct credential *credential, const char *file, char *why, size
 static int
 load_directory(struct credential *credential, const char *folder, char *why, size_t why_size)
 {
-	char *path = memory_print("%s/" KEY_FOLDER, folder);
+	char *path = xasprintf("%s/" KEY_FOLDER, folder);
 	struct dirent **entries;
 	int code = EXIT_OK, count = scandir(path, &entries, is_key_file, compare_by_name);
 
 	if (count < 0 && errno == EACCES && !credential->closed[0] && access(path, F_OK) == 0)
 		snprintf(credential->closed, sizeof credential->closed, "%s", path);
 	for (int i = 0; i < count; i++) {
-		char *file = memory_print("%s/%s", path, entries[i]->d_name);
+		char *file = xasprintf("%s/%s", path, entries[i]->d_name);
 
 		if (code == EXIT_OK)
 			code = load_found_file(credential, file, why, why_size);
@@ -210,7 +210,7 @@ credential_read(struct credential *credential, const char *file, const char *con
 	if (file) {
 		code = load_named_file(credential, file, why, why_size);
 	} else if (given && *given) {
-		char *text = memory_string(given);
+		char *text = xstrdup(given);
 
 		code = parse_keys(credential, text, "ZKQ_AUTH", why, why_size);
 		free(text);

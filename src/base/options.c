@@ -15,9 +15,9 @@
 #include "base/conf.h"
 #include "base/duration.h"
 #include "base/log.h"
-#include "base/memory.h"
 #include "base/size.h"
 #include "base/terminal.h"
+#include "core/util/alloc.h"
 
 #define ROWS_MAX 128   /* options of one program; collect_rows() asserts this */
 #define LONG_BASE 1000 /* getopt's value of row i is LONG_BASE + i */
@@ -54,7 +54,7 @@ option_list_add(struct option_list *list, const char *item)
 {
 	if ((list->count & (list->count - 1)) == 0) /* full: its room is the next power of 2 */
 		list->items =
-		    memory_resize(list->items, list->count > 0 ? 2 * (size_t)list->count : 1, sizeof *list->items);
+		    xreallocarray(list->items, list->count > 0 ? 2 * (size_t)list->count : 1, sizeof *list->items);
 	list->items[list->count++] = item;
 }
 
@@ -389,7 +389,7 @@ set_origin(int i, enum value_origin from, const char *text, char *where)
 {
 	free(last.origins[i].text);
 	free(last.origins[i].where);
-	last.origins[i] = (struct origin){ .from = from, .text = memory_string(text), .where = where };
+	last.origins[i] = (struct origin){ .from = from, .text = xstrdup(text), .where = where };
 }
 
 static void
@@ -426,12 +426,12 @@ apply_defaults(const struct options *options, const struct option_row *const *ro
 			if (why)
 				return options_error(options, "environment variable %s: '%s': %s", rows[i]->env, text,
 				    why);
-			set_origin(i, FROM_ENVIRONMENT, text, memory_string(rows[i]->env));
+			set_origin(i, FROM_ENVIRONMENT, text, xstrdup(rows[i]->env));
 		} else if (value && is_alternative(rows[i])) {
-			set_origin(i, FROM_ENVIRONMENT, NULL, memory_string(rows[i]->env_instead));
+			set_origin(i, FROM_ENVIRONMENT, NULL, xstrdup(rows[i]->env_instead));
 		} else if (value) {
 			parse_value(rows[i], value->text); /* read_files() has tried it */
-			set_origin(i, FROM_FILE, value->text, memory_print("%s:%d", value->file, value->line));
+			set_origin(i, FROM_FILE, value->text, xasprintf("%s:%d", value->file, value->line));
 		} else if (rows[i]->preset) {
 			why = parse_value(rows[i], rows[i]->preset);
 			if (why)
@@ -475,7 +475,7 @@ options_reload(const struct options *options)
 		    value      ? FROM_FILE
 			: text ? FROM_PRESET
 			       : FROM_NOWHERE,
-		    text, value ? memory_print("%s:%d", value->file, value->line) : NULL);
+		    text, value ? xasprintf("%s:%d", value->file, value->line) : NULL);
 		if (text)
 			parse_value(rows[i], origin->text);
 		else if (rows[i]->kind == OPTION_FLAG)
@@ -582,10 +582,10 @@ options_arguments(const struct options *options, int argc, char **argv, int *cou
 {
 	const struct option_row *rows[ROWS_MAX];
 	int row_count = collect_rows(options, rows), used = 0;
-	char **list = memory_new(((size_t)argc + ROWS_MAX + 1) * sizeof *list);
+	char **list = xcalloc(((size_t)argc + ROWS_MAX + 1), sizeof *list);
 
 	if (argc > 0)
-		list[used++] = memory_string(argv[0]);
+		list[used++] = xstrdup(argv[0]);
 	for (int i = 0; i < row_count; i++) {
 		const struct origin *origin = &last.origins[i];
 		/* Options add to the list of a file. */
@@ -594,12 +594,12 @@ options_arguments(const struct options *options, int argc, char **argv, int *cou
 		    : NULL;
 
 		if (value || (origin->from == FROM_FILE && rows[i]->argument))
-			list[used++] = memory_print("--%s=%s", rows[i]->name, value ? value->text : origin->text);
+			list[used++] = xasprintf("--%s=%s", rows[i]->name, value ? value->text : origin->text);
 		else if (origin->from == FROM_FILE && rows[i]->kind == OPTION_FLAG && *(const bool *)rows[i]->into)
-			list[used++] = memory_print("--%s", rows[i]->name);
+			list[used++] = xasprintf("--%s", rows[i]->name);
 	}
 	for (int i = 1; i < argc; i++)
-		list[used++] = memory_string(argv[i]);
+		list[used++] = xstrdup(argv[i]);
 	*count = used;
 	return list;
 }
@@ -887,7 +887,7 @@ options_parse(const struct options *options, int argc, char **argv)
 		if (why)
 			return report_bad_argument(options, row, result, why);
 		const char *before = row->kind == OPTION_LIST && row->section ? last.origins[chosen].text : NULL;
-		char *text = before ? memory_print("%s,%s", before, optarg) : NULL;
+		char *text = before ? xasprintf("%s,%s", before, optarg) : NULL;
 		set_origin(chosen, FROM_OPTION, text ? text : optarg, NULL);
 		last.origins[chosen].option = row->name;
 		free(text);

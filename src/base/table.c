@@ -7,8 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/memory.h"
 #include "base/terminal.h"
+#include "core/util/alloc.h"
 
 #define GAP 2          /* spaces between columns */
 #define LAST_WANTED 40 /* columns for the last one, which says why, before others are left out for it */
@@ -30,11 +30,11 @@ struct table {
 struct table *
 table_new(const struct table_column *columns, int count)
 {
-	struct table *table = memory_new(sizeof *table);
+	struct table *table = xcalloc(1, sizeof *table);
 
 	table->columns = columns;
 	table->column_count = count;
-	table->widths = memory_new((size_t)count * sizeof *table->widths);
+	table->widths = xcalloc((size_t)count, sizeof *table->widths);
 	for (int i = 0; i < count; i++)
 		table->widths[i] = terminal_width(columns[i].title);
 	table_choose(table, NULL, NULL, NULL);
@@ -44,7 +44,7 @@ table_new(const struct table_column *columns, int count)
 static void
 table_show(struct table *table, int column)
 {
-	table->shown = memory_resize(table->shown, (size_t)table->shown_count + 1, sizeof *table->shown);
+	table->shown = xreallocarray(table->shown, (size_t)table->shown_count + 1, sizeof *table->shown);
 	table->shown[table->shown_count++] = column;
 }
 
@@ -91,7 +91,7 @@ table_row(struct table *table, const char *const *cells)
 {
 	if (table->row_count == table->row_room) {
 		table->row_room = table->row_room ? table->row_room * 2 : 64;
-		table->cells = memory_resize(table->cells, (size_t)table->row_room * (size_t)table->column_count,
+		table->cells = xreallocarray(table->cells, (size_t)table->row_room * (size_t)table->column_count,
 		    sizeof *table->cells);
 	}
 	struct cell *row = table->cells + (size_t)table->row_count * (size_t)table->column_count;

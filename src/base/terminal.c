@@ -9,7 +9,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 /* Of a longer message only the beginning and the end are shown: whose fault, and what to do. */
 #define MESSAGE_MAX 600
@@ -121,7 +121,7 @@ terminal_safe(const char *text, size_t len, char *buffer, size_t size)
 char *
 terminal_message(const char *format, va_list list)
 {
-	char *text = memory_vprint(format, list);
+	char *text = xvasprintf(format, list);
 	size_t len = strlen(text);
 
 	if (len > MESSAGE_MAX) {
@@ -130,7 +130,7 @@ terminal_message(const char *format, va_list list)
 		len = MESSAGE_BEGIN + 3 + MESSAGE_END;
 	}
 	size_t size = 4 * len + 1; /* each byte may become \xNN */
-	char *safe = memory_resize(NULL, size, 1);
+	char *safe = xreallocarray(NULL, size, 1);
 	terminal_safe(text, len, safe, size);
 	free(text);
 	return safe;
@@ -181,9 +181,9 @@ terminal_cut(const char *text, int width)
 	int columns, used_columns = 0;
 
 	if (!text)
-		return memory_string("-");
+		return xstrdup("-");
 	size_t len = strlen(text), used = 0;
-	char *result = memory_new(len * 4 + sizeof ellipsis);
+	char *result = xcalloc(1, len * 4 + sizeof ellipsis);
 	bool cut = width > 0 && terminal_width(text) > width;
 	for (size_t at = 0; at < len;) {
 		at += escape_character(text + at, len - at, shown, &columns);

@@ -35,7 +35,7 @@ struct dump {
 	int64_t count; /* of znodes */
 };
 
-/* One line in arena, without a newline; NULL when memory runs out. */
+/* One line in arena, without a newline.. */
 const char *dump_encode(struct arena *arena, const struct dump *dump, size_t *len);
 /* Reads a line. False when it is none; then *why is a phrase for people. */
 bool dump_decode(struct arena *arena, const char *line, size_t len, struct dump *dump, const char **why);

@@ -66,8 +66,8 @@ read_keys(struct reader *reader, void *record)
 
 			if (!colon || colon == text || !colon[1] || strlen(text) > KEY_ID_MAX)
 				reader_fail(reader, "keys", "must be NAME:HASH");
-			else if ((root->keys[root->key_count] = arena_string(reader->arena, text)))
-				root->key_count++;
+			else
+				root->keys[root->key_count++] = arena_string(reader->arena, text);
 		}
 	read_object_end(reader, "keys", &keys);
 }
@@ -236,7 +236,7 @@ encode_batch(struct text *text, const struct rec_batch *batch, size_t *len)
 	}
 	text_words(text, "]");
 	*len = text->len;
-	return text->arena->failed ? NULL : text->data;
+	return text->data;
 }
 
 /* The text that a record was read from, and is written back as it is, or NULL. */
@@ -303,10 +303,6 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 	bool ok = false;
 	const char *text = arena_copy(arena, data, len); /* for its NUL */
 
-	if (!text) {
-		*why = "out of memory";
-		return false;
-	}
 	if (len == 0 && may_be_empty(record->kind)) {
 		text = "{}";
 		len = 2;
@@ -329,7 +325,7 @@ decode_request(struct arena *arena, const char *data, size_t len, struct record 
 	const struct rec_request *read = &record->request;
 	struct rec_request wrong = REQUEST_NOTHING;
 
-	if (!decode_object(arena, data, len, record, why) && !arena->failed) {
+	if (!decode_object(arena, data, len, record, why)) {
 		wrong.tasks = read->tasks;
 		wrong.task_count = read->task_count;
 		wrong.by = read->by;
@@ -337,7 +333,7 @@ decode_request(struct arena *arena, const char *data, size_t len, struct record 
 		*why = NULL;
 		record->request = wrong;
 	}
-	return !arena->failed;
+	return true;
 }
 
 int
@@ -364,8 +360,7 @@ record_decode(struct arena *arena, enum record_kind kind, const char *data, size
 	case REC_BYTES:
 		record->bytes.data = arena_copy(arena, data, len);
 		record->bytes.len = len;
-		*why = record->bytes.data ? NULL : "out of memory";
-		return record->bytes.data != NULL;
+		return true;
 	case REC_TASK:
 		decode_task(arena, data, len, &record->task);
 		return true;

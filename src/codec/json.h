@@ -12,8 +12,11 @@
 #include "core/model/record.h"
 #include "core/util/arena.h"
 
-/* Spells record as JSON in arena; *len is its length. NULL when memory runs out. REC_NONE gives "" of
- * length 0, REC_BYTES the bytes as they are, REC_TASK and REC_BATCH their texts. */
+/* Makes jansson call out_of_memory() when memory runs out. It affects the whole process, so libzkq must not call it. */
+void jansson_use_xmalloc(void);
+
+/* Encodes record as JSON in arena and sets *len. REC_NONE gives "", REC_BYTES the bytes as they are, and REC_TASK and
+ * REC_BATCH their texts. */
 const char *record_encode(struct arena *arena, const struct record *record, size_t *len);
 
 /* Reads len bytes as a record of kind. Unknown fields are ignored (rec_queue and rec_task keep them in
@@ -80,19 +83,19 @@ bool task_decode_strict(struct arena *arena, const char *data, size_t len, struc
 
 /*
  * Returns the JSON, in arena, of a task that retries the task id. It has no idempotency key, and when, by and
- * at_wall_ms replace the old values. NULL if text is not a JSON object, or if memory runs out.
+ * at_wall_ms replace the old values. NULL if text is not a JSON object.
  */
 const char *task_text_again(struct arena *arena, const char *text, size_t len, const char *id,
     const struct start_rule *when, const char *by, int64_t at_wall_ms, size_t *new_len);
 /*
  * Returns a hash of a decoded task that ignores its JSON formatting, its submitter and its start times, which differ
- * when a command such as "zkq submit --start-by=2h" is repeated. The hash is positive as an int64_t; 0 = out of memory.
+ * when a command such as "zkq submit --start-by=2h" is repeated. The hash is positive as an int64_t.
  */
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 
 /* Reads a list such as "1-3,75,SIGSEGV,timeout", of exit codes, signals and timeout. False when it is wrong. */
 bool ends_parse(const char *list, struct end_set *set);
-/* The text of the class of such tasks, in arena or static; NULL when memory runs out. */
+/* The text of the class of such tasks, in arena or static. */
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);
 /* 0 when key is NULL. */
 uint64_t affinity_hash(const char *key);
@@ -114,7 +117,7 @@ extern const char class_default_text[];
 uint64_t class_default_hash(void);
 
 /* Changes paused, paused_for (for_ms; 0 = without end), paused_by, paused_reason in the text of a queue's
- * configuration, keeping the rest. text may be NULL or empty. NULL when memory runs out or text is not an object. */
+ * configuration, keeping the rest. text may be NULL or empty. NULL if text is not an object. */
 const char *queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
     const char *reason, int64_t wall_ms);
 /* The same for deleting and delete_force. */

@@ -26,7 +26,7 @@ struct text {
 
 /* {"v":version */
 void text_open(struct text *text, struct arena *arena, int version);
-/* }; returns the text and its length, or NULL when memory ran out. */
+/* Appends "}"; returns the text and its length. */
 const char *text_close(struct text *text, size_t *len);
 void text_raw(struct text *text, const char *bytes, size_t len);
 void text_words(struct text *text, const char *string);
@@ -73,7 +73,7 @@ struct reader {
 bool reader_open(struct reader *reader, struct arena *arena, const char *data, size_t len, int newest);
 /* Whether no field was wrong. */
 bool reader_close(struct reader *reader);
-/* Sets why to "key: phrase", or to "out of memory", unless it is set already. */
+/* Sets why to "key: phrase", unless it is set already. */
 void reader_fail(struct reader *reader, const char *key, const char *phrase);
 /* With asked: the first field that was not read, or NULL. */
 const char *reader_unasked(const struct reader *reader);
@@ -109,7 +109,7 @@ uint64_t read_class_hash(struct reader *reader);
 
 #define SECONDS_MAX 1000000000 /* 31 years: longer durations are mistakes, and ms must fit everywhere */
 
-/* Decodes base64; NUL-terminated. NULL when text is not base64, or when memory runs out: arena->failed. */
+/* Decodes base64; the result is NUL-terminated. Returns NULL if text is not base64. */
 const char *base64_read(struct arena *arena, const char *text, size_t *len);
 
 /* ---- JSON text that has been parsed already ---- */
@@ -120,23 +120,14 @@ const char *value_end(const char *text);
 const char *value_of(const char *object, const char *key, size_t *len);
 /* Copies JSON text onto one line, without white space around it. */
 char *one_line(struct arena *arena, const char *text, size_t len);
-/* ---- jansson's memory ---- */
 
-/*
- * Whatever jansson allocates in between lives until the outermost jansson_end() of the thread. Free nothing of it, keep
- * nothing.
- */
-void jansson_begin(void);
-void jansson_end(void);
-/* Parses; NULL when it is no JSON, with *error, or when memory ran out: *starved then. */
-struct json_t *jansson_read(const char *data, size_t len, void *error, bool *starved);
-/* One line in arena; NULL when memory runs out (arena->failed is set then). */
+/* ---- jansson ---- */
+
+/* Sets a field of an object and takes over the reference to value, which is the result of a jansson constructor. */
+void jansson_set(struct json_t *object, const char *key, struct json_t *value);
+/* Returns the JSON on one line, in arena. */
 const char *jansson_format(struct arena *arena, const struct json_t *json, size_t *len);
-
-/*
- * Parses, between jansson_begin() and jansson_end(); NULL when it is no JSON, with *why if that is not NULL (in arena),
- * or when memory runs out: arena->failed.
- */
+/* Returns a new reference, or NULL if the data is not JSON. Then *why, unless why is NULL, is the reason, in arena. */
 struct json_t *json_read_parse(struct arena *arena, const char *data, size_t len, const char **why);
 /* Whether len bytes are one JSON object. */
 bool is_object(struct arena *arena, const char *text, size_t len);

@@ -11,6 +11,7 @@
 #include "codec/time.h"
 #include "codec/utf8.h"
 #include "core/placement/policy.h"
+#include "core/util/alloc.h"
 
 #define CRASH_LIMIT_MAX 1000000
 
@@ -159,105 +160,101 @@ const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_w
 
 /* ---- changing single fields of a queue; all others stay, also those that we do not know ---- */
 
-/* Sets or removes a string. */
-static bool
+/* Sets a string, or removes the field if value is NULL. */
+static void
 put_string(json_t *object, const char *key, const char *value)
 {
-	if (!value) {
+	if (value)
+		jansson_set(object, key, json_string(utf8_ok(value, strlen(value)) ? value : "?"));
+	else
 		json_object_del(object, key);
-		return true;
-	}
-	return json_object_set_new(object, key,
-		   utf8_ok(value, strlen(value)) ? json_string(value) : json_string("?")) == 0;
 }
 
-static bool
+static void
 put_seconds(json_t *object, const char *key, int64_t ms)
 {
-	if (ms <= 0) {
+	if (ms > 0)
+		jansson_set(object, key, json_real((double)ms / 1000));
+	else
 		json_object_del(object, key);
-		return true;
-	}
-	return json_object_set_new(object, key, json_real((double)ms / 1000)) == 0;
 }
 
-/* Changes the object. False when memory runs out. */
-typedef bool change_fn(json_t *object, const void *change);
-
-static const char *
-change_text(struct arena *arena, const char *text, change_fn *change, const void *what, const char *by, int64_t wall_ms)
+/* Parses a queue's configuration for a change. Returns NULL if text is neither empty nor a JSON object. */
+static json_t *
+begin_change(struct arena *arena, const char *text)
 {
-	const char *changed = NULL;
+	json_t *object = text && *text ? json_read_parse(arena, text, strlen(text), NULL) : xcheck(json_object());
+
+	if (!json_is_object(object)) {
+		json_decref(object);
+		return NULL;
+	}
+	if (!json_object_get(object, "v"))
+		jansson_set(object, "v", json_integer(1));
+	return object;
+}
+
+/* Records who changed the object, releases it and returns its text. */
+static const char *
+end_change(struct arena *arena, json_t *object, const char *by, int64_t wall_ms)
+{
 	size_t len;
 	char at[25];
 
-	jansson_begin();
-	json_t *object = text && *text ? json_read_parse(arena, text, strlen(text), NULL) : json_object();
 	time_write(wall_ms, at);
-	if (json_is_object(object) &&
-	    (json_object_get(object, "v") || json_object_set_new(object, "v", json_integer(1)) == 0) &&
-	    change(object, what) && put_string(object, "by", by) && put_string(object, "at", at))
-		changed = jansson_format(arena, object, &len);
-	else if (json_is_object(object) || !text || !*text) /* nothing else can go wrong with it */
-		arena->failed = true;
-	jansson_end();
-	return changed;
-}
-
-static bool
-put_pause(json_t *object, const void *change)
-{
-	const struct rec_queue *queue = change;
-
-	return json_object_set_new(object, "paused", json_boolean(queue->paused)) == 0 &&
-	    put_seconds(object, "paused_for", queue->paused_for_ms) &&
-	    put_string(object, "paused_by", queue->paused_by) &&
-	    put_string(object, "paused_reason", queue->paused_reason);
+	put_string(object, "by", by);
+	put_string(object, "at", at);
+	const char *text = jansson_format(arena, object, &len);
+	json_decref(object);
+	return text;
 }
 
 const char *
 queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
     const char *reason, int64_t wall_ms)
 {
-	struct rec_queue queue = { .paused = paused,
-		.paused_for_ms = paused ? for_ms : 0,
-		.paused_by = paused ? by : NULL,
-		.paused_reason = paused ? reason : NULL };
+	json_t *object = begin_change(arena, text);
 
-	return change_text(arena, text, put_pause, &queue, by, wall_ms);
-}
-
-static bool
-put_deleting(json_t *object, const void *force)
-{
-	return json_object_set_new(object, "deleting", json_true()) == 0 &&
-	    json_object_set_new(object, "delete_force", json_boolean(*(const bool *)force)) == 0;
+	if (!object)
+		return NULL;
+	jansson_set(object, "paused", json_boolean(paused));
+	put_seconds(object, "paused_for", paused ? for_ms : 0);
+	put_string(object, "paused_by", paused ? by : NULL);
+	put_string(object, "paused_reason", paused ? reason : NULL);
+	return end_change(arena, object, by, wall_ms);
 }
 
 const char *
 queue_text_deleting(struct arena *arena, const char *text, bool force, const char *by, int64_t wall_ms)
 {
-	return change_text(arena, text, put_deleting, &force, by, wall_ms);
-}
+	json_t *object = begin_change(arena, text);
 
-static bool
-put_settings(json_t *object, const void *change)
-{
-	const struct rec_queue *queue = change;
-
-	if (queue->limit == 0)
-		json_object_del(object, "limit");
-	return (queue->weight == 0 || json_object_set_new(object, "weight", json_integer(queue->weight)) == 0) &&
-	    (queue->limit <= 0 || json_object_set_new(object, "limit", json_integer(queue->limit)) == 0) &&
-	    (queue->policy == POLICY_UNSAID || put_string(object, "policy", policy_word(queue->policy))) &&
-	    (queue->retain_age_ms == 0 ||
-		(put_seconds(object, "retain_age", queue->retain_age_ms) &&
-		    json_object_set_new(object, "retain_count", json_integer(RETAIN_ANY)) == 0 &&
-		    json_object_set_new(object, "retain_bytes", json_integer(RETAIN_ANY)) == 0));
+	if (!object)
+		return NULL;
+	jansson_set(object, "deleting", json_true());
+	jansson_set(object, "delete_force", json_boolean(force));
+	return end_change(arena, object, by, wall_ms);
 }
 
 const char *
 queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by, int64_t wall_ms)
 {
-	return change_text(arena, text, put_settings, settings, by, wall_ms);
+	json_t *object = begin_change(arena, text);
+
+	if (!object)
+		return NULL;
+	if (settings->weight != 0)
+		jansson_set(object, "weight", json_integer(settings->weight));
+	if (settings->limit == 0)
+		json_object_del(object, "limit");
+	else if (settings->limit > 0)
+		jansson_set(object, "limit", json_integer(settings->limit));
+	if (settings->policy != POLICY_UNSAID)
+		put_string(object, "policy", policy_word(settings->policy));
+	if (settings->retain_age_ms != 0) {
+		put_seconds(object, "retain_age", settings->retain_age_ms);
+		jansson_set(object, "retain_count", json_integer(RETAIN_ANY));
+		jansson_set(object, "retain_bytes", json_integer(RETAIN_ANY));
+	}
+	return end_change(arena, object, by, wall_ms);
 }

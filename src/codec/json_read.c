@@ -1,54 +1,89 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <assert.h>
 #include <ctype.h>
+#include <errno.h>
 #include <jansson.h>
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "codec/time.h"
+#include "core/util/alloc.h"
+
+#define PARSE_TRIES 3
 
 void
 reader_fail(struct reader *reader, const char *key, const char *phrase)
 {
-	if (reader->why)
-		return;
-	if (!reader->arena->failed) /* else the field may have been there, and only its copy failed */
-		reader->why = arena_printf(reader->arena, "%s: %s", key, phrase);
 	if (!reader->why)
-		reader->why = "out of memory";
+		reader->why = arena_printf(reader->arena, "%s: %s", key, phrase);
 }
 
+/*
+ * If an allocation fails, jansson's parser may report a syntax error or continue with a truncated string. Neither may
+ * reach the caller, which would quarantine a valid task. The daemons prevent it with jansson_use_xmalloc(). libzkq must
+ * leave the allocator of its host program alone, and detects the failure by errno.
+ */
 json_t *
 json_read_parse(struct arena *arena, const char *data, size_t len, const char **why)
 {
 	json_error_t error;
-	const char *phrase = NULL;
+	json_t *json;
 
 	/* jansson ignores a NUL behind a number. */
 	if (len && memchr(data, '\0', len)) {
-		phrase = "not JSON: a NUL byte";
-	} else {
-		bool starved;
-		json_t *json = jansson_read(data, len, &error, &starved);
-
-		if (json)
-			return json;
-		if (starved)
-			arena->failed = true;
-		else if (why && json_error_code(&error) == json_error_null_character)
-			phrase = arena_printf(arena,
-			    "a string holds \\u0000 (line %d, column %d): bytes with NUL go into a ..._base64 field",
-			    error.line, error.column);
-		else if (why)
-			phrase = arena_printf(arena, "not JSON: %s (line %d, column %d)", error.text, error.line,
-			    error.column);
+		if (why)
+			*why = "not JSON: a NUL byte";
+		return NULL;
 	}
-	if (why)
-		*why = phrase ? phrase : "out of memory";
+	/* A successful malloc() may set errno too, so one failure is not proof. */
+	for (int tries = 1;; tries++) {
+		errno = 0;
+		json = json_loadb(data, len, JSON_REJECT_DUPLICATES, &error);
+		if (errno != ENOMEM && (json || (error.text[0] && json_error_code(&error) != json_error_out_of_memory)))
+			break;
+		json_decref(json);
+		if (tries == PARSE_TRIES)
+			out_of_memory();
+	}
+	if (json || !why)
+		return json;
+	if (json_error_code(&error) == json_error_null_character)
+		*why = arena_printf(arena,
+		    "a string holds \\u0000 (line %d, column %d): bytes with NUL go into a ..._base64 field",
+		    error.line, error.column);
+	else
+		*why = arena_printf(arena, "not JSON: %s (line %d, column %d)", error.text, error.line, error.column);
 	return NULL;
+}
+
+void
+jansson_use_xmalloc(void)
+{
+	json_set_alloc_funcs(xmalloc, free);
+}
+
+void
+jansson_set(json_t *object, const char *key, json_t *value)
+{
+	if (json_object_set_new(object, key, value) != 0)
+		out_of_memory();
+}
+
+const char *
+jansson_format(struct arena *arena, const json_t *json, size_t *len)
+{
+	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15) | JSON_ENCODE_ANY;
+
+	/* json_dumps() would return memory of an allocator that the host program may have replaced. */
+	*len = json_dumpb(json, NULL, 0, flags);
+	char *text = arena_alloc(arena, *len + 1);
+	if (*len == 0 || json_dumpb(json, text, *len, flags) != *len)
+		out_of_memory();
+	return text;
 }
 
 bool
@@ -59,19 +94,16 @@ reader_open(struct reader *reader, struct arena *arena, const char *data, size_t
 		reader->why = "empty";
 		return false;
 	}
-	jansson_begin();
 	reader->object = json_read_parse(arena, data, len, &reader->why);
-	if (!reader->object) {
-		jansson_end();
+	if (!reader->object)
 		return false;
-	}
 	if (!json_is_object(reader->object))
 		reader->why = "not a JSON object";
 	else
 		read_int(reader, "v", 1, newest, 1);
 	if (!reader->why)
 		return true;
-	jansson_end();
+	json_decref(reader->object);
 	reader->object = NULL;
 	return false;
 }
@@ -79,10 +111,8 @@ reader_open(struct reader *reader, struct arena *arena, const char *data, size_t
 bool
 reader_close(struct reader *reader)
 {
-	jansson_end();
+	json_decref(reader->object);
 	reader->object = NULL;
-	if (reader->arena->failed)
-		reader->why = "out of memory";
 	return !reader->why;
 }
 
@@ -168,7 +198,7 @@ base64_read(struct arena *arena, const char *text, size_t *len)
 	char *bytes = arena_alloc(arena, digits / 4 * 3 + 1);
 
 	*len = 0;
-	if (!bytes || digits % 4 != 0)
+	if (digits % 4 != 0)
 		return NULL;
 	for (size_t i = 0; i < digits; i += 4) {
 		bool last = i + 4 == digits;
@@ -414,7 +444,7 @@ one_line(struct arena *arena, const char *text, size_t len)
 		len--;
 	}
 	char *line = arena_copy(arena, text, len);
-	for (size_t i = 0; line && i < len; i++)
+	for (size_t i = 0; i < len; i++)
 		if (line[i] == '\n' || line[i] == '\r' || line[i] == '\t') /* never inside a string */
 			line[i] = ' ';
 	return line;
@@ -423,9 +453,8 @@ one_line(struct arena *arena, const char *text, size_t len)
 bool
 is_object(struct arena *arena, const char *text, size_t len)
 {
-	jansson_begin();
 	json_t *json = json_read_parse(arena, text, len, NULL);
 	bool ok = json_is_object(json);
-	jansson_end();
+	json_decref(json);
 	return ok;
 }

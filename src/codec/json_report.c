@@ -65,7 +65,7 @@ read_known(struct reader *reader, void *record)
 		count += json_object_size(objects[as]);
 	}
 	list = arena_alloc(reader->arena, (count + 1) * sizeof *list);
-	for (enum known_kind as = 0; list && as < KNOWN_AS; as++)
+	for (enum known_kind as = 0; as < KNOWN_AS; as++)
 		json_object_foreach (objects[as], worker, item)
 			if (json_is_string(item) && (as < KNOWN_RESERVED || id_parse(json_string_value(item), &id)))
 				list[candidate->known_count++] =
@@ -151,16 +151,14 @@ read_queues(struct reader *reader, void *record)
 		return;
 	}
 	const char **queues = arena_alloc(reader->arena, (count + 1) * sizeof *queues);
-	for (size_t i = 0; queues && i < count; i++) {
+	for (size_t i = 0; i < count; i++) {
 		const char *queue = json_string_value(json_array_get(array, i));
 
 		if (!queue || !queue_name_ok(queue)) {
 			reader_fail(reader, "queues", "must be an array of queue names");
 			return;
 		}
-		queues[i] = arena_string(reader->arena, queue);
-		if (queues[i])
-			worker->queue_count++;
+		queues[worker->queue_count++] = arena_string(reader->arena, queue);
 	}
 	worker->queues = queues;
 }
@@ -255,7 +253,7 @@ read_ranges(struct reader *reader, const char *key, int *range_count)
 		return NULL;
 	}
 	struct range *ranges = arena_alloc(reader->arena, (count + 1) * sizeof *ranges);
-	for (size_t i = 0; ranges && i < count; i++) {
+	for (size_t i = 0; i < count; i++) {
 		if (!parse_range(json_string_value(json_array_get(array, i)), &ranges[i]) ||
 		    (i > 0 && ranges[i].from <= ranges[i - 1].to)) {
 			reader_fail(reader, key, wrong);
@@ -291,7 +289,7 @@ read_last(struct reader *reader, void *record)
 	if (array && (!json_is_array(array) || count > RETURNED_LAST_MAX))
 		reader_fail(reader, "last", "must be an array of at most 256 claim numbers");
 	uint64_t *last = arena_alloc(reader->arena, (RETURNED_LAST_MAX + 1) * sizeof *last);
-	for (size_t i = 0; last && !reader->why && i < count; i++) {
+	for (size_t i = 0; !reader->why && i < count; i++) {
 		json_t *number = json_array_get(array, i);
 
 		if (!json_is_integer(number) || json_integer_value(number) < 1)
@@ -349,8 +347,6 @@ read_counts(struct reader *reader, void *record)
 	if (!read_object(reader, "counts", &inner))
 		return;
 	struct queue_count *counts = arena_alloc(reader->arena, (json_object_size(inner.object) + 1) * sizeof *counts);
-	if (!counts)
-		return;
 	json_object_foreach (inner.object, queue, count) {
 		struct reader one;
 

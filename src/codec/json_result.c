@@ -156,10 +156,8 @@ write_task(struct text *text, const void *record)
 	if (!result->task)
 		return;
 	if (is_object(text->arena, result->task, len)) {
-		const char *line = one_line(text->arena, result->task, len);
-
 		text_key(text, "task");
-		text_words(text, line ? line : "");
+		text_words(text, one_line(text->arena, result->task, len));
 	} else {
 		text_key(text, "task_base64");
 		text_base64(text, result->task, len);

@@ -59,12 +59,12 @@ read_template(struct reader *reader, void *record)
 	struct rec_schedule *schedule = record;
 	const json_t *task = read_field(reader, "task");
 	size_t len;
-	const char *text = task ? jansson_format(reader->arena, task, &len) : NULL;
 
-	if (!task)
+	if (!task) {
 		reader_fail(reader, "task", "missing");
-	if (!text)
 		return;
+	}
+	const char *text = jansson_format(reader->arena, task, &len);
 	decode_task(reader->arena, text, len, &schedule->task);
 	if (schedule->task.invalid)
 		reader_fail(reader, "task", schedule->task.invalid);

@@ -140,7 +140,7 @@ read_list(struct reader *reader, const struct field *field, void *items, int *co
 		return;
 	}
 	*(char **)items = list;
-	for (size_t i = 0; list && i < size; i++) {
+	for (size_t i = 0; i < size; i++) {
 		struct reader inner = { .arena = reader->arena, .object = json_array_get(array, i) };
 
 		if (!json_is_object(inner.object))

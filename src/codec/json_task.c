@@ -14,6 +14,7 @@
 #include "codec/signal.h"
 #include "codec/time.h"
 #include "codec/utf8.h"
+#include "core/util/alloc.h"
 
 #define NAME_MAX_BYTES 128 /* a label for lists */
 #define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
@@ -84,11 +85,10 @@ add_env(struct text *text, const char *const *env)
 	json_t *object, *which;
 	bool first = true;
 
-	jansson_begin();
-	object = json_object();
+	object = xcheck(json_object());
 	for (int i = 0; env[i]; i++)
 		if (json_object_setn_new_nocheck(object, env[i], strcspn(env[i], "="), json_integer(i)) != 0)
-			text->arena->failed = true;
+			out_of_memory();
 	text_key(text, "env");
 	text_words(text, "{");
 	json_object_foreach (object, name, which) {
@@ -102,7 +102,6 @@ add_env(struct text *text, const char *const *env)
 	}
 	text_words(text, "}");
 	json_decref(object);
-	jansson_end();
 }
 
 static void
@@ -200,10 +199,7 @@ task_encode(struct arena *arena, const struct task_spec *spec, size_t *len, cons
 	text_string(&text, "affinity", spec->affinity);
 	if (spec->priority >= 0)
 		text_int(&text, "priority", spec->priority);
-	const char *json = text_close(&text, len);
-	if (!json)
-		*why = "out of memory";
-	return json;
+	return text_close(&text, len);
 }
 
 /* ---- reading ---- */
@@ -236,7 +232,7 @@ read_strings(struct reader *reader, const char *key, bool base64)
 		return NULL;
 	}
 	const char **strings = arena_alloc(reader->arena, (count + 1) * sizeof *strings);
-	for (size_t i = 0; strings && i < count; i++) {
+	for (size_t i = 0; i < count; i++) {
 		json_t *item = json_array_get(array, i);
 		size_t len;
 
@@ -251,7 +247,7 @@ read_strings(struct reader *reader, const char *key, bool base64)
 			return NULL;
 		}
 	}
-	if (strings && !strings[0][0])
+	if (!strings[0][0])
 		reader_fail(reader, key, "the command is empty");
 	return strings;
 }
@@ -294,8 +290,6 @@ read_env(struct reader *reader, struct task_spec *spec)
 		return;
 	}
 	const char **env = arena_alloc(reader->arena, (json_object_size(object) + 1) * sizeof *env);
-	if (!env)
-		return;
 	json_object_foreach (object, name, value) {
 		if (!env_name_ok(name))
 			reader_fail(reader, "env", "names are letters, digits and _, and do not begin with ZKQ_");
@@ -521,8 +515,6 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	while (spec->env && spec->env[count])
 		count++;
 	const char **env = arena_alloc(arena, (count + 1) * sizeof *env);
-	if (!env)
-		return 0;
 	for (size_t i = 0; i < count; i++)
 		env[i] = spec->env[i];
 	qsort(env, count, sizeof *env, compare_strings);
@@ -542,16 +534,11 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 
 	/* An invalid task keeps its text unchanged: it will be shown in the dead letter. */
 	task->text = ok ? one_line(arena, data, len) : arena_copy(arena, data, len);
-	task->len = ok && task->text ? strlen(task->text) : len;
+	task->len = ok ? strlen(task->text) : len;
 	task->class_text = class_default_text;
 	task->class_hash = class_default_hash();
 	task->priority = PRIORITY_DEFAULT;
 	task->kill_grace_ms = KILL_GRACE_MS;
-	if (!task->text) {
-		task->text = "";
-		task->len = 0;
-		task->invalid = "out of memory";
-	}
 	if (task->invalid)
 		return;
 	task->priority = spec.priority;
@@ -570,29 +557,24 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	if (spec.policy.retries || spec.policy.snooze_count) {
 		struct retry_policy *policy = arena_alloc(arena, sizeof *policy);
 
-		if (policy)
-			*policy = spec.policy;
+		*policy = spec.policy;
 		task->policy = policy;
 	}
-	if (arena->failed)
-		task->invalid = "out of memory";
-	else if (task->class_text != class_default_text)
+	if (task->class_text != class_default_text)
 		task->class_hash = text_hash(task->class_text, strlen(task->class_text));
 }
 
-/* False when memory runs out. */
-static bool
+static void
 apply_changes(json_t *object, const struct rec_task *task)
 {
 	char instant[25];
 
 	if (task->set_time_limit && task->time_limit_ms <= 0)
 		json_object_del(object, "time_limit");
-	else if (task->set_time_limit &&
-	    json_object_set_new(object, "time_limit", json_real((double)task->time_limit_ms / 1000)) != 0)
-		return false;
+	else if (task->set_time_limit)
+		jansson_set(object, "time_limit", json_real((double)task->time_limit_ms / 1000));
 	if (!task->schedule)
-		return true;
+		return;
 	time_write(task->instant_ms, instant);
 	strcpy(strchr(instant, '.'), "Z"); /* whole seconds */
 	json_object_del(object, "at");     /* that of the schedule */
@@ -600,34 +582,32 @@ apply_changes(json_t *object, const struct rec_task *task)
 		char by[25];
 
 		time_write(task->when.by_ms, by);
-		if (json_object_set_new(object, "start_by", json_string(by)) != 0)
-			return false;
+		jansson_set(object, "start_by", json_string(by));
 	}
-	return json_object_set_new(object, "schedule", json_string(task->schedule)) == 0 &&
-	    json_object_set_new(object, "instant", json_string(instant)) == 0 &&
-	    json_object_set_new(object, "missed", json_integer(task->missed)) == 0;
+	jansson_set(object, "schedule", json_string(task->schedule));
+	jansson_set(object, "instant", json_string(instant));
+	jansson_set(object, "missed", json_integer(task->missed));
 }
 
 /* If it is no JSON object, it stays as it is: such a task never runs. */
 const char *
 encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
 {
-	const char *text = NULL;
-
-	jansson_begin();
 	json_t *object = json_read_parse(arena, task->text, task->len, NULL);
+	const char *text;
+
 	if (json_is_object(object)) {
-		arena->failed |= !apply_changes(object, task);
+		apply_changes(object, task);
 		text = jansson_format(arena, object, len);
 	} else {
 		*len = task->len;
 		text = arena_copy(arena, task->text, task->len);
 	}
-	jansson_end();
-	return arena->failed ? NULL : text;
+	json_decref(object);
+	return text;
 }
 
-/* Returns the fields that a retry replaces, as a JSON object. NULL if memory runs out. */
+/* Returns the fields that a retry replaces, as a JSON object. */
 static json_t *
 retry_fields_of(struct arena *arena, const char *id, const struct start_rule *when, const char *by, int64_t at_wall_ms)
 {
@@ -642,7 +622,7 @@ retry_fields_of(struct arena *arena, const char *id, const struct start_rule *wh
 	fields_write(&text, when_fields, &spec);
 	add_after(&text, when);
 	const char *json = text_close(&text, &len);
-	return json ? json_read_parse(arena, json, len, NULL) : NULL;
+	return json_read_parse(arena, json, len, NULL);
 }
 
 const char *
@@ -651,7 +631,6 @@ task_text_again(struct arena *arena, const char *text, size_t len, const char *i
 {
 	const char *again = NULL;
 
-	jansson_begin();
 	json_t *object = json_read_parse(arena, text, len, NULL);
 	if (json_is_object(object)) {
 		json_object_del(object, "key");
@@ -659,12 +638,11 @@ task_text_again(struct arena *arena, const char *text, size_t len, const char *i
 			json_object_del(object, field->key);
 		for (size_t i = 0; i < AFTER_FIELDS; i++)
 			json_object_del(object, after_fields[i].key);
-		if (json_object_update(object, retry_fields_of(arena, id, when, by, at_wall_ms)) == 0)
-			again = jansson_format(arena, object, new_len);
-		else
-			arena->failed = true;
+		if (json_object_update_new(object, retry_fields_of(arena, id, when, by, at_wall_ms)) != 0)
+			out_of_memory();
+		again = jansson_format(arena, object, new_len);
 	}
-	jansson_end();
+	json_decref(object);
 	return again;
 }
 
@@ -674,12 +652,11 @@ task_text_again(struct arena *arena, const char *text, size_t len, const char *i
 static int
 count_values(struct arena *arena, const char *data, size_t len, int most)
 {
-	jansson_begin();
 	json_t *array = json_read_parse(arena, data, len, NULL);
 	int count =
 	    json_is_array(array) ? json_array_size(array) > (size_t)most ? most + 1 : (int)json_array_size(array) : -1;
 
-	jansson_end();
+	json_decref(array);
 	return count;
 }
 
@@ -690,15 +667,11 @@ decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch
 
 	memset(batch, 0, sizeof *batch);
 	if (count < 0 || count > MULTI_TASKS_MAX) {
-		*why = arena->failed ? "out of memory" : count < 0 ? "not a JSON array" : "more than 250 tasks";
+		*why = count < 0 ? "not a JSON array" : "more than 250 tasks";
 		return false;
 	}
 	const char *text = arena_copy(arena, data, len); /* for its NUL */
 	batch->tasks = arena_alloc(arena, (size_t)(count ? count : 1) * sizeof *batch->tasks);
-	if (!text || !batch->tasks) {
-		*why = "out of memory";
-		return false;
-	}
 	const char *at = text + strspn(text, " \t\r\n");
 	for (batch->count = 0; batch->count < count; batch->count++) {
 		at += 1 + strspn(at + 1, " \t\r\n"); /* over '[' or ',' */
@@ -706,7 +679,5 @@ decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch
 		decode_task(arena, at, (size_t)(end - at), &batch->tasks[batch->count]);
 		at = end + strspn(end, " \t\r\n");
 	}
-	if (arena->failed)
-		*why = "out of memory";
-	return !arena->failed;
+	return true;
 }

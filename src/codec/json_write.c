@@ -10,32 +10,26 @@
 #include "codec/time.h"
 #include "codec/utf8.h"
 
-/* Makes room for more bytes and a NUL; false when memory runs out (arena->failed is set then). */
-static bool
+/* Makes room for more bytes and a NUL. */
+static void
 reserve(struct text *text, size_t more)
 {
-	if (text->arena->failed)
-		return false;
 	if (text->len + more < text->room)
-		return true;
+		return;
 	size_t room = text->room ? text->room : 256;
 	while (room <= text->len + more)
 		room *= 2;
 	char *data = arena_alloc(text->arena, room);
-	if (!data)
-		return false;
 	if (text->len)
 		memcpy(data, text->data, text->len);
 	text->data = data;
 	text->room = room;
-	return true;
 }
 
 void
 text_raw(struct text *text, const char *bytes, size_t len)
 {
-	if (!reserve(text, len))
-		return;
+	reserve(text, len);
 	memcpy(text->data + text->len, bytes, len);
 	text->len += len;
 	text->data[text->len] = '\0';
@@ -70,7 +64,7 @@ text_close(struct text *text, size_t *len)
 {
 	text_words(text, "}");
 	*len = text->len;
-	return text->arena->failed ? NULL : text->data;
+	return text->data;
 }
 
 /* The letter of a short escape, or NUL. */

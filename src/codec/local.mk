@@ -8,7 +8,6 @@ libcodec_a_SOURCES = \
 	%D%/json.c %D%/json.h \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
-	%D%/json_memory.c \
 	%D%/json_placing.c \
 	%D%/json_policy.c \
 	%D%/json_queue.c \

@@ -115,11 +115,8 @@ placing_where(struct arena *arena, struct placing *placing, const char *expressi
 	const char *why = NULL;
 	int at = 0;
 
-	if (!where_parse(expression, &where, &why, &at)) {
-		const char *phrase = arena_printf(arena, "%s, at character %d of '%s'", why, at + 1, expression);
-
-		return phrase ? phrase : "out of memory";
-	}
+	if (!where_parse(expression, &where, &why, &at))
+		return arena_printf(arena, "%s, at character %d of '%s'", why, at + 1, expression);
 	if (!where.count)
 		return "says nothing: a condition such as zone==eu is missing; leave it out for any worker";
 	return where_format(&where, placing->where) ? NULL : "longer than 256 bytes";

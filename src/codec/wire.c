@@ -6,6 +6,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/util/alloc.h"
 
 /*
  * Bytes of an operation in a request besides path and data, rounded up: header, four lengths, version or flags, and an
@@ -24,7 +25,7 @@ copy_path(struct arena *arena, const char *root, const struct node *node, bool s
 	if (len < 0)
 		return RC_INVALID;
 	*path = arena_copy(arena, buffer, (size_t)len);
-	return *path ? RC_OK : RC_NOMEM;
+	return RC_OK;
 }
 
 static enum rc
@@ -44,7 +45,7 @@ raw_op(struct arena *arena, const char *root, const struct op *op, struct raw_op
 		raw->acl = op->node.kind;
 	}
 	raw->data = op->record ? record_encode(arena, op->record, &raw->len) : "";
-	return raw->data ? RC_OK : RC_NOMEM;
+	return RC_OK;
 }
 
 static enum rc
@@ -55,8 +56,6 @@ raw_multi(struct arena *arena, const char *root, const struct zk_request *reques
 	if (request->op_count <= 0)
 		return RC_INVALID;
 	raw->ops = arena_alloc(arena, (size_t)request->op_count * sizeof *raw->ops);
-	if (!raw->ops)
-		return RC_NOMEM;
 	raw->op_count = request->op_count;
 	for (int i = 0; i < request->op_count; i++) {
 		enum rc rc = raw_op(arena, root, &request->ops[i], &raw->ops[i]);
@@ -81,11 +80,10 @@ wire_request(struct arena *arena, const char *root, const struct zk_request *req
 	return copy_path(arena, root, &request->node, false, &raw->path);
 }
 
-bool
+void
 wire_pending_init(struct wire_pending *pending, const struct zk_request *request, int64_t now_ms)
 {
 	const int count = request->kind == REQ_MULTI ? request->op_count : 0;
-	const char *text = request->node.text;
 
 	*pending = (struct wire_pending){
 		.kind = request->kind,
@@ -94,18 +92,13 @@ wire_pending_init(struct wire_pending *pending, const struct zk_request *request
 		.arg = request->arg,
 		.node = request->node,
 		.name = request->name,
-		.ops = count ? calloc((size_t)count, sizeof *pending->ops) : NULL,
+		.ops = count ? xcalloc((size_t)count, sizeof *pending->ops) : NULL,
 		.op_count = count,
 		.sent_ms = now_ms,
 	};
-	pending->node.text = text ? strdup(text) : NULL;
-	if ((count && !pending->ops) || (text && !pending->node.text)) {
-		wire_pending_free(pending);
-		return false;
-	}
+	pending->node.text = xstrdup(request->node.text);
 	for (int i = 0; i < count; i++)
 		pending->ops[i] = op_name(&request->ops[i]);
-	return true;
 }
 
 void
@@ -173,8 +166,6 @@ parse_children(struct arena *arena, const struct wire_pending *pending, const st
 	struct node *children =
 	    arena_alloc(arena, (size_t)(raw->child_count ? raw->child_count : 1) * sizeof *children);
 
-	if (!children)
-		return;
 	for (int i = 0; i < raw->child_count; i++) {
 		name_parse(&pending->node, raw->children[i], &children[i]);
 		if (children[i].text)
@@ -194,8 +185,6 @@ parse_results(struct arena *arena, const char *root, const struct wire_pending *
 		return;
 	struct op_result *results =
 	    arena_alloc(arena, (size_t)(raw->result_count ? raw->result_count : 1) * sizeof *results);
-	if (!results)
-		return;
 	for (int i = 0; i < raw->result_count; i++) {
 		results[i].rc = raw->results[i].rc;
 		results[i].item = i < pending->op_count ? pending->ops[i].item : -1;
@@ -229,6 +218,4 @@ wire_reply(struct arena *arena, const char *root, const struct wire_pending *pen
 		decode_data(arena, pending, raw, reply);
 	else if (pending->kind == REQ_LIST && raw->rc == RC_OK)
 		parse_children(arena, pending, raw, reply);
-	if (arena->failed)
-		reply->rc = RC_NOMEM;
 }

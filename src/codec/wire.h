@@ -9,8 +9,8 @@
 #include "core/util/arena.h"
 
 /* Makes *raw in arena. RC_OK; RC_INVALID when a name breaks its grammar or the request would be
- * larger than REQUEST_BYTES_MAX (the answer to give the core is then a reply with that rc);
- * RC_NOMEM. raw borrows nothing from the plan: it lives as long as arena. */
+ * larger than REQUEST_BYTES_MAX (the answer to give the core is then a reply with that rc).
+ * raw borrows nothing from the plan: it lives as long as arena. */
 enum rc wire_request(struct arena *arena, const char *root, const struct zk_request *request, struct raw_request *raw);
 
 /* What must be kept of a request until its reply is decoded. */
@@ -26,8 +26,8 @@ struct wire_pending {
 	int64_t sent_ms;
 };
 
-/* Copies what is needed; false when memory runs out, and then there is nothing to free. */
-bool wire_pending_init(struct wire_pending *pending, const struct zk_request *request, int64_t now_ms);
+/* Copies what is needed to decode the reply. */
+void wire_pending_init(struct wire_pending *pending, const struct zk_request *request, int64_t now_ms);
 void wire_pending_free(struct wire_pending *pending);
 
 /* Makes the core's reply in arena. NODE_CLASS records get hash_matches, results their ctime. */

@@ -85,7 +85,7 @@ struct schedule_view {
 	int64_t done_ms;          /* when a task of it last ended as done, or else when it was made; servers' clock */
 };
 
-/* NULL when memory runs out. conf's strings are copied. */
+/* conf's strings are copied. */
 struct dispatcher *dispatcher_new(const struct dispatcher_conf *conf);
 void dispatcher_free(struct dispatcher *dispatcher);
 /* FX_PROBE is answered with EV_PROBED. First event: EV_TICK or EV_CONNECTED. Creates what is missing of the tree: its

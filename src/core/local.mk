@@ -74,7 +74,6 @@ libcore_a_SOURCES = \
 	%D%/time/schedule_run.c %D%/time/schedule_run.h \
 	%D%/time/zone.c %D%/time/zone.h \
 	%D%/tree/age.c %D%/tree/age.h \
-	%D%/tree/alloc.c %D%/tree/alloc.h \
 	%D%/tree/awaited.c %D%/tree/awaited.h \
 	%D%/tree/awaited_lookup.c %D%/tree/awaited_lookup.h \
 	%D%/tree/claim.c %D%/tree/claim.h \

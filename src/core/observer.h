@@ -28,7 +28,6 @@ struct observer_conf {
 	const void *context;
 };
 
-/* NULL when memory runs out. */
 struct observer *observer_new(const struct observer_conf *conf);
 void observer_free(struct observer *observer);
 /*
@@ -40,9 +39,8 @@ void observer_step(struct observer *observer, const struct core_event *event, st
 bool observer_done(const struct observer *observer);
 /*
  * When it is done: runs the leader's next round, and calls ask, which may ask for reasons. Then the tree is as it was.
- * False when memory runs out.
  */
-bool observer_evaluate(struct observer *observer, void (*ask)(void *context), void *context);
+void observer_evaluate(struct observer *observer, void (*ask)(void *context), void *context);
 
 enum observed {
 	OBSERVED_OK,

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "core/util/alloc.h"
 #include "daemon/snapshot.h"
 #include "io/clock.h"
 #include "io/timer.h"
@@ -60,12 +61,9 @@ on_silence(void *context)
 struct connectivity *
 connectivity_new(struct event_base *base, struct link *link, const char *hosts)
 {
-	struct connectivity *reach = calloc(1, sizeof *reach);
+	struct connectivity *reach = xcalloc(1, sizeof *reach);
 
-	if (!reach || !(reach->timer = timer_new(base, on_silence, reach))) {
-		free(reach);
-		return NULL;
-	}
+	reach->timer = timer_new(base, on_silence, reach);
 	reach->link = link;
 	reach->hosts = hosts;
 	outage_begin(&reach->outage, clock_boot_ms());

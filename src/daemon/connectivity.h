@@ -9,10 +9,7 @@ struct link;
 struct connectivity;
 struct snapshot;
 
-/*
- * Watches link (as its link_on_state()), which must live longer; hosts is kept by the caller. NULL when memory runs
- * out.
- */
+/* Watches link through link_on_state(). link and hosts must outlive the result. */
 struct connectivity *connectivity_new(struct event_base *base, struct link *link, const char *hosts);
 void connectivity_free(struct connectivity *reach);
 void connectivity_collect(const struct connectivity *reach, struct snapshot *snapshot);

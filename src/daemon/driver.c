@@ -72,8 +72,6 @@ driver_step(struct driver *driver, struct core_event *event)
 	plan_reset(&driver->plan);
 	driver->plan.quiet = log_get_level() < LEVEL_DEBUG;
 	driver->conf.step(driver->conf.context, event, &driver->plan);
-	if (driver->plan.failed)
-		driver->conf.no_memory();
 	for (int i = 0; i < driver->plan.count && !driver->ending; i++)
 		execute_effect(driver, &driver->plan.effects[i]);
 	driver->undriven = event->more;
@@ -166,7 +164,6 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 		.auth = daemon_options.credential.keys,
 		.accept = accepted_trees(),
 		.seed = random_number(),
-		.no_memory = conf->no_memory,
 	};
 
 	driver->conf = *conf;
@@ -175,11 +172,11 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 	driver->alarm = alarm_new(base, on_alarm, driver);
 	driver->soon = timer_new(base, on_soon, driver);
 	driver->link = link_new(&zk, daemon_options.root, conf->on_link, conf->context);
-	if (!driver->alarm || !driver->soon || !driver->link)
+	if (!driver->alarm || !driver->link)
 		return false;
 	driver->reach = connectivity_new(base, driver->link, zk.hosts);
 	driver->poller = poller_new(base, link_fd(driver->link), link_wait, link_run, driver);
-	return driver->reach && driver->poller;
+	return true;
 }
 
 void
@@ -212,10 +209,8 @@ driver_end(struct driver *driver, int exit_code)
 bool
 driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_MARKS_MAX])
 {
-	int changed = link_set_auth(driver->link, keys);
+	bool changed = link_set_auth(driver->link, keys);
 
-	if (changed < 0)
-		driver->conf.no_memory();
 	zk_set_accept(link_zk(driver->link), accepted_trees());
 	acl_key_marks(keys, marks, KEY_MARKS_MAX);
 	return changed;

@@ -26,7 +26,6 @@ struct driver_conf {
 	void (*on_link)(void *context, const struct core_event *event);
 	/* called whenever the access keys of the tree may have changed; may be NULL */
 	void (*on_keys)(void *context, const struct keys *keys);
-	void (*no_memory)(void); /* does not return */
 };
 
 struct driver {

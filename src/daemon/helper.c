@@ -14,6 +14,7 @@
 
 #include "base/log.h"
 #include "base/options.h"
+#include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/self.h"
 #include "io/spawn.h"
@@ -35,7 +36,7 @@ struct helper {
 	bool leaving;
 };
 
-/* The environment without the credential; the strings are borrowed. NULL when memory runs out. */
+/* The environment without the credential; the strings are borrowed. */
 static const char **
 environment_without_credential(void)
 {
@@ -43,8 +44,8 @@ environment_without_credential(void)
 
 	while (environ[count])
 		count++;
-	const char **list = calloc(count + 1, sizeof *list);
-	for (size_t i = 0; list && i < count; i++) {
+	const char **list = xcalloc(count + 1, sizeof *list);
+	for (size_t i = 0; i < count; i++) {
 		if (strncmp(environ[i], "ZKQ_AUTH=", sizeof "ZKQ_AUTH=" - 1) != 0)
 			list[kept++] = environ[i];
 	}
@@ -58,11 +59,8 @@ helper_start(struct helper *helper, int fd)
 	char **given = helper->conf.arguments(helper->conf.context, &given_count);
 	const char **environment =
 	    helper->conf.without_secrets ? environment_without_credential() : (const char **)environ;
-	const char **argv = given ? calloc((size_t)given_count + 2, sizeof *argv) : NULL;
-	pid_t pid = -1;
+	const char **argv = xcalloc((size_t)given_count + 2, sizeof *argv);
 
-	if (!argv || !environment)
-		goto free_all;
 	argv[count++] = given[0];
 	argv[count++] = helper->conf.argument;
 	for (int i = 1; i < given_count; i++)
@@ -78,8 +76,7 @@ helper_start(struct helper *helper, int fd)
 		.cgroup_fd = -1,
 		.dies_with_us = helper->conf.dies_with_us,
 	};
-	pid = spawn(&wanted, &helper->error);
-free_all:
+	pid_t pid = spawn(&wanted, &helper->error);
 	if (environment != (const char **)environ)
 		free(environment);
 	free(argv);
@@ -126,17 +123,11 @@ on_timer(void *context)
 struct helper *
 helper_new(struct event_base *base, const struct helper_conf *conf)
 {
-	struct helper *helper = calloc(1, sizeof *helper);
+	struct helper *helper = xcalloc(1, sizeof *helper);
 
-	if (!helper)
-		return NULL;
 	helper->base = base;
 	helper->conf = *conf;
 	helper->timer = timer_new(base, on_timer, helper);
-	if (!helper->timer) {
-		free(helper);
-		return NULL;
-	}
 	timer_set(helper->timer, 0);
 	return helper;
 }

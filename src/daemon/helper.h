@@ -24,12 +24,12 @@ struct helper_conf {
 	bool dies_with_us;
 	bool without_secrets; /* its environment lacks the credential */
 	void *context;
-	/* The command line, as options_arguments() gives it; NULL when memory runs out. */
+	/* The command line, as options_arguments() gives it. */
 	char **(*arguments)(void *context, int *count);
 	void (*started)(void *context, int fd); /* takes our end of the socket */
 };
 
-/* Starts it from the loop. NULL when memory runs out. */
+/* Starts it from the loop. */
 struct helper *helper_new(struct event_base *base, const struct helper_conf *conf);
 /* Does not end the process. */
 void helper_free(struct helper *helper);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "core/util/alloc.h"
 #include "daemon/helper.h"
 #include "daemon/snapshot.h"
 #include "io/channel.h"
@@ -73,11 +74,8 @@ send_snapshot(struct http_process *feed)
 
 	collect_metrics(feed, &snapshot);
 	char *data = snapshot_encode(&snapshot, &len);
-	int sent = -1;
-	if (data && feed->conf.send)
-		sent = feed->conf.send(feed->conf.context, feed->channel, data, len);
-	else if (data)
-		sent = channel_send(feed->channel, data, len);
+	int sent = feed->conf.send ? feed->conf.send(feed->conf.context, feed->channel, data, len)
+				   : channel_send(feed->channel, data, len);
 	if (sent != 0)
 		feed->dropped++;
 	else if (!feed->unread_ms)
@@ -169,10 +167,8 @@ build_arguments(void *context, int *count)
 struct http_process *
 http_process_new(struct event_base *base, const struct http_process_conf *conf)
 {
-	struct http_process *feed = calloc(1, sizeof *feed);
+	struct http_process *feed = xcalloc(1, sizeof *feed);
 
-	if (!feed)
-		return NULL;
 	feed->base = base;
 	feed->conf = *conf;
 	struct helper_conf helper = {
@@ -188,10 +184,6 @@ http_process_new(struct event_base *base, const struct http_process_conf *conf)
 	};
 	feed->timer = timer_new(base, on_timer, feed);
 	feed->helper = helper_new(base, &helper);
-	if (!feed->timer || !feed->helper) {
-		http_process_free(feed);
-		return NULL;
-	}
 	feed->due_ms = clock_boot_ms() + HTTP_PROCESS_EVERY_MS;
 	timer_set(feed->timer, HTTP_PROCESS_EVERY_MS);
 	return feed;

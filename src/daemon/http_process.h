@@ -41,7 +41,6 @@ struct http_process_conf {
 	void (*asked)(void *context); /* it wants to know how we are: others may have to say so, too. May be NULL */
 };
 
-/* NULL when memory runs out. */
 struct http_process *http_process_new(struct event_base *base, const struct http_process_conf *conf);
 /* Does not end the process: it does that by itself when it loses us. */
 void http_process_free(struct http_process *feed);

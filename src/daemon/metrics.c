@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 #define VALUE_SIZE 128 /* of a label, escaped; ours are words, queue names and versions */
 
 const struct metric_row metric_rows[METRICS] = {
@@ -145,18 +147,13 @@ static void __attribute__((format(printf, 2, 3))) metrics_print(struct metrics *
 		va_start(list, format);
 		int len = vsnprintf(metrics->text ? metrics->text + metrics->len : NULL, left, format, list);
 		va_end(list);
-		if (len >= 0 && (size_t)len < left) {
+		assert(len >= 0);
+		if ((size_t)len < left) {
 			metrics->len += (size_t)len;
 			return;
 		}
-		size_t room = (metrics->room + (size_t)(len > 0 ? len : 0)) * 2 + 4096;
-		char *larger = realloc(metrics->text, room);
-		if (len < 0 || !larger) {
-			metrics->failed = true;
-			return;
-		}
-		metrics->text = larger;
-		metrics->room = room;
+		metrics->room = (metrics->room + (size_t)len) * 2 + 4096;
+		metrics->text = xrealloc(metrics->text, metrics->room);
 	}
 }
 

@@ -107,8 +107,7 @@ const char *metric_type_word(enum metric_type type);
 struct metrics {
 	char *text; /* NUL-terminated when not NULL */
 	size_t len, room;
-	int last;    /* 1 + the last metric: all values of one stand together */
-	bool failed; /* memory ran out: something is missing */
+	int last; /* 1 + the last metric: all values of one stand together */
 };
 
 /* Appends one value. one, two: values of the labels that the table names, else NULL. */

@@ -10,6 +10,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
+#include "codec/json.h"
 #include "core/util/alloc.h"
 #include "io/loop.h"
 #include "io/self.h"
@@ -153,6 +154,7 @@ daemon_options_parse(const struct options *command, int argc, char **argv)
 	log_open(command->program, LEVEL_INFO);
 	loop_on_trouble(on_libevent);
 	out_of_memory_set_handler(on_out_of_memory);
+	jansson_use_xmalloc();
 	set_log();
 	return -1;
 }

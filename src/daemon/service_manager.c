@@ -26,14 +26,13 @@ on_connect_timeout(void *context)
 	service_manager_ready();
 }
 
-bool
+void
 service_manager_begin(struct event_base *base)
 {
 	watchdog = timer_new(base, on_watchdog, NULL);
 	patience = timer_new(base, on_connect_timeout, NULL);
-	if (watchdog && notify_watchdog_ms() > 0)
+	if (notify_watchdog_ms() > 0)
 		timer_set(watchdog, 0);
-	return watchdog && patience;
 }
 
 void

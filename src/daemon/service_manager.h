@@ -9,8 +9,8 @@
 
 struct event_base;
 
-/* From now on the manager hears that the loop runs, as often as it wants to. False when memory runs out. */
-bool service_manager_begin(struct event_base *base);
+/* From now on the manager hears that the loop runs, as often as it wants to. */
+void service_manager_begin(struct event_base *base);
 /* The daemon connects to ZooKeeper, and counts as ready after NOTIFY_PATIENCE_MS at the latest. */
 void service_manager_connecting(void);
 /* The daemon is ready. Only the first call is told. */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "core/util/alloc.h"
 
 /* Before the checks and the metrics. The log's settings come along, so that they change in every process at once.
  * tests/cli/web.py spells this, too. */
@@ -35,8 +36,6 @@ snapshot_encode(const struct snapshot *snapshot, size_t *len)
 	struct header header;
 	size_t metrics_len = snapshot->metrics.len;
 
-	if (snapshot->metrics.failed)
-		return NULL;
 	memset(&header, 0, sizeof header);
 	header.checks_len = strlen(snapshot->checks);
 	header.level = log_get_level();
@@ -44,9 +43,7 @@ snapshot_encode(const struct snapshot *snapshot, size_t *len)
 	header.unready = snapshot->unready;
 	header.log_dropped = log_dropped();
 	*len = sizeof header + header.checks_len + metrics_len;
-	char *data = malloc(*len);
-	if (!data)
-		return NULL;
+	char *data = xmalloc(*len);
 	memcpy(data, &header, sizeof header);
 	memcpy(data + sizeof header, snapshot->checks, header.checks_len);
 	if (metrics_len)
@@ -71,10 +68,6 @@ snapshot_decode(struct snapshot *snapshot, const char *data, size_t len)
 	snapshot->unready = header.unready;
 	snapshot->log_dropped = header.log_dropped;
 	metrics_text(&snapshot->metrics, data + header.checks_len, len - header.checks_len);
-	if (snapshot->metrics.failed) {
-		snapshot_free(snapshot);
-		return false;
-	}
 	log_set_level(header.level);
 	log_set_format(header.format);
 	return true;

@@ -23,8 +23,8 @@ struct snapshot {
 
 /* Adds a line: ok, or wrong with the reason. */
 void snapshot_check(struct snapshot *snapshot, const char *name, bool ok, const char *reason);
-/* As bytes for a channel: *len of them, to be freed with free(). NULL when memory runs out. */
+/* As bytes for a channel: *len of them, to be freed with free(). */
 char *snapshot_encode(const struct snapshot *snapshot, size_t *len);
-/* False, and snapshot is empty, when data is no snapshot or memory runs out. */
+/* False, and snapshot is empty, when data is no snapshot. */
 bool snapshot_decode(struct snapshot *snapshot, const char *data, size_t len);
 void snapshot_free(struct snapshot *snapshot);

@@ -16,6 +16,7 @@
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "core/util/alloc.h"
 #include "daemon/http_process.h"
 #include "daemon/snapshot.h"
 #include "io/channel.h"
@@ -185,10 +186,7 @@ page_metrics(struct web *web, struct http_request *request)
 		if (told->text && is_responsive(web, i))
 			metrics_text(&metrics, told->text, told->len);
 	}
-	if (metrics.failed)
-		http_reply(request, 503, "out of memory\n");
-	else
-		http_reply_as(request, 200, METRICS_TYPE, metrics.text, metrics.len);
+	http_reply_as(request, 200, METRICS_TYPE, metrics.text, metrics.len);
 	metrics_free(&metrics);
 }
 
@@ -304,11 +302,7 @@ web_serve(struct web *web, const struct page *page, struct http_request *request
 		page->page(web, request);
 		return;
 	}
-	struct waiting *waiting = malloc(sizeof *waiting);
-	if (!waiting) {
-		http_reply(request, 503, "out of memory\n");
-		return;
-	}
+	struct waiting *waiting = xmalloc(sizeof *waiting);
 	if (web->waiting_count == WEB_WAITING_MAX)
 		refuse_oldest(web);
 	waiting->request = request;
@@ -386,16 +380,12 @@ on_request(void *context, struct http_request *request)
 struct web *
 web_new(struct event_base *base, int fd, const struct web_conf *conf)
 {
-	struct web *web = calloc(1, sizeof *web);
+	struct web *web = xcalloc(1, sizeof *web);
 
-	if (!web) {
-		close(fd);
-		return NULL;
-	}
 	web->conf = *conf;
 	web->http = http_server_new(base, fd, on_request, web);
 	web->late = timer_new(base, on_late, web);
-	if (!web->http || !web->late) {
+	if (!web->http) {
 		web_free(web);
 		return NULL;
 	}

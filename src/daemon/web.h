@@ -40,7 +40,7 @@ struct web_conf {
 	void (*other)(void *context, struct http_request *request);
 };
 
-/* Serves on the listening socket fd, which it takes (any stream socket, see io/http.h). NULL when memory runs out. */
+/* Serves on the listening socket fd, which it takes (any stream socket, see io/http.h). NULL on failure. */
 struct web *web_new(struct event_base *base, int fd, const struct web_conf *conf);
 void web_free(struct web *web);
 /* A snapshot has come, as snapshot_encode() made it. What cannot be read is dropped. */

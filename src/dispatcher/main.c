@@ -141,12 +141,6 @@ struct daemon {
 	bool makes_tree; /* where there is none */
 };
 
-static void __attribute__((noreturn)) dispatcher_out_of_memory(void)
-{
-	log_error("dispatcher: out of memory");
-	exit(EXIT_SYSTEM);
-}
-
 static void
 step_dispatcher(void *context, const struct core_event *event, struct plan *plan)
 {
@@ -312,7 +306,7 @@ open_http_process(struct daemon *daemon, int listener)
 	if (spawn_init() != 0 || loop_signal(daemon->driver.base, SIGCHLD, on_child, daemon) != 0)
 		return false;
 	daemon->feed = http_process_new(daemon->driver.base, &conf);
-	return daemon->feed != NULL;
+	return true;
 }
 
 /* ---- life ---- */
@@ -328,14 +322,14 @@ open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener
 		.step = step_dispatcher,
 		.carry_out = execute_effect,
 		.on_link = on_link,
-		.no_memory = dispatcher_out_of_memory,
 	};
 	struct event_base *base = loop_new();
 
 	daemon->dispatcher = dispatcher_new(conf);
-	return base && daemon->dispatcher && driver_open(&daemon->driver, base, &driver) &&
-	    open_http_process(daemon, listener) && service_manager_begin(base) &&
-	    loop_signal(base, SIGTERM, on_stop_signal, daemon) == 0 &&
+	if (!base || !driver_open(&daemon->driver, base, &driver) || !open_http_process(daemon, listener))
+		return false;
+	service_manager_begin(base);
+	return loop_signal(base, SIGTERM, on_stop_signal, daemon) == 0 &&
 	    loop_signal(base, SIGINT, on_stop_signal, daemon) == 0 &&
 	    loop_signal(base, SIGHUP, on_reload_signal, daemon) == 0;
 }

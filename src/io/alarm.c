@@ -8,6 +8,8 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
+
 struct alarm {
 	int fd;
 	struct event *event;
@@ -33,23 +35,20 @@ on_readable(evutil_socket_t fd, short what, void *context)
 struct alarm *
 alarm_new(struct event_base *base, void (*on_time)(void *context), void *context)
 {
-	struct alarm *alarm = calloc(1, sizeof *alarm);
+	struct alarm *alarm = xcalloc(1, sizeof *alarm);
 
-	if (!alarm)
-		return NULL;
 	alarm->on_time = on_time;
 	alarm->context = context;
 	alarm->at_ms = INT64_MAX;
 	alarm->fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
 	if (alarm->fd < 0)
 		goto free_alarm;
-	alarm->event = event_new(base, alarm->fd, EV_READ | EV_PERSIST, on_readable, alarm);
-	if (!alarm->event || event_add(alarm->event, NULL) != 0)
+	alarm->event = xcheck(event_new(base, alarm->fd, EV_READ | EV_PERSIST, on_readable, alarm));
+	if (event_add(alarm->event, NULL) != 0)
 		goto close_timer;
 	return alarm;
 close_timer:
-	if (alarm->event)
-		event_free(alarm->event);
+	event_free(alarm->event);
 	close(alarm->fd);
 free_alarm:
 	free(alarm);

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/directory.h"
 #include "io/pipes.h"
 #include "io/timestamp_writer.h"
@@ -47,7 +48,6 @@ struct capture {
 	int error;
 };
 
-/* What is lost for want of memory takes all before it along: what is kept has no holes. */
 static void
 append_tail(struct rest *rest, const char *data, size_t len)
 {
@@ -60,7 +60,7 @@ append_tail(struct rest *rest, const char *data, size_t len)
 	if (there + len > rest->max)
 		evbuffer_drain(rest->kept, there + len - rest->max);
 	if (evbuffer_add(rest->kept, data, len) != 0)
-		evbuffer_drain(rest->kept, there);
+		out_of_memory();
 }
 
 static void
@@ -171,30 +171,27 @@ on_data(void *context, int number, const char *data, size_t len)
 struct capture *
 capture_new(struct event_base *base, const struct capture_conf *conf)
 {
-	struct capture *capture = calloc(1, sizeof *capture);
+	struct capture *capture = xcalloc(1, sizeof *capture);
 
-	if (!capture)
-		return NULL;
 	capture->conf = *conf;
 	if (conf->owner) {
 		capture->owner = *conf->owner;
 		capture->conf.owner = &capture->owner;
 	}
-	capture->tail = (struct rest){ .kept = evbuffer_new(), .max = conf->tail_bytes };
-	capture->conf.folder = strdup(conf->folder);
-	capture->conf.prefix = strdup(conf->prefix);
-	bool good = capture->tail.kept && capture->conf.folder && capture->conf.prefix;
+	capture->tail = (struct rest){ .kept = xcheck(evbuffer_new()), .max = conf->tail_bytes };
+	capture->conf.folder = xstrdup(conf->folder);
+	capture->conf.prefix = xstrdup(conf->prefix);
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {
 		struct stream *stream = &capture->streams[i];
 
 		*stream = (struct stream){ .capture = capture,
 			.kind = (enum capture_stream)i,
 			.file = -1,
-			.end = { .kept = evbuffer_new(), .max = conf->end_bytes },
+			.end = { .kept = xcheck(evbuffer_new()), .max = conf->end_bytes },
 			.marker = timestamp_writer_new(conf->head_bytes, conf->end_bytes, make_timestamps, stream) };
-		good = good && stream->end.kept;
 	}
-	if (good && (capture->pipes = pipes_new(base, on_data, capture)))
+	capture->pipes = pipes_new(base, on_data, capture);
+	if (capture->pipes)
 		return capture;
 	int error = errno;
 	capture_free(capture);

@@ -17,6 +17,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/directory.h"
 
 /* No group may have processes beside groups whose use is limited: ours move into this one below it. */
@@ -182,9 +183,9 @@ enable_limits(const char *group)
 struct cgroup *
 cgroup_open(const char *name)
 {
-	struct cgroup *cgroup = calloc(1, sizeof *cgroup);
+	struct cgroup *cgroup = xcalloc(1, sizeof *cgroup);
 
-	if (cgroup && group_path(name, cgroup->path, sizeof cgroup->path) &&
+	if (group_path(name, cgroup->path, sizeof cgroup->path) &&
 	    (cgroup->fd = open(cgroup->path, O_PATH | O_DIRECTORY | O_CLOEXEC)) >= 0)
 		return cgroup;
 	free(cgroup);

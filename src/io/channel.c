@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/loop.h"
 
@@ -68,9 +69,7 @@ deliver_frames(struct channel *channel)
 			return false;
 		if (evbuffer_get_length(channel->in) < sizeof len + len)
 			return true;
-		const char *frame = (const char *)evbuffer_pullup(channel->in, (ev_ssize_t)(sizeof len + len));
-		if (!frame)
-			loop_no_memory();
+		const char *frame = xcheck(evbuffer_pullup(channel->in, (ev_ssize_t)(sizeof len + len)));
 		channel->callbacks->frame(channel->context, frame + sizeof len, len);
 		evbuffer_drain(channel->in, sizeof len + len);
 	}
@@ -88,7 +87,7 @@ on_readable(evutil_socket_t fd, short what, void *context)
 		return;
 	/* Memory is short here, but the peer lives. Taking it for dead would end the tasks that it runs for us. */
 	if (got < 0 && errno == ENOMEM)
-		loop_no_memory();
+		out_of_memory();
 	bool open = got > 0;
 	channel->calling = true;
 	if (!deliver_frames(channel))
@@ -119,7 +118,7 @@ on_writable(evutil_socket_t fd, short what, void *context)
 	}
 	bool rest = evbuffer_get_length(channel->out) > 0;
 	if (rest && !channel->waiting && event_add(channel->writable, NULL) != 0)
-		loop_no_memory();
+		out_of_memory();
 	if (!rest && channel->waiting)
 		event_del(channel->writable);
 	channel->writing = channel->waiting = rest;
@@ -128,21 +127,16 @@ on_writable(evutil_socket_t fd, short what, void *context)
 struct channel *
 channel_new(struct event_base *base, int fd, const struct channel_callbacks *callbacks, void *context)
 {
-	struct channel *channel = calloc(1, sizeof *channel);
+	struct channel *channel = xcalloc(1, sizeof *channel);
 
-	if (!channel) {
-		close(fd);
-		return NULL;
-	}
 	channel->fd = fd;
 	channel->callbacks = callbacks;
 	channel->context = context;
-	channel->in = evbuffer_new();
-	channel->out = evbuffer_new();
-	channel->readable = event_new(base, fd, EV_READ | EV_PERSIST, on_readable, channel);
-	channel->writable = event_new(base, fd, EV_WRITE | EV_PERSIST, on_writable, channel);
-	if (!channel->in || !channel->out || !channel->readable || !channel->writable ||
-	    evutil_make_socket_nonblocking(fd) != 0 || event_add(channel->readable, NULL) != 0) {
+	channel->in = xcheck(evbuffer_new());
+	channel->out = xcheck(evbuffer_new());
+	channel->readable = xcheck(event_new(base, fd, EV_READ | EV_PERSIST, on_readable, channel));
+	channel->writable = xcheck(event_new(base, fd, EV_WRITE | EV_PERSIST, on_writable, channel));
+	if (evutil_make_socket_nonblocking(fd) != 0 || event_add(channel->readable, NULL) != 0) {
 		channel_destroy(channel);
 		return NULL;
 	}

@@ -24,7 +24,7 @@ struct channel_callbacks {
 };
 
 /* Takes fd (closes it, also on failure). Callbacks run in the loop and may call any function of this header.
- * NULL when memory runs out. */
+ * Returns NULL if fd cannot be watched. */
 struct channel *channel_new(struct event_base *base, int fd, const struct channel_callbacks *callbacks, void *context);
 void channel_free(struct channel *channel);
 /* Queues a frame; the loop sends it. -1 when memory runs out or the frame is too long. */

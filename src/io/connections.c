@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <utlist.h>
 
+#include "core/util/alloc.h"
 #include "io/clock.h"
 
 #define SWEEP_S 1
@@ -124,11 +125,7 @@ connections_add(struct connections *c, int fd)
 		connections_forget(c, connection); /* its descriptor has been given to the new one */
 	if (fd < 0 || fstat(fd, &stat) != 0)
 		return;
-	connection = calloc(1, sizeof *connection);
-	if (!connection) {
-		shutdown(fd, SHUT_RDWR); /* nothing would limit it */
-		return;
-	}
+	connection = xcalloc(1, sizeof *connection);
 	connection->fd = fd;
 	connection->inode = stat.st_ino;
 	connections_put(c, connection, WAITS);
@@ -221,18 +218,12 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 struct connections *
 connections_new(struct event_base *base, struct evconnlistener *listener)
 {
-	struct connections *c = calloc(1, sizeof *c);
+	struct connections *c = xcalloc(1, sizeof *c);
 
-	if (!c)
-		return NULL;
 	c->listener = listener;
-	c->settle = event_new(base, -1, 0, on_settle, c);
-	c->listen_again = evtimer_new(base, on_listen_again, c);
-	c->sweep = evtimer_new(base, on_sweep, c);
-	if (!c->settle || !c->listen_again || !c->sweep) {
-		connections_free(c);
-		return NULL;
-	}
+	c->settle = xcheck(event_new(base, -1, 0, on_settle, c));
+	c->listen_again = xcheck(evtimer_new(base, on_listen_again, c));
+	c->sweep = xcheck(evtimer_new(base, on_sweep, c));
 	evconnlistener_set_error_cb(listener, on_accept_error);
 	return c;
 }

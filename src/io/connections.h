@@ -23,7 +23,7 @@ struct connections;
 struct evconnlistener;
 struct event_base;
 
-/* Limits the connections that listener accepts; borrows it. NULL when memory runs out. */
+/* Limits the connections that listener accepts; borrows it. */
 struct connections *connections_new(struct event_base *base, struct evconnlistener *listener);
 /* Does not close the connections themselves. The loop must not run afterwards. */
 void connections_free(struct connections *connections);

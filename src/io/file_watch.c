@@ -8,6 +8,7 @@
 #include <sys/inotify.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/loop.h"
 
 struct file_watch {
@@ -34,10 +35,8 @@ on_readable(void *context, int fd)
 struct file_watch *
 file_watch_new(struct event_base *base, void (*grown)(void *context, int number), void *context)
 {
-	struct file_watch *growth = calloc(1, sizeof *growth);
+	struct file_watch *growth = xcalloc(1, sizeof *growth);
 
-	if (!growth)
-		return NULL;
 	growth->grown = grown;
 	growth->context = context;
 	growth->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);

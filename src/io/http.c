@@ -19,6 +19,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/connections.h"
 
 #define PLAIN "text/plain; charset=utf-8"
@@ -40,7 +41,7 @@ struct http_request {
 	struct evhttp_request *request;
 	struct evkeyvalq query;
 	char *path;
-	bool failed; /* memory ran out: whatever is meant to be answered would be wrong */
+	bool failed; /* a header could not be added, so the answer would be wrong */
 	const struct http_stream_callbacks *callbacks;
 	void *context;
 };
@@ -61,12 +62,9 @@ static struct bufferevent *
 on_connection(struct event_base *base, void *context)
 {
 	struct http_server *server = context;
-	struct bufferevent *buffer = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
+	struct bufferevent *buffer = xcheck(bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
 
-	if (!buffer)
-		return NULL;
-	/* If memory runs out here, the connection still ends after HTTP_QUIET_S. */
-	evbuffer_add_cb(bufferevent_get_input(buffer), on_input, buffer);
+	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, buffer));
 	bufferevent_setwatermark(buffer, EV_READ, 0, HTTP_INPUT_MAX);
 	connections_accepted(server->connections, buffer);
 	return buffer;
@@ -151,12 +149,8 @@ fault_of(const struct http_request *request, int *code)
 static bool
 read_query(struct http_request *request, const char *query)
 {
-	char *complete = malloc(2 * strlen(query) + 2), *end = complete;
+	char *complete = xmalloc(2 * strlen(query) + 2), *end = complete;
 
-	if (!complete) {
-		request->failed = true;
-		return false;
-	}
 	while (*query) {
 		size_t len = strcspn(query, "&");
 
@@ -178,8 +172,7 @@ read_uri(struct http_request *request)
 	const char *path = uri ? evhttp_uri_get_path(uri) : NULL, *query = uri ? evhttp_uri_get_query(uri) : NULL;
 	size_t len = 0;
 
-	request->path = path ? evhttp_uridecode(path, 0, &len) : NULL;
-	request->failed = path && !request->path;
+	request->path = path ? xcheck(evhttp_uridecode(path, 0, &len)) : NULL;
 	return request->path && strlen(request->path) == len && (!query || read_query(request, query));
 }
 
@@ -198,15 +191,11 @@ static void
 on_request(struct evhttp_request *raw, void *context)
 {
 	struct http_server *server = context;
-	struct http_request *request = calloc(1, sizeof *request);
+	struct http_request *request = xcalloc(1, sizeof *request);
 	int requests = connections_request_seen(server->connections, fd_of(raw)), code;
 	const char *fault;
 
 	evhttp_request_set_on_complete_cb(raw, on_answered, server);
-	if (!request) {
-		evhttp_send_error(raw, HTTP_SERVUNAVAIL, NULL);
-		return;
-	}
 	TAILQ_INIT(&request->query);
 	request->server = server;
 	request->request = raw;
@@ -227,24 +216,18 @@ on_request(struct evhttp_request *raw, void *context)
 struct http_server *
 http_server_new(struct event_base *base, int fd, http_handle_fn *handle, void *context)
 {
-	struct http_server *server = calloc(1, sizeof *server);
+	struct http_server *server = xcalloc(1, sizeof *server);
 
-	if (!server || !(server->http = evhttp_new(base))) {
-		close(fd);
-		free(server);
-		return NULL;
-	}
+	server->http = xcheck(evhttp_new(base));
 	server->handle = handle;
 	server->context = context;
 	struct evhttp_bound_socket *bound = evhttp_accept_socket_with_handle(server->http, fd);
-	if (!bound)
+	if (!bound) {
 		close(fd);
-	else
-		server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound));
-	if (!server->connections) {
 		http_server_free(server);
 		return NULL;
 	}
+	server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound));
 	evhttp_set_max_headers_size(server->http, HTTP_HEADERS_MAX);
 	evhttp_set_max_body_size(server->http, HTTP_BODY_MAX);
 	evhttp_set_timeout(server->http, HTTP_QUIET_S);
@@ -322,7 +305,7 @@ http_header(struct http_request *request, const char *name, const char *value)
 		request->failed = true;
 }
 
-/* False when memory ran out: then the request is over, with an answer that says so, or with its connection. */
+/* Returns false if a header is missing. The request has then been answered with 503. */
 static bool
 begin_answer(struct http_request *request, int code, const char *type)
 {
@@ -344,19 +327,18 @@ void
 http_reply_as(struct http_request *request, int code, const char *type, const void *data, size_t len)
 {
 	bool head = evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD;
-	struct evbuffer *body = evbuffer_new();
+	struct evbuffer *body = xcheck(evbuffer_new());
 	char length[24];
 
-	if (!body || (!head && evbuffer_add(body, data, len) != 0))
-		request->failed = true;
+	if (!head && evbuffer_add(body, data, len) != 0)
+		out_of_memory();
 	snprintf(length, sizeof length, "%zu", len);
 	http_header(request, "Content-Length", length);
 	if (begin_answer(request, code, type)) {
 		evhttp_send_reply(request->request, code, NULL, body);
 		free_request(request);
 	}
-	if (body)
-		evbuffer_free(body);
+	evbuffer_free(body);
 }
 
 void
@@ -434,15 +416,13 @@ http_stream_break(struct http_request *request)
 void
 http_stream_send(struct http_request *request, const void *data, size_t len)
 {
-	struct evbuffer *piece = evbuffer_new();
+	struct evbuffer *piece = xcheck(evbuffer_new());
 
 	assert(len <= HTTP_PIECE_MAX);
-	if (piece && evbuffer_add(piece, data, len) == 0)
-		evhttp_send_reply_chunk_with_cb(request->request, piece, on_sent, request);
-	else
-		http_stream_break(request); /* a gap would look like output: the client asks again */
-	if (piece)
-		evbuffer_free(piece);
+	if (evbuffer_add(piece, data, len) != 0)
+		out_of_memory();
+	evhttp_send_reply_chunk_with_cb(request->request, piece, on_sent, request);
+	evbuffer_free(piece);
 }
 
 void

@@ -25,7 +25,7 @@ struct http_server;
 typedef void http_handle_fn(void *context, struct http_request *request);
 
 /* Serves on the listening socket fd, which it takes: any stream socket, so a test or a fuzz target can use AF_UNIX and
- * needs no network. NULL when memory runs out. */
+ * needs no network. Returns NULL if fd cannot be watched. */
 struct http_server *http_server_new(struct event_base *base, int fd, http_handle_fn *handle, void *context);
 void http_server_free(struct http_server *server);
 /* on_answer is called for each answer, before it is given; path is NULL when the request was refused unseen. */
@@ -56,7 +56,7 @@ struct http_stream_callbacks {
 
 /*
  * Begins an answer of unknown length. False: there is nothing to be sent, and the request is over: it was HEAD, or
- * there are too many streams, or no memory, and it has been answered with 503.
+ * there are too many streams, and it has been answered with 503.
  */
 bool http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
     void *context);

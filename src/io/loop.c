@@ -4,6 +4,8 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+#include "core/util/alloc.h"
+
 /* What loop_signal() and loop_readable() keep until loop_free(). */
 static struct watcher {
 	struct watcher *next;
@@ -27,14 +29,6 @@ loop_on_trouble(void (*say)(bool fatal, const char *text))
 {
 	say_trouble = say;
 	event_set_log_callback(on_trouble);
-}
-
-void
-loop_no_memory(void)
-{
-	if (say_trouble)
-		say_trouble(true, "out of memory");
-	abort();
 }
 
 struct event_base *
@@ -100,12 +94,11 @@ on_watched(evutil_socket_t fd, short what, void *context)
 static int
 loop_watch(struct event_base *base, int number, short what, const struct watcher *wanted)
 {
-	struct watcher *watcher = malloc(sizeof *watcher);
-	struct event *event = watcher ? event_new(base, number, (short)(what | EV_PERSIST), on_watched, watcher) : NULL;
+	struct watcher *watcher = xmalloc(sizeof *watcher);
+	struct event *event = xcheck(event_new(base, number, (short)(what | EV_PERSIST), on_watched, watcher));
 
-	if (!event || event_add(event, NULL) != 0) {
-		if (event)
-			event_free(event);
+	if (event_add(event, NULL) != 0) {
+		event_free(event);
 		free(watcher);
 		return -1;
 	}

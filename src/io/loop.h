@@ -15,10 +15,6 @@ struct event_base; /* the loop */
  * say() returns.
  */
 void loop_on_trouble(void (*say)(bool fatal, const char *text));
-/*
- * Memory has run out for something that a loop waits for. What never comes would be a hang, so this is fatal trouble.
- */
-void loop_no_memory(void) __attribute__((noreturn));
 struct event_base *loop_new(void);
 void loop_free(struct event_base *base);
 /* Runs until loop_stop(). 0, or -1 when the system refuses. */

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/write_order.h"
 
 #define CHUNK (64 * 1024)     /* what a pipe holds */
@@ -292,10 +293,8 @@ open_pipe(struct event_base *base, struct pipes *pipes, struct pipe *pipe)
 struct pipes *
 pipes_new(struct event_base *base, void (*take)(void *context, int pipe, const char *data, size_t len), void *context)
 {
-	struct pipes *pipes = calloc(1, sizeof *pipes);
+	struct pipes *pipes = xcalloc(1, sizeof *pipes);
 
-	if (!pipes)
-		return NULL;
 	pipes->take = take;
 	pipes->context = context;
 	for (int i = 0; i < 2; i++)

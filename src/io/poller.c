@@ -4,6 +4,7 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+#include "core/util/alloc.h"
 #include "io/loop.h"
 
 struct poller {
@@ -27,7 +28,7 @@ poller_update(struct poller *poller)
 		event_remove_timer(poller->event);
 	if ((ms >= 0 || !event_pending(poller->event, EV_READ, NULL)) &&
 	    event_add(poller->event, ms >= 0 ? &in : NULL) != 0)
-		loop_no_memory();
+		out_of_memory();
 }
 
 static void
@@ -45,18 +46,12 @@ struct poller *
 poller_new(struct event_base *base, int fd, int (*timeout)(void *context), void (*dispatch)(void *context),
     void *context)
 {
-	struct poller *poller = calloc(1, sizeof *poller);
+	struct poller *poller = xcalloc(1, sizeof *poller);
 
-	if (!poller)
-		return NULL;
 	poller->timeout = timeout;
 	poller->dispatch = dispatch;
 	poller->context = context;
-	poller->event = event_new(base, fd, EV_READ | EV_PERSIST, on_event, poller);
-	if (!poller->event) {
-		free(poller);
-		return NULL;
-	}
+	poller->event = xcheck(event_new(base, fd, EV_READ | EV_PERSIST, on_event, poller));
 	poller_update(poller);
 	return poller;
 }

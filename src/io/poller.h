@@ -8,8 +8,7 @@
 struct event_base;
 struct poller;
 
-/* timeout gives the milliseconds until dispatch must be called although fd stays quiet; -1 = no need.
- * NULL when memory runs out. */
+/* timeout gives the milliseconds until dispatch must be called although fd stays quiet; -1 = no need. */
 struct poller *poller_new(struct event_base *base, int fd, int (*timeout)(void *context),
     void (*dispatch)(void *context), void *context);
 void poller_free(struct poller *poller);

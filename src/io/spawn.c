@@ -20,6 +20,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/clock.h"
 #include "io/directory.h"
 #include "io/process.h"
@@ -54,9 +55,7 @@ spawn_init(void)
 	struct rlimit raised = { files.rlim_max, files.rlim_max };
 	setrlimit(RLIMIT_NOFILE, &raised);
 	hides = process_hides();
-	unused = calloc(CHILDREN_MAX, sizeof *unused);
-	if (!unused)
-		return -1;
+	unused = xcalloc(CHILDREN_MAX, sizeof *unused);
 	errors = mmap(NULL, CHILDREN_MAX * sizeof *errors, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (errors == MAP_FAILED) {
 		errors = NULL;
@@ -147,9 +146,7 @@ new_request(const struct spawn *wanted)
 
 	list_length(texts, &bytes);
 	size_t groups = wanted->identity ? (size_t)wanted->identity->group_count * sizeof(gid_t) : 0;
-	struct spawn_request *order = malloc(sizeof *order + strings * sizeof *order->room + groups + bytes);
-	if (!order)
-		return NULL;
+	struct spawn_request *order = xmalloc(sizeof *order + strings * sizeof *order->room + groups + bytes);
 	const char **room = order->room;
 	gid_t *own_groups = (gid_t *)(room + strings);
 	char *end = (char *)own_groups + groups;

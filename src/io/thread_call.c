@@ -11,6 +11,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/loop.h"
 
 #define THREAD_STACK (256 * 1024)
@@ -70,10 +71,8 @@ on_completed(void *context, int fd)
 struct thread_call *
 thread_call_new(struct event_base *base, void (*run)(void *context), void (*back)(void *context), void *context)
 {
-	struct thread_call *errand = malloc(sizeof *errand);
+	struct thread_call *errand = xmalloc(sizeof *errand);
 
-	if (!errand)
-		return NULL;
 	*errand = (struct thread_call){ .out = eventfd(0, EFD_CLOEXEC),
 		.home = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 		.run = run,

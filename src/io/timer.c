@@ -4,6 +4,7 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+#include "core/util/alloc.h"
 #include "io/loop.h"
 
 struct timer {
@@ -25,17 +26,11 @@ on_event(evutil_socket_t fd, short what, void *context)
 struct timer *
 timer_new(struct event_base *base, void (*on_time)(void *context), void *context)
 {
-	struct timer *timer = calloc(1, sizeof *timer);
+	struct timer *timer = xcalloc(1, sizeof *timer);
 
-	if (!timer)
-		return NULL;
 	timer->on_time = on_time;
 	timer->context = context;
-	timer->event = evtimer_new(base, on_event, timer);
-	if (!timer->event) {
-		free(timer);
-		return NULL;
-	}
+	timer->event = xcheck(evtimer_new(base, on_event, timer));
 	return timer;
 }
 
@@ -55,7 +50,7 @@ timer_set(struct timer *timer, int64_t in_ms)
 		in_ms = 0;
 	struct timeval in = { .tv_sec = in_ms / 1000, .tv_usec = in_ms % 1000 * 1000 };
 	if (evtimer_add(timer->event, &in) != 0)
-		loop_no_memory();
+		out_of_memory();
 }
 
 void

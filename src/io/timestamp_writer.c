@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/clock.h"
 
 static void
@@ -76,9 +77,7 @@ timestamp_writer_end(struct timestamp_writer *marker, uint64_t at, uint64_t numb
 		return;
 	put_first_mark(marker);
 	if (!marker->end)
-		marker->end = calloc(marker->end_size, sizeof *marker->end);
-	if (!marker->end)
-		return;
+		marker->end = xcalloc(marker->end_size, sizeof *marker->end);
 	marker->last = (struct timestamp_mark){ at, now_ms };
 	marker->end[marker->end_total++ % marker->end_size] = (struct end_mark){ at, number, now_ms };
 }

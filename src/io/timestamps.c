@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
 #include "io/directory.h"
 
 #define BUFFER 256
@@ -37,19 +38,13 @@ struct timestamps {
 struct timestamps *
 timestamps_open(int folder_fd, const char *folder, const char *name, int fd)
 {
-	struct timestamps *marks = calloc(1, sizeof *marks);
+	struct timestamps *marks = xcalloc(1, sizeof *marks);
 
-	if (!marks)
-		return NULL;
 	marks->folder_fd = folder_fd;
 	marks->file_fd = fd;
 	marks->fd = -1;
-	marks->folder = strdup(folder);
-	if (!marks->folder || asprintf(&marks->name, "%s" TIMESTAMPS_SUFFIX, name) < 0) {
-		free(marks->folder);
-		free(marks);
-		return NULL;
-	}
+	marks->folder = xstrdup(folder);
+	marks->name = xasprintf("%s" TIMESTAMPS_SUFFIX, name);
 	return marks;
 }
 

@@ -29,7 +29,7 @@ struct timestamps;
 
 /*
  * Reads the marks of the file, open as fd, that is folder/name below folder_fd, whether they are there yet or not.
- * Keeps folder_fd and fd, copies the strings. NULL when memory runs out.
+ * Keeps folder_fd and fd, copies the strings.
  */
 struct timestamps *timestamps_open(int folder_fd, const char *folder, const char *name, int fd);
 void timestamps_close(struct timestamps *marks);

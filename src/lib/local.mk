@@ -88,7 +88,7 @@ lib_LTLIBRARIES = libzkq.la
 libzkq_la_SOURCES =
 libzkq_la_DEPENDENCIES = $(CLIENT_LIBS) $(srcdir)/%D%/libzkq.sym
 # The interface version stays 0 until 1.0.0; see "Updating library version information" in the libtool manual.
-# The library must never be unloaded, because codec/json_memory.c registers an allocator with jansson.
+# The library must never be unloaded, because a detached thread that resolves names can outlive its handle.
 # The archives are passed inside -Wl because libtool warns about static archives in a shared library.
 libzkq_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -Wl,-z,nodelete -export-symbols $(srcdir)/%D%/libzkq.sym \
 	-Wl,--whole-archive,libclient.a,--no-whole-archive,libzk.a,libbase.a,libcodec.a,libcore.a \

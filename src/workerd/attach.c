@@ -21,6 +21,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/trusted_path.h"
+#include "core/util/alloc.h"
 #include "daemon/helper.h"
 #include "io/clock.h"
 #include "io/self.h"
@@ -225,9 +226,7 @@ exec_program(int fd, const int gifts[GIFTS], const char *argument, char **argv)
 
 	while (argv[count])
 		count++;
-	char **list = calloc(count + 2, sizeof *list);
-	if (!list)
-		return;
+	char **list = xcalloc(count + 2, sizeof *list);
 	list[0] = argv[0];
 	list[1] = (char *)argument;
 	memcpy(list + 2, argv + 1, count * sizeof *list);

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "codec/utf8.h"
 #include "core/limits.h"
+#include "core/util/alloc.h"
 #include "io/cgroup.h"
 #include "io/clock.h"
 #include "io/process.h"
@@ -426,10 +427,8 @@ end_when_finished(struct attempt *attempt)
 static void
 keep_message(struct attempt *attempt)
 {
-	const char *text = task_io_message(attempt->io);
-
 	free(attempt->message);
-	attempt->message = text ? strdup(text) : NULL;
+	attempt->message = xstrdup(task_io_message(attempt->io));
 }
 
 static void
@@ -438,8 +437,8 @@ keep_output(struct attempt *attempt)
 	const struct capture_result *captured = task_io_result(attempt->io);
 	struct outcome *outcome = &attempt->outcome;
 
-	if (captured->tail_len > 0 && (attempt->tail = malloc(captured->tail_len))) {
-		outcome->tail = memcpy(attempt->tail, captured->tail, captured->tail_len);
+	if (captured->tail_len > 0) {
+		outcome->tail = attempt->tail = xmemdup(captured->tail, captured->tail_len);
 		outcome->tail_len = captured->tail_len;
 	}
 	outcome->stdout_bytes = captured->bytes[CAPTURE_STDOUT];
@@ -800,8 +799,8 @@ start_process(struct attempt *attempt)
 	const char *const *environment = environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec,
 	    user, setup->message_file, &path);
 	attempt->hint = hint_for(spec->argv[0]);
-	if (!environment || spawn_task(attempt, user, environment, path) != 0) {
-		fail_to_spawn(attempt, environment ? errno : ENOMEM);
+	if (spawn_task(attempt, user, environment, path) != 0) {
+		fail_to_spawn(attempt, errno);
 		return;
 	}
 	enter_phase(attempt, ATTEMPT_RUNNING);
@@ -833,7 +832,7 @@ on_io_event(void *context, enum task_io_event event)
 	}
 }
 
-/* Copies the task, because the process is started after the message is gone. False when memory runs out. */
+/* Copies the task, because the process is started after the message is gone. Returns false if it is invalid. */
 static bool
 keep_spec(struct attempt *attempt, const struct message *message)
 {
@@ -841,7 +840,7 @@ keep_spec(struct attempt *attempt, const struct message *message)
 	size_t len;
 	const char *data = message_encode(&attempt->spec_arena, message, &len);
 
-	if (!data || !message_decode(&attempt->spec_arena, data, len, &copy))
+	if (!message_decode(&attempt->spec_arena, data, len, &copy))
 		return false;
 	attempt->spec = copy.start.spec;
 	return true;
@@ -868,9 +867,10 @@ prepare(struct attempt *attempt, const struct message *message)
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;
 	attempt->warn_signal = spec->warn_signal;
 	attempt->warn_before_ms = spec->warn_before_ms;
-	if (!keep_spec(attempt, message) ||
-	    (spec->warn_signal && !(attempt->warn_timer = timer_new(host->base, on_warn_timer, attempt))))
-		fail_to_spawn(attempt, ENOMEM);
+	if (spec->warn_signal)
+		attempt->warn_timer = timer_new(host->base, on_warn_timer, attempt);
+	if (!keep_spec(attempt, message))
+		fail_to_spawn(attempt, EINVAL);
 	else if (!(attempt->io = task_io_open(host->base, &conf)))
 		fail_to_spawn(attempt, errno);
 	attempt->prepared = attempt->phase == ATTEMPT_PREPARING;
@@ -889,13 +889,11 @@ keep_grant(struct attempt *attempt, const struct grant *grant)
 struct attempt *
 attempt_new(const struct attempt_host *host, const struct message *message)
 {
-	struct attempt *attempt = calloc(1, sizeof *attempt);
+	struct attempt *attempt = xcalloc(1, sizeof *attempt);
 	const struct node *claim = &message->start.claim;
 	const struct task_spec *spec = &message->start.spec;
 	const struct task_id id = task_id_of(claim->queue, claim->seg, claim->task.token);
 
-	if (!attempt)
-		return NULL;
 	attempt->host = host;
 	attempt->failed_at = SPAWN_STAGES;
 	attempt->claim = *claim;
@@ -903,10 +901,6 @@ attempt_new(const struct attempt_host *host, const struct message *message)
 	attempt->mark = process_mark(claim->inc, claim->n);
 	attempt->exclusive = message->start.exclusive;
 	keep_grant(attempt, message->start.grant);
-	if (attempt->arena.failed) {
-		attempt_free(attempt);
-		return NULL;
-	}
 	if (message->start.invalid) {
 		end_at_once(attempt, STATE_FAILED, END_INVALID);
 		attempt->outcome.reason = arena_string(&attempt->arena, message->start.invalid);

@@ -148,7 +148,7 @@ struct attempt {
 
 /*
  * Makes an attempt from a MSG_START message. Its phase is ATTEMPT_PREPARING, and NEWS_STARTED or NEWS_ENDED follows; or
- * it is ATTEMPT_ENDED, and no NEWS_ENDED follows. Returns NULL when memory runs out.
+ * it is ATTEMPT_ENDED, and no NEWS_ENDED follows.
  */
 struct attempt *attempt_new(const struct attempt_host *host, const struct message *message);
 void attempt_free(struct attempt *attempt);

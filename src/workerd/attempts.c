@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
-#define uthash_fatal(message) attempts_no_memory()
-
 #include "io/timer.h"
 #include "workerd/attempts.h"
 
@@ -27,12 +25,6 @@
 #define RECHECK_MIN_MS 5
 #define RECHECK_MAX_MS 1000
 #define POLL_MS 1000
-
-static void __attribute__((noreturn)) attempts_no_memory(void)
-{
-	log_error("runner: no memory for a task");
-	exit(EXIT_SYSTEM);
-}
 
 struct attempt *
 attempts_find(const struct attempts *attempts, uint64_t n)
@@ -62,8 +54,6 @@ attempts_start(struct attempts *attempts, const struct message *message)
 {
 	struct attempt *attempt = attempt_new(&attempts->host, message);
 
-	if (!attempt)
-		attempts_no_memory();
 	HASH_ADD(hh, attempts->all, claim.n, sizeof attempt->claim.n, attempt);
 	attempts->unended++;
 	if (attempt->phase == ATTEMPT_ENDED) {
@@ -332,8 +322,7 @@ attempts_begin(struct attempts *attempts)
 	    });
 	attempts->recheck = timer_new(base, on_recheck, attempts);
 	attempts->poll = timer_new(base, on_poll, attempts);
-	return attempts->host.watchdog && attempts->recheck && attempts->poll &&
-	    loop_signal(base, SIGCHLD, on_child, attempts) == 0 && prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0;
+	return loop_signal(base, SIGCHLD, on_child, attempts) == 0 && prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0;
 }
 
 void

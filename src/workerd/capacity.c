@@ -17,7 +17,6 @@
 #define BAD_THINGS \
 	"single things are letters, digits and _.:/- with commas between them, or a range such as 0-3, each once, at " \
 	"most 256"
-#define NO_MEMORY "there is not enough memory"
 #define RANGE_DIGITS 9 /* of a number in 0-3 */
 #define THING_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:/-"
 
@@ -54,7 +53,8 @@ add_unit(struct resource_units *things, const char *name)
 	for (int i = 0; i < things->count; i++)
 		if (strcmp(things->names[i], name) == 0)
 			return BAD_THINGS;
-	return (things->names[things->count++] = arena_string(things->arena, name)) ? NULL : NO_MEMORY;
+	things->names[things->count++] = arena_string(things->arena, name);
+	return NULL;
 }
 
 /* "0-3" are 0, 1, 2 and 3, as elsewhere; "GPU-7a" is one thing. */
@@ -84,7 +84,7 @@ read_units(struct arena *arena, char *text, struct resource *resource)
 {
 	struct resource_units things = { .arena = arena,
 		.names = arena_alloc(arena, INDICES_MAX * sizeof *things.names) };
-	const char *why = things.names ? NULL : NO_MEMORY;
+	const char *why = NULL;
 	char *thing;
 
 	while (!why && (thing = strsep(&text, ",")))
@@ -159,7 +159,7 @@ read_resources(const char *text, struct capacity *capacity)
 		len = entry_length(text);
 		char *entry = arena_copy(&capacity->arena, text, len);
 
-		why = entry ? read_resource(&capacity->arena, entry, &resource) : NO_MEMORY;
+		why = read_resource(&capacity->arena, entry, &resource);
 		if (!why)
 			why = add_resource(capacity, &resource);
 		if (!text[len])

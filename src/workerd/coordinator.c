@@ -24,6 +24,7 @@
 #include "base/notify.h"
 #include "codec/json.h"
 #include "core/model/lease.h"
+#include "core/util/alloc.h"
 #include "core/worker.h"
 #include "daemon/driver.h"
 #include "daemon/helper.h"
@@ -98,19 +99,13 @@ struct coordinator {
 	struct keys token_keys;          /* that the current output token was derived from */
 };
 
-static void __attribute__((noreturn)) coordinator_out_of_memory(void)
-{
-	log_error("worker: out of memory");
-	exit(EXIT_SYSTEM);
-}
-
 /* ---- effects ---- */
 
 static void
 send_to_runner(struct coordinator *c, const struct message *message)
 {
 	if (message_send(c->channel, message) != 0)
-		coordinator_out_of_memory();
+		out_of_memory();
 }
 
 static void
@@ -189,8 +184,6 @@ send_start(struct coordinator *c, const struct effect *effect)
 		if (!message.start.invalid)
 			message.start.invalid = "invalid task";
 	}
-	if (arena.failed)
-		coordinator_out_of_memory();
 	send_to_runner(c, &message);
 	/* A start may wait for the disk, so the runner gets a question that it can answer at once. */
 	if (!c->timing_answer) {
@@ -586,8 +579,7 @@ send_snapshot(struct coordinator *c)
 	char *data = snapshot_encode(&snapshot, &message.snapshot.len);
 	message.snapshot.source = WEB_SECOND;
 	message.snapshot.data = data;
-	if (data)
-		send_to_runner(c, &message);
+	send_to_runner(c, &message);
 	free(data);
 	snapshot_free(&snapshot);
 }
@@ -674,8 +666,6 @@ make_worker(struct coordinator *c, const struct message *hello)
 	conf.process.pid = getpid();
 	conf.process.start = process.start;
 	c->worker = worker_new(&conf);
-	if (!c->worker)
-		coordinator_out_of_memory();
 	if (hello->hello.log && hello->hello.log_token)
 		snprintf(c->log_secret, sizeof c->log_secret, "%s", hello->hello.log_token);
 	memcpy(event.hello.inc, hello->hello.inc, sizeof event.hello.inc);
@@ -833,8 +823,6 @@ on_frame(void *context, const char *data, size_t len)
 	arena_reset(&c->arena);
 	if (message_decode(&c->arena, data, len, &message))
 		handle_message(c, &message);
-	else if (c->arena.failed)
-		coordinator_out_of_memory();
 	else
 		log_error("worker: a message of the runner cannot be read");
 }
@@ -917,8 +905,9 @@ on_leave(void *context)
 static bool
 serve_manager(struct coordinator *c)
 {
-	if (!service_manager_begin(c->base) || loop_signal(c->base, SIGTERM, on_leave, c) != 0 ||
-	    loop_signal(c->base, SIGINT, on_drain, c) != 0 || loop_signal(c->base, SIGHUP, on_reload, c) != 0)
+	service_manager_begin(c->base);
+	if (loop_signal(c->base, SIGTERM, on_leave, c) != 0 || loop_signal(c->base, SIGINT, on_drain, c) != 0 ||
+	    loop_signal(c->base, SIGHUP, on_reload, c) != 0)
 		return false;
 	service_manager_connecting();
 	send_settings(c);
@@ -940,7 +929,6 @@ open_all(struct coordinator *c, int fd)
 		.carry_out = execute_effect,
 		.on_link = on_link,
 		.on_keys = on_keys,
-		.no_memory = coordinator_out_of_memory,
 	};
 
 	c->base = loop_new();
@@ -952,8 +940,7 @@ open_all(struct coordinator *c, int fd)
 	c->sweep = timer_new(c->base, on_sweep, c);
 	c->answer = timer_new(c->base, on_answer_late, c);
 	c->gone = timer_new(c->base, on_gone_poll, c);
-	return c->channel && c->guard && c->load && c->sweep && c->answer && c->gone &&
-	    loop_readable(c->base, KEEPER_FD, on_keeper_readable, c) == 0 &&
+	return c->channel && c->guard && loop_readable(c->base, KEEPER_FD, on_keeper_readable, c) == 0 &&
 	    loop_readable(c->base, WATCHDOG_FD, on_watchdog_readable, c) == 0 &&
 	    driver_open(&c->driver, c->base, &conf) && (!worker_options.attach || serve_manager(c));
 }
@@ -961,7 +948,7 @@ open_all(struct coordinator *c, int fd)
 int
 coordinator_run(int fd)
 {
-	struct coordinator *c = calloc(1, sizeof *c);
+	struct coordinator *c = xcalloc(1, sizeof *c);
 
 	/*
 	 * A terminal sends signals to all processes of the worker, but only the runner acts on them, and tells us. An
@@ -972,8 +959,6 @@ coordinator_run(int fd)
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* a file at our size limit is a full disk */
-	if (!c)
-		coordinator_out_of_memory();
 	if (!self_confine(USERS_OWN, true))
 		log_warning("worker %s: the coordinator keeps root's rights, as it cannot become the user " USERS_OWN
 			    ": %s",

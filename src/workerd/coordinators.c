@@ -43,7 +43,7 @@ on_started(void *context, int fd)
 	if (own)
 		peer = helper_pid(own);
 	if (runner_attach(runner, fd) != 0) {
-		log_error("runner: out of memory");
+		log_error("runner: cannot watch the socket of the coordinator");
 		exit(EXIT_SYSTEM);
 	}
 }
@@ -66,8 +66,8 @@ start_own_coordinator(void)
 		return;
 	if (stopping && !runner_holds(runner))
 		runner_abandon(runner, EXIT_OK);
-	else if (!(own = helper_new(loop, &conf)))
-		runner_abandon(runner, EXIT_SYSTEM);
+	else
+		own = helper_new(loop, &conf);
 }
 
 void
@@ -200,8 +200,6 @@ coordinators_begin(struct event_base *base, struct runner *of, int keeper_fd, in
 	on_attached = attached;
 	watch = timer_new(base, on_watch, NULL);
 	alone = timer_new(base, on_no_coordinator, NULL);
-	if (!watch || !alone)
-		return false;
 	timer_set(watch, WATCH_MS);
 	if (worker_options.runner)
 		return open_socket();

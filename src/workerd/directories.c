@@ -346,10 +346,7 @@ directories_keep(struct directories *folders, const char *name)
 	const char **place = array_add(&folders->list, &old->in_use_count, &folders->list_room, sizeof *place);
 
 	old->in_use = folders->list;
-	if (place)
-		*place = arena_string(&folders->names, name);
-	else
-		folders->names.failed = true;
+	*place = arena_string(&folders->names, name);
 }
 
 static void
@@ -371,8 +368,6 @@ clean_when_due(struct directories *folders)
 		.free_bytes = bytes,
 		.free_inodes = inodes };
 	folders->conf.running(folders->conf.context);
-	if (folders->names.failed)
-		return;
 	folders->cleaning = true;
 	thread_call_send(folders->cleaner);
 }
@@ -445,7 +440,7 @@ directories_begin(struct directories *folders, struct event_base *base)
 	folders->timer = timer_new(base, on_timer, folders);
 	folders->looker = thread_call_new(base, check_all, on_checked, folders);
 	folders->cleaner = thread_call_new(base, clean_logs, on_cleaned, folders);
-	if (!folders->timer || !folders->looker || !folders->cleaner)
+	if (!folders->looker || !folders->cleaner)
 		return false;
 	directories_check(folders, false);
 	return true;

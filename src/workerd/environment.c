@@ -76,8 +76,6 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	while (spec->env && spec->env[wanted])
 		wanted++;
 	const char **list = arena_alloc(arena, (OWN_COUNT + INHERITED_COUNT + wanted + 1) * sizeof *list);
-	if (!list)
-		return NULL;
 	id_write(&id, id_text);
 	fence_write(claim->fence, fence);
 	list[count++] =
@@ -106,8 +104,6 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 		if (value)
 			list[count++] = arena_printf(arena, "%s=%s", inherited[i], value);
 	}
-	if (arena->failed)
-		return NULL;
 	for (size_t i = 0; i < wanted; i++)
 		environment_put(list, fixed, &count, spec->env[i]);
 	list[count] = NULL;
@@ -133,8 +129,6 @@ environment_add_memory_limit(struct arena *arena, const char *const *environment
 	/* The task's own options come last, so that they take precedence. */
 	const char *entry =
 	    arena_printf(arena, JAVA_OPTIONS "=-XX:MaxRAM=%llu%s%s", (unsigned long long)bytes, *own ? " " : "", own);
-	if (!list || !entry)
-		return environment;
 	memcpy(list, environment, count * sizeof *list);
 	environment_put(list, 0, &count, entry);
 	list[count] = NULL;

@@ -13,14 +13,13 @@ struct user;
 
 /*
  * The environment, in arena, ending with NULL; *path is the value of PATH in it. It has HOME and the like of user, or
- * ours when that is NULL. The ZKQ_ variables by which the task's processes are found stand first. NULL when memory runs
- * out.
+ * ours when that is NULL. The ZKQ_ variables by which the task's processes are found stand first.
  */
 const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
     const struct task_spec *spec, const struct user *user, const char *message_file, const char **path);
 /*
  * Returns a copy of environment, in arena, that tells Java about a per-process memory limit of that many bytes. Java
  * detects a cgroup's limit by itself; otherwise it starts with a heap of 1/64 of the machine's memory, which may exceed
- * the limit. Returns environment itself when memory runs out.
+ * the limit.
  */
 const char *const *environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes);

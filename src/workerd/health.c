@@ -200,9 +200,9 @@ worker_health_begin(struct event_base *base, struct runner *of)
 	const char *command = worker_options.health_command;
 
 	runner = of;
-	return directories_begin(folders, base) &&
-	    (!command ||
-		(checkup = health_command_new(base, command, process_mark(runner_inc(runner), 0), on_checked, NULL)));
+	if (command)
+		checkup = health_command_new(base, command, process_mark(runner_inc(runner), 0), on_checked, NULL);
+	return directories_begin(folders, base);
 }
 
 void

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "core/util/alloc.h"
 #include "io/spawn.h"
 
 #define EVERY_MS 60000   /* from the end of one run to the next */
@@ -147,19 +148,13 @@ struct health_command *
 health_command_new(struct event_base *base, const char *command, uint64_t mark,
     void (*told)(void *context, const char *text), void *context)
 {
-	struct health_command *checkup = calloc(1, sizeof *checkup);
+	struct health_command *checkup = xcalloc(1, sizeof *checkup);
 
-	if (!checkup)
-		return NULL;
 	*checkup = (struct health_command){ .command = command,
 		.mark = mark,
 		.told = told,
 		.context = context,
 		.timer = timer_new(base, on_timer, checkup) };
-	if (!checkup->timer) {
-		free(checkup);
-		return NULL;
-	}
 	return checkup;
 }
 

@@ -13,8 +13,7 @@ struct event_base;
 
 /*
  * Calls told after each run: text is what it says is wrong, NULL = nothing; valid during the call. command is borrowed;
- * its processes bear mark (io/process.h). The first run is begun by health_command_run_now(). NULL when memory runs
- * out.
+ * its processes bear mark (io/process.h). The first run is begun by health_command_run_now().
  */
 struct health_command *health_command_new(struct event_base *base, const char *command, uint64_t mark,
     void (*told)(void *context, const char *text), void *context);

@@ -145,11 +145,6 @@ start_serving(const char *where)
 		.started = on_started,
 		.asked = on_request,
 	    });
-	if (!feed) {
-		log_warning("worker %s: cannot serve logs and metrics yet: out of memory", worker_options.name);
-		close(listener);
-		listener = -1;
-	}
 }
 
 static void

@@ -16,8 +16,6 @@
  */
 #include "config.h"
 
-#define uthash_fatal(message) log_server_out_of_memory()
-
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -32,6 +30,7 @@
 #include "base/log.h"
 #include "codec/path.h"
 #include "codec/time.h"
+#include "core/util/alloc.h"
 #include "daemon/web.h"
 #include "io/capture.h"
 #include "io/channel.h"
@@ -178,7 +177,7 @@ open_part(struct reader *reader, struct part *part)
 	if (!reader->times && !reader->both)
 		return true;
 	part->marks = timestamps_open(server->logs_fd, reader->folder, part->file, part->fd);
-	return part->marks != NULL;
+	return true;
 }
 
 /* Lines that came together share their prefix, so it is kept. */
@@ -566,15 +565,11 @@ static void
 serve_log(struct log_server *server, struct http_request *request)
 {
 	static const struct http_stream_callbacks callbacks = { .ready = on_ready, .gone = on_gone };
-	struct reader *reader = calloc(1, sizeof *reader);
+	struct reader *reader = xcalloc(1, sizeof *reader);
 	const char *follow = http_query(request, "follow"), *times = http_query(request, "ts");
 	char text[128];
 	long lines;
 
-	if (!reader) {
-		http_reply(request, 503, "out of memory\n");
-		return;
-	}
 	open_logs(server);
 	reader->server = server;
 	reader->request = request;
@@ -617,13 +612,6 @@ on_request(void *context, struct http_request *request)
 
 /* ---- what the runner tells ---- */
 
-/* Readers wait for what the runner tells, so nothing of it may be lost. */
-static void __attribute__((noreturn)) log_server_out_of_memory(void)
-{
-	log_error("HTTP process: out of memory");
-	exit(EXIT_SYSTEM);
-}
-
 static void
 log_server_put(struct log_server *server, const char *key, bool is_running)
 {
@@ -632,9 +620,7 @@ log_server_put(struct log_server *server, const char *key, bool is_running)
 	if (entry)
 		HASH_DEL(server->attempts, entry);
 	else
-		entry = calloc(1, sizeof *entry);
-	if (!entry)
-		log_server_out_of_memory();
+		entry = xcalloc(1, sizeof *entry);
 	snprintf(entry->key, sizeof entry->key, "%s", key);
 	entry->running = is_running;
 	HASH_ADD_STR(server->attempts, key, entry);
@@ -661,9 +647,7 @@ set_token(struct log_server *server, const char *token)
 		http_stream_break(reader->request);
 	}
 	free(server->token);
-	server->token = token ? strdup(token) : NULL;
-	if (token && !server->token)
-		log_server_out_of_memory();
+	server->token = xstrdup(token);
 }
 
 static void
@@ -674,11 +658,8 @@ on_frame(void *context, const char *data, size_t len)
 	char key[KEY_SIZE];
 
 	arena_reset(&server->arena);
-	if (!message_decode(&server->arena, data, len, &message)) {
-		if (server->arena.failed)
-			log_server_out_of_memory();
+	if (!message_decode(&server->arena, data, len, &message))
 		return;
-	}
 	if (message.kind == MSG_SERVE) {
 		set_token(server, message.serve.token);
 		return;
@@ -731,11 +712,11 @@ log_server_run(const char *state_dir, int fd, int listener)
 		    strerror(errno));
 	server->base = loop_new();
 	if (!server->base || !(web.channel = channel_new(server->base, fd, &callbacks, server)) ||
-	    !(server->look = timer_new(server->base, on_poll, server)) ||
 	    !(server->web = web_new(server->base, listener, &web))) {
 		log_error("HTTP process: the system does not let it start");
 		return EXIT_SYSTEM;
 	}
+	server->look = timer_new(server->base, on_poll, server);
 	server->growth = file_watch_new(server->base, on_grown, server);
 	web_enter_sandbox(true);
 	return loop_run(server->base) == 0 ? EXIT_OK : EXIT_SYSTEM;

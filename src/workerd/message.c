@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "codec/grammar.h"
 #include "codec/path.h"
+#include "core/util/alloc.h"
 #include "io/channel.h"
 
 /*
@@ -40,14 +41,8 @@ walk_bytes(struct walk *walk, void *data, size_t len)
 		return;
 	}
 	if (walk->room - walk->len < len) {
-		size_t room = (walk->room + len) * 2 + 256;
-		char *bigger = realloc(walk->data, room);
-		if (!bigger) {
-			walk->failed = true;
-			return;
-		}
-		walk->data = bigger;
-		walk->room = room;
+		walk->room = (walk->room + len) * 2 + 256;
+		walk->data = xrealloc(walk->data, walk->room);
 	}
 	memcpy(walk->data + walk->len, data, len);
 	walk->len += len;
@@ -104,10 +99,11 @@ walk_blob(struct walk *walk, const char **data, size_t *len)
 		walk_bytes(walk, (void *)*data, (size_t)count);
 		return;
 	}
-	if ((uint64_t)(walk->end - walk->at) < count || !(*data = arena_copy(walk->arena, walk->at, (size_t)count))) {
+	if ((uint64_t)(walk->end - walk->at) < count) {
 		walk->failed = true;
 		return;
 	}
+	*data = arena_copy(walk->arena, walk->at, (size_t)count);
 	*len = (size_t)count;
 	walk->at += count;
 }
@@ -146,10 +142,6 @@ walk_strings(struct walk *walk, const char *const **list)
 		return;
 	}
 	const char **texts = arena_alloc(walk->arena, (count + 1) * sizeof *texts);
-	if (!texts) {
-		walk->failed = true;
-		return;
-	}
 	for (uint32_t i = 0; i < count && !walk->failed; i++)
 		walk_string(walk, &texts[i]);
 	*list = texts;
@@ -288,10 +280,6 @@ walk_hello(struct walk *walk, struct message *message)
 			return;
 		}
 		attempts = arena_alloc(walk->arena, ((size_t)message->hello.count + 1) * sizeof *attempts);
-		if (!attempts) {
-			walk->failed = true;
-			return;
-		}
 		message->hello.attempts = attempts;
 	}
 	for (int i = 0; i < message->hello.count && !walk->failed; i++) {

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "codec/utf8.h"
 #include "core/limits.h"
+#include "core/util/alloc.h"
 #include "io/directory.h"
 
 #define NOWHERE "/dev/null"
@@ -76,14 +77,14 @@ progress_begin(struct progress *progress, struct arena *arena, int logs_fd, cons
 static char *
 sanitize_message(char *bytes, size_t len)
 {
-	char *text = malloc(MESSAGE_BYTES + 1);
+	char *text = xmalloc(MESSAGE_BYTES + 1);
 	size_t skip = 0;
 
 	while (len > 0 && bytes[len - 1] && strchr(SPACE, bytes[len - 1]))
 		len--;
 	while (skip < len && bytes[skip] && strchr(SPACE, bytes[skip]))
 		skip++;
-	if (text && utf8_copy(bytes + skip, len - skip, text, MESSAGE_BYTES + 1) > 0)
+	if (utf8_copy(bytes + skip, len - skip, text, MESSAGE_BYTES + 1) > 0)
 		return text;
 	free(text);
 	return NULL;

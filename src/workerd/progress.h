@@ -27,7 +27,7 @@ struct progress {
 /*
  * Makes the file, for the user uid, in the task's folder below logs_fd, which is logs_path and is made if it is
  * missing, for owner (see io/directory.h). Returns its path in arena; where none can be made, that of a file that takes
- * everything and keeps nothing. NULL when memory runs out.
+ * everything and keeps nothing.
  */
 const char *progress_begin(struct progress *progress, struct arena *arena, int logs_fd, const char *logs_path,
     const char *id, uint32_t run, uid_t uid, const struct owner *owner);

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "codec/connect.h"
 #include "core/model/lease.h"
+#include "core/util/alloc.h"
 #include "io/alarm.h"
 #include "io/capture.h"
 #include "io/cgroup.h"
@@ -83,17 +84,11 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 
 /* ---- to the coordinator ---- */
 
-static void __attribute__((noreturn)) runner_no_memory(const char *what)
-{
-	log_error("runner: no memory for %s", what);
-	exit(EXIT_SYSTEM);
-}
-
 static void
 send_message(struct runner *runner, const struct message *message)
 {
 	if (runner->channel && runner->greeted && message_send(runner->channel, message) != 0)
-		runner_no_memory("a message to the coordinator");
+		out_of_memory();
 }
 
 static void
@@ -131,7 +126,7 @@ static void
 send_hello(struct runner *runner, const char *address)
 {
 	const struct runner_conf *conf = &runner->conf;
-	struct held_attempt *held = calloc(HASH_COUNT(runner->attempts.all) + 1, sizeof *held);
+	struct held_attempt *held = xcalloc(HASH_COUNT(runner->attempts.all) + 1, sizeof *held);
 	struct message message = { .kind = MSG_HELLO,
 		.hello = {
 		    .name = conf->name,
@@ -145,8 +140,6 @@ send_hello(struct runner *runner, const char *address)
 		    .attempts = held,
 		} };
 
-	if (!held)
-		runner_no_memory("a message to the coordinator");
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		if (!attempt->forgotten)
 			held[message.hello.count++] = (struct held_attempt){ .claim = attempt->claim,
@@ -426,8 +419,6 @@ on_frame(void *context, const char *data, size_t len)
 	arena_reset(&runner->arena);
 	if (message_decode(&runner->arena, data, len, &message))
 		handle_message(runner, &message);
-	else if (runner->arena.failed)
-		runner_no_memory("a message of the coordinator");
 	else
 		log_error("runner: a message of the coordinator cannot be read");
 }
@@ -517,12 +508,10 @@ report_unenforced(struct runner *runner)
 struct runner *
 runner_new(struct event_base *base, const struct runner_conf *conf)
 {
-	struct runner *runner = calloc(1, sizeof *runner);
+	struct runner *runner = xcalloc(1, sizeof *runner);
 	struct process self;
 	char group[32];
 
-	if (!runner)
-		return NULL;
 	runner->conf = *conf;
 	random_word(runner->inc, INC_MAX);
 	runner->lease_alarm = alarm_new(base, on_lease_end, runner);

@@ -77,10 +77,7 @@ on_users(void *context)
 static void
 serve_queues(void)
 {
-	if (!users_serve(users, worker_options.served, worker_options.served_count)) {
-		log_error("runner: out of memory");
-		exit(EXIT_SYSTEM);
-	}
+	users_serve(users, worker_options.served, worker_options.served_count);
 }
 
 /*
@@ -333,13 +330,15 @@ open_runner(const char *log_token, const char *logs_path)
 		return false;
 	conf.coordinator_fd = watchdog_socket[0];
 	conf.keeper_fd = keeper_socket[1];
-	if (!(loop = loop_new()) || !(conf.users = users = users_new(loop, on_users, NULL)) ||
-	    !(runner = runner_new(loop, &conf)))
+	if (!(loop = loop_new()))
+		return false;
+	conf.users = users = users_new(loop, on_users, NULL);
+	if (!(runner = runner_new(loop, &conf)))
 		return false;
 	log_feed_begin(loop, runner);
 	late = timer_new(loop, on_late, NULL);
-	return late && service_manager_begin(loop) && worker_health_begin(loop, runner) &&
-	    loop_signal(loop, SIGTERM, on_stop_signal, NULL) == 0 &&
+	service_manager_begin(loop);
+	return worker_health_begin(loop, runner) && loop_signal(loop, SIGTERM, on_stop_signal, NULL) == 0 &&
 	    loop_signal(loop, SIGINT, on_stop_signal, NULL) == 0 &&
 	    loop_signal(loop, SIGHUP, on_reload_signal, NULL) == 0;
 }
@@ -353,7 +352,7 @@ open_service(void)
 		log_feed_listen(NULL, NULL);
 	serve_queues();
 	keeper = keeper_start(loop, directories_state(folders), runner_inc(runner), keeper_socket[0]);
-	return keeper && coordinators_begin(loop, runner, keeper_socket[1], watchdog_socket[1], read_users);
+	return coordinators_begin(loop, runner, keeper_socket[1], watchdog_socket[1], read_users);
 }
 
 int

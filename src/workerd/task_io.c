@@ -13,6 +13,7 @@
 
 #include "codec/path.h"
 #include "core/limits.h"
+#include "core/util/alloc.h"
 #include "core/util/arena.h"
 #include "io/loop.h"
 #include "io/thread_call.h"
@@ -92,7 +93,7 @@ on_file_opened(void *context, enum capture_stream stream)
 static void
 publish_message(struct task_io *io)
 {
-	free(atomic_exchange(&io->new_message, strdup(io->progress.text ? io->progress.text : "")));
+	free(atomic_exchange(&io->new_message, xstrdup(io->progress.text ? io->progress.text : "")));
 }
 
 static void
@@ -137,8 +138,7 @@ open_files(struct task_io *io)
 	io->setup.message_file = progress_begin(&io->progress, &io->arena, io->conf.logs_fd, io->conf.logs_path, io->id,
 	    io->conf.run, io->uid, io->owner);
 	timer_set(io->poll, MESSAGE_POLL_MS);
-	errno = ENOMEM;
-	return io->setup.message_file != NULL;
+	return true;
 }
 
 static void
@@ -217,10 +217,8 @@ on_events(void *context, int fd)
 static struct task_io *
 create_task_io(struct event_base *base)
 {
-	struct task_io *io = calloc(1, sizeof *io);
+	struct task_io *io = xcalloc(1, sizeof *io);
 
-	if (!io)
-		return NULL;
 	io->to_thread.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	io->to_loop.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (io->to_thread.fd >= 0 && io->to_loop.fd >= 0 && (io->base = loop_new()) &&
@@ -228,7 +226,7 @@ create_task_io(struct event_base *base)
 	    loop_readable(io->base, io->to_thread.fd, on_request, io) == 0 &&
 	    thread_start(run_thread, io, THREAD_STACK)) {
 		if (loop_readable(base, io->to_loop.fd, on_events, io) != 0)
-			loop_no_memory();
+			out_of_memory();
 		return io;
 	}
 	int error = errno;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "codec/path.h"
+#include "core/util/alloc.h"
 #include "io/cgroup.h"
 #include "io/process.h"
 #include "io/thread_call.h"
@@ -123,12 +124,8 @@ run_thread(void *context)
 struct termination *
 termination_start(const struct termination_conf *conf)
 {
-	struct termination *termination = calloc(1, sizeof *termination);
+	struct termination *termination = xcalloc(1, sizeof *termination);
 
-	if (!termination) {
-		close(conf->members);
-		return NULL;
-	}
 	termination->conf = *conf;
 	snprintf(termination->inc, sizeof termination->inc, "%s", conf->inc);
 	sem_init(&termination->ended, 0, 0);

@@ -17,6 +17,7 @@
 
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "core/util/alloc.h"
 #include "io/self.h"
 
 #define EVERY_MS (10 * 60 * 1000)
@@ -118,22 +119,19 @@ users_find(struct users *users, const char *name)
 	return NULL;
 }
 
-/* Takes line, which begins behind the name. False when it cannot be read, or memory runs out. */
+/* Takes line, which begins behind the name. False when it cannot be read. */
 static bool
 parse_user(struct user_entry *person, char *line)
 {
-	struct user_entry new = {
-		.answer = ANSWER_MISSING, .name = strdup(person->name), .text = line ? strdup(line) : NULL
-	};
+	struct user_entry new = { .answer = ANSWER_MISSING, .name = xstrdup(person->name), .text = xstrdup(line) };
 	char *rest = new.text;
 
-	if (!new.name || (line && !new.text))
-		goto failed;
 	if (line) {
 		const char *uid = strsep(&rest, "\t"), *gid = strsep(&rest, "\t");
 		new.user = (struct user){ .name = new.name, .home = strsep(&rest, "\t"), .shell = strsep(&rest, "\t") };
-		if (!rest || !(new.groups = calloc(strlen(rest) / 2 + 1, sizeof *new.groups)))
+		if (!rest)
 			goto failed;
+		new.groups = xcalloc(strlen(rest) / 2 + 1, sizeof *new.groups);
 		new.user.identity.uid = (uid_t)strtoul(uid, NULL, 10);
 		new.user.identity.gid = (gid_t)strtoul(gid, NULL, 10);
 		for (char *end; *rest; rest = end + (*end == ' '))
@@ -154,7 +152,7 @@ static char *
 read_output(int fd)
 {
 	struct stat stat;
-	char *text = fstat(fd, &stat) == 0 ? calloc(1, (size_t)stat.st_size + 1) : NULL;
+	char *text = fstat(fd, &stat) == 0 ? xcalloc(1, (size_t)stat.st_size + 1) : NULL;
 
 	if (text && pread(fd, text, (size_t)stat.st_size, 0) == (ssize_t)stat.st_size)
 		return text;
@@ -359,18 +357,13 @@ users_queues(struct users *users, const char **unserved, const char **names)
 struct users *
 users_new(struct event_base *base, void (*changed)(void *context), void *context)
 {
-	struct users *users = calloc(1, sizeof *users);
+	struct users *users = xcalloc(1, sizeof *users);
 
-	if (!users)
-		return NULL;
 	users->changed = changed;
 	users->context = context;
 	users->guarded = spawn_guards_memory();
 	users->timer = timer_new(base, on_timer, users);
-	if (users->timer)
-		return users;
-	free(users);
-	return NULL;
+	return users;
 }
 
 static void
@@ -399,18 +392,14 @@ users_free(struct users *users)
 	free(users);
 }
 
-static bool
+static void
 add_user(struct users *users, const char *name)
 {
-	if (users_find(users, name))
-		return true;
-	struct user_entry *person = &users->persons[users->person_count];
-	person->name = strdup(name);
-	users->person_count += person->name != NULL;
-	return person->name != NULL;
+	if (!users_find(users, name))
+		users->persons[users->person_count++].name = xstrdup(name);
 }
 
-bool
+void
 users_serve(struct users *users, const struct served *list, int count)
 {
 	bool named = false;
@@ -422,10 +411,9 @@ users_serve(struct users *users, const struct served *list, int count)
 			users_forget(&users->persons[--users->person_count]);
 	for (int i = 0; i < count; i++) {
 		struct served *served = &users->served[users->count++];
-		*served = (struct served){ .queue = strdup(list[i].queue),
-			.user = list[i].user ? strdup(list[i].user) : NULL };
-		if (!served->queue || (list[i].user && (!served->user || !add_user(users, list[i].user))))
-			return false;
+		*served = (struct served){ .queue = xstrdup(list[i].queue), .user = xstrdup(list[i].user) };
+		if (list[i].user)
+			add_user(users, list[i].user);
 		named |= list[i].user != NULL;
 		users->heard &= !list[i].user || users_find(users, list[i].user)->answer != ANSWER_NONE;
 	}
@@ -433,8 +421,8 @@ users_serve(struct users *users, const struct served *list, int count)
 		users->again = users->pid != 0;
 		if (!users->pid)
 			timer_set(users->timer, 0);
-		return add_user(users, USERS_OWN);
+		add_user(users, USERS_OWN);
+		return;
 	}
 	finish_lookup(users);
-	return true;
 }

@@ -33,11 +33,11 @@ struct user {
 /* The child process: prints what is known of each. Returns its exit code. */
 int users_print(int count, char *const *names);
 
-/* changed is called in the loop when other queues can be served than before. NULL when memory runs out. */
+/* changed is called in the loop when other queues can be served than before. */
 struct users *users_new(struct event_base *base, void (*changed)(void *context), void *context);
 void users_free(struct users *users);
-/* Tells which queues the configuration names, with which users. Copies the list. False when memory runs out. */
-bool users_serve(struct users *users, const struct served *list, int count);
+/* Tells which queues the configuration names, with which users. Copies the list. */
+void users_serve(struct users *users, const struct served *list, int count);
 /*
  * The user of that queue's tasks, valid until the loop runs again: *user NULL = they run as this process. False, and
  * why: they must not run here; *why is valid as long.

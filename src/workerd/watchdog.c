@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
-#define uthash_fatal(message) exit_killing_all(EXIT_SYSTEM)
-
 #include "workerd/watchdog.h"
 
 #include <fcntl.h>
@@ -17,6 +15,7 @@
 
 #include "base/exit_codes.h"
 #include "core/model/deadlines.h"
+#include "core/util/alloc.h"
 #include "io/alarm.h"
 #include "io/cgroup.h"
 #include "io/channel.h"
@@ -50,6 +49,7 @@ static struct {
 	struct entry *entries;
 	struct alarm *alarm;
 	int64_t alarm_ms; /* no deadline is earlier than this */
+	bool running;     /* startup has succeeded */
 } watchdog = { .alarm_ms = INT64_MAX };
 
 /* ---- actions ---- */
@@ -151,6 +151,9 @@ renew_lease(const struct lease *lease)
 }
 
 /* ---- messages ---- */
+
+#undef uthash_fatal
+#define uthash_fatal(message) exit_killing_all(EXIT_SYSTEM)
 
 static struct entry *
 add_entry(const struct watchdog_message *order)
@@ -255,6 +258,18 @@ watchdog_send_lease(int fd, const struct lease *lease, bool ping)
 	send(fd, &packet, sizeof packet, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
+/*
+ * A watchdog that cannot start must kill the tasks. Once it runs, it aborts and the runner replaces it. It does not
+ * log, because a write could block.
+ */
+static void
+on_out_of_memory(void)
+{
+	if (!watchdog.running)
+		exit_killing_all(EXIT_SYSTEM);
+	abort();
+}
+
 int
 watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 {
@@ -276,12 +291,14 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 	signal(SIGPIPE, SIG_IGN);
 	/* Where this is permitted, pages that are in use are never read from a disk again. */
 	mlockall(MCL_CURRENT | MCL_ONFAULT);
+	out_of_memory_set_handler(on_out_of_memory);
 	snprintf(group, sizeof group, "zkq-%s", inc);
 	watchdog.cgroup = cgroup_open(group);
 	struct event_base *base = loop_new();
-	if (base && (watchdog.alarm = alarm_new(base, on_alarm, NULL)) &&
+	watchdog.running = base && (watchdog.alarm = alarm_new(base, on_alarm, NULL)) &&
 	    (watchdog.runner = channel_new(base, runner, &callbacks, NULL)) &&
-	    (!has_coordinator || loop_readable(base, coordinator, on_lease, NULL) == 0))
+	    (!has_coordinator || loop_readable(base, coordinator, on_lease, NULL) == 0);
+	if (watchdog.running)
 		loop_run(base);
 	exit_killing_all(EXIT_SYSTEM);
 }

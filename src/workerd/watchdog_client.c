@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/options.h"
+#include "core/util/alloc.h"
 #include "daemon/helper.h"
 #include "io/channel.h"
 #include "io/loop.h"
@@ -65,22 +66,19 @@ static char **
 build_arguments(void *context, int *count)
 {
 	const struct watchdog_client *client = context;
-	char **list = calloc(3, sizeof *list);
+	char **list = xcalloc(3, sizeof *list);
 
 	*count = 2;
-	if (list && (list[0] = strdup(program_invocation_name)) && (list[1] = strdup(client->conf.inc)))
-		return list;
-	options_free_arguments(list);
-	return NULL;
+	list[0] = xstrdup(program_invocation_name);
+	list[1] = xstrdup(client->conf.inc);
+	return list;
 }
 
 struct watchdog_client *
 watchdog_client_new(struct event_base *base, const struct watchdog_client_conf *conf)
 {
-	struct watchdog_client *client = calloc(1, sizeof *client);
+	struct watchdog_client *client = xcalloc(1, sizeof *client);
 
-	if (!client)
-		return NULL;
 	client->conf = *conf;
 	client->base = base;
 	client->helper = helper_new(base,
@@ -95,10 +93,7 @@ watchdog_client_new(struct event_base *base, const struct watchdog_client_conf *
 		.arguments = build_arguments,
 		.started = on_started,
 	    });
-	if (client->helper)
-		return client;
-	free(client);
-	return NULL;
+	return client;
 }
 
 void
@@ -117,7 +112,7 @@ watchdog_client_send(struct watchdog_client *client, const struct watchdog_messa
 	if (!client->channel)
 		return false;
 	if (channel_send(client->channel, (const char *)order, sizeof *order) != 0)
-		loop_no_memory();
+		out_of_memory();
 	return true;
 }
 

@@ -22,7 +22,7 @@ struct watchdog_client_conf {
 	void (*on_lost)(void *context);
 };
 
-/* Starts the process from the loop. Returns NULL if memory runs out. */
+/* Starts the process from the loop. */
 struct watchdog_client *watchdog_client_new(struct event_base *base, const struct watchdog_client_conf *conf);
 /* Hangs up, which makes the process kill all remaining attempts and exit. */
 void watchdog_client_free(struct watchdog_client *client);

@@ -11,7 +11,7 @@
 #define MARK_LETTERS 8 /* of the hash, which is not to be had by guessing */
 #define PERM_ALL (PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
-bool
+void
 acl_read_keys(struct keys *keys, const char *data, size_t len)
 {
 	struct arena arena = { 0 };
@@ -19,16 +19,11 @@ acl_read_keys(struct keys *keys, const char *data, size_t len)
 	const char *why;
 	bool good = record_decode(&arena, REC_ROOT, data, len, &record, &why);
 	int format = good ? record.root.format : record_tree_format(&arena, data, len);
-	bool failed = arena.failed;
 
-	*keys = (struct keys){ .count = 0 };
-	if (!failed)
-		keys->format = format;
-	keys->closing = good && !failed && record.root.closing;
-	for (int i = 0; good && !failed && i < record.root.key_count; i++)
+	*keys = (struct keys){ .format = format, .closing = good && record.root.closing };
+	for (int i = 0; good && i < record.root.key_count; i++)
 		strcpy(keys->ids[keys->count++], record.root.keys[i]);
 	arena_free(&arena);
-	return !failed;
 }
 
 bool

@@ -24,8 +24,8 @@ struct keys {
 
 #define ACL_MAX (2 * KEYS_MAX + 1) /* the access keys, their seals (trust.h), and read access for everybody */
 
-/* Takes the keys of a root's record; none when it is no such record. False when memory runs out. */
-bool acl_read_keys(struct keys *keys, const char *data, size_t len);
+/* Takes the keys of a root's record; none when it is no such record. */
+void acl_read_keys(struct keys *keys, const char *data, size_t len);
 /* Writes the id of a key, len bytes "digest:NAME:SECRET". False when it is none, or too long. */
 bool acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1]);
 /* The beginning of an id, by which people can tell keys apart. Returns the length that it needs, as snprintf() does. */

@@ -20,6 +20,7 @@
 
 #include "codec/connect.h"
 #include "core/limits.h"
+#include "core/util/alloc.h"
 
 #define TEXT_MAX (64 * 1024)
 #define ADDRESSES_MAX 4 /* of one server that are tried */
@@ -118,12 +119,11 @@ on_readable(struct exchange *talk)
 		end_exchange(talk);
 		return;
 	}
-	char *text = talk->len + (size_t)len < TEXT_MAX ? realloc(talk->text, talk->len + (size_t)len + 1) : NULL;
-	if (!text) {
+	if (talk->len + (size_t)len >= TEXT_MAX) {
 		end_exchange(talk); /* the beginning will do */
 		return;
 	}
-	talk->text = text;
+	talk->text = xrealloc(talk->text, talk->len + (size_t)len + 1);
 	memcpy(talk->text + talk->len, buffer, (size_t)len);
 	talk->len += (size_t)len;
 	talk->text[talk->len] = '\0';
@@ -157,19 +157,16 @@ poll_once(struct exchange *talks, int count, struct pollfd *fds)
 	return true;
 }
 
-static bool
+static void
 run_exchanges(struct exchange *talks, int count, int timeout_ms)
 {
-	struct pollfd *fds = calloc((size_t)count + 1, sizeof *fds);
+	struct pollfd *fds = xcalloc((size_t)count + 1, sizeof *fds);
 
-	if (!fds)
-		return false;
 	for (int i = 0; i < count; i++)
 		begin_exchange(&talks[i], monotonic_ms() + timeout_ms);
 	while (poll_once(talks, count, fds))
 		;
 	free(fds);
-	return true;
 }
 
 /* ---- names ---- */
@@ -293,8 +290,8 @@ split_servers(const char *hosts, struct four_letter *words)
 
 	for (const char *p = hosts; *p; p++)
 		most += *p == ',';
-	words->servers = calloc((size_t)most, sizeof *words->servers);
-	for (const char *p = hosts; words->servers && *p;) {
+	words->servers = xcalloc((size_t)most, sizeof *words->servers);
+	for (const char *p = hosts; *p;) {
 		size_t len = strcspn(p, ",");
 
 		if (len)
@@ -302,7 +299,7 @@ split_servers(const char *hosts, struct four_letter *words)
 			    p);
 		p += len + (p[len] == ',');
 	}
-	return words->servers ? most : -1;
+	return most;
 }
 
 /* The first address of each that can be reached, once for each word. */
@@ -327,30 +324,24 @@ second_round(const struct four_letter *words, const struct exchange *first, int 
 static struct four_letter *
 query_servers(const char *hosts, int timeout_ms, bool speak)
 {
-	struct four_letter *words = calloc(1, sizeof *words);
-	int most = words ? split_servers(hosts, words) : -1, first_count = 0, count;
-	struct exchange *first = most < 0 ? NULL : calloc((size_t)most * ADDRESSES_MAX, sizeof *first);
-	struct exchange *talks = most < 0 ? NULL : calloc((size_t)most * (FOUR_LETTER_COUNT + 1), sizeof *talks);
-	bool ok = first && talks;
+	struct four_letter *words = xcalloc(1, sizeof *words);
+	int most = split_servers(hosts, words), first_count = 0;
+	struct exchange *first = xcalloc((size_t)most * ADDRESSES_MAX, sizeof *first);
+	struct exchange *talks = xcalloc((size_t)most * (FOUR_LETTER_COUNT + 1), sizeof *talks);
 
-	for (int i = 0; ok && i < words->count; i++)
+	for (int i = 0; i < words->count; i++)
 		resolve_server(&words->servers[i], i, first, &first_count);
-	ok = ok && run_exchanges(first, first_count, timeout_ms / 2);
-	if (ok) {
-		resolve_all(words, first, first_count);
-		count = speak ? second_round(words, first, first_count, talks) : 0;
-		ok = run_exchanges(talks, count, timeout_ms / 2);
-		for (int i = 0; i < count; i++) {
-			store_answer(&words->servers[talks[i].server], &talks[i]);
-			free(talks[i].text);
-		}
+	run_exchanges(first, first_count, timeout_ms / 2);
+	resolve_all(words, first, first_count);
+	int count = speak ? second_round(words, first, first_count, talks) : 0;
+	run_exchanges(talks, count, timeout_ms / 2);
+	for (int i = 0; i < count; i++) {
+		store_answer(&words->servers[talks[i].server], &talks[i]);
+		free(talks[i].text);
 	}
 	free(first);
 	free(talks);
-	if (ok)
-		return words;
-	four_letter_free(words);
-	return NULL;
+	return words;
 }
 
 struct four_letter *

@@ -44,7 +44,7 @@ struct four_letter {
 };
 
 /* Asks every server of "host[:port],...", all at once. Blocks for at most about timeout_ms, and as long as the
- * name servers let it. NULL when memory runs out. */
+ * name servers let it. */
 struct four_letter *four_letter_query(const char *hosts, int timeout_ms);
 /* The same without a word: only whether each takes connections. */
 struct four_letter *four_letter_probe(const char *hosts, int timeout_ms);

@@ -9,6 +9,7 @@
 
 #include "codec/path.h"
 #include "codec/wire.h"
+#include "core/util/alloc.h"
 #include "core/util/arena.h"
 
 /* A request on its way; its address is the cookie. */
@@ -43,7 +44,7 @@ struct link {
 	char uuid[UUID_LEN + 1];    /* of the session */
 	uint64_t acl_requests;
 	struct checked_acl checked;
-	bool failed, freeing;
+	bool freeing;
 };
 
 static int64_t
@@ -169,8 +170,6 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	wire_reply(&link->arena, link->root, &pending->wire, refused.rc == RC_OK ? raw : &refused, event.now_ms,
 	    &event.reply);
 	event.reply.unprotected = unprotected;
-	if (event.reply.rc == RC_NOMEM)
-		zk_no_memory(link->zk);
 	link_count(link, &event.reply);
 	emit_event(link, &event);
 	link_forget(link, pending); /* the event's node borrows from it */
@@ -254,12 +253,9 @@ link_keep(struct link *link, struct pending *pending)
 static struct pending *
 pending_new(struct link *link, const struct zk_request *request)
 {
-	struct pending *pending = malloc(sizeof *pending);
+	struct pending *pending = xmalloc(sizeof *pending);
 
-	if (!pending || !wire_pending_init(&pending->wire, request, link_now_ms())) {
-		free(pending);
-		return NULL;
-	}
+	wire_pending_init(&pending->wire, request, link_now_ms());
 	pending->on_raw = NULL;
 	pending->acl_number = 0;
 	link_keep(link, pending);
@@ -277,24 +273,21 @@ on_acl(void *context, const struct raw_reply *raw)
 			zk_trust_znode(link->zk, pending->acl_kind, raw) };
 }
 
-/* Requests the ACL of the znode that is read next. Returns the number of the request, or 0 when memory runs out. */
+/* Requests the ACL of the znode that is read next. Returns the number of the request. */
 static uint64_t
 request_acl(struct link *link, const char *path, enum node_kind kind)
 {
 	const struct raw_request raw = { .kind = REQ_ACL, .path = path };
-	struct pending *pending = malloc(sizeof *pending);
+	struct pending *pending = xmalloc(sizeof *pending);
 
-	if (!pending) {
-		zk_no_memory(link->zk);
-		return 0;
-	}
 	*pending = (struct pending){ .on_raw = on_acl,
 		.raw_context = pending,
 		.link = link,
 		.acl_number = ++link->acl_requests,
 		.acl_kind = kind };
 	link_keep(link, pending);
-	return zk_send(link->zk, (uintptr_t)pending, &raw) ? link->acl_requests : 0;
+	zk_send(link->zk, (uintptr_t)pending, &raw);
+	return link->acl_requests;
 }
 
 void
@@ -306,35 +299,24 @@ link_request(struct link *link, const struct zk_request *request)
 	if (link->freeing)
 		return;
 	pending = pending_new(link, request);
-	if (!pending) {
-		link->failed = true;
-		zk_no_memory(link->zk);
-		return;
-	}
 	arena_reset(&link->request_arena);
 	pending->refused = wire_request(&link->request_arena, link->root, request, &raw);
 	if (pending->refused == RC_OK && is_guarded_read(request->kind, &request->node) &&
 	    zk_may_check_znodes(link->zk))
 		pending->acl_number = request_acl(link, raw.path, request->node.kind);
-	if (!zk_send(link->zk, (uintptr_t)pending, pending->refused == RC_OK ? &raw : &none))
-		link->failed = true;
+	zk_send(link->zk, (uintptr_t)pending, pending->refused == RC_OK ? &raw : &none);
 }
 
 void
 link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_raw, void *context)
 {
-	struct pending *pending = link->freeing ? NULL : malloc(sizeof *pending);
-
-	if (!pending) {
-		link->failed = link->failed || !link->freeing;
-		zk_no_memory(link->zk);
+	if (link->freeing)
 		return;
-	}
+	struct pending *pending = xmalloc(sizeof *pending);
 	pending->on_raw = on_raw;
 	pending->raw_context = context;
 	link_keep(link, pending);
-	if (!zk_send(link->zk, (uintptr_t)pending, raw))
-		link->failed = true;
+	zk_send(link->zk, (uintptr_t)pending, raw);
 }
 
 /* ---- the rest ---- */
@@ -343,25 +325,17 @@ struct link *
 link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, void *context)
 {
 	static const struct zk_callbacks callbacks = { on_reply, on_watch, on_zk_state };
-	struct link *link = calloc(1, sizeof *link);
+	struct link *link = xcalloc(1, sizeof *link);
 	struct zk_conf own = *conf;
 
-	if (!link)
-		return NULL;
 	link->on_event = on_event;
 	link->context = context;
-	link->root = strdup(root);
-	if (!link->root)
-		goto free_link;
+	link->root = xstrdup(root);
 	own.root = link->root;
 	link->zk = zk_new(&own, &callbacks, link);
-	if (!link->zk)
-		goto free_root;
-	return link;
-
-free_root:
+	if (link->zk)
+		return link;
 	free(link->root);
-free_link:
 	free(link);
 	return NULL;
 }
@@ -411,7 +385,7 @@ link_result_word(enum link_result result)
 	return words[result];
 }
 
-int
+bool
 link_set_auth(struct link *link, const char *auth)
 {
 	return zk_set_auth(link->zk, auth);
@@ -451,10 +425,4 @@ struct zk *
 link_zk(struct link *link)
 {
 	return link->zk;
-}
-
-bool
-link_failed(const struct link *link)
-{
-	return link->failed;
 }

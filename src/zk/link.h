@@ -53,7 +53,7 @@ void link_request(struct link *link, const struct zk_request *request);
 typedef void link_raw_fn(void *context, const struct raw_reply *raw);
 void link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_reply, void *context);
 /* As zk_set_auth(). */
-int link_set_auth(struct link *link, const char *auth);
+bool link_set_auth(struct link *link, const char *auth);
 /* Carries out FX_NEW_SESSION. */
 void link_new_session(struct link *link);
 int link_fd(const struct link *link);
@@ -62,9 +62,6 @@ void link_wake(struct link *link);
 int link_timeout(const struct link *link);
 void link_dispatch(struct link *link);
 struct zk *link_zk(struct link *link);
-/* Memory ran out so that the reply to some request will never come: to be asked after requests, by whoever goes on then
- * (zk_conf.no_memory). */
-bool link_failed(const struct link *link);
 /* CLOCK_BOOTTIME and CLOCK_REALTIME in ms: what events of the link carry. */
 int64_t link_now_ms(void);
 int64_t link_wall_ms(void);

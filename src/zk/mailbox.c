@@ -8,10 +8,11 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "core/util/alloc.h"
+
 struct mailbox {
 	pthread_mutex_t lock; /* of all below but fd */
 	struct message *first, **end;
-	bool lost;
 	bool closed; /* the owner is gone; only threads of mailbox_run() are left */
 	int threads; /* of mailbox_run() */
 	int fd;
@@ -27,10 +28,8 @@ struct thread_job {
 struct mailbox *
 mailbox_new(void)
 {
-	struct mailbox *box = calloc(1, sizeof *box);
+	struct mailbox *box = xcalloc(1, sizeof *box);
 
-	if (!box)
-		return NULL;
 	box->end = &box->first;
 	box->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (box->fd < 0)
@@ -107,25 +106,6 @@ mailbox_post(struct mailbox *box, struct message *message)
 	pthread_mutex_unlock(&box->lock);
 }
 
-void
-mailbox_lose(struct mailbox *box)
-{
-	pthread_mutex_lock(&box->lock);
-	box->lost = true;
-	mailbox_wake(box);
-	pthread_mutex_unlock(&box->lock);
-}
-
-bool
-mailbox_lost(struct mailbox *box)
-{
-	pthread_mutex_lock(&box->lock);
-	bool lost = box->lost;
-	box->lost = false;
-	pthread_mutex_unlock(&box->lock);
-	return lost;
-}
-
 struct message *
 mailbox_take(struct mailbox *box)
 {
@@ -186,10 +166,8 @@ bool
 mailbox_run(struct mailbox *box, void (*work)(struct message *message), void (*dispose)(struct message *message),
     struct message *message)
 {
-	struct thread_job *errand = malloc(sizeof *errand);
+	struct thread_job *errand = xmalloc(sizeof *errand);
 
-	if (!errand)
-		return false;
 	*errand = (struct thread_job){ box, work, dispose, message };
 	pthread_mutex_lock(&box->lock);
 	box->threads++;

@@ -25,10 +25,6 @@ int mailbox_fd(const struct mailbox *box);
 void mailbox_post(struct mailbox *box, struct message *message);
 /* Makes the descriptor readable without a message. Any thread; safe in a signal handler. */
 void mailbox_wake(struct mailbox *box);
-/* Notes that a message could not even be made; the owner asks mailbox_lost(). Any thread. */
-void mailbox_lose(struct mailbox *box);
-/* Whether that has happened since the last call. */
-bool mailbox_lost(struct mailbox *box);
 /* Quiets the descriptor and returns all messages, oldest first, or NULL. */
 struct message *mailbox_take(struct mailbox *box);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "codec/path.h"
+#include "core/util/alloc.h"
 
 #define OVERHEAD 100 /* headers and lengths of a request; the same of an op, with its ACL */
 
@@ -62,9 +63,7 @@ request_copy(const struct raw_request *raw)
 		text += strlen(raw->ops[i].path) + 1 + raw->ops[i].len + 1;
 	for (int i = 0; i < raw->acl_count; i++)
 		text += sizeof *raw->acl + strlen(raw->acl[i].scheme) + 1 + strlen(raw->acl[i].id) + 1;
-	struct raw_request *copy = malloc(sizeof *copy + count * sizeof *copy->ops + text);
-	if (!copy)
-		return NULL;
+	struct raw_request *copy = xmalloc(sizeof *copy + count * sizeof *copy->ops + text);
 	struct raw_op *ops = (struct raw_op *)(copy + 1);
 	struct raw_acl *acl = (struct raw_acl *)(ops + count);
 	char *at = (char *)(acl + raw->acl_count);

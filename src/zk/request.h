@@ -11,5 +11,5 @@
 /* An estimate, rather too large, of what it takes on the wire; 0 when it is malformed or larger than
  * REQUEST_BYTES_MAX and must not be given to the library. */
 size_t request_bytes(const struct raw_request *raw);
-/* A copy with all that it points to, in one block for free(). NULL when memory runs out. */
+/* A copy with all that it points to, in one block for free(). */
 struct raw_request *request_copy(const struct raw_request *raw);

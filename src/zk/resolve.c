@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 
 #include "codec/connect.h"
+#include "core/util/alloc.h"
 
 #define SERVERS_MAX 64        /* an ensemble has 3 to 7; each may have a few addresses */
 #define SERVER_SIZE (46 + 40) /* address, zone, colon, port */
@@ -72,11 +73,9 @@ look_up(struct servers *servers, const struct server_name *name)
 static char *
 resolve_join(const struct servers *servers)
 {
-	char *text = malloc((size_t)(servers->count + 1) * (SERVER_SIZE + 1));
+	char *text = xmalloc((size_t)(servers->count + 1) * (SERVER_SIZE + 1));
 	char *at = text;
 
-	if (!text)
-		return NULL;
 	for (int i = 0; i < servers->count; i++)
 		at += sprintf(at, "%s%s", i ? "," : "", servers->list[i]);
 	if (servers->count % 2 == 0)
@@ -87,12 +86,10 @@ resolve_join(const struct servers *servers)
 char *
 resolve_hosts(const char *hosts, const char **why)
 {
-	struct servers *servers = calloc(1, sizeof *servers);
+	struct servers *servers = xcalloc(1, sizeof *servers);
 	char *text = NULL;
 
 	*why = "no server is named";
-	if (!servers)
-		return NULL;
 	while (*hosts) {
 		size_t len = strcspn(hosts, ",");
 		const char *error = "malformed name of a server";

@@ -15,6 +15,7 @@
 
 #include <zookeeper/zookeeper.h>
 
+#include "core/util/alloc.h"
 #include "zk/four_letter.h"
 
 struct session {
@@ -162,14 +163,10 @@ on_data(int code, const char *value, int len, const struct Stat *stat, const voi
 	if (flight->rc == RC_OK) {
 		copy_stat(flight, stat);
 		flight->len = value && len > 0 ? (size_t)len : 0;
-		flight->data = malloc(flight->len + 1);
-		if (!flight->data) {
-			flight->rc = RC_NOMEM;
-		} else {
-			if (flight->len)
-				memcpy(flight->data, value, flight->len);
-			flight->data[flight->len] = '\0';
-		}
+		flight->data = xmalloc(flight->len + 1);
+		if (flight->len)
+			memcpy(flight->data, value, flight->len);
+		flight->data[flight->len] = '\0';
 	}
 	complete_flight(flight);
 }
@@ -186,16 +183,14 @@ on_stat(int code, const struct Stat *stat, const void *data)
 }
 
 /* All names in one block behind their pointers. */
-static bool
+static void
 copy_children(struct flight *flight, const struct String_vector *strings)
 {
 	size_t count = strings && strings->count > 0 ? (size_t)strings->count : 0, bytes = 0;
 
 	for (size_t i = 0; i < count; i++)
 		bytes += strlen(strings->data[i]) + 1;
-	flight->children = malloc((count + 1) * sizeof *flight->children + bytes);
-	if (!flight->children)
-		return false;
+	flight->children = xmalloc((count + 1) * sizeof *flight->children + bytes);
 	char *to = (char *)(flight->children + count + 1);
 	for (size_t i = 0; i < count; i++) {
 		size_t len = strlen(strings->data[i]) + 1;
@@ -205,7 +200,6 @@ copy_children(struct flight *flight, const struct String_vector *strings)
 	}
 	flight->children[count] = NULL;
 	flight->child_count = (int)count;
-	return true;
 }
 
 static void
@@ -216,23 +210,20 @@ on_children(int code, const struct String_vector *strings, const struct Stat *st
 	flight->rc = rc_of(code);
 	if (code == ZOK) {
 		copy_stat(flight, stat);
-		if (!copy_children(flight, strings))
-			flight->rc = RC_NOMEM;
+		copy_children(flight, strings);
 	}
 	complete_flight(flight);
 }
 
 /* All strings in one block behind the entries. */
-static bool
+static void
 copy_acl(struct flight *flight, const struct ACL_vector *acl)
 {
 	size_t count = acl && acl->count > 0 ? (size_t)acl->count : 0, bytes = 0;
 
 	for (size_t i = 0; i < count; i++)
 		bytes += strlen(acl->data[i].id.scheme) + strlen(acl->data[i].id.id) + 2;
-	flight->acl = malloc((count + 1) * sizeof *flight->acl + bytes);
-	if (!flight->acl)
-		return false;
+	flight->acl = xmalloc((count + 1) * sizeof *flight->acl + bytes);
 	char *to = (char *)(flight->acl + count + 1);
 	for (size_t i = 0; i < count; i++) {
 		size_t scheme = strlen(acl->data[i].id.scheme) + 1, id = strlen(acl->data[i].id.id) + 1;
@@ -243,7 +234,6 @@ copy_acl(struct flight *flight, const struct ACL_vector *acl)
 		to += scheme + id;
 	}
 	flight->acl_count = (int)count;
-	return true;
 }
 
 static void
@@ -254,8 +244,7 @@ on_acl(int code, struct ACL_vector *acl, struct Stat *stat, const void *data)
 	flight->rc = rc_of(code);
 	if (code == ZOK) {
 		copy_stat(flight, stat);
-		if (!copy_acl(flight, acl))
-			flight->rc = RC_NOMEM;
+		copy_acl(flight, acl);
 	}
 	complete_flight(flight);
 }
@@ -311,12 +300,8 @@ on_multi(int code, const void *data)
 static void
 post_state(struct session *session, zhandle_t *handle, int state)
 {
-	struct state_post *post = calloc(1, sizeof *post);
+	struct state_post *post = xcalloc(1, sizeof *post);
 
-	if (!post) {
-		mailbox_lose(session->box);
-		return;
-	}
 	post->post.kind = POST_STATE;
 	post->post.generation = session->generation;
 	post->state = SESSION_DISCONNECTED;
@@ -372,11 +357,7 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 		return;
 	}
 	size_t len = strlen(path) + 1;
-	struct watch_post *post = malloc(sizeof *post + len);
-	if (!post) {
-		mailbox_lose(session->box);
-		return;
-	}
+	struct watch_post *post = xmalloc(sizeof *post + len);
 	post->post.kind = POST_WATCH;
 	post->post.generation = session->generation;
 	post->kind = kind;
@@ -406,18 +387,14 @@ session_authenticate(struct session *session)
 	}
 }
 
-bool
+void
 session_present(struct session *session, const char *more)
 {
-	char *due = malloc(strlen(session->auth_due) + strlen(more) + 2);
+	char *due = xasprintf("%s\n%s", session->auth_due, more);
 
-	if (!due)
-		return false;
-	sprintf(due, "%s\n%s", session->auth_due, more);
 	free(session->auth);
 	session->auth = session->auth_due = due;
 	session_authenticate(session);
-	return true;
 }
 
 /* The library's threads take no signals: they belong to the loop. */
@@ -440,15 +417,11 @@ open_handle(struct session *session, const char *servers, int timeout_ms)
 struct session *
 session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box, uint64_t generation)
 {
-	struct session *session = calloc(1, sizeof *session);
+	struct session *session = xcalloc(1, sizeof *session);
 
-	if (!session)
-		return NULL;
 	session->box = box;
 	session->generation = generation;
-	session->auth = session->auth_due = strdup(auth);
-	if (!session->auth)
-		goto free_session;
+	session->auth = session->auth_due = xstrdup(auth);
 	session->handle = open_handle(session, servers, timeout_ms);
 	if (!session->handle)
 		goto free_auth;
@@ -457,7 +430,6 @@ session_open(const char *servers, int timeout_ms, const char *auth, struct mailb
 
 free_auth:
 	free(session->auth);
-free_session:
 	free(session);
 	return NULL;
 }
@@ -503,7 +475,7 @@ session_free_flight(struct flight *flight)
 struct flight *
 session_new_flight(void)
 {
-	return calloc(1, sizeof(struct flight));
+	return xcalloc(1, sizeof(struct flight));
 }
 
 /* Results, a stat, raw results and room for the created paths: they must live until the library has answered. */
@@ -515,10 +487,8 @@ prepare_results(struct flight *flight, const struct raw_request *raw)
 	for (size_t i = 0; i < count; i++)
 		if (raw->ops[i].kind == OP_CREATE)
 			room += strlen(raw->ops[i].path) + SEQUENCE_DIGITS + 2;
-	flight->results =
-	    calloc(1, count * (sizeof *flight->results + sizeof *flight->raw_results) + sizeof(struct Stat) + room + 1);
-	if (!flight->results)
-		return NULL;
+	flight->results = xcalloc(1,
+	    count * (sizeof *flight->results + sizeof *flight->raw_results) + sizeof(struct Stat) + room + 1);
 	flight->op_count = raw->op_count;
 	flight->raw_results = (struct raw_result *)(set_stat(flight) + 1);
 	return (char *)(flight->raw_results + count);
@@ -585,11 +555,9 @@ static enum sent
 send_multi(struct session *session, struct flight *flight, const struct raw_request *raw)
 {
 	char *buffer = prepare_results(flight, raw);
-	zoo_op_t *ops = buffer ? calloc((size_t)raw->op_count, sizeof *ops + sizeof(struct acl)) : NULL;
+	zoo_op_t *ops = xcalloc((size_t)raw->op_count, sizeof *ops + sizeof(struct acl));
 	struct acl *acls = (struct acl *)(ops + raw->op_count);
 
-	if (!ops)
-		return SENT_NOMEM;
 	for (int i = 0; i < raw->op_count; i++)
 		prepare_op(session, &raw->ops[i], &ops[i], &acls[i], set_stat(flight), &buffer);
 	/* As late as can be: on a handle that is done for, the library frees what it never set. */

@@ -52,8 +52,7 @@ struct watch_post {
 struct session;
 struct zoo_op_result;
 
-/* A request from zk_send() until its reply callback. post makes it its own message, so that no reply is
- * lost for want of memory. */
+/* A request from zk_send() until its reply callback. It is its own message in the mailbox. */
 struct flight {
 	struct post post;
 	struct flight *prev, *next; /* in the owner's lists */
@@ -79,7 +78,7 @@ struct flight {
 	int op_count, failed_op;
 };
 
-/* A zeroed one; NULL when memory runs out. */
+/* Returns a zeroed flight. */
 struct flight *session_new_flight(void);
 /* Frees the flight and all it holds; NULL is harmless. Only when the library does not know it (any more). */
 void session_free_flight(struct flight *flight);
@@ -103,13 +102,12 @@ void session_close(struct session *session);
 enum sent {
 	SENT_YES,
 	SENT_NO,     /* the session is over or not there yet */
-	SENT_NOMEM,  /* definitely not sent */
 	SENT_BROKEN, /* the library failed half-way and may or may not know the flight: close the session */
 };
 /* raw has been checked with request_bytes(). */
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);
-/* More keys, a line each, for as long as the session lives. False when memory runs out. */
-bool session_present(struct session *session, const char *more);
+/* More keys, a line each, for as long as the session lives. */
+void session_present(struct session *session, const char *more);
 /* To be called when connected: presents the keys that could not be presented before. */
 void session_authenticate(struct session *session);
 /* What the library believes at this moment. */

@@ -18,6 +18,7 @@
 #include <time.h>
 #include <utlist.h>
 
+#include "core/util/alloc.h"
 #include "core/util/rng.h"
 #include "zk/mailbox.h"
 #include "zk/request.h"
@@ -59,7 +60,6 @@ struct resolution {
 	char *hosts;   /* asked for */
 	char *servers; /* found, or NULL: then why */
 	const char *why;
-	bool starved; /* for want of memory */
 };
 
 struct zk {
@@ -67,7 +67,6 @@ struct zk {
 	int session_timeout_ms;
 	struct zk_callbacks callbacks;
 	void *context;
-	void (*no_memory)(void);
 	struct rng rng;
 	struct mailbox *box;
 	struct message *backlog, **backlog_end; /* taken from the box, not delivered yet */
@@ -151,13 +150,6 @@ refuse_queued(struct zk *zk)
 	}
 }
 
-void
-zk_no_memory(const struct zk *zk)
-{
-	if (zk->no_memory && !zk->freeing)
-		zk->no_memory();
-}
-
 /* ---- keys ---- */
 
 /* Requests whose ACLs are made from the root's record. */
@@ -185,14 +177,6 @@ close_soon(struct zk *zk, const char *why)
 	zk->must_close = true;
 	zk->why = why;
 	mailbox_wake(zk->box);
-}
-
-/* Something that the session told could not be kept for want of memory: begin a new one. */
-static void
-restart_session(struct zk *zk)
-{
-	zk_no_memory(zk);
-	close_soon(zk, "out of memory");
 }
 
 static bool
@@ -247,12 +231,8 @@ take_keys(struct zk *zk, const struct flight *flight)
 		return;
 	}
 	zk->keys_by = REQ_GET;
-	if (flight->rc == RC_NOMEM ||
-	    (flight->rc == RC_OK && flight->kind == REQ_GET &&
-		!acl_read_keys(&zk->keys, flight->data ? flight->data : "", flight->len))) {
-		restart_session(zk); /* what waits for it is answered, then */
-		return;
-	}
+	if (flight->rc == RC_OK && flight->kind == REQ_GET)
+		acl_read_keys(&zk->keys, flight->data ? flight->data : "", flight->len);
 	if (flight->rc != RC_OK)
 		zk->keys = (struct keys){ .count = 0 };
 	zk->format_ok = !zk_other_format(zk);
@@ -299,8 +279,6 @@ report_reply(struct zk *zk, struct flight *flight)
 	bool answered = flight->rc != RC_UNKNOWN && flight->rc != RC_NOTSENT;
 	struct raw_reply raw = { .rc = flight->rc, .failed_op = -1 };
 
-	if (flight->rc == RC_NOMEM)
-		zk_no_memory(zk);
 	if (flight->own) {
 		take_keys(zk, flight);
 		session_free_flight(flight);
@@ -357,9 +335,7 @@ send_to_library(struct zk *zk, struct flight *flight, const struct raw_request *
 {
 	enum sent sent = session_send(zk->session, flight, raw);
 
-	if (sent == SENT_NOMEM)
-		zk_no_memory(zk);
-	if (sent == SENT_NO || sent == SENT_NOMEM) {
+	if (sent == SENT_NO) {
 		zk_refuse(zk, flight, RC_NOTSENT);
 		return;
 	}
@@ -395,10 +371,6 @@ request_keys(struct zk *zk)
 	if (!zk->connected || zk->must_close || zk->keys_asked || keys_current(zk) || zk_now_ms() < zk->keys_ask_ms)
 		return;
 	struct flight *flight = session_new_flight();
-	if (!flight) {
-		restart_session(zk);
-		return;
-	}
 	flight->own = zk->keys_asked = true;
 	flight->kind = raw.kind;
 	flight->bytes = request_bytes(&raw);
@@ -408,15 +380,11 @@ request_keys(struct zk *zk)
 	send_to_library(zk, flight, &raw);
 }
 
-bool
+void
 zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw)
 {
 	struct flight *flight = session_new_flight();
 
-	if (!flight) {
-		zk_no_memory(zk);
-		return false;
-	}
 	flight->cookie = cookie;
 	flight->kind = raw->kind;
 	flight->bytes = request_bytes(raw);
@@ -426,13 +394,10 @@ zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw)
 		zk_refuse(zk, flight, RC_NOTSENT);
 	} else if (!zk->queued && may_send(zk, raw, flight->bytes)) {
 		send_to_library(zk, flight, raw);
-	} else if ((flight->queued = request_copy(raw))) {
-		DL_APPEND(zk->queued, flight);
 	} else {
-		zk_no_memory(zk);
-		zk_refuse(zk, flight, RC_NOTSENT);
+		flight->queued = request_copy(raw);
+		DL_APPEND(zk->queued, flight);
 	}
-	return true;
 }
 
 /* ---- what comes from the library ---- */
@@ -533,9 +498,7 @@ resolution_work(struct message *message)
 {
 	struct resolution *resolution = (struct resolution *)message;
 
-	errno = 0;
 	resolution->servers = resolve_hosts(resolution->hosts, &resolution->why);
-	resolution->starved = !resolution->servers && errno == ENOMEM;
 }
 
 static void
@@ -562,8 +525,6 @@ open_session(struct zk *zk, char *servers)
 		zk->lost_ms = zk->looked_ms = zk_now_ms();
 		return;
 	}
-	if (errno == ENOMEM)
-		zk_no_memory(zk);
 	snprintf(detail, sizeof detail, "the client library refused to start: %s", strerror(errno));
 	wait_before_opening(zk, 0);
 	report_state(zk, ZK_UNRESOLVED, false, detail);
@@ -575,8 +536,6 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 	char *servers = resolution->servers;
 	const char *why = resolution->why;
 
-	if (resolution->starved)
-		zk_no_memory(zk);
 	resolution->servers = NULL;
 	resolution_free(resolution);
 	zk->resolving = false;
@@ -597,14 +556,10 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 static bool
 zk_resolve(struct zk *zk)
 {
-	struct resolution *resolution = calloc(1, sizeof *resolution);
+	struct resolution *resolution = xcalloc(1, sizeof *resolution);
 
-	if (!resolution)
-		goto free_resolution;
 	resolution->post.kind = POST_RESOLVED;
-	resolution->hosts = strdup(zk->hosts);
-	if (!resolution->hosts)
-		goto free_resolution;
+	resolution->hosts = xstrdup(zk->hosts);
 	zk->resolving = true;
 	if (resolve_is_literal(zk->hosts)) {
 		resolution_work(&resolution->post.message);
@@ -615,9 +570,7 @@ zk_resolve(struct zk *zk)
 		return true;
 	zk->resolving = false;
 
-free_resolution:
 	resolution_free(resolution);
-	zk_no_memory(zk);
 	return false;
 }
 
@@ -788,23 +741,19 @@ check_session(struct zk *zk)
 struct zk *
 zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *context)
 {
-	struct zk *zk = calloc(1, sizeof *zk);
+	struct zk *zk = xcalloc(1, sizeof *zk);
 
-	if (!zk)
-		return NULL;
 	zk->backlog_end = &zk->backlog;
 	zk->callbacks = *callbacks;
 	zk->context = context;
-	zk->no_memory = conf->no_memory;
 	zk->accept = conf->accept;
 	zk->session_timeout_ms = conf->session_timeout_ms > 0 ? conf->session_timeout_ms : SESSION_TIMEOUT_MS;
 	rng_seed(&zk->rng, conf->seed);
-	zk->hosts = strdup(conf->hosts);
-	zk->auth = strdup(conf->auth ? conf->auth : "");
-	zk->root = conf->root ? strdup(conf->root) : NULL;
+	zk->hosts = xstrdup(conf->hosts);
+	zk->auth = xstrdup(conf->auth ? conf->auth : "");
+	zk->root = xstrdup(conf->root);
 	zk->box = mailbox_new();
-	if (!zk->hosts || !zk->auth || (conf->root && !zk->root) || !zk->box) {
-		mailbox_free(zk->box);
+	if (!zk->box) {
 		free(zk->root);
 		free(zk->hosts);
 		free(zk->auth);
@@ -902,27 +851,22 @@ lines_without(const char *text, const char *other, char *more)
 	return count;
 }
 
-int
+bool
 zk_set_auth(struct zk *zk, const char *auth)
 {
-	char *all = strdup(auth), *more = malloc(strlen(auth) + 2);
-	int added = more ? lines_without(auth, zk->auth, more) : 0, gone = lines_without(zk->auth, auth, NULL);
-	bool good = all && more;
+	char *more = xmalloc(strlen(auth) + 2);
+	int added = lines_without(auth, zk->auth, more), gone = lines_without(zk->auth, auth, NULL);
 
-	if (good && gone) {
+	if (gone) {
 		zk_new_session(zk);
-	} else if (good && added && zk->session) {
-		good = session_present(zk->session, more);
+	} else if (added && zk->session) {
+		session_present(zk->session, more);
 		recheck_root(zk); /* perhaps the root may be read now */
 	}
-	if (good) {
-		free(zk->auth);
-		zk->auth = all;
-	} else {
-		free(all);
-	}
+	free(zk->auth);
+	zk->auth = xstrdup(auth);
 	free(more);
-	return !good ? -1 : added || gone;
+	return added || gone;
 }
 
 int
@@ -958,8 +902,6 @@ void
 zk_dispatch(struct zk *zk)
 {
 	process_messages(zk);
-	if (mailbox_lost(zk->box))
-		restart_session(zk);
 	report_refused(zk);
 	for (int count = 0; zk->backlog && count < ZK_DISPATCH_MAX && !zk->must_close; count++)
 		deliver(zk, next_message(zk));

@@ -57,12 +57,6 @@ struct zk_conf {
 	 */
 	const char *root;
 	enum zk_accept accept;
-	/*
-	 * Something could not be kept, sent or begun for want of memory, or of a thread. Called on the owner's thread,
-	 * from any call but zk_new() and zk_free(). A daemon ends there, and is started again. NULL: the handle goes
-	 * on, as told below.
-	 */
-	void (*no_memory)(void);
 };
 
 enum zk_state {
@@ -74,7 +68,7 @@ enum zk_state {
 };
 
 struct zk_callbacks {
-	/* Exactly one per zk_send() that returned true. raw and all in it live until the callback returns. */
+	/* Exactly one per zk_send(). raw and all in it live until the callback returns. */
 	void (*reply)(void *context, uint64_t cookie, const struct raw_reply *raw);
 	void (*watch)(void *context, enum watch_kind kind, const char *path);
 	/* detail: text for the log, may be NULL. */
@@ -92,9 +86,9 @@ struct zk *zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbac
 void zk_free(struct zk *zk);
 /*
  * From now on it presents these keys, as in the configuration: more of them in the session that it has, and when one is
- * gone in a new one. Returns 1, 0 when it presents just these already, or -1 when memory runs out: nothing has changed.
+ * gone in a new one. Returns false if it presents exactly these keys already.
  */
-int zk_set_auth(struct zk *zk, const char *auth);
+bool zk_set_auth(struct zk *zk, const char *auth);
 /* Closes the present session and opens a fresh one: ZK_EXPIRED, later ZK_CONNECTED. Safe inside callbacks. */
 void zk_new_session(struct zk *zk);
 /* Readable when zk_dispatch() has work. Belongs to zk. */
@@ -111,12 +105,9 @@ void zk_dispatch(struct zk *zk);
 /*
  * Queues a request in order; sends it when fewer than REQUESTS_IN_FLIGHT_MAX are out. Copies all it needs. Without a
  * connected session, or when the server was too busy to look at it, the reply is RC_NOTSENT; it comes from a later
- * zk_dispatch(), never from within zk_send(). Too large or malformed: RC_INVALID the same way. False when memory runs
- * out: no reply will come.
+ * zk_dispatch(), never from within zk_send(). Too large or malformed: RC_INVALID the same way.
  */
-bool zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw);
-/* Calls no_memory, for callers that run out of memory while they work for the handle. */
-void zk_no_memory(const struct zk *zk);
+void zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw);
 bool zk_connected(const struct zk *zk);
 /* The local address of the connection, "10.0.0.7" or "fd00::7"; false when not connected. */
 bool zk_local_address(const struct zk *zk, char *buffer, size_t size);

@@ -545,7 +545,7 @@ link_story(void)
 	CHECK(driver.rc == RC_OK && driver.children == 1);
 	plan_get(&plan, 1, 8, node_of_text(NODE_INBOX_TASK, "q", 0, "some task"), REC_TASK, false);
 	carry_out(&driver, &plan);
-	CHECK(driver.rc == RC_NONODE && !link_failed(driver.link));
+	CHECK(driver.rc == RC_NONODE);
 	plan_get(&plan, 1, 9, node_plain(NODE_ROOT), REC_ROOT, false);
 	link_new_session(driver.link);
 	carry_out(&driver, &plan);

@@ -184,12 +184,6 @@ link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_raw, 
 	client_send(link->client, (uint64_t)(uintptr_t)sent, raw);
 }
 
-bool
-link_failed(const struct link *link)
-{
-	return link->failed;
-}
-
 void
 link_request(struct link *link, const struct zk_request *request)
 {
@@ -198,7 +192,7 @@ link_request(struct link *link, const struct zk_request *request)
 	struct sent *sent = sent_new(link);
 
 	*(request->kind == REQ_MULTI ? &writes_sent : &reads_sent) += 1;
-	ck_assert(wire_pending_init(&sent->wire, request, link_now_ms()));
+	wire_pending_init(&sent->wire, request, link_now_ms());
 	sent->rc = wire_request(&arena, link->root, request, &raw);
 	if (sent->rc == RC_OK)
 		client_send(link->client, (uint64_t)(uintptr_t)sent, &raw);

@@ -213,8 +213,6 @@ carry_out(struct actor *actor)
 {
 	struct cluster *cluster = actor->cluster;
 
-	if (actor->plan.failed)
-		abort();
 	for (int i = 0; i < actor->plan.count; i++) {
 		struct effect *effect = &actor->plan.effects[i];
 
@@ -262,24 +260,6 @@ carry_out(struct actor *actor)
 
 static void actor_exit(struct actor *actor);
 
-static void
-die(void *context, void *object, uint64_t arg)
-{
-	struct actor *actor = object;
-
-	(void)context;
-	if (actor->life == arg)
-		actor_kill(actor);
-}
-
-/* Out of memory: nothing of the plan is carried out, and the process ends before anything else happens. */
-static void
-die_soon(struct actor *actor)
-{
-	actor->exiting = true;
-	agenda_at(&actor->cluster->agenda, actor->cluster->agenda.now_us, die, NULL, actor, actor->life);
-}
-
 void
 actor_event(struct actor *actor, struct core_event *event)
 {
@@ -303,17 +283,8 @@ actor_event(struct actor *actor, struct core_event *event)
 	event->more = (event->kind == EV_RUNNER_STARTED || event->kind == EV_RUNNER_ENDED) && event->attempt.n % 2 == 0;
 	actor->stepping = true;
 	plan_reset(&actor->plan);
-	if (cluster->on_step)
-		cluster->on_step(cluster->step_context, actor, NULL);
 	actor->step(actor->state, event, &actor->plan);
 	actor->stepping = false;
-	if (cluster->on_step) {
-		cluster->on_step(cluster->step_context, actor, &actor->plan);
-		if (actor->plan.failed) {
-			die_soon(actor);
-			return;
-		}
-	}
 	if (event->more)
 		plan_wake(&actor->plan, event->now_ms);
 	carry_out(actor);

@@ -84,12 +84,6 @@ struct cluster {
 	 */
 	void (*on_request)(void *context, struct actor *actor, const struct zk_request *request, struct mishap *mishap);
 	void *request_context;
-	/*
-	 * Before (without a plan) and after each step of an actor; may be NULL. With it, an actor whose memory has run
-	 * out dies.
-	 */
-	void (*on_step)(void *context, struct actor *actor, const struct plan *plan);
-	void *step_context;
 	bool quiet;      /* no note of NOTE_ERROR is expected */
 	uint64_t errors; /* notes of that level */
 	/* Processes that are alive, by pid. */

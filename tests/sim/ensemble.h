@@ -56,7 +56,6 @@ enum mishap_kind {
 	MISHAP_CUT_AFTER,      /* it is carried out, and the connection breaks instead of the reply */
 	MISHAP_EXPIRED_BEFORE, /* the session ends when it arrives */
 	MISHAP_EXPIRED_AFTER,  /* it is carried out, and the session ends before the reply */
-	MISHAP_NOMEM,          /* it is carried out; the client cannot keep the reply (RC_NOMEM) */
 };
 
 struct mishap {

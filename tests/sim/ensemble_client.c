@@ -23,8 +23,6 @@ copy_request(struct call *call, const struct raw_request *request)
 		if (request->ops[i].len)
 			copy->ops[i].data = arena_copy(arena, request->ops[i].data, request->ops[i].len);
 	}
-	if (arena->failed)
-		abort();
 }
 
 static void

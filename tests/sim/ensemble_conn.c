@@ -110,8 +110,6 @@ answer_read(const struct znode *node, const struct raw_request *request, int tur
 		reply->children = names;
 		reply->child_count = count;
 	}
-	if (arena->failed)
-		abort();
 }
 
 void
@@ -191,9 +189,6 @@ mishap_after(struct conn *conn, struct call *call)
 	case MISHAP_EXPIRED_AFTER:
 		conn_expire(conn);
 		return true;
-	case MISHAP_NOMEM:
-		call->reply = (struct raw_reply){ .rc = RC_NOMEM, .failed_op = -1 };
-		return false;
 	default:
 		return false;
 	}

@@ -40,15 +40,7 @@ check_LIBRARIES += %D%/libsim.a
 # libcore.a comes last and supplies only what codec needs and the simulator does not.
 SIM_LIBS = %D%/libsim.a %D%/libensemble.a libcodec.a %D%/libsim.a libcodec.a libcore.a
 
-check_PROGRAMS += %D%/calendar_year %D%/memory %D%/replies %D%/run
-%C%_memory_SOURCES = \
-	%D%/memory.c \
-	%D%/replies.h \
-	%D%/replies_patience.c \
-	%D%/replies_scenes.c \
-	tests/unit/alloc_fail.c tests/unit/alloc_fail.h
-%C%_memory_LDADD = $(SIM_LIBS)
-%C%_memory_LDFLAGS = $(WRAP_ALLOCATOR)
+check_PROGRAMS += %D%/calendar_year %D%/replies %D%/run
 %C%_replies_SOURCES = \
 	%D%/replies.c %D%/replies.h \
 	%D%/replies_patience.c \

@@ -73,7 +73,6 @@ static const struct fate fates[] = {
 	{ "connection lost after", MISHAP_CUT_AFTER, RC_OK, READS | SYNCS | MULTIS, false },
 	{ "session expired before", MISHAP_EXPIRED_BEFORE, RC_OK, READS | SYNCS | MULTIS, false },
 	{ "session expired after", MISHAP_EXPIRED_AFTER, RC_OK, SYNCS | MULTIS, false },
-	{ "out of memory", MISHAP_NOMEM, RC_OK, READS | SYNCS | MULTIS, false },
 	{ "invalid", MISHAP_REFUSED, RC_INVALID, READS | SYNCS | MULTIS, false },
 	{ "refused", MISHAP_REFUSED, RC_OTHER, READS | SYNCS | MULTIS, false },
 	{ "refused", MISHAP_REFUSED, RC_OTHER, ANY_OP, false },

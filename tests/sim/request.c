@@ -138,8 +138,7 @@ actor_request(struct actor *actor, struct zk_request *request)
 {
 	struct pending *pending = pending_new(actor);
 
-	if (!wire_pending_init(&pending->wire, request, actor_now_ms(actor)))
-		need(NULL);
+	wire_pending_init(&pending->wire, request, actor_now_ms(actor));
 	see_purpose(pending, request);
 	struct raw_request raw;
 	enum rc rc = wire_request(&actor->requests, SIM_ROOT, request, &raw);

@@ -16,6 +16,6 @@ extern int64_t sim_dead_count;
 #define TOGETHER_MIN 3
 #define PREEMPT_AFTER_MS 20000
 #define LONG_LINE_MS(bridge_ms, lost_after_ms) (((bridge_ms) + (lost_after_ms)) / 10)
-#define ARENA_BLOCK_SIZE 0 /* every allocation can fail in tests/sim/memory, not only that which needs another block */
+#define ARENA_BLOCK_SIZE 0 /* one block per allocation, so that the sanitizers detect overruns */
 
 #endif

@@ -529,9 +529,9 @@ START_TEST(unknown_outcomes)
 		ensemble_conf(ensemble)->lose_reply_ppm = i % 2 ? 300000 : 0;
 		ensemble_conf(ensemble)->lose_request_ppm = i % 2 ? 0 : 300000;
 		snprintf(paths[i], sizeof paths[i], "/d/%d", i);
-		a.rc = RC_NOMEM;
+		a.rc = RCS;
 		MULTI(&a, i, CREATE(paths[i]));
-		while (a.rc == RC_NOMEM)
+		while (a.rc == RCS)
 			agenda_step(&agenda);
 		ensemble_conf(ensemble)->lose_reply_ppm = ensemble_conf(ensemble)->lose_request_ppm = 0;
 		while (!a.connected)

@@ -32,8 +32,6 @@ looking_step(struct looking *looking, struct core_event *event)
 	event->wall_ms = event->now_ms;
 	plan_reset(&looking->plan);
 	observer_step(looking->observer, event, &looking->plan);
-	if (looking->plan.failed)
-		abort();
 	for (int i = 0; i < looking->plan.count; i++) {
 		const struct zk_request *request = &looking->plan.effects[i].request;
 		struct sent *sent = need(arena_alloc(&looking->requests, sizeof *sent));
@@ -42,8 +40,8 @@ looking_step(struct looking *looking, struct core_event *event)
 		if (looking->plan.effects[i].kind != FX_REQUEST || request->kind == REQ_MULTI || request->watch)
 			abort(); /* it only looks */
 		sent->next = NULL;
-		if (!wire_pending_init(&sent->wire, request, event->now_ms) ||
-		    wire_request(&looking->requests, SIM_ROOT, request, &sent->raw) != RC_OK)
+		wire_pending_init(&sent->wire, request, event->now_ms);
+		if (wire_request(&looking->requests, SIM_ROOT, request, &sent->raw) != RC_OK)
 			abort();
 		if (looking->cluster->on_request)
 			looking->cluster->on_request(looking->cluster->request_context, NULL, request, &mishap);
@@ -92,8 +90,8 @@ observe(struct cluster *cluster, int segments_max, struct truth *truth)
 	if (!observer_done(looking.observer))
 		abort();
 	const bool good = observer_result(looking.observer) == OBSERVED_OK;
-	if (good && !observer_evaluate(looking.observer, truth_ask_observer, truth))
-		abort();
+	if (good)
+		observer_evaluate(looking.observer, truth_ask_observer, truth);
 	observer_free(looking.observer);
 	plan_free(&looking.plan);
 	arena_free(&looking.requests);

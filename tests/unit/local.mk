@@ -6,7 +6,6 @@ UNIT_TESTS = \
 	%D%/test_capture \
 	%D%/test_channel \
 	%D%/test_checks \
-	%D%/test_codec_memory \
 	%D%/test_condition \
 	%D%/test_conf \
 	%D%/test_credential \
@@ -53,7 +52,6 @@ UNIT_TESTS = \
 	%D%/test_trust \
 	%D%/test_trusted_path \
 	%D%/test_txnlog \
-	%D%/test_web \
 	%D%/test_where \
 	%D%/test_wire \
 	%D%/test_worker \
@@ -69,44 +67,25 @@ EXTRA_DIST += %D%/support.h
 # Tests that have more than one source file.
 %C%_test_audit_SOURCES = %D%/test_audit.c tests/audit/mutants.c tests/audit/mutants.h tests/audit/script.c \
 	tests/audit/script.h
-%C%_test_codec_memory_SOURCES = %D%/test_codec_memory.c %D%/alloc_fail.c %D%/alloc_fail.h src/core/util/arena.c
-%C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/alloc_fail.c %D%/alloc_fail.h %D%/end_task.c %D%/end_task.h
-%C%_test_http_process_SOURCES = %D%/test_http_process.c %D%/alloc_fail.c %D%/alloc_fail.h
-%C%_test_link_SOURCES = %D%/test_link.c %D%/alloc_fail.c %D%/alloc_fail.h
+%C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
 %C%_test_parent_SOURCES = %D%/test_parent.c src/dispatcher/parent.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/workload.c tests/bench/workload.h
-%C%_test_runner_SOURCES = %D%/test_runner.c %D%/alloc_fail.c %D%/alloc_fail.h %D%/test_runner_files.c
-%C%_test_session_SOURCES = %D%/test_session.c %D%/alloc_fail.c %D%/alloc_fail.h
-%C%_test_web_SOURCES = %D%/test_web.c %D%/alloc_fail.c %D%/alloc_fail.h
-%C%_test_worker_SOURCES = %D%/test_worker.c %D%/alloc_fail.c %D%/alloc_fail.h
-
-# This test has its own copy of the arena, with one block per allocation, so that every allocation can fail.
-%C%_test_codec_memory_CPPFLAGS = $(AM_CPPFLAGS) -DARENA_BLOCK_SIZE=0
+%C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
 
 # Tests that inject failures by wrapping library functions.
-%C%_test_channel_LDFLAGS = -Wl,--wrap=calloc,--wrap=evbuffer_expand,--wrap=evbuffer_new \
-	-Wl,--wrap=evbuffer_read,--wrap=evbuffer_write,--wrap=event_add,--wrap=event_new,--wrap=poll
-%C%_test_codec_memory_LDFLAGS = $(WRAP_ALLOCATOR)
+%C%_test_channel_LDFLAGS = -Wl,--wrap=evbuffer_expand \
+	-Wl,--wrap=evbuffer_read,--wrap=evbuffer_write,--wrap=event_add,--wrap=poll
 %C%_test_crontab_LDADD = libcli.a $(LDADD)
-%C%_test_disk_LDFLAGS = -Wl,--wrap=calloc,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
-	-Wl,--wrap=malloc,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \
-	-Wl,--wrap=read,--wrap=renameat,--wrap=statx,--wrap=strdup,--wrap=unlinkat,--wrap=write
-%C%_test_dispatcher_LDFLAGS = $(WRAP_ALLOCATOR)
-%C%_test_http_process_LDFLAGS = $(WRAP_ALLOCATOR) \
-	-Wl,--wrap=clock_boot_ms,--wrap=evbuffer_expand,--wrap=evbuffer_new,--wrap=event_add,--wrap=event_new \
-	-Wl,--wrap=kill,--wrap=link_on_state,--wrap=spawn,--wrap=spawn_forget
-%C%_test_link_LDFLAGS = $(WRAP_ALLOCATOR) \
-	-Wl,--wrap=clock_gettime,--wrap=eventfd,--wrap=freeaddrinfo,--wrap=getaddrinfo,--wrap=pthread_create
+%C%_test_disk_LDFLAGS = -Wl,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
+	-Wl,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \
+	-Wl,--wrap=read,--wrap=renameat,--wrap=statx,--wrap=unlinkat,--wrap=write
+%C%_test_http_process_LDFLAGS = -Wl,--wrap=clock_boot_ms,--wrap=event_add \
+	-Wl,--wrap=kill,--wrap=spawn,--wrap=spawn_forget
+%C%_test_link_LDFLAGS = -Wl,--wrap=clock_gettime,--wrap=eventfd,--wrap=freeaddrinfo,--wrap=getaddrinfo,--wrap=pthread_create
 %C%_test_log_cleanup_LDFLAGS = -Wl,--wrap=fdopendir
 %C%_test_log_server_LDFLAGS = -Wl,--wrap=__pread_chk,--wrap=inotify_add_watch \
 	-Wl,--wrap=inotify_init1,--wrap=openat,--wrap=pread
-%C%_test_runner_LDFLAGS = $(WRAP_ALLOCATOR)
-%C%_test_session_LDFLAGS = $(WRAP_ALLOCATOR)
 %C%_test_spawn_LDFLAGS = -Wl,--wrap=chdir,--wrap=clone,--wrap=close_range,--wrap=dup2 \
 	-Wl,--wrap=execve,--wrap=fcntl,--wrap=memfd_create,--wrap=open,--wrap=prctl,--wrap=setrlimit \
 	-Wl,--wrap=setsid,--wrap=syscall,--wrap=write
-%C%_test_web_LDFLAGS = $(WRAP_ALLOCATOR) \
-	-Wl,--wrap=bufferevent_socket_new,--wrap=evbuffer_add,--wrap=evbuffer_new,--wrap=event_add \
-	-Wl,--wrap=event_new,--wrap=evhttp_add_header,--wrap=evhttp_new,--wrap=evhttp_uridecode
-%C%_test_worker_LDFLAGS = $(WRAP_ALLOCATOR)
 %C%_test_zk_LDFLAGS = -Wl,--wrap=clock_gettime

@@ -21,9 +21,6 @@
 #include "io/poller.h"
 
 enum call {
-	CALLOC,
-	EVBUFFER_NEW,
-	EVENT_NEW,
 	EVENT_ADD,
 	EVBUFFER_EXPAND,
 	EVBUFFER_WRITE,
@@ -46,29 +43,6 @@ fails(enum call call)
 	return true;
 }
 
-void *__real_calloc(size_t count, size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails(CALLOC) ? NULL : __real_calloc(count, size);
-}
-struct evbuffer *__real_evbuffer_new(void);
-struct evbuffer *__wrap_evbuffer_new(void);
-struct evbuffer *
-__wrap_evbuffer_new(void)
-{
-	return fails(EVBUFFER_NEW) ? NULL : __real_evbuffer_new();
-}
-struct event *__real_event_new(struct event_base *base, evutil_socket_t fd, short what, event_callback_fn call,
-    void *context);
-struct event *__wrap_event_new(struct event_base *base, evutil_socket_t fd, short what, event_callback_fn call,
-    void *context);
-struct event *
-__wrap_event_new(struct event_base *base, evutil_socket_t fd, short what, event_callback_fn call, void *context)
-{
-	return fails(EVENT_NEW) ? NULL : __real_event_new(base, fd, what, call, context);
-}
 int __real_event_add(struct event *event, const struct timeval *timeout);
 int __wrap_event_add(struct event *event, const struct timeval *timeout);
 int
@@ -155,7 +129,7 @@ exchange(enum call call, bool flush)
 	failing = CALLS;
 	ck_assert_msg(!told || failed, "call %d, number %d, errno %d: %s", call, at, number, strerror(errno));
 	if (!from || !to)
-		ck_assert(failed && call <= EVENT_ADD);
+		ck_assert(failed && call == EVENT_ADD);
 	else if (!failed || (short_lived && !ever))
 		ck_assert_msg(frames == FRAMES && !closed && !told, "call %d, number %d: %d frames", call, at, frames);
 	else if (call != EVBUFFER_WRITE && call != EVBUFFER_READ && call != POLL)
@@ -174,8 +148,7 @@ START_TEST(every_call)
 	static const struct {
 		enum call call;
 		int errors[4];
-	} calls[] = { { CALLOC, { ENOMEM } }, { EVBUFFER_NEW, { ENOMEM } }, { EVENT_NEW, { ENOMEM } },
-		{ EVENT_ADD, { ENOMEM, ENOSPC } }, { EVBUFFER_EXPAND, { ENOMEM } },
+	} calls[] = { { EVENT_ADD, { ENOMEM, ENOSPC } }, { EVBUFFER_EXPAND, { ENOMEM } },
 		{ EVBUFFER_WRITE, { EINTR, EAGAIN, EPIPE, EIO } },
 		{ EVBUFFER_READ, { EINTR, EAGAIN, ECONNRESET, EIO } }, { POLL, { EINTR, ENOMEM } } };
 	int total = 0;

@@ -36,9 +36,6 @@ enum call {
 	FCNTL,
 	PREAD,
 	STATX,
-	MALLOC,
-	CALLOC,
-	STRDUP,
 	CALLS
 };
 
@@ -166,27 +163,6 @@ __wrap_statx(int fd, const char *path, int flags, unsigned mask, struct statx *s
 {
 	return fails(STATX) ? -1 : __real_statx(fd, path, flags, mask, stat);
 }
-void *__real_malloc(size_t size);
-void *__wrap_malloc(size_t size);
-void *
-__wrap_malloc(size_t size)
-{
-	return fails(MALLOC) ? NULL : __real_malloc(size);
-}
-void *__real_calloc(size_t count, size_t size);
-void *__wrap_calloc(size_t count, size_t size);
-void *
-__wrap_calloc(size_t count, size_t size)
-{
-	return fails(CALLOC) ? NULL : __real_calloc(count, size);
-}
-char *__real_strdup(const char *text);
-char *__wrap_strdup(const char *text);
-char *
-__wrap_strdup(const char *text)
-{
-	return fails(STRDUP) ? NULL : __real_strdup(text);
-}
 
 /* While calls fail: the checks take memory, too. */
 #define CHECK(condition) \
@@ -218,9 +194,6 @@ static const struct {
 	{ FCNTL, { EINVAL, ENOLCK }, false },
 	{ PREAD, { EIO }, false },
 	{ STATX, { EIO, ENOSYS }, false },
-	{ MALLOC, { ENOMEM }, false },
-	{ CALLOC, { ENOMEM }, false },
-	{ STRDUP, { ENOMEM }, false },
 };
 
 static char dir[32];
@@ -313,8 +286,7 @@ capture_with(bool files_in_the_way)
 		/* What the task wrote does not depend on any disk. */
 		ck_assert_uint_eq(result.bytes[CAPTURE_STDOUT], sizeof text);
 		ck_assert_uint_eq(result.bytes[CAPTURE_STDERR], 300);
-		bool scarce = failed && call == MALLOC; /* what is kept in memory may be missing then */
-		ck_assert(result.tail_len == TAIL || (scarce && result.tail_len == 0));
+		ck_assert_uint_eq(result.tail_len, TAIL);
 		ck_assert(memcmp(result.tail ? result.tail : "", text + sizeof text - TAIL, result.tail_len) == 0);
 		ck_assert(!result.complete && result.dropped >= sizeof text - HEAD - END); /* by the quota */
 		ck_assert(result.error == 0 || (failed && (result.error == number || number == SHORT)));
@@ -324,7 +296,7 @@ capture_with(bool files_in_the_way)
 			ck_assert_int_ne(result.error, 0);
 		check_file("t/1.stdout", text, sizeof text, &result);
 		/* Alone it would be complete, unless a failure is told. */
-		if (!result.error && !scarce)
+		if (!result.error)
 			ck_assert_uint_eq(result.dropped, sizeof text - HEAD - END);
 		result.complete = !result.error;
 		check_file("t/1.stderr", text, 300, &result);

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The main process of a daemon and its HTTP process, the test being that one: each allocation in turn fails, once and
- * from then on. When there is memory again, a process is there that has been told what it must know first, and then
- * snapshots: when it asks, and now and then. One that does not read is replaced, but not while we come late ourselves.
+ * The main process of a daemon and its HTTP process, which this test plays. The HTTP process gets its settings first,
+ * and then snapshots: when it asks, and periodically. It is replaced if it does not read, unless the daemon is late.
  */
 #include "config.h"
 
 #include <check.h>
-#include <event2/buffer.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -15,34 +13,16 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "alloc_fail.h"
-#include "daemon/connectivity.h"
 #include "daemon/http_process.h"
 #include "daemon/snapshot.h"
 #include "io/channel.h"
 #include "io/clock.h"
 #include "io/loop.h"
 #include "io/spawn.h"
-#include "zk/link.h"
 
 #define DEADLINE_MS 60000
-#define SHORTAGE 50 /* turns of the loop without memory */
 #define HASTE 20000
 #define FIRST "to be known first"
-
-/* As in test_web.c. A timer that could not be set ends the process: that is not tried here. */
-#define MAY_FAIL(type, name, failure, parameters, arguments) \
-	type __real_##name parameters; \
-	type __wrap_##name parameters; \
-	type __wrap_##name parameters \
-	{ \
-		return nth_fails() ? (failure) : __real_##name arguments; \
-	}
-MAY_FAIL(struct evbuffer *, evbuffer_new, NULL, (void), ())
-MAY_FAIL(int, evbuffer_expand, -1, (struct evbuffer * buffer, size_t len), (buffer, len))
-MAY_FAIL(struct event *, event_new, NULL,
-    (struct event_base * b, evutil_socket_t fd, short what, event_callback_fn call, void *context),
-    (b, fd, what, call, context))
 
 static int haste = HASTE; /* times as fast do the timers go */
 
@@ -68,9 +48,6 @@ pid_t __wrap_spawn(const struct spawn *wanted, struct spawn_error **error);
 pid_t
 __wrap_spawn(const struct spawn *wanted, struct spawn_error **error)
 {
-	if (nth_fails())
-		return -1;
-	nth.armed = false; /* libcheck allocates */
 	ck_assert_int_eq(peer, -1);
 	ck_assert_str_eq(wanted->argv[1], HELPER_HTTP);
 	for (const char *const *item = wanted->environ; *item; item++)
@@ -78,7 +55,6 @@ __wrap_spawn(const struct spawn *wanted, struct spawn_error **error)
 	*error = &no_error;
 	peer = dup(wanted->pass[0]);
 	starts++;
-	nth.armed = true;
 	return 1 << 30;
 }
 
@@ -93,9 +69,7 @@ int __wrap_kill(pid_t pid, int number);
 int
 __wrap_kill(pid_t pid, int number)
 {
-	nth.armed = false;
 	ck_assert(pid == 1 << 30 && number == SIGKILL);
-	nth.armed = true;
 	ended = true;
 	return 0;
 }
@@ -158,25 +132,21 @@ started(void *context, struct channel *channel)
 
 /* Plays until the process has what it needs. */
 static void
-play(struct event_base *base, long n)
+play(struct event_base *base)
 {
 	int64_t deadline = clock_boot_ms() + DEADLINE_MS;
-	char frame[1 << 16], byte;
+	char frame[1 << 16];
 	int frames = 0;
 
-	for (int turn = 0; frames < 3; turn++) {
+	while (frames < 3) {
 		struct snapshot snapshot;
 		size_t len;
 
-		if (turn == SHORTAGE)
-			nth.at = 0;
-		ck_assert_msg(clock_boot_ms() < deadline, "allocation %ld: %d frames, %d starts", n, frames, starts);
-		nth.armed = true;
+		ck_assert_msg(clock_boot_ms() < deadline, "%d frames, %d starts", frames, starts);
 		event_base_loop(base, EVLOOP_ONCE);
-		nth.armed = false;
 		while (peer >= 0 && (len = read_frame(frame, sizeof frame)) > 0) {
 			if (frames++ == 0)
-				ck_assert_msg(!strcmp(frame, FIRST), "allocation %ld: begins with something else", n);
+				ck_assert_str_eq(frame, FIRST);
 			else
 				ck_assert(snapshot_decode(&snapshot, frame, len) &&
 				    !strcmp(snapshot.checks, "[+]test ok\n"));
@@ -185,47 +155,23 @@ play(struct event_base *base, long n)
 				say(HTTP_PROCESS_READ);
 			}
 		}
-		/* It ends when it is killed, or has lost its daemon. */
-		if (peer >= 0 && (ended || recv(peer, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0)) {
-			close(peer);
-			peer = -1;
-			ended = false;
-			frames = 0;
-			nth.armed = true;
-			http_process_ended(feed, 0);
-			nth.armed = false;
-		}
 	}
 }
 
-START_TEST(each_allocation)
+START_TEST(settings_then_snapshots)
 {
 	static const struct http_process_conf conf = {
 		.owner = "test", .arguments = arguments, .collect = collect, .started = started
 	};
-	bool failed;
-	long n = 0;
+	struct event_base *base = loop_new();
 
-	do {
-		struct event_base *base = loop_new();
-
-		starts = 0;
-		nth_reset(n, _i);
-		nth.armed = true;
-		feed = http_process_new(base, &conf);
-		nth.armed = false;
-		ck_assert(feed || nth.failed);
-		if (feed)
-			play(base, n);
-		failed = nth.failed > 0;
-		ck_assert_msg(failed || starts <= 1, "%d starts without a reason", starts);
-		http_process_free(feed);
-		loop_free(base);
-		if (peer >= 0)
-			close(peer);
-		peer = -1;
-	} while (n++ == 0 || failed);
-	ck_assert_int_gt(n, 10);
+	feed = http_process_new(base, &conf);
+	play(base);
+	ck_assert_int_eq(starts, 1);
+	http_process_free(feed);
+	loop_free(base);
+	close(peer);
+	peer = -1;
 }
 END_TEST
 
@@ -268,7 +214,6 @@ START_TEST(questions)
 	};
 	struct event_base *base = loop_new();
 
-	nth_reset(0, false);
 	haste = 1; /* the timer does not come */
 	feed = http_process_new(base, &conf);
 	ck_assert_int_eq(frames_within(base, 1, DEADLINE_MS), 1);
@@ -308,7 +253,6 @@ turns_until_replaced(int64_t late_ms, int most)
 	struct event_base *base = loop_new();
 	int turns = 0;
 
-	nth_reset(0, false);
 	ended = false;
 	haste = HASTE;
 	jumped_ms = 0;
@@ -334,36 +278,6 @@ START_TEST(hangs)
 }
 END_TEST
 
-/* ---- what is said of ZooKeeper ---- */
-
-void __wrap_link_on_state(struct link *link, void (*on_state)(void *context, enum zk_state state, const char *detail),
-    void *context);
-void
-__wrap_link_on_state(struct link *link, void (*on_state)(void *context, enum zk_state state, const char *detail),
-    void *context)
-{
-	(void)link;
-	(void)on_state;
-	(void)context;
-}
-
-START_TEST(reach)
-{
-	struct event_base *base = loop_new();
-	struct connectivity *made = NULL;
-
-	for (long n = 1; !made; n++) {
-		nth_reset(n, false);
-		nth.armed = true;
-		made = connectivity_new(base, NULL, "127.0.0.1:1");
-		nth.armed = false;
-		ck_assert(!made == (nth.failed > 0));
-	}
-	connectivity_free(made);
-	loop_free(base);
-}
-END_TEST
-
 int
 main(void)
 {
@@ -374,10 +288,9 @@ main(void)
 	signal(SIGPIPE, SIG_IGN);
 	setenv("ZKQ_AUTH", "digest:a:b", 1);
 	tcase_set_timeout(tcase, 60);
-	tcase_add_loop_test(tcase, each_allocation, 0, 2);
+	tcase_add_test(tcase, settings_then_snapshots);
 	tcase_add_test(tcase, questions);
 	tcase_add_test(tcase, hangs);
-	tcase_add_test(tcase, reach);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records as JSON: what is written is read back; what strangers write breaks nothing. */
 #include <check.h>
+#include <errno.h>
+#include <jansson.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -1482,6 +1485,31 @@ START_TEST(changed_bytes)
 }
 END_TEST
 
+static int allocations_left;
+
+/* Fails after allocations_left calls. */
+static void *
+scarce_malloc(size_t size)
+{
+	if (allocations_left-- > 0)
+		return malloc(size);
+	errno = ENOMEM;
+	return NULL;
+}
+
+/* A valid task must not be reported as invalid, because it would become a dead letter. */
+START_TEST(parser_without_memory_aborts)
+{
+	static const char text[] = "{\"argv\":[\"a command that is longer than the first buffer\"],\"priority\":3}";
+	struct record record;
+	const char *why;
+
+	allocations_left = _i;
+	json_set_alloc_funcs(scarce_malloc, free);
+	record_decode(&arena, REC_TASK, text, strlen(text), &record, &why);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -1490,6 +1518,7 @@ main(void)
 
 	tcase_add_checked_fixture(cases, setup, teardown);
 	tcase_set_timeout(cases, 60);
+	tcase_add_loop_test_raise_signal(cases, parser_without_memory_aborts, SIGABRT, 0, 10);
 	tcase_add_test(cases, results);
 	tcase_add_test(cases, results_of_every_state);
 	tcase_add_test(cases, ends_of_output);

@@ -102,10 +102,6 @@ START_TEST(descriptor)
 	mailbox_wake(box);
 	mailbox_wake(box);
 	ck_assert(readable(box, 0) && !mailbox_take(box) && !readable(box, 0));
-	ck_assert(!mailbox_lost(box));
-	mailbox_lose(box);
-	ck_assert(readable(box, 0) && mailbox_lost(box) && !mailbox_lost(box));
-	mailbox_take(box);
 	mailbox_post(box, &notes[1].message);
 	ck_assert_ptr_eq(mailbox_free(box), &notes[1].message);
 	ck_assert_ptr_null(mailbox_free(NULL));

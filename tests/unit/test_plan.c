@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The vocabulary of the core: arenas, nodes, plans, reports, the generator. */
 #include <check.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,15 +35,11 @@ START_TEST(arena_keeps_what_it_gave_until_reset)
 }
 END_TEST
 
-START_TEST(arena_says_when_it_cannot)
+START_TEST(arena_aborts_on_an_impossible_size)
 {
 	struct arena arena = { 0 };
 
-	ck_assert_ptr_null(arena_alloc(&arena, SIZE_MAX));
-	ck_assert(arena.failed);
-	arena_reset(&arena);
-	ck_assert(!arena.failed);
-	arena_free(&arena);
+	arena_alloc(&arena, SIZE_MAX);
 }
 END_TEST
 
@@ -207,7 +204,7 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_test(cases, arena_keeps_what_it_gave_until_reset);
-	tcase_add_test(cases, arena_says_when_it_cannot);
+	tcase_add_test_raise_signal(cases, arena_aborts_on_an_impossible_size, SIGABRT);
 	tcase_add_test(cases, tasks_start_by_priority_then_age);
 	tcase_add_test(cases, batch_tokens_are_told_apart);
 	tcase_add_test(cases, inbox_names_have_a_shard);

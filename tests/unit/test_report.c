@@ -48,7 +48,7 @@ START_TEST(ranges_say_what_a_table_says)
 
 		if (to > NUMBERS)
 			to = NUMBERS;
-		ck_assert(resolved_add(&resolved, from, to));
+		resolved_add(&resolved, from, to);
 		for (uint64_t n = from; n <= to; n++)
 			table[n] = true;
 		ck_assert(same(&resolved, table, 1 + rng_below(&rng, NUMBERS)));
@@ -70,12 +70,12 @@ START_TEST(returned_numbers_are_the_last_ones_and_a_total)
 	struct rec_report report = { 0 };
 
 	for (uint64_t n = 1; n <= RETURNED_LAST_MAX + 10; n++)
-		ck_assert(resolved_return(&resolved, n * 2, n * 2));
-	ck_assert(resolved_count(&resolved, "default", true));
-	ck_assert(resolved_count(&resolved, "render", false));
-	ck_assert(resolved_count(&resolved, "default", true));
-	ck_assert(resolved_copy(&copy, &resolved));
-	ck_assert(resolved_save(&copy, &arena, &report));
+		resolved_return(&resolved, n * 2, n * 2);
+	resolved_count(&resolved, "default", true);
+	resolved_count(&resolved, "render", false);
+	resolved_count(&resolved, "default", true);
+	resolved_copy(&copy, &resolved);
+	resolved_save(&copy, &arena, &report);
 	resolved_free(&copy);
 	ck_assert_uint_eq(report.returned_total, RETURNED_LAST_MAX + 10);
 	ck_assert_int_eq(report.returned_count, RETURNED_LAST_MAX);
@@ -84,7 +84,7 @@ START_TEST(returned_numbers_are_the_last_ones_and_a_total)
 	ck_assert(!report_resolves(&report, 3));
 	ck_assert(!report_returned(&report, 20));
 	ck_assert(report_returned(&report, 22));
-	ck_assert(resolved_load(&read, &report));
+	resolved_load(&read, &report);
 	ck_assert_int_eq(read.count, resolved.count);
 	ck_assert_uint_eq(read.returned_total, resolved.returned_total);
 	ck_assert_int_eq(read.tally_count, 2);
@@ -101,11 +101,11 @@ START_TEST(many_returned_at_once)
 {
 	struct resolved resolved = { 0 };
 
-	ck_assert(resolved_return(&resolved, 1, 200));
-	ck_assert(resolved_return(&resolved, 201, 300));
+	resolved_return(&resolved, 1, 200);
+	resolved_return(&resolved, 201, 300);
 	ck_assert_int_eq(resolved.returned_count, RETURNED_LAST_MAX);
 	ck_assert_uint_eq(resolved.returned_last[0], 300 - RETURNED_LAST_MAX + 1);
-	ck_assert(resolved_return(&resolved, 1000, 1999));
+	resolved_return(&resolved, 1000, 1999);
 	ck_assert_uint_eq(resolved.returned_total, 1300);
 	ck_assert_uint_eq(resolved.returned_last[0], 2000 - RETURNED_LAST_MAX);
 	ck_assert_uint_eq(resolved.returned_last[RETURNED_LAST_MAX - 1], 1999);

@@ -148,7 +148,7 @@ START_TEST(the_first_and_the_last_attempts_are_kept)
 	ck_assert(retry.attempts[0].exit_code == 2 && retry.attempts[0].has_exit);
 	ck_assert_str_eq(retry.error, "exit 2");
 	ck_assert(!strcmp(retry.by, "w1") && retry.at_wall_ms == 5);
-	ck_assert(retry_copy(&arena, &retry, &copy));
+	retry_copy(&arena, &retry, &copy);
 	ck_assert(copy.attempt_count == retry.attempt_count && copy.attempts != retry.attempts &&
 	    copy.error != retry.error);
 	ck_assert_str_eq(copy.attempts[15].worker, "w1");

@@ -254,12 +254,11 @@ look(void *context, const struct round_line *line, int priority, struct round_ta
 	return true;
 }
 
-static bool
+static void
 hand_over(void *context, struct round_line *line, int priority, struct place_worker *worker)
 {
 	round_waits(context, line->class, priority, -1);
 	round_took(line->class, priority, worker);
-	return true;
 }
 
 /*

@@ -10,7 +10,6 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <poll.h>
-#include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +21,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "alloc_fail.h"
 #include "base/exit_codes.h"
 #include "core/limits.h"
 #include "daemon/helper.h"
@@ -59,8 +57,6 @@ static bool without_cgroup;
 static const struct served *served; /* NULL = tasks run as we do */
 static struct users *users;
 static char own_inc[INC_MAX + 1] = "xxxxxxxx";
-static jmp_buf hung_up;
-static bool may_hang_up; /* the runner: then it goes on at hung_up */
 
 /* ---- the runner's process ---- */
 
@@ -71,12 +67,11 @@ on_connection(void *context, int listener)
 		_exit(EXIT_SYSTEM);
 }
 
-/* One more when memory has run out. */
 static void
 finished(void *context, int code)
 {
 	(void)context;
-	_exit(code + (nth.failed > 0));
+	_exit(code);
 }
 
 static void
@@ -98,15 +93,6 @@ users_over(void *context, pid_t pid, int status)
 	(void)context;
 	(void)pid;
 	users_ended(users, status);
-}
-
-/* As in the daemons; without a handler, loop_no_memory() aborts. */
-static void
-on_loop_trouble(bool fatal, const char *text)
-{
-	(void)text;
-	if (fatal)
-		_exit(EXIT_SYSTEM);
 }
 
 static void __attribute__((noreturn)) be_runner(int listener)
@@ -136,9 +122,7 @@ static void __attribute__((noreturn)) be_runner(int listener)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (!runner)
 		_exit(99);
-	loop_on_trouble(on_loop_trouble);
 	loop_readable(base, listener, on_connection, runner);
-	nth.armed = nth.at > 0;
 	loop_run(base);
 	_exit(98);
 }
@@ -148,8 +132,6 @@ static void __attribute__((noreturn)) be_runner(int listener)
 static void
 is_there(bool there)
 {
-	if (!there && may_hang_up)
-		longjmp(hung_up, 1);
 	ck_assert_msg(there, "the runner has hung up");
 }
 
@@ -1619,108 +1601,6 @@ START_TEST(runner_dies)
 }
 END_TEST
 
-/* ---- memory ---- */
-
-static struct outcome
-end_of(const struct message *message)
-{
-	struct message answer;
-
-	send_message(message);
-	do
-		answer = next_message();
-	while (answer.kind != MSG_ENDED);
-	ck_assert_uint_eq(answer.ended.n, message->start.claim.n);
-	return answer.ended.outcome;
-}
-
-/* The machine could not start it: there was no memory for the task, or for the watchdog. */
-static bool
-was_refused(const struct outcome *outcome)
-{
-	return outcome->state == STATE_LOST && !outcome->started_wall_ms &&
-	    (outcome->reason_code == END_SPAWN_FAILED || outcome->reason_code == END_UNAVAILABLE);
-}
-
-/* A task with all that there is, then another coordinator, and another task. */
-static void
-live(void)
-{
-	struct message forget = { .kind = MSG_FORGET };
-	struct message message = task("echo out; echo err >&2; echo half > $ZKQ_MESSAGE_FILE; exit 3");
-
-	renew_lease(DEADLINE_MS);
-	message.start.exclusive = true;
-	message.start.spec.time_limit_ms = 50000;
-	message.start.spec.warn_signal = SIGUSR1;
-	message.start.spec.warn_before_ms = 1000;
-	message.start.spec.input = "in\n";
-	message.start.spec.input_len = 3;
-	struct outcome outcome = end_of(&message);
-	if (!was_refused(&outcome)) {
-		ck_assert_int_eq(outcome.state, STATE_FAILED);
-		ck_assert_int_eq(outcome.exit_code, 3);
-		ck_assert(outcome.stdout_bytes == 4 && outcome.stderr_bytes == 4 && outcome.log_complete);
-	}
-	ck_assert_int_eq(attach().hello.count, 1);
-	forget.number = message.start.claim.n;
-	send_message(&forget);
-	message = task("exit 0");
-	outcome = end_of(&message);
-	ck_assert(outcome.state == STATE_DONE || was_refused(&outcome));
-}
-
-/* How the runner has ended: 7, 8 when memory had run out, or EXIT_SYSTEM. */
-static int
-end_runner(void)
-{
-	struct message message = { .kind = MSG_EXIT };
-	int status;
-
-	if (setjmp(hung_up) == 0) {
-		message.number = 7;
-		send_message(&message);
-	}
-	ck_assert_int_eq(waitpid(runner_pid, &status, 0), runner_pid);
-	ck_assert(WIFEXITED(status));
-	return WEXITSTATUS(status);
-}
-
-/*
- * An allocation in the runner's loop fails: what a task came to is told all the same, or the runner ends and says why.
- * Fails every fifth allocation, or every allocation with ZKQ_TEST_ALL=1.
- */
-START_TEST(memory)
-{
-	static int stride, code;
-	static long at;
-	char command[sizeof dir + 16];
-
-#ifdef COVERAGE_BUILD
-	print_skipped("memory", "libgcov uses the wrapped malloc() and does not survive its failure");
-	return;
-#endif
-	signal(SIGPIPE, SIG_IGN);
-	without_cgroup = may_hang_up = true;
-	stride = test_all() ? 1 : 5;
-	at = 1 + _i % stride;
-	do {
-		memcpy(strrchr(dir, '-') + 1, "XXXXXX", 6);
-		nth_reset(at, _i);
-		if (setjmp(hung_up) == 0) {
-			setup();
-			live();
-		}
-		code = end_runner();
-		ck_assert_msg(code == 7 || code == 8 || code == EXIT_SYSTEM, "allocation %ld: exit %d", at, code);
-		snprintf(command, sizeof command, "rm -rf %s", dir);
-		ck_assert_int_eq(system(command), 0);
-		at += stride;
-	} while (code != 7);
-	ck_assert_int_gt(at, 20);
-}
-END_TEST
-
 START_TEST(full_disk)
 {
 	struct message message = task("head -c 3000000 /dev/zero; echo end >&2; exit 4");
@@ -1805,7 +1685,6 @@ main(int argc, char **argv)
 	TCase *others = add_case(suite, "users", setup_with_users), *disk = add_case(suite, "disk", setup_full_disk);
 	TCase *faults = add_case(suite, "faults", setup), *pausing = add_case(suite, "pausing", setup);
 	TCase *bare_faults = add_case(suite, "faults without cgroup", setup_without_cgroup);
-	TCase *scarce = add_case(suite, "memory", NULL);
 	int daemon_count = sizeof daemons / sizeof *daemons;
 	bool passed;
 
@@ -1858,7 +1737,6 @@ main(int argc, char **argv)
 		tcase_add_test(others, coordinator_lies);
 	else
 		print_skipped("coordinator_lies", "needs root with CAP_SETUID and CAP_SETGID");
-	tcase_add_loop_test(scarce, memory, 0, 2);
 	tcase_add_test(disk, full_disk);
 	if (getenv("CK_RUN_CASE")) {
 		srunner_run_all(runner, CK_ENV);

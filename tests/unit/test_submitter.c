@@ -35,7 +35,6 @@ step(struct core_event *event)
 	event->now_ms = now;
 	event->wall_ms = 1700000000000;
 	submitter_step(s, event, &plan);
-	ck_assert(!plan.failed);
 }
 
 static void

@@ -101,7 +101,7 @@ answer(const struct zk_request *request, const struct raw_reply *raw)
 	struct wire_pending pending;
 	struct zk_reply reply;
 
-	ck_assert(wire_pending_init(&pending, request, 1000));
+	wire_pending_init(&pending, request, 1000);
 	wire_reply(&arena, ROOT, &pending, raw, 1012, &reply);
 	wire_pending_free(&pending);
 	ck_assert(reply.tag == request->tag && reply.arg == request->arg && reply.kind == request->kind);
@@ -236,23 +236,13 @@ START_TEST(refusals_are_named)
 		enum rc rc;
 		enum multi_outcome outcome;
 	} whole[] = { { RC_OK, MULTI_APPLIED }, { RC_NOTSENT, MULTI_NOT_APPLIED }, { RC_INVALID, MULTI_NOT_APPLIED },
-		{ RC_UNKNOWN, MULTI_UNKNOWN }, { RC_NOMEM, MULTI_UNKNOWN } };
+		{ RC_UNKNOWN, MULTI_UNKNOWN } };
 	for (size_t i = 0; i < sizeof whole / sizeof *whole; i++) {
 		raw = (struct raw_reply){ .rc = whole[i].rc, .failed_op = -1 };
 		reply = answer(multi, &raw);
 		ck_assert_int_eq(multi_outcome(&reply), whole[i].outcome);
 		ck_assert(reply.refused.node == NODE_STRANGER && reply.refused.item == -1);
 	}
-}
-END_TEST
-
-START_TEST(no_memory)
-{
-	struct zk_request request = { .kind = REQ_EXISTS, .node = node_plain(NODE_ROOT) };
-	struct raw_reply raw = { .rc = RC_OK, .failed_op = -1 };
-
-	arena.failed = true;
-	ck_assert_int_eq(answer(&request, &raw).rc, RC_NOMEM);
 }
 END_TEST
 
@@ -270,7 +260,6 @@ main(void)
 	tcase_add_test(cases, replies_to_list);
 	tcase_add_test(cases, replies_to_multi);
 	tcase_add_test(cases, refusals_are_named);
-	tcase_add_test(cases, no_memory);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

@@ -1,22 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A worker's coordinator, answered by hand: what it asks for, in which order, and what it makes of each answer. */
 #include <check.h>
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "alloc_fail.h"
 #include "core/limits.h"
 #include "core/model/lease.h"
 #include "core/worker.h"
 
 #define LOST_AFTER 30000
 #define SESSION 77
-
-/* ---- memory that runs out ---- */
-
-static jmp_buf ran_out;
 
 /* ---- the stand-in for driver, runner and ensemble ---- */
 
@@ -41,12 +35,7 @@ step(struct core_event *event)
 	plan_reset(plan);
 	event->now_ms = now;
 	event->wall_ms = 1000000 + now;
-	nth.armed = true;
 	worker_step(worker, event, plan);
-	nth.armed = false;
-	if (plan->failed && nth.at)
-		longjmp(ran_out, 1);
-	ck_assert(!plan->failed);
 	for (int i = 0; i < plan->count; i++)
 		if (plan->effects[i].kind == FX_REQUEST)
 			pending[pending_count++] = (struct pending){ plan->effects[i].request, now };
@@ -264,7 +253,7 @@ answer_class(enum class_mode mode)
 
 static bool health_command;
 
-static bool
+static void
 make_worker(void)
 {
 	static const char *const queues[] = { "default" };
@@ -287,16 +276,13 @@ make_worker(void)
 
 	now = 1000;
 	plan_count = pending_count = 0;
-	nth.armed = true;
 	worker = worker_new(&conf);
-	nth.armed = false;
-	return worker != NULL;
 }
 
 static void
 set_up(void)
 {
-	ck_assert(make_worker());
+	make_worker();
 	simple(EV_TICK);
 }
 
@@ -2647,33 +2633,11 @@ long_story(void)
 	simple(EV_STOP);
 }
 
-/* False when memory ran out on the way. */
-static bool
-story_with_failure(long at)
+START_TEST(long_run)
 {
-	nth_reset(at, false);
-	if (setjmp(ran_out) != 0 || !make_worker())
-		return false;
-	long_story();
-	return true;
-}
-
-START_TEST(memory_runs_out)
-{
-	long at = 0;
-	bool through = false;
-
 	tear_down();
-	while (!through) {
-		through = story_with_failure(++at);
-		nth.at = 0;
-		/* Every failure is told, and whatever is there can be freed. */
-		ck_assert(!through || nth.count < at);
-		tear_down();
-		ck_assert_int_lt(at, 5000);
-	}
-	ck_assert_int_gt(at, 40);
-	set_up();
+	make_worker();
+	long_story();
 }
 END_TEST
 
@@ -2749,7 +2713,7 @@ main(void)
 	tcase_add_test(tests, name_is_taken);
 	tcase_add_test(tests, second_stop_grants_the_kill_grace);
 	tcase_add_test(tests, stops_without_zookeeper);
-	tcase_add_test(tests, memory_runs_out);
+	tcase_add_test(tests, long_run);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

@@ -118,13 +118,12 @@ session_keys(struct session *which, const char *root, const struct keys *keys)
 
 static int presented;
 
-bool
+void
 session_present(struct session *which, const char *more)
 {
 	(void)which;
 	ck_assert_str_eq(more, "digest:b:2\n");
 	presented++;
-	return true;
 }
 
 int
@@ -522,21 +521,6 @@ START_TEST(half_sent)
 	expect("");
 	wait_for(sent, &answered);
 	expect("n");
-	next_sent = SENT_NOMEM;
-	send_get();
-	expect("");
-	wait_for(sent, &answered);
-	expect("n");
-	end("");
-}
-END_TEST
-
-START_TEST(lost_message)
-{
-	begin();
-	send_get();
-	mailbox_lose(session->box);
-	expect("uE");
 	end("");
 }
 END_TEST
@@ -857,7 +841,6 @@ main(void)
 	tcase_add_test(cases, a_request_that_is_never_answered);
 	tcase_add_test(cases, a_connection_that_is_never_announced);
 	tcase_add_test(cases, half_sent);
-	tcase_add_test(cases, lost_message);
 	tcase_add_test(cases, the_window);
 	tcase_add_test(cases, a_bounded_turn);
 	tcase_add_test(cases, creates_wait_for_the_keys);

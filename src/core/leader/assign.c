@@ -13,7 +13,6 @@
 #include <string.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
@@ -181,20 +180,17 @@ send_assignments(struct dispatcher *d, struct worker *worker)
 	struct txn *txn = txn_new(d, "assign", on_assign_reply, worker);
 
 	txn_check(txn, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
-	for (int i = 0; txn && i < worker->picked_count; i++) {
+	for (int i = 0; i < worker->picked_count; i++) {
 		struct claim *claim = worker->picked[i];
 
-		if (!txn_item(d, txn, claim))
-			break;
+		txn_item(txn, claim);
 		txn_check(txn, task_node(claim->task), ANY_VERSION);
 		claim->fence = (struct fence){ .leader = d->number, .counter = ++d->fence_counter };
 	}
-	if (txn) {
-		txn_no_item(txn);
-		add_claims(txn);
-		worker->assign = txn;
-		worker->refs++;
-	}
+	txn_no_item(txn);
+	add_claims(txn);
+	worker->assign = txn;
+	worker->refs++;
 	worker->picked_count = 0;
 }
 
@@ -253,8 +249,6 @@ make_ranges_consecutive(struct dispatcher *d)
 		return;
 	struct claim **claims = arena_alloc(&d->plan->arena, (size_t)count * sizeof *claims);
 	struct task **tasks = arena_alloc(&d->plan->arena, (size_t)count * sizeof *tasks);
-	if (!claims || !tasks)
-		return;
 	count = 0;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		for (int i = 0; i < worker->picked_count; i++)

@@ -84,7 +84,7 @@ handle_root_reply(struct dispatcher *d, const struct zk_reply *reply)
 bool
 bootstrap_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
-	bool lost = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_NOMEM;
+	bool lost = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
 
 	if (d->standing != STAND_BOOT || (lost && !d->tree->connected))
 		return false; /* begun again when the connection is back */

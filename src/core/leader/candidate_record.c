@@ -137,7 +137,7 @@ add_known(struct dispatcher *d, struct rec_candidate *record)
 	struct arena *arena = &d->plan->arena;
 	struct rec_known *list = arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
 
-	for (struct worker *worker = d->tree->workers; list && worker && record->known_count < EXCLUDED_MAX;
+	for (struct worker *worker = d->tree->workers; worker && record->known_count < EXCLUDED_MAX;
 	     worker = worker->hh.next) {
 		const char *why = exclusion_reason(d, worker);
 
@@ -145,9 +145,8 @@ add_known(struct dispatcher *d, struct rec_candidate *record)
 			list[record->known_count++] = (struct rec_known){ arena_string(arena, worker->key),
 				worker->doubted ? KNOWN_DOUBTED : KNOWN_EXCLUDED, why };
 	}
-	if (list)
-		record->known_count += list_unreadable(d, list + record->known_count);
-	for (int i = 0; list && i < d->reserved_count; i++) {
+	record->known_count += list_unreadable(d, list + record->known_count);
+	for (int i = 0; i < d->reserved_count; i++) {
 		const struct told_reserved *told = &d->reserved[i];
 
 		list[record->known_count++] = (struct rec_known){ arena_string(arena, told->worker),
@@ -164,8 +163,6 @@ candidate_record_reserved(struct dispatcher *d)
 	struct told_reserved now[RESERVED_MAX];
 	int count = 0;
 
-	if (round->failed)
-		return; /* what it has reserved may be of an earlier round */
 	memset(now, 0, sizeof now);
 	for (int i = 0; i < round->reserved_count; i++) {
 		const struct round_reserved *reserved = &round->reserved[i];
@@ -208,8 +205,6 @@ candidate_record_run(struct dispatcher *d)
 		return;
 	}
 	struct txn *txn = txn_new(d, "announce", on_written, NULL);
-	if (!txn)
-		return;
 	if (!d->record_short) {
 		record.candidate.leads = d->tree->ready;
 		add_known(d, &record.candidate);

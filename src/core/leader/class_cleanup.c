@@ -14,11 +14,11 @@
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
+#include "core/util/alloc.h"
 
 #define CLOSE_MAX 100  /* in one round: its transaction stays small */
 #define AGAIN_MS 60000 /* too many are there, and all are used */
@@ -105,8 +105,6 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static struct txn *
 begin_step_txn(struct class_cleanup *unused, struct txn *txn, enum class_cleanup_phase phase)
 {
-	if (!txn)
-		return NULL;
 	unused->phase = phase;
 	txn_set(txn, node_of_queue(NODE_CLASSES, unused->queue->name), ANY_VERSION, NULL);
 	return txn;
@@ -117,7 +115,7 @@ delete_classes(struct dispatcher *d, struct class_cleanup *unused)
 {
 	struct txn *txn = begin_step_txn(unused, txn_new(d, "delete-classes", on_deleted, unused), UNUSED_DELETING);
 
-	for (uint32_t i = 0; txn && i < unused->count; i++) {
+	for (uint32_t i = 0; i < unused->count; i++) {
 		const struct candidate *one = &unused->candidates[i];
 		const struct class *class = find_candidate(unused, one->hash);
 		struct node node = node_of_hash(NODE_CLASS, unused->queue->name, one->hash);
@@ -184,7 +182,7 @@ close_classes(struct dispatcher *d, struct class_cleanup *unused)
 {
 	struct txn *txn = begin_step_txn(unused, txn_new(d, "close-classes", on_closed, unused), UNUSED_CLOSING);
 
-	for (uint32_t i = 0; txn && i < unused->count; i++) {
+	for (uint32_t i = 0; i < unused->count; i++) {
 		const struct candidate *one = &unused->candidates[i];
 		struct record record = { .kind = REC_CLASS, .class = { .hash = one->hash, .text = one->text } };
 
@@ -208,7 +206,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		one->closed = reply->stat.version > 0;
 		/* What another leader has not closed is none of its candidates. */
 		if (one->closed == unused->half && (unused->half || !young))
-			one->text = alloc_string(d->tree, reply->record.class.text);
+			one->text = xstrdup(reply->record.class.text);
 		unused->found |= one->text != NULL;
 	}
 	if (--unused->left)
@@ -274,16 +272,12 @@ on_classes_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		most = most - CLASSES_KEPT / 2 < CLOSE_MAX ? most - CLASSES_KEPT / 2 : CLOSE_MAX;
 	}
 	uint64_t *hashes = arena_alloc(&d->plan->arena, (most + 1) * sizeof *hashes);
-	unused->count = hashes ? pick_candidates(unused, reply, most, hashes) : 0;
+	unused->count = pick_candidates(unused, reply, most, hashes);
 	if (!unused->count && !unused->half) {
 		read_want_at(d->tree, read, d->now_ms + AGAIN_MS);
 		return;
 	}
-	unused->candidates = alloc_new(d->tree, (unused->count + 1) * sizeof *unused->candidates);
-	if (!unused->candidates) {
-		unused->count = 0;
-		return;
-	}
+	unused->candidates = xcalloc((unused->count + 1), sizeof *unused->candidates);
 	unused->phase = UNUSED_READING;
 	unused->found = false;
 	unused->left = unused->count;
@@ -323,9 +317,7 @@ class_cleanup_start(struct dispatcher *d, struct queue *queue)
 {
 	if (queue->unused)
 		return;
-	struct class_cleanup *unused = alloc_new(d->tree, sizeof *unused);
-	if (!unused)
-		return;
+	struct class_cleanup *unused = xcalloc(1, sizeof *unused);
 	unused->queue = queue;
 	unused->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_CLASSES, queue->name), REC_NONE, true,
 	    on_classes_listed, unused);

@@ -30,8 +30,7 @@ create_class(struct dispatcher *d, struct class *class, const char *text)
 	struct record record = { .kind = REC_CLASS };
 	struct txn *txn = txn_new(d, "create-class", on_class_created, class->queue);
 
-	if (!txn || !txn_item(d, txn, (void *)(uintptr_t) class->hash))
-		return;
+	txn_item(txn, (void *)(uintptr_t) class->hash);
 	record.class.hash = class->hash;
 	record.class.text = arena_string(&d->plan->arena, text);
 	txn_create(txn, node_of_hash(NODE_CLASS, class->queue->name, class->hash), &record);
@@ -44,8 +43,6 @@ create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const c
 {
 	struct class *class = class_of(d->tree, queue, hash);
 
-	if (!class)
-		return CREATE_LATER;
 	if (class->phase == CLASS_KNOWN)
 		return CREATE_NOW;
 	if (class->creating || class->read->busy || class->read->dirty)
@@ -78,7 +75,7 @@ create_task(struct txn *txn, const struct queue *queue, const char *token, const
 	strcpy(name.token, token);
 	txn_create_next(txn, node_task(queue->name, queue->tail_seg, &name), &record);
 	const struct condition *conditions;
-	const int count = txn ? start_rule_conditions(&txn->plan->arena, &task->when, submitted_ms, &conditions) : 0;
+	const int count = start_rule_conditions(&txn->plan->arena, &task->when, submitted_ms, &conditions);
 	for (int i = 0; i < count; i++)
 		txn_create(txn, node_condition(queue->name, queue->tail_seg, token, conditions[i]), NULL);
 }

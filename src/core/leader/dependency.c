@@ -82,7 +82,7 @@ choose_action(const struct condition_znode *znode, struct after_fail group)
 	}
 }
 
-/* Returns why the condition can never be met, in the arena of the plan, or NULL if memory runs out. */
+/* Returns why the condition can never be met, in the arena of the plan. */
 static const char *
 skip_reason(struct dispatcher *d, const struct condition_znode *znode)
 {
@@ -191,12 +191,12 @@ static bool
 delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions *conditions, struct after_fail group)
 {
 	if (!*txn || (*txn)->multi->op_count > TOGETHER_MAX) {
-		if (d->settling == OUT_MAX || !(*txn = txn_new(d, "settle", on_resolved, NULL)))
+		if (d->settling == OUT_MAX)
 			return false;
+		*txn = txn_new(d, "settle", on_resolved, NULL);
 		d->settling++;
 	}
-	if (!txn_item(d, *txn, conditions))
-		return false;
+	txn_item(*txn, conditions);
 	for (struct condition_znode *znode = conditions->znodes; znode; znode = znode->next) {
 		const enum action action = choose_action(znode, group);
 		const struct node relaxed = relaxed_node(conditions, znode);
@@ -246,8 +246,6 @@ resolve_task(struct dispatcher *d, struct txn **txn, struct conditions *conditio
 		return !find_action(conditions, group, ACTION_DELETE) ||
 		    delete_met_conditions(d, txn, conditions, group);
 	const char *why = skip_reason(d, hopeless);
-	if (!why)
-		return false; /* memory has run out */
 	task_end(d->tree, task, STATE_SKIPPED, why);
 	awaited_never(d->tree, task, why);
 	return true;

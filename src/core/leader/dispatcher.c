@@ -7,45 +7,27 @@
 #include "core/leader/election.h"
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
-
-static char *
-dispatcher_copy(const char *string)
-{
-	return strdup(string ? string : "");
-}
+#include "core/util/alloc.h"
 
 struct dispatcher *
 dispatcher_new(const struct dispatcher_conf *conf)
 {
-	struct dispatcher *d = calloc(1, sizeof *d);
+	struct dispatcher *d = xcalloc(1, sizeof *d);
 
-	if (!d)
-		return NULL;
-	d->tree = calloc(1, sizeof *d->tree);
-	if (!d->tree) {
-		free(d);
-		return NULL;
-	}
+	d->tree = xcalloc(1, sizeof *d->tree);
 	d->tree->leader = d;
 	d->tree->call_back = migrate_recall;
 	d->tree->reads_max = READS_IN_FLIGHT_MAX;
 	d->tree->leads = (struct leads){ .there = true, .max_rate = conf->max_rate };
-	d->name = dispatcher_copy(conf->name);
-	d->host = dispatcher_copy(conf->host);
-	d->boot = conf->boot ? dispatcher_copy(conf->boot) : NULL;
-	d->former = conf->former ? dispatcher_copy(conf->former) : NULL;
-	d->http = conf->http ? dispatcher_copy(conf->http) : NULL;
+	d->name = xstrdup(conf->name);
+	d->host = xstrdup(conf->host ? conf->host : "");
+	d->boot = xstrdup(conf->boot);
+	d->former = xstrdup(conf->former);
+	d->http = xstrdup(conf->http);
 	dispatcher_set_keys(d, conf->keys);
 	d->tree->record_due = false; /* its candidate says it */
-	d->no_tree = conf->no_tree ? dispatcher_copy(conf->no_tree) : NULL;
-	size_t by_size = sizeof "dispatcher " + strlen(conf->name);
-	d->by = malloc(by_size);
-	if (!d->name || !d->host || !d->by || (conf->boot && !d->boot) || (conf->former && !d->former) ||
-	    (conf->http && !d->http) || (conf->no_tree && !d->no_tree)) {
-		dispatcher_free(d);
-		return NULL;
-	}
-	snprintf(d->by, by_size, "dispatcher %s", d->name);
+	d->no_tree = xstrdup(conf->no_tree);
+	d->by = xasprintf("dispatcher %s", d->name);
 	d->booted = conf->former; /* that one had a tree */
 	d->waits_for_tree = conf->waits_for_tree || conf->former;
 	d->pid = conf->pid;
@@ -106,8 +88,7 @@ dispatcher_leave(struct dispatcher *d)
 {
 	struct effect *effect = plan_effect(d->plan, FX_EXIT);
 
-	if (effect)
-		effect->exit_code = d->exit_code;
+	effect->exit_code = d->exit_code;
 }
 
 void
@@ -160,6 +141,4 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 	election_tick(d);
 	if (d->standing == STAND_LEADING)
 		leader_run(d);
-	if (d->plan->arena.failed)
-		d->plan->failed = true;
 }

@@ -14,8 +14,8 @@
 #include <string.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/read.h"
+#include "core/util/alloc.h"
 
 #define REFUSED_MAX_MS 40000 /* who may not lead tries again, after a longer pause each time */
 
@@ -39,12 +39,11 @@ candidate_node(const char *name)
 	return node_of_text(NODE_CANDIDATE, "", 0, name);
 }
 
-static bool
-rename_to(struct dispatcher *d, char **where, const char *name)
+static void
+rename_to(char **where, const char *name)
 {
 	free(*where);
-	*where = name ? alloc_string(d->tree, name) : NULL;
-	return *where != NULL;
+	*where = xstrdup(name);
 }
 
 /*
@@ -128,11 +127,9 @@ static void
 own_candidate(struct dispatcher *d, const char *name)
 {
 	forget_former(d);
-	if (!rename_to(d, &d->mine, name))
-		return;
+	rename_to(&d->mine, name);
 	struct effect *effect = plan_effect(d->plan, FX_CANDIDATE);
-	if (effect)
-		effect->candidate = arena_string(&d->plan->arena, name);
+	effect->candidate = arena_string(&d->plan->arena, name);
 	read_own_candidate(d);
 }
 
@@ -202,14 +199,16 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 {
 	const char *own = reply->rc == RC_OK ? lowest_own(d, reply) : NULL;
 
-	if (reply->rc == RC_NONODE)
+	if (reply->rc == RC_NONODE) {
 		bootstrap_later(d);
-	else if (reply->rc != RC_OK)
+	} else if (reply->rc != RC_OK) {
 		register_later(d);
-	else if (!own)
+	} else if (!own) {
 		register_candidate(d);
-	else if (rename_to(d, &d->find_name, own))
+	} else {
+		rename_to(&d->find_name, own);
 		plan_exists(d->plan, make_tag(d), ASK_OWNER, candidate_node(own), false);
+	}
 }
 
 static void
@@ -301,8 +300,8 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 	else {
 		bool news = !d->before || strcmp(d->before, before) != 0;
 
-		if (!rename_to(d, &d->before, before) || !rename_to(d, &d->first, first))
-			return;
+		rename_to(&d->before, before);
+		rename_to(&d->first, first);
 		d->lower = lower;
 		set_phase(d, STAND_BEHIND);
 		d->look_ms = d->now_ms + RIGHTS_MS;
@@ -344,7 +343,7 @@ election_leave(struct dispatcher *d)
 void
 election_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
-	bool retry = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_NOMEM;
+	bool retry = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
 	bool of_another = reply->arg == ASK_BEFORE || reply->arg == ASK_LOWER ||
 	    reply_refused(reply, OP_DELETE, NODE_CANDIDATE, RC_NOAUTH);
 

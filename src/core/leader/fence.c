@@ -38,8 +38,7 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		read_want_at(d->tree, read, d->now_ms + CLASS_PAUSE_MS);
 		return;
 	}
-	if (!(txn = txn_new(d, "lead", kept_value, NULL)))
-		return;
+	txn = txn_new(d, "lead", kept_value, NULL);
 	record.root.fence++;
 	if (record.root.fence < d->stood_ms * 1000)
 		record.root.fence = d->stood_ms * 1000;
@@ -51,7 +50,6 @@ void
 fence_start(struct dispatcher *d)
 {
 	d->root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
-	if (d->root)
-		d->root->must = "read the root of the tree";
+	d->root->must = "read the root of the tree";
 	read_want(d->tree, d->root);
 }

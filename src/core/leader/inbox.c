@@ -19,13 +19,13 @@
 #include "core/leader/create_task.h"
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
 #include "core/tree/quarantine.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/size.h"
+#include "core/util/alloc.h"
 
 #define WINDOW_MAX 250 /* read and not moved yet */
 #define MOVE_BYTES_MAX (REQUEST_BYTES_MAX / 2)
@@ -115,19 +115,15 @@ shard_find(struct queue *queue, uint32_t number)
 }
 
 static struct shard *
-shard_add(struct dispatcher *d, struct queue *queue, uint32_t number)
+shard_add(struct queue *queue, uint32_t number)
 {
 	struct shard *shard = shard_find(queue, number);
-	struct tree *tree = d->tree;
 
-	if (shard || !(shard = alloc_new(tree, sizeof *shard)))
+	if (shard)
 		return shard;
+	shard = xcalloc(1, sizeof *shard);
 	shard->shard = number;
 	HASH_ADD(hh, queue->inbox->shards, shard, sizeof shard->shard, shard);
-	if (!shard->hh.tbl) {
-		free(shard);
-		return NULL;
-	}
 	return shard;
 }
 
@@ -206,7 +202,7 @@ inbox_again(struct dispatcher *d, struct queue *queue)
 
 /* Its text is that of the event at hand. */
 static void
-keep_ids(struct tree *tree, struct inbox_task *task, const struct start_rule *when)
+keep_ids(struct inbox_task *task, const struct start_rule *when)
 {
 	const char **ids[] = { &task->when.after, &task->when.after_any, &task->when.after_fail };
 	size_t size = 1;
@@ -214,11 +210,11 @@ keep_ids(struct tree *tree, struct inbox_task *task, const struct start_rule *wh
 	task->when = *when;
 	for (int i = 0; i < 3; i++)
 		size += *ids[i] ? strlen(*ids[i]) + 1 : 0;
-	char *to = task->ids = size > 1 ? alloc_new(tree, size) : NULL;
+	char *to = task->ids = size > 1 ? xmalloc(size) : NULL;
 	for (int i = 0; i < 3; i++)
 		if (*ids[i]) {
-			*ids[i] = to ? strcpy(to, *ids[i]) : NULL;
-			to = to ? to + strlen(to) + 1 : NULL;
+			*ids[i] = strcpy(to, *ids[i]);
+			to += strlen(to) + 1;
 		}
 }
 
@@ -257,18 +253,16 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		invalid = "larger than 64 KiB";
 	if (invalid && task->len > PAYLOAD_DEFAULT_MAX)
 		task->len = PAYLOAD_DEFAULT_MAX; /* its beginning is enough to see what it was */
-	task->text = alloc_new(d->tree, task->len + 1);
-	task->class_text = record->class_text ? alloc_string(d->tree, record->class_text) : NULL;
-	task->invalid = invalid ? alloc_string(d->tree, invalid) : NULL;
-	if (!task->text)
-		return;
+	task->text = xcalloc(1, task->len + 1);
+	task->class_text = xstrdup(record->class_text);
+	task->invalid = xstrdup(invalid);
 	memcpy(task->text, record->text, task->len);
 	task->priority = record->priority;
-	keep_ids(d->tree, task, &record->when);
+	keep_ids(task, &record->when);
 	task->ctime_ms = reply->stat.ctime_ms;
 	task->class_hash = record->class_hash;
 	task->key_hash = record->key_hash;
-	task->key = record->key ? alloc_string(d->tree, record->key) : NULL;
+	task->key = xstrdup(record->key);
 	task->idempotency_hash = record->idempotency_hash;
 	task->fingerprint = record->fingerprint;
 	task->phase = INBOX_READ;
@@ -294,7 +288,7 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	const char *conflict =
 	    key_conflict(&tree->plan->arena, task->queue->name, stored, task->key, task->fingerprint);
 	if (conflict)
-		task->invalid = alloc_string(tree, conflict);
+		task->invalid = xstrdup(conflict);
 	else
 		task->original = task_id_of(task->queue->name, stored->seg, stored->token);
 }
@@ -333,7 +327,7 @@ on_shard_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 
 	queue->inbox->opening = false;
 	if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS)
-		shard_add(d, queue, (uint32_t)(uintptr_t)txn->items[0]);
+		shard_add(queue, (uint32_t)(uintptr_t)txn->items[0]);
 	else
 		queue->inbox->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 }
@@ -343,8 +337,7 @@ create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 {
 	struct txn *txn = txn_new(d, "create-folder", on_shard_created, queue);
 
-	if (!txn || !txn_item(d, txn, (void *)(uintptr_t)shard))
-		return;
+	txn_item(txn, (void *)(uintptr_t)shard);
 	txn_create(txn, node_of_segment(NODE_SHARD, queue->name, shard), NULL);
 	queue->inbox->opening = true;
 }
@@ -375,8 +368,8 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	case CREATE_NO_ROOM:
 		break;
 	}
-	task->invalid = alloc_string(d->tree, why);
-	return task->invalid;
+	task->invalid = xstrdup(why);
+	return true;
 }
 
 /* ---- the move ---- */
@@ -565,14 +558,11 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 	if (!count)
 		return;
 	struct txn *txn = txn_new(d, "move", on_moved, queue);
-	if (!txn)
-		return;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
 	for (int i = 0; i < classes; i++)
 		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hashes[i]), 0);
 	for (int i = 0; i < count; i++) {
-		if (!txn_item(d, txn, picked[i]))
-			return;
+		txn_item(txn, picked[i]);
 		add_task(d, txn, picked[i], queue->tail_seg);
 		picked[i]->phase = INBOX_MOVING;
 	}
@@ -604,9 +594,7 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 		count -= task->refused;
 	for (int i = 0; i < count && i < inbox->most && inbox->fresh; i++) {
 		task = inbox->fresh->prev;
-		task->invalid = alloc_string(d->tree, end_reason_text(END_QUEUE_FULL, NULL));
-		if (!task->invalid)
-			return;
+		task->invalid = xstrdup(end_reason_text(END_QUEUE_FULL, NULL));
 		remove_from_list(task);
 		task->refused = true;
 		task->phase = INBOX_READ;
@@ -621,8 +609,6 @@ inbox_run(struct dispatcher *d, struct queue *queue)
 	struct inbox *inbox = queue->inbox;
 	struct inbox_task *task;
 
-	if (!inbox)
-		return; /* out of memory */
 	bool full = queue->full || (int64_t)queue->waiting >= queue->waiting_max;
 	if (full && !inbox->moving)
 		reject_overflow(d, queue);
@@ -658,21 +644,12 @@ compare_by_arrival(const void *a, const void *b)
 static void
 inbox_add(struct dispatcher *d, struct queue *queue, const char *name)
 {
-	struct tree *tree = d->tree;
-	struct inbox_task *task = alloc_new(tree, sizeof *task);
+	struct inbox_task *task = xcalloc(1, sizeof *task);
 
-	if (!task)
-		return;
 	task->queue = queue;
 	task->in_tree = true;
-	task->name = alloc_string(d->tree, name);
-	if (task->name)
-		HASH_ADD_KEYPTR(hh, queue->inbox->tasks, task->name, strlen(task->name), task);
-	if (!task->name || !task->hh.tbl) {
-		free(task->name);
-		free(task);
-		return;
-	}
+	task->name = xstrdup(name);
+	HASH_ADD_KEYPTR(hh, queue->inbox->tasks, task->name, strlen(task->name), task);
 	queue->inbox_count++;
 	task->phase = INBOX_FRESH;
 	DL_APPEND(queue->inbox->fresh, task);
@@ -681,7 +658,7 @@ inbox_add(struct dispatcher *d, struct queue *queue, const char *name)
 	} else {
 		struct node node = inbox_node(task);
 
-		size_sample(tree, queue, &node, queue->inbox_count == 1);
+		size_sample(d->tree, queue, &node, queue->inbox_count == 1);
 	}
 }
 
@@ -705,8 +682,6 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	}
 	const struct node **fresh = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *fresh);
-	if (!fresh)
-		return;
 	HASH_ITER (hh, queue->inbox->tasks, task, next)
 		task->in_tree = false;
 	for (int i = 0; i < reply->child_count; i++) {
@@ -731,8 +706,8 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 inbox_start(struct dispatcher *d, struct queue *queue)
 {
-	if (!queue->inbox && !(queue->inbox = alloc_new(d->tree, sizeof *queue->inbox)))
-		return;
+	if (!queue->inbox)
+		queue->inbox = xcalloc(1, sizeof *queue->inbox);
 	queue->inbox->most = WINDOW_MAX;
 	if (!queue->inbox->list)
 		queue->inbox->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_INBOX, queue->name), REC_NONE, true,

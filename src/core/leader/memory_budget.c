@@ -135,8 +135,6 @@ publish_state(struct dispatcher *d, struct queue *queue)
 	struct record record = { .kind = REC_TAIL, .tail = { .tail = queue->tail_seg, .full = queue->full } };
 	struct txn *txn = txn_new(d, "set-full", on_published, queue);
 
-	if (!txn)
-		return;
 	txn->flag = queue->full;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
 	txn_set(txn, node_of_queue(NODE_TASKS, queue->name), ANY_VERSION, &record);

@@ -68,8 +68,7 @@ migrate_end(struct dispatcher *d, struct conditions *conditions)
 	struct segment *segment = conditions->segment;
 	struct txn *txn = txn_new(d, "condition", on_ended, segment);
 
-	if (!txn_item(d, txn, conditions))
-		return;
+	txn_item(txn, conditions);
 	txn_delete(txn, move_node(conditions), ANY_VERSION);
 	conditions->out = true;
 	segment->refs++;

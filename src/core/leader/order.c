@@ -67,8 +67,8 @@ order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const
 	struct txn *txn = txn_new(d, "order", on_order_reply, worker);
 
 	/* Its number, not itself: the claim may be resolved before the answer is here. */
-	if (!txn_item(d, txn, (void *)(uintptr_t)verb) || !txn_item(d, txn, (void *)(uintptr_t)claim->n))
-		return;
+	txn_item(txn, (void *)(uintptr_t)verb);
+	txn_item(txn, (void *)(uintptr_t)claim->n);
 	txn_check(txn, claim_node(claim), ANY_VERSION);
 	txn_create(txn, node_order(worker->name, worker->inc, claim->n, verb), &record);
 	claim_ordered(claim, verb, true);

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/leader/election.h"
-#include "core/tree/alloc.h"
+#include "core/util/alloc.h"
 
 #define INDEX_BITS 4
 #define SIGNS_MISSED 4
@@ -122,15 +122,10 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 		return;
 	}
 	struct effect *effect = plan_effect(d->plan, FX_PROBE);
-	char *name = alloc_string(d->tree, reply->node.text);
-	if (!effect || !name) {
-		free(name);
-		return;
-	}
 	effect->probe.arg = (uint64_t)d->election_turn << INDEX_BITS | (uint64_t)d->suspect_count;
 	effect->probe.process = (struct process_id){ arena_string(&d->plan->arena, other->host),
 		arena_string(&d->plan->arena, other->boot), other->pid, other->start };
-	d->suspects[d->suspect_count++] = name;
+	d->suspects[d->suspect_count++] = xstrdup(reply->node.text);
 }
 
 void

@@ -132,7 +132,7 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		struct claim **these = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *these);
 
-		if (!these || fits(&kind, &worker->place))
+		if (fits(&kind, &worker->place))
 			return false;
 		int needed =
 		    worker->live == LIVE_THERE && !worker->unsettled ? choose_victims(worker, &kind, these) : 0;

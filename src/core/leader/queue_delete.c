@@ -18,7 +18,6 @@
 #include "core/leader/create_task.h"
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
@@ -26,6 +25,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 #define LOOK_AGAIN_MS 200
 #define KILLS_MAX 64 /* orders sent in one round, each second */
@@ -49,12 +49,11 @@ struct deletion {
 };
 
 static struct deletion *
-deletion_of(struct dispatcher *d, struct queue *queue)
+deletion_of(struct queue *queue)
 {
 	if (!queue->deletion) {
-		queue->deletion = alloc_new(d->tree, sizeof *queue->deletion);
-		if (queue->deletion)
-			queue->deletion->queue = queue;
+		queue->deletion = xcalloc(1, sizeof *queue->deletion);
+		queue->deletion->queue = queue;
 	}
 	return queue->deletion;
 }
@@ -163,11 +162,11 @@ seal_queue(struct dispatcher *d, struct deletion *deletion)
 		retry_later(d, deletion, 0);
 		return;
 	}
-	if (!tail || !tail->list || awaits_listings(deletion, tail) ||
-	    !(txn = txn_new(d, "seal", on_sealed, deletion))) {
+	if (!tail || !tail->list || awaits_listings(deletion, tail)) {
 		retry_later(d, deletion, RETRY_PAUSE_MS);
 		return;
 	}
+	txn = txn_new(d, "seal", on_sealed, deletion);
 	if (!queue->delete_force && !deletion->inbox_gone)
 		txn_delete(txn, node_of_queue(NODE_INBOX, queue->name), ANY_VERSION);
 	txn_set(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0, NULL);
@@ -274,8 +273,6 @@ send_mark_deleted(struct dispatcher *d, struct deletion *deletion)
 	struct record record = { .kind = REC_QUEUE, .queue = { .deleted = true, .next = queue->tail_seg + 1 } };
 	struct txn *txn = txn_new(d, "end-queue", on_marked_deleted, deletion);
 
-	if (!txn)
-		return;
 	txn_set(txn, node_of_queue(NODE_QUEUE, queue->name), queue->config_version, &record);
 	deletion->acting = queue->burying = true;
 }
@@ -345,8 +342,6 @@ send_end(struct dispatcher *d, struct deletion *deletion)
 	struct node retired = node_of_queue(NODE_RETIRED, queue->name);
 	struct txn *txn = txn_new(d, "delete-queue", on_gone, deletion);
 
-	if (!txn)
-		return;
 	if (deletion->retired_there)
 		txn_set(txn, retired, ANY_VERSION, &next);
 	else
@@ -437,8 +432,8 @@ on_parts_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 		return;
 	}
 	free(deletion->parts);
-	deletion->parts = alloc_new(d->tree, ((size_t)reply->child_count + 1) * sizeof *deletion->parts);
-	for (int i = 0; deletion->parts && i < reply->child_count; i++)
+	deletion->parts = xcalloc(((size_t)reply->child_count + 1), sizeof *deletion->parts);
+	for (int i = 0; i < reply->child_count; i++)
 		if (is_part(reply->children[i].kind))
 			deletion->parts[count++] = reply->children[i];
 	deletion->part_count = count;
@@ -514,7 +509,8 @@ queue_delete_run(struct dispatcher *d, struct queue *queue)
 		queue_delete_end(d, queue);
 		return;
 	}
-	if (!(deletion = deletion_of(d, queue)) || deletion->acting || is_reading_record(deletion))
+	deletion = deletion_of(queue);
+	if (deletion->acting || is_reading_record(deletion))
 		return;
 	if (d->now_ms < deletion->at_ms)
 		plan_wake(d->plan, deletion->at_ms);

@@ -62,7 +62,7 @@ find_candidates(struct dispatcher *d, struct worker *worker, struct claim ***cla
 	for (int p = 0; p <= PRIORITY_MAX; p++)
 		if (worker->place.held[p])
 			highest = p;
-	for (struct claim *claim = worker->claims; *claims && claim; claim = claim->hh.next)
+	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		if (claim->phase == CLAIM_HELD && claim->task->priority < highest &&
 		    !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
 			(*claims)[count++] = claim;
@@ -83,8 +83,7 @@ recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims,
 		uint64_t n = claims[i]->n;
 
 		/* Its number, not itself: the claim may be resolved before the answer is here. */
-		if (!txn_item(d, txn, (void *)(uintptr_t)n))
-			break;
+		txn_item(txn, (void *)(uintptr_t)n);
 		claim_ordered(claims[i], VERB_RELEASE, true);
 		txn_check(txn, claim_node(claims[i]), ANY_VERSION);
 		txn_create(txn, node_order(worker->name, worker->inc, n, VERB_RELEASE), &record);
@@ -144,7 +143,7 @@ last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct cl
 	if (most <= 0)
 		return 0;
 	*claims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof **claims);
-	for (struct claim *claim = worker->claims; *claims && claim; claim = claim->hh.next)
+	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		if (claim->phase == CLAIM_HELD && !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
 			(*claims)[count++] = claim;
 	if (count)
@@ -195,7 +194,7 @@ recall_late(struct dispatcher *d, struct worker *worker)
 			plan_wake(d->plan, claims[i]->given_ms + BEHIND_MS);
 		else if (claims[i]->task->priority < lowest)
 			lowest = claims[i]->task->priority;
-	for (int priority = PRIORITY_MAX; late && priority >= lowest; priority--)
+	for (int priority = PRIORITY_MAX; priority >= lowest; priority--)
 		for (int i = 0; i < count; i++)
 			if (claims[i]->task->priority == priority &&
 			    (priority > lowest || d->now_ms >= claims[i]->given_ms + BEHIND_MS) &&

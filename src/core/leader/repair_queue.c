@@ -10,9 +10,9 @@
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
+#include "core/util/alloc.h"
 
 #define MEND_PAUSE_MS 2000
 
@@ -53,8 +53,6 @@ open_next(struct dispatcher *d, struct queue *queue, int32_t version)
 	const struct record tail = { .kind = REC_TAIL, .tail.tail = queue->mending->seg };
 	struct txn *txn = txn_new(d, "repair", on_opened, queue);
 
-	if (!txn)
-		return;
 	if (version < 0)
 		txn_create(txn, tasks, &tail);
 	else
@@ -124,8 +122,8 @@ static bool
 is_due(struct dispatcher *d, struct queue *queue)
 {
 	if (queue->incomplete && queue->ours && !queue->deleting && !queue->deleted) {
-		if (!queue->mending && !(queue->mending = alloc_new(d->tree, sizeof *queue->mending)))
-			return false;
+		if (!queue->mending)
+			queue->mending = xcalloc(1, sizeof *queue->mending);
 		if (!queue->mending->at_ms)
 			queue->mending->at_ms = d->now_ms + MEND_PAUSE_MS;
 	}
@@ -147,8 +145,7 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 	for (int i = 0; i < QUEUE_PARTS; i++) {
 		struct txn *txn = txn_new(d, "repair", on_created, queue);
 
-		if (txn)
-			txn_create(txn, queue_part(queue->name, i), NULL);
+		txn_create(txn, queue_part(queue->name, i), NULL);
 	}
 	if (!queue->tail_lost)
 		return;

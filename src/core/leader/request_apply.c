@@ -16,7 +16,6 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
 #include "core/tree/quarantine.h"
@@ -24,6 +23,7 @@
 #include "core/tree/read.h"
 #include "core/tree/request_queue.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 #define TOGETHER_MAX 100                  /* tasks, or requests, in one transaction */
 #define BYTES_MAX (REQUEST_BYTES_MAX / 2) /* texts in one transaction */
@@ -140,10 +140,9 @@ send_ready(struct dispatcher *d, struct queue *queue)
 			if (asked->work != work)
 				continue;
 			bytes += bytes_of(asked);
-			if (txn && txn->item_count && (txn->item_count == TOGETHER_MAX || bytes > BYTES_MAX))
+			if (txn->item_count && (txn->item_count == TOGETHER_MAX || bytes > BYTES_MAX))
 				break;
-			if (!txn_item(d, txn, asked))
-				return;
+			txn_item(txn, asked);
 			work->add(d, txn, asked);
 			asked->task->segment->refs++;
 			DL_DELETE(requests->ready, asked);
@@ -189,9 +188,7 @@ start_task_change(struct dispatcher *d, struct request_item *asked, const struct
 	struct task *task = asked->task;
 	const bool reads = work == &end_work || (work == &update_work && update_wants_text(asked));
 
-	asked->text = reads ? alloc_new(d->tree, sizeof *asked->text) : NULL;
-	if (reads && !asked->text)
-		return;
+	asked->text = reads ? xcalloc(1, sizeof *asked->text) : NULL;
 	if (task->phase != TASK_CLAIMED)
 		task_move(d->tree, task, TASK_ENDING);
 	asked->work = work;
@@ -363,20 +360,17 @@ on_dropped(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 /* What it still asks for: the tasks that are not over. */
-static bool
+static void
 add_rest(struct dispatcher *d, struct txn *txn, const struct request *request)
 {
 	struct record record = { .kind = REC_REQUEST, .request = request->wanted };
 	const char **tokens = arena_alloc(&d->plan->arena, ((size_t)request->left + 1) * sizeof *tokens);
 
-	if (!tokens)
-		return false;
 	for (int i = 0; i < request->count; i++)
 		if (request->asked[i].stage != ASKED_OVER)
 			tokens[record.request.task_count++] = arena_string(&d->plan->arena, request->asked[i].token);
 	record.request.tasks = tokens;
 	txn_set(txn, request_node(request), request->version, &record);
-	return true;
 }
 
 /*
@@ -432,13 +426,12 @@ complete_requests(struct dispatcher *d, struct queue *queue)
 			continue;
 		if (!txn || txn->item_count == TOGETHER_MAX)
 			txn = txn_new(d, "drop", on_dropped, NULL);
-		if (!txn_item(d, txn, request))
-			return;
+		txn_item(txn, request);
 		request->setting = needs_update(request);
 		if (!request->setting)
 			txn_delete(txn, request_node(request), request->version);
-		else if (!add_rest(d, txn, request))
-			return;
+		else
+			add_rest(d, txn, request);
 		request->busy = true;
 	}
 }

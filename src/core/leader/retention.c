@@ -16,11 +16,11 @@
 
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/awaited.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
+#include "core/util/alloc.h"
 
 #define PASS_MS 5000                  /* between two looks at the results */
 #define SIDE_PASS_MS (10 * 60 * 1000) /* between two looks at moved, dead letters or keys */
@@ -223,8 +223,6 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 		    .count = past->count, .bytes = past->bytes, .removing = !past->live, .thinned = past->live } };
 	struct txn *txn = txn_new(d, "mark-results", on_marked, retention);
 
-	if (!txn)
-		return;
 	txn_set(txn, folder, past->version, &record);
 	if (!past->version)
 		txn_set(txn, folder, 1, &record); /* only version 2 is a mark */
@@ -349,16 +347,10 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 			continue;
 		HASH_FIND(hh, retention->past, &seg, sizeof seg, past);
 		if (!past) {
-			past = alloc_new(d->tree, sizeof *past);
-			if (!past)
-				return;
+			past = xcalloc(1, sizeof *past);
 			past->seg = seg;
 			past->queue = retention->queue;
 			HASH_ADD(hh, retention->past, seg, sizeof past->seg, past);
-			if (!past->hh.tbl) {
-				free(past);
-				return;
-			}
 		}
 		past->in_tree = true;
 		want_stamp(d, retention, past);
@@ -537,9 +529,9 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 		remove_dead_letters(d, retention);
 		return;
 	}
-	if (reply->rc != RC_OK || reply->stat.version != 1 ||
-	    !(txn = txn_new(d, "mark-results", on_letters_marked, retention)))
+	if (reply->rc != RC_OK || reply->stat.version != 1)
 		return;
+	txn = txn_new(d, "mark-results", on_letters_marked, retention);
 	if (reply->bad)
 		memset(&record.stamp, 0, sizeof record.stamp);
 	record.kind = REC_STAMP;
@@ -642,17 +634,11 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 
 		if (child->kind != NODE_DEAD_SEG)
 			continue;
-		struct dead_letters *letters = alloc_new(d->tree, sizeof *letters);
-		if (!letters)
-			return;
+		struct dead_letters *letters = xcalloc(1, sizeof *letters);
 		letters->seg = child->seg;
 		letters->queue = retention->queue;
 		letters->live = child->seg >= retention->queue->tail_seg || segment_find(retention->queue, child->seg);
 		HASH_ADD(hh, retention->letters, seg, sizeof letters->seg, letters);
-		if (!letters->hh.tbl) {
-			free(letters);
-			return;
-		}
 		letters->look = read_new(d->tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
 		retention->letters_left++;
 		read_want(d->tree, letters->look);
@@ -706,9 +692,7 @@ retention_start(struct dispatcher *d, struct queue *queue)
 
 	if (retention)
 		return;
-	retention = queue->retention = alloc_new(d->tree, sizeof *retention);
-	if (!retention)
-		return;
+	retention = queue->retention = xcalloc(1, sizeof *retention);
 	retention->queue = queue;
 	retention->done_list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE, false,
 	    on_done_listed, retention);

@@ -354,7 +354,6 @@ static void
 revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 {
 	struct claim *picked[REVOKES_MAX + MULTI_TASKS_MAX];
-	struct txn *txn;
 	int count = 0;
 
 	for (struct claim *claim = worker->claims; claim && count < REVOKES_MAX; claim = claim->hh.next) {
@@ -364,11 +363,9 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 		if (claim->phase == CLAIM_HELD && (due || overlap))
 			count += pick_claims(d, claim, picked + count);
 	}
-	txn = count ? txn_new(d, "revoke", on_revoked, worker) : NULL;
-	for (int i = 0; i < count && !txn; i++)
-		picked[i]->phase = CLAIM_HELD;
-	if (!txn)
+	if (!count)
 		return;
+	struct txn *txn = txn_new(d, "revoke", on_revoked, worker);
 	worker->revoking = true;
 	worker->refs++;
 	txn_check(txn, node_dir(worker->name, worker->inc), worker->lost_version);
@@ -378,11 +375,12 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 		const struct node node = claim_node(picked[i]);
 		const bool beside = claim_same_znode(&before, &node);
 
-		if ((bytes >= REQUEST_BYTES_MAX / 4 && !beside) || !txn_item(d, txn, picked[i])) {
+		if (bytes >= REQUEST_BYTES_MAX / 4 && !beside) {
 			for (; i < count; i++)
 				picked[i]->phase = CLAIM_HELD;
 			break;
 		}
+		txn_item(txn, picked[i]);
 		bytes += REVOKE_BYTES + picked[i]->text.len * 2 +
 		    (size_t)history_of(picked[i]->past)->attempt_count * ATTEMPT_BYTES;
 		add_claim(d, txn, picked[i], beside);
@@ -437,8 +435,6 @@ delete_dir(struct dispatcher *d, struct worker *worker)
 	if (list->sent <= worker->delete_mark || list->busy || list->dirty)
 		return;
 	struct txn *txn = txn_new(d, "delete-worker", on_deleted, worker);
-	if (!txn)
-		return;
 	for (int i = 0; i < worker->stray_count && i < STRAYS_MAX; i++)
 		txn_delete(txn, worker->strays[i], ANY_VERSION);
 	txn_delete(txn, node_dir(worker->name, worker->inc), worker->lost_version);
@@ -476,8 +472,6 @@ delete_closed(struct dispatcher *d, struct worker *worker)
 {
 	struct txn *txn = txn_new(d, "delete-worker", on_closed_deleted, worker);
 
-	if (!txn)
-		return;
 	txn_delete(txn, node_dir(worker->name, worker->inc), ANY_VERSION);
 	worker->deleting = true;
 	worker->refs++;

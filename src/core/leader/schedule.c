@@ -19,12 +19,12 @@
 #include "core/leader/txn.h"
 #include "core/time/schedule.h"
 #include "core/time/schedule_run.h"
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 #define LOOKS_MAX 16 /* schedules of a queue that are looked at together: new leaders have more urgent things to read */
 #define ROUND_MS 60000                  /* what a hand has changed without setting the folder counts after this time */
@@ -200,8 +200,7 @@ add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedu
 	if (schedule->asked) {
 		const char **tokens = arena_alloc(&d->plan->arena, sizeof *tokens);
 
-		if (!tokens || !(*tokens = arena_string(&d->plan->arena, before->token)))
-			return;
+		*tokens = arena_string(&d->plan->arena, before->token);
 		request.request.tasks = tokens;
 		request.request.task_count = 1;
 		rng_token(&d->rng, name, TOKEN_LEN);
@@ -244,8 +243,7 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	struct record cursor = { .kind = REC_CURSOR, .cursor = decided->cursor };
 	struct txn *txn = txn_new(d, "schedule", on_settled, schedule);
 
-	if (!txn || !txn_item(d, txn, (void *)(uintptr_t)record->task.class_hash))
-		return;
+	txn_item(txn, (void *)(uintptr_t)record->task.class_hash);
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
@@ -426,8 +424,6 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 	const char *queue = schedule->queue->name;
 	struct txn *txn = txn_new(d, "delete-schedule", on_removed, schedule);
 
-	if (!txn)
-		return;
 	txn_delete(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), version);
 	if (schedule->cursor_version >= 0)
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
@@ -441,8 +437,6 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 static void
 start_read(struct dispatcher *d, struct read *read, bool late)
 {
-	if (!read)
-		return; /* memory has run out */
 	if (!late || !read->queued)
 		read_set_late(d->tree, read, late);
 	read_want(d->tree, read);
@@ -500,7 +494,7 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		return;
 	}
 	if (reply->rc == RC_OK && !reply->bad) {
-		d->plan->failed |= !schedule_run_copy(&schedule->arena, &reply->record.cursor, &schedule->settled);
+		schedule_run_copy(&schedule->arena, &reply->record.cursor, &schedule->settled);
 		handle_created(schedule, &schedule->settled.id);
 		if (schedule->done_ms < schedule->settled.done_ms)
 			schedule->done_ms = schedule->settled.done_ms;
@@ -623,17 +617,11 @@ schedule_new(struct dispatcher *d, struct queue *queue, const char *name)
 {
 	struct schedules *schedules = queue->schedules;
 	struct tree *tree = d->tree;
-	struct schedule *schedule = alloc_new(tree, sizeof *schedule);
+	struct schedule *schedule = xcalloc(1, sizeof *schedule);
 
-	if (!schedule)
-		return NULL;
 	schedule->queue = queue;
 	strcpy(schedule->name, name);
 	HASH_ADD_STR(schedules->all, name, schedule);
-	if (!schedule->hh.tbl) {
-		free(schedule);
-		return NULL;
-	}
 	schedule->record = read_new(tree, REQ_GET, node_schedule(NODE_SCHEDULE, queue->name, name), REC_SCHEDULE, false,
 	    on_record_read, schedule);
 	schedule->cursor = read_new(tree, REQ_GET, node_schedule(NODE_CURSOR, queue->name, name), REC_CURSOR, false,
@@ -667,8 +655,8 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 		if (reply->children[i].kind != NODE_SCHEDULE)
 			continue;
 		HASH_FIND_STR(schedules->all, reply->children[i].schedule, schedule);
-		if (!schedule && !(schedule = schedule_new(d, queue, reply->children[i].schedule)))
-			return;
+		if (!schedule)
+			schedule = schedule_new(d, queue, reply->children[i].schedule);
 		schedule->listed = true;
 	}
 	for (int i = 0; i < reply->child_count; i++) {
@@ -777,8 +765,9 @@ schedule_idle(const struct queue *queue)
 void
 schedule_start(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->schedules || !(queue->schedules = alloc_new(d->tree, sizeof *queue->schedules)))
+	if (queue->schedules)
 		return;
+	queue->schedules = xcalloc(1, sizeof *queue->schedules);
 	queue->schedules->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE, true,
 	    on_schedules_listed, queue);
 	queue->schedules->folder = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE,

@@ -92,20 +92,22 @@ delete_batches(struct dispatcher *d, struct segment *segment)
 
 		if (use->refs || !use->there || use->stuck)
 			continue;
-		if (!txn || txn->item_count == DELETES_MAX || !txn_item(d, txn, use))
+		if (txn->item_count == DELETES_MAX)
 			break;
+		txn_item(txn, use);
 		use->ending = true;
 		txn_delete(txn, node_batch(segment->queue->name, segment->seg, use->batch), ANY_VERSION);
 	}
-	for (struct conditions *left = segment->conditions; left && txn && txn->multi->op_count < DELETES_MAX;
+	for (struct conditions *left = segment->conditions; left && txn->multi->op_count < DELETES_MAX;
 	     left = left->hh.next) {
-		if (left->task || left->out || !left->znodes || !txn_item(d, txn, left))
+		if (left->task || left->out || !left->znodes)
 			continue;
+		txn_item(txn, left);
 		left->ending = true;
 		for (const struct condition_znode *znode = left->znodes; znode; znode = znode->next)
 			txn_delete(txn, condition_node(left, znode), ANY_VERSION);
 	}
-	segment->refs += txn != NULL;
+	segment->refs++;
 }
 
 /* Each transaction costs the ensemble more than what is in it: they wait for others while the segment lives. */
@@ -270,8 +272,6 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	struct record stamp = { .kind = REC_STAMP, .stamp.count = closing->result_count };
 	struct txn *txn = txn_new(d, "delete-segment", on_closed, segment);
 
-	if (!txn)
-		return;
 	/* a second stamp is no mark of retention */
 	stamp.stamp.thinned = closing->done_version > 0;
 	if (closing->samples_ok)
@@ -328,8 +328,6 @@ on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		struct read *sample =
 		    read_new(tree, REQ_EXISTS, reply->children[i], REC_NONE, false, on_sampled, segment);
 
-		if (!sample)
-			return;
 		closing->samples[closing->sample_count++] = sample;
 		read_want(tree, sample);
 	}

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
-#include "core/tree/alloc.h"
 #include "core/tree/read.h"
+#include "core/util/alloc.h"
 
 #define DELETES_MAX 250 /* znodes removed by one transaction */
 
@@ -136,8 +136,6 @@ delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, 
 	for (int i = 0; i < count && sweep->out < BATCHES_MAX;) {
 		struct txn *txn = txn_new(d, "sweep", on_batch_deleted, sweep);
 
-		if (!txn)
-			return;
 		for (int k = 0; k < DELETES_MAX && i < count; k++, i++)
 			txn_delete(txn, nodes[i], ANY_VERSION);
 		sweep->out++;
@@ -159,8 +157,6 @@ on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	if (--sweep->left)
 		return;
 	struct node *nodes = arena_alloc(&d->plan->arena, (size_t)sweep->read_count * sizeof *nodes);
-	if (!nodes)
-		return;
 	for (int i = 0; i < sweep->read_count; i++)
 		if (sweep->doomed[i])
 			nodes[doomed++] = sweep->reads[i]->node;
@@ -173,17 +169,13 @@ read_children(struct dispatcher *d, struct sweep *sweep, const struct node *node
 {
 	int most = count < READS_MAX ? count : READS_MAX;
 
-	sweep->reads = alloc_new(d->tree, (size_t)most * sizeof *sweep->reads);
-	sweep->doomed = alloc_new(d->tree, (size_t)most * sizeof *sweep->doomed);
-	if (!sweep->reads || !sweep->doomed)
-		return;
+	sweep->reads = xcalloc((size_t)most, sizeof *sweep->reads);
+	sweep->doomed = xcalloc((size_t)most, sizeof *sweep->doomed);
 	for (int i = 0; i < most; i++) {
 		const struct node *node = &nodes[(sweep->turn + (uint32_t)i) % (uint32_t)count];
 		struct read *read =
 		    read_new(d->tree, sweep->read_kind, *node, sweep->record_kind, false, on_child_read, sweep);
 
-		if (!read)
-			return;
 		sweep->reads[sweep->read_count++] = read;
 		sweep->left++;
 		read_want(d->tree, read);
@@ -202,8 +194,6 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	}
 	struct node *nodes = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *nodes);
-	if (!nodes)
-		return;
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind != NODE_STRANGER)
 			nodes[count++] = reply->children[i];
@@ -218,10 +208,8 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 struct sweep *
 sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 {
-	struct sweep *sweep = alloc_new(d->tree, sizeof *sweep);
+	struct sweep *sweep = xcalloc(1, sizeof *sweep);
 
-	if (!sweep)
-		return NULL;
 	sweep->folder = conf->folder;
 	sweep->test = conf->test;
 	sweep->end = conf->end;
@@ -231,10 +219,6 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 	sweep->turn = conf->turn;
 	sweep->keep_folder = conf->keep_folder;
 	sweep->list = read_new(d->tree, REQ_LIST, conf->folder, REC_NONE, false, on_listed, sweep);
-	if (!sweep->list) {
-		free(sweep);
-		return NULL;
-	}
 	read_want(d->tree, sweep->list);
 	return sweep;
 }

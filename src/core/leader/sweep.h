@@ -21,10 +21,7 @@ struct sweep_conf {
 	bool keep_folder;
 };
 
-/*
- * Starts at once; NULL when memory runs out. It is freed by its end, or by its owner when nothing is done about that
- * any more.
- */
+/* Starts at once. The sweep is freed when it ends, or earlier by its owner. */
 struct sweep *sweep_new(struct dispatcher *d, const struct sweep_conf *conf);
 /* Whether a good part of what it looked at was to be removed, so that another one soon pays. */
 bool sweep_is_worthwhile(const struct sweep *sweep);

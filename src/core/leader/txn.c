@@ -3,8 +3,9 @@
 
 #include <stdlib.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/read.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
 
 struct node
 txn_own_node(const struct dispatcher *d)
@@ -16,79 +17,59 @@ struct txn *
 txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner)
 {
 	struct tree *tree = d->tree;
-	struct txn *txn = alloc_new(tree, sizeof *txn);
+	struct txn *txn = xcalloc(1, sizeof *txn);
 
-	if (!txn)
-		return NULL;
 	txn->id = ++d->next_txn;
 	txn->done = done;
 	txn->owner = owner;
 	HASH_ADD(hh, d->txns, id, sizeof txn->id, txn);
-	if (!txn->hh.tbl) {
-		free(txn);
-		return NULL;
-	}
 	txn->plan = d->plan;
 	txn->multi = plan_multi(d->plan, name, TAG(TAG_TXN, tree->generation), txn->id);
 	txn_check(txn, txn_own_node(d), ANY_VERSION);
 	return txn;
 }
 
-bool
-txn_item(struct dispatcher *d, struct txn *txn, void *item)
+void
+txn_item(struct txn *txn, void *item)
 {
-	uint32_t room = txn ? (uint32_t)txn->item_room : 0;
-
-	if (!txn || !alloc_grow(d->tree, (void **)&txn->items, (uint32_t)txn->item_count, &room, sizeof *txn->items))
-		return false;
-	txn->item_room = (int)room;
-	txn->items[txn->item_count] = item;
-	if (txn->multi)
-		txn->multi->item = txn->item_count;
-	txn->item_count++;
-	return true;
+	*(void **)array_add(&txn->items, &txn->item_count, &txn->item_room, sizeof item) = item;
+	txn->multi->item = txn->item_count - 1;
 }
 
 void
 txn_no_item(struct txn *txn)
 {
-	if (txn && txn->multi)
-		txn->multi->item = -1;
+	txn->multi->item = -1;
 }
 
 void
 txn_check(struct txn *txn, struct node node, int32_t version)
 {
-	if (txn)
-		add_check(txn->plan, txn->multi, node, version);
+	add_check(txn->plan, txn->multi, node, version);
 }
 
 void
 txn_create(struct txn *txn, struct node node, const struct record *record)
 {
-	if (txn)
-		add_create(txn->plan, txn->multi, node, 0, record);
+	add_create(txn->plan, txn->multi, node, 0, record);
 }
 
 void
 txn_create_next(struct txn *txn, struct node node, const struct record *record)
 {
-	if (txn)
-		add_create(txn->plan, txn->multi, node, CREATE_SEQUENCE, record);
+	add_create(txn->plan, txn->multi, node, CREATE_SEQUENCE, record);
 }
 
 void
 txn_set(struct txn *txn, struct node node, int32_t version, const struct record *record)
 {
-	if (txn)
-		add_set(txn->plan, txn->multi, node, version, record);
+	add_set(txn->plan, txn->multi, node, version, record);
 }
 
 void
 txn_delete(struct txn *txn, struct node node, int32_t version)
 {
-	if (txn)
-		add_delete(txn->plan, txn->multi, node, version);
+	add_delete(txn->plan, txn->multi, node, version);
 }
 
 static void

@@ -23,13 +23,10 @@ struct txn {
 };
 
 struct node txn_own_node(const struct dispatcher *d); /* the candidate */
-/*
- * name: as in zkq-znodes(7), TRANSACTIONS. done may be NULL: whatever comes of it. NULL when memory runs out; all other
- * functions take NULL.
- */
+/* name is that in zkq-znodes(7), TRANSACTIONS. done may be NULL if the outcome does not matter. */
 struct txn *txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner);
-/* The operations that are added from here on are about this item. False when memory runs out. */
-bool txn_item(struct dispatcher *d, struct txn *txn, void *item);
+/* The operations that are added from here on are about this item. */
+void txn_item(struct txn *txn, void *item);
 /* ... about none. */
 void txn_no_item(struct txn *txn);
 /*

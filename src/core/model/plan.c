@@ -261,7 +261,7 @@ multi_outcome(const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK)
 		return MULTI_APPLIED;
-	if (reply->rc == RC_UNKNOWN || reply->rc == RC_NOMEM)
+	if (reply->rc == RC_UNKNOWN)
 		return MULTI_UNKNOWN;
 	return reply->refused.node == NODE_STRANGER ? MULTI_NOT_APPLIED : MULTI_REFUSED;
 }

@@ -39,7 +39,7 @@ enum rc {
 	RC_INVALID,   /* refused by us or by the server as malformed or too large: definitely not applied */
 	RC_QUOTA,     /* refused: a quota that somebody has set for a part of the tree is used up */
 	RC_OTHER,     /* any other definite refusal */
-	RC_NOMEM,     /* the answer arrived but could not be kept; for a write: RC_UNKNOWN applies */
+	RC_NOMEM,     /* obsolete: never returned */
 	RC_UNTRUSTED, /* GET, LIST: a client without an access key may have written the answer; see zk/trust.h */
 	RCS
 };

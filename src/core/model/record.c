@@ -162,8 +162,7 @@ key_conflict(struct arena *arena, const char *queue, const struct rec_key *store
 		return "another idempotency key has the same hash; use a different key";
 	if (!stored->fingerprint || !fingerprint || stored->fingerprint == fingerprint)
 		return NULL;
-	const char *text = arena_printf(arena,
+	return arena_printf(arena,
 	    "task %s.%u.%s has this key, but a different command or different options; use a new key", queue,
 	    (unsigned)stored->seg, stored->token);
-	return text ? text : "out of memory";
 }

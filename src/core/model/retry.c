@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 #define DOUBLINGS_MAX 40 /* more would not fit; the longest delay is reached long before */
 
 int
@@ -109,12 +111,10 @@ loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool s
 struct history *
 history_new(const struct rec_retry *retry)
 {
-	struct history *history = calloc(1, sizeof *history);
+	struct history *history = xcalloc(1, sizeof *history);
 
-	if (history && retry && !retry_copy(&history->arena, retry, &history->retry)) {
-		retry_history_free(history);
-		return NULL;
-	}
+	if (retry)
+		retry_copy(&history->arena, retry, &history->retry);
 	return history;
 }
 
@@ -134,14 +134,12 @@ history_of(const struct history *history)
 	return history ? &history->retry : &none;
 }
 
-/* *count becomes 0 when memory runs out. */
 static const struct rec_attempt *
-copy_attempts(struct arena *arena, const struct rec_attempt *from, int *count)
+copy_attempts(struct arena *arena, const struct rec_attempt *from, int count)
 {
-	struct rec_attempt *attempts = arena_alloc(arena, (size_t)(*count + 1) * sizeof *attempts);
+	struct rec_attempt *attempts = arena_alloc(arena, (size_t)(count + 1) * sizeof *attempts);
 
-	*count = attempts ? *count : 0;
-	for (int i = 0; i < *count; i++) {
+	for (int i = 0; i < count; i++) {
 		attempts[i] = from[i];
 		attempts[i].reason = arena_string(arena, from[i].reason);
 		attempts[i].worker = arena_string(arena, from[i].worker);
@@ -149,17 +147,16 @@ copy_attempts(struct arena *arena, const struct rec_attempt *from, int *count)
 	return attempts;
 }
 
-bool
+void
 retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry *copy)
 {
 	*copy = *retry;
 	copy->error = arena_string(arena, retry->error);
 	copy->by = arena_string(arena, retry->by);
-	copy->attempts = copy_attempts(arena, retry->attempts, &copy->attempt_count);
-	return !arena->failed;
+	copy->attempts = copy_attempts(arena, retry->attempts, copy->attempt_count);
 }
 
-bool
+void
 result_copy(struct arena *arena, const struct rec_result *result, struct rec_result *copy)
 {
 	*copy = *result;
@@ -169,11 +166,10 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);
 	copy->message = arena_string(arena, result->message);
-	copy->attempts = copy_attempts(arena, result->attempts, &copy->attempt_count);
+	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);
 	copy->outcome.reason = arena_string(arena, result->outcome.reason);
 	if (result->outcome.tail)
 		copy->outcome.tail = arena_copy(arena, result->outcome.tail, result->outcome.tail_len);
-	return !arena->failed;
 }
 
 /* Copies at most RESULT_REMARK_MAX bytes of text, cutting between two characters. Returns NULL for an empty text. */
@@ -207,8 +203,6 @@ retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt
 	retry->error = error;
 	retry->by = by;
 	retry->at_wall_ms = at_wall_ms;
-	if (!attempts)
-		return;
 	for (int i = 0; i < count; i++)
 		if (i < ATTEMPTS_KEPT || i >= ATTEMPTS_KEPT + drop)
 			attempts[to++] = retry->attempts[i];

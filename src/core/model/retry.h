@@ -64,14 +64,14 @@ struct history {
 	struct rec_retry retry;
 };
 
-/* NULL when memory runs out. retry may be NULL: none. */
+/* retry is NULL if there was no earlier attempt. */
 struct history *history_new(const struct rec_retry *retry);
 void retry_history_free(struct history *history); /* NULL is harmless */
 /* What it holds; all zero when there is none. */
 const struct rec_retry *history_of(const struct history *history);
-/* Copies the record with all it points to into arena. False when memory runs out (arena->failed is set then). */
-bool retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry *copy);
-bool result_copy(struct arena *arena, const struct rec_result *result, struct rec_result *copy);
+/* Copies the record and everything it points to into arena. */
+void retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry *copy);
+void result_copy(struct arena *arena, const struct rec_result *result, struct rec_result *copy);
 #define RESULT_REMARK_MAX 200 /* bytes; results are numerous, and all of them are in the servers' memory */
 /*
  * Records who ended a task and why, each cut to RESULT_REMARK_MAX bytes and allocated from arena. The state of the
@@ -80,8 +80,7 @@ bool result_copy(struct arena *arena, const struct rec_result *result, struct re
 void result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason);
 /*
  * Adds an attempt that gave no result, why the task waits again, and who says so when. The list of attempts moves to
- * arena: beyond 2 * ATTEMPTS_KEPT those in the middle are dropped. The strings stay where they are. When memory runs
- * out arena->failed is set and the list is as it was.
+ * arena: beyond 2 * ATTEMPTS_KEPT those in the middle are dropped. The strings stay where they are.
  */
 void retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt *attempt, const char *error,
     const char *by, int64_t at_wall_ms);

@@ -47,8 +47,6 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	int count = 0;
 
 	*conditions = list;
-	if (!list)
-		return 0;
 	if (when->hold)
 		list[count++] = (struct condition){ CONDITION_HOLD, 0, NULL };
 	if (at_ms) /* also one that seems to be over: the clock of who submits may be ahead */

@@ -140,15 +140,6 @@ round_waits(struct round *round, struct round_class *class, int priority, int mo
 	round->waiting[priority] += more;
 }
 
-static void *
-check_allocation(struct round *round, size_t size)
-{
-	void *memory = arena_alloc(round->arena, size);
-
-	round->failed = round->failed || !memory;
-	return memory;
-}
-
 /* ---- limits ---- */
 
 static int
@@ -162,10 +153,8 @@ use_of(struct round *round, const struct limit *limit)
 		return at;
 	if (round->use_count == round->use_room) {
 		int room = round->use_room * 2 + 16;
-		struct round_use *uses = check_allocation(round, (size_t)room * sizeof *uses);
+		struct round_use *uses = arena_alloc(round->arena, (size_t)room * sizeof *uses);
 
-		if (!uses)
-			return 0;
 		if (round->use_count)
 			memcpy(uses, round->uses, (size_t)round->use_count * sizeof *uses);
 		round->uses = uses;
@@ -190,13 +179,12 @@ count_limits(struct round *round)
 
 			if (class->unread && class->claims)
 				return false;
-			for (int i = 0; i < placing->limit_count && !round->failed; i++) {
+			for (int i = 0; i < placing->limit_count; i++) {
 				class->uses[i] = use_of(round, &placing->limits[i]);
-				if (!round->failed)
-					round->uses[class->uses[i]].claims += class->claims;
+				round->uses[class->uses[i]].claims += class->claims;
 			}
 		}
-	return !round->failed;
+	return true;
 }
 
 /* Whether one more task of the class may be assigned as far as numbers of tasks go. */
@@ -491,7 +479,7 @@ find_worker(struct round *round, struct round_line *line, int priority)
 			return worker;
 		begin_choice(round, line, priority);
 	}
-	while (line->stage != LINE_FULL && !round->failed) {
+	while (line->stage != LINE_FULL) {
 		struct policy_worker *chosen = choice_next(&round->choice, line->first.key);
 
 		chosen = chosen ? find_alternative(&round->choice, chosen, line->first.avoid) : NULL;
@@ -586,15 +574,16 @@ group_of(struct round_visit *visit, struct round_class *class)
 static void
 visit_begin(struct round *round, struct round_queue *queue, int priority)
 {
-	struct round_visit *visit = check_allocation(round, sizeof *visit);
+	struct round_visit *visit = arena_alloc(round->arena, sizeof *visit);
 	size_t classes = 0;
 
 	for (struct round_class *class = queue->classes; class; class = class->next) {
 		classes += class->known && class->waiting[priority];
 		class->visit = NULL;
 	}
-	if (!visit || !classes || !(visit->groups = check_allocation(round, classes * sizeof *visit->groups)))
+	if (!classes)
 		return;
+	visit->groups = arena_alloc(round->arena, classes * sizeof *visit->groups);
 	for (struct round_class *class = queue->classes; class; class = class->next)
 		for (int suspect = 1; suspect >= 0 && class->known && class->waiting[priority]; suspect--) {
 			struct round_line *line = &class->lines[suspect];
@@ -636,10 +625,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	class->queue->served = group->class->served;
 	group->class->served += slots;
 	use_limits(round, class);
-	if (!round->give(round->context, line, priority, worker)) {
-		round->failed = true;
-		return;
-	}
+	round->give(round->context, line, priority, worker);
 	worker->alone |= line->suspect;
 	choice_took(&round->choice, &worker->load);
 	if (class->place.placing.spread_max)
@@ -652,7 +638,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 static bool
 may_assign(const struct round *round)
 {
-	return !round->failed && (!round->most || round->given < round->most);
+	return !round->most || round->given < round->most;
 }
 
 /* Gives out tasks of the queue until its share is used up: true; or until nothing more of it fits anywhere: false. */
@@ -702,7 +688,7 @@ place_priority(struct round *round, int priority)
 			visit_begin(round, queue, priority);
 		active += queue->visit != NULL;
 	}
-	for (queue = round->turn[priority]; active && !round->failed; queue = queue->next) {
+	for (queue = round->turn[priority]; active; queue = queue->next) {
 		if (!queue)
 			queue = round->queues;
 		if (!queue->visit || serve_queue(round, queue, priority))
@@ -806,10 +792,8 @@ add_starving(struct round *round, struct reservation *keeping, const struct star
 {
 	if (keeping->count == keeping->room) {
 		int room = keeping->room * 2 + 16;
-		struct starving *list = check_allocation(round, (size_t)room * sizeof *list);
+		struct starving *list = arena_alloc(round->arena, (size_t)room * sizeof *list);
 
-		if (!list)
-			return;
 		if (keeping->count)
 			memcpy(list, keeping->list, (size_t)keeping->count * sizeof *list);
 		keeping->list = list;
@@ -989,7 +973,7 @@ place_bound(struct round *round)
 {
 	int given = 0;
 
-	for (int i = 0; i < round->bound_count && !round->failed; i++) {
+	for (int i = 0; i < round->bound_count; i++) {
 		struct round_bound *bound = &round->bound[i];
 		struct place_worker *worker = bound->worker;
 		const struct place_kind kind = { &bound->class->place, bound->priority, bound->suspect };
@@ -1002,8 +986,8 @@ place_bound(struct round *round)
 			continue;
 		bool room = place_now(&kind, worker, false, NULL) == REFUSAL_NONE;
 		room = room && (bound->away || round_within_limits(round, bound->class));
-		if (room && !round->give_bound(round->context, bound))
-			round->failed = true;
+		if (room)
+			round->give_bound(round->context, bound);
 		if (!room || bound->away) {
 			book_slots(round, bound);
 			continue;
@@ -1049,10 +1033,9 @@ int
 round_place(struct round *round, struct arena *arena)
 {
 	round->arena = arena;
-	round->failed = false;
-	round->eligible = check_allocation(round, ((size_t)round->worker_count + 1) * sizeof *round->eligible);
-	round->offered = check_allocation(round, ((size_t)round->worker_count + 1) * sizeof *round->offered);
-	if (!round->eligible || !round->offered || !count_limits(round))
+	round->eligible = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->eligible);
+	round->offered = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->offered);
+	if (!count_limits(round))
 		return 0;
 	bar_workers(round);
 	round->given = place_bound(round);

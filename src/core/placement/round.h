@@ -135,13 +135,13 @@ struct round {
 	void *context;
 	/* The first task of the line at that priority; false = none waits there. */
 	bool (*first)(void *context, const struct round_line *line, int priority, struct round_task *first);
-	/* It goes to that worker: calls round_waits() and round_took(). False ends the round: memory ran out. */
-	bool (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
+	/* It goes to that worker: calls round_waits() and round_took(). */
+	void (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
 	/*
 	 * There is room for it: it goes there, as above; or, if it is away, it may come: that can be said more than
 	 * once.
 	 */
-	bool (*give_bound)(void *context, const struct round_bound *bound);
+	void (*give_bound)(void *context, const struct round_bound *bound);
 	/* How many tasks of the class the worker has; asked only for classes with a spread. */
 	int (*count)(void *context, const struct round_class *class, const struct place_worker *worker);
 	/* the scheduler's own: */
@@ -153,10 +153,9 @@ struct round {
 	struct round_reserved reserved[RESERVED_MAX];
 	int reserved_count;
 	struct arena *arena;
-	int given;        /* in this round */
-	uint32_t round;   /* its number */
-	int64_t again_ms; /* another one is due then, whatever happens; 0 = none */
-	bool failed;
+	int given;                      /* in this round */
+	uint32_t round;                 /* its number */
+	int64_t again_ms;               /* another one is due then, whatever happens; 0 = none */
 	struct place_worker **eligible; /* of the priority at hand: whoever can take anything */
 	int eligible_count;
 	int64_t most_free;              /* slots that one of them has, at most */

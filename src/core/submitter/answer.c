@@ -7,14 +7,9 @@ void
 answer_emit(struct plan *plan, const struct answer *answer)
 {
 	struct answer *copy = arena_alloc(&plan->arena, sizeof *copy);
-	struct effect *effect = copy ? plan_effect(plan, FX_ANSWER) : NULL;
 
-	if (!effect) {
-		plan->failed = true;
-		return;
-	}
 	*copy = *answer;
-	effect->answer = copy;
+	plan_effect(plan, FX_ANSWER)->answer = copy;
 }
 
 void
@@ -35,17 +30,6 @@ answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_
 		result_copy(&plan->arena, &reply->record.result, &answer.result);
 	}
 	answer_emit(plan, &answer);
-}
-
-void
-answer_no_memory(struct plan *plan, uint64_t call_id, int index)
-{
-	answer_emit(plan,
-	    &(struct answer){ .kind = ANSWER_REFUSED,
-		.call_id = call_id,
-		.index = index,
-		.code = REFUSED_OTHER,
-		.text = "out of memory" });
 }
 
 enum refused_code

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/submitter/answer.h"
+#include "core/util/alloc.h"
 
 /* Bytes of a create in a request besides its data: path, ACL, lengths. */
 #define OP_BYTES 640
@@ -157,13 +158,9 @@ make_batches(struct submitter *s, struct group *group)
 struct group *
 group_form(struct submitter *s, struct submit_queue *queue)
 {
-	struct group *group = calloc(1, sizeof *group), **at = &queue->groups;
+	struct group *group = xcalloc(1, sizeof *group), **at = &queue->groups;
 
 	assert(queue->first);
-	if (!group) {
-		submit_queue_refuse(queue, REFUSED_OTHER, "out of memory");
-		return NULL;
-	}
 	group->queue = queue;
 	take_items(queue, group);
 	make_batches(s, group);
@@ -195,7 +192,7 @@ static void
 add_batch(struct plan *plan, struct zk_request *multi, const struct group *group, const struct batch *batch)
 {
 	struct rec_task *tasks = arena_alloc(&plan->arena, (size_t)batch->count * sizeof *tasks);
-	struct record record = { .kind = REC_BATCH, .batch = { .tasks = tasks, .count = tasks ? batch->count : 0 } };
+	struct record record = { .kind = REC_BATCH, .batch = { .tasks = tasks, .count = batch->count } };
 
 	for (int i = 0; i < record.batch.count; i++) {
 		tasks[i].text = group->items[batch->first + i]->text;

@@ -50,7 +50,7 @@ struct group {
 	bool look_folder_gone; /* done/<seg> is not there or being removed */
 };
 
-/* Takes tasks from the head of the queue, which has some. NULL when memory runs out: then the queue is refused. */
+/* Takes tasks from the head of the queue, which must not be empty. */
 struct group *group_form(struct submitter *s, struct submit_queue *queue);
 /* Sends a WAITING group to the tail of its queue. */
 void group_send(struct submitter *s, struct group *group, struct plan *plan);

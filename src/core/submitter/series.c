@@ -21,7 +21,7 @@ series_unanswered(struct submitter *s, const struct core_event *event)
 {
 	const enum rc rc = event->reply.rc;
 
-	if (rc != RC_UNKNOWN && rc != RC_NOTSENT && rc != RC_NOMEM)
+	if (rc != RC_UNKNOWN && rc != RC_NOTSENT)
 		return false;
 	series_pause(s, event);
 	return true;

@@ -103,10 +103,10 @@ void submit_pump(struct submitter *s, const struct core_event *event, struct pla
 void submit_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
 void submit_free(struct submitter *s);
 
-void wait_call(struct submitter *s, const struct core_event *event, struct plan *plan);
+void wait_call(struct submitter *s, const struct core_event *event);
 /* For count tasks of a call; indexes: where each stands in it, NULL = in this order. */
 void wait_for(struct submitter *s, const struct core_event *event, const struct task_id *ids, const int *indexes,
-    int count, uint64_t call_id, struct plan *plan);
+    int count, uint64_t call_id);
 void wait_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
 void wait_watch(struct submitter *s, const struct core_event *event);
 void wait_recheck(struct submitter *s);

@@ -5,6 +5,7 @@
 
 #include "core/model/retry.h"
 #include "core/submitter/answer.h"
+#include "core/util/alloc.h"
 
 static void
 copy_item(struct submission *owner, struct item *item, const struct submit_task *task, bool batch)
@@ -22,22 +23,22 @@ copy_item(struct submission *owner, struct item *item, const struct submit_task 
 	item->class_text = arena_string(&owner->arena, task->class_text);
 	item->key = arena_string(&owner->arena, task->key);
 	item->conditions = arena_alloc(&owner->arena, ((size_t)task->condition_count + 1) * sizeof *item->conditions);
-	for (int i = 0; item->conditions && i < task->condition_count; i++) {
+	for (int i = 0; i < task->condition_count; i++) {
 		item->conditions[i] = task->conditions[i];
 		item->conditions[i].text = arena_string(&owner->arena, task->conditions[i].text);
 		item->condition_count++;
 	}
-	if (task->letter && (item->dead_letter = arena_alloc(&owner->arena, sizeof *item->dead_letter)))
+	if (task->letter) {
+		item->dead_letter = arena_alloc(&owner->arena, sizeof *item->dead_letter);
 		result_copy(&owner->arena, task->letter, item->dead_letter);
+	}
 }
 
 struct submission *
 submission_new(struct submitter *s, const struct call *call)
 {
-	struct submission *owner = calloc(1, sizeof *owner);
+	struct submission *owner = xcalloc(1, sizeof *owner);
 
-	if (!owner)
-		return NULL;
 	owner->call_id = call->id;
 	owner->queue = arena_string(&owner->arena, call->submit.queue);
 	owner->by = arena_string(&owner->arena, call->submit.by);
@@ -45,12 +46,8 @@ submission_new(struct submitter *s, const struct call *call)
 	owner->at_wall_ms = call->submit.at_wall_ms;
 	owner->open = call->submit.count;
 	owner->items = arena_alloc(&owner->arena, (size_t)owner->open * sizeof *owner->items);
-	for (int i = 0; owner->items && i < owner->open; i++)
+	for (int i = 0; i < owner->open; i++)
 		copy_item(owner, &owner->items[i], &call->submit.tasks[i], call->submit.batch);
-	if (owner->arena.failed) {
-		submission_free(owner);
-		return NULL;
-	}
 	owner->next = s->submissions;
 	return s->submissions = owner;
 }

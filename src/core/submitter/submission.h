@@ -37,7 +37,7 @@ struct submission {
 	struct arena arena;
 };
 
-/* Copies the call. NULL when memory runs out. */
+/* Copies the call. */
 struct submission *submission_new(struct submitter *s, const struct call *call);
 /* Answers, unless the caller gave up, and ends the item. With its last item the submission is freed.
  * seg: where the task went, or was sent to; code and text: of a refusal. */

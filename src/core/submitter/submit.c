@@ -40,12 +40,10 @@ submit_call(struct submitter *s, const struct core_event *event, struct plan *pl
 	const struct call *call = event->call;
 	const int count = call->submit.count;
 	struct submit_queue *queue = submit_queue_get(s, call->submit.queue);
-	struct submission *owner = queue ? submission_new(s, call) : NULL;
+	struct submission *owner = submission_new(s, call);
 
 	for (int i = 0; i < count; i++) {
-		if (!owner)
-			answer_no_memory(plan, call->id, i);
-		else if (owner->items[i].len > PAYLOAD_HARD_MAX)
+		if (owner->items[i].len > PAYLOAD_HARD_MAX)
 			submission_answer(s, &owner->items[i], ANSWER_REFUSED, 0, REFUSED_SIZE,
 			    "the task is larger than 512 KiB", plan);
 		else
@@ -91,8 +89,6 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 			if (!queue->first || !submit_queue_has_room(s, queue, event, plan))
 				return;
 			group = group_form(s, queue);
-			if (!group)
-				return;
 		}
 		if (group->state == GROUP_WAITING)
 			group_send(s, group, plan);

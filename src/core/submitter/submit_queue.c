@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/submitter/submission.h"
+#include "core/util/alloc.h"
 
 /* A full queue is read again after so long. */
 #define FULL_AGAIN_MS 1000
@@ -27,9 +28,7 @@ submit_queue_get(struct submitter *s, const char *name)
 	for (; *at; at = &(*at)->next)
 		if (!strcmp((*at)->name, name))
 			return *at;
-	struct submit_queue *queue = calloc(1, sizeof *queue);
-	if (!queue)
-		return NULL;
+	struct submit_queue *queue = xcalloc(1, sizeof *queue);
 	assert(strlen(name) <= QUEUE_NAME_MAX);
 	strcpy(queue->name, name);
 	queue->last = &queue->first;

@@ -62,7 +62,7 @@ struct submit_queue {
 	const char *refused_text;
 };
 
-/* The queue of that name, made when it is new; NULL when memory runs out. */
+/* Returns the queue with that name, which is created if necessary. */
 struct submit_queue *submit_queue_get(struct submitter *s, const char *name);
 void submit_queue_append(struct submit_queue *queue, struct item *item);
 void submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const char *text);

@@ -2,14 +2,13 @@
 #include <stdlib.h>
 
 #include "core/submitter/state.h"
+#include "core/util/alloc.h"
 
 struct submitter *
 submitter_new(uint64_t seed)
 {
-	struct submitter *s = calloc(1, sizeof *s);
+	struct submitter *s = xcalloc(1, sizeof *s);
 
-	if (!s)
-		return NULL;
 	rng_seed(&s->rng, seed);
 	s->wait_due_ms = NEVER;
 	return s;
@@ -36,7 +35,7 @@ take_call(struct submitter *s, const struct core_event *event, struct plan *plan
 		submit_call(s, event, plan);
 		break;
 	case CALL_WAIT:
-		wait_call(s, event, plan);
+		wait_call(s, event);
 		break;
 	case CALL_FORGET:
 		submit_forget(s, call->id, plan);
@@ -106,6 +105,4 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 		break;
 	}
 	pump(s, event, plan);
-	if (plan->arena.failed)
-		plan->failed = true;
 }

@@ -34,6 +34,7 @@
 #include "core/model/task_end.h"
 #include "core/submitter/answer.h"
 #include "core/submitter/state.h"
+#include "core/util/alloc.h"
 
 #define ASKED_MAX 250       /* requests to ZooKeeper at once, to leave room for those of daemons */
 #define WATCHED_MAX 1000    /* a reconnect must send all watches of the session in one request */
@@ -162,13 +163,11 @@ task_request_wait(struct submitter *s, struct task_request *request, const struc
 	struct task_id *ids = arena_alloc(&plan->arena, (size_t)request->count * sizeof *ids);
 	int *indexes = arena_alloc(&plan->arena, (size_t)request->count * sizeof *indexes), n = 0;
 
-	if (!ids || !indexes)
-		return;
 	EACH_OPEN (request, task) {
 		ids[n] = task_id_of(request->queue, request->seg, task->name.token);
 		indexes[n++] = task->index;
 	}
-	wait_for(s, event, ids, indexes, n, request->call_id, plan);
+	wait_for(s, event, ids, indexes, n, request->call_id);
 	request->open = 0;
 }
 
@@ -272,10 +271,8 @@ request_wanted(const struct call *call, struct arena *arena)
 static struct task_request *
 task_request_new(const struct call *call, const struct asked_id *ids, int count)
 {
-	struct task_request *request = calloc(1, sizeof *request);
+	struct task_request *request = xcalloc(1, sizeof *request);
 
-	if (!request)
-		return NULL;
 	request->call_id = call->id;
 	request->kind = call->kind;
 	memcpy(request->queue, ids->id->queue, sizeof request->queue);
@@ -287,11 +284,6 @@ task_request_new(const struct call *call, const struct asked_id *ids, int count)
 						  : REQUEST_LIST;
 	request->tasks = arena_alloc(&request->arena, (size_t)count * sizeof *request->tasks);
 	request->by_token = arena_alloc(&request->arena, (size_t)count * sizeof *request->by_token);
-	if (request->arena.failed) {
-		arena_free(&request->arena);
-		free(request);
-		return NULL;
-	}
 	request->count = request->open = count;
 	for (int i = 0; i < count; i++) {
 		memcpy(request->tasks[i].name.token, ids[i].id->token, sizeof ids[i].id->token);
@@ -310,25 +302,19 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 {
 	const struct call *call = event->call;
 	const int count = call->ids.count;
-	struct asked_id *ids = calloc((size_t)count + 1, sizeof *ids);
+	struct asked_id *ids = xcalloc((size_t)count + 1, sizeof *ids);
 	struct task_request **last = &s->requests;
 
 	while (*last)
 		last = &(*last)->next;
-	for (int i = 0; ids && i < count; i++)
+	for (int i = 0; i < count; i++)
 		ids[i] = (struct asked_id){ &call->ids.ids[i], call->ids.requests ? call->ids.requests[i] : "", i };
-	if (ids)
-		qsort(ids, (size_t)count, sizeof *ids, asked_id_compare);
+	qsort(ids, (size_t)count, sizeof *ids, asked_id_compare);
 	for (int first = 0, end; first < count; first = end) {
 		end = first + 1;
-		while (ids && call->kind != CALL_DISCARD && end < count && !request_compare(&ids[first], &ids[end]))
+		while (call->kind != CALL_DISCARD && end < count && !request_compare(&ids[first], &ids[end]))
 			end++;
-		struct task_request *request = ids ? task_request_new(call, &ids[first], end - first) : NULL,
-				    **at = last;
-		for (int i = first; !request && i < end; i++)
-			answer_no_memory(plan, call->id, ids ? ids[i].index : i);
-		if (!request)
-			continue;
+		struct task_request *request = task_request_new(call, &ids[first], end - first), **at = last;
 		while (*at && (*at)->tasks->index < request->tasks->index)
 			at = &(*at)->next;
 		request->next = *at;
@@ -379,8 +365,6 @@ request_write(struct submitter *s, struct task_request *request, const struct co
 	struct record record = { .kind = REC_REQUEST, .request = request->wanted };
 	int n = 0;
 
-	if (!tokens)
-		return;
 	for (int i = 0; i < request->count; i++) {
 		const struct asked_task *task = request->by_token[i];
 
@@ -752,7 +736,6 @@ task_request_result_reply(struct submitter *s, struct task_request *request, con
 	if (reply->rc == RC_OK && request->kind == CALL_DISCARD && reply->node.kind == NODE_DEAD) {
 		keep_dead_letter(request, reply);
 		next_state(request, REQUEST_WRITE);
-		plan->failed |= request->arena.failed;
 		return;
 	}
 	if (reply->rc == RC_OK) {

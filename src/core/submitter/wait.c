@@ -12,6 +12,7 @@
 
 #include "core/submitter/answer.h"
 #include "core/submitter/state.h"
+#include "core/util/alloc.h"
 
 /* How often we check that the tasks still exist: somebody may delete one by hand. */
 #define STILL_THERE_MS 60000
@@ -178,9 +179,7 @@ segment_get(struct submitter *s, const struct task_id *id)
 
 	if (segment)
 		return segment;
-	segment = calloc(1, sizeof *segment);
-	if (!segment)
-		return NULL;
+	segment = xcalloc(1, sizeof *segment);
 	memcpy(segment->queue, id->queue, sizeof segment->queue);
 	segment->seg = id->seg;
 	segment->done.kind = NODE_DONE_SEG;
@@ -197,9 +196,7 @@ task_get(struct submitter *s, struct wait_segment *segment, const char *token)
 
 	if (task)
 		return task;
-	task = calloc(1, sizeof *task);
-	if (!task)
-		return NULL;
+	task = xcalloc(1, sizeof *task);
 	memcpy(task->token, token, strlen(token) + 1);
 	struct wait_task **at = token_bucket(segment, token);
 	task->next = *at;
@@ -211,22 +208,17 @@ task_get(struct submitter *s, struct wait_segment *segment, const char *token)
 
 void
 wait_for(struct submitter *s, const struct core_event *event, const struct task_id *ids, const int *indexes, int count,
-    uint64_t call_id, struct plan *plan)
+    uint64_t call_id)
 {
 	bool many = count + s->wait_task_count > WAIT_WATCHES_MAX || s->result_watches + count > RESULT_WATCHES_MAX;
 
 	for (int i = 0; i < count; i++) {
 		struct wait_segment *segment = segment_get(s, &ids[i]);
-		struct wait_task *task = segment ? task_get(s, segment, ids[i].token) : NULL;
-		struct waiter *waiter = task ? calloc(1, sizeof *waiter) : NULL;
-		const int index = indexes ? indexes[i] : i;
+		struct wait_task *task = task_get(s, segment, ids[i].token);
+		struct waiter *waiter = xcalloc(1, sizeof *waiter);
 
-		if (!waiter) {
-			answer_no_memory(plan, call_id, index);
-			continue;
-		}
 		waiter->call_id = call_id;
-		waiter->index = index;
+		waiter->index = indexes ? indexes[i] : i;
 		waiter->next = task->waiters;
 		task->waiters = waiter;
 		segment->whole |= many;
@@ -239,11 +231,11 @@ wait_for(struct submitter *s, const struct core_event *event, const struct task_
 }
 
 void
-wait_call(struct submitter *s, const struct core_event *event, struct plan *plan)
+wait_call(struct submitter *s, const struct core_event *event)
 {
 	const struct call *call = event->call;
 
-	wait_for(s, event, call->ids.ids, NULL, call->ids.count, call->id, plan);
+	wait_for(s, event, call->ids.ids, NULL, call->ids.count, call->id);
 }
 
 void

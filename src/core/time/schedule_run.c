@@ -10,7 +10,7 @@
 #define QUEUE_FULL_RETRY_MS 1000
 
 /* The new cursor begins as the old one, with a list of its own. */
-static bool
+static void
 begin_cursor(struct arena *arena, const struct schedule_run_input *instants, struct schedule_run_decision *decided)
 {
 	struct rec_instant *last = arena_alloc(arena, INSTANTS_KEPT * sizeof *last);
@@ -23,10 +23,9 @@ begin_cursor(struct arena *arena, const struct schedule_run_input *instants, str
 		cursor->last += cursor->last_count - INSTANTS_KEPT;
 		cursor->last_count = INSTANTS_KEPT;
 	}
-	if (last && cursor->last_count)
+	if (cursor->last_count)
 		memcpy(last, cursor->last, (size_t)cursor->last_count * sizeof *last);
 	cursor->last = last;
-	return last;
 }
 
 static void
@@ -235,8 +234,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *instan
 	const int64_t now_s = instants->now_ms / 1000;
 	int count = 0, done;
 
-	if (!begin_cursor(arena, instants, decided) || !due)
-		return;
+	begin_cursor(arena, instants, decided);
 	first_counted_time(instants, decided);
 	next_s = calendar_next(instants->times, instants->zone, decided->cursor.at_ms / 1000);
 	/* Those before a pause are settled first, by themselves. */
@@ -258,7 +256,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *instan
 		decided->next_ms = next_s * 1000;
 }
 
-bool
+void
 schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy)
 {
 	struct rec_instant *last = arena_alloc(arena, ((size_t)cursor->last_count + 1) * sizeof *last);
@@ -267,8 +265,7 @@ schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct r
 	copy->times = arena_string(arena, cursor->times);
 	copy->zone = arena_string(arena, cursor->zone);
 	copy->last = last;
-	for (int i = 0; last && i < cursor->last_count; i++)
+	for (int i = 0; i < cursor->last_count; i++)
 		last[i] = (struct rec_instant){ cursor->last[i].at_ms, arena_string(arena, cursor->last[i].id),
 			arena_string(arena, cursor->last[i].why) };
-	return !arena->failed;
 }

@@ -53,5 +53,5 @@ struct schedule_run_decision {
  */
 void schedule_run_decide(struct arena *arena, const struct schedule_run_input *instants,
     struct schedule_run_decision *decided);
-/* Copies what a cursor says, with all strings. False when memory runs out. */
-bool schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy);
+/* Copies a cursor with all its strings. */
+void schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy);

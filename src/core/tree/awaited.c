@@ -6,12 +6,12 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 struct task_id
 awaited_task(const char *id)
@@ -61,15 +61,9 @@ awaited_add(struct tree *tree, struct condition_znode *znode)
 
 	HASH_FIND_STR(tree->awaited, znode->is.text, awaited);
 	if (!awaited) {
-		awaited = alloc_new(tree, sizeof *awaited + strlen(znode->is.text) + 1);
-		if (!awaited)
-			return;
+		awaited = xcalloc(1, sizeof *awaited + strlen(znode->is.text) + 1);
 		strcpy(awaited->id, znode->is.text);
 		HASH_ADD_STR(tree->awaited, id, awaited);
-		if (!awaited->hh.tbl) {
-			free(awaited);
-			return;
-		}
 		DL_APPEND(tree->awaited_new, awaited);
 	}
 	znode->awaited = awaited;
@@ -171,7 +165,7 @@ awaited_never(struct tree *tree, const struct task *task, const char *why)
 
 	if (!awaited || awaited->why)
 		return;
-	awaited->why = alloc_string(tree, why);
+	awaited->why = xstrdup(why);
 	inspect_all(tree, awaited);
 }
 

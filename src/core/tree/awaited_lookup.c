@@ -47,8 +47,7 @@ look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id 
 	awaited_move(tree, awaited, AWAITED_SOUGHT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
 	    false, on_result_read, awaited);
-	if (awaited->result)
-		awaited->result->late = !awaited->known_gone; /* a new leader may look for many */
+	awaited->result->late = !awaited->known_gone; /* a new leader may look for many */
 	read_want(tree, awaited->result);
 }
 

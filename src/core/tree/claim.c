@@ -4,13 +4,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 struct node
 claim_node(const struct claim *claim)
@@ -30,10 +30,8 @@ struct claim *
 claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *task, uint32_t run, struct fence fence)
 {
 	assert(task->phase != TASK_CLAIMED && task->phase != TASK_ENDING);
-	struct claim *claim = alloc_new(tree, sizeof *claim);
+	struct claim *claim = xcalloc(1, sizeof *claim);
 
-	if (!claim)
-		return NULL;
 	claim->n = n;
 	claim->worker = worker;
 	claim->task = task;
@@ -41,10 +39,6 @@ claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *tas
 	claim->fence = fence;
 	claim->given_ms = tree->now_ms;
 	HASH_ADD(hh, worker->claims, n, sizeof claim->n, claim);
-	if (!claim->hh.tbl) {
-		free(claim);
-		return NULL;
-	}
 	task_move(tree, task, TASK_CLAIMED);
 	task->aux.claim = claim;
 	worker->unresolved++;
@@ -114,10 +108,6 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		return;
 	}
 	claim->past = history_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
-	if (!claim->past) {
-		tree->plan->failed = true;
-		return;
-	}
 	task->retry_known = true;
 	task->retry_there = reply->rc == RC_OK;
 	claim->retry_create = !task->retry_there;

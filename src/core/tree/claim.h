@@ -49,7 +49,7 @@ struct claim {
 	bool task_missing; /* somebody deleted the task: only the claim is left to delete */
 };
 
-/* The task is CLAIMED then. NULL when memory runs out. */
+/* The task is CLAIMED then. */
 struct claim *claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *task, uint32_t run,
     struct fence fence);
 /* Forgets it; the task is UNREAD then, and what becomes of it is the caller's. */

@@ -4,12 +4,12 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 /* What the claims of its tasks take of workers is counted anew when it is known what that is. */
 static void
@@ -77,21 +77,13 @@ class_of(struct tree *tree, struct queue *queue, uint64_t hash)
 
 	if (class)
 		return class;
-	class = alloc_new(tree, sizeof *class);
-	if (!class)
-		return NULL;
+	class = xcalloc(1, sizeof *class);
 	class->hash = hash;
 	class->queue = queue;
 	class->crash_limit = CRASH_LIMIT;
 	class->read = read_new(tree, REQ_GET, node_of_hash(NODE_CLASS, queue->name, hash), REC_CLASS, false,
 	    on_class_read, class);
-	if (class->read)
-		HASH_ADD(hh, queue->classes, hash, sizeof class->hash, class);
-	if (!class->read || !class->hh.tbl) {
-		read_free(tree, class->read);
-		free(class);
-		return NULL;
-	}
+	HASH_ADD(hh, queue->classes, hash, sizeof class->hash, class);
 	round_class_add(&queue->round, &class->round);
 	class->round.hash = hash;
 	class->round.unread = true;

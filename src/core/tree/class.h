@@ -39,7 +39,7 @@ struct class
 	bool rival;
 };
 
-/* Makes it when it is not known; NULL when memory runs out. It is read when a task names it. */
+/* Creates the class if it is not known. It is read when a task names it. */
 struct class *class_of(struct tree *tree, struct queue *queue, uint64_t hash);
 /* NULL = not known. */
 struct class *class_find(const struct queue *queue, uint64_t hash);

@@ -67,10 +67,10 @@ clock_save(const struct tree *tree)
 	const struct clock *clock = &tree->clock;
 	struct rec_checkpoint *saved = arena_alloc(&tree->plan->arena, CHECKPOINTS_MAX * sizeof *saved);
 
-	for (int i = 0; saved && i < clock->checkpoint_count; i++)
+	for (int i = 0; i < clock->checkpoint_count; i++)
 		saved[i] =
 		    (struct rec_checkpoint){ clock->checkpoints[i].zxid, tree->now_ms - clock->checkpoints[i].at_ms };
-	return (struct rec_clock){ saved, saved ? clock->checkpoint_count : 0 };
+	return (struct rec_clock){ saved, clock->checkpoint_count };
 }
 
 /* Returns an upper bound for the time that leaders have run since the transaction zxid. */

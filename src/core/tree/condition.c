@@ -5,11 +5,11 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/awaited.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 static struct conditions *
 conditions_of(const struct segment *segment, const char *token)
@@ -76,8 +76,8 @@ note_time(struct tree *tree, struct conditions *conditions)
 	if (conditions->time_ms)
 		heap_remove(&tree->times, conditions, &by_time);
 	conditions->time_ms = next_ms;
-	if (next_ms && !heap_add(tree, &tree->times, conditions, &by_time))
-		conditions->time_ms = 0;
+	if (next_ms)
+		heap_add(&tree->times, conditions, &by_time);
 }
 
 /* Where it is in the list, or would be. */
@@ -110,10 +110,8 @@ static struct condition_znode *
 znode_new(struct tree *tree, struct conditions *conditions, const struct condition *condition)
 {
 	const size_t len = condition->text ? strlen(condition->text) + 1 : 0;
-	struct condition_znode *znode = alloc_new(tree, sizeof *znode + len);
+	struct condition_znode *znode = xcalloc(1, sizeof *znode + len);
 
-	if (!znode)
-		return NULL;
 	znode->is = *condition;
 	if (len)
 		znode->is.text = memcpy(znode + 1, condition->text, len);
@@ -161,30 +159,23 @@ condition_forget(struct tree *tree, struct conditions *conditions)
 }
 
 static struct conditions *
-condition_new(struct tree *tree, struct segment *segment, const char *token)
+condition_new(struct segment *segment, const char *token)
 {
-	struct conditions *conditions = alloc_new(tree, sizeof *conditions);
+	struct conditions *conditions = xcalloc(1, sizeof *conditions);
 
-	if (!conditions)
-		return NULL;
 	strcpy(conditions->token, token);
 	conditions->segment = segment;
 	HASH_ADD_STR(segment->conditions, token, conditions);
-	if (!conditions->hh.tbl) {
-		free(conditions);
-		return NULL;
-	}
 	return conditions;
 }
 
-/* NULL when memory runs out. */
 static struct condition_znode *
 condition_put(struct tree *tree, struct segment *segment, const struct node *node)
 {
 	struct conditions *conditions = conditions_of(segment, node->task.token);
 
-	if (!conditions && !(conditions = condition_new(tree, segment, node->task.token)))
-		return NULL;
+	if (!conditions)
+		conditions = condition_new(segment, node->task.token);
 	struct condition_znode *znode = *znode_place(conditions, &node->condition);
 	if (znode)
 		return znode;
@@ -309,8 +300,6 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 		if (reply->children[i].kind != NODE_CONDITION)
 			continue;
 		struct condition_znode *znode = condition_put(tree, segment, &reply->children[i]);
-		if (!znode)
-			return;
 		znode->seen = true;
 	}
 	HASH_ITER (hh, segment->conditions, conditions, next) {

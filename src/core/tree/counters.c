@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/claim.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 void
 counters_assigned(struct tree *tree, const struct claim *claim)
@@ -56,10 +56,8 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 void
 counters_report(struct tree *tree, struct worker *worker, const struct rec_report *report)
 {
-	struct tally *tallies = alloc_new(tree, ((size_t)report->counts_count + 1) * sizeof *tallies);
+	struct tally *tallies = xcalloc(((size_t)report->counts_count + 1), sizeof *tallies);
 
-	if (!tallies)
-		return;
 	for (int i = 0; i < report->counts_count; i++) {
 		strncpy(tallies[i].queue, report->counts[i].queue, QUEUE_NAME_MAX);
 		tallies[i].done = report->counts[i].done;

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/tree/alloc.h"
+#include "core/util/array.h"
 
 static uint32_t *
 index_of(void *item, const struct heap_order *order)
@@ -53,13 +53,11 @@ sift_down(struct heap *heap, void *item, uint32_t index, const struct heap_order
 	place_at(heap, item, index, order);
 }
 
-bool
-heap_add(struct tree *tree, struct heap *heap, void *item, const struct heap_order *order)
+void
+heap_add(struct heap *heap, void *item, const struct heap_order *order)
 {
-	if (!alloc_grow(tree, (void **)&heap->items, heap->count, &heap->room, sizeof *heap->items))
-		return false;
+	array_reserve(&heap->items, heap->count, &heap->room, sizeof *heap->items);
 	sift_up(heap, item, heap->count++, order);
-	return true;
 }
 
 void

@@ -19,8 +19,7 @@ struct heap_order {
 	size_t index;                                 /* where in an item its index stands, an uint32_t: offsetof() */
 };
 
-/* False when memory runs out: the plan has failed, and the item is not in it. */
-bool heap_add(struct tree *tree, struct heap *heap, void *item, const struct heap_order *order);
+void heap_add(struct heap *heap, void *item, const struct heap_order *order);
 /* The item must be in it. */
 void heap_remove(struct heap *heap, void *item, const struct heap_order *order);
 void *heap_first(const struct heap *heap); /* NULL = it is empty */

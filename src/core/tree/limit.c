@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/read.h"
+#include "core/util/alloc.h"
 
 struct limit_set {
 	char name[QUEUE_NAME_MAX + 1];
@@ -59,16 +59,10 @@ on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 static struct limit_set *
 limit_new(struct tree *tree, const char *name)
 {
-	struct limit_set *limit = alloc_new(tree, sizeof *limit);
+	struct limit_set *limit = xcalloc(1, sizeof *limit);
 
-	if (!limit)
-		return NULL;
 	memcpy(limit->name, name, strlen(name) + 1);
 	HASH_ADD_STR(tree->limits, name, limit);
-	if (!limit->hh.tbl) {
-		free(limit);
-		return NULL;
-	}
 	limit->read = read_new(tree, REQ_GET, node_of_queue(NODE_LIMIT, name), REC_LIMIT, true, on_limit_read, limit);
 	read_want(tree, limit->read);
 	return limit;
@@ -94,8 +88,8 @@ on_limits_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 		if (reply->children[i].kind != NODE_LIMIT)
 			continue;
 		HASH_FIND_STR(tree->limits, name, limit);
-		if (!limit && !(limit = limit_new(tree, name)))
-			return;
+		if (!limit)
+			limit = limit_new(tree, name);
 		limit->in_tree = true;
 	}
 	HASH_ITER (hh, tree->limits, limit, next)
@@ -144,7 +138,7 @@ limit_fill_round(struct tree *tree)
 
 	tree->round.limits = limits;
 	tree->round.limit_count = 0;
-	for (struct limit_set *limit = tree->limits; limits && limit; limit = limit->hh.next) {
+	for (struct limit_set *limit = tree->limits; limit; limit = limit->hh.next) {
 		struct round_limit *one = &limits[tree->round.limit_count];
 
 		if (!limit->read->sent || (!limit->known && limit->read->busy))
@@ -155,5 +149,5 @@ limit_fill_round(struct tree *tree)
 		one->max = limit->max;
 		tree->round.limit_count++;
 	}
-	return limits && tree->limits_listed;
+	return tree->limits_listed;
 }

@@ -17,7 +17,7 @@ static void
 note_batches(struct tree *tree, struct segment *segment, const struct segment_names *names)
 {
 	for (int i = 0; i < names->batch_count; i++) {
-		struct batch_use *use = segment_batch(tree, segment, names->batches[i]);
+		struct batch_use *use = segment_batch(segment, names->batches[i]);
 
 		if (use && !use->there) {
 			const struct node batch = node_batch(segment->queue->name, segment->seg, use->batch);
@@ -125,8 +125,8 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	condition_all_listed(tree, segment, reply);
 	if (tree->once)
 		drop_ended(tree, segment, names);
-	if (!segment->listed && names->task_count && !segment_reserve(tree, segment, (uint32_t)names->task_count))
-		return;
+	if (!segment->listed && names->task_count)
+		segment_reserve(segment, (uint32_t)names->task_count);
 	for (int i = 0; i < names->task_count; i++) {
 		const struct task_name *name = &names->tasks[i];
 		struct task *task;
@@ -134,8 +134,6 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 		if (segment_by_name(segment, name))
 			continue;
 		task = task_new(tree, segment, name);
-		if (!task)
-			return;
 		queue->counts.submitted += queue->ready;
 		if (name->whole || !token_is_batch(name->token, NULL, NULL)) {
 			node.task = *name;
@@ -182,8 +180,8 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 		return;
 	}
-	if (segment_names_of(&names, &tree->plan->arena, reply))
-		apply_listing(tree, read, reply, &names);
+	segment_names_of(&names, &tree->plan->arena, reply);
+	apply_listing(tree, read, reply, &names);
 }
 
 /* The listing of retry/<seg> of a segment taken over: only these tasks' records must be read. */

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -14,6 +13,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 /* ---- workers ---- */
 
@@ -67,13 +67,11 @@ match_inspect(struct tree *tree, struct worker *worker)
 }
 
 /* The claim is not written yet: its fence is drawn when it is sent. */
-static bool
+static void
 match_pick(struct tree *tree, struct worker *worker, struct task *task)
 {
 	struct claim *claim = claim_new(tree, worker, worker->next_n, task, task->runs + 1, (struct fence){ 0 });
 
-	if (!claim)
-		return false;
 	/* A folder that was deleted can come back, made by a coordinator that knows nothing of it. */
 	if (worker->next_n > tree->claim_base)
 		tree->claim_base = worker->next_n;
@@ -83,7 +81,6 @@ match_pick(struct tree *tree, struct worker *worker, struct task *task)
 	worker->picked[worker->picked_count++] = claim;
 	if (worker->picked_count == MULTI_TASKS_MAX)
 		worker->place.closed = true;
-	return true;
 }
 
 /* ---- what the round asks for ---- */
@@ -105,7 +102,7 @@ match_first(void *context, const struct round_line *line, int priority, struct r
 	return true;
 }
 
-static bool
+static void
 assign_task(void *context, struct round_line *line, int priority, struct place_worker *place)
 {
 	struct tree *tree = context;
@@ -114,23 +111,20 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 
 	struct task *task = heap_first(&class->ready[priority][line->suspect]);
 
-	if (!match_pick(tree, worker, task))
-		return false;
+	match_pick(tree, worker, task);
 	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid;
-	return !tree->plan->failed;
 }
 
 /* One that another worker has is called back by who leads. */
-static bool
+static void
 assign_bound(void *context, const struct round_bound *bound)
 {
 	struct tree *tree = context;
 
 	if (!bound->away)
-		return match_pick(tree, (struct worker *)bound->worker, bound->task);
-	if (tree->call_back)
+		match_pick(tree, (struct worker *)bound->worker, bound->task);
+	else if (tree->call_back)
 		tree->call_back(tree, bound->task);
-	return !tree->plan->failed;
 }
 
 static int
@@ -184,7 +178,7 @@ compare_by_turn(const void *a, const void *b)
 }
 
 /* Conditions name the worker: core/tree/condition.h. */
-static bool
+static void
 gather_bound(struct tree *tree)
 {
 	struct round *round = &tree->round;
@@ -194,8 +188,6 @@ gather_bound(struct tree *tree)
 	DL_COUNT(tree->moves, conditions, count);
 	round->bound_count = 0;
 	round->bound = count ? arena_alloc(&tree->plan->arena, (size_t)count * sizeof *round->bound) : NULL;
-	if (count && !round->bound)
-		return false;
 	DL_FOREACH (tree->moves, conditions) {
 		struct task *task = conditions->out ? NULL : conditions->task;
 		struct worker *to = task && !task->asked && !condition_holds(task) && !condition_blocks(task) &&
@@ -214,7 +206,6 @@ gather_bound(struct tree *tree)
 	}
 	if (round->bound_count > 1)
 		qsort(round->bound, (size_t)round->bound_count, sizeof *round->bound, compare_by_turn);
-	return true;
 }
 
 /* ---- the round ---- */
@@ -225,10 +216,8 @@ match_prepare(struct tree *tree)
 	int count = (int)HASH_COUNT(tree->workers);
 
 	if (count > tree->worker_room) {
-		struct place_worker **workers = alloc_new(tree, (size_t)count * 2 * sizeof(struct place_worker *));
+		struct place_worker **workers = xcalloc(1, (size_t)count * 2 * sizeof(struct place_worker *));
 
-		if (!workers)
-			return false;
 		free(tree->round.workers);
 		tree->round.workers = workers;
 		tree->worker_room = count * 2;
@@ -249,8 +238,7 @@ match_run(struct tree *tree, struct rng *rng, int most)
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
 		queue->round.open = queue->ready && queue->requests.read && !queue->gone && !queue->burying &&
 		    !queue->delete_force && !queue->paused;
-	if (!gather_bound(tree))
-		return 0;
+	gather_bound(tree);
 	round->now_ms = tree->now_ms;
 	round->rng = rng;
 	round->context = tree;

@@ -14,7 +14,7 @@ struct rng;
 struct task;
 struct worker;
 
-/* Whether all is known that a round needs. False: something is still being read, or memory ran out. */
+/* Returns false while something that a round needs is still being read. */
 bool match_prepare(struct tree *tree);
 /*
  * Runs a round, after match_prepare() in the same step. most: tasks to assign; 0 = any number, < 0 = none but those

@@ -16,6 +16,7 @@
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 #include "core/util/rng.h"
 
 struct observer {
@@ -32,10 +33,8 @@ struct observer {
 struct observer *
 observer_new(const struct observer_conf *conf)
 {
-	struct observer *observer = calloc(1, sizeof *observer);
+	struct observer *observer = xcalloc(1, sizeof *observer);
 
-	if (!observer)
-		return NULL;
 	observer->tree.once = true;
 	observer->tree.reads_max = conf->reads_max;
 	observer->tree.no_queues = conf->no_queues;
@@ -74,7 +73,7 @@ copy_known(struct arena *arena, const struct rec_candidate *record)
 {
 	struct rec_known *list = arena_alloc(arena, ((size_t)record->known_count + 1) * sizeof *list);
 
-	for (int i = 0; list && i < record->known_count; i++)
+	for (int i = 0; i < record->known_count; i++)
 		list[i] = (struct rec_known){ arena_string(arena, record->known[i].of), record->known[i].as,
 			arena_string(arena, record->known[i].text) };
 	return list;
@@ -289,7 +288,7 @@ undo_round(struct tree *tree)
 	}
 }
 
-bool
+void
 observer_evaluate(struct observer *observer, void (*ask)(void *context), void *context)
 {
 	struct tree *tree = &observer->tree;
@@ -311,7 +310,6 @@ observer_evaluate(struct observer *observer, void (*ask)(void *context), void *c
 	ask(context);
 	round_unbook(&tree->round);
 	undo_round(tree);
-	return !observer->round.failed && !observer->round.arena.failed;
 }
 
 struct tree *

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/listing.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
+#include "core/util/alloc.h"
 
 struct queue *
 queue_find(const struct tree *tree, const char *name)
@@ -40,16 +40,10 @@ queue_of(struct tree *tree, const char *name)
 
 	if (queue)
 		return queue;
-	queue = alloc_new(tree, sizeof *queue);
-	if (!queue)
-		return NULL;
+	queue = xcalloc(1, sizeof *queue);
 	memcpy(queue->name, name, strlen(name) + 1);
 	set_defaults(queue);
 	HASH_ADD_STR(tree->queues, name, queue);
-	if (!queue->hh.tbl) {
-		free(queue);
-		return NULL;
-	}
 	queue->round.name = queue->name;
 	round_queue_add(&tree->round, &queue->round);
 	return queue;
@@ -250,8 +244,6 @@ drop_missing(struct tree *tree, struct queue *queue)
 	uint32_t count = 0,
 		 *missing = arena_alloc(&tree->plan->arena, (HASH_COUNT(queue->segments) + 1) * sizeof *missing);
 
-	if (!missing)
-		return;
 	HASH_ITER (hh, queue->segments, segment, next)
 		if (!segment->in_tree)
 			missing[count++] = segment->seg;
@@ -308,8 +300,6 @@ apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, 
 		segment->in_tree = false;
 	for (uint32_t i = 0; i < count && numbers[i] <= queue->tail_seg; i++) {
 		segment = segment_of(tree, queue, numbers[i]);
-		if (!segment)
-			return;
 		if (segment->gone) {
 			read_remade(tree, queue->name);
 			return;
@@ -383,9 +373,7 @@ beyond_tail(struct tree *tree, struct queue *queue, const uint32_t *numbers, uin
 		news = !queue_holds(queue->strays, queue->stray_count, numbers[i]);
 	if (!news)
 		return false;
-	uint32_t *unproven = alloc_new(tree, count * sizeof *unproven);
-	if (!unproven)
-		return true;
+	uint32_t *unproven = xcalloc(count, sizeof *unproven);
 	memcpy(unproven, numbers, count * sizeof *unproven);
 	free(queue->unproven);
 	queue->unproven = unproven;
@@ -420,8 +408,6 @@ on_tail_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	queue->broken = RC_OK;
 	uint32_t count = 0,
 		 *numbers = arena_alloc(&tree->plan->arena, ((size_t)reply->child_count + 1) * sizeof *numbers);
-	if (!numbers)
-		return;
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_SEGMENT)
 			numbers[count++] = reply->children[i].seg;
@@ -494,8 +480,6 @@ queue_all_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 		if (reply->children[i].kind != NODE_QUEUE)
 			continue;
 		queue = queue_of(tree, reply->children[i].queue);
-		if (!queue)
-			return;
 		mark_listed(tree, queue);
 		count++;
 	}

@@ -87,7 +87,7 @@ struct queue {
 };
 
 struct queue *queue_find(const struct tree *tree, const char *name); /* NULL = not known */
-struct queue *queue_of(struct tree *tree, const char *name);         /* makes it; NULL when memory runs out */
+struct queue *queue_of(struct tree *tree, const char *name);         /* creates it if necessary */
 void queue_free(struct tree *tree, struct queue *queue);
 /* All that is known of it but its record: it is deleted. No claim may be left. */
 void queue_forget(struct tree *tree, struct queue *queue);

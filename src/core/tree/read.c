@@ -4,37 +4,23 @@
 #include <stdlib.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
+#include "core/util/alloc.h"
 
 struct read *
 read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
     read_got *got, void *owner)
 {
-	struct read *read = alloc_new(tree, sizeof *read);
+	struct read *read = xcalloc(1, sizeof *read);
 
-	if (!read)
-		return NULL;
 	read->kind = kind;
 	read->node = node;
-	if (node.text) {
-		read->text = alloc_string(tree, node.text);
-		if (!read->text) {
-			free(read);
-			return NULL;
-		}
-		read->node.text = read->text;
-	}
+	read->node.text = read->text = xstrdup(node.text);
 	read->record_kind = record_kind;
 	read->watch = watch;
 	read->got = got;
 	read->owner = owner;
 	read->id = ++tree->next_id;
 	HASH_ADD(hh, tree->reads, id, sizeof read->id, read);
-	if (!read->hh.tbl) {
-		free(read->text);
-		free(read);
-		return NULL;
-	}
 	return read;
 }
 
@@ -191,7 +177,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 	read->busy = false;
 	tree->reads_out--;
 	/* Nothing was said of what was asked; nor by a refusal of no meaning to us: a server sheds load. */
-	if (reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_NOMEM || reply->rc == RC_OTHER) {
+	if (reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_OTHER) {
 		read_want_at(tree, read, tree->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
 	}
@@ -216,7 +202,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 void
 read_abandon(struct tree *tree, const char *why)
 {
-	tree->over = why ? why : "out of memory";
+	tree->over = why;
 }
 
 void

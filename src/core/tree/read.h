@@ -37,10 +37,7 @@ struct read {
 	void *owner;
 };
 
-/*
- * Asks for nothing yet. node.text is copied. NULL when memory runs out: the plan has failed then, and every other
- * function takes NULL.
- */
+/* Creates a read without sending it. node.text is copied. */
 struct read *read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
     bool watch, read_got *got, void *owner);
 void read_free(struct tree *tree, struct read *read);
@@ -65,10 +62,7 @@ void read_reply(struct tree *tree, const struct zk_reply *reply);
  */
 bool read_same(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
-/*
- * All that is known counts no more, and must be read in a new session: tree.over. why: lives as long as the plan; NULL
- * = memory ran out.
- */
+/* Discards the known state, which must be read again in a new session. why must live as long as the plan. */
 void read_abandon(struct tree *tree, const char *why);
 /* ... because a part of the queue was deleted by hand and made again. */
 void read_remade(struct tree *tree, const char *queue);

@@ -6,12 +6,12 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 struct node
 request_node(const struct request *request)
@@ -219,9 +219,7 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 	const char *token;
 
 	forget_asked(tree, request);
-	request->asked = alloc_new(tree, (size_t)count * sizeof *request->asked);
-	if (!request->asked)
-		return;
+	request->asked = xcalloc((size_t)count, sizeof *request->asked);
 	request->wanted = *wanted;
 	request->wanted.by = arena_string(&request->arena, wanted->by);
 	request->wanted.reason = arena_string(&request->arena, wanted->reason);
@@ -236,11 +234,6 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 		*asked = (struct request_item){
 			.request = request, .stage = ASKED_TASK, .token = arena_string(&request->arena, token)
 		};
-		if (request->arena.failed) {
-			tree->plan->failed = true;
-			request->count = request->left = i + 1; /* the others are empty */
-			return;
-		}
 		find_task(tree, asked);
 	}
 }
@@ -304,19 +297,13 @@ request_doubt(struct tree *tree, struct request *request)
 static struct request *
 request_new(struct tree *tree, struct queue *queue, const struct node *node)
 {
-	struct request *request = alloc_new(tree, sizeof *request);
+	struct request *request = xcalloc(1, sizeof *request);
 
-	if (!request)
-		return NULL;
 	request->queue = queue;
 	request->end = STATE_CANCELLED;
 	request->key.seg = node->seg;
 	strcpy(request->key.token, node->task.token);
 	HASH_ADD(hh, queue->requests.all, key, sizeof request->key, request);
-	if (!request->hh.tbl) {
-		free(request);
-		return NULL;
-	}
 	queue->requests.unread++;
 	request->get = read_new(tree, REQ_GET, *node, REC_REQUEST, false, on_request_read, request);
 	read_want(tree, request->get);
@@ -358,8 +345,8 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 		if (reply->children[i].kind != NODE_REQUEST)
 			continue;
 		request = request_find(queue, &reply->children[i]);
-		if (!request && !(request = request_new(tree, queue, &reply->children[i])))
-			return;
+		if (!request)
+			request = request_new(tree, queue, &reply->children[i]);
 		request->in_tree = true;
 	}
 	HASH_ITER (hh, requests->all, request, next)

@@ -7,10 +7,10 @@
 #include <utlist.h>
 
 #include "core/model/retry.h"
-#include "core/tree/alloc.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 void
 request_queue_touch(struct request *request)
@@ -167,15 +167,11 @@ request_queue_ended(struct task *task)
 
 /* Of the leader itself, about one task; request_queue_attach() is left to do. */
 static struct request *
-own_request(struct tree *tree, const struct task *task)
+own_request(const struct task *task)
 {
-	struct request *request = alloc_new(tree, sizeof *request);
-	struct request_item *asked = request ? alloc_new(tree, sizeof *asked) : NULL;
+	struct request *request = xcalloc(1, sizeof *request);
+	struct request_item *asked = xcalloc(1, sizeof *asked);
 
-	if (!asked) {
-		free(request);
-		return NULL;
-	}
 	*request = (struct request){ .queue = task->segment->queue,
 		.key.seg = task->segment->seg,
 		.own = true,
@@ -192,37 +188,29 @@ own_request(struct tree *tree, const struct task *task)
 }
 
 void
-request_queue_hold(struct tree *tree, struct task *task, const struct rec_retry *retry, int32_t version)
+request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t version)
 {
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->past && asked->stage != ASKED_OVER)
 			return; /* it is under way */
-	struct history *past = history_new(retry);
-	struct request *request = past ? own_request(tree, task) : NULL;
-	if (!request) {
-		tree->plan->failed = true;
-		retry_history_free(past);
-		return;
-	}
-	request->past = past;
+	struct request *request = own_request(task);
+	request->past = history_new(retry);
 	request->version = version;
 	request->wanted.hold = 1;
 	request_queue_attach(request->asked, task);
 }
 
 void
-request_queue_end(struct tree *tree, struct task *task, enum task_state state, const char *reason)
+request_queue_end(struct task *task, enum task_state state, const char *reason)
 {
 	if (task->segment->queue->requests.over)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->own && asked->request->wanted.cancel && asked->stage != ASKED_OVER)
 			return; /* it is under way */
-	struct request *request = own_request(tree, task);
-	if (!request)
-		return;
+	struct request *request = own_request(task);
 	request->end = state;
 	request->wanted.cancel = true;
-	request->wanted.reason = request->own_reason = reason ? alloc_string(tree, reason) : NULL;
+	request->wanted.reason = request->own_reason = xstrdup(reason);
 	request_queue_attach(request->asked, task);
 }

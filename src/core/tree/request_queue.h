@@ -37,6 +37,6 @@ bool request_queue_add_first(struct task *task);
 /* The task has ended. */
 void request_queue_ended(struct task *task);
 /* A worker gave the task back, and this retry record wants it held. */
-void request_queue_hold(struct tree *tree, struct task *task, const struct rec_retry *retry, int32_t version);
+void request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t version);
 /* For task_end(). */
-void request_queue_end(struct tree *tree, struct task *task, enum task_state state, const char *reason);
+void request_queue_end(struct task *task, enum task_state state, const char *reason);

@@ -6,13 +6,14 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/size.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
 
 struct node
 segment_dir(const struct segment *segment, enum node_kind kind)
@@ -81,15 +82,13 @@ segment_by_token(const struct segment *segment, const char *token)
 }
 
 struct batch_use *
-segment_batch(struct tree *tree, struct segment *segment, const char *batch)
+segment_batch(struct segment *segment, const char *batch)
 {
 	/* The last one first: tasks of a batch come together. */
 	for (uint32_t i = segment->batch_count; i-- > 0;)
 		if (!strcmp(segment->batches[i].batch, batch))
 			return &segment->batches[i];
-	if (!alloc_grow(tree, (void **)&segment->batches, segment->batch_count, &segment->batch_room,
-		sizeof *segment->batches))
-		return NULL;
+	array_reserve(&segment->batches, segment->batch_count, &segment->batch_room, sizeof *segment->batches);
 	struct batch_use *use = &segment->batches[segment->batch_count++];
 	memset(use, 0, sizeof *use);
 	memcpy(use->batch, batch, sizeof use->batch);
@@ -104,30 +103,21 @@ segment_batch_size(struct segment *segment, const char *batch, int32_t bytes)
 			segment->batches[i].bytes = bytes;
 }
 
-bool
-segment_reserve(struct tree *tree, struct segment *segment, uint32_t count)
+void
+segment_reserve(struct segment *segment, uint32_t count)
 {
-	struct task **tasks = realloc(segment->tasks, (segment->task_room + count) * sizeof *tasks);
-
-	if (tasks) {
-		segment->tasks = tasks;
-		segment->task_room += count;
-		segment->block = calloc(count, sizeof *segment->block);
-	}
-	if (!segment->block) {
-		tree->plan->failed = true;
-		return false;
-	}
+	segment->task_room += count;
+	segment->tasks = xreallocarray(segment->tasks, segment->task_room, sizeof *segment->tasks);
+	segment->block = xcalloc(count, sizeof *segment->block);
 	segment->block_room = count;
-	return true;
 }
 
 struct task *
-segment_alloc(struct tree *tree, struct segment *segment)
+segment_alloc(struct segment *segment)
 {
 	if (segment->block_used < segment->block_room)
 		return &segment->block[segment->block_used++];
-	return alloc_new(tree, sizeof(struct task));
+	return xcalloc(1, sizeof(struct task));
 }
 
 void
@@ -139,26 +129,19 @@ segment_release(struct segment *segment, struct task *task)
 		free(task);
 }
 
-bool
+void
 segment_put(struct tree *tree, struct segment *segment, struct task *task)
 {
 	char batch[TOKEN_LEN + 1];
 
-	if (!alloc_grow(tree, (void **)&segment->tasks, segment->task_count, &segment->task_room,
-		sizeof *segment->tasks))
-		return false;
+	array_reserve(&segment->tasks, segment->task_count, &segment->task_room, sizeof *segment->tasks);
 	uint32_t i = lower_bound(segment, task->seq, task->token);
 	memmove(&segment->tasks[i + 1], &segment->tasks[i], (segment->task_count - i) * sizeof *segment->tasks);
 	segment->tasks[i] = task;
 	segment->task_count++;
 	tree->size_changed = true;
-	if (token_is_batch(task->token, batch, NULL)) {
-		struct batch_use *use = segment_batch(tree, segment, batch);
-
-		if (use)
-			use->refs++;
-	}
-	return true;
+	if (token_is_batch(task->token, batch, NULL))
+		segment_batch(segment, batch)->refs++;
 }
 
 void
@@ -175,7 +158,7 @@ segment_drop(struct tree *tree, struct segment *segment, struct task *task)
 	memmove(&segment->tasks[i], &segment->tasks[i + 1], (segment->task_count - i) * sizeof *segment->tasks);
 	if (!token_is_batch(task->token, batch, NULL))
 		return;
-	struct batch_use *use = segment_batch(tree, segment, batch);
+	struct batch_use *use = segment_batch(segment, batch);
 	if (use && use->refs && !--use->refs)
 		segment->batches_free++;
 }
@@ -187,16 +170,10 @@ segment_of(struct tree *tree, struct queue *queue, uint32_t seg)
 
 	if (segment)
 		return segment;
-	segment = alloc_new(tree, sizeof *segment);
-	if (!segment)
-		return NULL;
+	segment = xcalloc(1, sizeof *segment);
 	segment->seg = seg;
 	segment->queue = queue;
 	HASH_ADD(hh, queue->segments, seg, sizeof segment->seg, segment);
-	if (!segment->hh.tbl) {
-		free(segment);
-		return NULL;
-	}
 	tree->segments++;
 	return segment;
 }

@@ -69,7 +69,7 @@ struct segment {
 
 /* NULL = not known. */
 struct segment *segment_find(const struct queue *queue, uint32_t seg);
-/* makes it; NULL when memory runs out */
+/* Creates the segment if necessary. */
 struct segment *segment_of(struct tree *tree, struct queue *queue, uint32_t seg);
 /* Without tasks. No transaction may point to it. */
 void segment_free(struct tree *tree, struct segment *segment);
@@ -77,14 +77,14 @@ struct node segment_dir(const struct segment *segment, enum node_kind kind); /* 
 struct task *segment_by_name(const struct segment *segment, const struct task_name *name);
 struct task *segment_by_token(const struct segment *segment, const char *token);
 /* Memory for so many tasks at once. Once only; it is freed with the segment. */
-bool segment_reserve(struct tree *tree, struct segment *segment, uint32_t count);
+void segment_reserve(struct segment *segment, uint32_t count);
 /* For task_new(), task_free() and task_gone(). */
-struct task *segment_alloc(struct tree *tree, struct segment *segment);
+struct task *segment_alloc(struct segment *segment);
 void segment_release(struct segment *segment, struct task *task);
-bool segment_put(struct tree *tree, struct segment *segment, struct task *task);
+void segment_put(struct tree *tree, struct segment *segment, struct task *task);
 void segment_drop(struct tree *tree, struct segment *segment, struct task *task);
-/* makes it; NULL when memory runs out */
-struct batch_use *segment_batch(struct tree *tree, struct segment *segment, const char *batch);
+/* Creates the entry if necessary. */
+struct batch_use *segment_batch(struct segment *segment, const char *batch);
 void segment_batch_size(struct segment *segment, const char *batch, int32_t bytes);
 void segment_forget_samples(struct tree *tree, struct segment *segment); /* of closing */
 /*

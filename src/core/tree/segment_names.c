@@ -31,7 +31,7 @@ place_by_number(struct segment_names *names, struct arena *arena, const struct z
 	if (!names->task_count || last - first >= 4 * (uint32_t)names->task_count)
 		return !names->task_count;
 	const struct task_name **places = arena_alloc(arena, (last - first + 1) * sizeof *places);
-	for (int i = 0; places && i < reply->child_count; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		if (reply->children[i].kind != NODE_TASK)
 			continue;
 		const struct task_name **place = &places[reply->children[i].task.seq - first];
@@ -40,21 +40,19 @@ place_by_number(struct segment_names *names, struct arena *arena, const struct z
 			return false;
 		*place = &reply->children[i].task;
 	}
-	for (uint32_t i = 0; places && i <= last - first; i++)
+	for (uint32_t i = 0; i <= last - first; i++)
 		if (places[i])
 			names->tasks[to++] = *places[i];
-	return places;
+	return true;
 }
 
-bool
+void
 segment_names_of(struct segment_names *names, struct arena *arena, const struct zk_reply *reply)
 {
 	const size_t most = (size_t)reply->child_count + 1;
 
 	*names = (struct segment_names){ .tasks = arena_alloc(arena, most * sizeof *names->tasks),
 		.batches = arena_alloc(arena, most * sizeof *names->batches) };
-	if (!names->tasks || !names->batches)
-		return false;
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_TASK)
 			names->tasks[names->task_count++] = reply->children[i].task;
@@ -62,7 +60,6 @@ segment_names_of(struct segment_names *names, struct arena *arena, const struct 
 			memcpy(names->batches[names->batch_count++], reply->children[i].batch, sizeof *names->batches);
 	if (!place_by_number(names, arena, reply))
 		qsort(names->tasks, (size_t)names->task_count, sizeof *names->tasks, compare_names);
-	return true;
 }
 
 const struct task_name *

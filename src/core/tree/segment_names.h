@@ -10,7 +10,7 @@ struct segment_names {
 	int task_count, batch_count;
 };
 
-/* Of the children of a reply; what it points to is in arena. False when memory runs out. */
-bool segment_names_of(struct segment_names *names, struct arena *arena, const struct zk_reply *reply);
+/* Of the children of a reply; what it points to is in arena. */
+void segment_names_of(struct segment_names *names, struct arena *arena, const struct zk_reply *reply);
 /* NULL = it is not there. */
 const struct task_name *segment_names_find(const struct segment_names *names, uint32_t seq, const char *token);

@@ -40,7 +40,6 @@ size_sample(struct tree *tree, struct queue *queue, const struct node *node, boo
 	if (tree->once || (name && !first && name_hash(name) % (tree->ready ? LOOK_EVERY : LOOK_EVERY_THEN) != 0))
 		return;
 	struct read *read = read_new(tree, REQ_EXISTS, *node, REC_NONE, false, on_sampled, queue);
-	if (read)
-		read->late = true;
+	read->late = true;
 	read_want(tree, read);
 }

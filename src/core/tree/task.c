@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "core/model/start_rule.h"
-#include "core/tree/alloc.h"
 #include "core/tree/awaited.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
@@ -15,6 +14,7 @@
 #include "core/tree/read.h"
 #include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
+#include "core/util/alloc.h"
 
 /* ---- names ---- */
 
@@ -48,10 +48,8 @@ task_retry_node(const struct task *task)
 const char *
 task_words(struct tree *tree, const struct task *task)
 {
-	const char *words =
-	    arena_printf(&tree->plan->arena, "%s.%u.%s", task->segment->queue->name, task->segment->seg, task->token);
-
-	return words ? words : "?";
+	return arena_printf(&tree->plan->arena, "%s.%u.%s", task->segment->queue->name, task->segment->seg,
+	    task->token);
 }
 
 /* ---- phases ---- */
@@ -148,10 +146,10 @@ task_move(struct tree *tree, struct task *task, enum phase phase)
 {
 	assert(phase != TASK_WAITING || (task->retry_known && !request_queue_left(task)));
 	task_leave(tree, task);
-	if (phase == TASK_WAITING && !heap_add(tree, ready_list(task), task, &by_age))
-		return;
-	if (phase == TASK_DELAYED && !heap_add(tree, &tree->delayed, task, &by_delay))
-		return;
+	if (phase == TASK_WAITING)
+		heap_add(ready_list(task), task, &by_age);
+	if (phase == TASK_DELAYED)
+		heap_add(&tree->delayed, task, &by_delay);
 	task->phase = (uint8_t)phase;
 	count_task(tree, task, 1);
 	if (phase == TASK_WAITING)
@@ -167,10 +165,8 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 
 	if (!class || class->hash != name->class_hash) /* often it is that of the one before */
 		class = class_of(tree, segment->queue, name->class_hash);
-	struct task *task = class ? segment_alloc(tree, segment) : NULL;
+	struct task *task = segment_alloc(segment);
 
-	if (!task)
-		return NULL;
 	if (class->phase == CLASS_BAD && !class->there) { /* nobody can submit without it: it is there again */
 		class->read->not_before_ms = 0;
 		read_want(tree, class->read);
@@ -184,10 +180,7 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 	memcpy(task->token, name->token, sizeof task->token);
 	task->phase = TASK_UNREAD;
 	task->seen_ms = tree->now_ms;
-	if (!segment_put(tree, segment, task)) {
-		segment_release(segment, task);
-		return NULL;
-	}
+	segment_put(tree, segment, task);
 	condition_task_known(task);
 	if (!class->tasks++ && class->phase != CLASS_KNOWN)
 		read_want(tree, class->read);
@@ -221,13 +214,13 @@ task_gone(struct tree *tree, struct task *task)
 
 /* The next attempt is better made elsewhere, unless the last one was only stopped or asked to be made later. */
 static void
-remember_worker(struct tree *tree, struct task *task, const struct rec_retry *retry)
+remember_worker(struct task *task, const struct rec_retry *retry)
 {
 	const struct rec_attempt *last = retry->attempt_count ? &retry->attempts[retry->attempt_count - 1] : NULL;
 	bool bad = last && last->end != ATTEMPT_SNOOZED && last->end != ATTEMPT_RETURNED;
 
 	free(task->avoid);
-	task->avoid = bad && last->worker ? alloc_string(tree, last->worker) : NULL;
+	task->avoid = bad ? xstrdup(last->worker) : NULL;
 }
 
 /*
@@ -273,7 +266,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		task->suspect = !reply->bad && reply->record.retry.suspect;
 		if (!reply->bad) {
 			if (!unstarted)
-				remember_worker(tree, task, &reply->record.retry);
+				remember_worker(task, &reply->record.retry);
 			read_delay(tree, task, &reply->record.retry, reply->stat.mtime_ms);
 		}
 	} else if (reply->rc == RC_NONODE) {
@@ -286,7 +279,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		return;
 	}
 	if (reply->rc == RC_OK && !reply->bad && reply->record.retry.hold)
-		request_queue_hold(tree, task, &reply->record.retry, reply->stat.version);
+		request_queue_hold(task, &reply->record.retry, reply->stat.version);
 	task_move(tree, task, TASK_UNREAD); /* frees the read */
 	task->retry_known = true;
 	task->back = false;
@@ -347,7 +340,7 @@ task_proceed(struct tree *tree, struct task *task)
 	}
 	const int64_t missed_ms = condition_missed_ms(tree, task);
 	if (missed_ms)
-		request_queue_end(tree, task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
+		request_queue_end(task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
 	set_start(tree, task);
 	if (request_queue_add_first(task)) {
 		return; /* whoever fulfils the request decides */
@@ -386,7 +379,7 @@ task_check_requests(struct tree *tree, struct task *task)
 void
 task_end(struct tree *tree, struct task *task, enum task_state state, const char *reason)
 {
-	request_queue_end(tree, task, state, reason);
+	request_queue_end(task, state, reason);
 	if (task->phase == TASK_WAITING) /* not to be assigned before that */
 		task_move(tree, task, TASK_UNREAD);
 	request_queue_add_first(task);
@@ -397,12 +390,12 @@ task_run_delayed(struct tree *tree)
 {
 	struct task *task;
 
-	while ((task = heap_first(&tree->delayed)) && task->seen_ms <= tree->now_ms && !tree->plan->failed)
+	while ((task = heap_first(&tree->delayed)) && task->seen_ms <= tree->now_ms)
 		task_proceed(tree, task);
 	if (task)
 		plan_wake(tree->plan, task->seen_ms);
 	/* Others are decided about when what is under way is known. */
-	while ((task = condition_next_due(tree)) && !tree->plan->failed)
+	while ((task = condition_next_due(tree)))
 		if (task->phase != TASK_CLAIMED && task->phase != TASK_ENDING && task->phase != TASK_READING &&
 		    task->phase != TASK_DOUBT)
 			task_proceed(tree, task);

@@ -61,7 +61,7 @@ struct task {
 	char *avoid;                   /* the worker on which its last attempt did not end well, or NULL */
 };
 
-/* Adds a task that the tree shows. NULL when memory runs out. Its phase is UNREAD. */
+/* Adds a task that the tree shows. Its phase is UNREAD. */
 struct task *task_new(struct tree *tree, struct segment *segment, const struct task_name *name);
 /* It is no longer in the tree (or not ours any more): frees it. */
 void task_gone(struct tree *tree, struct task *task);
@@ -69,8 +69,7 @@ void task_gone(struct tree *tree, struct task *task);
 void task_free(struct tree *tree, struct task *task);
 /*
  * From whatever phase it is in to that one, in or out of lists and counts. What aux holds then is the caller's to fill
- * in, but for WAITING and DELAYED; a claim that it had is the caller's, too. Out of memory: the plan has failed, and it
- * is UNREAD.
+ * in, but for WAITING and DELAYED; a claim that it had is the caller's, too.
  */
 void task_move(struct tree *tree, struct task *task, enum phase phase);
 /*

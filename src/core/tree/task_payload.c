@@ -5,12 +5,12 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 static void
 notify_owner(struct tree *tree, struct task_payload *text)
@@ -27,10 +27,8 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 {
 	struct task_payload *text = read->owner;
 
-	if (reply->rc == RC_OK && !reply->bad) {
+	if (reply->rc == RC_OK && !reply->bad)
 		text->past = history_new(&reply->record.retry);
-		tree->plan->failed = tree->plan->failed || !text->past;
-	}
 	notify_owner(tree, text);
 }
 
@@ -39,12 +37,11 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 {
 	text->rc = rc;
 	if (task && task->text && task->len) {
-		text->text = alloc_new(tree, task->len + 1);
-		if (text->text)
-			memcpy(text->text, task->text, task->len);
-		text->len = text->text ? task->len : 0;
-		text->invalid = task->invalid ? alloc_string(tree, task->invalid) : NULL;
-		text->name = task->name ? alloc_string(tree, task->name) : NULL;
+		text->text = xcalloc(1, task->len + 1);
+		memcpy(text->text, task->text, task->len);
+		text->len = task->len;
+		text->invalid = xstrdup(task->invalid);
+		text->name = xstrdup(task->name);
 	}
 	if (rc == RC_NONODE || !text->task->retry_there) {
 		notify_owner(tree, text);
@@ -117,22 +114,11 @@ join_batch(struct tree *tree, struct task_payload *text, const char *name)
 	strcpy(key.batch, name);
 	HASH_FIND(hh, tree->batches, &key, sizeof key, batch);
 	if (!batch) {
-		batch = alloc_new(tree, sizeof *batch);
-		if (!batch)
-			return;
+		batch = xcalloc(1, sizeof *batch);
 		batch->key = key;
 		HASH_ADD(hh, tree->batches, key, sizeof key, batch);
-		if (!batch->hh.tbl) {
-			free(batch);
-			return;
-		}
 		batch->read = read_new(tree, REQ_GET, node_batch(key.queue, key.seg, key.batch), REC_BATCH, false,
 		    on_batch_read, batch);
-		if (!batch->read) {
-			HASH_DEL(tree->batches, batch);
-			free(batch);
-			return;
-		}
 		read_want(tree, batch->read);
 	}
 	text->batch = batch;

@@ -17,21 +17,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <uthash.h>
 
 #include "core/limits.h"
 #include "core/model/plan.h"
 #include "core/placement/round.h"
 #include "core/tree/clock.h"
 #include "core/tree/heap.h"
+#include "core/util/alloc.h"
 #include "core/util/histogram.h"
-
-/*
- * A hash table that runs out of memory fails the plan; what could not be added is not in it. Every function that adds
- * has a variable named tree.
- */
-#define HASH_NONFATAL_OOM 1
-#define uthash_nonfatal_oom(element) (tree->plan->failed = true)
-#include <uthash.h>
 
 #define RETRY_PAUSE_MS 1000  /* before what was refused for no reason of ours is tried again */
 #define CLASS_PAUSE_MS 10000 /* before something that could not be read is looked at again */

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/tree/alloc.h"
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
+#include "core/util/alloc.h"
 
 /* Where the numbers of a lost life ended: its runner may live, and come back after its folder was deleted. */
 struct lost_numbers {
@@ -77,15 +77,9 @@ remember_numbers(struct tree *tree, const struct worker *worker)
 
 	HASH_FIND_STR(tree->lost_numbers, worker->key, lost);
 	if (!lost) {
-		lost = alloc_new(tree, sizeof *lost);
-		if (!lost)
-			return;
+		lost = xcalloc(1, sizeof *lost);
 		memcpy(lost->key, worker->key, sizeof lost->key);
 		HASH_ADD_STR(tree->lost_numbers, key, lost);
-		if (!lost->hh.tbl) {
-			free(lost);
-			return;
-		}
 	}
 	lost->next_n = worker->next_n;
 }
@@ -162,8 +156,6 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 		return;
 	}
 	struct claim *claim = claim_new(tree, worker, node->n, task, node->run, node->fence);
-	if (!claim)
-		return;
 	claim->phase = CLAIM_HELD;
 	claim->seen = true;
 	claim->together = node->together;
@@ -214,7 +206,7 @@ znode_listed(struct tree *tree, struct worker *worker, const struct node *znode)
 }
 
 static void
-orders_listed(struct tree *tree, struct worker *worker, const struct zk_reply *reply)
+orders_listed(struct worker *worker, const struct zk_reply *reply)
 {
 	struct claim *claim;
 
@@ -233,11 +225,7 @@ orders_listed(struct tree *tree, struct worker *worker, const struct zk_reply *r
 			claim->orders |= (uint8_t)(1 << node->verb);
 			continue;
 		}
-		uint32_t room = (uint32_t)worker->stray_count;
-		void *strays = worker->strays;
-		if (!alloc_grow(tree, &strays, (uint32_t)worker->stray_count, &room, sizeof *worker->strays))
-			return;
-		worker->strays = strays;
+		worker->strays = xreallocarray(worker->strays, (size_t)worker->stray_count + 1, sizeof *worker->strays);
 		worker->strays[worker->stray_count++] = *node;
 	}
 }
@@ -288,7 +276,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 			    "worker %s: '%s' in its folder is not a claim; it is ignored", worker->name,
 			    reply->children[i].text);
 	}
-	orders_listed(tree, worker, reply);
+	orders_listed(worker, reply);
 	worker->listed = true;
 	worker->closed = false;
 	if (worker->unsettled && read->sent > worker->settle_list) {
@@ -353,29 +341,17 @@ update_streaks(struct worker *worker, const struct rec_report *report)
 	return changed;
 }
 
-static bool
+static void
 keep_report(struct tree *tree, struct worker *worker, const struct rec_report *report, int64_t mtime_ms)
 {
 	bool future = report_from_future(report, mtime_ms);
-	struct range *done = NULL;
-	uint64_t *returned = NULL;
 
-	if (report->done_count && !(done = alloc_new(tree, (size_t)report->done_count * sizeof *done)))
-		return false;
-	if (report->returned_count &&
-	    !(returned = alloc_new(tree, (size_t)report->returned_count * sizeof *returned))) {
-		free(done);
-		return false;
-	}
-	if (done)
-		memcpy(done, report->done, (size_t)report->done_count * sizeof *done);
-	if (returned)
-		memcpy(returned, report->returned_last, (size_t)report->returned_count * sizeof *returned);
 	free(worker->done);
 	free(worker->returned);
-	worker->done = done;
+	worker->done = xmemdup(report->done, (size_t)report->done_count * sizeof *report->done);
 	worker->done_count = report->done_count;
-	worker->returned = returned;
+	worker->returned =
+	    xmemdup(report->returned_last, (size_t)report->returned_count * sizeof *report->returned_last);
 	worker->returned_count = report->returned_count;
 	worker->unstarted_count = report->unstarted_count < UNSTARTED_MAX ? report->unstarted_count : UNSTARTED_MAX;
 	for (int i = 0; i < worker->unstarted_count; i++)
@@ -398,7 +374,6 @@ keep_report(struct tree *tree, struct worker *worker, const struct rec_report *r
 	worker->draining = report->draining;
 	if (report_highest(report) >= worker->next_n)
 		worker->next_n = report_highest(report) + 1;
-	return true;
 }
 
 /*
@@ -406,12 +381,12 @@ keep_report(struct tree *tree, struct worker *worker, const struct rec_report *r
  * core/worker/capacity.c.
  */
 static void
-back_off(struct tree *tree, struct task *task, const struct worker *worker)
+back_off(struct task *task, const struct worker *worker)
 {
 	if (!task->class->round.known || place_may_wait(&task->class->round.place))
 		return;
 	free(task->avoid);
-	task->avoid = alloc_string(tree, worker->name);
+	task->avoid = xstrdup(worker->name);
 }
 
 /* A claim that the report calls resolved. */
@@ -425,7 +400,7 @@ worker_resolve(struct tree *tree, struct claim *claim, const struct rec_report *
 	uint32_t run = claim->run;
 
 	if (report_returned(report, n))
-		back_off(tree, task, worker);
+		back_off(task, worker);
 	else
 		round_ended(&task->class->round, &worker->place, tree->now_ms);
 	claim_free(tree, claim);
@@ -610,8 +585,7 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		return;
 	}
 	worker->bad_said = false;
-	if (!keep_report(tree, worker, report, reply->stat.mtime_ms))
-		return;
+	keep_report(tree, worker, report, reply->stat.mtime_ms);
 	worker->version = reply->stat.version;
 	worker->sight_stale = false;
 	worker->reported = true;
@@ -659,10 +633,8 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	worker->record_known = false;
 	if (reply->rc == RC_OK && !reply->bad && !strcmp(record->inc, worker->inc)) {
 		size_t size = sizeof *worker->queues;
-		void *queues = alloc_new(tree, (size_t)record->queue_count * size + 1);
+		void *queues = xcalloc(1, (size_t)record->queue_count * size + 1);
 
-		if (!queues)
-			return;
 		free(worker->queues);
 		worker->queues = queues;
 		worker->place.queues = (const void *)worker->queues;
@@ -686,11 +658,9 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 static struct worker *
 new_worker(struct tree *tree, const struct node *node)
 {
-	struct worker *worker = alloc_new(tree, sizeof *worker);
+	struct worker *worker = xcalloc(1, sizeof *worker);
 	struct lost_numbers *lost;
 
-	if (!worker)
-		return NULL;
 	strcpy(worker->name, node->worker);
 	strcpy(worker->inc, node->inc);
 	worker->place.load.name = worker->name;
@@ -700,18 +670,10 @@ new_worker(struct tree *tree, const struct node *node)
 	HASH_FIND_STR(tree->lost_numbers, worker->key, lost);
 	worker->next_n = lost ? lost->next_n : tree->claim_base + 1;
 	HASH_ADD_STR(tree->workers, key, worker);
-	if (!worker->hh.tbl) {
-		free(worker);
-		return NULL;
-	}
 	worker->list = read_new(tree, REQ_LIST, *node, REC_NONE, false, on_listed, worker);
 	worker->report = read_new(tree, REQ_GET, *node, REC_REPORT, true, on_report_read, worker);
 	worker->record = read_new(tree, REQ_GET, node_of_worker(NODE_WORKER, node->worker), REC_WORKER, true,
 	    on_record_read, worker);
-	if (!worker->list || !worker->report || !worker->record) {
-		worker_forget(tree, worker);
-		return NULL;
-	}
 	read_want(tree, worker->list);
 	return worker;
 }

@@ -62,6 +62,14 @@ xreallocarray(void *memory, size_t count, size_t size)
 	return xrealloc(memory, count * size);
 }
 
+void *
+xmemdup(const void *data, size_t size)
+{
+	void *copy = xmalloc(size);
+
+	return size ? memcpy(copy, data, size) : copy;
+}
+
 char *
 xstrdup(const char *string)
 {

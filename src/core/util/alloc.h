@@ -23,6 +23,8 @@ void *xmalloc(size_t size) __attribute__((returns_nonnull));
 void *xcalloc(size_t count, size_t size) __attribute__((returns_nonnull));
 void *xrealloc(void *memory, size_t size) __attribute__((returns_nonnull));
 void *xreallocarray(void *memory, size_t count, size_t size) __attribute__((returns_nonnull));
+/* Copies size bytes. data may be NULL if size is 0. */
+void *xmemdup(const void *data, size_t size) __attribute__((returns_nonnull));
 /* Copies a string. Returns NULL if string is NULL. */
 char *xstrdup(const char *string);
 char *xstrndup(const char *string, size_t max_length) __attribute__((returns_nonnull));

@@ -1,24 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/util/array.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/util/alloc.h"
 
-#define ROOM_FIRST 64
+#define ROOM_FIRST 8
+
+void
+array_reserve(void *list, uint32_t count, uint32_t *room, size_t size)
+{
+	void *elements;
+
+	assert(count <= *room);
+	if (count < *room)
+		return;
+	*room = *room ? *room * 2 : ROOM_FIRST;
+	memcpy(&elements, list, sizeof elements); /* a pointer to any type */
+	elements = xreallocarray(elements, *room, size);
+	memcpy(list, &elements, sizeof elements);
+}
 
 void *
 array_add(void *list, int *count, int *room, size_t size)
 {
 	char *elements;
 
-	memcpy(&elements, list, sizeof elements); /* a pointer to any type */
-	if (*count == *room) {
-		int more = *room ? *room * 2 : ROOM_FIRST;
-
-		elements = xreallocarray(elements, (size_t)more, size);
-		memcpy(list, &elements, sizeof elements);
-		*room = more;
-	}
+	array_reserve(list, (uint32_t)*count, (uint32_t *)room, size);
+	memcpy(&elements, list, sizeof elements);
 	return memset(elements + (size_t)(*count)++ * size, 0, size);
 }

@@ -7,18 +7,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 /* ---- what there is ---- */
 
 static void
-copy_units(struct worker *worker, struct stock *stock, const char *const *names)
+copy_units(struct stock *stock, const char *const *names)
 {
 	int count = (int)(stock->amount / UNIT);
 
-	stock->things = step_alloc(worker, ((size_t)count + 1) * sizeof *stock->things);
-	for (; stock->things && stock->thing_count < count; stock->thing_count++)
-		stock->things[stock->thing_count].name = step_string(worker, names[stock->thing_count]);
+	stock->things = xcalloc(((size_t)count + 1), sizeof *stock->things);
+	for (; stock->thing_count < count; stock->thing_count++)
+		stock->things[stock->thing_count].name = xstrdup(names[stock->thing_count]);
 }
 
 void
@@ -29,11 +30,11 @@ capacity_init(struct worker *worker, const struct worker_conf *conf)
 		struct stock *stock = &worker->capacity.stocks[worker->capacity.stock_count++];
 
 		stock->amount = resource->amount;
-		stock->name = step_string(worker, resource->name);
+		stock->name = xstrdup(resource->name);
 		amount_add(&worker->self.resources, resource->name, resource->amount);
 		if (!resource->things)
 			continue;
-		copy_units(worker, stock, resource->things);
+		copy_units(stock, resource->things);
 		amount_index(&worker->self.resources, resource->name);
 	}
 }
@@ -101,7 +102,7 @@ units_fit(const struct stock *stock, int64_t amount)
 
 /* Takes them; returns their names, "0,2". */
 static char *
-take_units(struct worker *worker, struct stock *stock, int64_t amount)
+take_units(struct stock *stock, int64_t amount)
 {
 	struct thing *shared = amount < UNIT ? shared_unit(stock, amount) : NULL;
 	int64_t wanted = whole_units(amount);
@@ -109,7 +110,7 @@ take_units(struct worker *worker, struct stock *stock, int64_t amount)
 
 	for (int i = 0; i < stock->thing_count; i++)
 		size += strlen(stock->things[i].name) + 1;
-	char *names = step_alloc(worker, size), *end = names;
+	char *names = xcalloc(1, size), *end = names;
 	for (int i = 0; names && i < stock->thing_count && wanted > 0; i++) {
 		struct thing *thing = &stock->things[i];
 
@@ -186,13 +187,12 @@ capacity_scattered(const struct worker *worker, const struct need *need)
 static struct grant *
 grant_new(struct worker *worker, struct claim *claim, const struct need *need)
 {
-	claim->grant = step_alloc(worker, sizeof *claim->grant);
-	if (!claim->grant)
-		return NULL;
+	claim->grant = xcalloc(1, sizeof *claim->grant);
 	claim->grant->need = *need;
 	worker->capacity.taken.slots += need->slots;
+	/* Adopted attempts may name more kinds of resources than the table holds. */
 	if (!need_take(need, &worker->capacity.taken.resources))
-		step_failed(worker);
+		out_of_memory();
 	return claim->grant;
 }
 
@@ -201,12 +201,12 @@ capacity_take(struct worker *worker, struct claim *claim, const struct need *nee
 {
 	struct grant *grant = grant_new(worker, claim, need);
 
-	for (int i = 0; grant && i < grant->need.resources.count; i++) {
+	for (int i = 0; i < grant->need.resources.count; i++) {
 		const struct amount *one = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, one->name);
 
 		if (stock)
-			grant->things[i] = take_units(worker, stock, one->amount);
+			grant->things[i] = take_units(stock, one->amount);
 	}
 }
 
@@ -216,11 +216,11 @@ capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *h
 	static const struct grant one = { .need.slots = UNIT };
 	struct grant *grant = grant_new(worker, claim, held ? &held->need : &one.need);
 
-	for (int i = 0; grant && held && i < grant->need.resources.count; i++) {
+	for (int i = 0; held && i < grant->need.resources.count; i++) {
 		const struct amount *amount = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, amount->name);
 
-		grant->things[i] = step_string(worker, held->things[i]);
+		grant->things[i] = xstrdup(held->things[i]);
 		if (stock && grant->things[i])
 			use_units(stock, grant->things[i], amount->amount < UNIT ? amount->amount : UNIT);
 	}

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 /* ---- the list ---- */
@@ -42,9 +43,8 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 
 	if (claim_find(worker, node->n))
 		return NULL;
-	struct claim *claim = step_alloc(worker, sizeof *claim);
-	if (!step_add(worker, &claims->list, &claims->count, &claims->room, claim))
-		return NULL;
+	struct claim *claim = xcalloc(1, sizeof *claim);
+	step_add(&claims->list, &claims->count, &claims->room, claim);
 	claim->node =
 	    node_claim(worker->name, worker->inc, node->n, node->queue, node->seg, &node->task, node->run, node->fence);
 	claim->node.together = node->together;
@@ -116,8 +116,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	if (claim->in_runner) {
 		struct effect *effect = plan_effect(worker->plan, FX_FORGET);
 
-		if (effect)
-			effect->kill.n = claim->node.n;
+		effect->kill.n = claim->node.n;
 	}
 	claims->in_state[claim->state]--;
 	capacity_release(worker, claim);
@@ -140,8 +139,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 void
 claim_vanished(struct worker *worker, uint64_t from, uint64_t to)
 {
-	if (!resolved_return(&worker->resolved, from, to))
-		step_failed(worker);
+	resolved_return(&worker->resolved, from, to);
 }
 
 void
@@ -171,21 +169,13 @@ tail_length(const struct outcome *outcome)
 }
 
 /* The strings may be those that the claim holds already: copies are made before anything is freed. */
-bool
-claim_keep_outcome(struct worker *worker, struct claim *claim, const struct outcome *outcome)
+void
+claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 {
 	size_t len = outcome->tail ? tail_length(outcome) : 0;
-	char *reason = step_string(worker, outcome->reason), *message = step_string(worker, outcome->message);
-	char *tail = len ? step_alloc(worker, len) : NULL;
+	char *reason = xstrdup(outcome->reason), *message = xstrdup(outcome->message);
+	char *tail = len ? xmemdup(outcome->tail + (outcome->tail_len - len), len) : NULL;
 
-	if ((outcome->reason && !reason) || (outcome->message && !message) || (len && !tail)) {
-		free(reason);
-		free(message);
-		free(tail);
-		return false;
-	}
-	if (tail)
-		memcpy(tail, outcome->tail + (outcome->tail_len - len), len);
 	claim->outcome = *outcome;
 	free(claim->reason);
 	free(claim->message);
@@ -194,7 +184,6 @@ claim_keep_outcome(struct worker *worker, struct claim *claim, const struct outc
 	claim->outcome.message = claim->message = message;
 	claim->outcome.tail = claim->tail = tail;
 	claim->outcome.tail_len = len;
-	return true;
 }
 
 static struct effect *
@@ -202,8 +191,6 @@ kill_effect(struct worker *worker, struct claim *claim, enum end_reason reason, 
 {
 	struct effect *effect = plan_effect(worker->plan, FX_KILL);
 
-	if (!effect)
-		return NULL;
 	effect->kill.n = claim->node.n;
 	effect->kill.reason = reason;
 	effect->kill.state = state;
@@ -234,8 +221,6 @@ claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_WARN);
 
-	if (!effect)
-		return;
 	effect->warn.n = claim->node.n;
 	effect->warn.left_ms = left_ms;
 }
@@ -243,8 +228,6 @@ claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms)
 const char *
 claim_id(struct worker *worker, const struct claim *claim)
 {
-	const char *id =
-	    arena_printf(&worker->plan->arena, "%s.%u.%s", claim->node.queue, claim->node.seg, claim->node.task.token);
-
-	return id ? id : "?";
+	return arena_printf(&worker->plan->arena, "%s.%u.%s", claim->node.queue, claim->node.seg,
+	    claim->node.task.token);
 }

@@ -115,7 +115,7 @@ struct claims {
 struct claim *claim_find(const struct worker *worker, uint64_t n);
 /* Index of the first claim with a number of at least n. */
 int claim_place(const struct worker *worker, uint64_t n);
-/* NULL when there is one of that number, or memory runs out. */
+/* Returns NULL if a claim with that number exists. */
 struct claim *claim_add(struct worker *worker, const struct node *node, enum claim_state state);
 /*
  * The only way from state to state: what the claim has taken of the worker is free again when it does not run any more.
@@ -128,8 +128,8 @@ void claim_revoked(struct worker *worker, struct claim *claim);
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
 /* Those that have not been started go back. */
 void claim_return_unstarted(struct worker *worker);
-/* Keeps a copy of the outcome, with as much of the end of the output as a result holds. False when memory ran out. */
-bool claim_keep_outcome(struct worker *worker, struct claim *claim, const struct outcome *outcome);
+/* Keeps a copy of the outcome, with as much of the end of the output as a result holds. */
+void claim_keep_outcome(struct claim *claim, const struct outcome *outcome);
 /* FX_KILL: reason and state become those of its outcome. */
 void claim_kill(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state,
     int64_t grace_ms);

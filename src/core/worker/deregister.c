@@ -47,8 +47,7 @@ return_claims(struct worker *worker, const struct node *znode)
 
 		if (znode->together > 1 && resolved_has(&worker->resolved, n))
 			continue;
-		if (!resolved_return(&worker->resolved, n, n))
-			step_failed(worker);
+		resolved_return(&worker->resolved, n, n);
 		count++;
 	}
 	return count;
@@ -74,10 +73,11 @@ on_claims_listed(struct worker *worker, const struct zk_reply *reply)
 		add_delete(plan, multi, *node, ANY_VERSION);
 		count += return_claims(worker, node);
 	}
-	if (!multi || !report_write(worker, &record.report, &worker->resolved)) {
+	if (!multi) {
 		finish_deregistering(worker);
 		return;
 	}
+	report_write(worker, &record.report, &worker->resolved);
 	add_set(plan, multi, node_dir(worker->name, worker->inc), worker->folder.version, &record);
 	plan_note(plan, NOTE_INFO, "worker %s: gives back %d tasks that came while it was leaving", worker->name,
 	    count);

@@ -170,7 +170,7 @@ failure_streak_report(struct worker *worker, struct rec_report *report)
 	int count = 0;
 
 	for (int failing = 1; failing >= 0; failing--)
-		for (int i = 0; streaks && i < worker->classes.count && count < STREAKS_MAX; i++) {
+		for (int i = 0; i < worker->classes.count && count < STREAKS_MAX; i++) {
 			const struct class_known *class = worker->classes.list[i];
 
 			if ((class->streak.failed || class->streak.worst) && is_failing(class) == failing)

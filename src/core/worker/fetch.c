@@ -8,14 +8,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 #define READS_MAX 256 /* of payloads and retry records in flight */
 
-/* Whether a reply says nothing about what was asked. A refusal of no meaning to us (a server that sheds load) does
- * not; then, and when memory is short, nothing is read for a while. */
+/* Whether a reply does not answer the request. Reads pause for a while after a server has shed load. */
 static bool
 is_inconclusive(struct worker *worker, const struct zk_reply *reply)
 {
-	if (reply->rc == RC_OTHER || reply->rc == RC_NOMEM)
+	if (reply->rc == RC_OTHER)
 		worker->reading.at_ms = worker->now_ms + step_pause(worker);
 	return reply->rc == RC_OTHER || step_unanswered(reply);
 }
@@ -46,8 +47,8 @@ check_complete(struct worker *worker, struct claim *claim)
 		outcome.reason = arena_printf(&worker->plan->arena, "invalid: %s", invalid);
 		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be run: %s; it becomes a dead letter",
 		    claim_id(worker, claim), invalid);
-		if (claim_keep_outcome(worker, claim, &outcome))
-			claim_leave(worker, claim, LEAVE_DEAD);
+		claim_keep_outcome(claim, &outcome);
+		claim_leave(worker, claim, LEAVE_DEAD);
 		return;
 	}
 	claim_move(worker, claim, CLAIM_READY);
@@ -68,9 +69,8 @@ fetch_class_of(struct worker *worker, const char *queue, uint64_t hash)
 	for (int i = 0; i < worker->classes.count; i++)
 		if (worker->classes.list[i]->hash == hash && strcmp(worker->classes.list[i]->queue, queue) == 0)
 			return worker->classes.list[i];
-	struct class_known *class = step_alloc(worker, sizeof *class);
-	if (!step_add(worker, &worker->classes.list, &worker->classes.count, &worker->classes.room, class))
-		return NULL;
+	struct class_known *class = xcalloc(1, sizeof *class);
+	step_add(&worker->classes.list, &worker->classes.count, &worker->classes.room, class);
 	strcpy(class->queue, queue);
 	class->hash = hash;
 	return class;
@@ -89,11 +89,8 @@ trim_classes(struct worker *worker)
 static void
 read_class(struct worker *worker, struct claim *claim)
 {
-	if (!claim->class) {
+	if (!claim->class)
 		claim->class = fetch_class_of(worker, claim->node.queue, claim->node.task.class_hash);
-		if (!claim->class)
-			return;
-	}
 	if (claim->class->reading != READ_NOT)
 		return;
 	uint64_t index = 0;
@@ -167,8 +164,6 @@ read_payload(struct worker *worker, struct claim *claim)
 		return;
 	}
 	struct batch *batch = payload_batch(worker, claim, token);
-	if (!batch)
-		return;
 	claim->payload = READ_ASKED;
 	if (batch->reading == READ_HAVE) {
 		take_item(worker, claim);
@@ -197,8 +192,8 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 	} else {
 		batch->reading = READ_HAVE;
 		batch->gone = reply->rc != RC_OK || reply->bad || reply->record.kind != REC_BATCH;
-		if (!batch->gone && !payload_keep_batch(batch, &reply->record.batch))
-			step_failed(worker);
+		if (!batch->gone)
+			payload_keep_batch(batch, &reply->record.batch);
 	}
 	batch->refs++; /* so that it outlives the loop */
 	for (int i = worker->claims.count - 1; i >= 0; i--) {
@@ -228,13 +223,12 @@ task_reply(struct worker *worker, const struct zk_reply *reply)
 		return;
 	}
 	claim->payload = READ_HAVE;
-	if (reply->rc == RC_NONODE) {
+	if (reply->rc == RC_NONODE)
 		claim->gone = true;
-	} else if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_TASK) {
-		claim->own.invalid = step_string(worker, "it cannot be read");
-	} else if (!payload_keep(worker, claim, &reply->record.task)) {
-		return;
-	}
+	else if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_TASK)
+		claim->own.invalid = xstrdup("it cannot be read");
+	else
+		payload_keep(claim, &reply->record.task);
 	check_complete(worker, claim);
 }
 
@@ -269,8 +263,6 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 	/* What cannot be known is taken for the worse: every run a failure, the last worker lost. */
 	struct rec_retry worst = { .runs = claim->node.run - 1, .failures = claim->node.run - 1, .suspect = true };
 	claim->past = history_new(told ? &reply->record.retry : &worst);
-	if (!claim->past)
-		step_failed(worker);
 	check_complete(worker, claim);
 }
 
@@ -307,8 +299,6 @@ fetch_drive(struct worker *worker)
 		int count = 0;
 
 		worker->reading.wanted = false;
-		if (!wanted)
-			return;
 		for (int i = 0; i < worker->claims.count; i++)
 			if (wants_reading(worker->claims.list[i]))
 				wanted[count++] = worker->claims.list[i];

@@ -163,41 +163,32 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 }
 
 /* What the claims of the multi come to when they leave. */
-static bool
+static void
 finish_resolve(const struct finish *finish, struct resolved *resolved)
 {
-	bool ok = true;
-
-	for (int i = 0; i < finish->count && ok; i++) {
+	for (int i = 0; i < finish->count; i++) {
 		const struct claim *claim = finish->items[i];
 		const uint64_t n = claim->node.n;
 
 		if (claim->leave == LEAVE_RETURN)
-			ok = resolved_return(resolved, n, n);
+			resolved_return(resolved, n, n);
 		else
-			ok = resolved_add(resolved, n, n);
+			resolved_add(resolved, n, n);
 		if (claim->leave == LEAVE_DONE || claim->leave == LEAVE_DEAD)
-			ok = ok && resolved_count(resolved, claim->node.queue, claim->outcome.state == STATE_DONE);
+			resolved_count(resolved, claim->node.queue, claim->outcome.state == STATE_DONE);
 	}
-	return ok;
 }
 
 /* The report as it will be when they have left. */
-static bool
+static void
 write_report(struct worker *worker, struct rec_report *report)
 {
 	struct resolved then;
 
-	if (!resolved_copy(&then, &worker->resolved)) {
-		step_failed(worker);
-		return false;
-	}
-	bool ok = finish_resolve(&worker->finish, &then);
-	if (!ok)
-		step_failed(worker);
-	ok = ok && report_write(worker, report, &then);
+	resolved_copy(&then, &worker->resolved);
+	finish_resolve(&worker->finish, &then);
+	report_write(worker, report, &then);
 	resolved_free(&then);
-	return ok;
 }
 
 /* multi[ check live-<r>, (delete claim ...) ..., set report ] */
@@ -287,8 +278,8 @@ finish_drive(struct worker *worker)
 	if (!finish->count && !finish->orders.count && !finish->split_wanted &&
 	    (!due || (!worker->stop.wanted && !renew_runner_answers(worker))))
 		return;
-	if (write_report(worker, &report.report))
-		finish_send(worker, &report);
+	write_report(worker, &report.report);
+	finish_send(worker, &report);
 }
 
 /* ---- what came of it ---- */
@@ -299,8 +290,7 @@ finish_applied(struct worker *worker)
 {
 	struct finish *finish = &worker->finish;
 
-	if (!finish_resolve(finish, &worker->resolved))
-		step_failed(worker);
+	finish_resolve(finish, &worker->resolved);
 	for (int i = 0; i < finish->count; i++) {
 		struct claim *claim = finish->items[i];
 
@@ -474,7 +464,7 @@ finish_refused(struct worker *worker, const struct zk_reply *reply)
 		const char *why = arena_printf(&worker->plan->arena, "ZooKeeper says: %s", rc_word(reply->rc));
 
 		if (!repair_claim(worker, claim, op, reply->rc))
-			quarantine_add(worker, claim, why ? why : rc_word(reply->rc));
+			quarantine_add(worker, claim, why);
 	} else if (!repair_worker(worker, op, reply->rc)) {
 		if (op->node != NODE_STRANGER)
 			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot report: %s; trying again", worker->name,

@@ -90,8 +90,7 @@ resolve_gaps(struct worker *worker, uint64_t highest)
 			} else {
 				if (gap_to > base)
 					gap_to = base;
-				if (!resolved_add(&worker->resolved, gap_from, gap_to))
-					step_failed(worker);
+				resolved_add(&worker->resolved, gap_from, gap_to);
 			}
 			from = gap_to + 1;
 		}

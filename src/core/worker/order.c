@@ -3,6 +3,7 @@
  * order.c: the leader orders a claim to be stopped, given back or signalled by a znode beside it. The worker deletes
  * that znode when it has obeyed: together with the claim or, when that stays or is gone already, with the next report.
  */
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 void
@@ -40,8 +41,10 @@ execute_unstarted(struct worker *worker, struct claim *claim)
 	mark_done(worker, claim, VERB_SIGNAL); /* there is no process to receive it */
 	if (claim->orders & 1u << VERB_KILL) {
 		/* What the task is called is known when it has been read. */
-		if (claim->state == CLAIM_READY && claim_keep_outcome(worker, claim, &outcome))
+		if (claim->state == CLAIM_READY) {
+			claim_keep_outcome(claim, &outcome);
 			claim_leave(worker, claim, LEAVE_DONE);
+		}
 	} else if (claim->orders) {
 		claim_leave(worker, claim, LEAVE_RETURN);
 	}
@@ -122,23 +125,21 @@ on_signal_read(struct worker *worker, struct claim *claim, const struct zk_reply
 	plan_note(worker->plan, NOTE_INFO, "task %s: sending signal %d for %s", claim_id(worker, claim), wanted->signal,
 	    wanted->by ? wanted->by : "an unknown user");
 	struct effect *effect = plan_effect(worker->plan, FX_WARN);
-	if (!effect)
-		return;
 	effect->warn.n = claim->node.n;
 	effect->warn.signal = wanted->signal;
 }
 
 /* An order that cannot be read must not hold up the result. */
 static void
-on_kill_read(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
+on_kill_read(struct claim *claim, const struct zk_reply *reply)
 {
 	if (claim->cancel_read)
 		return;
 	claim->cancel_read = true;
 	if (reply->rc != RC_OK || reply->bad)
 		return;
-	claim->cancelled_by = step_string(worker, reply->record.remark.by);
-	claim->cancel_reason = step_string(worker, reply->record.remark.reason);
+	claim->cancelled_by = xstrdup(reply->record.remark.by);
+	claim->cancel_reason = xstrdup(reply->record.remark.reason);
 }
 
 void
@@ -154,7 +155,7 @@ order_reply(struct worker *worker, const struct zk_reply *reply)
 	else if (reply->node.verb == VERB_SIGNAL)
 		on_signal_read(worker, claim, reply);
 	else
-		on_kill_read(worker, claim, reply);
+		on_kill_read(claim, reply);
 }
 
 bool

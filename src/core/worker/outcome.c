@@ -71,8 +71,8 @@ record_dead(struct worker *worker, struct claim *claim)
 	plan_note(worker->plan, NOTE_INFO,
 	    "task %s: attempt %u failed, its retries are used up: it becomes a dead letter", claim_id(worker, claim),
 	    claim->node.run);
-	if (claim_keep_outcome(worker, claim, &end))
-		claim->leave = LEAVE_DEAD;
+	claim_keep_outcome(claim, &end);
+	claim->leave = LEAVE_DEAD;
 }
 
 /* For people: how the attempt ended. */
@@ -176,10 +176,8 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 
 	health_ended(worker, n, outcome);
 	if (!claim || (claim->state != CLAIM_RUNNING && claim->state != CLAIM_DOOMED)) {
-		struct effect *effect = claim ? NULL : plan_effect(worker->plan, FX_FORGET);
-
-		if (effect)
-			effect->kill.n = n;
+		if (!claim)
+			plan_effect(worker->plan, FX_FORGET)->kill.n = n;
 		return;
 	}
 	if (claim->state == CLAIM_DOOMED) {
@@ -188,8 +186,7 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		worker->listing.wanted = true;
 		return;
 	}
-	if (!claim_keep_outcome(worker, claim, outcome))
-		return;
+	claim_keep_outcome(claim, outcome);
 	/* What fails at once must not make the leader send more of it, unless it does so everywhere. */
 	if (failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_ran(worker, outcome);

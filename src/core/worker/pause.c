@@ -39,8 +39,6 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_THAW);
 
-	if (!effect)
-		return;
 	effect->thaw.n = claim->node.n;
 	effect->thaw.lease = worker->listing.lease;
 	PLAN_DEBUG(worker->plan, "task %s: its claim is confirmed; resuming it", claim_id(worker, claim));

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 #define IDLE_BATCHES_MAX 4 /* kept although no claim points there: a batch often comes in portions */
@@ -20,24 +21,18 @@ payload_of(const struct claim *claim)
 	return &claim->own;
 }
 
-bool
-payload_keep(struct worker *worker, struct claim *claim, const struct rec_task *task)
+void
+payload_keep(struct claim *claim, const struct rec_task *task)
 {
 	struct payload *own = &claim->own;
-	char *text = step_alloc(worker, task->text ? task->len + 1 : 1);
-	struct retry_policy *policy = task->policy ? step_alloc(worker, sizeof *policy) : NULL;
 
-	if (text && task->text)
-		memcpy(text, task->text, own->len = task->len);
-	if (policy)
-		*policy = *task->policy;
-	own->text = text;
-	own->policy = policy;
+	own->len = task->text ? task->len : 0;
+	own->text = memcpy(xcalloc(own->len + 1, 1), task->text ? task->text : "", own->len);
+	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
 	own->noop = task->noop;
 	own->start_by_ms = task->when.by_ms;
-	own->name = step_string(worker, task->name);
-	own->invalid = step_string(worker, task->invalid);
-	return text;
+	own->name = xstrdup(task->name);
+	own->invalid = xstrdup(task->invalid);
 }
 
 /* ---- batches ---- */
@@ -70,10 +65,9 @@ payload_trim(struct worker *worker)
 static struct batch *
 new_batch(struct worker *worker, const struct node *claim, const char *token)
 {
-	struct batch *batch = step_alloc(worker, sizeof *batch);
+	struct batch *batch = xcalloc(1, sizeof *batch);
 
-	if (!step_add(worker, &worker->batches.list, &worker->batches.count, &worker->batches.room, batch))
-		return NULL;
+	step_add(&worker->batches.list, &worker->batches.count, &worker->batches.room, batch);
 	batch->id = ++worker->batches.ids;
 	strcpy(batch->queue, claim->queue);
 	strcpy(batch->token, token);
@@ -101,21 +95,19 @@ payload_batch(struct worker *worker, struct claim *claim, const char *token)
 		batch = new_batch(worker, &claim->node, token);
 		list = worker->batches.list;
 	}
-	if (!batch)
-		return NULL;
 	memmove(list + place, list + place + 1, (size_t)(worker->batches.count - 1 - place) * sizeof(struct batch *));
 	list[worker->batches.count - 1] = batch;
 	batch->refs++;
 	return claim->batch = batch;
 }
 
-bool
+void
 payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 {
 	struct arena *arena = &batch->arena;
 
 	batch->items = arena_alloc(arena, (size_t)(record->count + 1) * sizeof *batch->items);
-	batch->count = batch->items ? record->count : 0;
+	batch->count = record->count;
 	for (int i = 0; i < batch->count; i++) {
 		const struct rec_task *task = &record->tasks[i];
 		size_t len = task->text ? task->len : 0;
@@ -128,7 +120,6 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.start_by_ms = task->when.by_ms,
 			.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
 	}
-	return !arena->failed;
 }
 
 /* ---- the end ---- */

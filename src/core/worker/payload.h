@@ -59,11 +59,11 @@ struct class_known {
 /* payload.c */
 const struct payload *payload_of(const struct claim *claim); /* all zero while it is not known */
 /* of a task without batch */
-bool payload_keep(struct worker *worker, struct claim *claim, const struct rec_task *task);
+void payload_keep(struct claim *claim, const struct rec_task *task);
 void payload_drop(struct worker *worker, struct claim *claim); /* what the claim holds of it */
-/* Points the claim to its batch, which is made if it is not there. NULL when memory runs out. */
+/* Points the claim to its batch, which is made if it is not there. */
 struct batch *payload_batch(struct worker *worker, struct claim *claim, const char *token);
-bool payload_keep_batch(struct batch *batch, const struct rec_batch *record);
+void payload_keep_batch(struct batch *batch, const struct rec_batch *record);
 void payload_trim(struct worker *worker); /* frees batches that no claim needs, but for a few */
 void payload_free(struct worker *worker);
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 #define PROGRESS_PAUSE_MS 1000 /* between two multis: so more tasks go into one */
@@ -19,7 +20,7 @@ progress_received(struct worker *worker, uint64_t n, const char *text, double pa
 
 	if (!claim || claim->state != CLAIM_RUNNING)
 		return;
-	char *copy = step_string(worker, text);
+	char *copy = xstrdup(text);
 	if (text && !copy)
 		return;
 	free(claim->message);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 #define LIFE_CLAIMS_MAX 100  /* in one multi, and what else has one znode with the last */
@@ -90,8 +91,6 @@ sweep_processes(struct worker *worker)
 	struct recovery *life = &worker->earlier;
 	struct effect *effect = plan_effect(worker->plan, FX_SWEEP);
 
-	if (!effect)
-		return;
 	memcpy(effect->sweep.inc, life->inc, sizeof effect->sweep.inc);
 	life->state = RECOVER_SWEEPING;
 	life->vouch_at_ms = worker->now_ms + life->report.lost_after_ms / VOUCH_PART;
@@ -112,10 +111,7 @@ vouch(struct worker *worker)
 	life->state = RECOVER_VOUCHING;
 	life->report.r++;
 	record.report = life->report;
-	if (!resolved_save(&life->resolved, &plan->arena, &record.report)) {
-		step_failed(worker);
-		return;
-	}
+	resolved_save(&life->resolved, &plan->arena, &record.report);
 	struct zk_request *multi = step_txn(worker, "vouch", TAG_EARLIER_VOUCH, arg_of(life, 0));
 	add_create(plan, multi, node_live(worker->name, life->inc, life->report.r), CREATE_EPHEMERAL, NULL);
 	add_set(plan, multi, node_dir(worker->name, life->inc), life->version, &record);
@@ -155,10 +151,7 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 	life->report.unstarted_count = life->report.streak_count = 0;
 	life->report.process.host = arena_string(&life->arena, report->process.host);
 	life->report.process.boot = arena_string(&life->arena, report->process.boot);
-	if (!life->report.process.host || !life->report.process.boot || !resolved_load(&life->resolved, report)) {
-		step_failed(worker);
-		return;
-	}
+	resolved_load(&life->resolved, report);
 	if (life->swept) {
 		list_dir(worker);
 	} else {
@@ -269,18 +262,12 @@ send_returns(struct worker *worker)
 	struct resolved then;
 	struct record record = { .kind = REC_REPORT };
 	record.report = life->report;
-	bool ok = resolved_copy(&then, &life->resolved);
-	if (ok) {
-		for (int i = from; i < end && ok; i++)
-			if (!life->claims[i].gone && !life->claims[i].leave_it)
-				ok = resolved_return(&then, life->claims[i].node.n, life->claims[i].node.n);
-		ok = ok && resolved_save(&then, &plan->arena, &record.report);
-		resolved_free(&then);
-	}
-	if (!ok) {
-		step_failed(worker);
-		return;
-	}
+	resolved_copy(&then, &life->resolved);
+	for (int i = from; i < end; i++)
+		if (!life->claims[i].gone && !life->claims[i].leave_it)
+			resolved_return(&then, life->claims[i].node.n, life->claims[i].node.n);
+	resolved_save(&then, &plan->arena, &record.report);
+	resolved_free(&then);
 	life->state = RECOVER_RETURNING;
 	struct zk_request *multi = step_txn(worker, "recover", TAG_EARLIER_RETURN, arg_of(life, 0));
 	for (int i = 0; i < life->live_count; i++)
@@ -332,9 +319,8 @@ on_returned(struct worker *worker, const struct zk_reply *reply)
 		return;
 	life->live_count = life->orders.count = 0;
 	for (int i = life->sent_from; i < life->sent_from + life->sent_count; i++)
-		if (!life->claims[i].gone && !life->claims[i].leave_it &&
-		    !resolved_return(&life->resolved, life->claims[i].node.n, life->claims[i].node.n))
-			step_failed(worker);
+		if (!life->claims[i].gone && !life->claims[i].leave_it)
+			resolved_return(&life->resolved, life->claims[i].node.n, life->claims[i].node.n);
 	send_returns(worker);
 }
 
@@ -380,9 +366,7 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 
 	for (int i = 0; i < reply->child_count; i++)
 		room += (size_t)claim_count(&reply->children[i]);
-	life->claims = step_alloc(worker, room * sizeof *life->claims);
-	if (!life->claims)
-		return;
+	life->claims = xcalloc(1, room * sizeof *life->claims);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *node = &reply->children[i];
 
@@ -433,8 +417,7 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 	case TAG_EARLIER_RETRY:
 		claim->has_retry = reply->rc == RC_OK;
 		if (reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY)
-			claim->leave_it =
-			    claim->leave_it || !retry_copy(&life->arena, &reply->record.retry, &claim->past);
+			retry_copy(&life->arena, &reply->record.retry, &claim->past);
 		else if (reply->rc != RC_NONODE)
 			claim->leave_it = true;
 		break;
@@ -466,7 +449,7 @@ on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 	}
 	free(earlier->incs);
 	earlier->count = 0;
-	earlier->incs = step_alloc(worker, (size_t)reply->child_count * sizeof *earlier->incs);
+	earlier->incs = xcalloc(1, (size_t)reply->child_count * sizeof *earlier->incs);
 	for (int i = 0; i < reply->child_count && earlier->incs; i++) {
 		const struct node *node = &reply->children[i];
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 #define BLOCKED_HERE_MS 1000  /* a holder on this host is probed again */
@@ -58,13 +59,12 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	if (unchanged)
 		return;
 	register_forget_queues(worker);
-	self->unserved = step_string(worker, unserved);
-	self->users = step_string(worker, users);
-	const char **queues = step_alloc(worker, (size_t)count * sizeof *queues);
+	self->unserved = xstrdup(unserved);
+	self->users = xstrdup(users);
+	const char **queues = xcalloc((size_t)count, sizeof *queues);
 	self->queues = queues;
-	for (; queues && self->queue_count < count; self->queue_count++)
-		if (!(queues[self->queue_count] = step_string(worker, names[self->queue_count])))
-			return;
+	for (; self->queue_count < count; self->queue_count++)
+		queues[self->queue_count] = xstrdup(names[self->queue_count]);
 	worker->reg.queues_sent = false;
 }
 
@@ -142,8 +142,7 @@ register_dir_read(struct worker *worker, const struct zk_reply *reply)
 	report_dated(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
 	if (!worker->reg.ever) {
 		/* What an earlier coordinator of this life resolved. lost_after is fixed for the incarnation. */
-		if (!resolved_load(&worker->resolved, report))
-			step_failed(worker);
+		resolved_load(&worker->resolved, report);
 		if (report->lost_after_ms >= lease_smallest_lost_after())
 			worker->lost_after_ms = report->lost_after_ms;
 	}
@@ -158,8 +157,7 @@ dir_missing(struct worker *worker)
 	worker->folder.r = 0;
 	finish_settle(worker, NULL);
 	/* The leader counts on from what the report says, so numbers that were seen here are never used twice. */
-	if (!resolved_add(&worker->resolved, 1, worker->claims.highest_n))
-		step_failed(worker);
+	resolved_add(&worker->resolved, 1, worker->claims.highest_n);
 }
 
 /* ---- the registering multi ---- */
@@ -170,8 +168,6 @@ send_registration(struct worker *worker)
 	struct plan *plan = worker->plan;
 	struct effect *effect = plan_effect(plan, FX_REGISTERED);
 
-	if (!effect)
-		return;
 	worker->r++;
 	effect->lease.r = worker->r;
 	effect->lease.kill_by_ms = worker->lease.kill_by_ms;
@@ -181,8 +177,7 @@ send_registration(struct worker *worker)
 	record.worker.r = worker->r;
 	record.worker.at_wall_ms = worker->wall_ms;
 	worker->reg.queues_sent = true;
-	if (!report_write(worker, &report.report, &worker->resolved))
-		return;
+	report_write(worker, &report.report, &worker->resolved);
 	worker->report.telling.first = true;
 
 	struct zk_request *multi = plan_multi(plan, "register", TAG_REGISTER, 0);
@@ -347,8 +342,6 @@ keep_holder(struct worker *worker, const struct zk_reply *reply)
 	holder->process = record->process;
 	holder->process.host = arena_string(&holder->arena, record->process.host);
 	holder->process.boot = arena_string(&holder->arena, record->process.boot);
-	if (holder->arena.failed)
-		step_failed(worker);
 }
 
 static void
@@ -443,8 +436,6 @@ logkey_drive(struct worker *worker)
 		return;
 	struct record record = { .kind = REC_BYTES };
 	record.bytes.data = arena_printf(&plan->arena, "{\"v\":1,\"token\":\"%s\"}", worker->log_token);
-	if (!record.bytes.data)
-		return;
 	record.bytes.len = strlen(record.bytes.data);
 	struct zk_request *multi = step_txn(worker, "log-key", TAG_LOGKEY, 0);
 	struct node node = node_of_worker(NODE_LOGKEY, worker->name);

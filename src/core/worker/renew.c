@@ -47,8 +47,6 @@ renew_proved(struct worker *worker, int64_t sent_ms)
 		return;
 	worker->lease.freeze_ms = lease_freeze_time(worker->lost_after_ms);
 	struct effect *effect = plan_effect(worker->plan, FX_LEASE);
-	if (!effect)
-		return;
 	effect->lease.r = worker->r;
 	effect->lease.kill_by_ms = worker->lease.kill_by_ms;
 	effect->lease.freeze_ms = worker->lease.freeze_ms;

@@ -137,17 +137,14 @@ fill_unstarted(const struct worker *worker, struct rec_report *report)
 	report->unstarted_count = count;
 }
 
-bool
+void
 report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved)
 {
 	struct arena *arena = &worker->plan->arena;
 	struct reported_values *telling = &worker->report.telling;
 
 	memset(report, 0, sizeof *report);
-	if (!resolved_save(resolved, arena, report)) {
-		step_failed(worker);
-		return false;
-	}
+	resolved_save(resolved, arena, report);
 	*telling = current_values(worker);
 	telling->returned_total = report->returned_total;
 	report->lost_after_ms = worker->lost_after_ms;
@@ -173,7 +170,6 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	report->run_seconds_mean = expected_run_seconds(worker);
 	report->at_wall_ms = worker->wall_ms - telling->clock_ahead_ms;
 	report->clock_ahead_ms = telling->clock_ahead_ms;
-	return true;
 }
 
 /*

@@ -57,10 +57,8 @@ struct health {
 /* report.c */
 int report_ahead(int slots, double took_ms, double run_seconds);
 void report_ran(struct worker *worker, const struct outcome *outcome);
-/*
- * The report as it is when those claims are resolved. Its strings live as long as the plan. False when memory runs out.
- */
-bool report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved);
+/* Builds the report for the given resolved claims. Its strings live as long as the plan. */
+void report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved);
 void report_sent(struct worker *worker, const struct zk_reply *reply); /* it is in the folder now */
 /* The reply tells when the servers wrote down what we dated so. sent_ms: when we did, or later; 0 = long ago. */
 void report_dated(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t sent_ms);

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/worker/resolved.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "core/util/alloc.h"
+#include "core/util/array.h"
 
 void
 resolved_free(struct resolved *resolved)
@@ -68,15 +72,15 @@ raise_low(struct resolved *resolved)
 		memmove(resolved->ranges, resolved->ranges + gone, (size_t)resolved->count * sizeof *resolved->ranges);
 }
 
-bool
+void
 resolved_add(struct resolved *resolved, uint64_t from, uint64_t to)
 {
 	if (from > to || to <= resolved->low)
-		return true;
+		return;
 	if (from <= resolved->low + 1) {
 		resolved->low = to;
 		raise_low(resolved);
-		return true;
+		return;
 	}
 	/* First range that touches or follows from..to. */
 	int first = resolved->count;
@@ -91,26 +95,20 @@ resolved_add(struct resolved *resolved, uint64_t from, uint64_t to)
 		last++;
 	}
 	if (last == first && resolved->count == resolved->room) {
-		int room = resolved->room ? resolved->room * 2 : 16;
-		struct range *ranges = realloc(resolved->ranges, (size_t)room * sizeof *ranges);
-
-		if (!ranges)
-			return false;
-		resolved->ranges = ranges;
-		resolved->room = room;
+		resolved->room = resolved->room ? resolved->room * 2 : 16;
+		resolved->ranges = xreallocarray(resolved->ranges, (size_t)resolved->room, sizeof *resolved->ranges);
 	}
 	memmove(resolved->ranges + first + 1, resolved->ranges + last,
 	    (size_t)(resolved->count - last) * sizeof *resolved->ranges);
 	resolved->ranges[first] = (struct range){ from, to };
 	resolved->count += 1 - (last - first);
-	return true;
 }
 
-bool
+void
 resolved_return(struct resolved *resolved, uint64_t from, uint64_t to)
 {
 	if (from > to)
-		return true;
+		return;
 	uint64_t count = to - from + 1, kept = count < RETURNED_LAST_MAX ? count : RETURNED_LAST_MAX;
 	int drop = resolved->returned_count + (int)kept - RETURNED_LAST_MAX;
 
@@ -122,7 +120,7 @@ resolved_return(struct resolved *resolved, uint64_t from, uint64_t to)
 	for (uint64_t n = to - kept + 1; n <= to; n++)
 		resolved->returned_last[resolved->returned_count++] = n;
 	resolved->returned_total += count;
-	return resolved_add(resolved, from, to);
+	resolved_add(resolved, from, to);
 }
 
 static struct tally *
@@ -131,66 +129,41 @@ tally_of(struct resolved *resolved, const char *queue)
 	for (int i = 0; i < resolved->tally_count; i++)
 		if (strcmp(resolved->tallies[i].queue, queue) == 0)
 			return &resolved->tallies[i];
-	if (strlen(queue) > QUEUE_NAME_MAX)
-		return NULL;
-	if (resolved->tally_count == resolved->tally_room) {
-		int room = resolved->tally_room ? resolved->tally_room * 2 : 4;
-		struct tally *tallies = realloc(resolved->tallies, (size_t)room * sizeof *tallies);
-
-		if (!tallies)
-			return NULL;
-		resolved->tallies = tallies;
-		resolved->tally_room = room;
-	}
-	struct tally *tally = &resolved->tallies[resolved->tally_count++];
-	memset(tally, 0, sizeof *tally);
+	assert(strlen(queue) <= QUEUE_NAME_MAX);
+	struct tally *tally =
+	    array_add(&resolved->tallies, &resolved->tally_count, &resolved->tally_room, sizeof *tally);
 	strcpy(tally->queue, queue);
 	return tally;
 }
 
-bool
+void
 resolved_count(struct resolved *resolved, const char *queue, bool done)
 {
 	struct tally *tally = tally_of(resolved, queue);
 
-	if (!tally)
-		return false;
 	if (done)
 		tally->done++;
 	else
 		tally->failed++;
-	return true;
 }
 
-bool
+void
 resolved_copy(struct resolved *copy, const struct resolved *resolved)
 {
 	*copy = *resolved;
-	copy->ranges = NULL;
-	copy->tallies = NULL;
-	copy->room = resolved->count + 1; /* one more is what most callers add */
-	copy->tally_room = resolved->tally_count + 1;
-	copy->ranges = malloc((size_t)copy->room * sizeof *copy->ranges);
-	copy->tallies = malloc((size_t)copy->tally_room * sizeof *copy->tallies);
-	if (!copy->ranges || !copy->tallies) {
-		resolved_free(copy);
-		return false;
-	}
-	if (resolved->count)
-		memcpy(copy->ranges, resolved->ranges, (size_t)resolved->count * sizeof *copy->ranges);
-	if (resolved->tally_count)
-		memcpy(copy->tallies, resolved->tallies, (size_t)resolved->tally_count * sizeof *copy->tallies);
-	return true;
+	copy->room = resolved->count;
+	copy->ranges = xmemdup(resolved->ranges, (size_t)resolved->count * sizeof *copy->ranges);
+	copy->tally_room = resolved->tally_count;
+	copy->tallies = xmemdup(resolved->tallies, (size_t)resolved->tally_count * sizeof *copy->tallies);
 }
 
-bool
+void
 resolved_load(struct resolved *resolved, const struct rec_report *report)
 {
 	resolved_free(resolved);
 	resolved->low = report->low;
 	for (int i = 0; i < report->done_count; i++)
-		if (!resolved_add(resolved, report->done[i].from, report->done[i].to))
-			return false;
+		resolved_add(resolved, report->done[i].from, report->done[i].to);
 	resolved->returned_total = report->returned_total;
 	int skip = report->returned_count > RETURNED_LAST_MAX ? report->returned_count - RETURNED_LAST_MAX : 0;
 	for (int i = skip; i < report->returned_count; i++)
@@ -201,23 +174,18 @@ resolved_load(struct resolved *resolved, const struct rec_report *report)
 		if (strlen(count->queue) > QUEUE_NAME_MAX)
 			continue;
 		struct tally *tally = tally_of(resolved, count->queue);
-		if (!tally)
-			return false;
 		tally->done = count->done;
 		tally->failed = count->failed;
 	}
-	return true;
 }
 
-bool
+void
 resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_report *report)
 {
 	struct range *ranges = arena_alloc(arena, (size_t)(resolved->count + 1) * sizeof *ranges);
 	uint64_t *last = arena_alloc(arena, (size_t)(resolved->returned_count + 1) * sizeof *last);
 	struct queue_count *counts = arena_alloc(arena, (size_t)(resolved->tally_count + 1) * sizeof *counts);
 
-	if (!ranges || !last || !counts)
-		return false;
 	if (resolved->count)
 		memcpy(ranges, resolved->ranges, (size_t)resolved->count * sizeof *ranges);
 	memcpy(last, resolved->returned_last, (size_t)resolved->returned_count * sizeof *last);
@@ -225,8 +193,6 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 		counts[i].queue = arena_string(arena, resolved->tallies[i].queue);
 		counts[i].done = resolved->tallies[i].done;
 		counts[i].failed = resolved->tallies[i].failed;
-		if (!counts[i].queue)
-			return false;
 	}
 	report->low = resolved->low;
 	report->done = ranges;
@@ -236,5 +202,4 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 	report->returned_count = resolved->returned_count;
 	report->counts = counts;
 	report->counts_count = resolved->tally_count;
-	return true;
 }

@@ -86,8 +86,6 @@ start_claim(struct worker *worker, struct claim *claim)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_START);
 
-	if (!effect)
-		return;
 	effect->start.claim = claim->node;
 	effect->start.exclusive = is_exclusive(claim);
 	effect->start.task = payload_of(claim)->text;
@@ -193,8 +191,8 @@ start_expire(struct worker *worker)
 			continue;
 		}
 		outcome.reason = start_rule_expired(&worker->plan->arena, by_ms);
-		if (claim_keep_outcome(worker, claim, &outcome))
-			claim_leave(worker, claim, LEAVE_DONE);
+		claim_keep_outcome(claim, &outcome);
+		claim_leave(worker, claim, LEAVE_DONE);
 	}
 	if (worker->starting.late_ms)
 		plan_wake(worker->plan, worker->starting.late_ms);

@@ -4,47 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/worker/state.h"
 
 void
-step_failed(struct worker *worker)
+step_add(void *list, int *count, int *room, void *item)
 {
-	worker->plan->failed = true;
-}
-
-void *
-step_alloc(struct worker *worker, size_t size)
-{
-	void *memory = calloc(1, size ? size : 1);
-
-	if (!memory)
-		step_failed(worker);
-	return memory;
-}
-
-char *
-step_string(struct worker *worker, const char *string)
-{
-	char *copy = string ? strdup(string) : NULL;
-
-	if (string && !copy)
-		step_failed(worker);
-	return copy;
-}
-
-bool
-step_add(struct worker *worker, void *list, int *count, int *room, void *item)
-{
-	void **place = item ? array_add(list, count, room, sizeof *place) : NULL;
-
-	if (place) {
-		*place = item;
-		return true;
-	}
-	step_failed(worker);
-	free(item);
-	return false;
+	*(void **)array_add(list, count, room, sizeof item) = item;
 }
 
 void
@@ -52,8 +19,7 @@ step_exit(struct worker *worker, int code)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_EXIT);
 
-	if (effect)
-		effect->exit_code = code;
+	effect->exit_code = code;
 	worker->exited = true;
 }
 
@@ -87,7 +53,7 @@ step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg)
 bool
 step_unanswered(const struct zk_reply *reply)
 {
-	return reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_NOMEM;
+	return reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
 }
 
 void
@@ -95,8 +61,6 @@ step_probe(struct worker *worker, const struct process_id *process)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_PROBE);
 
-	if (!effect)
-		return;
 	worker->probe.arg = ++worker->probe.count;
 	effect->probe.arg = worker->probe.arg;
 	effect->probe.process = *process;

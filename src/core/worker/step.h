@@ -49,14 +49,8 @@ enum {
 	TAG_ORDER,
 };
 
-void *step_alloc(struct worker *worker, size_t size);         /* zeroed; NULL marks the plan as failed */
-char *step_string(struct worker *worker, const char *string); /* a copy, which free() frees; NULL gives NULL */
-/*
- * Adds an item that step_alloc() made to a list of pointers (core/util/array.h). False when memory runs out: then it is
- * freed.
- */
-bool step_add(struct worker *worker, void *list, int *count, int *room, void *item);
-void step_failed(struct worker *worker); /* memory ran out */
+/* Appends item to a list of pointers; see core/util/array.h. */
+void step_add(void *list, int *count, int *room, void *item);
 void step_exit(struct worker *worker, int code);
 /* Pause before the next attempt at something that was refused; grows until worker->pause_ms is set back. */
 int64_t step_pause(struct worker *worker);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 /* ---- life of the state ---- */
@@ -13,15 +14,15 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 {
 	struct rec_worker *self = &worker->self;
 
-	worker->name = step_string(worker, conf->name);
+	worker->name = xstrdup(conf->name);
 	self->process.pid = conf->process.pid;
 	self->process.start = conf->process.start;
-	self->process.host = step_string(worker, conf->process.host);
-	self->process.boot = step_string(worker, conf->process.boot);
-	self->log = step_string(worker, conf->log);
-	self->version = step_string(worker, conf->version);
-	self->unenforced = step_string(worker, conf->unenforced);
-	self->location = step_string(worker, conf->location);
+	self->process.host = xstrdup(conf->process.host);
+	self->process.boot = xstrdup(conf->process.boot);
+	self->log = xstrdup(conf->log);
+	self->version = xstrdup(conf->version);
+	self->unenforced = xstrdup(conf->unenforced);
+	self->location = xstrdup(conf->location);
 	self->slots = conf->slots;
 	self->labels = conf->labels;
 	self->weight = conf->weight;
@@ -47,17 +48,10 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 struct worker *
 worker_new(const struct worker_conf *conf)
 {
-	struct worker *worker = calloc(1, sizeof *worker);
-	struct plan plan = { 0 };
+	struct worker *worker = xcalloc(1, sizeof *worker);
 
-	if (!worker)
-		return NULL;
-	worker->plan = &plan;
 	init_worker(worker, conf);
-	if (!plan.failed)
-		return worker;
-	worker_free(worker);
-	return NULL;
+	return worker;
 }
 
 void
@@ -123,8 +117,8 @@ on_hello(struct worker *worker, const struct core_event *event)
 		return;
 	}
 	worker->runner.process = event->hello.process;
-	worker->runner.process.host = step_string(worker, event->hello.process.host);
-	worker->runner.process.boot = step_string(worker, event->hello.process.boot);
+	worker->runner.process.host = xstrdup(event->hello.process.host);
+	worker->runner.process.boot = xstrdup(event->hello.process.boot);
 	memcpy(worker->inc, event->hello.inc, sizeof worker->inc);
 	worker->r = event->hello.r;
 	worker->runner.there = true;
@@ -133,7 +127,7 @@ on_hello(struct worker *worker, const struct core_event *event)
 		struct claim *claim = claim_add(worker, &held->claim, CLAIM_RUNNING);
 
 		if (!claim)
-			continue; /* out of memory, or the runner named one twice */
+			continue; /* the runner named one twice */
 		claim->adopted = true;
 		claim->in_runner = true;
 		capacity_adopt(worker, claim, held->grant);
@@ -380,6 +374,4 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 	register_repair(worker);
 	if (!worker->exited && !event->more)
 		drive_all(worker);
-	if (plan->arena.failed || worker->earlier.arena.failed)
-		plan->failed = true;
 }

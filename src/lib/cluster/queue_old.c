@@ -113,7 +113,8 @@ fetch_first_wait_reason(void *context)
 int
 queue_fetch_reasons(struct query *query)
 {
-	return observer_evaluate(query->look->observer, fetch_first_wait_reason, query) ? ZKQ_OK : ZKQ_ENOMEM;
+	observer_evaluate(query->look->observer, fetch_first_wait_reason, query);
+	return ZKQ_OK;
 }
 
 /* ---- what is not in it: inbox and results ---- */

@@ -62,7 +62,8 @@ evaluate_ready(struct query *query)
 {
 	struct ready_query *of = (struct ready_query *)query;
 
-	return observer_evaluate(of->look.observer, fetch_ready, of) ? ZKQ_OK : ZKQ_ENOMEM;
+	observer_evaluate(of->look.observer, fetch_ready, of);
+	return ZKQ_OK;
 }
 
 static int

@@ -97,8 +97,6 @@ zkq_dispatch(struct zkq *handle)
 	}
 	if (handle->reads && now >= handle->reads_again_ms)
 		reads_send(handle);
-	if (link_failed(handle->link) && !handle->broken)
-		pending_fail_all(handle, ZKQ_ENOMEM);
 	check_tree(handle);
 	if (now >= handle->resend_ms)
 		requests_resend(handle);
@@ -125,7 +123,7 @@ zkq_timeout(const struct zkq *handle)
 	int timeout = link_timeout(handle->link);
 	int64_t due = handle->wake_ms < handle->after_ms ? handle->wake_ms : handle->after_ms;
 
-	if (handle->queued || query_is_due(handle) || (link_failed(handle->link) && !handle->broken))
+	if (handle->queued || query_is_due(handle))
 		return 0;
 	if (handle->reads && handle->reads_again_ms < due)
 		due = handle->reads_again_ms;

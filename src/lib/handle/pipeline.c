@@ -131,7 +131,7 @@ pipeline_wait(struct pipeline *pipeline, int most)
 {
 	struct zkq *handle = pipeline->handle;
 
-	while (pipeline->count > most && !pipeline->failed && !handle->broken && !link_failed(handle->link)) {
+	while (pipeline->count > most && !pipeline->failed && !handle->broken) {
 		int64_t now = link_now_ms(),
 			stalled = pipeline->stall_ms < 0 ? NEVER : pipeline->answered_ms + pipeline->stall_ms;
 
@@ -143,7 +143,7 @@ pipeline_wait(struct pipeline *pipeline, int most)
 		loop_turn(handle, pipeline->unsent && now + READ_AGAIN_MS < stalled ? now + READ_AGAIN_MS : stalled,
 		    NULL, 0);
 	}
-	return handle->broken ? handle->broken : pipeline->failed || link_failed(handle->link) ? ZKQ_ENOMEM : ZKQ_OK;
+	return handle->broken ? handle->broken : pipeline->failed ? ZKQ_ENOMEM : ZKQ_OK;
 }
 
 void

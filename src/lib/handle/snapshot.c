@@ -36,7 +36,6 @@ kept_kind(enum node_kind kind)
 static void
 keep_queue(struct tree_snapshot *look, const struct zk_reply *reply, const char *json)
 {
-	struct tree *tree = tree_snapshot_tree(look);
 	struct snapshot_queue *queue;
 
 	HASH_FIND_STR(look->queues, reply->node.queue, queue);
@@ -54,7 +53,6 @@ keep_queue(struct tree_snapshot *look, const struct zk_reply *reply, const char 
 static void
 keep_worker(struct tree_snapshot *look, const struct zk_reply *reply, const char *json)
 {
-	struct tree *tree = tree_snapshot_tree(look);
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(look->records, reply->node.worker, record);
@@ -75,7 +73,6 @@ static void
 keep_report(struct tree_snapshot *look, const struct zk_reply *reply)
 {
 	static const struct rec_report nothing = { .load1 = -1, .cpu_busy = -1, .run_queue = -1 };
-	struct tree *tree = tree_snapshot_tree(look);
 	char key[sizeof look->reports->key];
 	struct snapshot_report *report;
 
@@ -112,7 +109,6 @@ decode_raw(struct tree_snapshot *look, struct zk_reply *reply)
 static void
 keep_limit(struct tree_snapshot *look, const struct zk_reply *reply)
 {
-	struct tree *tree = tree_snapshot_tree(look);
 	struct snapshot_limit *limit;
 
 	HASH_FIND_STR(look->limits, reply->node.queue, limit);

@@ -46,8 +46,7 @@ keep_answer(void *context, int index, int error, const struct answer *answer)
 	if (follow->error != ZKQ_OK)
 		return;
 	follow->dead = answer->dead;
-	if (!result_copy(&follow->arena, &answer->result, &follow->result))
-		follow->error = ZKQ_ENOMEM;
+	result_copy(&follow->arena, &answer->result, &follow->result);
 }
 
 static uint64_t

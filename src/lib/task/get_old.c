@@ -179,8 +179,9 @@ on_reply(void *context, const struct zk_reply *reply)
 			take_batch(get, reply);
 		break;
 	case ARG_RETRY:
-		if (reply->rc != RC_OK || reply->bad || !retry_copy(&get->arena, &reply->record.retry, &asked->retry))
+		if (reply->rc != RC_OK || reply->bad)
 			break;
+		retry_copy(&get->arena, &reply->record.retry, &asked->retry);
 		asked->delayed_until_ms = info_delay(&asked->retry, reply->stat.mtime_ms);
 		asked->held.at_wall_ms = asked->retry.hold ? reply->stat.mtime_ms : 0;
 		break;
@@ -445,8 +446,7 @@ fetch_claims(struct query *query)
 	struct get *get = (struct get *)query;
 	struct plan *plan = &query->reads.plan;
 
-	if (!observer_evaluate(get->look.observer, fetch_reasons, get))
-		return ZKQ_ENOMEM;
+	observer_evaluate(get->look.observer, fetch_reasons, get);
 	for (int i = 0; i < get->count; i++) {
 		const struct lookup *asked = &get->asked[i];
 		/* what is over was in the tree of the first round */

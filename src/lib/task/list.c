@@ -263,7 +263,8 @@ list_choose(struct query *query)
 	list->shown = calloc(PAYLOADS_MAX, sizeof *list->shown);
 	if (list->failed || !list->reasons || !list->shown)
 		return ZKQ_ENOMEM;
-	return observer_evaluate(list->look.observer, list_evaluate, list) ? ZKQ_OK : ZKQ_ENOMEM;
+	observer_evaluate(list->look.observer, list_evaluate, list);
+	return ZKQ_OK;
 }
 
 /* Asks for the rest about the next tasks. */

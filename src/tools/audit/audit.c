@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/candidate.h"
 #include "tools/audit/claim.h"
 #include "tools/audit/condition.h"
@@ -105,7 +105,7 @@ audit_parse(struct step *step)
 	if (txn->count > audit->node_room) {
 		audit->node_room = txn->count;
 		free(audit->nodes);
-		audit->nodes = memory_new((size_t)txn->count * sizeof *audit->nodes);
+		audit->nodes = xcalloc(1, (size_t)txn->count * sizeof *audit->nodes);
 	}
 	step->nodes = audit->nodes;
 	for (int i = 0; i < txn->count; i++) {
@@ -421,7 +421,7 @@ audit_process(struct audit *audit, const struct txn *txn)
 struct audit *
 audit_new(const struct audit_options *options)
 {
-	struct audit *audit = memory_new(sizeof *audit);
+	struct audit *audit = xcalloc(1, sizeof *audit);
 
 	audit->options = *options;
 	audit_begin(audit, options->whole);

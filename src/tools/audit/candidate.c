@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/queue.h"
 #include "tools/audit/record.h"
@@ -59,11 +59,11 @@ static struct candidate *
 candidate_add(struct step *step, const char *path, const struct node *node, int64_t owner)
 {
 	const bool importing = owner && is_import(node, owner);
-	struct candidate *candidate = memory_new(sizeof *candidate);
+	struct candidate *candidate = xcalloc(1, sizeof *candidate);
 	struct session *session = owner ? session_get(step->audit, owner) : NULL;
 	const size_t len = strlen(node->text);
 
-	candidate->path = memory_string(path);
+	candidate->path = xstrdup(path);
 	candidate->number = len > 10 ? strtoull(node->text + len - 10, NULL, 10) : UINT64_MAX;
 	candidate->owner = owner;
 	candidate->importing = importing;

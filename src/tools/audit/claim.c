@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/candidate.h"
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
@@ -144,8 +144,8 @@ claim_assigned(struct step *step, const struct change *change, const struct node
 	count_assigned(step, task);
 	if (task_claim(audit, change->path))
 		return;
-	struct claim *claim = memory_new(sizeof *claim);
-	claim->path = memory_string(change->path);
+	struct claim *claim = xcalloc(1, sizeof *claim);
+	claim->path = xstrdup(change->path);
 	claim->task = task;
 	claim->next = task->claims;
 	task->claims = claim;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 struct head {
 	struct txnlog *log;
@@ -42,7 +42,7 @@ record_difference(struct zxids *zxids, int64_t zxid)
 {
 	if (zxids->count == zxids->room) {
 		zxids->room = zxids->room ? zxids->room * 2 : 16;
-		zxids->list = memory_resize(zxids->list, (size_t)zxids->room, sizeof *zxids->list);
+		zxids->list = xreallocarray(zxids->list, (size_t)zxids->room, sizeof *zxids->list);
 	}
 	zxids->list[zxids->count++] = zxid;
 }
@@ -124,8 +124,8 @@ compare_one(struct head *heads, struct server *servers, int count, bool *met, st
 bool
 compare_servers(struct server *servers, int count, struct comparison *agreement, struct failure *failure)
 {
-	struct head *heads = memory_new((size_t)count * sizeof *heads);
-	bool *met = memory_new((size_t)count * (size_t)count * sizeof *met);
+	struct head *heads = xcalloc((size_t)count, sizeof *heads);
+	bool *met = xcalloc(1, (size_t)count * (size_t)count * sizeof *met);
 	bool good = true;
 
 	*agreement = (struct comparison){ .history = -1 };

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
@@ -57,7 +57,7 @@ check_made(struct step *step, const struct change *change, const struct node *no
 	timeline_add(step, task, "has the condition %s now", word);
 	if (*at)
 		return;
-	*at = memory_new(sizeof **at + strlen(word) + 1);
+	*at = xcalloc(1, sizeof **at + strlen(word) + 1);
 	strcpy((*at)->word, word);
 	(*at)->kind = node->condition.kind;
 	(*at)->time_ms = node->condition.time_ms;

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "base/timestamp.h"
+#include "core/util/alloc.h"
 #include "tools/audit/step.h"
 
 #define SOON_TXNS 1000 /* of an epoch: what the servers lost shows within so many */
@@ -48,12 +48,12 @@ append_finding(struct audit *audit, enum blame blame, const char *rule, int64_t 
 	if ((audit->finding_count & (audit->finding_count - 1)) == 0) {
 		int room = audit->finding_count ? audit->finding_count * 2 : 1;
 
-		audit->findings = memory_resize(audit->findings, (size_t)room, sizeof *audit->findings);
+		audit->findings = xreallocarray(audit->findings, (size_t)room, sizeof *audit->findings);
 	}
 	struct finding *finding = &audit->findings[audit->finding_count++];
 	*finding = (struct finding){ .blame = blame, .zxid = zxid, .wall_ms = wall_ms, .session = session };
 	snprintf(finding->rule, sizeof finding->rule, "%s", rule);
-	finding->text = memory_vprint(format, list);
+	finding->text = xvasprintf(format, list);
 }
 
 void

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 #include "tools/audit/task.h"
@@ -78,7 +78,7 @@ operation_of(struct history *history, const json_t *line)
 	key_of(line, key);
 	HASH_FIND_STR(history->operations, key, operation);
 	if (!operation) {
-		operation = memory_new(sizeof *operation);
+		operation = xcalloc(1, sizeof *operation);
 		strcpy(operation->key, key);
 		HASH_ADD_STR(history->operations, key, operation);
 	}
@@ -108,7 +108,7 @@ record_request(struct audit *audit, const json_t *line)
 			continue;
 		struct wanted *wanted = wanted_find(audit->history, name);
 		if (!wanted) {
-			wanted = memory_new(sizeof *wanted);
+			wanted = xcalloc(1, sizeof *wanted);
 			strcpy(wanted->name, name);
 			HASH_ADD_STR(audit->history->wanted, name, wanted);
 			audit->totals.attempted++;
@@ -147,7 +147,7 @@ history_cancel(struct audit *audit, const json_t *line, const char *type)
 		record_string(line, "id", operation->id, sizeof operation->id);
 	if (strcmp(type, "ok") != 0)
 		return;
-	struct cancelled *cancelled = memory_new(sizeof *cancelled);
+	struct cancelled *cancelled = xcalloc(1, sizeof *cancelled);
 	strcpy(cancelled->id, operation->id);
 	cancelled->running = json_is_true(json_object_get(line, "running"));
 	cancelled->at_ms = ms_of(line);
@@ -169,7 +169,7 @@ record_fault(struct history *history, const json_t *line, const char *type)
 	if (strcmp(type, "begin") != 0)
 		return;
 	json_array_foreach (json_object_get(line, "stops"), i, worker) {
-		struct stop *stop = memory_new(sizeof *stop);
+		struct stop *stop = xcalloc(1, sizeof *stop);
 
 		snprintf(stop->worker, sizeof stop->worker, "%s",
 		    json_string_value(worker) ? json_string_value(worker) : "");
@@ -223,12 +223,12 @@ history_read(struct audit *audit, FILE *file)
 	ssize_t len;
 
 	audit->totals.has_history = true;
-	audit->history = memory_new(sizeof *audit->history);
+	audit->history = xcalloc(1, sizeof *audit->history);
 	for (long number = 1; !wrong && (len = getline(&text, &room, file)) >= 0; number++) {
 		json_t *line = json_loadb(text, (size_t)len, 0, NULL);
 
 		if (text[strspn(text, " \n")] && !take_line(audit, line))
-			wrong = memory_print("line %ld: must be a JSON object with \"op\" and \"type\"", number);
+			wrong = xasprintf("line %ld: must be a JSON object with \"op\" and \"type\"", number);
 		json_decref(line);
 	}
 	free(text);

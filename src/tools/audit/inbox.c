@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/queue.h"
 #include "tools/audit/record.h"
@@ -70,8 +70,8 @@ inbox_changed(struct step *step, const struct change *change, const struct node 
 	}
 	HASH_FIND_STR(audit->inbox, change->path, waiting);
 	if (change->kind == CHANGE_CREATE && !waiting) {
-		waiting = memory_new(sizeof *waiting);
-		waiting->path = memory_string(change->path);
+		waiting = xcalloc(1, sizeof *waiting);
+		waiting->path = xstrdup(change->path);
 		waiting->zxid = step->txn->zxid;
 		HASH_ADD_KEYPTR(hh, audit->inbox, waiting->path, strlen(waiting->path), waiting);
 		step->session->submitted++;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"
 #include "tools/audit/queue.h"
@@ -66,7 +66,7 @@ evidence_of(const struct step *step, struct task *task)
 	if (!step->audit->totals.has_ledger)
 		return NULL;
 	if (!task->evidence)
-		task->evidence = memory_new(sizeof *task->evidence);
+		task->evidence = xcalloc(1, sizeof *task->evidence);
 	return task->evidence;
 }
 
@@ -90,7 +90,7 @@ ledger_assigned(const struct step *step, struct task *task, const struct node *c
 
 	if (!evidence)
 		return;
-	struct assignment *assignment = memory_new(sizeof *assignment);
+	struct assignment *assignment = xcalloc(1, sizeof *assignment);
 	assignment->fence = claim->fence;
 	assignment->run = claim->run;
 	snprintf(assignment->folder, sizeof assignment->folder, "%s.%s", claim->worker, claim->inc);
@@ -155,7 +155,7 @@ effect_of(struct audit *audit, const struct line *line, struct fence fence)
 
 	HASH_FIND_STR(audit->effects, line->id, effects);
 	if (!effects) {
-		effects = memory_new(sizeof *effects);
+		effects = xcalloc(1, sizeof *effects);
 		strcpy(effects->id, line->id);
 		HASH_ADD_STR(audit->effects, id, effects);
 	}
@@ -163,7 +163,7 @@ effect_of(struct audit *audit, const struct line *line, struct fence fence)
 		if (effect->pid == line->pid && same_fence(effect->fence, fence) &&
 		    strcmp(effect->boot, line->boot) == 0)
 			return effect;
-	struct ran *effect = memory_new(sizeof *effect);
+	struct ran *effect = xcalloc(1, sizeof *effect);
 	strcpy(effect->id, line->id);
 	strcpy(effect->folder, line->folder);
 	strcpy(effect->boot, line->boot);
@@ -208,7 +208,7 @@ ledger_read(struct audit *audit, FILE *file)
 		if (text[strspn(text, " \n")] == '\0')
 			continue;
 		if (!read_line(text, &line))
-			return memory_print(
+			return xasprintf(
 			    "line %ld: 'zkq1 start|beat|end ID ATTEMPT FENCE WORKER HOST BOOT PID BOOTTIME "
 			    "WALLTIME CODE' is wanted",
 			    number);

@@ -15,11 +15,11 @@
 #include "base/exit_codes.h"
 #include "base/jsonout.h"
 #include "base/last_id.h"
-#include "base/memory.h"
 #include "base/options.h"
 #include "base/output.h"
 #include "base/terminal.h"
 #include "codec/path.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/report.h"
 
@@ -156,11 +156,11 @@ read_servers(char **operands, int count)
 		return options_error(&options,
 		    "the folder of a server's transaction log is missing: its dataLogDir, or dataDir where there is "
 		    "none");
-	servers = memory_new((size_t)count * sizeof *servers);
+	servers = xcalloc((size_t)count, sizeof *servers);
 	for (; server_count < count; server_count++) {
 		struct server *server = &servers[server_count];
 		char *text = operands[server_count], *save = NULL;
-		const char **folders = memory_new((strlen(text) / 2 + 1) * sizeof *folders);
+		const char **folders = xcalloc((strlen(text) / 2 + 1), sizeof *folders);
 
 		for (char *folder = strtok_r(text, ":", &save); folder; folder = strtok_r(NULL, ":", &save))
 			folders[server->count++] = folder;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/task.h"
 
@@ -35,7 +35,7 @@ waiters_of(struct audit *audit, const struct task *task, uint8_t priority)
 	key.key.class_hash = task->name.class_hash;
 	HASH_FIND(hh, audit->waiters, &key.key, sizeof key.key, waiters);
 	if (!waiters) {
-		waiters = memory_new(sizeof *waiters);
+		waiters = xcalloc(1, sizeof *waiters);
 		waiters->key = key.key;
 		HASH_ADD(hh, audit->waiters, key, sizeof waiters->key, waiters);
 	}

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
@@ -19,7 +19,7 @@ queue_segment(struct audit *audit, const char *queue, uint32_t seg)
 	key.key.seg = seg;
 	HASH_FIND(hh, audit->segments, &key.key, sizeof key.key, segment);
 	if (!segment) {
-		segment = memory_new(sizeof *segment);
+		segment = xcalloc(1, sizeof *segment);
 		segment->key = key.key;
 		HASH_ADD(hh, audit->segments, key, sizeof segment->key, segment);
 	}
@@ -33,7 +33,7 @@ queue_get(struct audit *audit, const char *name)
 
 	HASH_FIND_STR(audit->queues, name, queue);
 	if (!queue) {
-		queue = memory_new(sizeof *queue);
+		queue = xcalloc(1, sizeof *queue);
 		strcpy(queue->name, name);
 		HASH_ADD_STR(audit->queues, name, queue);
 	}
@@ -55,7 +55,7 @@ queue_batch(struct segment *segment, const char *name)
 
 	HASH_FIND_STR(segment->batches, name, batch);
 	if (!batch) {
-		batch = memory_new(sizeof *batch);
+		batch = xcalloc(1, sizeof *batch);
 		strcpy(batch->name, name);
 		HASH_ADD_STR(segment->batches, name, batch);
 	}
@@ -109,7 +109,7 @@ class_changed(struct step *step, const struct change *change, const struct node 
 	if (change->kind != CHANGE_CREATE || !record_string(record, "mode", mode, sizeof mode))
 		return;
 	if (!class) {
-		class = memory_new(sizeof *class);
+		class = xcalloc(1, sizeof *class);
 		strcpy(class->key.queue, node->queue);
 		class->key.hash = node->hash;
 		HASH_ADD(hh, step->audit->classes, key, sizeof class->key, class);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/session.h"
 #include "tools/audit/task.h"
@@ -84,9 +84,9 @@ range_add(struct expansion *expansion, const struct change *change, const struct
 
 	if (at == txn->room) {
 		txn->room = txn->room ? txn->room * 2 : 64;
-		txn->changes = memory_resize(txn->changes, (size_t)txn->room, sizeof *txn->changes);
-		expansion->nodes = memory_resize(expansion->nodes, (size_t)txn->room, sizeof *expansion->nodes);
-		expansion->paths = memory_resize(expansion->paths, (size_t)txn->room, sizeof *expansion->paths);
+		txn->changes = xreallocarray(txn->changes, (size_t)txn->room, sizeof *txn->changes);
+		expansion->nodes = xreallocarray(expansion->nodes, (size_t)txn->room, sizeof *expansion->nodes);
+		expansion->paths = xreallocarray(expansion->paths, (size_t)txn->room, sizeof *expansion->paths);
 	}
 	txn->changes[at] = *change;
 	expansion->nodes[at] = *node;
@@ -100,7 +100,7 @@ add_one(const struct step *step, struct expansion *expansion, enum change_kind k
 
 	if (!write_path(step, one, path))
 		return;
-	char *own = memory_string(path);
+	char *own = xstrdup(path);
 	range_add(expansion, &(struct change){ .kind = kind, .path = own }, one);
 	expansion->paths[expansion->txn.count - 1] = own;
 }
@@ -111,7 +111,7 @@ range_begin(struct step *step)
 	struct expansion *expansion = step->audit->expansion;
 
 	if (!expansion)
-		expansion = step->audit->expansion = memory_new(sizeof *expansion);
+		expansion = step->audit->expansion = xcalloc(1, sizeof *expansion);
 	for (int i = 0; i < expansion->txn.count; i++)
 		free(expansion->paths[i]);
 	const struct txn own = expansion->txn;
@@ -127,7 +127,7 @@ range_begin(struct step *step)
 		if (expansion->held_count == expansion->held_room) {
 			expansion->held_room = expansion->held_room ? expansion->held_room * 2 : 8;
 			expansion->held =
-			    memory_resize(expansion->held, (size_t)expansion->held_room, sizeof *expansion->held);
+			    xreallocarray(expansion->held, (size_t)expansion->held_room, sizeof *expansion->held);
 		}
 		expansion->held[expansion->held_count++] =
 		    (struct held){ .node = &step->nodes[i], .deleted = kind == CHANGE_DELETE };
@@ -310,10 +310,10 @@ audit_range_leave(struct audit *audit, struct claim *claim)
 static void
 range_join(struct step *step, const struct change *change, const struct node *znode)
 {
-	struct range *range = memory_new(sizeof *range);
+	struct range *range = xcalloc(1, sizeof *range);
 	const struct task *task = NULL;
 
-	range->path = memory_string(change->path);
+	range->path = xstrdup(change->path);
 	range->known = true;
 	for (int place = 0; place < claim_count(znode); place++) {
 		const struct node one = single_claim(znode, place);

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
@@ -30,8 +30,8 @@ schedule_get(struct audit *audit, const struct node *node)
 	HASH_FIND_STR(audit->schedules, name, schedule);
 	if (schedule)
 		return schedule;
-	schedule = memory_new(sizeof *schedule);
-	schedule->name = memory_string(name);
+	schedule = xcalloc(1, sizeof *schedule);
+	schedule->name = xstrdup(name);
 	HASH_ADD_KEYPTR(hh, audit->schedules, schedule->name, strlen(schedule->name), schedule);
 	return schedule;
 }
@@ -89,7 +89,7 @@ count_reason(struct schedule *schedule, const json_t *instant, int64_t count)
 	while (*at && strcmp((*at)->why, text) != 0)
 		at = &(*at)->next;
 	if (!*at) {
-		*at = memory_new(sizeof **at + strlen(text) + 1);
+		*at = xcalloc(1, sizeof **at + strlen(text) + 1);
 		strcpy((*at)->why, text);
 	}
 	(*at)->count += count;

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/history.h"
 #include "tools/audit/ledger.h"
 
@@ -24,7 +24,7 @@ add_file(struct audit *audit, const char *path, char *(*take)(struct audit *audi
 		return true;
 	}
 	failure->number = wrong ? SERVER_MALFORMED : errno;
-	failure->why = memory_print("%s: %s", path, wrong ? wrong : strerror(errno));
+	failure->why = xasprintf("%s: %s", path, wrong ? wrong : strerror(errno));
 	free(wrong);
 	if (file)
 		fclose(file);
@@ -58,10 +58,10 @@ note_gap(struct server *server, int64_t before, const struct txn *txn, const str
 		return;
 	if (before >> 32 == txn->zxid >> 32)
 		server->gaps[at] =
-		    memory_print("0x%llx to 0x%llx are missing before %s, byte %lld", (unsigned long long)before + 1,
+		    xasprintf("0x%llx to 0x%llx are missing before %s, byte %lld", (unsigned long long)before + 1,
 			(unsigned long long)txn->zxid - 1, place->file, (long long)place->offset);
 	else
-		server->gaps[at] = memory_print("some between 0x%llx and 0x%llx may be missing before %s, byte %lld",
+		server->gaps[at] = xasprintf("some between 0x%llx and 0x%llx may be missing before %s, byte %lld",
 		    (unsigned long long)before, (unsigned long long)txn->zxid, place->file, (long long)place->offset);
 }
 
@@ -111,7 +111,7 @@ server_check(struct server *server, const struct audit_options *options, struct 
 			before = txn.zxid;
 		} else if (good && !server->damage) {
 			server->damage =
-			    memory_print("%s: at byte %lld: %s", place.file, (long long)place.offset, place.why);
+			    xasprintf("%s: at byte %lld: %s", place.file, (long long)place.offset, place.why);
 		}
 		unread = result != TXNLOG_TXN;
 	}

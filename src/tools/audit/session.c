@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 
@@ -29,7 +29,7 @@ session_get(struct audit *audit, int64_t id)
 
 	HASH_FIND(hh, audit->sessions, &id, sizeof id, session);
 	if (!session) {
-		session = memory_new(sizeof *session);
+		session = xcalloc(1, sizeof *session);
 		session->id = id;
 		HASH_ADD(hh, audit->sessions, id, sizeof session->id, session);
 	}
@@ -95,7 +95,7 @@ remember_closed(struct audit *audit, int64_t id, int64_t zxid)
 
 	HASH_FIND(hh, audit->closed, &id, sizeof id, closed);
 	if (!closed) {
-		closed = memory_new(sizeof *closed);
+		closed = xcalloc(1, sizeof *closed);
 		closed->id = id;
 		HASH_ADD(hh, audit->closed, id, sizeof closed->id, closed);
 	}
@@ -179,7 +179,7 @@ session_by_hand(const struct step *step, bool *by_hand, const char *rule, const 
 	step->audit->totals.hand_changes++;
 	session->hand++;
 	if (!session->hand_sample)
-		session->hand_sample = memory_print("%s is %s", path, what);
+		session->hand_sample = xasprintf("%s is %s", path, what);
 }
 
 /* ---- at the end ---- */

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/queue.h"
 
 const char *
@@ -37,7 +37,7 @@ task_touch(struct audit *audit, const struct node *node)
 	if (!task) {
 		struct segment *segment = queue_segment(audit, node->queue, node->seg);
 
-		task = memory_new(sizeof *task);
+		task = xcalloc(1, sizeof *task);
 		strcpy(task->key.queue, node->queue);
 		strcpy(task->key.token, node->task.token);
 		task->key.seg = node->seg;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "tools/audit/claim.h"
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"

@@ -10,9 +10,9 @@
 
 #include "base/duration.h"
 #include "base/jsonout.h"
-#include "base/memory.h"
 #include "base/terminal.h"
 #include "base/timestamp.h"
+#include "core/util/alloc.h"
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
 #include "tools/audit/task.h"
@@ -41,11 +41,11 @@ timeline_add(const struct step *step, const struct task *task, const char *forma
 		return;
 	if ((story->count & (story->count - 1)) == 0)
 		story->lines =
-		    memory_resize(story->lines, story->count ? (size_t)story->count * 2 : 1, sizeof *story->lines);
+		    xreallocarray(story->lines, story->count ? (size_t)story->count * 2 : 1, sizeof *story->lines);
 	va_start(list, format);
-	story->lines[story->count++] = (struct timeline_entry){ .id = memory_string(audit_task_words(task)),
-		.text = memory_vprint(format, list),
-		.who = memory_string(session_name(step->session, who)),
+	story->lines[story->count++] = (struct timeline_entry){ .id = xstrdup(audit_task_words(task)),
+		.text = xvasprintf(format, list),
+		.who = xstrdup(session_name(step->session, who)),
 		.server = story->server,
 		.zxid = step->txn->zxid,
 		.wall_ms = step->txn->wall_ms,
@@ -71,7 +71,7 @@ describe_end(const json_t *record, const char *said, const char *otherwise)
 		snprintf(end, sizeof end, ", signal %s", sigabbrev_np(signal));
 	else if (signal || code)
 		snprintf(end, sizeof end, signal ? ", signal %d" : ", exit %d", signal ? signal : code);
-	return memory_print("%s%s%s", *reason ? ": " : "", reason, end);
+	return xasprintf("%s%s%s", *reason ? ": " : "", reason, end);
 }
 
 static const char *

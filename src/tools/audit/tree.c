@@ -6,7 +6,7 @@
 #include <uthash.h>
 #include <zlib.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 struct znode {
 	UT_hash_handle hh;
@@ -114,7 +114,7 @@ parent_len(const char *path)
 static struct znode *
 tree_add(struct tree *tree, const char *path, size_t len)
 {
-	struct znode *node = memory_new(sizeof *node + len + 1);
+	struct znode *node = xcalloc(1, sizeof *node + len + 1);
 
 	memcpy(node->path, path, len);
 	set_data(node, NULL, 0);
@@ -140,7 +140,7 @@ set_owner(struct tree *tree, struct znode *node, int64_t session)
 
 	HASH_FIND(hh, tree->owners, &session, sizeof session, owner);
 	if (!owner) {
-		owner = memory_new(sizeof *owner);
+		owner = xcalloc(1, sizeof *owner);
 		owner->session = session;
 		HASH_ADD(hh, tree->owners, session, sizeof owner->session, owner);
 	}
@@ -374,7 +374,7 @@ struct tree *
 tree_new(bool whole)
 {
 	static const char *const first[] = { "", "/zookeeper", "/zookeeper/quota", "/zookeeper/config" };
-	struct tree *tree = memory_new(sizeof *tree);
+	struct tree *tree = xcalloc(1, sizeof *tree);
 
 	tree->whole = whole;
 	for (size_t i = 0; i < sizeof first / sizeof first[0] && whole; i++)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 /* Types of transactions, as org.apache.zookeeper.ZooDefs.OpCode has them. */
 enum {
@@ -188,7 +188,7 @@ begin_changes(struct jute *jute, struct txn *txn, int32_t count, int least)
 	}
 	if (count > txn->room) {
 		txn->room = count;
-		txn->changes = memory_resize(txn->changes, (size_t)count, sizeof *txn->changes);
+		txn->changes = xreallocarray(txn->changes, (size_t)count, sizeof *txn->changes);
 	}
 	txn->count = count > 0 ? count : 0;
 	return true;

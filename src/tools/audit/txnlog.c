@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <zlib.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 #define MAGIC "ZKLG\0\0\0\2" /* and version 2 */
 #define HEADER_SIZE 16       /* magic, version, id of the database */
@@ -78,9 +78,9 @@ add_file(struct txnlog *log, const char *folder, const char *name, int64_t begin
 {
 	if (log->count == log->room) {
 		log->room = log->room ? log->room * 2 : 16;
-		log->files = memory_resize(log->files, (size_t)log->room, sizeof *log->files);
+		log->files = xreallocarray(log->files, (size_t)log->room, sizeof *log->files);
 	}
-	log->files[log->count++] = (struct file){ .path = memory_print("%s/%s", folder, name), .begin = begin };
+	log->files[log->count++] = (struct file){ .path = xasprintf("%s/%s", folder, name), .begin = begin };
 }
 
 static bool
@@ -91,7 +91,7 @@ add_directory(struct txnlog *log, const char *folder, char **why, int *number)
 
 	if (!dir) {
 		*number = errno;
-		*why = memory_print("%s: %s", folder, strerror(errno));
+		*why = xasprintf("%s: %s", folder, strerror(errno));
 		return false;
 	}
 	while ((entry = readdir(dir)) && log->count < FILES_MAX) {
@@ -114,12 +114,12 @@ add_path(struct txnlog *log, const char *path, char **why, int *number)
 	int before = log->count;
 
 	*number = 0;
-	char *inner = memory_print("%s/version-2", path);
+	char *inner = xasprintf("%s/version-2", path);
 	bool deeper = lstat(inner, &stat) == 0 && S_ISDIR(stat.st_mode);
 	bool good = add_directory(log, deeper ? inner : path, why, number);
 	free(inner);
 	if (good && log->count == before) {
-		*why = memory_print(log->keeper
+		*why = xasprintf(log->keeper
 			? "%s: this is the log of a ClickHouse Keeper, which zkq-audit cannot read"
 			: "%s: no files log.<zxid>: a server's dataLogDir, or its version-2, is wanted",
 		    path);
@@ -131,7 +131,7 @@ add_path(struct txnlog *log, const char *path, char **why, int *number)
 struct txnlog *
 txnlog_open(const char *const *paths, int count, char **why, int *number)
 {
-	struct txnlog *log = memory_new(sizeof *log);
+	struct txnlog *log = xcalloc(1, sizeof *log);
 	bool good = true;
 
 	for (int i = 0; i < count && good; i++)
@@ -175,7 +175,7 @@ txnlog_take(struct txnlog *log, size_t want)
 {
 	if (want > log->size) {
 		log->size = want * 2;
-		log->buffer = memory_resize(log->buffer, log->size, 1);
+		log->buffer = xreallocarray(log->buffer, log->size, 1);
 	}
 	const size_t got = fread(log->buffer, 1, want, log->file);
 	log->offset += (int64_t)got;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/queue.h"
 #include "tools/audit/record.h"
@@ -29,7 +29,7 @@ worker_get(struct audit *audit, const char *name, const char *inc)
 	struct worker *worker = worker_find(audit, name, inc);
 
 	if (!worker) {
-		worker = memory_new(sizeof *worker);
+		worker = xcalloc(1, sizeof *worker);
 		snprintf(worker->key, sizeof worker->key, "%s.%s", name, inc);
 		snprintf(worker->name, sizeof worker->name, "%s", name);
 		HASH_ADD_STR(audit->workers, key, worker);
@@ -68,7 +68,7 @@ find_live(const struct worker *worker, uint32_t r)
 static struct live *
 add_live(struct step *step, struct worker *worker, uint32_t r, int64_t owner)
 {
-	struct live *live = memory_new(sizeof *live);
+	struct live *live = xcalloc(1, sizeof *live);
 	struct session *session = owner ? session_get(step->audit, owner) : NULL;
 
 	live->r = r;
@@ -276,7 +276,7 @@ worker_count(struct step *step, const char *queue, bool done)
 	struct tally *tally = tally_find(step->worker, queue);
 
 	if (!tally) {
-		tally = memory_new(sizeof *tally);
+		tally = xcalloc(1, sizeof *tally);
 		strcpy(tally->queue, queue);
 		tally->next = step->worker->tallies;
 		step->worker->tallies = tally;

@@ -258,14 +258,13 @@ measure_multis(struct bench *bench, struct zkq_bench_info *info)
 
 /* ---- the whole ---- */
 
-static bool
+static void
 name_all(struct bench *bench)
 {
 	bench->folder = arena_printf(&bench->arena, "%s-bench", bench->handle->root);
 	bench->lock = arena_printf(&bench->arena, "%s-bench/lock", bench->handle->root);
 	for (int i = 0; i < ROUND; i++)
 		bench->paths[i] = arena_printf(&bench->arena, "%s-bench/%d", bench->handle->root, i);
-	return !bench->arena.failed;
 }
 
 static void
@@ -293,10 +292,7 @@ zkq_bench_sync(struct zkq *handle, int flags, int timeout_ms, zkq_count_fn *writ
 	if (handle->inside || !info)
 		return ZKQ_EINVAL;
 	memset(info, 0, sizeof *info);
-	if (!name_all(&bench)) {
-		arena_free(&bench.arena);
-		return ZKQ_ENOMEM;
-	}
+	name_all(&bench);
 	pipeline_begin(&bench.pipeline, handle, timeout_ms, on_reply, &bench);
 	bench_measure(&bench, flags, info);
 	pipeline_end(&bench.pipeline);

@@ -8,10 +8,10 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "cli/common/cli.h"
 #include "cli/common/listing.h"
 #include "cli/common/task_info.h"
+#include "core/util/alloc.h"
 
 static const char *workers_file, *tasks_file, *policy;
 static int seed;
@@ -65,12 +65,12 @@ read_text(const char *name, int *code)
 {
 	FILE *file = strcmp(name, "-") == 0 ? stdin : fopen(name, "r");
 	size_t len = 0, room = 65536, got;
-	char *text = file ? memory_new(room) : NULL;
+	char *text = file ? xcalloc(1, room) : NULL;
 
 	while (file && (got = fread(text + len, 1, room - len - 1, file)) > 0) {
 		len += got;
 		if (room - len < 2)
-			text = memory_resize(text, room *= 2, 1);
+			text = xreallocarray(text, room *= 2, 1);
 	}
 	if (!file || ferror(file)) {
 		*code = cli_fail(file ? EXIT_IO : EXIT_NO_INPUT, "IO", NULL, true, "cannot read %s: %s", name,
@@ -124,11 +124,11 @@ on_result(void *context, const struct zkq_simulated *one)
 static void
 keep_misfit(void *context, const struct zkq_misfit *misfit)
 {
-	misfits = memory_resize(misfits, (size_t)misfit_count + 1, sizeof *misfits);
+	misfits = xreallocarray(misfits, (size_t)misfit_count + 1, sizeof *misfits);
 	misfits[misfit_count] = *misfit;
-	misfits[misfit_count].worker = memory_string(misfit->worker);
-	misfits[misfit_count].reason = memory_string(misfit->reason);
-	misfits[misfit_count++].lacks = memory_string(misfit->lacks);
+	misfits[misfit_count].worker = xstrdup(misfit->worker);
+	misfits[misfit_count].reason = xstrdup(misfit->reason);
+	misfits[misfit_count++].lacks = xstrdup(misfit->lacks);
 }
 
 static void

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 #define NONE (-1)
 
 struct sim_worker {
@@ -91,7 +93,7 @@ first_of(void *context, const struct round_line *line, int priority, struct roun
 	return true;
 }
 
-static bool
+static void
 assign_task(void *context, struct round_line *line, int priority, struct place_worker *place)
 {
 	struct simulation *sim = context;
@@ -113,7 +115,6 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 	sim->waits[sim->result->started++] = sim->now_ms - task->at_ms;
 	if (sim->input->started)
 		sim->input->started(sim->input->context, index, (int)(worker - sim->workers), sim->now_ms);
-	return true;
 }
 
 static int
@@ -184,16 +185,14 @@ simulate_run(struct simulation *sim)
 
 /* ---- before and after ---- */
 
-static bool
+static void
 begin_worker(struct simulation *sim, int index)
 {
 	const struct simulate_worker *input = &sim->input->workers[index];
 	const struct rec_worker *record = &input->record;
 	struct sim_worker *worker = &sim->workers[index];
 
-	worker->queues = calloc((size_t)record->queue_count + 1, sizeof *worker->queues);
-	if (!worker->queues)
-		return false;
+	worker->queues = xcalloc((size_t)record->queue_count + 1, sizeof *worker->queues);
 	for (int i = 0; i < record->queue_count; i++)
 		if (strlen(record->queues[i]) < sizeof *worker->queues)
 			strcpy(worker->queues[i], record->queues[i]);
@@ -211,7 +210,6 @@ begin_worker(struct simulation *sim, int index)
 		.queue_per_cpu = -1,
 		.location = record->location };
 	sim->round.workers[index] = &worker->place;
-	return true;
 }
 
 static bool
@@ -220,16 +218,13 @@ simulate_begin(struct simulation *sim)
 	const struct simulate_input *input = sim->input;
 	size_t tasks = (size_t)input->task_count + 1;
 
-	sim->queues = calloc((size_t)input->queue_count + 1, sizeof *sim->queues);
-	sim->workers = calloc((size_t)input->worker_count + 1, sizeof *sim->workers);
-	sim->classes = calloc((size_t)input->class_count + 1, sizeof *sim->classes);
-	sim->round.workers = calloc((size_t)input->worker_count + 1, sizeof(struct place_worker *));
-	sim->next = calloc(tasks, sizeof *sim->next);
-	sim->waits = calloc(tasks, sizeof *sim->waits);
-	sim->running = calloc(tasks, sizeof *sim->running);
-	if (!sim->queues || !sim->workers || !sim->classes || !sim->round.workers || !sim->next || !sim->waits ||
-	    !sim->running)
-		return false;
+	sim->queues = xcalloc((size_t)input->queue_count + 1, sizeof *sim->queues);
+	sim->workers = xcalloc((size_t)input->worker_count + 1, sizeof *sim->workers);
+	sim->classes = xcalloc((size_t)input->class_count + 1, sizeof *sim->classes);
+	sim->round.workers = xcalloc((size_t)input->worker_count + 1, sizeof(struct place_worker *));
+	sim->next = xcalloc(tasks, sizeof *sim->next);
+	sim->waits = xcalloc(tasks, sizeof *sim->waits);
+	sim->running = xcalloc(tasks, sizeof *sim->running);
 	rng_seed(&sim->rng, input->seed);
 	sim->round.worker_count = input->worker_count;
 	sim->round.rng = &sim->rng;
@@ -256,8 +251,7 @@ simulate_begin(struct simulation *sim)
 			return false;
 	}
 	for (int i = 0; i < input->worker_count; i++)
-		if (!begin_worker(sim, i))
-			return false;
+		begin_worker(sim, i);
 	return true;
 }
 
@@ -357,13 +351,11 @@ simulate(const struct simulate_input *input, struct simulate_result *result)
 	ok = simulate_begin(&sim);
 	if (ok) {
 		simulate_run(&sim);
-		ok = !sim.round.failed;
-	}
-	if (ok)
 		summarize(&sim);
+	}
 	for (int i = 0; ok && input->never && i < input->class_count; i++)
 		report_misfits(&sim, i);
-	for (int i = 0; sim.workers && i < input->worker_count; i++)
+	for (int i = 0; i < input->worker_count; i++)
 		free(sim.workers[i].queues);
 	free(sim.queues);
 	free(sim.workers);

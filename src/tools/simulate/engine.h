@@ -69,5 +69,5 @@ struct simulate_result {
 	int oversubscribed; /* starts that found less than they need: a mistake of ours if not 0 */
 };
 
-/* False when memory runs out, or a class makes no sense. */
+/* Returns false if a class is invalid. */
 bool simulate(const struct simulate_input *input, struct simulate_result *result);

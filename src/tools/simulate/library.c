@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "codec/hash.h"
+#include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/task/refusal_text.h"
 #include "tools/simulate/json.h"
@@ -38,7 +39,7 @@ struct simulation_state {
 	struct task_read *tasks;
 	struct simulate_task *sorted;
 	int queue_room, worker_room, class_room, read_count, read_room, task_room;
-	const char *wrong; /* NULL = only memory ran out */
+	const char *wrong; /* the reason why a line is invalid */
 	int line;
 };
 
@@ -64,14 +65,12 @@ take_worker(struct simulation_state *all, const char *line, size_t len)
 		else if (read.count > 1)
 			worker.name = arena_printf(&all->arena, "%s-%d", read.worker.name, i + 1);
 		struct simulate_worker *added = array_add(&all->workers, count, &all->worker_room, sizeof worker);
-		if (!added || !worker.name)
-			return false;
 		*added = worker;
 	}
 	return true;
 }
 
-/* The index; -1 when memory runs out. */
+/* Returns the index of the queue, which is added if it is new. */
 static int
 queue_of(struct simulation_state *all, const char *name)
 {
@@ -83,8 +82,7 @@ queue_of(struct simulation_state *all, const char *name)
 		return at;
 	struct simulate_queue *queue =
 	    array_add(&all->queues, &all->input.queue_count, &all->queue_room, sizeof *queue);
-	if (!queue || !(queue->name = arena_string(&all->arena, name)))
-		return -1;
+	queue->name = arena_string(&all->arena, name);
 	return at;
 }
 
@@ -98,14 +96,12 @@ class_of(struct simulation_state *all, const struct simulation_task *task)
 	    (all->read[at].hash != hash || all->classes[at].queue != queue ||
 		strcmp(all->read[at].text, task->class_text) != 0))
 		at++;
-	if (queue < 0 || at < count)
-		return queue < 0 ? -1 : at;
+	if (at < count)
+		return at;
 	struct class_read *read = array_add(&all->read, &all->read_count, &all->read_room, sizeof *read);
 	struct simulate_class *class =
 	    array_add(&all->classes, &all->input.class_count, &all->class_room, sizeof *class);
 	const char *text = arena_string(&all->arena, task->class_text);
-	if (!read || !class || !text)
-		return -1;
 	*read = (struct class_read){ hash, text, all->line };
 	*class = (struct simulate_class){ .queue = queue, .placing = task->placing };
 	return at;
@@ -120,19 +116,19 @@ take_task(struct simulation_state *all, const char *line, size_t len)
 
 	if (!ok)
 		all->wrong = arena_string(&all->arena, all->wrong);
-	read.task.class = ok ? class_of(all, &read) : -1;
-	ok = read.task.class >= 0;
+	else
+		read.task.class = class_of(all, &read);
 	for (int i = 0; ok && i < read.count; i++) {
 		const int at = all->input.task_count;
-		struct task_read *added = at < SIMULATION_TASKS_MAX
-		    ? array_add(&all->tasks, &all->input.task_count, &all->task_room, sizeof *added)
-		    : NULL;
+		ok = at < SIMULATION_TASKS_MAX;
+		if (ok) {
+			struct task_read *added =
+			    array_add(&all->tasks, &all->input.task_count, &all->task_room, sizeof *added);
 
-		if (at == SIMULATION_TASKS_MAX)
-			all->wrong = "more than 5000000 tasks";
-		ok = added;
-		if (ok)
 			*added = (struct task_read){ read.task, at };
+		} else {
+			all->wrong = "more than 5000000 tasks";
+		}
 	}
 	arena_free(&arena);
 	return ok;
@@ -162,21 +158,18 @@ compare_by_time(const void *a, const void *b)
 	return one->order - other->order;
 }
 
-static bool
+static void
 sort_tasks(struct simulation_state *all)
 {
 	int count = all->input.task_count;
 
-	all->sorted = malloc(((size_t)count + 1) * sizeof *all->sorted);
-	if (!all->sorted)
-		return false;
+	all->sorted = xmalloc(((size_t)count + 1) * sizeof *all->sorted);
 	if (count)
 		qsort(all->tasks, (size_t)count, sizeof *all->tasks, compare_by_time);
 	for (int i = 0; i < count; i++)
 		all->sorted[i] = all->tasks[i].task;
 	free(all->tasks);
 	all->tasks = NULL;
-	return true;
 }
 
 /* ---- running ---- */
@@ -234,7 +227,7 @@ run_all(struct simulation_state *all, enum policy only)
 	input->context = all;
 	for (int policy = POLICY_UNSAID + 1; policy < POLICIES; policy++)
 		if ((only == POLICY_UNSAID || only == (enum policy)policy) && !run_simulation(all, (enum policy)policy))
-			return ZKQ_ENOMEM;
+			return ZKQ_EINVAL;
 	return ZKQ_OK;
 }
 
@@ -246,23 +239,22 @@ zkq_simulate(const struct zkq_simulate_options *options, zkq_simulated_fn *simul
 		.options = options, .simulated = simulated, .misfit = misfit, .context = context
 	};
 	enum policy policy;
-	int error = ZKQ_ENOMEM;
+	int error = ZKQ_EINVAL;
 
 	*line = 0;
 	*wrong = NULL;
 	if (!options || options->size != sizeof *options || !options->workers || !options->tasks || !simulated ||
 	    !policy_parse(options->policy, &policy))
 		return ZKQ_EINVAL;
-	if (!each_line(&all, options->workers, take_worker))
+	if (!each_line(&all, options->workers, take_worker)) {
 		*line = -all.line;
-	else if (!each_line(&all, options->tasks, take_task))
+	} else if (!each_line(&all, options->tasks, take_task)) {
 		*line = all.line;
-	else if (sort_tasks(&all))
+	} else {
+		sort_tasks(&all);
 		error = run_all(&all, policy);
-	if (all.wrong && !all.arena.failed) {
-		*wrong = strdup(all.wrong);
-		error = *wrong ? ZKQ_EINVAL : ZKQ_ENOMEM;
 	}
+	*wrong = xstrdup(all.wrong);
 	free(all.queues);
 	free(all.workers);
 	free(all.classes);
