@@ -6,13 +6,13 @@ _zkq_own()
 {
 	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-lost= --pause-limit= --overlap --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --key= --shell='
 	local start='--in= --at= --start-by= --after= --after-any= --after-fail='
-	local choice='--queue= --name= --state='
+	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
 
 	case $1 in
 	submit) echo "$task $start --file= --wait --follow --hold --dry-run" ;;
 	run) echo "$task $start --no-stdin" ;;
-	status) echo "$choice --worker= --all --failed --since= --limit= --watch" ;;
+	status) echo "$choice --all --failed --count= --watch" ;;
 	show) echo '--short' ;;
 	wait) echo "$choice --since= --any --progress" ;;
 	migrate) echo "$choice --to= --anywhere --wait" ;;
@@ -99,8 +99,8 @@ _zkq_operand()
 	'cron '*) _zkq_ask "$2" cron list -o name ;;
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
 	'dead show' | 'dead retry' | 'dead discard') _zkq_ask "$2" dead list -o id ;;
-	cancel | update | hold | release | migrate) _zkq_ask "$2" status --state=waiting,held,blocked,delayed,running --limit=200 -o id ;;
-	show | explain | logs | wait | retry | results) _zkq_ask "$2" status --all --limit=200 -o id ;;
+	cancel | update | hold | release | migrate) _zkq_ask "$2" status --state=waiting,held,blocked,delayed,running --count=200 -o id ;;
+	show | explain | logs | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
 	*) return 1 ;;
 	esac
 }

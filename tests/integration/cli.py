@@ -228,7 +228,7 @@ def last_task():
 def watched():
     """status -w prints one block after the other, until it is ended."""
     for arguments, between in ((["-q", "--no-header", "-o", "id"], "\n\ndefault.1.hhhhhhhhhhhh\n"),
-                               (["--json"], "}\n{\"schema\":\"zkq.status/1\"")):
+                               (["--json"], "}\n{\"schema\":\"zkq.task.list/1\"")):
         with start(["status", "-w", "100ms", *arguments], Tree(CLUSTER, leaders=1)) as process:
             seen = ""
             while seen.count(between) < 2:
@@ -790,7 +790,7 @@ def listing():
     shown("live and ended", ["-s", "running,done"], ["hhh", "mmm", "kkk", "aaa"])
     shown("live only", ["-s", "Waiting"], ["iii"])
     shown("aliases of states", ["-s", "PENDING,canceled"], ["iii", "eee"])
-    expect("status -o json", run(["status", "-o", "json"]), 0, out_has='"schema":"zkq.status/1"')
+    expect("status -o json", run(["status", "-o", "json"]), 0, out_has='"schema":"zkq.task.list/1"')
     expect("results --name", run(["results", "--no-header", "-oid", "--name=frame.sh"]), 0,
            out="default.1.aaaaaaaaaaaa\ndefault.1.bbbbbbbbbbbb\n")
     shown("the latest under a limit", ["--failed", "-n", "2"], ["lll", "jjj"])
@@ -835,7 +835,7 @@ def listing():
     # Limits are for people.
     many = "\n".join("default.1.w%011d|x|waiting||||" % i for i in range(60))
     text = on_terminal(["status"], leaders=1, tasks=many)
-    if text.count("default.1.w") != 50 or "... and 10 more (--limit=0 shows all)" not in text:
+    if text.count("default.1.w") != 50 or "... and 10 more (--count=0 shows all)" not in text:
         failures.append("status on a terminal: %r" % text)
     for arguments in (["status"], ["status", "--no-header", "-o", "id"], ["status", "--json"]):
         if run(arguments, tasks=many).stdout.count(b"default.1.w") != 60:
@@ -871,7 +871,7 @@ def listing():
     expect("status -W", run(["status", "-W", "w9"]), 0,
            err="zkq-status: no worker w9 is registered now, and no task names it\n")
     expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
-    expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--limit=0 shows all)")
+    expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--count=0 shows all)")
     expect("status -Q", run(["status", "-Q", "none"]), 1, err_has="no such queue")
     expect("status ID", run(["status", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]), 1,
            out_has="default.1.bbbbbbbbbbbb", err_has="default.1.zzzzzzzzzzzz")
