@@ -543,6 +543,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 		return;
 	task->priority = spec.priority;
 	task->name = task_label(&spec);
+	task->submitter = spec.by && strlen(spec.by) <= REMARK_MAX ? spec.by : NULL;
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->noop = spec.noop;

@@ -263,7 +263,11 @@ stop_watch(void)
 static const json_t *
 last_change(const char *part, const char *member)
 {
-	return json_object_get(json_object_get(json_array_get(updates, json_array_size(updates) - 1), part), member);
+	size_t i = json_array_size(updates) - 1;
+
+	while (i > 0 && !json_object_get(json_array_get(updates, i), part))
+		i--;
+	return json_object_get(json_object_get(json_array_get(updates, i), part), member);
 }
 
 START_TEST(watch_delivers_only_changes)

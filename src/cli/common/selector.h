@@ -13,7 +13,7 @@
 extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
-	const char *user; /* the submitter, "anna" or "anna@desk3"; results of successful tasks do not record it */
+	const char *user; /* the submitter, "anna" or "anna@desk3" */
 	/* Set by a command for which it is a success that no task is in the chosen queue or states. */
 	bool may_be_empty;
 	bool skip_retried; /* without ids: leave out ended tasks that a retry has replaced */

@@ -32,6 +32,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->noop = task->noop;
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
+	own->submitter = xstrdup(task->submitter);
 	own->invalid = xstrdup(task->invalid);
 }
 
@@ -115,6 +116,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 		batch->items[i] = (struct payload){ .text = arena_copy(arena, task->text, len),
 			.len = len,
 			.name = arena_string(arena, task->name),
+			.submitter = arena_string(arena, task->submitter),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
 			.start_by_ms = task->when.by_ms,
@@ -129,6 +131,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 {
 	free((char *)claim->own.text);
 	free((char *)claim->own.name);
+	free((char *)claim->own.submitter);
 	free((char *)claim->own.invalid);
 	free((void *)claim->own.policy);
 	memset(&claim->own, 0, sizeof claim->own);

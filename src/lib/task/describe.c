@@ -80,6 +80,7 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
 	put_bool(task, "dead", dead);
 	put_string(task, "message", result->message);
+	put_string(task, "submitter", result->submitter);
 	put_string(task, "cancelled_by", result->cancelled_by);
 	describe_outcome(task, outcome);
 	if (result->task)
