@@ -31,9 +31,8 @@ _zkq_own()
 	'cron import') echo "${task/ --overlap / } --system --dry-run --replace --keep-both --tz= --overlap= --catch-up=" ;;
 	'cron list' | 'cron show' | 'cron resume' | 'cron remove') echo '--queue=' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
-	'worker evict') echo '--reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;
-	'queue set') echo '--weight= --limit= --policy= --keep=' ;;
+	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
 	'queue pause') echo '--for= --reason=' ;;
 	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;
 	ping) echo '--wait' ;;
@@ -94,7 +93,7 @@ _zkq_operand()
 {
 	case $1 in
 	'queue show' | 'queue pause' | 'queue resume' | 'queue set' | 'queue delete') _zkq_ask "$2" queue list -o name ;;
-	'worker show' | 'worker drain' | 'worker resume' | 'worker evict') _zkq_ask "$2" worker list -o name ;;
+	'worker show' | 'worker drain' | 'worker resume') _zkq_ask "$2" worker list -o name ;;
 	'cron set' | 'cron import') return 1 ;;
 	'cron '*) _zkq_ask "$2" cron list -o name ;;
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
@@ -162,7 +161,7 @@ _zkq()
 		[[ $command == cron ]] && words='set list show logs next run pause resume remove import'
 		[[ $command == dead ]] && words='list show retry discard'
 		[[ $command == limit ]] && words='list set remove'
-		[[ $command == worker ]] && words='list show drain resume evict'
+		[[ $command == worker ]] && words='list show drain resume'
 		[[ $command == queue ]] && words='list show create pause resume set delete'
 		if [[ $COMP_CWORD -eq $at && $cur != -* ]]; then
 			COMPREPLY=($(compgen -W "$words" -- "$cur"))

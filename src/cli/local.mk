@@ -39,11 +39,8 @@ libcli_a_SOURCES = \
 	%D%/dev/children.c %D%/dev/children.h \
 	%D%/dev/dev.c \
 	%D%/main.c \
-	%D%/queue/create.c \
-	%D%/queue/delete.c \
+	%D%/queue/edit.c \
 	%D%/queue/list.c \
-	%D%/queue/pause.c \
-	%D%/queue/set.c \
 	%D%/submit/dependencies.c \
 	%D%/submit/dependencies.h \
 	%D%/submit/follow.c %D%/submit/follow.h \

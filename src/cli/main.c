@@ -23,7 +23,7 @@
 	X(retry) \
 	X(dead_list) X(dead_show) X(dead_retry) X(dead_discard) \
 	X(results) \
-	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_evict) \
+	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_delete) \
 	X(limit_list) X(limit_set) X(limit_remove) \
@@ -163,6 +163,7 @@ static const struct {
 	{ " start unpause undrain continue", " resume" },
 	{ " config configure update edit add new make create", " set" },
 	{ " rm del delete", " remove" },
+	{ " evict", " drain --mode=kill --then=exit" },
 };
 
 /* The name of the command, or the second word of the group's, that is meant by wanted; "" = none is near. */
@@ -188,7 +189,9 @@ suggest_command(const char *wanted, const char *group, struct nearest *nearest)
 		const bool second = others[i].names[0] == ' ';
 		char name[64];
 
-		snprintf(name, sizeof name, "%s%s", group ? group : "", others[i].meant);
+		const char *options = strstr(others[i].meant, " --");
+		snprintf(name, sizeof name, "%s%.*s", group ? group : "",
+		    options ? (int)(options - others[i].meant) : INT_MAX, others[i].meant);
 		if (second == !group || !has_word(others[i].names + second, wanted))
 			continue;
 		if (others[i].meant[0] == '-')
@@ -281,13 +284,7 @@ cmd_check(int argc, char **argv)
 	if (argc > 0 || !check_config)
 		return argc > 0 ? cli_usage("%s: write the command before its options", argv[0])
 				: cli_usage("a command is missing");
-	struct zkq *handle;
-	int code = cli_open(&handle, false); /* judges servers, root and credential; connects to nobody */
-	if (code)
-		return code;
-	zkq_close(handle);
-	cli_print_configuration();
-	return EXIT_OK;
+	return cli_check_configuration();
 }
 
 static const struct command command_check = {

@@ -18,12 +18,9 @@ libclient_a_SOURCES = \
 	%D%/api/method.h \
 	%D%/api/methods.c \
 	%D%/api/params.c \
-	%D%/cluster/drain_old.c \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \
-	%D%/cluster/ping_old.c \
 	%D%/cluster/queue.c %D%/cluster/queue.h \
-	%D%/cluster/queue_create_old.c \
 	%D%/cluster/queue_edit.c \
 	%D%/cluster/queue_old.c \
 	%D%/cluster/setting.c %D%/cluster/setting.h \

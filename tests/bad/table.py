@@ -723,8 +723,8 @@ Command("zkq run: no tree at this root", ["$ZKQ", "run", "--root=/nowhere", "tru
 Command("a chroot that is not there", "exec $ZKQ status --zk=$ZKQ_ZK/none", 78, "no zkq tree here", real=True)
 Command("an unknown queue", ["$ZKQ", "submit", "-Q", "defualt", "true"], 65, "defualt: no such queue; is 'default' meant\\?", real=True)
 for name in ("", "A", "a/b", "..", "q" * 33, "a\x1b"):
-    Command("zkq queue create %r" % name[:8], ["$ZKQ", "queue", "create", name], 64, "is no name of a queue")
-Command("zkq queue create: there already", ["$ZKQ", "queue", "create", "default"], 1, "default: there already", real=True)
+    Command("zkq queue create %r" % name[:8], ["$ZKQ", "queue", "create", name], 64, "invalid queue")
+Command("zkq queue create: there already", ["$ZKQ", "queue", "create", "default"], 1, "default: the queue already exists", real=True)
 Command("zkq show: unknown", ["$ZKQ", "show", UNKNOWN], 1, "no such task", real=True)
 Command("zkq cancel: unknown", ["$ZKQ", "cancel", UNKNOWN], 1, "no such task", real=True)
 Command("zkq logs: unknown", ["$ZKQ", "logs", UNKNOWN], 1, "no such task", real=True)

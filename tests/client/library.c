@@ -3,10 +3,12 @@
  * libzkq on a real server, without daemons: submits through a killed, hanging and restarted server are answered
  * truly; thousands of results are waited for. Skips (77) where ZooKeeper is absent.
  */
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/members.h"
 #include "lib/handle/loop.h"
 #include "server.h"
 
@@ -267,40 +269,34 @@ requested(void *context, int index, int error, const struct zkq_info *info)
 
 /* ---- how the cluster is ---- */
 
-static struct zkq_ping_info pinged;
-static int pings, pings_done, done_error;
+static json_t *pinged;
+static int pings;
 
 static void
-take_ping(void *context, const struct zkq_ping_info *info)
+on_ping(void *context, int error, json_t *reply)
 {
 	(void)context;
 	pings++;
-	pinged = *info;
-	CHECK(info->server && strstr(info->server, ":"));
-	/* What blocks is not for callbacks. */
-	CHECK(zkq_ping_sync(handle, 1000, take_ping, NULL) == ZKQ_EINVAL);
+	json_decref(pinged);
+	pinged = json_incref(reply);
+	CHECK(error == ZKQ_OK && strstr(get_string(reply, "server"), ":"));
+	/* A callback must not make a synchronous call. */
+	CHECK(zkq_call_sync(handle, "cluster.ping", NULL, 1000, NULL) == ZKQ_EREQUEST);
 }
 
-static void
-ping_done(void *context, int error, int total)
-{
-	(void)context;
-	done_error = error;
-	pings_done += error == ZKQ_OK ? total : 1;
-}
-
-/* Two at once, as a program with a loop of its own asks. */
+/* Two calls at once, as in a program with its own event loop. */
 static void
 ping_twice(void)
 {
-	pings = pings_done = 0;
-	CHECK(zkq_ping(handle, NULL, ping_done, NULL) == ZKQ_EINVAL);
-	CHECK(zkq_ping(handle, take_ping, ping_done, NULL) == ZKQ_OK);
-	CHECK(zkq_ping(handle, take_ping, ping_done, NULL) == ZKQ_OK);
-	while (pings_done < 2)
-		loop_turn(handle, link_now_ms() + 30000, NULL, 0);
-	CHECK(pings == 2 && done_error == ZKQ_OK);
-	CHECK(pinged.session_timeout_ms == SESSION_MS && pinged.round_trip_ms > 0 && !pinged.leader);
+	pings = 0;
+	CHECK(zkq_call_json(handle, "cluster.ping", NULL, NULL, on_ping, NULL, NULL) == ZKQ_OK);
+	CHECK(zkq_call_json(handle, "cluster.ping", NULL, NULL, on_ping, NULL, NULL) == ZKQ_OK);
+	while (pings < 2) {
+		poll(&(struct pollfd){ .fd = zkq_fd(handle), .events = POLLIN }, 1, zkq_timeout(handle));
+		zkq_dispatch(handle);
+	}
+	CHECK(get_ms(pinged, "session_timeout_seconds", 0) == SESSION_MS && get_real(pinged, "round_trip_ms") > 0);
+	CHECK(!get_string(pinged, "leader"));
 }
 
 int
@@ -315,7 +311,7 @@ main(void)
 	story = "no tree";
 	CHECK(zkq_submit_sync(handle, NULL, &one, 10000, id) == ZKQ_ENOTREE);
 	ping_twice();
-	CHECK(!pinged.tree);
+	CHECK(!get_bool(pinged, "tree"));
 	story = "one task";
 	make_tree();
 	CHECK(zkq_submit_sync(handle, NULL, &one, 10000, id) == ZKQ_OK);
@@ -345,7 +341,7 @@ main(void)
 	CHECK(error == ZKQ_EENDED);
 	story = "ping";
 	ping_twice();
-	CHECK(pinged.tree);
+	CHECK(get_bool(pinged, "tree"));
 	story = "the server is killed and comes back";
 	submit_many(false, server_kill, server_restart);
 	CHECK(accepted == MANY);

@@ -1035,14 +1035,17 @@ def workers_and_queues():
                                      "reason": "fan"},
                 err="zkq worker: w1: takes no new tasks\n"
                 "zkq worker: w7: takes no new tasks, when it is back: no worker of this name runs now\n")
-    drained("worker evict", ["evict", "w1"], "w1", {"mode": "kill", "deadline": None, "leave": True, "reason": None})
-    expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"], "patient=1"), 75,
+    drained("worker drain: kill", ["drain", "--mode=kill", "--then=exit", "w1"], "w1",
+            {"mode": "kill", "deadline": None, "leave": True, "reason": None})
+    expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"]), 75,
            err_has="w1: has not finished in time")
     expect("worker drain: unknown", run(["worker", "drain", "w1", "node7"]), 1,
-           err="zkq worker: node7: no such worker; use --absent for one that will start later\n")
-    expect("worker evict: nearest", run(["worker", "evict", "w12"]), 1,
-           err="zkq worker: w12: no such worker (is 'w1' meant?); use --absent for one that will start later\n")
-    drained("worker evict: drained and absent", ["evict", "w9"], "w9", {"mode": "kill", "reason": None}, {"more": away})
+           err="zkq worker: node7: no such worker; see 'zkq worker list' "
+           "(for one that will start later, use --absent)\n")
+    expect("worker drain: nearest", run(["worker", "drain", "w12"]), 1,
+           err="zkq worker: w12: no such worker; is 'w1' meant? (for one that will start later, use --absent)\n")
+    drained("worker drain: drained and absent", ["drain", "--mode=kill", "w9"], "w9",
+            {"mode": "kill", "reason": None}, {"more": away})
     drained("worker drain: lost", ["drain", "w2"], "w2", {"mode": "finish"}, {"lost": True})
     expect("worker resume", run(["worker", "resume", "w1", "w2"], more={"/zkq/drain/w1": b""}), 1,
            err_has=["w1: takes tasks again", "w2: is not drained"])
@@ -1052,7 +1055,7 @@ def workers_and_queues():
         "Worker    w1\nState     up\n", "Labels    ssd,zone=eu\n", "Output    127.0.0.1:1\n", "1 assigned, 1 running"])
     expect("worker show: unenforced", run(["worker", "show", "w5"], more=worker_znodes("w5", unenforced="no cgroups")),
            0, out_has="Warning   no cgroups\n")
-    expect("worker show --json", run(["worker", "show", "--json", "w1"]), 0, out_has=["zkq.worker.show/1", '"slots":4'])
+    expect("worker show --json", run(["worker", "show", "--json", "w1"]), 0, out_has=["zkq.worker.list/1", '"slots":4'])
     expect("worker show: drained", run(["worker", "show", "w9"], more=away), 0, out_has=["absent", "by anna: fan"])
     expect("worker show: unknown", run(["worker", "show", "w12"]), 1, out="", err_has="no such worker; is 'w1' meant?")
     expect("worker list: lost", run(["worker", "list"], lost=True,
@@ -1066,13 +1069,13 @@ def workers_and_queues():
     expect("worker list: resources", run(["worker", "list", "-o", "name,resources,labels"], needs=needs), 0,
            out_has="gpu 1.5/2, mem 9.0 GiB/12 GiB  ssd,zone=eu")
     expect("worker list --json: resources", run(["worker", "list", "--json"], needs=needs), 0,
-           out_has=['"labels":"ssd,zone=eu"', '"gpu":{"all":2.000,"free":0.500}'])
+           out_has=['"labels":{"ssd":"","zone":"eu"}', '"queues":["default"]', '"gpu":{"all":2,"free":0.5}'])
     expect("queue list", run(["queue", "list"], queue=paused), 0, out_has=["default", "paused", '"disk swap" anna'])
     expect("queue pause", run(["queue", "pause", "--reason=x", "default"]), 0, out="", err_has="default: paused")
     expect("queue pause --for", run(["queue", "pause", "--for", "90m", "default"]), 0,
            err_has="default: paused for 1h30m, running")
     expect("queue pause --for: json", run(["queue", "pause", "--for=90m", "--json", "default"]), 0,
-           out_has='"paused_for":5400')
+           out_has='"for_seconds":5400')
     tree = Tree(CLUSTER, queue=dict(paused, paused_for=86400 * 9.5))
     until = datetime.datetime.fromtimestamp(CLUSTER.client.exists(tree.chroot + QUEUE).mtime // 1000 + 86400 * 9.5,
                                             datetime.timezone.utc)
@@ -1091,8 +1094,8 @@ def workers_and_queues():
         "Shares    weight 3, at most 50 at once, pack\nSettings  paused=true"])
     expect("queue show: none", run(["queue", "show", "efault"]), 1, out="",
            err_has="no such queue; is 'default' meant?")
-    expect("queue show: unreachable", run(["queue", "show", "default"], "queues=ETIMEOUT"), 69)
-    expect("queue show --json", run(["queue", "show", "--json", "default"]), 0, out_has='"schema":"zkq.queue.show/1"')
+    expect("queue show: unreachable", run(["queue", "show", "default"], "queue.list=ETIMEOUT"), 69)
+    expect("queue show --json", run(["queue", "show", "--json", "default"]), 0, out_has='"schema":"zkq.queue.list/1"')
     expect("queue show --json: none", run(["queue", "show", "--json", "x"]), 1, out_has='"code":"NoQueue"')
     expect("queue delete: default", run(["queue", "delete", "default"]), 1,
            err_has="default: not deleted without --force")
@@ -1100,27 +1103,26 @@ def workers_and_queues():
            err_has="not deleted without --force")
     expect("queue delete --force", run(["queue", "delete", "--force", "default"], tree=with_dispatcher(tasks="")), 0,
            out="", err_has="default: deleted")
-    expect("queue delete: no dispatcher", run(["queue", "delete", "--force", "--yes", "default"], "delete=ETIMEOUT"),
-           75,
+    expect("queue delete: no dispatcher", run(["queue", "delete", "--force", "--yes", "default"]), 75,
            err_has="default: requested: it accepts no more tasks, and is deleted when a dispatcher is back")
-    expect("queue delete: tasks run", run(["queue", "delete", "--force", "default"], "delete=ETIMEOUT", leaders=1), 75,
+    expect("queue delete: tasks run", run(["queue", "delete", "--force", "--timeout=3s", "default"], leaders=1), 75,
            err_has="when its last task has ended")
     expect("queue delete: none", run(["queue", "delete", "--force", "efault"]), 1,
            err_has="no such queue; is 'default' meant?")
     expect("queue delete --json", run(["queue", "delete", "--force", "--json", "default"],
                                       tree=with_dispatcher(tasks="")), 0, out_has='"deleted":true')
-    expect("queue delete: not allowed", run(["queue", "delete", "--force", "default"], "delete=ENOAUTH"), 77)
-    expect("queue set", run(["queue", "set", "--weight=3", "--limit", "0", "--policy=pack", "default"]), 0, out="",
+    expect("queue delete: not allowed", run(["queue", "delete", "--force", "default"], "queue.delete=ENOAUTH"), 77)
+    expect("queue set", run(["queue", "set", "--weight=3", "--max-running=0", "--policy=pack", "default"]), 0, out="",
            err_has="default: changed")
-    expect("queue set --json", run(["queue", "set", "--limit", "0", "default", "--json"]), 0,
-           out_has='"name":"default","limit":0}')
+    expect("queue set --json", run(["queue", "set", "--max-running=0", "default", "--json"]), 0,
+           out_has='"name":"default","max_running":0}')
     expect("queue set --keep", run(["queue", "set", "--keep=30d", "default"]), 0, out="",
            err_has="results are kept for 30d")
     expect("queue set: policy", run(["queue", "set", "--policy=best", "default"]), 64,
-           err_has="'best': must be random, round-robin, weighted")
+           err_has="'best': expected one of: random round-robin weighted")
     expect("queue set: none", run(["queue", "set", "--weight=1", "none"]), 1, err_has="no such queue")
-    fields(["queue", "list"], "name,weight,limit,policy",
-           "QUEUE    WEIGHT  LIMIT  POLICY\ndefault       3     50  pack\n", "name, state, waiting", queue=paused)
+    fields(["queue", "list"], "name,weight,max_running,policy",
+           "QUEUE    WEIGHT  MAX RUN  POLICY\ndefault       3       50  pack\n", "name, state, waiting", queue=paused)
     limits = {"needs": {"limits": {"api": 2, "db": 9}}, "more": {"/zkq/limits/db": {"max": 5, "by": "anna",
         "at": PAST}}}
     fields(["limit", "list"], "name,max,running,by",
@@ -1131,7 +1133,7 @@ def workers_and_queues():
     expect("limit set", run(["limit", "set", "db", "7"]), 0, out="", err_has="db: at most 7 at once")
     expect("limit set --json", run(["limit", "set", "--json", "db", "7"]), 0, out_has='"name":"db","max":7}')
     expect("limit remove", run(["limit", "remove", "db"], **limits), 0, out="", err_has="db: removed")
-    expect("limit remove: not set", run(["limit", "remove", "api"]), 1, err_has="api: nobody has set this limit")
+    expect("limit remove: not set", run(["limit", "remove", "api"]), 1, err_has="api: this limit is not set")
     expect("queue create", run(["queue", "create", "render"]), 0, out="", err_has="render: created")
     expect("queue create: exists", run(["queue", "create", "default"]), 1, err_has="default: ")
     expect("queue create --json", run(["queue", "create", "--json", "render"]), 0, out_has='"name":"render"')
@@ -1610,19 +1612,19 @@ def health():
            err="zkq-ping: not ready: no dispatcher leads; start one: zkq-dispatcher\n")
     expect("ping: no tree", run(["ping"], more={"/zkq": None}), 69, err_has="there is no zkq tree")
     expect("ping: no queue", run(["ping"], leaders=1, more={QUEUE: None}), 69, err_has="there is no queue yet")
-    expect("ping: not allowed", run(["ping"], "ping=ENOAUTH"), 77)
-    expect("ping: no answer", run(["ping"], "ping=ETIMEOUT"), 69)
+    expect("ping: not allowed", run(["ping"], "cluster.ping=ENOAUTH"), 77)
+    expect("ping: no answer", run(["ping"], "cluster.ping=ETIMEOUT"), 69)
     expect("ping: quiet", run(["ping", "-q"], leaders=1), 0, out="", err="")
     expect("ping --wait", run(["ping", "--wait"], leaders=1), 0, out_has="leader d1")
     expect("ping --wait: never", run(["ping", "--wait", "300ms"]), 124, out="", err_has="not ready within 300ms")
     expect("ping --wait: what for, once", run(["ping", "--wait=4500ms"]), 124, out="",
            err="zkq-ping: waiting: no dispatcher leads; start one: zkq-dispatcher\n"
            "zkq-ping: not ready within 4s500ms: no dispatcher leads; start one: zkq-dispatcher\n")
-    expect("ping --wait: not allowed", run(["ping", "--wait"], "ping=ENOAUTH"), 77)
+    expect("ping --wait: not allowed", run(["ping", "--wait"], "cluster.ping=ENOAUTH"), 77)
     for leaders in (0, 1):
         done = run(["ping", "--json"], leaders=leaders)
         item = json.loads(done.stdout)
-        if item["schema"] != "zkq.ping/1" or item["ready"] != bool(leaders) or item["round_trip_ms"] <= 0 or \
+        if item["schema"] != "zkq.cluster.ping/1" or item["ready"] != bool(leaders) or item["round_trip_ms"] <= 0 or \
                 "leader_since" in item or bool(item.get("candidate_since")) != bool(leaders):
             failures.append("ping --json: %r" % item)
     done = run(["doctor"], tree=checked_tree(leaders=1, queue={"paused": True, "paused_reason": "\x1b[2J"}))

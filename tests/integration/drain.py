@@ -49,7 +49,7 @@ class Drain(unittest.TestCase):
             self.assertEqual(cluster.result(two)["worker"], "w1")
             cluster.judge([one, two], {"done"})
 
-    def test_evict(self):
+    def test_kill_and_exit(self):
         """Its task dies and runs elsewhere; it ends with code 0, and the next worker of its name takes tasks."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
@@ -60,7 +60,7 @@ class Drain(unittest.TestCase):
                                                first='trap "" TERM')])
             cluster.wait(ledger.lines, 20, "the task runs")
             leaving.expected = True
-            self.worker_command(cluster, "evict", "--wait", "w1")
+            self.worker_command(cluster, "drain", "--mode=kill", "--then=exit", "--wait", "w1")
             self.assertEqual(leaving.process.wait(120), 0)
             self.assertFalse(running(int(ledger.lines()[0][2])))
             with open(ledger.path + ".go", "w", encoding="ascii"):

@@ -28,7 +28,7 @@ class Format(unittest.TestCase):
             "cron run nightly", "cron logs nightly",
             "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron import " + folder + "/crontab",
             "dead list", "dead show " + task, "dead retry " + task, "dead discard " + task,
-            "worker list", "worker drain w1", "worker resume w1", "worker evict w1",
+            "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
             "queue set default --weight=2", "queue delete default", "limit list", "limit set db 1", "limit remove db",
             "ping", "bench", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,

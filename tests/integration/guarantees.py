@@ -139,10 +139,10 @@ class Commands(unittest.TestCase):
         """A queue's limit caps its running tasks, and can be raised while they run."""
         with Cluster() as cluster:
             ledger = self.start(cluster)
-            succeed(cluster, "queue", "set", "--limit=2", "default")
+            succeed(cluster, "queue", "set", "--max-running=2", "default")
             ids = cluster.submit_many([gated_task(ledger)] * 5)
             self.assert_started(cluster, ledger, 2)
-            succeed(cluster, "queue", "set", "--limit=4", "default")
+            succeed(cluster, "queue", "set", "--max-running=4", "default")
             self.assert_started(cluster, ledger, 4)
             open_gate(ledger)
             succeed(cluster, "wait", *ids)

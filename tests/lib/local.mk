@@ -5,11 +5,13 @@ check_LIBRARIES += %D%/libfixture.a
 
 LIBRARY_TESTS = \
 	%D%/test_call \
+	%D%/test_cluster \
 	%D%/test_limit \
 	%D%/test_list
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 endif

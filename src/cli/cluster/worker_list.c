@@ -1,18 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq worker list and show: workers, their slots and load. */
+/* zkq worker list, show. */
 #include "config.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "base/size.h"
-#include "cli/common/cli.h"
-#include "cli/common/listing.h"
-#include "cli/common/task_info.h"
+#include "cli/common/task_view.h"
 
 static const struct table_column columns[] = {
 	{ .title = "WORKER", .field = "name" },
@@ -33,376 +28,184 @@ static const struct table_column columns[] = {
 	{ .title = "LABELS", .field = "labels", .extra = true },
 };
 
-#define COLUMNS ((int)(sizeof columns / sizeof columns[0]))
-
-static struct listing listing;
-
-/* Of each worker that is drained: what its note says. */
-static struct drained {
-	struct drained *next;
-	char name[80], mode[16], by[64], reason[128];
-	bool leave, shown;
-	int64_t since_ms;
-} * drained;
-
+/* Appends text to the member of cells, after the separator unless the member is new. */
 static void
-on_drain(void *context, const struct zkq_drain_info *info)
+append(json_t *cells, const char *key, const char *separator, const char *text)
 {
-	struct drained *one = memory_new(sizeof *one);
+	const char *before = get_string(cells, key);
 
-	snprintf(one->name, sizeof one->name, "%s", info->worker);
-	snprintf(one->mode, sizeof one->mode, "%s", info->mode);
-	snprintf(one->by, sizeof one->by, "%s", info->by ? info->by : "somebody");
-	snprintf(one->reason, sizeof one->reason, "%s", info->reason ? info->reason : "");
-	one->leave = info->leave;
-	one->since_ms = info->since_ms;
-	one->next = drained;
-	drained = one;
+	put_format(cells, key, "%s%s%s", before ? before : "", before ? separator : "", text ? text : "");
 }
 
-static struct drained *
-drain_of(const char *name)
-{
-	struct drained *one = drained;
-
-	while (one && strcmp(one->name, name) != 0)
-		one = one->next;
-	return one;
-}
-
+/* Sets "resources" to "gpu 0/2, mem 3.0 GiB/12 GiB", and "note" to those that are in use. */
 static void
-add_drain_json(struct jsonout *json, const struct drained *drain)
+format_resources(const json_t *worker, json_t *cells)
 {
-	jsonout_object(json, "drain");
-	jsonout_string(json, "mode", drain->mode);
-	jsonout_string(json, "then", drain->leave ? "exit" : "stay");
-	jsonout_string(json, "by", drain->by);
-	if (drain->reason[0])
-		jsonout_string(json, "reason", drain->reason);
-	jsonout_time(json, "since", drain->since_ms);
-	jsonout_end(json);
-}
+	const char *name;
+	json_t *resource;
 
-static void
-add_absent_json(struct jsonout *json, const struct drained *drain)
-{
-	jsonout_object(json, NULL);
-	jsonout_string(json, "name", drain->name);
-	jsonout_string(json, "state", "absent");
-	add_drain_json(json, drain);
-	jsonout_end(json);
-}
+	json_object_foreach (json_object_get(worker, "resources"), name, resource) {
+		const double all = get_real(resource, "all"), used = all - get_real(resource, "free");
+		char text[128], sizes[2][SIZE_TEXT];
 
-static void
-add_json(struct jsonout *json, const struct zkq_worker_info *info)
-{
-	jsonout_object(json, NULL);
-	jsonout_string(json, "name", info->name);
-	jsonout_string(json, "state", info->state);
-	if (info->unfit)
-		jsonout_string(json, "unfit", info->unfit);
-	if (info->failing)
-		jsonout_string(json, "failing", info->failing);
-	if (info->unserved)
-		jsonout_string(json, "unserved", info->unserved);
-	if (info->unenforced)
-		jsonout_string(json, "unenforced", info->unenforced);
-	if (drain_of(info->name))
-		add_drain_json(json, drain_of(info->name));
-	jsonout_number(json, "slots", info->slots);
-	jsonout_real(json, "slots_used", info->slots_used);
-	jsonout_number(json, "running", info->running);
-	jsonout_number(json, "claims", info->claims);
-	if (info->host)
-		jsonout_string(json, "host", info->host);
-	if (info->version)
-		jsonout_string(json, "version", info->version);
-	if (info->log)
-		jsonout_string(json, "log", info->log);
-	if (info->queues)
-		jsonout_string(json, "queues", info->queues);
-	if (info->labels)
-		jsonout_string(json, "labels", info->labels);
-	jsonout_object(json, "resources");
-	for (int i = 0; i < info->resource_count; i++) {
-		jsonout_object(json, info->resources[i].name);
-		jsonout_real(json, "all", info->resources[i].all);
-		jsonout_real(json, "free", info->resources[i].free);
-		jsonout_end(json);
-	}
-	jsonout_end(json);
-	if (info->load1 >= 0)
-		jsonout_real(json, "load1", info->load1);
-	if (info->mem_total_bytes)
-		jsonout_number(json, "mem_total_bytes", (int64_t)info->mem_total_bytes);
-	if (info->mem_total_bytes)
-		jsonout_number(json, "mem_free_bytes", (int64_t)info->mem_free_bytes);
-	if (info->disk_free_bytes)
-		jsonout_number(json, "disk_free_bytes", (int64_t)info->disk_free_bytes);
-	if (info->reported_ms >= 0)
-		jsonout_seconds(json, "reported_seconds", info->reported_ms);
-	if (info->since_ms > 0)
-		jsonout_time(json, "since", info->since_ms);
-	if (info->lost_after_ms > 0)
-		jsonout_seconds(json, "lost_after_seconds", info->lost_after_ms);
-	jsonout_end(json);
-}
-
-/* "drained 5m ago by anna@desk3: new disk" */
-static void
-drain_note(const struct drained *drain, char *note, size_t size)
-{
-	char ago[DURATION_SIZE];
-
-	snprintf(note, size, "drained %s ago by %s%s%s%s", task_info_age(drain->since_ms, ago), drain->by,
-	    drain->reason[0] ? ": " : "", drain->reason, drain->leave ? "; then it ends" : "");
-}
-
-/* "gpu 1/2, mem 3.0 GiB/12 GiB": what its tasks take, and all. taken: only where they do. */
-static void
-resources_of(const struct zkq_worker_info *info, bool taken, char *text, size_t size)
-{
-	size_t len = 0;
-
-	text[0] = '\0';
-	for (int i = 0; i < info->resource_count && len < size; i++) {
-		const struct zkq_resource *one = &info->resources[i];
-		char used_size[SIZE_TEXT], all_size[SIZE_TEXT];
-		double used = one->all - one->free;
-		int more;
-
-		if (taken && used <= 0)
-			continue;
-		if (strcmp(one->name, "mem") == 0)
-			more = snprintf(text + len, size - len, "%s%s %s/%s", len ? ", " : "", one->name,
-			    size_short(used > 0 ? (uint64_t)used : 0, used_size),
-			    size_short((uint64_t)one->all, all_size));
+		if (strcmp(name, "mem") == 0)
+			snprintf(text, sizeof text, "mem %s/%s", size_short(used > 0 ? (uint64_t)used : 0, sizes[0]),
+			    size_short((uint64_t)all, sizes[1]));
 		else
-			more =
-			    snprintf(text + len, size - len, "%s%s %g/%g", len ? ", " : "", one->name, used, one->all);
-		len += more > 0 ? (size_t)more : 0;
+			snprintf(text, sizeof text, "%s %g/%g", name, used, all);
+		append(cells, "resources", ", ", text);
+		if (used > 0)
+			append(cells, "note", ", ", text);
 	}
 }
 
-/* Why it takes nothing, or what its tasks take beside slots. */
+/* Sets "queues" to "default,render", "users" to the user of each queue, and "labels" to "ssd,zone=eu". */
 static void
-note_of(const struct zkq_worker_info *info, char *note, size_t size)
+format_lists(const json_t *worker, json_t *cells)
 {
-	char after[DURATION_SIZE];
+	const char *name;
+	json_t *value;
+	size_t i;
 
-	struct drained *drain = drain_of(info->name);
+	json_array_foreach (json_object_get(worker, "queues"), i, value)
+		append(cells, "queues", ",", json_string_value(value));
+	json_object_foreach (json_object_get(worker, "users"), name, value)
+		append(cells, "users", ",", json_string_value(value));
+	json_object_foreach (json_object_get(worker, "labels"), name, value) {
+		append(cells, "labels", ",", name);
+		if (json_string_length(value))
+			append(cells, "labels", "=", json_string_value(value));
+	}
+}
 
-	note[0] = '\0';
-	if (drain)
-		drain->shown = true;
-	if (drain && strcmp(info->state, "lost") != 0)
-		drain_note(drain, note, size);
-	else if (strcmp(info->state, "draining") == 0)
-		snprintf(note, size, "takes no new tasks");
-	else if (strcmp(info->state, "degraded") == 0)
-		snprintf(note, size, "%s: takes no new tasks", info->unfit ? info->unfit : "?");
-	else if (strcmp(info->state, "lost") == 0 && info->unfit)
-		snprintf(note, size, "%s: its claims stay", info->unfit);
-	else if (strcmp(info->state, "lost") == 0 && info->claims && info->lost_after_ms)
-		snprintf(note, size, "session gone; its %d claim%s to other workers after %s", info->claims,
-		    info->claims == 1 ? " goes" : "s go", duration_short(info->lost_after_ms, after));
-	else if (strcmp(info->state, "lost") == 0)
-		snprintf(note, size, "session gone");
-	else if (info->failing)
-		snprintf(note, size, "tasks of queue %s keep failing here", info->failing);
-	else if (info->unserved)
-		snprintf(note, size, "does not serve %s", info->unserved);
-	else
-		resources_of(info, true, note, size);
+/* Sets "note" if there is a reason why the worker takes no tasks, or a warning. */
+static void
+format_note(const json_t *worker, json_t *cells)
+{
+	const json_t *drain = json_object_get(worker, "drain");
+	const char *unfit = get_string(worker, "unfit"), *by = get_string(drain, "by"),
+		   *why = get_string(drain, "reason");
+	const int64_t claims = get_int(worker, "claims", 0), lost_after_ms = get_ms(worker, "lost_after_seconds", 0);
+	const bool lost = has_string(worker, "state", "lost");
+	char time[32];
+
+	if (lost && unfit)
+		put_format(cells, "note", "%s: its claims stay", unfit);
+	else if (lost && claims && lost_after_ms)
+		put_format(cells, "note", "session gone; its %lld claim%s to other workers after %s", (long long)claims,
+		    claims == 1 ? " goes" : "s go", duration_short(lost_after_ms, time));
+	else if (lost)
+		put_string(cells, "note", "session gone");
+	else if (drain)
+		put_format(cells, "note", "drained %s ago by %s%s%s%s", cli_format_age(get_time(drain, "since"), time),
+		    by ? by : "an unknown user", why ? ": " : "", why ? why : "",
+		    has_string(drain, "then", "exit") ? "; then it ends" : "");
+	else if (has_string(worker, "state", "draining"))
+		put_string(cells, "note", "takes no new tasks");
+	else if (unfit)
+		put_format(cells, "note", "%s: takes no new tasks", unfit);
+	else if (get_string(worker, "failing"))
+		put_format(cells, "note", "tasks of queue %s keep failing here", get_string(worker, "failing"));
+	else if (get_string(worker, "unserved"))
+		put_format(cells, "note", "does not serve %s", get_string(worker, "unserved"));
 }
 
 static void
-on_worker(void *context, const struct zkq_worker_info *info)
+format_worker(const json_t *worker, json_t *cells)
 {
-	char slots[32], claims[16], load[32], memory[16], disk[SIZE_TEXT], reported[DURATION_SIZE], age[DURATION_SIZE];
-	char note[320], resources[1024];
-	bool lost = strcmp(info->state, "lost") == 0;
+	const int64_t memory = get_int(worker, "mem_total_bytes", 0), disk = get_int(worker, "disk_free_bytes", 0);
+	char text[32];
 
-	if (settings.json) {
-		if (drain_of(info->name))
-			drain_of(info->name)->shown = true;
-		add_json(&listing.json, info);
+	format_resources(worker, cells);
+	format_lists(worker, cells);
+	format_note(worker, cells);
+	if (!get_string(cells, "note"))
+		put_string(cells, "note", "");
+	if (json_object_get(worker, "reported_seconds"))
+		put_string(cells, "reported", duration_age(get_ms(worker, "reported_seconds", 0), text));
+	put_string(cells, "age", cli_format_age(get_time(worker, "since"), text));
+	if (has_string(worker, "state", "lost") || has_string(worker, "state", "absent")) {
+		put_int(cells, "color", has_string(worker, "state", "lost") ? 31 : 0);
+		put_value(cells, "slots", json_null());
 		return;
 	}
-	snprintf(slots, sizeof slots, "%g/%d", info->slots_used, info->slots);
-	snprintf(claims, sizeof claims, "%d", info->claims);
-	snprintf(load, sizeof load, "%.1f", info->load1);
-	if (info->mem_total_bytes)
-		snprintf(memory, sizeof memory, "%.0f%%",
-		    100.0 - 100.0 * (double)info->mem_free_bytes / (double)info->mem_total_bytes);
-	note_of(info, note, sizeof note);
-	resources_of(info, false, resources, sizeof resources);
-	table_row(listing.table,
-	    (const char *[COLUMNS]){ info->name, info->state, lost ? NULL : slots, claims,
-		info->load1 < 0 || lost ? NULL : load, info->mem_total_bytes && !lost ? memory : NULL,
-		info->disk_free_bytes && !lost ? size_short(info->disk_free_bytes, disk) : NULL,
-		info->reported_ms < 0 ? NULL : duration_age(info->reported_ms, reported),
-		task_info_age(info->since_ms, age), info->version, info->host, info->queues, note, info->log,
-		resources[0] ? resources : NULL, info->labels });
-	table_color(listing.table, 1, lost ? 31 : strcmp(info->state, "up") == 0 ? 32 : 33);
-}
-
-/* Those that are not there now: when they are, they will take nothing. */
-static void
-add_absent_workers(void)
-{
-	char note[320];
-
-	for (struct drained *one = drained, *next; one; one = next) {
-		next = one->next;
-		if (!one->shown && !settings.json) {
-			drain_note(one, note, sizeof note);
-			table_row(listing.table, (const char *[COLUMNS]){ one->name, "absent", [12] = note });
-		} else if (settings.json && !one->shown) {
-			add_absent_json(&listing.json, one);
-		}
-		free(one);
-	}
-	drained = NULL;
-}
-
-static int
-fetch_workers(struct zkq *handle)
-{
-	int error = zkq_drains_sync(handle, cli_left(), on_drain, NULL);
-
-	if (error == ZKQ_OK)
-		error = zkq_workers_sync(handle, cli_left(), on_worker, NULL);
-	if (error == ZKQ_OK)
-		add_absent_workers();
-	return error;
+	put_int(cells, "color", has_string(worker, "state", "up") ? 32 : 33);
+	put_format(cells, "slots", "%g/%g", get_real(worker, "slots_used"), get_real(worker, "slots"));
+	if (json_object_get(worker, "load1"))
+		put_format(cells, "load", "%.1f", get_real(worker, "load1"));
+	if (memory)
+		put_format(cells, "mem", "%.0f%%", 100 - 100 * get_real(worker, "mem_free_bytes") / (double)memory);
+	if (disk)
+		put_string(cells, "disk", size_short((uint64_t)disk, text));
 }
 
 static int
 cmd_worker_list(int argc, char **argv)
 {
-	char daemon[CLI_DAEMON_OPTIONS], none[CLI_DAEMON_OPTIONS + 64];
+	char daemon[CLI_DAEMON_OPTIONS], empty[CLI_DAEMON_OPTIONS + 64];
+	const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_worker, empty };
 
-	snprintf(none, sizeof none, "no workers yet; on a worker's host: zkq-worker %s", cli_daemon_options(daemon));
-	return listing_run(&listing, "zkq.worker.list/1", columns, COLUMNS, fetch_workers, none);
-}
-
-/* ---- zkq worker show ---- */
-
-struct worker_search {
-	struct nearest nearest; /* its member wanted is the name of the worker */
-	int found;              /* a lost incarnation may be listed beside the current one */
-};
-
-static void
-print_field(const char *label, const char *value)
-{
-	if (!value || !*value)
-		return;
-	printf("%-10s", label);
-	terminal_print(value);
-	putchar('\n');
+	snprintf(empty, sizeof empty, "no workers yet; on a worker's host: zkq-worker %s", cli_daemon_options(daemon));
+	return cli_list("worker.list", NULL, &layout);
 }
 
 static void
-print_worker(const struct zkq_worker_info *info)
+print_worker(json_t *worker)
 {
-	char text[1024], time[32], sizes[2][SIZE_TEXT];
+	static const char *const lines[][2] = { { "Worker", "name" }, { "State", "state" }, { "Note", "note" },
+		{ "Host", "host" }, { "Version", "version" }, { "Since", "since" }, { "Queues", "queues" },
+		{ "Users", "users" }, { "Unserved", "unserved" }, { "Warning", "unenforced" }, { "Labels", "labels" },
+		{ "Resources", "resources" }, { "Output", "log" }, { "Slots", "slots" }, { "Load", "load" },
+		{ "Memory", "mem" }, { "Disk", "disk" }, { "Reported", "reported" }, { "Tasks", "claims" } };
+	json_t *cells = json_object();
+	char text[2][32];
 
-	print_field("Worker", info->name);
-	print_field("State", info->state);
-	note_of(info, text, sizeof text);
-	print_field("Note", text);
-	print_field("Host", info->host);
-	print_field("Version", info->version);
-	print_field("Since", info->since_ms > 0 ? task_info_time(info->since_ms, time) : NULL);
-	print_field("Queues", info->queues);
-	print_field("Users", info->users);
-	print_field("Unserved", info->unserved);
-	print_field("Warning", info->unenforced);
-	print_field("Labels", info->labels);
-	resources_of(info, false, text, sizeof text);
-	print_field("Resources", text);
-	print_field("Output", info->log);
-	printf("%-10s%g of %d in use\n", "Slots", info->slots_used, info->slots);
-	if (info->load1 >= 0)
-		printf("%-10s%.1f\n", "Load", info->load1);
-	if (info->mem_total_bytes)
-		printf("%-10s%s of %s free\n", "Memory", size_short(info->mem_free_bytes, sizes[0]),
-		    size_short(info->mem_total_bytes, sizes[1]));
-	if (info->disk_free_bytes)
-		printf("%-10s%s free\n", "Disk", size_short(info->disk_free_bytes, sizes[0]));
-	if (info->reported_ms >= 0)
-		printf("%-10s%s ago\n", "Reported", duration_age(info->reported_ms, time));
-	printf("%-10s%d assigned, %d running; see 'zkq status -W %s'\n", "Tasks", info->claims, info->running,
-	    info->name);
-}
-
-static void
-on_shown_worker(void *context, const struct zkq_worker_info *info)
-{
-	struct worker_search *search = context;
-
-	nearest_consider(&search->nearest, info->name);
-	if (strcmp(info->name, search->nearest.wanted) != 0)
-		return;
-	if (settings.json) {
-		add_json(&listing.json, info);
-	} else {
-		if (search->found)
-			putchar('\n');
-		print_worker(info);
+	format_worker(worker, cells);
+	if (get_time(worker, "since"))
+		put_string(cells, "since", cli_format_time(get_time(worker, "since"), text[0]));
+	if (get_string(cells, "mem"))
+		put_format(cells, "mem", "%s of %s free",
+		    size_short((uint64_t)get_int(worker, "mem_free_bytes", 0), text[0]),
+		    size_short((uint64_t)get_int(worker, "mem_total_bytes", 0), text[1]));
+	if (get_string(cells, "disk"))
+		append(cells, "disk", " ", "free");
+	if (get_string(cells, "reported"))
+		append(cells, "reported", " ", "ago");
+	if (!has_string(worker, "state", "absent")) {
+		put_format(cells, "slots", "%g of %g in use", get_real(worker, "slots_used"),
+		    get_real(worker, "slots"));
+		put_format(cells, "claims", "%.0f assigned, %.0f running; see 'zkq status -W %s'",
+		    get_real(worker, "claims"), get_real(worker, "running"), get_string(worker, "name"));
 	}
-	search->found++;
-}
+	json_object_update_missing(cells, worker);
+	for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+		const char *value = get_string(cells, lines[i][1]);
 
-static void
-show_absent_worker(const struct drained *drain)
-{
-	char note[320];
-
-	if (settings.json) {
-		add_absent_json(&listing.json, drain);
-		return;
+		if (!value || !*value)
+			continue;
+		printf("%-10s", lines[i][0]);
+		terminal_print(value);
+		putchar('\n');
 	}
-	drain_note(drain, note, sizeof note);
-	print_field("Worker", drain->name);
-	print_field("State", "absent");
-	print_field("Note", note);
+	json_decref(cells);
 }
 
 static int
 cmd_worker_show(int argc, char **argv)
 {
-	struct worker_search search = { .nearest.wanted = argv[0] };
-	struct zkq *handle;
-	int code = cli_check_worker(argv[0]);
+	json_t *request = json_object(), *reply;
 
-	if (code == 0)
-		code = cli_open(&handle, true);
-	if (code)
-		return code;
-	if (settings.json)
-		task_info_json_begin(&listing.json, "zkq.worker.show/1");
-	int error = zkq_drains_sync(handle, cli_left(), on_drain, NULL);
-	if (error == ZKQ_OK)
-		error = zkq_workers_sync(handle, cli_left(), on_shown_worker, &search);
-	if (error == ZKQ_OK && !search.found && drain_of(argv[0])) {
-		show_absent_worker(drain_of(argv[0]));
-		search.found++;
+	put_string(request, "worker", argv[0]);
+	const int code = cli_call("worker.list", request, &reply);
+	const json_t *items = json_object_get(reply, "items");
+	if (code == EXIT_OK && settings.json)
+		cli_print_json(reply);
+	/* A lost incarnation can be listed beside the current one. */
+	for (size_t i = 0; !settings.json && i < json_array_size(items); i++) {
+		if (i > 0)
+			putchar('\n');
+		print_worker(json_array_get(items, i));
 	}
-	if (settings.json) {
-		jsonout_end(&listing.json);
-		task_info_json_finish(&listing.json, error == ZKQ_OK && search.found);
-	}
-	if (error != ZKQ_OK)
-		code = cli_fail_error(error, NULL, NULL);
-	else if (!search.found && search.nearest.name[0])
-		code = cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no such worker; is '%s' meant?", argv[0],
-		    search.nearest.name);
-	else if (!search.found)
-		code = cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no such worker; see 'zkq worker list'", argv[0]);
-	zkq_close(handle);
 	return code;
 }
 

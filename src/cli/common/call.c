@@ -26,14 +26,14 @@ static const struct {
 	const char *codes;
 	int exit;
 } exit_codes[] = {
-	{ "Busy Ended Exists NoQueue NotFound", EXIT_NO },
+	{ "Busy Ended Exists InUse NoQueue NotFound", EXIT_NO },
 	{ "Usage", EXIT_USAGE },
 	{ "Ambiguous Invalid KeyReused TooLarge", EXIT_DATA },
 	{ "NoInput", EXIT_NO_INPUT },
 	{ "Unreachable", EXIT_UNAVAILABLE },
 	{ "NoMemory System", EXIT_SYSTEM },
 	{ "IO", EXIT_IO },
-	{ "NoAnswer OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
+	{ "Deleting NoAnswer OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
 	{ "NotAllowed Untrusted", EXIT_NOT_ALLOWED },
 	{ "Config ForeignTree NoTree OtherFormat SaslRequired", EXIT_CONFIG },
 };
@@ -324,6 +324,9 @@ cli_table_add(struct table *table, const struct item_table *layout, const json_t
 		texts[i] = cell_text(value ? value : json_object_get(item, layout->columns[i].field), numbers[i]);
 	}
 	table_row(table, texts);
+	for (int i = 0; get_int(cells, "color", 0) && i < layout->count; i++)
+		if (strcmp(layout->columns[i].field, "state") == 0)
+			table_color(table, i, (int)get_int(cells, "color", 0));
 	json_decref(cells);
 }
 

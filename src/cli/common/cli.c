@@ -607,52 +607,61 @@ cli_help(const struct command *command)
 }
 
 static void
-print_json_value(void *context, const struct option_row *row, const char *text, const char *from)
+add_setting(void *context, const struct option_row *row, const char *text, const char *from)
 {
-	struct jsonout *json = context;
+	json_t *item = add_value(context, json_object());
 
-	jsonout_object(json, NULL);
-	jsonout_string(json, "section", row->section);
-	jsonout_string(json, "key", row->name);
-	jsonout_string(json, "value", text);
-	jsonout_string(json, "from", from);
-	jsonout_end(json);
+	put_string_or_null(item, "section", row->section);
+	put_string(item, "key", row->name);
+	put_string_or_null(item, "value", text);
+	put_string_or_null(item, "from", from);
 }
 
 static void
-print_json_configuration(void)
+print_json_configuration(const struct credential *keys)
 {
-	struct jsonout json;
+	json_t *reply = json_object();
 
-	jsonout_start(&json, stdout);
-	jsonout_object(&json, NULL);
-	jsonout_string(&json, "schema", "zkq.config/1");
-	jsonout_array(&json, "items");
-	options_each(&parsed, print_json_value, &json);
-	jsonout_end(&json);
-	jsonout_array(&json, "keys");
-	for (int i = 0; i < credential.count; i++) {
+	put_string(reply, "schema", "zkq.config/1");
+	options_each(&parsed, add_setting, put_value(reply, "items", json_array()));
+	json_t *names = put_value(reply, "keys", json_array());
+	for (int i = 0; i < keys->count; i++) {
+		json_t *key = add_value(names, json_object());
 		int len;
-		const char *name = credential_name(&credential, i, &len);
+		const char *name = credential_name(keys, i, &len);
 
-		jsonout_object(&json, NULL);
-		jsonout_bytes(&json, "name", name, (size_t)len);
-		jsonout_string(&json, "from", credential.from[i]);
-		jsonout_end(&json);
+		put_bytes(key, "name", name, (size_t)len);
+		put_string(key, "from", keys->from[i]);
 	}
-	jsonout_end(&json);
-	jsonout_end(&json);
+	cli_print_json(reply);
+	json_decref(reply);
 }
 
-void
-cli_print_configuration(void)
+int
+cli_check_configuration(void)
 {
-	if (settings.json) {
-		print_json_configuration();
-		return;
+	struct credential keys;
+	struct zkq *handle;
+	char why[1024];
+	/* Opening validates the servers, the root and the access keys, and does not wait for a connection. */
+	const int error = cli_open_handle(&handle);
+
+	if (error != ZKQ_OK) {
+		json_t *reply = cli_error_reply(zkq_error_code(error), NULL, true, zkq_last_error());
+		const int code = cli_report(reply);
+
+		json_decref(reply);
+		return code;
 	}
-	credential_print(&credential, stdout);
-	options_print_effective(&parsed, stdout);
+	zkq_close(handle);
+	credential_read(&keys, settings.auth_file, options_directories(), why, sizeof why);
+	if (settings.json) {
+		print_json_configuration(&keys);
+	} else {
+		credential_print(&keys, stdout);
+		options_print_effective(&parsed, stdout);
+	}
+	return EXIT_OK;
 }
 
 void

@@ -61,8 +61,8 @@ void cli_help(const struct command *command);
 bool cli_directory(char folder[PATH_MAX]);
 /* Finds a program in the variable PATH. */
 bool cli_in_path(const char *name, char path[PATH_MAX]);
-/* What is in effect, for zkq --check-config; behind cli_open(), which reads the keys. */
-void cli_print_configuration(void);
+/* Validates and prints the configuration and the names of the access keys. Returns the exit code. */
+int cli_check_configuration(void);
 /* "name --option" or "name -o --option", one a line; rows may be NULL. */
 void cli_print_options(const char *name, const struct option_row *rows);
 

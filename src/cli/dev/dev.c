@@ -25,9 +25,9 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
-#include "cli/common/cli.h"
+#include "cli/common/call.h"
 #include "cli/dev/children.h"
+#include "core/util/alloc.h"
 
 #define FOLDER "zkq-dev-" /* name of the temporary directory, and random letters */
 #define YOUNG_S 10
@@ -92,35 +92,27 @@ static struct {
 
 /* ---- what is installed ---- */
 
-/* The first of the two that can be run. */
-static bool
-find_program(const char *name, const char *first, const char *second, char path[PATH_MAX])
+/* Looks for a daemon beside zkq, in ../sbin, and where it was configured to be installed. */
+static int
+find_daemon(const char *name, char path[PATH_MAX])
 {
-	const char *places[] = { first, second };
+	const char *const places[][2] = { { dev.bin, "" }, { dev.bin, "/../sbin" }, { SBINDIR, "" } };
 
-	for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-		if ((size_t)snprintf(path, PATH_MAX, "%s/%s", places[i], name) < PATH_MAX && access(path, X_OK) == 0)
-			return true;
-	}
-	return false;
+	for (size_t i = 0; i < sizeof places / sizeof *places; i++)
+		if ((size_t)snprintf(path, PATH_MAX, "%s%s/%s", places[i][0], places[i][1], name) < PATH_MAX &&
+		    access(path, X_OK) == 0)
+			return 0;
+	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "no %s in %s, %s/../sbin or %s", name, dev.bin, dev.bin,
+	    SBINDIR);
 }
 
 static int
 find_programs(void)
 {
-	char sbin[PATH_MAX + 16];
-
 	if (!cli_directory(dev.bin))
 		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot find out where zkq is: %s", strerror(errno));
-	snprintf(sbin, sizeof sbin, "%s/../sbin", dev.bin);
-	const char *missing = !find_program("zkq-dispatcher", dev.bin, sbin, dev.dispatcher) ? "zkq-dispatcher"
-	    : !find_program("zkq-worker", dev.bin, sbin, dev.worker)                         ? "zkq-worker"
-											     : NULL;
-	if (missing &&
-	    !(find_program("zkq-dispatcher", SBINDIR, SBINDIR, dev.dispatcher) &&
-		find_program("zkq-worker", SBINDIR, SBINDIR, dev.worker)))
-		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "no %s in %s, %s or %s", missing, dev.bin, sbin,
-		    SBINDIR);
+	if (find_daemon("zkq-dispatcher", dev.dispatcher) || find_daemon("zkq-worker", dev.worker))
+		return EXIT_CONFIG;
 	if (!cli_in_path("java", dev.java) || access(JAR, R_OK) != 0)
 		return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
 		    "ZooKeeper is not installed (java and " JAR "): apt-get install zookeeper");
@@ -210,14 +202,16 @@ make_directory(void)
 	return 0;
 }
 
-static bool
-write_file(const char *name, const char *text)
+static bool __attribute__((format(printf, 2, 3))) write_file(const char *name, const char *format, ...)
 {
 	char path[PATH_MAX + 32];
+	va_list list;
 
 	snprintf(path, sizeof path, "%s/%s", dev.folder, name);
-	FILE *out = fopen(path, "wxe");
-	bool good = out && fputs(text, out) >= 0;
+	FILE *out = fopen(path, "we");
+	va_start(list, format);
+	bool good = out && vfprintf(out, format, list) >= 0;
+	va_end(list);
 	if (out && fclose(out) != 0)
 		good = false;
 	if (!good)
@@ -294,48 +288,28 @@ server_is_serving(void)
 	return strstr(text, "Mode: ") != NULL;
 }
 
-static bool
-write_configuration(int try)
-{
-	char *text =
-	    memory_print("tickTime=%d\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=40000\ndataDir=%s/zookeeper\n"
-			 "clientPort=%d\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n"
-			 "4lw.commands.whitelist=*\nautopurge.purgeInterval=0\n",
-		TICK_MS, dev.folder, dev.port);
-	char *log = memory_print("log4j.rootLogger=INFO, OUT\nlog4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
-				 "log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
-				 "log4j.appender.OUT.layout.ConversionPattern=%%d{ISO8601} %%-5p %%c{1}: %%m%%n\n");
-	char name[32];
-
-	snprintf(name, sizeof name, "zoo%d.cfg", try);
-	bool good = write_file(name, text) && (try > 0 || write_file("log4j.properties", log));
-	free(text);
-	free(log);
-	return good;
-}
-
 static struct child_process *
-launch_zookeeper(int try)
+launch_zookeeper(void)
 {
 	char classes[PATH_MAX + 256], config[PATH_MAX + 32];
 
-	if (!write_configuration(try))
+	if (!write_file("zoo.cfg",
+		"tickTime=%d\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=40000\ndataDir=%s/zookeeper\n"
+		"clientPort=%d\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n"
+		"4lw.commands.whitelist=*\nautopurge.purgeInterval=0\n",
+		TICK_MS, dev.folder, dev.port) ||
+	    !write_file("log4j.properties",
+		"log4j.rootLogger=INFO, OUT\nlog4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
+		"log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
+		"log4j.appender.OUT.layout.ConversionPattern=%%d{ISO8601} %%-5p %%c{1}: %%m%%n\n"))
 		return NULL;
 	snprintf(classes, sizeof classes, "%s" CLASSES, dev.folder);
-	snprintf(config, sizeof config, "%s/zoo%d.cfg", dev.folder, try);
+	snprintf(config, sizeof config, "%s/zoo.cfg", dev.folder);
 	/* On tmpfs nothing outlives the machine anyway, so nothing is lost without fsync. */
 	char *argv[] = { dev.java, "-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-Dzookeeper.preAllocSize=4096",
 		dev.in_memory ? "-Dzookeeper.forceSync=no" : "-Dzookeeper.forceSync=yes", "-cp", classes,
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config, NULL };
 	return children_start("zookeeper", dev.folder, argv);
-}
-
-static int
-open_handle(struct zkq **handle)
-{
-	settings.zk = getenv("ZKQ_ZK");
-	settings.root = "/zkq";
-	return cli_open(handle, false);
 }
 
 /* Whether we were asked to end. */
@@ -355,7 +329,7 @@ start_zookeeper(int64_t deadline)
 		dev.port = find_free_port();
 		if (part)
 			part->name[0] = '-'; /* the one that failed */
-		part = dev.port ? launch_zookeeper(try) : NULL;
+		part = dev.port ? launch_zookeeper() : NULL;
 		if (!part)
 			return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot start ZooKeeper");
 		while (part->pid > 0 && cli_now() < deadline) {
@@ -377,17 +351,18 @@ start_zookeeper(int64_t deadline)
 
 /* ---- the tree ---- */
 
-/* Dispatchers make none when there is a key. */
+/* Dispatchers do not create the tree when there is an access key. */
 static int
 make_tree(int64_t deadline)
 {
 	struct zkq *handle;
-	int code = open_to_all || dispatcher_count == 0 ? 0 : open_handle(&handle);
 
-	if (code || open_to_all || dispatcher_count == 0)
-		return code;
-	int error =
-	    zkq_secure_sync(handle, ZKQ_SECURE_NEW, getenv("ZKQ_AUTH"), (int)(deadline - cli_now()), NULL, NULL);
+	if (open_to_all || dispatcher_count == 0)
+		return 0;
+	int error = cli_open_handle(&handle);
+	if (error == ZKQ_OK)
+		error = zkq_secure_sync(handle, ZKQ_SECURE_NEW, getenv("ZKQ_AUTH"), (int)(deadline - cli_now()), NULL,
+		    NULL);
 	zkq_close(handle);
 	return error == ZKQ_OK ? 0 : cli_fail_error(error, NULL, NULL);
 }
@@ -427,32 +402,6 @@ start_daemons(void)
 	return true;
 }
 
-static void
-on_dispatcher(void *context, const struct zkq_dispatcher_info *info)
-{
-	if (info->leads && info->name)
-		snprintf(dev.leader, sizeof dev.leader, "%s", info->name);
-}
-
-static void
-on_worker(void *context, const struct zkq_worker_info *info)
-{
-	int *up = context;
-
-	if (strcmp(info->state, "up") == 0)
-		++*up;
-	if (slots == 0)
-		slots = info->slots;
-}
-
-/* Whoever submits next finds a queue: the leader makes it a moment after it has begun to lead. */
-static void
-on_queue(void *context, const struct zkq_queue_info *info)
-{
-	if (strcmp(info->name, "default") == 0)
-		*(bool *)context = true;
-}
-
 /* One part that ended is enough to give up before the cluster is ready. */
 static struct child_process *
 find_ended(void)
@@ -463,37 +412,41 @@ find_ended(void)
 	return NULL;
 }
 
+/* The timeout is short so that signals and daemons that have ended are noticed. */
 static bool
-is_ready(struct zkq *handle)
+query(const char *method, json_t **reply)
 {
-	int up = 0;
-	bool queue = false;
+	return cli_try(method, json_pack("{si}", "timeout_seconds", 1), NULL, NULL, reply) == ZKQ_OK;
+}
 
-	if (dispatcher_count > 0 &&
-	    (zkq_dispatchers_sync(handle, 1000, on_dispatcher, NULL) != ZKQ_OK || !*dev.leader ||
-		zkq_queues_sync(handle, 1000, on_queue, &queue) != ZKQ_OK || !queue))
+static bool
+is_ready(void)
+{
+	json_t *reply;
+	int up = 0;
+
+	if (!query("cluster.ping", &reply) || (dispatcher_count > 0 && !get_bool(reply, "ready")))
 		return false;
-	if (dispatcher_count == 0 || worker_count == 0)
+	if (dispatcher_count == 0)
 		return true;
-	return zkq_workers_sync(handle, 1000, on_worker, &up) == ZKQ_OK && up >= worker_count;
+	snprintf(dev.leader, sizeof dev.leader, "%s", get_string(reply, "leader"));
+	const json_t *workers = query("worker.list", &reply) ? json_object_get(reply, "items") : NULL;
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		up += has_string(json_array_get(workers, i), "state", "up");
+		slots = (int)get_int(json_array_get(workers, i), "slots", slots);
+	}
+	return up >= worker_count;
 }
 
 static int
 wait_until_ready(int64_t deadline)
 {
-	struct zkq *handle;
 	struct child_process *ended;
-
-	int code = open_handle(&handle);
-	if (code)
-		return code;
 	bool ready = false;
-	while (!(ended = find_ended()) && !dev.signal && !ready && cli_now() < deadline) {
-		ready = zkq_connect_sync(handle, 1000) == ZKQ_OK && is_ready(handle);
-		if (!ready)
-			stop_requested(50);
-	}
-	zkq_close(handle);
+
+	while (!(ended = find_ended()) && !dev.signal && cli_now() < deadline && !(ready = is_ready()))
+		stop_requested(50);
+	cli_close();
 	if (dev.signal || ready)
 		return 0;
 	if (ended) {
@@ -588,10 +541,10 @@ set_environment(void)
 	setenv("ZKQ_ZK", text, 1);
 	setenv("ZKQ_ROOT", "/zkq", 1);
 	setenv("ZKQ_CONFIG", "/dev/null", 1); /* nobody's settings: a first try is the same for everybody */
-	char *last = memory_print("%s/last", dev.folder);
+	char *last = xasprintf("%s/last", dev.folder);
 	setenv("ZKQ_LAST", last, 1); /* leaves nothing behind in the user's */
 	free(last);
-	char *joined = memory_print("%s:%s", dev.bin, path ? path : "/usr/bin:/bin");
+	char *joined = xasprintf("%s:%s", dev.bin, path ? path : "/usr/bin:/bin");
 	setenv("PATH", joined, 1);
 	free(joined);
 }

@@ -7,10 +7,8 @@
 
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "cli/common/cli.h"
-#include "cli/common/json_text.h"
-#include "cli/common/listing.h"
-#include "cli/common/task_info.h"
+#include "cli/common/task_view.h"
+#include "core/util/alloc.h"
 
 static const struct table_column columns[] = {
 	{ .title = "QUEUE", .field = "name" },
@@ -29,203 +27,147 @@ static const struct table_column columns[] = {
 	{ .title = "DONE", .field = "done", .right = true, .extra = true },
 	{ .title = "FAILED", .field = "failed", .right = true, .extra = true },
 	{ .title = "WEIGHT", .field = "weight", .right = true, .extra = true },
-	{ .title = "LIMIT", .field = "limit", .right = true, .extra = true },
+	{ .title = "MAX RUN", .field = "max_running", .right = true, .extra = true },
 	{ .title = "POLICY", .field = "policy", .extra = true },
 };
 
-#define COLUMNS ((int)(sizeof columns / sizeof columns[0]))
-
-static struct listing listing;
-
-static void
-add_json(struct jsonout *json, const struct zkq_queue_info *info)
+static long long
+count_of(const json_t *queue, const char *key)
 {
-	jsonout_object(json, NULL);
-	jsonout_string(json, "name", info->name);
-	jsonout_bool(json, "paused", info->paused);
-	if (info->paused) {
-		jsonout_string(json, "paused_by", info->paused_by);
-		jsonout_string(json, "paused_reason", info->paused_reason);
-	}
-	if (info->paused && info->paused_left_ms >= 0) {
-		jsonout_time(json, "paused_until", info->paused_until_ms);
-		jsonout_seconds(json, "paused_left_seconds", info->paused_left_ms);
-	}
-	if (info->deleting)
-		jsonout_bool(json, "deleting", true);
-	if (info->unreadable)
-		jsonout_string(json, "unreadable", info->unreadable);
-	jsonout_string(json, "reason", info->reason);
-	jsonout_number(json, "waiting", info->waiting);
-	jsonout_number(json, "held", info->held);
-	jsonout_number(json, "blocked", info->blocked);
-	jsonout_number(json, "delayed", info->delayed);
-	jsonout_number(json, "running", info->running);
-	jsonout_number(json, "inbox", info->inbox);
-	jsonout_number(json, "results", info->results);
-	jsonout_number(json, "dead", info->dead);
-	jsonout_number(json, "workers", info->workers);
-	jsonout_number(json, "slots", info->slots);
-	jsonout_number(json, "free_slots", info->free_slots);
-	jsonout_number(json, "done", info->done);
-	jsonout_number(json, "failed", info->failed);
-	jsonout_number(json, "weight", info->weight);
-	jsonout_number(json, "limit", info->limit);
-	jsonout_string(json, "policy", info->policy);
-	if (info->oldest_ms >= 0)
-		jsonout_seconds(json, "oldest_seconds", info->oldest_ms);
-	if (info->json && *info->json)
-		jsonout_text(json, "config", info->json, strlen(info->json));
-	jsonout_end(json);
-}
-
-/* "9m left, "disk swap" anna", as far as it is known. */
-static void
-pause_note(const struct zkq_queue_info *info, char *note, size_t size)
-{
-	char left[DURATION_SIZE];
-	bool ends = info->paused && info->paused_left_ms >= 0, why = info->paused && info->paused_reason;
-
-	snprintf(note, size, "%s%s%s%s%s%s", ends ? duration_short(info->paused_left_ms, left) : "",
-	    ends ? " left" : "", ends && (why || info->paused_by) ? ", " : "", why ? "\"" : "",
-	    why ? info->paused_reason : "", why ? "\" " : "");
-	size_t len = strlen(note);
-	if (info->paused && info->paused_by)
-		snprintf(note + len, size - len, "%s", info->paused_by);
+	return get_int(queue, key, 0);
 }
 
 static const char *
-queue_state(const struct zkq_queue_info *info)
+state_of(const json_t *queue)
 {
-	return info->deleting ? "deleting" : info->paused ? "paused" : info->unreadable ? "unknown" : "active";
+	if (get_bool(queue, "deleting"))
+		return "deleting";
+	if (get_bool(queue, "paused"))
+		return "paused";
+	return get_string(queue, "unreadable") ? "unknown" : "active";
+}
+
+/* Sets "note" to '9m left, "disk swap" anna', as far as that is known. */
+static void
+format_pause(const json_t *queue, json_t *cells)
+{
+	const char *reason = get_string(queue, "paused_reason"), *by = get_string(queue, "paused_by");
+	const int64_t left_ms = get_ms(queue, "paused_left_seconds", -1);
+	char time[DURATION_SIZE], left[DURATION_SIZE + 8] = "";
+
+	if (left_ms >= 0)
+		snprintf(left, sizeof left, "%s left%s", duration_short(left_ms, time), reason || by ? ", " : "");
+	if (reason)
+		put_format(cells, "note", "%s\"%s\" %s", left, reason, by ? by : "");
+	else
+		put_format(cells, "note", "%s%s", left, by ? by : "");
 }
 
 static void
-on_queue(void *context, const struct zkq_queue_info *info)
+format_queue(const json_t *queue, json_t *cells)
 {
-	char number[11][24], slots[32], oldest[DURATION_SIZE], note[256];
-	const int64_t numbers[] = { info->waiting, info->running, info->inbox, info->results, info->dead, info->workers,
-		info->done, info->failed, info->held, info->weight, info->limit };
+	const char *reason = get_string(queue, "reason");
+	char time[DURATION_SIZE];
 
-	if (settings.json) {
-		add_json(&listing.json, info);
-		return;
-	}
-	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-		snprintf(number[i], sizeof number[i], "%lld", (long long)numbers[i]);
-	snprintf(slots, sizeof slots, "%d/%d", info->slots - info->free_slots, info->slots);
-	pause_note(info, note, sizeof note);
-	if (!info->paused && info->reason && info->waiting + info->inbox > 0)
-		snprintf(note, sizeof note, "(%s)", info->reason);
-	if (info->unreadable)
-		snprintf(note, sizeof note, "you may not read %s", info->unreadable);
-	table_row(listing.table,
-	    (const char *[COLUMNS]){ info->name, queue_state(info), number[0], number[1], slots, number[2],
-		info->oldest_ms < 0 ? NULL : duration_age(info->oldest_ms, oldest), number[3], number[4], note,
-		info->reason, number[8], number[5], number[6], number[7], number[9], info->limit ? number[10] : NULL,
-		info->policy });
-	if (info->paused)
-		table_color(listing.table, 1, 33);
-}
-
-static int
-fetch_queues(struct zkq *handle)
-{
-	return zkq_queues_sync(handle, cli_left(), on_queue, NULL);
+	put_string(cells, "state", state_of(queue));
+	put_int(cells, "color", get_bool(queue, "paused") ? 33 : 0);
+	put_format(cells, "slots", "%lld/%lld", count_of(queue, "slots") - count_of(queue, "free_slots"),
+	    count_of(queue, "slots"));
+	if (json_object_get(queue, "oldest_seconds"))
+		put_string(cells, "oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
+	if (count_of(queue, "max_running") == 0)
+		put_value(cells, "max_running", json_null());
+	if (get_string(queue, "unreadable"))
+		put_format(cells, "note", "you may not read %s", get_string(queue, "unreadable"));
+	else if (!get_bool(queue, "paused") && reason && count_of(queue, "waiting") + count_of(queue, "inbox") > 0)
+		put_format(cells, "note", "(%s)", reason);
+	else
+		format_pause(queue, cells);
 }
 
 static int
 cmd_queue_list(int argc, char **argv)
 {
-	return listing_run(&listing, "zkq.queue.list/1", columns, COLUMNS, fetch_queues,
-	    "no queues yet; create one with zkq queue create");
+	static const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_queue,
+		"no queues yet; create one with zkq queue create" };
+
+	return cli_list("queue.list", NULL, &layout);
 }
 
-static struct jsonout json;
-
-static struct {
-	const char *name;
-	bool found;
-} wanted;
-
+/* Prints text, escaped for a terminal, between two strings. Prints nothing if text is NULL. */
 static void
-print_long(const struct zkq_queue_info *info)
+print_between(const char *before, const char *text, const char *after)
 {
-	char oldest[DURATION_SIZE], left[DURATION_SIZE], until[32], held[40] = "";
-
-	if (info->held > 0)
-		snprintf(held, sizeof held, ", %lld held", (long long)info->held);
-	printf("%-10s%s\n", "Queue", info->name);
-	printf("%-10s%s", "State", queue_state(info));
-	if (info->paused && info->paused_reason) {
-		fputs("  \"", stdout);
-		terminal_print(info->paused_reason);
-		putchar('"');
-	}
-	if (info->paused && info->paused_by) {
-		fputs("  by ", stdout);
-		terminal_print(info->paused_by);
-	}
-	if (info->paused && info->paused_left_ms >= 0)
-		printf("\n%-10s%s (%s left)", "Until", task_info_time(info->paused_until_ms, until),
-		    duration_short(info->paused_left_ms, left));
-	printf("\n%-10s%lld waiting%s, %lld running, %lld in the inbox\n", "Tasks", (long long)info->waiting, held,
-	    (long long)info->running, (long long)info->inbox);
-	if (info->unreadable) {
-		printf("%-10sand maybe more: you may not read ", "");
-		terminal_print(info->unreadable);
-		putchar('\n');
-	}
-	if (info->oldest_ms >= 0)
-		printf("%-10s%s\n", "Oldest", duration_age(info->oldest_ms, oldest));
-	printf("%-10s%d with %d slots, %d free%s%s\n", "Workers", info->workers, info->slots, info->free_slots,
-	    info->reason && !info->paused ? ": " : "", info->reason && !info->paused ? info->reason : "");
-	printf("%-10s%lld result%s, %lld dead letter%s\n", "Ended", (long long)info->results,
-	    info->results == 1 ? "" : "s", (long long)info->dead, info->dead == 1 ? "" : "s");
-	printf("%-10sweight %d, ", "Shares", info->weight);
-	if (info->limit)
-		printf("at most %lld at once, ", (long long)info->limit);
-	printf("%s\n", info->policy);
-	if (info->json && *info->json) {
-		printf("%-10s", "Settings");
-		json_text_print(info->json, strlen(info->json));
-		putchar('\n');
-	}
-}
-
-static void
-show_one(void *context, const struct zkq_queue_info *info)
-{
-	if (strcmp(info->name, wanted.name) != 0)
+	if (!text)
 		return;
-	wanted.found = true;
-	if (settings.json)
-		add_json(&json, info);
-	else
-		print_long(info);
+	fputs(before, stdout);
+	terminal_print(text);
+	fputs(after, stdout);
+}
+
+static void
+print_settings(json_t *config)
+{
+	const char *separator = "Settings  ", *key;
+	json_t *value;
+
+	json_object_del(config, "v");
+	json_object_foreach (config, key, value) {
+		char *text = json_is_number(value) ? xasprintf("%.15g", json_number_value(value))
+						   : xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY));
+
+		print_between(separator, key, "=");
+		terminal_print(json_is_string(value) ? json_string_value(value) : text);
+		separator = ", ";
+		free(text);
+	}
+	if (json_object_size(config))
+		putchar('\n');
+}
+
+static void
+print_queue(const json_t *queue)
+{
+	const long long results = count_of(queue, "results"), dead = count_of(queue, "dead");
+	char time[DURATION_SIZE], until[32];
+
+	printf("%-10s%s\n%-10s%s", "Queue", get_string(queue, "name"), "State", state_of(queue));
+	print_between("  \"", get_string(queue, "paused_reason"), "\"");
+	print_between("  by ", get_string(queue, "paused_by"), "");
+	if (get_time(queue, "paused_until"))
+		printf("\n%-10s%s (%s left)", "Until", cli_format_time(get_time(queue, "paused_until"), until),
+		    duration_short(get_ms(queue, "paused_left_seconds", 0), time));
+	printf("\n%-10s%lld waiting", "Tasks", count_of(queue, "waiting"));
+	if (count_of(queue, "held"))
+		printf(", %lld held", count_of(queue, "held"));
+	printf(", %lld running, %lld in the inbox\n", count_of(queue, "running"), count_of(queue, "inbox"));
+	print_between("          and maybe more: you may not read ", get_string(queue, "unreadable"), "\n");
+	if (json_object_get(queue, "oldest_seconds"))
+		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
+	printf("%-10s%lld with %lld slots, %lld free", "Workers", count_of(queue, "workers"), count_of(queue, "slots"),
+	    count_of(queue, "free_slots"));
+	print_between(": ", get_bool(queue, "paused") ? NULL : get_string(queue, "reason"), "");
+	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, results == 1 ? "" : "s", dead,
+	    dead == 1 ? "" : "s");
+	printf("%-10sweight %lld, ", "Shares", count_of(queue, "weight"));
+	if (count_of(queue, "max_running"))
+		printf("at most %lld at once, ", count_of(queue, "max_running"));
+	puts(get_string(queue, "policy"));
+	print_between("Settings  ", get_string(queue, "config"), "\n"); /* a string if it is not valid JSON */
+	print_settings(json_object_get(queue, "config"));
 }
 
 static int
 cmd_queue_show(int argc, char **argv)
 {
-	struct zkq *handle;
+	json_t *request = json_object(), *reply;
 
-	int code = cli_open(&handle, true);
-	if (code)
-		return code;
-	wanted.name = argv[0];
-	if (settings.json)
-		task_info_json_begin(&json, "zkq.queue.show/1");
-	int error = zkq_queues_sync(handle, cli_left(), show_one, NULL);
-	if (settings.json) {
-		jsonout_end(&json);
-		task_info_json_finish(&json, error == ZKQ_OK && wanted.found);
-	}
-	if (error != ZKQ_OK)
-		code = cli_fail_error(error, argv[0], NULL);
-	else if (!wanted.found)
-		code = cli_fail_queue(handle, EXIT_NO, argv[0]);
-	zkq_close(handle);
+	put_string(request, "queue", argv[0]);
+	const int code = cli_call("queue.list", request, &reply);
+	if (code == EXIT_OK && settings.json)
+		cli_print_json(reply);
+	else if (code == EXIT_OK)
+		print_queue(json_array_get(json_object_get(reply, "items"), 0));
 	return code;
 }
 

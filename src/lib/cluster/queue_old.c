@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.c: queues, their pause and their settings.
+ * queue_old.c: obsolete typed functions; see queue.c.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +11,7 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
+#include "lib/api/method.h"
 #include "lib/cluster/queue.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
@@ -286,122 +287,12 @@ zkq_queues_sync(struct zkq *handle, int timeout_ms, zkq_queue_fn *callback, void
 	return loop_query(handle, zkq_queues(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
 }
 
-/* ---- changes ---- */
-
-/* Returns the text of the configuration with the change, or NULL. */
-typedef const char *change_fn(struct arena *arena, const char *text, const void *change, const char *by);
-
-struct queue_change {
-	struct zkq *handle;
-	struct reads reads;
-	struct arena arena;
-	const char *name;
-	const char *json; /* what its record says now */
-	int32_t version;
-	bool tree;
-	enum rc read, written;
-};
-
-static void
-on_change_reply(void *context, const struct zk_reply *reply)
+int
+zkq_queue_create_sync(struct zkq *handle, const char *name, int timeout_ms)
 {
-	struct queue_change *changing = context;
+	json_t *reply;
+	const int error = call_sync(handle, "queue.create", json_pack("{ss}", "queue", name), timeout_ms, &reply);
 
-	if (reply->kind == REQ_MULTI) {
-		changing->written = reply->rc;
-	} else if (reply->node.kind == NODE_ROOT) {
-		changing->tree = reply->rc == RC_OK;
-	} else {
-		changing->read = reply->rc;
-		if (reply->rc != RC_OK)
-			return;
-		changing->version = reply->stat.version;
-		changing->json = arena_copy(&changing->arena, reply->record.bytes.data, reply->record.bytes.len);
-	}
-}
-
-/* Reads the configuration, and writes it with the change unless somebody else has written meanwhile. */
-static int
-try_change(struct queue_change *changing, change_fn *change, const void *what, int64_t deadline)
-{
-	struct zkq *handle = changing->handle;
-	struct reads *reads = &changing->reads;
-	const struct node node = node_of_queue(NODE_QUEUE, changing->name);
-
-	plan_exists(&reads->plan, 0, 0, node_plain(NODE_ROOT), false);
-	plan_get(&reads->plan, 0, 0, node, REC_BYTES, false);
-	int error = loop_read(handle, reads, on_change_reply, changing, deadline);
-	if (error != ZKQ_OK)
-		return error;
-	if (changing->read == RC_NONODE)
-		return changing->tree ? ZKQ_ENOQUEUE : ZKQ_ENOTREE;
-	if (changing->read != RC_OK)
-		return error_of_rc(changing->read);
-	const char *text = change(&changing->arena, changing->json, what, handle->by);
-	if (!text)
-		return changing->arena.failed ? ZKQ_ENOMEM : ZKQ_EINVAL;
-	struct record record = { .kind = REC_BYTES, .bytes = { text, strlen(text) } };
-	add_set(&reads->plan, plan_multi(&reads->plan, "configure", 0, 0), node, changing->version, &record);
-	return loop_read(handle, reads, on_change_reply, changing, deadline);
-}
-
-static int
-change_sync(struct zkq *handle, const char *name, change_fn *change, const void *what, int timeout_ms)
-{
-	struct queue_change changing = { .handle = handle, .name = name };
-	int64_t deadline = loop_deadline(timeout_ms);
-	int error;
-
-	if (handle->inside || !name || !queue_name_ok(name))
-		return ZKQ_EINVAL;
-	do
-		error = try_change(&changing, change, what, deadline);
-	while (error == ZKQ_OK && (changing.written == RC_BADVERSION || changing.written == RC_UNKNOWN));
-	if (error == ZKQ_OK)
-		error = error_of_rc(changing.written);
-	reads_free(&changing.reads);
-	arena_free(&changing.arena);
+	json_decref(reply);
 	return error;
-}
-
-struct pause {
-	bool paused;
-	int64_t for_ms;
-	const char *reason;
-};
-
-static const char *
-change_pause(struct arena *arena, const char *text, const void *change, const char *by)
-{
-	const struct pause *pause = change;
-
-	return queue_text_paused(arena, text, pause->paused, pause->for_ms, by, pause->reason, link_wall_ms());
-}
-
-int
-zkq_queue_pause_sync(struct zkq *handle, const char *name, int paused, int64_t for_ms, const char *reason,
-    int timeout_ms)
-{
-	struct pause pause = { .paused = paused, .for_ms = for_ms, .reason = reason };
-
-	if (error_of_remark(reason) != ZKQ_OK)
-		return ZKQ_EREMARK;
-	return for_ms < 0 ? ZKQ_EINVAL : change_sync(handle, name, change_pause, &pause, timeout_ms);
-}
-
-static const char *
-change_settings(struct arena *arena, const char *text, const void *change, const char *by)
-{
-	return queue_text_set(arena, text, change, by, link_wall_ms());
-}
-
-int
-zkq_queue_set_sync(struct zkq *handle, const char *name, int weight, int64_t limit, const char *policy, int64_t keep_ms,
-    int timeout_ms)
-{
-	struct rec_queue settings = { .weight = weight, .limit = limit, .retain_age_ms = keep_ms };
-
-	if (keep_ms < 0 || weight < 0 || weight > WEIGHT_MAX || limit < -1 || !policy_parse(policy, &settings.policy))
-		return ZKQ_EINVAL;
-	return change_sync(handle, name, change_settings, &settings, timeout_ms);
 }

@@ -309,7 +309,7 @@ store_drains(struct zkq_call *call, const struct record *record)
 	json_t *workers;
 
 	if (json_array_size(names) == 0)
-		return call_fail(call, ZKQ_EREQUEST, "the name of a worker is missing");
+		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
 	int error = read_workers_and_drains(call, &workers);
 	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
 	const bool must_exist = record && !get_bool(call->request, "absent");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.c: lists workers and dispatchers.
+ * worker_old.c: obsolete typed functions; see worker.c.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -11,6 +11,7 @@
 
 #include "core/placement/reason.h"
 #include "core/time/schedule.h"
+#include "lib/api/method.h"
 #include "lib/doctor/finding.h"
 #include "lib/doctor/stalled.h"
 #include "lib/handle/loop.h"
@@ -122,15 +123,6 @@ fetch_servers(struct doctor *doctor, int timeout_ms)
 }
 
 /* ---- session ---- */
-
-static void
-on_ping(void *context, const struct zkq_ping_info *info)
-{
-	struct doctor *doctor = context;
-
-	doctor->facts.granted_ms = info->session_timeout_ms;
-	doctor->facts.server = arena_string(&doctor->arena, info->server);
-}
 
 static bool
 connected(struct doctor *doctor, int64_t deadline)
@@ -960,7 +952,10 @@ doctor_examine(struct doctor *doctor, int timeout_ms)
 		return ZKQ_ENOMEM;
 	if (!connected(doctor, deadline))
 		return ZKQ_EUNREACHABLE;
-	int error = zkq_ping_sync(doctor->handle, left_of(deadline), on_ping, doctor);
+	json_t *ping;
+	int error = call_sync(doctor->handle, "cluster.ping", json_object(), left_of(deadline), &ping);
+	doctor->facts.server = arena_string(&doctor->arena, get_string(ping, "server"));
+	json_decref(ping);
 	doctor->facts.trust = zk_trust(link_zk(doctor->handle->link));
 	if (error == ZKQ_ESASL)
 		doctor->facts.connected = false;

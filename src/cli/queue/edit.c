@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zkq queue create, pause, resume, set, delete. */
+#include "config.h"
+
+#include <unistd.h>
+
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "cli/common/call.h"
+
+#define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
+#define TAKES_EFFECT "takes effect when the leading dispatcher sees it"
+
+static const char *reason, *policy;
+static int64_t pause_ms, keep_ms;
+static int weight, max_running;
+static bool force, yes;
+
+static const struct option_row pause_options[] = {
+	{ .name = "for",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &pause_ms,
+	    .min = 1,
+	    .max = PAUSE_MAX_MS,
+	    .help = "end the pause after TIME; default: when it is resumed" },
+	{ .name = "reason", .argument = "TEXT", .kind = OPTION_TEXT, .into = &reason, .help = "shown in lists" },
+	{ 0 },
+};
+
+static const struct option_row set_options[] = {
+	{ .name = "weight",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &weight,
+	    .min = 1,
+	    .max = 1000,
+	    .help = "share of the workers, compared to other queues" },
+	{ .name = "max-running",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &max_running,
+	    .max = 1000000000,
+	    .help = "run at most N of its tasks at once; 0 = no limit" },
+	{ .name = "policy",
+	    .argument = "WORD",
+	    .kind = OPTION_TEXT,
+	    .into = &policy,
+	    .help = "how to choose workers: random, round-robin,\nweighted, least-loaded, nearest, hash, pack" },
+	{ .name = "keep",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &keep_ms,
+	    .min = 60000,
+	    .max = 3660LL * 86400000,
+	    .help = "keep results and dead letters: 30d, 12h" },
+	{ 0 },
+};
+
+static const struct option_hint set_hints[] = {
+	{ "limit", "--max-running limits the number of its running tasks" },
+	{ 0 },
+};
+
+static const struct option_row delete_options[] = {
+	{ .name = "force", .kind = OPTION_FLAG, .into = &force, .help = "delete it with everything in it" },
+	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask" },
+	{ 0 },
+};
+
+static json_t *
+new_request(const char *queue)
+{
+	json_t *request = json_object();
+
+	put_string(request, "queue", queue);
+	return request;
+}
+
+static int
+cmd_queue_create(int argc, char **argv)
+{
+	return cli_change("queue.create", new_request(argv[0]),
+	    "%s: created; to serve it, write [queue %s] into zkq.conf of workers, then systemctl reload zkq-worker",
+	    argv[0], argv[0]);
+}
+
+static int
+cmd_queue_pause(int argc, char **argv)
+{
+	json_t *request = new_request(argv[0]);
+	char time[DURATION_SIZE];
+
+	put_string(request, "reason", reason);
+	if (pause_ms)
+		put_ms(request, "for_seconds", pause_ms);
+	return cli_change("queue.pause", request, "%s: paused%s%s, running tasks go on; " TAKES_EFFECT, argv[0],
+	    pause_ms ? " for " : "", pause_ms ? duration_exact(pause_ms, time) : "");
+}
+
+static int
+cmd_queue_resume(int argc, char **argv)
+{
+	return cli_change("queue.resume", new_request(argv[0]), "%s: resumed; " TAKES_EFFECT, argv[0]);
+}
+
+static int
+cmd_queue_set(int argc, char **argv)
+{
+	char time[DURATION_SIZE];
+
+	if (!weight && !options_given("max-running") && !keep_ms && !policy)
+		return cli_usage("nothing to change: use --weight, --max-running, --policy or --keep");
+	json_t *request = new_request(argv[0]);
+	if (weight)
+		put_int(request, "weight", weight);
+	if (options_given("max-running"))
+		put_int(request, "max_running", max_running);
+	put_string(request, "policy", policy);
+	if (keep_ms)
+		put_ms(request, "keep_seconds", keep_ms);
+	const int code = cli_change("queue.set", request, "%s: changed; " TAKES_EFFECT, argv[0]);
+	if (code != EXIT_OK || !keep_ms || settings.json || settings.quiet)
+		return code;
+	/* A result takes about 650 bytes of each server's memory: 320 for its znode, and as many of text. */
+	cli_message("%s: results are kept for %s, while there is memory for them", argv[0],
+	    duration_short(keep_ms, time));
+	cli_message(
+	    "the default of the dispatchers' --tree-memory, 64M, has room for some 100,000; then the oldest go first");
+	return EXIT_OK;
+}
+
+static int
+call_delete(const char *queue, bool dry_run, json_t **reply)
+{
+	json_t *request = new_request(queue);
+
+	put_bool(request, "force", force);
+	put_bool(request, "dry_run", dry_run);
+	return cli_call("queue.delete", request, reply);
+}
+
+static int
+confirm_deletion(const char *queue)
+{
+	json_t *reply;
+	const int code = call_delete(queue, true, &reply);
+
+	if (code != EXIT_OK || get_bool(reply, "empty") ||
+	    cli_confirm("Queue %s: %s. Running tasks are killed, and all of this is lost. Delete it?", queue,
+		get_string(json_object_get(reply, "contents"), "summary")))
+		return code;
+	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "%s: not deleted", queue);
+}
+
+static int
+cmd_queue_delete(int argc, char **argv)
+{
+	json_t *reply;
+	int code = force && !yes && isatty(STDIN_FILENO) ? confirm_deletion(argv[0]) : EXIT_OK;
+
+	if (code != EXIT_OK || (code = call_delete(argv[0], false, &reply)) != EXIT_OK)
+		return code;
+	if (settings.json)
+		cli_print_json(reply);
+	else if (!settings.quiet && get_bool(reply, "deleted"))
+		cli_message("%s: deleted", argv[0]);
+	else if (!settings.quiet)
+		cli_message("%s: requested: it accepts no more tasks, and is deleted when %s", argv[0],
+		    get_int(reply, "dispatchers", 0) ? "its last task has ended" : "a dispatcher is back");
+	return get_bool(reply, "deleted") ? EXIT_OK : EXIT_TEMPORARY;
+}
+
+const struct command command_queue_create = {
+	.name = "queue create",
+	.about = "make a queue",
+	.usage = "zkq queue create [OPTIONS] QUEUE",
+	.notes = "Workers only take tasks of the queues in their configuration.",
+	.operand = "queue",
+	.run = cmd_queue_create,
+};
+
+const struct command command_queue_pause = {
+	.name = "queue pause",
+	.about = "stop starting tasks of a queue",
+	.usage = "zkq queue pause [OPTIONS] QUEUE",
+	.notes = "Running tasks go on, and you can still submit. It also works when no dispatcher runs.",
+	.options = pause_options,
+	.operand = "queue",
+	.run = cmd_queue_pause,
+};
+
+const struct command command_queue_resume = {
+	.name = "queue resume",
+	.about = "end the pause of a queue",
+	.usage = "zkq queue resume [OPTIONS] QUEUE",
+	.operand = "queue",
+	.run = cmd_queue_resume,
+};
+
+const struct command command_queue_set = {
+	.name = "queue set",
+	.about = "change the settings of a queue",
+	.usage = "zkq queue set [OPTIONS] QUEUE",
+	.notes = "It also works when no dispatcher runs. Running tasks go on.",
+	.options = set_options,
+	.hints = set_hints,
+	.operand = "queue",
+	.run = cmd_queue_set,
+};
+
+const struct command command_queue_delete = {
+	.name = "queue delete",
+	.about = "delete a queue",
+	.usage = "zkq queue delete [--force] [OPTIONS] QUEUE",
+	.notes = "Without --force only an empty queue is deleted: without tasks, results, dead letters and\nschedules. "
+		 "Exit code: 0 it is gone, 1 it is not empty or not there, 75 requested, but not deleted yet.",
+	.options = delete_options,
+	.operand = "queue",
+	.run = cmd_queue_delete,
+};

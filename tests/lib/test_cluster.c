@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the methods for workers, dispatchers and queues, and cluster.ping. */
+#include "config.h"
+
+#include "tests/lib/fixture.h"
+
+#define OK(...) ck_assert_int_eq(invoke(__VA_ARGS__), ZKQ_OK)
+#define WORKER_DIR "/zkq/assign/w1.abcdefgh"
+
+static const char *
+list(const char *method, const char *paths)
+{
+	OK(method, "{}");
+	return items_as(paths);
+}
+
+static const char *
+error_member(const char *key)
+{
+	return get_string(json_object_get(reply, "error"), key);
+}
+
+/* more holds further members of the record, each with a leading comma. */
+static void
+make_dispatcher(const char *name, int sequence, const char *more)
+{
+	char record[512];
+
+	snprintf(record, sizeof record, "{\"v\":1,\"name\":\"%s\",\"host\":\"h\",\"pid\":1,\"leads\":true%s}", name,
+	    more);
+	/* The names sort in the opposite order of the sequence numbers. */
+	make("/zkq/candidates/%x123456789abcdef0123456789abcdef-n_%010d", record, 15 - sequence, sequence);
+}
+
+static const char *
+data_of(const char *path)
+{
+	const struct znode *znode = tree_find(ensemble_tree(ensemble), path);
+
+	return znode ? znode->blob->data : NULL;
+}
+
+/* ---- workers and dispatchers ---- */
+
+START_TEST(worker_members)
+{
+	worker_has.labels = (struct labels){ .count = 2, .list = { { "ssd", "" }, { "zone", "eu" } } };
+	worker_renders = true;
+	make_worker("127.0.0.1:1");
+	submit_one();
+	claim(1);
+	ck_assert_str_eq(list("worker.list", "name state host version slots running claims load1 queues labels"),
+	    "w1:up:host1:0.9.0:4:1:1:0.5:[\"default\",\"render\"]:{\"ssd\":\"\",\"zone\":\"eu\"}");
+	ck_assert_int_lt(get_ms(item_at(0), "reported_seconds", NEVER), 30000);
+	/* An idle worker does not report, so its last report ages. */
+	agenda_run(&agenda, agenda.now_us + 60 * SECOND_US);
+	OK("worker.list", "{'worker':'w1'}");
+	ck_assert_int_ge(get_ms(item_at(0), "reported_seconds", 0), 60000);
+	ck_assert_int_lt(get_ms(item_at(0), "reported_seconds", 0), 90000);
+	ck_assert_int_eq(invoke("worker.list", "{'worker':'w12'}"), ZKQ_ENOENT);
+	ck_assert_str_eq(error_member("hint"), "is 'w1' meant?");
+	ck_assert_int_eq(do_op(OP_DELETE, WORKER_DIR "/live-1", NULL, 0), RC_OK);
+	ck_assert_str_eq(list("worker.list", "state claims"), "lost:1");
+}
+END_TEST
+
+START_TEST(implausible_reports)
+{
+	static const char *const rows[][2] = {
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4}", "up:-" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2001-01-01T00:00:00.000Z\"}", "up:-" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2099-01-01T00:00:00.000Z\"}",
+		    "degraded:its report is from the future: its clock is ahead of ZooKeeper's" },
+		{ "{\"v\":1,\"r\":1,", "degraded:its report cannot be read" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"load\":{\"load1\":NaN}}",
+		    "degraded:its report cannot be read" },
+		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":-4}", "degraded:its report cannot be read" },
+		{ "{\"v\":1,\"lost_after\":30,\"slots\":4}", "degraded:its report cannot be read" },
+	};
+
+	make_dispatcher("d1", 3, "");
+	make_worker(NULL);
+	submit_one();
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		ck_assert_int_eq(do_op(OP_SET, WORKER_DIR, rows[i][0], 0), RC_OK);
+		ck_assert_str_eq(list("worker.list", "state unfit"), rows[i][1]);
+		ck_assert_str_eq(list("queue.list", "reason"), rows[i][1][0] == 'u' ? "-" : "Unfit");
+	}
+}
+END_TEST
+
+START_TEST(invalid_worker_record)
+{
+	make_worker(NULL);
+	ck_assert_int_eq(do_op(OP_SET, "/zkq/workers/w1", "{\"v\":1,", 0), RC_OK);
+	ck_assert_str_eq(list("worker.list", "state unfit"), "degraded:its record cannot be read");
+}
+END_TEST
+
+START_TEST(worker_doubted_by_the_leader)
+{
+	make_dispatcher("d1", 3,
+	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"doubted\":{\"w1.abcdefgh\":\"its report names claims that were never made\"}");
+	make_dispatcher("d2", 4, "");
+	make_worker(NULL);
+	ck_assert_str_eq(list("worker.list", "state unfit"), "degraded:its report names claims that were never made");
+}
+END_TEST
+
+START_TEST(drain_and_resume)
+{
+	make_worker(NULL);
+	ck_assert_int_eq(invoke("worker.drain", "{'workers':['w1','w9']}"), ZKQ_ENOENT);
+	ck_assert_ptr_null(data_of("/zkq/drain/w1"));
+	ck_assert_int_eq(invoke("worker.drain", "{'workers':[]}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("worker.drain", "{'workers':['w1'],'reason':'%0257d'}", 0), ZKQ_EREQUEST);
+	OK("worker.drain", "{'workers':['w1','w9'],'absent':true,'mode':'kill','then':'exit','reason':'fan'}");
+	ck_assert_str_eq(items_as("name drained registered"), "w1:true:true w9:true:false");
+	ck_assert_str_eq(list("worker.list", "name state drain.mode drain.then drain.reason"),
+	    "w1:up:kill:exit:fan w9:absent:kill:exit:fan");
+	OK("worker.drain", "{'workers':['w9'],'deadline_seconds':90}");
+	OK("worker.resume", "{'workers':['w1','w2']}");
+	ck_assert_str_eq(items_as("name drained error.code"), "w1:false:- w2:false:NotDrained");
+	ck_assert_str_eq(list("worker.list", "name drain.mode drain.deadline_seconds"), "w1:-:- w9:finish:90");
+}
+END_TEST
+
+START_TEST(drain_waits)
+{
+	worker_drains = true;
+	make_worker(NULL);
+	OK("worker.drain", "{'workers':['w1'],'wait':true}");
+	/* With "exit", the worker must end, too. */
+	ck_assert_int_eq(invoke("worker.drain", "{'workers':['w1'],'wait':true,'then':'exit','timeout_seconds':3}"),
+	    ZKQ_ETIMEOUT);
+	submit_one();
+	claim(1);
+	ck_assert_int_eq(invoke("worker.drain",
+			     "{'workers':['w1','w9'],'absent':true,'wait':true,'timeout_seconds':3}"),
+	    ZKQ_ETIMEOUT);
+	ck_assert_str_eq(error_member("message"), "w1: has not finished in time; the drain continues");
+	ck_assert_str_eq(items_as("name"), "w1 w9");
+}
+END_TEST
+
+START_TEST(dispatchers_and_ping)
+{
+	ck_assert_str_eq(list("dispatcher.list", "name"), "");
+	OK("cluster.ping", "{}");
+	ck_assert(!get_bool(reply, "ready") && has_string(reply, "reason", "NoLeader") && get_bool(reply, "tree"));
+	OK("cluster.ping", "{'wait_seconds':30}");
+	ck_assert(!get_bool(reply, "ready") && has_string(reply, "reason", "NoLeader"));
+	ck_assert_str_eq(items_as("reason"), "NoLeader");
+	make_dispatcher("d2", 12, ",\"keys\":\"admin:a admin:b\"");
+	make_dispatcher("d1", 3, "");
+	ck_assert_str_eq(list("dispatcher.list", "name leads keys"), "d1:true:[] d2:false:[\"admin:a\",\"admin:b\"]");
+	OK("cluster.ping", "{'wait_seconds':30}");
+	ck_assert(get_bool(reply, "ready") && has_string(reply, "leader", "d1") && !get_string(reply, "reason"));
+	ck_assert_int_eq(get_int(reply, "candidates", 0), 2);
+	cut_off();
+	OK("cluster.ping", "{'wait_seconds':60}");
+	ck_assert(!get_bool(reply, "ready") && has_string(reply, "reason", "Unreachable"));
+}
+END_TEST
+
+/* ---- queues ---- */
+
+/* A task counts once, however many conditions hold it. A move does not hold it. */
+START_TEST(queue_counts_held_tasks)
+{
+	static const char *const conditions[][3] = { { "after.x", "hold" }, { "after.x", "to.w1", "with.y" },
+		{ "to.w1" }, { "hold" } };
+
+	for (int i = 0; i < 4; i++) {
+		submit_one();
+		for (int k = 0; k < 3 && conditions[i][k]; k++)
+			make("/zkq/queues/default/tasks/0/c.%s.%s", "{\"v\":1}", strrchr(id, '.') + 1,
+			    conditions[i][k]);
+	}
+	ck_assert_str_eq(list("queue.list", "held waiting"), "3:1");
+}
+END_TEST
+
+START_TEST(queue_list_pause_and_create)
+{
+	static const char members[] = "name paused paused_reason waiting inbox";
+
+	make_queue("render", "{\"v\":1,\"own\":[1]}");
+	submit_one();
+	make("/zkq/queues/render/inbox/t-0000000000", "{}");
+	OK("queue.pause", "{'queue':'render','reason':'disk swap'}");
+	ck_assert_str_eq(list("queue.list", members), "default:false:-:1:0 render:true:disk swap:0:1");
+	ck_assert_ptr_nonnull(strstr(data_of("/zkq/queues/render"), "\"own\""));
+	OK("queue.resume", "{'queue':'render'}");
+	OK("queue.list", "{'queue':'render'}");
+	ck_assert_str_eq(items_as(members), "render:false:-:0:1");
+	ck_assert_int_eq(invoke("queue.list", "{'queue':'new'}"), ZKQ_ENOQUEUE);
+	ck_assert_int_eq(invoke("queue.pause", "{'queue':'new'}"), ZKQ_ENOQUEUE);
+	ck_assert_int_eq(invoke("queue.pause", "{'queue':'render','reason':'%0257d'}", 0), ZKQ_EREQUEST);
+	OK("queue.pause", "{'queue':'render','reason':'%0256d'}", 0);
+	OK("queue.create", "{'queue':'new'}");
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'new'}"), ZKQ_EEXIST);
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'No such'}"), ZKQ_EREQUEST);
+	ck_assert_str_eq(list("queue.list", "name"), "default new render");
+}
+END_TEST
+
+/* The reason is that of the task that is first in line. */
+START_TEST(queue_reason)
+{
+	ck_assert_str_eq(list("queue.list", "reason"), "-");
+	submit_json("'cpus':3");
+	ck_assert_str_eq(list("queue.list", "reason"), "NoLeader");
+	make_dispatcher("d1", 3, "");
+	ck_assert_str_eq(list("queue.list", "reason"), "NoWorker");
+	make_worker(NULL);
+	ck_assert_str_eq(list("queue.list", "reason"), "-");
+	submit_json("'priority':9,'where':'gpu'");
+	ck_assert_str_eq(list("queue.list", "reason"), "NoMatch");
+}
+END_TEST
+
+START_TEST(queue_settings)
+{
+	static const char members[] = "weight max_running policy paused_reason";
+	static const char *const invalid[] = { "'weight':1001", "'max_running':-1", "'policy':'best'",
+		"'weight':null" };
+
+	ck_assert_str_eq(list("queue.list", "weight max_running policy config"), "1:0:least-loaded:{\"v\":1}");
+	OK("queue.pause", "{'queue':'default','reason':'disk swap'}");
+	OK("queue.set", "{'queue':'default','weight':3,'max_running':50,'policy':'pack'}");
+	OK("queue.set", "{'queue':'default','keep_seconds':600}");
+	ck_assert_str_eq(list("queue.list", members), "3:50:pack:disk swap");
+	OK("queue.set", "{'queue':'default','weight':1,'max_running':0,'policy':'hash'}");
+	ck_assert_str_eq(list("queue.list", members), "1:0:hash:disk swap");
+	for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+		ck_assert_int_eq(invoke("queue.set", "{'queue':'default',%s}", invalid[i]), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("queue.set", "{'queue':'nosuch','weight':1}"), ZKQ_ENOQUEUE);
+}
+END_TEST
+
+/* A queue that a user has begun by hand is completed, unless it may have had tasks. */
+START_TEST(queue_begun_by_hand)
+{
+	make("/zkq/queues/bare", "");
+	OK("queue.create", "{'queue':'bare'}");
+	ck_assert_str_ne(data_of("/zkq/queues/bare"), "");
+	ck_assert_ptr_nonnull(tree_find(ensemble_tree(ensemble), "/zkq/queues/bare/keys"));
+	ck_assert_ptr_nonnull(tree_find(ensemble_tree(ensemble), "/zkq/queues/bare/tasks/0"));
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'bare'}"), ZKQ_EEXIST);
+	make("/zkq/queues/half", "{\"v\":1,\"own\":[1]}");
+	make("/zkq/queues/half/done", "");
+	make("/zkq/queues/half/inbox", "");
+	make("/zkq/queues/half/inbox/t-0000000000", "{}");
+	OK("queue.create", "{'queue':'half'}");
+	ck_assert_ptr_nonnull(strstr(data_of("/zkq/queues/half"), "\"own\""));
+	ck_assert_ptr_nonnull(data_of("/zkq/queues/half/inbox/t-0000000000"));
+	/* Its segments are lost, or its results have been removed. None of its ids may be used again. */
+	make("/zkq/queues/had", "{}");
+	make("/zkq/queues/had/done", "");
+	make("/zkq/queues/had/done/0", "");
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'had'}"), ZKQ_EEXIST);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/queues/had/done/0", NULL, 0), RC_OK);
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'had'}"), ZKQ_EEXIST);
+	ck_assert_int_eq(do_op(OP_DELETE, "/zkq/queues/had/done", NULL, 0), RC_OK);
+	OK("queue.create", "{'queue':'had'}");
+	make("/zkq/queues/odd", "[");
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'odd'}"), ZKQ_EEXIST);
+	make("/zkq/queues/going", "{\"v\":1,\"deleted\":true,\"next\":1}");
+	ck_assert_int_eq(invoke("queue.create", "{'queue':'going'}"), ZKQ_EBUSY);
+	ck_assert_str_eq(error_member("code"), "Deleting");
+}
+END_TEST
+
+/* The remaining time counts from the server time of the record. After it, the pause is over. */
+START_TEST(queue_pause_with_an_end)
+{
+	ck_assert_int_eq(invoke("queue.pause", "{'queue':'default','for_seconds':-1}"), ZKQ_EREQUEST);
+	OK("queue.pause", "{'queue':'default','for_seconds':60}");
+	OK("queue.list", "{}");
+	const int64_t left_ms = get_ms(item_at(0), "paused_left_seconds", 0);
+	ck_assert(left_ms > 59000 && left_ms <= 60000);
+	agenda_run(&agenda, agenda.now_us + 61 * SECOND_US);
+	ck_assert_str_eq(list("queue.list", "paused"), "false");
+	OK("queue.pause", "{'queue':'default'}");
+	ck_assert_str_eq(list("queue.list", "paused paused_left_seconds"), "true:-");
+}
+END_TEST
+
+START_TEST(queue_deletion)
+{
+	make_queue("render", "{\"v\":1}");
+	make("/zkq/queues/render/schedules/nightly", "{}");
+	ck_assert_int_eq(invoke("queue.delete", "{'queue':'nosuch'}"), ZKQ_ENOQUEUE);
+	ck_assert_int_eq(invoke("queue.delete", "{'queue':'default'}"), ZKQ_EBUSY);
+	ck_assert_int_eq(invoke("queue.delete", "{'queue':'render'}"), ZKQ_EBUSY);
+	ck_assert_str_eq(error_member("code"), "InUse");
+	OK("queue.delete", "{'queue':'render','force':true,'dry_run':true}");
+	ck_assert(!get_bool(reply, "empty") && !get_bool(reply, "requested"));
+	ck_assert_int_eq(get_int(json_object_get(reply, "contents"), "schedules", 0), 1);
+	ck_assert_str_eq(list("queue.list", "deleting"), "- -");
+	/* No dispatcher carries out the request. Repeating it without force does not weaken it. */
+	OK("queue.delete", "{'queue':'render','force':true}");
+	ck_assert(get_bool(reply, "requested") && !get_bool(reply, "deleted"));
+	OK("queue.delete", "{'queue':'render'}");
+	ck_assert_str_eq(list("queue.list", "deleting config.delete_force"), "-:- true:true");
+}
+END_TEST
+
+static void
+cut_off_before_writing(void)
+{
+	if (reads_sent > 2)
+		cut_off();
+}
+
+START_TEST(failed_deletion_is_not_reported_as_requested)
+{
+	reads_sent = 0;
+	world = cut_off_before_writing;
+	ck_assert_int_ne(invoke("queue.delete", "{'queue':'default','force':true,'timeout_seconds':1}"), ZKQ_OK);
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
+	    worker_doubted_by_the_leader, drain_and_resume, drain_waits, dispatchers_and_ping, queue_counts_held_tasks,
+	    queue_list_pause_and_create, queue_reason, queue_settings, queue_begun_by_hand, queue_pause_with_an_end,
+	    queue_deletion, failed_deletion_is_not_reported_as_requested);
+}
