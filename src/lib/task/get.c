@@ -369,13 +369,10 @@ find_in_snapshot(void *context)
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
 		found->task = tree_snapshot_task(&chunk->snapshot, &lookup->id);
-		if (!found->task) {
+		if (found->task)
+			found->reason = tree_snapshot_reason(&chunk->snapshot, found->task);
+		else
 			lookup->place = PLACE_UNKNOWN;
-			continue;
-		}
-		found->reason = tree_snapshot_reason(&chunk->snapshot, found->task);
-		found->object = describe_live(found->task, found->reason);
-		fetch_claim_and_hold(chunk, lookup);
 	}
 }
 
@@ -420,6 +417,13 @@ read_cluster(struct chunk *chunk)
 	if (error != ZKQ_OK)
 		return error;
 	observer_evaluate(chunk->snapshot.observer, find_in_snapshot, chunk);
+	/* During the evaluation, the tasks that would start next appear to be claimed. */
+	EACH_LOOKUP (lookup, chunk) {
+		if (lookup->place != PLACE_SEGMENT)
+			continue;
+		lookup->found.object = describe_live(lookup->found.task, lookup->found.reason);
+		fetch_claim_and_hold(chunk, lookup);
+	}
 	return call_read(chunk->call, on_claim_or_hold, chunk);
 }
 
