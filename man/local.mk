@@ -5,8 +5,8 @@ dist_man_MANS = \
 	%D%/zkq-bench.1 \
 	%D%/zkq-cancel.1 \
 	%D%/zkq-cron.1 \
-	%D%/zkq-dead.1 \
 	%D%/zkq-dev.1 \
+	%D%/zkq-discard.1 \
 	%D%/zkq-dispatcher.8 \
 	%D%/zkq-doctor.1 \
 	%D%/zkq-explain.1 \

@@ -19,10 +19,8 @@ _zkq_own()
 	cancel) echo "$choice --user= --reason= --signal= --dry-run --yes" ;;
 	hold) echo "$choice --reason=" ;;
 	release | results) echo "$choice" ;;
-	retry) echo "$choice --failed --since= --again --no-deps" ;;
-	'dead list') echo '--queue= --reason=' ;;
-	'dead retry') echo '--all --queue= --reason=' ;;
-	'dead discard') echo '--all --queue= --reason= --yes' ;;
+	retry) echo "$choice --failed --since= --reason-contains= --again --no-deps" ;;
+	discard) echo "$choice --all --reason-contains= --yes" ;;
 	update) echo "$choice --priority= --time-limit= --at= --no-deps" ;;
 	'cron set') echo "${task/ --overlap / } --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
 	'cron next') echo '--limit= --queue=' ;;
@@ -64,7 +62,7 @@ _zkq_common()
 	*) echo '--zk= --root= --auth-file= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
-	status | results | simulate | 'cron list' | 'cron next' | 'cron import' | 'dead list' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
+	status | results | simulate | 'cron list' | 'cron next' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
 	esac
 	echo '--quiet --verbose --help --version'
 }
@@ -97,7 +95,7 @@ _zkq_operand()
 	'cron set' | 'cron import') return 1 ;;
 	'cron '*) _zkq_ask "$2" cron list -o name ;;
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
-	'dead show' | 'dead retry' | 'dead discard') _zkq_ask "$2" dead list -o id ;;
+	discard) _zkq_ask "$2" status --state=dead --count=200 -o id ;;
 	cancel | update | hold | release | migrate) _zkq_ask "$2" status --state=waiting,held,blocked,delayed,running --count=200 -o id ;;
 	show | explain | logs | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
 	*) return 1 ;;
@@ -132,7 +130,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry dead results worker queue limit ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry discard results worker queue limit ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# "=" is a word of its own here: --color=al is "--color" "=" "al".
@@ -155,11 +153,10 @@ _zkq()
 		return
 	fi
 	case $command in
-	worker | queue | limit | admin | dead | cron)
+	worker | queue | limit | admin | cron)
 		local words=list
 		[[ $command == admin ]] && words='init secure key export import fsck'
 		[[ $command == cron ]] && words='set list show logs next run pause resume remove import'
-		[[ $command == dead ]] && words='list show retry discard'
 		[[ $command == limit ]] && words='list set remove'
 		[[ $command == worker ]] && words='list show drain resume'
 		[[ $command == queue ]] && words='list show create pause resume set delete'
@@ -206,5 +203,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dead zkq-dev zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
     zkq-worker

@@ -51,12 +51,11 @@ libcli_a_SOURCES = \
 	%D%/submit/submit_file.c \
 	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
-	%D%/task/dead.c \
+	%D%/task/discard.c \
 	%D%/task/explain.c \
 	%D%/task/hold.c \
 	%D%/task/logs.c %D%/task/logs.h \
 	%D%/task/migrate.c \
-	%D%/task/resubmit.c %D%/task/resubmit.h \
 	%D%/task/results.c \
 	%D%/task/retry.c \
 	%D%/task/show.c \
@@ -72,7 +71,7 @@ zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
 # Commands that are also installed as symbolic links named zkq-COMMAND. (zkq-worker is the daemon, not a link.)
-ZKQ_LINKS = admin bench cancel cron dead dev doctor explain hold limit logs migrate ping queue release results retry \
+ZKQ_LINKS = admin bench cancel cron dev discard doctor explain hold limit logs migrate ping queue release results retry \
 	run show simulate status submit update wait
 
 # In the build tree, libtool's wrapper hides the name that a program was started with, so scripts replace the links.

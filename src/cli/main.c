@@ -20,8 +20,7 @@
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
 	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_next) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_import) \
-	X(retry) \
-	X(dead_list) X(dead_show) X(dead_retry) X(dead_discard) \
+	X(retry) X(discard) \
 	X(results) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
@@ -239,6 +238,10 @@ report_unknown_command(const char *word, const char *next, bool group)
 		fprintf(stderr,
 		    "zkq: '%s': options come after the command, as in 'zkq status %s ...'; try 'zkq --help'\n", safe,
 		    safe);
+	else if (strcmp(word, "dead") == 0)
+		fputs("zkq: no command 'dead'; list dead letters with 'zkq status -s dead', and use 'zkq show', "
+		      "'zkq retry' or 'zkq discard' on them\n",
+		    stderr);
 	else if (*meant)
 		fprintf(stderr, "zkq: no command '%s'; is 'zkq %s%s%s' meant? All there are: zkq %s%s--help\n", safe,
 		    group ? word : "", group ? " " : "", meant, group ? word : "", group ? " " : "");

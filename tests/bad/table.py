@@ -223,8 +223,7 @@ CALLS = {
     "queue show": "queue show default", "queue create": "queue create --json new", "queue pause": "queue pause --json default",
     "queue resume": "queue resume --json default", "dev": "dev --help",
     "ping": "ping", "bench": "bench --help", "doctor": "doctor", "audit": "audit --help", "explain": "explain --help", "update": "update --help",
-    "retry": "retry --json " + ID, "dead list": "dead list", "dead show": "dead show " + ID, "dead retry": "dead retry --json " + ID,
-    "dead discard": "dead discard --json " + ID,
+    "retry": "retry --json " + ID, "discard": "discard --json " + ID,
     "hold": "hold --json " + ID, "release": "release --json " + ID, "migrate": "migrate --json --to=w1 " + ID,
     "admin export": "admin export --help", "admin import": "admin import --help", "admin fsck": "admin fsck --help",
 }
@@ -488,7 +487,7 @@ def output_rows(word, call):
     """Rows for one command; offline asks for those of commands that CALLS does not know yet."""
     code = 125 if word in AS_TASK else 74	# what exits as a task does has one code for all failures of its own
     more = {"tasks": None if call.endswith("--help") else TASKS, "out": None}
-    lines = None if word in ("submit", "run", "logs", "queue create", "retry", "dead retry") and not call.endswith("--help") else 1	# they also say what they did
+    lines = None if word in ("submit", "run", "logs", "queue create", "retry") and not call.endswith("--help") else 1	# they also say what they did
     Command("zkq %s to a full disk" % word, "exec $ZKQ %s > /dev/full" % call, code, "cannot write standard output", lines=lines, **more)
     Command("zkq %s with output closed" % word, "exec $ZKQ %s >&-" % call, code, "cannot write standard output", lines=lines, **more)
     Command("zkq %s with everything closed" % word, "exec $ZKQ %s <&- >&- 2>&-" % call, code, None, **more)
@@ -514,18 +513,15 @@ Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "on
 Command("retry: an id that is not there, of a queue", ["$ZKQ", "retry", "-Q", "default", ID], 1, "no such task, or its result was removed",
         tasks="default.1.bbbbbbbbbbbb|f|done|0|||")
 Command("retry: a time that is none", ["$ZKQ", "retry", "--failed", "--since=x"], 64, "option '--since': 'x'")
-for word in ("retry --failed", "dead list", "dead retry --all", "dead discard --all --yes"):
+for word in ("retry --failed", "discard --all --yes"):
     Command("%s: a queue that can be none" % word, ["$ZKQ", *word.split(), "-Q", "a/b"], 64, "'a/b' is no name of a queue")
     Command("%s: no such queue" % word, ["$ZKQ", *word.split(), "-Q", "nope"], 65, "nope: no such queue", tasks=TASKS)
-Command("dead: an unknown word", ["$ZKQ", "dead", "bogus"], 64, "no command 'dead bogus': there are list, show, retry, discard; try")
-Command("dead list: an operand", ["$ZKQ", "dead", "list", "x"], 64, "'x': this command takes no arguments")
+Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dead'; list dead letters with 'zkq status -s dead'")
+Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "one word too many")
 for word in ("retry", "discard"):
-    Command("dead %s: --all with an id" % word, ["$ZKQ", "dead", word, "--all", *(["--yes"] if word == "discard" else []), ID], 64,
-            "one word too many")
-    Command("dead %s: a reason without --all" % word, ["$ZKQ", "dead", word, "--reason=x", ID], 64, "need --all, too")
-    Command("dead %s: no id" % word, ["$ZKQ", "dead", word, "a.b"], 65, "no task id: 'a.b'")
-Command("dead discard: nobody to ask", ["$ZKQ", "dead", "discard", "--all"], 64, "there is nobody to ask: use --yes with --all; try",
-        stdin=b"")
+    Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
+Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "no task id: 'a.b'")
+Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin': there are init, ")
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus': there are init, ")
 for word in ("import", "export", "fsck"):

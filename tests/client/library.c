@@ -259,12 +259,17 @@ wait_for_all(void)
 
 /* ---- stories ---- */
 
-static void
-requested(void *context, int index, int error, const struct zkq_info *info)
+/* Returns whether the reply of task.cancel contains the text. */
+static bool
+cancel_says(const char *id, const char *text)
 {
-	(void)index;
-	(void)info;
-	*(int *)context = error;
+	char request[128], *reply;
+
+	snprintf(request, sizeof request, "{\"ids\":[\"%s\"],\"reason\":\"no more\"}", id);
+	CHECK(zkq_call_sync(handle, "task.cancel", request, 10000, &reply) == ZKQ_OK);
+	const bool found = strstr(reply, text) != NULL;
+	zkq_free(reply);
+	return found;
 }
 
 /* ---- how the cluster is ---- */
@@ -303,8 +308,6 @@ int
 main(void)
 {
 	char id[ZKQ_ID_SIZE];
-	const char *which = id;
-	int error = 0;
 
 	server = server_start(TICK_MS);
 	handle = open_handle(NULL);
@@ -330,15 +333,12 @@ main(void)
 	printf("%d tasks one by one: %lld ms\n", MANY, (long long)(link_now_ms() - begun));
 	check_live(0);
 	story = "cancel without a dispatcher";
-	which = ids[0];
-	CHECK(zkq_cancel_sync(handle, &which, 1, "no more", 3000, requested, &error) == ZKQ_OK);
-	CHECK(error == ZKQ_ETIMEOUT);
+	CHECK(cancel_says(ids[0], "\"pending\":true"));
 	story = "wait for all";
 	begun = link_now_ms();
 	wait_for_all();
 	printf("%d results: %lld ms\n", MANY, (long long)(link_now_ms() - begun));
-	CHECK(zkq_cancel_sync(handle, &which, 1, NULL, 10000, requested, &error) == ZKQ_OK);
-	CHECK(error == ZKQ_EENDED);
+	CHECK(cancel_says(ids[0], "\"Ended\""));
 	story = "ping";
 	ping_twice();
 	CHECK(get_bool(pinged, "tree"));

@@ -499,7 +499,7 @@ def waiting():
     expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"]), 124,
            err_has="1 of 2 ended; the tasks go on")
     for words in (["wait"], ["wait", "default.1.aaaaaaaaaaaa"], ["results"], ["show"], ["explain"], ["logs"],
-                  ["status"], ["cancel"], ["hold"], ["retry"], ["dead", "retry"]):
+                  ["status"], ["cancel"], ["hold"], ["retry"], ["discard"]):
         expect("%s: no ids come" % words, run([*words, "-"], tree=tree, stdin="\n"), 125 if "wait" in words else 1,
                out="", err_has="standard input contains no task id")
     expect("wait --progress", run(["wait", "--progress", "-"], stdin=ids), 2, out="",
@@ -513,37 +513,29 @@ def waiting():
 def cancelling():
     expect("cancel: ended", run(["cancel", "default.1.bbbbbbbbbbbb"]), 1,
            out="default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n")
-    expect("cancel: no dispatcher", run(["cancel", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT"), 75,
+    expect("cancel: no dispatcher", run(["cancel", "default.1.iiiiiiiiiiii"]), 75,
            out="default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n")
-    expect("cancel: a dispatcher", run(["cancel", "default.1.hhhhhhhhhhhh"], "each=ETIMEOUT", leaders=1), 75,
-           out="default.1.hhhhhhhhhhhh  requested; has not ended yet\n")
-    expect("cancel: dispatchers that have just died", run(["cancel", "default.1.hhhhhhhhhhhh",
-        "default.1.iiiiiiiiiiii"], "each=ETIMEOUT leave=1", leaders=2), 75,
-           out="default.1.hhhhhhhhhhhh  requested; takes effect when a dispatcher is back\n"
-           "default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n")
     expect("cancel: unknown", run(["cancel", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
-    expect("cancel: a mixture", run(["cancel", "--timeout=3s", "default.1.zzzzzzzzzzzz", "default.1.iiiiiiiiiiii",
+    expect("cancel: a mixture", run(["cancel", "default.1.zzzzzzzzzzzz", "default.1.iiiiiiiiiiii",
                                      "default.1.eeeeeeeeeeee"]), 75)
-    expect("cancel: connection lost", run(["cancel", "--timeout=3s", "default.1.bbbbbbbbbbbb", "default.1.iiiiiiiiiiii",
-                                           "default.1.hhhhhhhhhhhh", "default.1.kkkkkkkkkkkk"], "each=EUNKNOWN from=3"),
-           75,
-           out="default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n"
-           "default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n"
-               "default.1.hhhhhhhhhhhh  not known to be requested\ndefault.1.kkkkkkkkkkkk  not requested\n",
-           err="zkq-cancel: 2 of 4 not requested: no answer from ZooKeeper; run the command again\n")
-    expect("cancel by name", run(["cancel", "--name=run"], "each=ETIMEOUT"), 75,
-           out="default.1.hhhhhhhhhhhh  requested; takes effect when a dispatcher is back\n")
-    expect("cancel by queue and state", run(["cancel", "-Q", "default", "-s", "RUNNING"], "each=ETIMEOUT", leaders=1),
-           75,
-           out="default.1.hhhhhhhhhhhh  requested; has not ended yet\n")
+    for error, message in (("EUNKNOWN", "outcome unknown"), ("EUNREACHABLE", "nothing was sent")):
+        expect("cancel: connection lost", run(["cancel", "default.1.bbbbbbbbbbbb", "default.1.iiiiiiiiiiii",
+                                               "default.1.hhhhhhhhhhhh"], "task.cancel.each=%s from=3" % error), 75,
+               out_has=["default.1.bbbbbbbbbbbb  already FAILED (exit 2)\n", message,
+                        "default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back\n"],
+               err="zkq-cancel: 1 of 3 not requested: no answer from ZooKeeper; run the command again\n")
+    expect("cancel: nothing was sent", run(["cancel", "default.1.bbbbbbbbbbbb"], "task.cancel.each=EUNREACHABLE"), 69)
+    for words in (["--name=run"], ["-Q", "default", "-s", "RUNNING"]):
+        expect("cancel %s" % words, run(["cancel", *words]), 75,
+               out="default.1.hhhhhhhhhhhh  requested; takes effect when a dispatcher is back\n")
     expect("cancel: none is chosen", run(["cancel", "--state=held", "--queue=default"]), 1, out="",
            err="zkq-cancel: no task matches\n")
     for words in (["hold"], ["release"], ["update", "-p9"], ["migrate", "--anywhere"], ["logs"], ["retry", "--failed"],
                   ["wait"]):
         expect("%s: no such name" % words, run([*words, "--name=typo"]), 125 if words == ["wait"] else 1,
                err_has="no task matches")
-    expect("dead retry: no such reason", run(["dead", "retry", "--all", "--reason=typo"]), 1,
-           err_has="no dead letter has 'typo' in its reason")
+    for words in (["retry", "--failed"], ["discard", "--all", "--yes"]):
+        expect("%s: no such reason" % words, run([*words, "--reason-contains=typo"]), 1, err_has="no task matches")
     tree, requests = Tree(CLUSTER, task={"by": "anna@desk3"}), QUEUE + "/requests"
     for user in ("anna", "anna@desk3"):
         expect("cancel --dry-run", run(["cancel", "--dry-run", "-u", user], tree=tree), 0, err="",
@@ -556,7 +548,7 @@ def cancelling():
     if CLUSTER.client.get_children(tree.chroot + requests):
         failures.append("cancel: wrote a request in a dry run or without confirmation")
     for words, typed in ((["-Qdefault"], "y\n"), (["-Qdefault", "--yes"], ""), (["default.1.hhhhhhhhhhhh"], "")):
-        expect("cancel %s on a terminal" % words, run(["cancel", *words], "each=ETIMEOUT", tree, columns=80,
+        expect("cancel %s on a terminal" % words, run(["cancel", *words], tree=tree, columns=80,
                stdin=typed), 75, out_has="default.1.hhhhhhhhhhhh  requested")
     expect("cancel: no such queue", run(["cancel", "--queue=other"]), 65, out="", err_has="other: no such queue")
     expect("cancel: named and chosen", run(["cancel", "--name=iii", "--state=waiting", "default.1.iiiiiiiiiiii",
@@ -568,7 +560,7 @@ def cancelling():
            out="default.1.aaaaaaaaaaaa  already DONE (exit 0)\ndefault.1.nnnnnnnnnnnnx0  already FAILED (exit 2)\n"
            "default.1.nnnnnnnnnnnnx1  already CANCELLED\n"
                "default.1.cccccccccccc  already FAILED (signal 9 (Killed))\n")
-    expect("cancel: not allowed", run(["cancel", "default.1.eeeeeeeeeeee"], "cancel=ENOAUTH"), 77)
+    expect("cancel: not allowed", run(["cancel", "default.1.eeeeeeeeeeee"], "task.cancel=ENOAUTH"), 77)
 
 
 def changing():
@@ -580,17 +572,14 @@ def changing():
     expect("update: priority", run(["show", "default.1.iiiiiiiiiiii"], tree=led), 0, out_has="priority 9\n")
     expect("update: runs", run(["update", "-p9", "default.1.hhhhhhhhhhhh"], tree=led), 1, out="",
            err_has="not changed: a worker has it already")
-    expect("update: spoilt", run(["update", "-t1s", "default.1.k3v9q7xa2m4t"], "each=EINVAL",
-                                 tasks="default.1.k3v9q7xa2m4t|x|waiting||||"), 65,
-           out="", err_has="default.1.k3v9q7xa2m4t: not changed: its data is not a task; ")
+    expect("update: invalid task", run(["update", "-t1s", "default.1.iiiiiiiiiiii"], "task.update.each=EINVAL", led), 65,
+           out="", err_has="default.1.iiiiiiiiiiii: ")
     expect("update: ended", run(["update", "-p9", "default.1.bbbbbbbbbbbb"]), 1, out="",
            err_has="already FAILED (exit 2)")
     expect("update: unknown", run(["update", "-p9", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
-    expect("update: no dispatcher", run(["update", "-p9", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT"), 75,
+    expect("update: no dispatcher", run(["update", "-p9", "default.1.iiiiiiiiiiii"]), 75,
            out="default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back, if it still waits then\n")
-    expect("update: a dispatcher", run(["update", "-p9", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT", leaders=1), 75,
-           out="default.1.iiiiiiiiiiii  requested; not done yet: zkq explain tells what it waits for\n")
-    expect("update: not allowed", run(["update", "-p9", "default.1.iiiiiiiiiiii"], "update=ENOAUTH"), 77)
+    expect("update: not allowed", run(["update", "-p9", "default.1.iiiiiiiiiiii"], "task.update=ENOAUTH"), 77)
     done = run(["update", "-p9", "--json", "default.1.iiiiiiiiiiii", "default.1.hhhhhhhhhhhh"], tree=led)
     items = json.loads(done.stdout)["items"]
     if done.returncode != 1 or not items[0]["changed"] or items[1]["changed"] or \
@@ -602,13 +591,7 @@ def changing():
            err_has="runs already; it is held if it waits again")
     expect("hold: ended", run(["hold", "default.1.bbbbbbbbbbbb"]), 1, out="", err_has="already FAILED (exit 2)")
     expect("hold: unknown", run(["hold", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
-    expect("hold: no dispatcher", run(["hold", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT"), 75,
-           out="default.1.iiiiiiiiiiii  requested; held when a dispatcher is back, if it still waits then\n")
-    expect("hold: a dispatcher", run(["hold", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT", leaders=1), 75,
-           out="default.1.iiiiiiiiiiii  requested; not done yet: zkq explain tells what it waits for\n")
-    expect("hold: not allowed", run(["hold", "default.1.iiiiiiiiiiii"], "hold=ENOAUTH"), 77)
-    expect("hold: released meanwhile", run(["hold", "default.1.iiiiiiiiiiii"], "each=EEXIST"), 1, out="",
-           err_has="somebody has released it")
+    expect("hold: not allowed", run(["hold", "default.1.iiiiiiiiiiii"], "task.hold=ENOAUTH"), 77)
     expect("migrate", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], tree=led), 0,
            out="default.1.iiiiiiiiiiii  goes to w1\n")
     expect("migrate: in vain", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}},
@@ -623,18 +606,11 @@ def changing():
            err_has="default.1.zzzzzzzzzzzz: no such task")
     expect("migrate: back", run(["migrate", "--anywhere", "default.1.iiiiiiiiiiii"], tree=led), 0,
            out="default.1.iiiiiiiiiiii  may run anywhere\n", err="")
-    expect("migrate: none", run(["migrate", "--anywhere", "default.1.iiiiiiiiiiii"], "each=EEXIST"), 0,
-           out="default.1.iiiiiiiiiiii  was for no worker\n")
-    expect("migrate: back, late", run(["migrate", "--anywhere", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT", leaders=1),
-           75, out="default.1.iiiiiiiiiiii  requested; not done yet: zkq explain tells what it waits for\n")
-    expect("migrate: late", run(["migrate", "--to=w1", "-w", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT", leaders=1), 75,
-           out_has="has had no room for it yet")
-    expect("migrate: taken back", run(["migrate", "--to=w1", "-w", "default.1.iiiiiiiiiiii"], "each=EEXIST"), 1, out="",
-           err_has="default.1.iiiiiiiiiiii: has not moved: somebody has taken that back, or worker w1 is gone or "
-           "cannot run it")
+    expect("migrate: none", run(["migrate", "--anywhere", "default.1.iiiiiiiiiiii"]), 0,
+           out="default.1.iiiiiiiiiiii  was not bound to a worker\n")
     for name in ("", "a.b", "-x", "../w", "x" * 65):
         expect("migrate: to " + name, run(["migrate", "--to=" + name, "default.1.iiiiiiiiiiii"]), 64,
-               err_has="is no name of a worker")
+               err_has="expected at most 64 letters")
     expect("migrate: ended", run(["migrate", "--to=w1", "default.1.bbbbbbbbbbbb"]), 1, out="",
            err_has="already FAILED (exit 2)")
     expect("release", run(["release", "default.1.iiiiiiiiiiii", "default.1.hhhhhhhhhhhh"], tree=led), 0,
@@ -643,10 +619,6 @@ def changing():
            out="default.1.iiiiiiiiiiii  was not held\n", err="")
     expect("release: quiet", run(["release", "-q", "default.1.iiiiiiiiiiii"], tree=led), 0, out="", err="")
     expect("release: ended", run(["release", "default.1.bbbbbbbbbbbb"]), 1, out="", err_has="already FAILED (exit 2)")
-    expect("release: no answer", run(["release", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT", leaders=1), 75,
-           out="default.1.iiiiiiiiiiii  requested; not done yet: zkq explain tells what it waits for\n")
-    expect("release: alone", run(["release", "default.1.iiiiiiiiiiii"], "each=ETIMEOUT"), 75,
-           out="default.1.iiiiiiiiiiii  requested; released when a dispatcher is back\n")
     done = run(["hold", "--json", "default.1.iiiiiiiiiiii", "default.1.hhhhhhhhhhhh"], tree=led)
     items = json.loads(done.stdout)["items"]
     if done.returncode != 1 or not items[0]["held"] or items[1]["held"] or items[1]["error"]["code"] != "NotWaiting":
@@ -671,15 +643,15 @@ def retrying():
            "retries it once more\n")
     expect("retry: again", run(["retry", "--again", "default.1.bbbbbbbbbbbb"], tree=tree), 0,
            out="default.1.tok000000002\n", err="")
-    expect("retry: outcome unknown", run(["retry", "default.1.bbbbbbbbbbbb"], "submit=EUNKNOWN"), 75, out="",
+    expect("retry: outcome unknown", run(["retry", "default.1.bbbbbbbbbbbb"], "task.retry.each=EUNKNOWN"), 75, out="",
            err_has="outcome unknown")
-    expect("retry: unreachable", run(["retry", "default.1.bbbbbbbbbbbb"], "submit=EUNREACHABLE"), 69, out="",
+    expect("retry: unreachable", run(["retry", "default.1.bbbbbbbbbbbb"], "task.retry.each=EUNREACHABLE"), 69, out="",
            err_has="not retried")
     expect("retry: unreachable on the way", run(["retry", "default.1.bbbbbbbbbbbb", "default.1.cccccccccccc"],
-        "submit=EUNREACHABLE from=2"), 75,
+        "task.retry.each=EUNREACHABLE from=2"), 75,
            out="default.1.tok000000001\n", err_has="default.1.cccccccccccc: not retried")
-    expect("retry: full", run(["retry", "default.1.bbbbbbbbbbbb"], "submit=EFULL"), 75, out="", err_has="not retried")
-    expect("retry: not allowed", run(["retry", "default.1.bbbbbbbbbbbb"], "submit=ENOAUTH"), 77, out="",
+    expect("retry: full", run(["retry", "default.1.bbbbbbbbbbbb"], "task.retry.each=EFULL"), 75, out="", err_has="not retried")
+    expect("retry: not allowed", run(["retry", "default.1.bbbbbbbbbbbb"], "task.retry.each=ENOAUTH"), 77, out="",
            err_has="not allowed")
     tree = Tree(CLUSTER)
     expect("retry --failed", run(["retry", "--failed"], tree=tree), 0, out_has="default.1.tok000000001\n",
@@ -693,36 +665,30 @@ def retrying():
     if done.returncode != 1 or items[0]["retried_as"] != "default.1.tok000000001" or \
             items[1]["error"]["code"] != "NotEnded":
         failures.append("retry --json: %s" % items)
-    expect("dead list", run(["dead", "list"]), 0, out_has=["default.1.gggggggggggg", "crash limit", "1 dead letter."],
-           err="")
-    expect("dead list: how it ended", run(["dead", "list"],
-                                          tasks="default.1.gggggggggggg|bad|dead|3||retries used up|"), 0,
+    dead = "default.1.gggggggggggg"
+    expect("list dead letters", run(["status", "-s", "dead"]), 0, out_has=[dead, "crash limit"], err="")
+    expect("dead letters: how they ended", run(["status", "-s", "dead"], tasks=dead + "|bad|dead|3||retries used up|"), 0,
            out_has="exit 3, retries used up")
-    expect("dead list: rows only", run(["dead", "list", "--no-header", "-o", "id"]), 0, out="default.1.gggggggggggg\n",
-           err="")
-    expect("dead list: rows only, none", run(["dead", "list", "--no-header"], tasks=""), 0, out="", err="")
-    expect("dead", run(["dead"]), 0, out_has=["default.1.gggggggggggg"], err="")
-    expect("dead list: a reason", run(["dead", "list", "--reason=CRASH"]), 0, out_has="default.1.gggggggggggg")
-    expect("dead list: another reason", run(["dead", "list", "--reason=retries"]), 0, out="No dead letters.\n")
-    expect("dead show", run(["dead", "show", "default.1.gggggggggggg"]), 0, out_has=["DEAD", "Command   ./frame.sh"],
-           err="")
-    expect("dead retry", run(["dead", "retry", "default.1.gggggggggggg"]), 0, out="default.1.tok000000001\n", err="")
-    expect("dead retry --all", run(["dead", "retry", "--all"]), 0, out="default.1.tok000000001\n",
-           err="zkq-dead: 1 retried\n")
-    expect("dead discard", run(["dead", "discard", "default.1.gggggggggggg"]), 0,
-           out="default.1.gggggggggggg  discarded\n", err="")
-    expect("dead discard: none", run(["dead", "discard", "default.1.bbbbbbbbbbbb"]), 1, out="",
-           err_has="is no dead letter: FAILED")
-    expect("dead discard: unknown", run(["dead", "discard", "default.1.zzzzzzzzzzzz"]), 1, out="",
-           err_has="no such dead letter")
-    expect("dead discard --all --yes", run(["dead", "discard", "--all", "--yes"]), 0, out="",
-           err="zkq-dead: 1 discarded\n")
-    done = run(["dead", "discard", "--json", "default.1.gggggggggggg", "default.1.bbbbbbbbbbbb"])
+    for content, out in (({}, dead + "\n"), ({"tasks": ""}, "")):
+        expect("dead letters: ids", run(["status", "-s", "dead", "--no-header", "-q", "-o", "id"], **content), 0,
+               out=out, err="")
+    expect("show a dead letter", run(["show", dead]), 0, out_has=["DEAD", "Command   ./frame.sh"], err="")
+    expect("retry a dead letter", run(["retry", dead]), 0, out="default.1.tok000000001\n", err="")
+    for words in (["-s", "dead"], ["--reason-contains=CRASH"]):
+        expect("retry %s" % words, run(["retry", *words]), 0, out="default.1.tok000000001\n", err="zkq-retry: 1 retried\n")
+    for words in ([dead], ["--all", "--yes"], ["-Qdefault", "--yes"], ["--all", "--yes", "--reason=CRASH"]):
+        expect("discard %s" % words, run(["discard", *words]), 0, out=dead + "  discarded\n", err="")
+    tree = Tree(CLUSTER)
+    for typed, code, out in (("\n", 1, "nothing was discarded"), ("y\n", 0, dead + "  discarded"), ("", 0, "no task matches")):
+        expect("discard on a terminal", run(["discard", "--all"], tree=tree, columns=80, stdin=typed), code, out_has=out)
+    expect("discard: a result", run(["discard", "default.1.bbbbbbbbbbbb"]), 1, out="", err_has="not a dead letter: FAILED")
+    expect("discard: unknown", run(["discard", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such dead letter")
+    done = run(["discard", "--json", dead, "default.1.bbbbbbbbbbbb"])
     items = sorted(json.loads(done.stdout)["items"], key=lambda item: item["id"], reverse=True)
     if done.returncode != 1 or not items[0]["discarded"] or items[1]["discarded"] or \
             items[1]["error"]["code"] != "Ended":
-        failures.append("dead discard --json: %s" % items)
-    done = run(["cancel", "--json", "--timeout=3s", "default.1.bbbbbbbbbbbb", "default.1.iiiiiiiiiiii"])
+        failures.append("discard --json: %s" % items)
+    done = run(["cancel", "--json", "default.1.bbbbbbbbbbbb", "default.1.iiiiiiiiiiii"])
     items = json.loads(done.stdout)["items"]
     if items[0]["cancelled"] or items[0]["task"]["exit"] != 2 or not items[1]["requested"]:
         failures.append("cancel --json: %s" % items)
@@ -1904,7 +1870,7 @@ def broken_output():
         expect("full disk, " + command, full(command), code, err_has=err)
     ids = ["default.1.f%011d" % number for number in range(261)]
     failed = {"tasks": "\n".join(one + "|x|dead|1|||" for one in ids), "stdin": "\n".join(ids)}
-    for command in ("retry -", "retry --json -", "dead retry -"):
+    for command in ("retry -", "retry --json -"):
         done = full(command + " --timeout=100s", **failed)
         expect("full disk, " + command, done, 74, err_has=[one + ": retried as default.1.tok" for one in ids])
         if done.stderr.count(b"retried as") != 261 or len(set(re.findall(rb"tok\d+", done.stderr))) != 261:

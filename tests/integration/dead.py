@@ -76,14 +76,12 @@ class Dead(unittest.TestCase):
                                   'echo x >> "$1"; echo came to "$ZKQ_ATTEMPT"; [ $(wc -l < "$1") -gt 2 ] || exit 4', "sh", ledger.path)
             cluster.wait(lambda: cluster.client.exists(cluster.result_path(one, "dead")), 30, "it is a dead letter")
             cluster.client.create(stories.ROOT + "/queues/default/inbox/t-", b'{"argv":"no list"}', sequence=True)
-            cluster.wait(lambda: len(json.loads(cluster.zkq("dead", "list", "--json").stdout)["items"]) == 2, 20, "both are listed")
-            listed = cluster.zkq("dead", "list", "--reason=USED UP").stdout
-            self.assertIn(one, listed)
-            self.assertIn("1 dead letter.", listed)
-            shown = cluster.zkq("dead", "show", one).stdout
+            cluster.wait(lambda: len(json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]) == 2, 20, "both are listed")
+            self.assertRegex(cluster.zkq("status", "-s", "dead").stdout, one + ".*retries used up")
+            shown = cluster.zkq("show", one).stdout
             for text in ("DEAD", "retries used up", "Command", "came to 2", "exit 4", "w1"):
                 self.assertIn(text, shown)
-            racers = [subprocess.Popen(cluster.program("zkq") + ["dead", "retry", one], stdout=subprocess.PIPE,
+            racers = [subprocess.Popen(cluster.program("zkq") + ["retry", one], stdout=subprocess.PIPE,
                                        stderr=subprocess.PIPE, text=True, env=cluster.environment) for _ in range(4)]
             outs = [racer.communicate(timeout=60) + (racer.returncode,) for racer in racers]
             new = [out for out, _, code in outs if out]
@@ -95,17 +93,17 @@ class Dead(unittest.TestCase):
             self.assertEqual(len(old["attempts"]), 1)
             self.assertIsNone(cluster.client.exists(cluster.result_path(one, "dead")))
             # What is no task cannot be retried; it is discarded, once.
-            broken, = [item["id"] for item in json.loads(cluster.zkq("dead", "list", "--json").stdout)["items"]]
-            done = cluster.zkq("dead", "retry", broken)
+            broken, = [item["id"] for item in json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"]]
+            done = cluster.zkq("retry", broken)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn("its task is not valid", done.stderr)
-            done = cluster.zkq("dead", "discard", "--all", "--yes")
-            self.assertEqual((done.returncode, done.stdout), (0, ""), done.stderr)
+            done = cluster.zkq("discard", "--all", "--yes")
+            self.assertEqual((done.returncode, done.stdout), (0, broken + "  discarded\n"), done.stderr)
             self.assertEqual(self.record(cluster, broken)["state"], "discarded")
-            done = cluster.zkq("dead", "discard", broken)
+            done = cluster.zkq("discard", broken)
             self.assertEqual(done.returncode, 1)
-            self.assertIn("is no dead letter: DISCARDED", done.stderr)
-            self.assertEqual(cluster.zkq("dead", "list").stdout, "No dead letters.\n")
+            self.assertIn("not a dead letter: DISCARDED", done.stderr)
+            self.assertEqual(json.loads(cluster.zkq("status", "-s", "dead", "--json").stdout)["items"], [])
             self.assertNotIn("failed in the last hour", cluster.zkq("status").stdout)
             self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
             cluster.judge([new], {"done"})

@@ -27,7 +27,7 @@ class Format(unittest.TestCase):
             "cron set nightly --at=@daily true", "cron list", "cron show nightly", "cron next nightly",
             "cron run nightly", "cron logs nightly",
             "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron import " + folder + "/crontab",
-            "dead list", "dead show " + task, "dead retry " + task, "dead discard " + task,
+            "discard " + task,
             "worker list", "worker drain w1", "worker resume w1",
             "queue list", "queue show default", "queue create other", "queue pause default", "queue resume default",
             "queue set default --weight=2", "queue delete default", "limit list", "limit set db 1", "limit remove db",

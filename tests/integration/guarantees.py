@@ -102,7 +102,7 @@ class Guarantees(unittest.TestCase):
                 cluster.client.create(path, b"\xff not json")
             ids = cluster.submit_many([{"argv": ["true"]}] * 5)
             cluster.wait_ended(len(invalid) + len(ids), 30)
-            self.assertEqual(len(json.loads(succeed(cluster, "dead", "list", "--json"))["items"]), len(invalid))
+            self.assertEqual(len(json.loads(succeed(cluster, "status", "-s", "dead", "--json"))["items"]), len(invalid))
             cluster.judge(ids, {"done"}, strangers=(cluster.client.client_id[0],))
 
 

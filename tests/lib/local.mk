@@ -7,11 +7,15 @@ LIBRARY_TESTS = \
 	%D%/test_call \
 	%D%/test_cluster \
 	%D%/test_limit \
-	%D%/test_list
+	%D%/test_list \
+	%D%/test_request \
+	%D%/test_retry
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 endif

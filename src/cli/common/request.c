@@ -1,206 +1,218 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Requests in the tree: all are made first, then it is waited. What becomes of each task is told when it is known; in
- * the end, of the others: that the request stands, or that it was never made.
- */
 #include "config.h"
 
 #include "cli/common/request.h"
 
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
-#include "cli/common/selector.h"
-#include "cli/common/task_info.h"
+#include "cli/common/task_view.h"
 
-#define ALONE_MS 1000 /* without a dispatcher nobody will answer: time for the requests alone */
+/* Progress is shown in steps of this many tasks. */
+#define PROGRESS_STEP 250
+
+const char *request_reason_part;
 
 static struct {
-	const struct request *request;
-	const struct ids *ids;
-	struct zkq *handle;
-	int dispatchers;
-	int *open;            /* of each id: its error, when it was not answered in time */
-	int asked, not_asked; /* of how many a request is in the tree, or was answered; is not known to be there */
-	volatile sig_atomic_t signal;
+	int items, not_requested;
 	int code;
-	struct jsonout json;
+	bool progress_shown;
+	struct json_stream json;
 } state;
 
-static void
-count_dispatcher(void *context, const struct zkq_dispatcher_info *info)
+/* ---- items ---- */
+
+bool
+request_has_error(const json_t *item, const char *code)
 {
-	++*(int *)context;
+	return has_string(json_object_get(item, "error"), "code", code);
+}
+
+void
+request_print(const json_t *item, const char *format, ...)
+{
+	va_list list;
+
+	if (settings.quiet || settings.json)
+		return;
+	va_start(list, format);
+	char *text = terminal_message(format, list);
+	va_end(list);
+	printf("%s  %s\n", get_string(item, "id"), text);
+	free(text);
+}
+
+const char *
+request_result_text(const json_t *item)
+{
+	static char text[TASK_TEXT_SIZE + 64];
+	char title[32], outcome[TASK_TEXT_SIZE];
+	const json_t *task = json_object_get(item, "task");
+
+	task_outcome(task, outcome);
+	snprintf(text, sizeof text, *outcome ? "%s (%s)" : "%s", task_state_title(task, title), outcome);
+	return text;
 }
 
 int
-request_dispatchers(struct zkq *handle, int timeout_ms, int *count)
+request_report(const json_t *item)
 {
-	*count = 0;
-	return zkq_dispatchers_sync(handle, timeout_ms, count_dispatcher, count);
+	const json_t *error = json_object_get(item, "error");
+	const char *id = get_string(item, "id"), *message = get_string(error, "message");
+	const char *warning = get_string(json_object_get(item, "warning"), "message");
+
+	if (request_has_error(item, "Unreachable") || request_has_error(item, "OutcomeUnknown")) {
+		state.not_requested++;
+		request_print(item, "%s", message);
+	} else if (!error && !warning) {
+		request_print(item, "%s", get_string(item, "message"));
+	} else if (request_has_error(item, "Ended") && !settings.json) {
+		cli_message("%s: already %s", id, request_result_text(item));
+	} else if (!settings.json) {
+		cli_message("%s: %s%s", id, error ? message : warning,
+		    request_has_error(item, "NotFound") ? cli_name_hint(id) : "");
+	}
+	if (error)
+		return cli_exit_code(error);
+	return get_bool(item, "pending") ? EXIT_TEMPORARY : EXIT_OK;
 }
 
-int
-request_timeout(int dispatchers)
+/* The exit code of a command is the first one of the highest severity. */
+static int
+severity(int code)
 {
-	int left = cli_left();
-
-	return dispatchers == 0 && left > ALONE_MS ? ALONE_MS : left;
+	if (code == EXIT_OK || code == EXIT_NO)
+		return code;
+	return code == EXIT_TEMPORARY ? 2 : 3;
 }
 
-/* What weighs more remains: a real failure over a request that stands, and that over an answer "no". */
 static void
 merge_exit_code(int code)
 {
-	bool real = state.code != EXIT_OK && state.code != EXIT_NO && state.code != EXIT_TEMPORARY;
-
-	if (code != EXIT_OK && !real && !(code == EXIT_NO && state.code != EXIT_OK))
+	if (severity(code) > severity(state.code))
 		state.code = code;
 }
 
-/* What was not asked for comes with the reason. */
-static const char *
-reason_of(int error, const struct zkq_info *info)
-{
-	return error == ZKQ_EINVAL && info ? info->reason : zkq_strerror(error);
-}
-
-void
-request_json_end(struct jsonout *json, int error, const struct zkq_info *info)
-{
-	if (info && error != ZKQ_EINVAL) {
-		jsonout_object(json, "task");
-		task_info_json(json, info);
-		jsonout_end(json);
-	}
-	if (error != ZKQ_OK && error != ZKQ_ETIMEOUT && error != ZKQ_EEXIST) {
-		jsonout_object(json, "error");
-		jsonout_string(json, "code", cli_error_word(error));
-		jsonout_string(json, "message", reason_of(error, info));
-		jsonout_end(json);
-	}
-	jsonout_end(json);
-}
-
-void
-request_print_outcome(const char *id, int error, const struct zkq_info *info)
-{
-	char word[32], outcome[TASK_INFO_TEXT];
-
-	if (error == ZKQ_EENDED && info) {
-		task_info_outcome(info, outcome);
-		cli_message("%s: already %s%s%s%s", id, task_info_state(info, word), *outcome ? " (" : "", outcome,
-		    *outcome ? ")" : "");
-	} else if (error == ZKQ_ENOENT) {
-		cli_message_id(id, error);
-	} else if (error != ZKQ_ETIMEOUT) {
-		cli_message("%s: %s", id, reason_of(error, info));
-	}
-}
-
-void
-request_take(void *context, int index, int error, const struct zkq_info *info)
-{
-	const char *id = state.ids->items[index];
-	bool not_asked = error == ZKQ_EUNREACHABLE || error == ZKQ_EUNKNOWN;
-
-	if (!info)
-		error = cli_id_error(id, error);
-	state.open[index] = not_asked || error == ZKQ_ETIMEOUT ? error : ZKQ_OK;
-	state.asked += !not_asked;
-	state.not_asked += not_asked;
-	int code =
-	    not_asked && !settings.json ? cli_error_exit(error) : state.request->tell(&state.json, id, error, info);
-	merge_exit_code(error == ZKQ_EINVAL && info ? EXIT_NO : code);
-}
-
-/* Dispatchers that died a moment before are known to be gone when the time is over. */
 static void
-recount_dispatchers(void)
+clear_progress(void)
 {
-	int before = state.dispatchers;
-
-	if (before > 0 && request_dispatchers(state.handle, 2000, &state.dispatchers) != ZKQ_OK)
-		state.dispatchers = before;
+	if (state.progress_shown)
+		fputs("\r\x1b[K", stderr);
+	state.progress_shown = false;
 }
 
 static void
-print_pending(void)
+on_item(void *context, json_t *item)
 {
-	bool counted = false;
+	const struct request_command *command = context;
 
-	for (int i = 0; i < state.ids->count; i++) {
-		const char *word = state.open[i] == ZKQ_EUNREACHABLE ? "not requested" : "not known to be requested";
-
-		if (state.open[i] == ZKQ_OK)
-			continue;
-		if (state.open[i] == ZKQ_ETIMEOUT) {
-			if (!counted)
-				recount_dispatchers();
-			counted = true;
-			word = state.dispatchers == 0 ? state.request->alone : state.request->late;
-		}
-		printf("%s  %s\n", state.ids->items[i], word);
-	}
+	if (get_bool(item, "requested") || request_has_error(item, "OutcomeUnknown"))
+		cli_accepted();
+	if (json_object_get(item, "error"))
+		clear_progress();
+	if (settings.json)
+		json_stream_add(&state.json, item);
+	merge_exit_code(command->report ? command->report(item) : request_report(item));
+	if (++state.items % PROGRESS_STEP == 0 && !settings.quiet && isatty(STDERR_FILENO) && !isatty(STDOUT_FILENO))
+		state.progress_shown = fprintf(stderr, "\r%d tasks processed", state.items) > 0;
 }
 
-/* It is told what has been requested. */
-static void
-on_signal(int number)
-{
-	state.signal = number;
-	zkq_interrupt(state.handle);
-}
-
-/* 69 says that nothing was sent. */
+/* An unknown queue is invalid input here, because EXIT_NO already means that some tasks had ended. */
 static int
-request_exit_code(void)
+report_error(json_t *reply)
 {
-	if (state.not_asked)
-		cli_message("%d of %d not requested: %s; run the command again", state.not_asked, state.ids->count,
-		    state.signal ? "interrupted" : "no answer from ZooKeeper");
-	if (state.signal)
-		return EXIT_SIGNAL + state.signal;
-	return state.code == EXIT_UNAVAILABLE && state.asked ? EXIT_TEMPORARY : state.code;
+	const json_t *error = json_object_get(reply, "error");
+
+	if (!request_has_error(reply, "NoQueue"))
+		return cli_report(reply);
+	return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s; %s", get_string(error, "message"),
+	    get_string(error, "hint"));
 }
+
+/* ---- selecting in advance ---- */
+
+struct candidates {
+	json_t *ids;
+	int running;
+};
+
+static void
+on_candidate(void *context, json_t *task)
+{
+	struct candidates *candidates = context;
+	const char *reason = get_string(task, "reason");
+
+	if (request_reason_part && !(reason && strcasestr(reason, request_reason_part)))
+		return;
+	add_string(candidates->ids, get_string(task, "id"));
+	candidates->running += !task_has_ended(task) && get_string(task, "worker");
+}
+
+/* Replaces the conditions of the selector with the ids of the tasks that meet them now. */
+static int
+resolve_selector(const struct request_command *command, json_t *selector)
+{
+	json_t *request = json_copy(selector), *reply;
+
+	json_object_clear(selector);
+	put_bool(selector, "literal_ids", true);
+	struct candidates candidates = { .ids = put_value(selector, "ids", json_array()) };
+	put_string(request, "scope", command->scope);
+	if (cli_try("task.select", request, on_candidate, &candidates, &reply) != ZKQ_OK)
+		return report_error(reply);
+	const int count = (int)json_array_size(candidates.ids);
+	return command->confirm && count ? command->confirm(count, candidates.running) : EXIT_OK;
+}
+
+static int
+add_selector(const struct request_command *command, char **operands, json_t *request)
+{
+	if (operands[0] && request_reason_part)
+		return cli_usage("--reason-contains selects tasks, and cannot be combined with ids");
+	if (!operands[0] && !selector_has_filter())
+		return selector_missing();
+	json_t *selector = json_object();
+	int code = selector_request(operands, selector);
+	if (code == EXIT_OK && !operands[0] && (command->confirm || request_reason_part))
+		code = resolve_selector(command, selector);
+	json_object_update_new(request, selector);
+	return code;
+}
+
+/* ---- the command ---- */
 
 int
-cli_request_run(const struct request *request, char **argv)
+request_run(const struct request_command *command, char **operands, json_t *request)
 {
-	struct ids ids;
-	int code = selector_open(argv, &(struct zkq_list_options){ .states = request->states }, &state.handle, &ids);
+	json_t *reply;
+	const int code = add_selector(command, operands, request);
 
-	if (code)
-		return code;
-	if (request->confirm && (code = request->confirm(&ids)) != 0) {
-		zkq_close(state.handle);
-		cli_ids_free(&ids);
+	if (code != EXIT_OK) {
+		json_decref(request);
 		return code;
 	}
-	state.request = request;
-	state.ids = &ids;
-	state.open = memory_new(((size_t)ids.count + 1) * sizeof *state.open);
+	cli_cancel_on_signal();
+	const int error = cli_try(command->method, request, on_item, (void *)command, &reply);
+	clear_progress();
+	if (error != ZKQ_OK && !state.items)
+		return report_error(reply);
+	if (!state.items && (!command->may_be_empty || choice.name || request_reason_part))
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	if (!state.items && !settings.quiet)
+		cli_message("no task matches");
 	if (settings.json)
-		task_info_json_begin(&state.json, request->schema);
-	cli_catch_signals(on_signal);
-	int error = ids.count ? request_dispatchers(state.handle, cli_left(), &state.dispatchers) : ZKQ_OK;
-	if (ids.count && error == ZKQ_OK)
-		error = request->ask(state.handle, (const char *const *)ids.items, ids.count,
-		    request_timeout(state.dispatchers));
-	if (state.asked || state.not_asked)
-		error = ZKQ_OK; /* each id was told of */
-	if (!settings.json && !settings.quiet)
-		print_pending();
-	if (settings.json) {
-		jsonout_end(&state.json);
-		task_info_json_finish(&state.json, error == ZKQ_OK);
+		json_stream_print(&state.json, reply);
+	if (state.not_requested)
+		cli_message("%d of %d not requested: %s; run the command again", state.not_requested, state.items,
+		    cli_signal ? "interrupted" : "no answer from ZooKeeper");
+	if (cli_signal)
+		return EXIT_SIGNAL + cli_signal;
+	if (error != ZKQ_OK) {
+		cli_message("%s", get_string(json_object_get(reply, "error"), "message"));
+		state.code = cli_exit_code(json_object_get(reply, "error"));
 	}
-	code = error == ZKQ_OK ? request_exit_code() : cli_fail_error(error, NULL, NULL);
-	zkq_close(state.handle);
-	free(state.open);
-	cli_ids_free(&ids);
-	return code;
+	/* EXIT_UNAVAILABLE promises that nothing was sent. */
+	return state.code == EXIT_UNAVAILABLE && cli_has_accepted() ? EXIT_TEMPORARY : state.code;
 }

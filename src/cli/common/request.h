@@ -1,35 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request.h: commands that ask for something in the tree, a cancel or a change, and wait until a dispatcher has done
- * it.
+ * request.h: runs a command that changes the selected tasks, and reports the outcome for each of them.
  */
 #pragma once
 
-#include "base/jsonout.h"
-#include "cli/common/cli.h"
-#include "zkq.h"
+#include "cli/common/selector.h"
 
-struct request {
-	const char *schema; /* of --json */
-	/* Asks for count tasks at once, with request_take as callback; an error of enum zkq_error. */
-	int (*ask)(struct zkq *handle, const char *const *ids, int count, int timeout_ms);
-	/* Prints what became of one task; its exit code. ZKQ_ETIMEOUT: requested, in text told later. */
-	int (*tell)(struct jsonout *json, const char *id, int error, const struct zkq_info *info);
-	const char *alone; /* printed when the time is over: no dispatcher is there */
-	const char *late;  /* one is there */
-	/* Gets the chosen tasks before anything is sent; returns 0 to continue, or the exit code. May be NULL. */
-	int (*confirm)(const struct ids *ids);
-	const char *const *states; /* of the tasks that options choose, when they name none (selector.h) */
+#define REASON_CONTAINS_ROW \
+	{ \
+		.name = "reason-contains", .argument = "TEXT", .kind = OPTION_TEXT, .into = &request_reason_part, \
+		.once = true, .help = "tasks whose reason contains TEXT" \
+	}
+extern const char *request_reason_part;
+
+struct request_command {
+	const char *method;
+	/*
+	 * Asks the user about the tasks that options have selected, and returns 0 or the exit code. Only the tasks that
+	 * were counted are changed. May be NULL.
+	 */
+	int (*confirm)(int count, int running);
+	const char *scope; /* that of the method, for task.select; needed with confirm and REASON_CONTAINS_ROW */
+	bool may_be_empty; /* it is a success that no task matches, unless a name or a reason may be mistyped */
+	/* Prints an item, unless --json is given, and returns its exit code. NULL = request_report(). */
+	int (*report)(const json_t *item);
 };
 
-/* The end of what --json has of one task: the task, when it is known, and what went wrong. */
-void request_json_end(struct jsonout *json, int error, const struct zkq_info *info);
-/* "default.1.x: already FAILED (exit 2)", "...: no such task"; nothing of ZKQ_ETIMEOUT. */
-void request_print_outcome(const char *id, int error, const struct zkq_info *info);
-/* Counts the dispatchers: without one nobody fulfils a request. An error of enum zkq_error. */
-int request_dispatchers(struct zkq *handle, int timeout_ms, int *count);
-/* How long to wait for what so many dispatchers are to do. */
-int request_timeout(int dispatchers);
-void request_take(void *context, int index, int error, const struct zkq_info *info);
-/* Asks for all ids of argv, or what the options choose, and waits; the exit code. */
-int cli_request_run(const struct request *request, char **argv);
+/* Adds the selector to the request, and calls the method. Takes ownership of request. Returns the exit code. */
+int request_run(const struct request_command *command, char **operands, json_t *request);
+int request_report(const json_t *item);
+/* Prints "ID  TEXT" on standard output, unless --quiet or --json is given. */
+void request_print(const json_t *item, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Describes the result in an item with the error "Ended": "FAILED (exit 2)". Static. */
+const char *request_result_text(const json_t *item);
+/* Returns whether the item has an error with this code. */
+bool request_has_error(const json_t *item, const char *code);

@@ -2,13 +2,11 @@
 /* zkq retry: new tasks for tasks that have failed. */
 #include "config.h"
 
-#include <string.h>
-
 #include "base/exit_codes.h"
-#include "cli/common/selector.h"
-#include "cli/task/resubmit.h"
+#include "base/last_id.h"
+#include "base/output.h"
+#include "cli/common/request.h"
 
-static const char *since;
 static bool failed, again, no_deps;
 
 static const struct option_row options[] = {
@@ -17,12 +15,7 @@ static const struct option_row options[] = {
 	    .into = &failed,
 	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
 	SELECTOR_ROWS,
-	{ .name = "since",
-	    .argument = "TIME",
-	    .kind = OPTION_TEXT,
-	    .into = &since,
-	    .once = true,
-	    .help = "all that failed since: 1h, yesterday, 08:30" },
+	REASON_CONTAINS_ROW,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "also those that were retried before" },
 	{ .name = "no-deps",
 	    .kind = OPTION_FLAG,
@@ -31,23 +24,116 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
+static struct {
+	bool by_options; /* no ids were given */
+	int items, dependents, before, refused;
+	json_t *created; /* pairs of an old and a new id */
+} state;
+
+static void
+print_failure(const json_t *item)
+{
+	const char *id = get_string(item, "id"), *message = get_string(json_object_get(item, "error"), "message");
+
+	if (get_string(item, "perhaps"))
+		cli_message("%s: outcome unknown: %s; look for %s", id, message, get_string(item, "perhaps"));
+	else if (request_has_error(item, "NotEnded"))
+		cli_message("%s: has not ended: nothing to retry", id);
+	else if (request_has_error(item, "NotFound"))
+		cli_message("%s: %s%s", id, message, cli_name_hint(id));
+	else
+		cli_message("%s: not retried: %s", id, message);
+}
+
+static int
+report_retry(const json_t *item)
+{
+	const json_t *error = json_object_get(item, "error");
+	const char *new_id = get_string(item, "retried_as");
+	const bool dependent = get_bool(item, "dependent"), impossible = request_has_error(item, "Invalid");
+
+	state.items++;
+	if (error && !settings.json)
+		print_failure(item);
+	if (!error && !get_bool(item, "existed")) {
+		cli_accepted();
+		add_value(state.created, json_pack("[ss]", get_string(item, "id"), new_id));
+		state.dependents += dependent;
+		if (!settings.json)
+			puts(new_id);
+		fflush(stdout);
+		return EXIT_OK;
+	}
+	/* A dependent task that another failure still blocks, or that was just retried, is no error of this command. */
+	if (dependent && (!error || impossible))
+		return EXIT_OK;
+	if (error) {
+		state.refused++;
+		return impossible ? EXIT_NO : cli_exit_code(error);
+	}
+	state.before++;
+	if (!state.by_options && !settings.json)
+		cli_message("%s: was retried before as %s; zkq retry --again retries it once more",
+		    get_string(item, "id"), new_id);
+	return state.by_options ? EXIT_OK : EXIT_NO;
+}
+
+/* Saves the last new id. If the new ids may not have reached the reader, repeats them on standard error. */
+static void
+keep_new_ids(void)
+{
+	const size_t count = json_array_size(state.created);
+	const bool unread = count && output_unread();
+
+	for (size_t i = 0; i < count; i++) {
+		const json_t *pair = json_array_get(state.created, i);
+		const char *new_id = json_string_value(json_array_get(pair, 1));
+
+		if (unread)
+			cli_message("%s: retried as %s", json_string_value(json_array_get(pair, 0)), new_id);
+		if (i == count - 1)
+			last_id_save(settings.zk, settings.root, new_id);
+	}
+}
+
+static void
+print_summary(void)
+{
+	const size_t created = json_array_size(state.created);
+
+	if (state.dependents)
+		cli_message("%zu retried, including %d that had been skipped as a result", created, state.dependents);
+	else
+		cli_message("%zu retried", created);
+	if (state.before)
+		cli_message("%d had been retried before; zkq retry --again retries these, too", state.before);
+	if (state.refused)
+		cli_message("%d not retried", state.refused);
+}
+
 static int
 cmd_retry(int argc, char **argv)
 {
-	struct zkq_list_options usual = { .ended = 2, .failed = 1 };
-	struct zkq *handle;
-	struct ids ids;
-	int code = cli_since(since, &usual.since_ms);
+	const struct request_command command = { .method = "task.retry",
+		.scope = "failed",
+		.may_be_empty = argc == 0 && (failed || choice.since),
+		.report = report_retry };
 
-	if (code)
-		return code;
-	if ((failed || since) && argc > 0)
-		return cli_usage("--%s means all failed tasks: '%s' is one word too many", failed ? "failed" : "since",
-		    argv[0]);
-	code = selector_open(failed || since ? NULL : argv, &usual, &handle, &ids);
-	return code ? code
-		    : resubmit_retry(handle, &ids, (again ? ZKQ_RETRY_AGAIN : 0) | (no_deps ? ZKQ_RETRY_NO_DEPS : 0),
-			  argc == 0);
+	if (failed && argc > 0)
+		return cli_usage("--failed means all failed tasks: '%s' is one word too many", argv[0]);
+	if ((failed || request_reason_part) && !choice.states)
+		choice.states = "failed,timeout,expired,lost,dead,unknown";
+	json_t *request = json_object();
+	put_bool(request, "again", again);
+	put_bool(request, "no_deps", no_deps);
+	state.by_options = argc == 0;
+	state.created = json_array();
+	const int code = request_run(&command, argv, request);
+	keep_new_ids();
+	if (!settings.json && !settings.quiet && state.items > (state.by_options ? 0 : 1))
+		print_summary();
+	json_decref(state.created);
+	return code;
 }
 
 const struct command command_retry = {

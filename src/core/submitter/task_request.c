@@ -674,7 +674,9 @@ data_reply(struct submitter *s, struct task_request *request, const struct core_
 	const bool own = reply->stat.length > 0, spoilt = own && (reply->bad || reply->record.task.invalid);
 	const bool done = own && !spoilt && reply->record.task.time_limit_ms == request->wanted.time_limit_ms;
 	const struct answer refused = {
-		.kind = ANSWER_REFUSED, .code = REFUSED_OTHER, .text = "its data is not a task"
+		.kind = ANSWER_REFUSED,
+		.code = REFUSED_OTHER,
+		.text = "not changed: its data is not a task; zkq explain shows where it is, zkq cancel ends the task",
 	};
 
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE)

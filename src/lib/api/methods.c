@@ -46,6 +46,14 @@
 	/* task output */ \
 	\
 	/* changing tasks */ \
+	X(task_cancel) \
+	X(task_discard) \
+	X(task_hold) \
+	X(task_migrate) \
+	X(task_release) \
+	X(task_retry) \
+	X(task_signal) \
+	X(task_update) \
 	\
 	/* tools */
 /* clang-format on */

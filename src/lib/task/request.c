@@ -1,744 +1,810 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request.c: what people want of tasks: cancel, signal, update, hold, release, migrate and discard.
+ * request.c: the methods that change existing tasks: cancel, signal, hold, release, update, migrate and discard.
  *
- * First the requests for all ids are written; then their effect is waited for. For a cancel that is the result. The
- * submitter writes one request for all ids of a segment, so it gets as many as possible in one call. A discard is done
- * when it is written.
- *
- * There are two peculiarities. Nobody answers a hold while the task runs, so the blocking form looks now and then
- * whether it does. And before a move is requested, zkq_explain() tells whether the worker can take the task at all;
- * afterwards zkq_get() tells whether it has it, as the wish for a move also ends when somebody takes it back or the
- * worker is gone.
+ * A method first writes the requests for all selected tasks, and then waits for their effect. Each task gets exactly
+ * one item, as soon as its outcome is known. If the method has to stop early, the stage of a task shows whether its
+ * request was written, was not written, or may have been.
  */
-#include <stdio.h>
+#include "config.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "codec/path.h"
 #include "codec/signal.h"
-#include "lib/handle/error.h"
-#include "lib/handle/handle.h"
-#include "lib/handle/loop.h"
-#include "lib/handle/pending.h"
-#include "lib/task/info.h"
+#include "core/tree/class.h"
+#include "core/tree/task.h"
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
+#include "lib/handle/submission.h"
+#include "lib/task/describe.h"
+#include "lib/task/get.h"
+#include "lib/task/refusal_text.h"
+#include "lib/task/select.h"
 
-#define REQUESTS_MAX 100000 /* ids of one call */
-#define SINGLES_MAX 250     /* ... when each costs reads or writes of its own, to leave room for those of daemons */
-/* writing the requests may take this long, even if the caller wants to wait less for their effect */
-#define WRITTEN_MS 10000
-#define LOOK_FIRST_MS 300 /* holding a task that waits takes less */
-#define LOOK_MS 1000
-#define LOOK_MAX 1000                             /* tasks; each costs some reads */
-#define TIME_LIMIT_MOST_MS INT64_C(1000000000000) /* 31 years, as in a task's JSON */
+/* While connected, writing the requests may take this long, even if the caller's timeout is shorter. */
+#define WRITE_TIMEOUT_MS 10000
+/* Without a dispatcher, no request takes effect, so a longer wait would be useless. */
+#define NO_DISPATCHER_TIMEOUT_MS 1000
+#define RECOUNT_TIMEOUT_MS 2000
+/* A hold of a waiting task takes less than this. After it, the remaining tasks are polled to see whether they run. */
+#define POLL_DELAY_MS 300
+#define POLL_INTERVAL_MS 1000
+#define POLL_TASKS_MAX 1000
+#define TIME_LIMIT_MAX_MS INT64_C(1000000000000) /* 31 years, as in the JSON of a task */
 
-enum request_stage {
-	REQUEST_NEW,
-	REQUEST_ASKED,
-	REQUEST_REQUESTED,
-	REQUEST_UNBOUND,
-	REQUEST_OVER
+enum stage {
+	STAGE_NEW,       /* its request is certainly not in the tree */
+	STAGE_SENT,      /* its request may be in the tree */
+	STAGE_REQUESTED, /* its request is in the tree, or was */
+	STAGE_UNBOUND,   /* a migration is over, but where the task is now remains to be read */
+	STAGE_FINISHED,  /* its item has been emitted */
 };
 
-struct request_batch {
-	struct zkq *handle;
-	struct arena arena;
-	enum call_kind kind;     /* CALL_CANCEL SIGNAL UPDATE HOLD RELEASE MIGRATE ANYWHERE DISCARD */
-	const char *reason, *to; /* to: of a move */
-	bool once;               /* do not wait for their effect */
-	bool brief;              /* of a cancel: no result is read if all is known without it */
-	int signal;
-	int priority; /* of an update */
-	int64_t time_limit_ms, start_at_ms;
-	bool no_deps;
-	zkq_info_fn *callback;
-	void *context;
-	struct task_id *ids;
-	bool *malformed;                 /* of each id */
-	enum request_stage *stage;       /* of each id */
-	char (*requests)[TOKEN_MAX + 1]; /* of each id that was requested: by which request */
-	int count, left;                 /* how many are not over */
-	bool made;                       /* all requests are: now it is waited */
-	int first, end;                  /* the ids that the call under way is about */
-	int open;                        /* ... and how many of them it has not answered */
-	uint64_t call_id;                /* of the call under way; 0 = none yet */
-	char (*fences)[33];              /* of each id, of a hold: of the attempt that was seen last */
-	const int *looked;               /* the ids that are being looked at, as they were asked for */
-	bool blocking;                   /* wait_for() frees it */
-	bool given_up;                   /* no more calls are made */
-	bool weighing;    /* zkq_explain() holds it until on_moves_validated(), or zkq_get() until request_found() */
-	int unbound;      /* moves that are over, of which zkq_get() is to tell where the tasks are */
-	int64_t heard_ms; /* the last answer */
+struct target {
+	const struct selected *selected;
+	enum stage stage;
+	char request[TOKEN_MAX + 1]; /* the name of its request */
+	const char *fence;           /* for a hold: of the attempt that the last poll found, or NULL */
 };
 
-static void
-free_batch(struct request_batch *all)
-{
-	arena_free(&all->arena);
-	free(all);
-}
+struct change {
+	struct zkq_call *call;
+	const struct request_kind *kind;
+	struct call work;    /* for the submitter; run_step() adds the kind and the tasks */
+	enum call_kind wait; /* initially that of the kind */
+	int64_t timeout_ms;  /* for the effect */
+	struct target *targets;
+	int count, unfinished, unbound;
+	struct target **step; /* the targets of the current submission, by the index of its answers */
+};
 
-static void
-request_answered(struct request_batch *all)
-{
-	all->open--;
-	all->heard_ms = link_now_ms();
-}
+/* Decides about a target, given its task object or error item. */
+typedef void review_fn(struct change *change, struct target *target, json_t *task);
 
-/* Answers for one id. The caller must call continue_requests() afterwards. */
+#define NO_WAIT CALL_FORGET
+#define NOT_DONE_YET "requested; not done yet: zkq explain tells what it waits for"
+
+struct request_kind {
+	const char *member;   /* of an item: true if the change has taken effect */
+	enum call_kind write; /* writes the requests */
+	enum call_kind wait;  /* waits for their effect, or NO_WAIT */
+	int batch_max;        /* tasks that are passed to the submitter at once; 0 = all */
+	/* The tasks that a selector without ids and states means. states, if set, narrows the scope. */
+	enum select_scope scope;
+	const char *states[4];
+	/* Messages; those that cannot occur are NULL. */
+	const char *applied;
+	const char *unchanged;     /* there was nothing to do */
+	const char *superseded;    /* a later request has undone this one */
+	const char *busy;          /* a worker has the task */
+	const char *missing;       /* replaces NO_TASK_MESSAGE */
+	const char *pending;       /* requested, but the time is over */
+	const char *no_dispatcher; /* the same if no dispatcher is running */
+};
+
+static const struct request_kind kind_cancel = {
+	.member = "cancelled",
+	.write = CALL_CANCEL,
+	.wait = CALL_WAIT,
+	.scope = SELECT_LIVE,
+	.applied = "cancelled",
+	.pending = "requested; has not ended yet",
+	.no_dispatcher = "requested; takes effect when a dispatcher is back",
+};
+
+static const struct request_kind kind_signal = {
+	.member = "signalled",
+	.write = CALL_SIGNAL,
+	.wait = CALL_RELEASED,
+	.scope = SELECT_LIVE,
+	.states = { "running" },
+	.applied = "signal passed to its worker",
+	.pending = "requested; not sent yet",
+	.no_dispatcher = "requested; sent when a dispatcher is back, if the task is still running",
+};
+
+static const struct request_kind kind_hold = {
+	.member = "held",
+	.write = CALL_HOLD,
+	.wait = CALL_HELD,
+	.scope = SELECT_WAITING,
+	.states = { "waiting", "blocked", "delayed" },
+	.applied = "held",
+	.superseded = "not held: it was released in the meantime",
+	.busy = "runs already; it is held if it waits again",
+	.pending = NOT_DONE_YET,
+	.no_dispatcher = "requested; held when a dispatcher is back, if it still waits then",
+};
+
+static const struct request_kind kind_release = {
+	.member = "released",
+	.write = CALL_RELEASE,
+	.wait = CALL_RELEASED,
+	.scope = SELECT_WAITING,
+	.states = { "held" },
+	.applied = "released",
+	.unchanged = "was not held",
+	.pending = NOT_DONE_YET,
+	.no_dispatcher = "requested; released when a dispatcher is back",
+};
+
+static const struct request_kind kind_update = {
+	.member = "changed",
+	.write = CALL_UPDATE,
+	.wait = CALL_SETTLE,
+	.scope = SELECT_WAITING,
+	.applied = "changed",
+	.busy = "not changed: a worker has it already; only waiting tasks can be changed",
+	.pending = NOT_DONE_YET,
+	.no_dispatcher = "requested; takes effect when a dispatcher is back, if it still waits then",
+};
+
+static const struct request_kind kind_migrate = {
+	.member = "moved",
+	.write = CALL_MIGRATE,
+	.wait = CALL_MOVED,
+	.scope = SELECT_LIVE,
+	.superseded = "has not moved: the move was withdrawn, or the worker is gone or cannot run it",
+	.pending = "requested; the worker has had no room for it yet",
+	.no_dispatcher = "requested; moves when a dispatcher is back",
+};
+
+static const struct request_kind kind_anywhere = {
+	.member = "released",
+	.write = CALL_ANYWHERE,
+	.wait = CALL_RELEASED,
+	.scope = SELECT_LIVE,
+	.applied = "may run anywhere",
+	.unchanged = "was not bound to a worker",
+	.pending = NOT_DONE_YET,
+	.no_dispatcher = "requested; may run anywhere when a dispatcher is back",
+};
+
+/* A discard is a transaction of the client. The submitter takes quadratic time for many of them. */
+static const struct request_kind kind_discard = {
+	.member = "discarded",
+	.write = CALL_DISCARD,
+	.wait = NO_WAIT,
+	.batch_max = 250,
+	.scope = SELECT_DEAD,
+	.applied = "discarded",
+	.missing = "no such dead letter",
+};
+
+/* ---- items ---- */
+
+struct task_verdict {
+	bool applied, pending;
+	int error;
+	const char *code;    /* replaces that of the error */
+	const char *message; /* of the error, if there is one; NULL = its standard text */
+	const char *warning; /* has the code "Blocked" */
+	json_t *task;        /* owned; may be NULL */
+};
+
+/* Emits the item of the target, unless it has one already. */
 static void
-request_finish(struct request_batch *all, int index, int error, const struct zkq_info *info)
+finish(struct change *change, struct target *target, struct task_verdict verdict)
 {
-	if (all->stage[index] == REQUEST_OVER)
+	const char *id = target->selected->text;
+
+	if (target->stage == STAGE_FINISHED) {
+		json_decref(verdict.task);
 		return;
-	all->stage[index] = REQUEST_OVER;
-	all->left--;
-	request_answered(all);
-	if (all->callback)
-		all->callback(all->context, index, error, info);
+	}
+	json_t *item = verdict.error ? error_item(change->call->handle, id, verdict.error, verdict.message)
+				     : json_pack("{ss}", "id", id);
+	if (verdict.error)
+		put_string(json_object_get(item, "error"), "code", verdict.code);
+	else
+		put_format(item, "message", "%s", verdict.message);
+	if (verdict.error != ZKQ_EUNKNOWN)
+		put_bool(item, "requested", verdict.applied || target->stage >= STAGE_REQUESTED);
+	put_bool(item, change->kind->member, verdict.applied);
+	put_string(item, "to", change->work.ids.to);
+	if (verdict.pending)
+		put_bool(item, "pending", true);
+	if (verdict.warning)
+		put_value(item, "warning", json_pack("{ss ss}", "code", "Blocked", "message", verdict.warning));
+	if (verdict.task)
+		put_value(item, "task", verdict.task);
+	target->stage = STAGE_FINISHED;
+	change->unfinished--;
+	call_progress(change->call);
+	call_emit(change->call, item);
 }
 
-/* Answers for all chosen ids that are at this stage. */
-static void
-finish_chosen(struct request_batch *all, enum request_stage stage, int error)
+static struct task_verdict
+refusal(const char *code, const char *message)
 {
-	for (int i = all->first; i < all->end; i++)
-		if (all->stage[i] == stage)
-			request_finish(all, i, error, NULL);
+	return (struct task_verdict){ .error = ZKQ_EBUSY, .code = code, .message = message };
 }
 
-/* ---- the calls ---- */
-
-static void continue_requests(struct request_batch *all);
-static bool validate_moves(struct request_batch *all);
-static void request_locate(struct request_batch *all);
-
-static int
-error_of_answer(const struct answer *answer)
+static struct task_verdict
+verdict_of_missing(const struct change *change)
 {
+	return (struct task_verdict){ .error = ZKQ_ENOENT,
+		.message = change->kind->missing ? change->kind->missing : NO_TASK_MESSAGE };
+}
+
+/* Takes ownership of task, which has ended. */
+static struct task_verdict
+verdict_of_result(const struct change *change, const struct target *target, json_t *task)
+{
+	struct arena *arena = &change->call->arena;
+	const char *worker = get_string(task, "worker"), *to = change->work.ids.to;
+	const bool requested = target->stage >= STAGE_REQUESTED;
+	struct task_verdict verdict = { .applied = true, .task = task };
+
+	if (requested && change->kind == &kind_cancel && has_string(task, "state", "cancelled"))
+		verdict.message = worker ? arena_printf(arena, "cancelled (was on %s)", worker) : change->kind->applied;
+	else if (requested && to && has_string(task, "worker", to))
+		verdict.message = arena_printf(arena, "has ended at %s", to);
+	else
+		verdict = (struct task_verdict){ .error = ZKQ_EENDED, .task = task };
+	return verdict;
+}
+
+/* A new start time does not remove dependencies, so it is an error if the task was to start at once. */
+static struct task_verdict
+verdict_of_blocked(const struct change *change, const struct task_id *id)
+{
+	static const char message[] = "the start time is set, but the task still waits for other tasks; "
+				      "to start it without them, add --no-deps";
+	struct task_verdict verdict = { .message = change->kind->applied };
+
+	if (change->work.ids.start_at_ms == 0)
+		verdict = refusal("Blocked", message);
+	else if (change->work.ids.start_at_ms > 0)
+		verdict.warning = message;
+	verdict.applied = true;
+	verdict.task = describe_task(id, "blocked");
+	return verdict;
+}
+
+static struct task_verdict
+verdict_of_answer(const struct change *change, const struct target *target, const struct answer *answer)
+{
+	const struct request_kind *kind = change->kind;
+
 	switch (answer->kind) {
-	case ANSWER_UPDATED:
-	case ANSWER_HELD:
-	case ANSWER_RELEASED:
-	case ANSWER_MOVED:
-	case ANSWER_DISCARDED:
-		return ZKQ_OK;
-	case ANSWER_BUSY:
-		return ZKQ_EBUSY;
-	case ANSWER_FREE:
-		return ZKQ_EEXIST; /* so already: there is no hold */
+	case ANSWER_RESULT:
+		return verdict_of_result(change, target,
+		    describe_result(&answer->task_id, &answer->result, answer->dead));
+	case ANSWER_CANCELLED:
+		return verdict_of_result(change, target, describe_task(&answer->task_id, "cancelled"));
+	case ANSWER_NOTASK:
+		return verdict_of_missing(change);
 	case ANSWER_REFUSED:
-		return error_of_refusal(answer);
-	case ANSWER_UNKNOWN:
-		return ZKQ_EUNKNOWN;
+		return (struct task_verdict){ .error = error_of_refusal(answer), .message = answer->text };
+	case ANSWER_BUSY:
+		return refusal("NotWaiting", kind->busy);
+	case ANSWER_FREE:
+		return kind->unchanged ? (struct task_verdict){ .message = kind->unchanged }
+				       : refusal("Superseded", kind->superseded);
 	default:
-		return ZKQ_ENOENT;
+		if (answer->kind == ANSWER_UPDATED && answer->blocked)
+			return verdict_of_blocked(change, &answer->task_id);
+		return (struct task_verdict){ .applied = true, .message = kind->applied };
 	}
 }
 
-/* The result of a cancelled task. */
+/* ---- reading tasks ---- */
+
+/* Returns at most "most" targets that are in the stage, beginning at *next, which it advances. The caller frees them. */
+static struct target **
+collect_targets(const struct change *change, enum stage stage, int most, int *next, int *count)
+{
+	struct target **targets = xcalloc((size_t)most, sizeof *targets);
+
+	for (*count = 0; *next < change->count && *count < most; ++*next)
+		if (change->targets[*next].stage == stage)
+			targets[(*count)++] = &change->targets[*next];
+	return targets;
+}
+
+struct review {
+	struct change *change;
+	struct target **targets;
+	review_fn *on_live;
+};
+
 static void
-request_result(void *context, int index, int error, const struct zkq_info *info)
+on_task(void *context, int index, json_t *task)
 {
-	struct request_batch *all = context;
+	const struct review *review = context;
+	struct change *change = review->change;
+	struct target *target = review->targets[index];
 
-	request_finish(all, all->first + index, error, info);
-	continue_requests(all);
-}
-
-/* A task that has ended where it was to run had moved. */
-static int
-request_error_of_end(const struct request_batch *all, const struct zkq_info *info)
-{
-	return all->made && all->kind == CALL_MIGRATE && info->worker && !strcmp(info->worker, all->to) ? ZKQ_OK
-													: ZKQ_EENDED;
-}
-
-/* A request was written, or has taken effect. */
-static void
-on_answer(void *context, int index, int error, const struct answer *answer)
-{
-	struct request_batch *all = context;
-	struct info_room room;
-	struct zkq_info info;
-
-	index += all->first;
-	if (!answer) {
-		request_finish(all, index, error, NULL);
-	} else if (answer->kind == ANSWER_REQUESTED) {
-		all->stage[index] = REQUEST_REQUESTED;
-		memcpy(all->requests[index], answer->request, sizeof answer->request);
-		request_answered(all);
-	} else if (answer->kind == ANSWER_RESULT) {
-		info_of_result(&info, &room, &answer->task_id, &answer->result, answer->dead);
-		request_finish(all, index, request_error_of_end(all, &info), &info);
-	} else if (answer->kind == ANSWER_UPDATED && answer->blocked) {
-		info_of_id(&info, &room, &answer->task_id);
-		info.state = task_state_word(STATE_BLOCKED);
-		request_finish(all, index, ZKQ_OK, &info);
-	} else if (answer->kind == ANSWER_MOVED && all->kind == CALL_MIGRATE) {
-		all->stage[index] = REQUEST_UNBOUND;
-		all->unbound++;
-	} else {
-		request_finish(all, index, error_of_answer(answer), NULL);
-	}
-	continue_requests(all);
-}
-
-static enum call_kind
-second_call(enum call_kind kind, bool brief)
-{
-	if (kind == CALL_CANCEL)
-		return brief ? CALL_CANCELLED : CALL_WAIT;
-	return kind == CALL_UPDATE ? CALL_SETTLE
-	    : kind == CALL_MIGRATE ? CALL_MOVED
-	    : kind == CALL_HOLD    ? CALL_HELD
-				   : CALL_RELEASED;
-}
-
-static int
-request_most(enum call_kind kind)
-{
-	return kind == CALL_MIGRATE || kind == CALL_DISCARD ? SINGLES_MAX : REQUESTS_MAX;
-}
-
-/* Chooses the next ids that are at this stage, at most most of them. False: there are none left. */
-static bool
-request_choose(struct request_batch *all, enum request_stage stage, int most)
-{
-	all->open = 0;
-	for (all->first = all->end; all->end < all->count && all->open < most; all->end++)
-		all->open += all->stage[all->end] == stage;
-	return all->open > 0;
-}
-
-/* A call about those that were chosen. NULL when memory runs out. */
-static struct pending_call *
-new_call(struct request_batch *all, enum call_kind kind, enum request_stage stage)
-{
-	const int count = all->end - all->first;
-	struct pending_call *pending = pending_make(kind, count);
-	int n = 0;
-
-	if (!pending)
-		return NULL;
-	struct task_id *ids = arena_alloc(&pending->arena, (size_t)count * sizeof *ids);
-	char(*requests)[TOKEN_MAX + 1] = arena_alloc(&pending->arena, (size_t)count * sizeof *requests);
-	pending->index = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->index);
-	pending->refused = arena_alloc(&pending->arena, (size_t)count * sizeof *pending->refused);
-	if (!ids || !requests || !pending->index || !pending->refused) {
-		pending_free(pending);
-		return NULL;
-	}
-	for (int i = 0; i < count; i++) {
-		pending->answered[i] = all->stage[all->first + i] != stage;
-		pending->left -= pending->answered[i];
-		if (!pending->answered[i] && all->malformed[all->first + i])
-			pending->refused[i] = ZKQ_EINVAL;
-		if (pending->answered[i] || pending->refused[i])
-			continue;
-		pending->index[n] = i;
-		memcpy(requests[n], all->requests[all->first + i], sizeof requests[n]);
-		ids[n++] = all->ids[all->first + i];
-	}
-	pending->call.ids.ids = ids;
-	pending->call.ids.count = n;
-	pending->call.ids.requests = (const char(*)[TOKEN_MAX + 1]) requests;
-	pending->call.ids.by = all->handle->by;
-	pending->call.ids.reason = all->reason;
-	pending->call.ids.to = all->to;
-	pending->call.ids.signal = all->signal;
-	pending->call.ids.priority = all->priority;
-	pending->call.ids.time_limit_ms = all->time_limit_ms;
-	pending->call.ids.start_at_ms = all->start_at_ms;
-	pending->call.ids.no_deps = all->no_deps;
-	pending->context = all;
-	if (kind == CALL_WAIT || kind == CALL_CANCELLED)
-		pending->on_info = request_result;
+	if (json_object_get(task, "error"))
+		finish(change, target, verdict_of_missing(change));
+	else if (json_object_get(task, "dead")) /* only a result has this member */
+		finish(change, target, verdict_of_result(change, target, json_incref(task)));
 	else
-		pending->on_answer = on_answer;
-	return pending;
+		review->on_live(change, target, task);
 }
 
-static bool
-start_call(struct request_batch *all, enum call_kind kind, enum request_stage stage)
+/* Reads the first tasks in a stage, and finishes those that have ended or do not exist. inspect may be NULL. */
+static int
+review_tasks(struct change *change, enum stage stage, int most, inspect_fn *inspect, review_fn *on_live)
 {
-	struct pending_call *pending = new_call(all, kind, stage);
+	int next = 0, count;
+	struct review review = { change, collect_targets(change, stage, most, &next, &count), on_live };
+	const char **ids = xcalloc((size_t)count, sizeof *ids);
 
-	for (int i = all->first; i < all->end && pending; i++)
-		if (all->stage[i] == REQUEST_NEW)
-			all->stage[i] = REQUEST_ASKED;
-	if (pending)
-		all->call_id = pending_begin(all->handle, pending);
-	return pending;
-}
-
-/*
- * Writes the requests for the chosen ids; of a move it first finds out whether it is possible. False when memory runs
- * out.
- */
-static bool
-write_requests(struct request_batch *all)
-{
-	return all->kind == CALL_MIGRATE ? validate_moves(all) : start_call(all, all->kind, REQUEST_NEW);
-}
-
-/*
- * Makes the next call when the last one has been answered: first those that write requests, then those that wait for
- * their effect.
- */
-static void
-continue_requests(struct request_batch *all)
-{
-	while (all->left && !all->open && !all->given_up) {
-		if (!all->made && request_choose(all, REQUEST_NEW, request_most(all->kind))) {
-			if (!write_requests(all))
-				finish_chosen(all, REQUEST_NEW, ZKQ_ENOMEM);
-			continue;
-		}
-		if (!all->made)
-			all->end = 0;
-		all->made = true;
-		request_choose(all, REQUEST_REQUESTED, all->count);
-		if (all->once)
-			finish_chosen(all, REQUEST_REQUESTED, ZKQ_OK);
-		else if (!start_call(all, second_call(all->kind, all->brief), REQUEST_REQUESTED))
-			finish_chosen(all, REQUEST_REQUESTED, ZKQ_ENOMEM);
-	}
-	if (all->unbound && !all->weighing && !all->given_up)
-		request_locate(all);
-	if (!all->left && !all->blocking && !all->weighing)
-		free_batch(all);
-}
-
-/* ---- whether a task can move ---- */
-
-static void
-refuse_move(struct request_batch *all, int index, const char *id, const char *why, const char *about)
-{
-	char reason[400];
-	const struct zkq_info info = { .id = id, .state = "", .reason = reason, .priority = -1, .exit_code = -1 };
-
-	snprintf(reason, sizeof reason, "worker %s %s%s%s", all->to, why, about ? ": " : "", about ? about : "");
-	request_finish(all, index, ZKQ_EINVAL, &info);
-}
-
-/*
- * Refuses moves that the leader could only refuse. All others are left to the leader; a worker that is lost may come
- * back.
- */
-static void
-validate_move(void *context, int index, int error, const struct zkq_explanation *told)
-{
-	struct request_batch *all = context;
-	const struct zkq_candidate *worker = NULL;
-
-	index += all->first;
-	if (error == ZKQ_ENOMEM)
-		request_finish(all, index, error, NULL); /* we know nothing, so we request nothing */
-	if (error != ZKQ_OK || !told->workers)
-		return;
-	for (int i = 0; i < told->worker_count; i++)
-		if (strcmp(told->workers[i].worker, all->to) == 0 &&
-		    (!worker || strcmp(worker->reason ? worker->reason : "", "WorkerLost") == 0))
-			worker = &told->workers[i];
-	if (!worker)
-		refuse_move(all, index, told->info->id, "is not registered", "zkq worker list shows those that are");
-	else if (worker->reason && strcmp(worker->reason, "NoMatch") == 0)
-		refuse_move(all, index, told->info->id, "can never take it", worker->lacks);
-}
-
-/* Requests the moves that were not refused. */
-static void
-on_moves_validated(void *context, int error, int total)
-{
-	struct request_batch *all = context;
-
-	(void)total;
-	all->weighing = false;
-	if (all->given_up) {
-		free_batch(all);
-		return;
-	}
-	if (error == ZKQ_OK && all->open && !start_call(all, all->kind, REQUEST_NEW))
-		error = ZKQ_ENOMEM;
-	if (error != ZKQ_OK)
-		finish_chosen(all, REQUEST_NEW, error);
-	continue_requests(all);
-}
-
-static bool
-validate_moves(struct request_batch *all)
-{
-	const int count = all->end - all->first;
-	const char **texts = calloc((size_t)count, sizeof *texts);
-	char(*ids)[ID_MAX + 1] = calloc((size_t)count, sizeof *ids);
-
-	for (int i = 0; texts && ids && i < count; i++) {
-		if (!all->malformed[all->first + i])
-			id_write(&all->ids[all->first + i], ids[i]);
-		texts[i] = ids[i];
-	}
-	all->weighing =
-	    texts && ids && zkq_explain(all->handle, texts, count, validate_move, on_moves_validated, all) == ZKQ_OK;
-	free(texts);
+	for (int i = 0; i < count; i++)
+		ids[i] = review.targets[i]->selected->text;
+	const int error = inspect ? inspect_tasks(change->call, ids, count, inspect, on_task, &review)
+				  : get_tasks(change->call, ids, count, on_task, &review);
 	free(ids);
-	return all->weighing;
-}
-
-/* ---- whether it has moved ---- */
-
-static void
-request_found_one(void *context, int index, int error, const struct zkq_info *info)
-{
-	struct request_batch *all = context;
-	const int i = all->looked[index];
-
-	if (error == ZKQ_OK && info->ended)
-		request_finish(all, i, request_error_of_end(all, info), info);
-	else if (error == ZKQ_OK)
-		request_finish(all, i, info->worker && !strcmp(info->worker, all->to) ? ZKQ_OK : ZKQ_EEXIST, NULL);
-	else
-		request_finish(all, i, error, NULL);
-}
-
-static void
-request_found(void *context, int error, int total)
-{
-	struct request_batch *all = context;
-
-	(void)error;
-	(void)total;
-	all->weighing = false;
-	if (all->given_up)
-		free_batch(all);
-	else
-		continue_requests(all);
-}
-
-/* Asks where the tasks are whose moves are over. */
-static void
-request_locate(struct request_batch *all)
-{
-	const int count = all->unbound < LOOK_MAX ? all->unbound : LOOK_MAX;
-	const char **texts = arena_alloc(&all->arena, (size_t)count * sizeof *texts);
-	char(*ids)[ID_MAX + 1] = arena_alloc(&all->arena, (size_t)count * sizeof *ids);
-	int *index = arena_alloc(&all->arena, (size_t)count * sizeof *index), n = 0;
-
-	for (int i = all->first; !all->arena.failed && n < count; i++) {
-		if (all->stage[i] != REQUEST_UNBOUND)
-			continue;
-		all->stage[i] = REQUEST_REQUESTED;
-		id_write(&all->ids[i], ids[n]);
-		texts[n] = ids[n];
-		index[n++] = i;
-	}
-	all->unbound -= n;
-	all->looked = index;
-	all->weighing = n && zkq_get(all->handle, texts, n, request_found_one, request_found, all) == ZKQ_OK;
-	if (!all->weighing)
-		finish_chosen(all, n ? REQUEST_REQUESTED : REQUEST_UNBOUND, ZKQ_ENOMEM);
-}
-
-/* ---- the beginning and the end ---- */
-
-/* Begins with the first ids. wanted says what is wanted; its strings are copied. out may be NULL. */
-static int
-request_begin(struct zkq *handle, const char *const *ids, int count, const char *reason, struct request_batch wanted,
-    struct request_batch **out)
-{
-	if (!ids || count < 1 || wanted.kind == CALL_FORGET)
-		return ZKQ_EINVAL;
-	if (error_of_remark(reason) != ZKQ_OK)
-		return ZKQ_EREMARK;
-	struct request_batch *all = calloc(1, sizeof *all);
-	if (!all)
-		return ZKQ_ENOMEM;
-	*all = wanted;
-	all->handle = handle;
-	all->count = all->left = count;
-	all->ids = arena_alloc(&all->arena, (size_t)count * sizeof *all->ids);
-	all->malformed = arena_alloc(&all->arena, (size_t)count * sizeof *all->malformed);
-	all->stage = arena_alloc(&all->arena, (size_t)count * sizeof *all->stage);
-	all->requests = arena_alloc(&all->arena, (size_t)count * sizeof *all->requests);
-	all->fences = arena_alloc(&all->arena, (size_t)count * sizeof *all->fences);
-	all->reason = arena_string(&all->arena, reason);
-	all->to = arena_string(&all->arena, wanted.to);
-	for (int i = 0; !all->arena.failed && i < count; i++)
-		all->malformed[i] = !ids[i] || !id_parse(ids[i], &all->ids[i]);
-	if (all->arena.failed || !request_choose(all, REQUEST_NEW, request_most(all->kind)) || !write_requests(all)) {
-		free_batch(all);
-		return ZKQ_ENOMEM;
-	}
-	if (out)
-		*out = all;
-	return ZKQ_OK;
-}
-
-static void
-on_running_read(void *context, int index, int error, const struct zkq_info *info)
-{
-	struct request_batch *all = context;
-	int i = all->looked[index];
-
-	if (error != ZKQ_OK || info->ended || !info->worker || !info->fence) {
-		all->fences[i][0] = '\0';
-	} else if (strcmp(all->fences[i], info->fence) == 0) {
-		request_finish(all, i, ZKQ_EBUSY, NULL);
-	} else {
-		strncpy(all->fences[i], info->fence, sizeof all->fences[i] - 1);
-	}
-}
-
-/*
- * Answers for tasks that run. A worker gives back at once what it has not started, so an attempt that is seen twice is
- * running.
- */
-static void
-read_running(struct zkq *handle, struct request_batch *all)
-{
-	const char **texts = calloc(LOOK_MAX, sizeof *texts);
-	char(*ids)[ID_MAX + 1] = calloc(LOOK_MAX, sizeof *ids);
-	int *index = calloc(LOOK_MAX, sizeof *index), n = 0;
-
-	for (int i = all->first; texts && ids && index && i < all->end && n < LOOK_MAX; i++) {
-		if (all->stage[i] != REQUEST_REQUESTED)
-			continue;
-		id_write(&all->ids[i], ids[n]);
-		texts[n] = ids[n];
-		index[n++] = i;
-	}
-	all->looked = index;
-	if (n)
-		zkq_get_sync(handle, texts, n, LOOK_MS, on_running_read, all);
-	free(texts);
-	free(ids);
-	free(index);
-	if (!all->open)
-		pending_forget(handle, all->call_id); /* nobody answers for tasks that run */
-	continue_requests(all);
-}
-
-/* The time is over: tells for each id that is left whether its request was written, may have been, or was not. */
-static int
-give_up(struct zkq *handle, struct request_batch *all)
-{
-	static const int errors[] = { [REQUEST_NEW] = ZKQ_EUNREACHABLE,
-		[REQUEST_ASKED] = ZKQ_EUNKNOWN,
-		[REQUEST_REQUESTED] = ZKQ_ETIMEOUT,
-		[REQUEST_UNBOUND] = ZKQ_ETIMEOUT };
-	int error = ZKQ_OK;
-
-	all->given_up = true;
-	if (all->left && all->call_id)
-		pending_forget(handle, all->call_id);
-	for (int i = 0; i < all->count; i++) {
-		if (all->stage[i] == REQUEST_OVER)
-			continue;
-		if (errors[all->stage[i]] != ZKQ_ETIMEOUT)
-			error = errors[all->stage[i]];
-		request_finish(all, i, errors[all->stage[i]], NULL);
-	}
-	if (!all->weighing)
-		free_batch(all);
+	free(review.targets);
 	return error;
 }
 
-static int64_t
-deadline_of(const struct zkq *handle, const struct request_batch *all, int timeout_ms)
+static void
+preview_cancel(struct change *change, struct target *target, json_t *task)
 {
-	if (!all->made && handle->connected && timeout_ms < WRITTEN_MS && timeout_ms >= 0)
-		timeout_ms = WRITTEN_MS;
-	return timeout_ms < 0 ? NEVER : all->heard_ms + timeout_ms;
+	finish(change, target, (struct task_verdict){ .message = "would be cancelled", .task = json_incref(task) });
 }
 
-static int
-wait_for(struct zkq *handle, struct request_batch *all, int timeout_ms)
+/* The leader silently ignores a signal for a task that has no process. */
+static void
+check_running(struct change *change, struct target *target, json_t *task)
 {
-	int64_t next_look_ms = 0;
+	if (!has_string(task, "state", "running") || has_string(task, "reason", "NotStarted") ||
+	    has_string(task, "reason", "WorkerLost"))
+		finish(change, target, refusal("NotRunning", "not signalled: it is not running; see 'zkq explain'"));
+	else if (get_bool(change->call->request, "dry_run"))
+		finish(change, target,
+		    (struct task_verdict){ .message = "would be signalled", .task = json_incref(task) });
+}
 
-	all->heard_ms = link_now_ms();
-	while (all->left) {
-		int64_t deadline = deadline_of(handle, all, timeout_ms);
-		int64_t look_ms = all->heard_ms + LOOK_FIRST_MS; /* tasks that wait are answered one after the other */
+/*
+ * The leader does not answer a hold while the task runs. A worker immediately returns a task that it has not started,
+ * so an attempt that two polls find is running.
+ */
+static void
+check_held(struct change *change, struct target *target, json_t *task)
+{
+	if (target->fence && has_string(task, "fence", target->fence))
+		finish(change, target, refusal("NotWaiting", change->kind->busy));
+	else
+		target->fence = arena_string(&change->call->arena, get_string(task, "fence"));
+}
 
-		if (look_ms < next_look_ms)
-			look_ms = next_look_ms;
-		bool looks = all->made && all->kind == CALL_HOLD && look_ms < deadline;
-		if (loop_turn(handle, looks ? look_ms : deadline, NULL, 0))
-			continue;
-		if (!looks || handle->interrupted)
-			break;
-		const int64_t since_ms = link_now_ms();
-		read_running(handle, all);
-		/* It must not take from the dispatcher the time that it needs for the rest. */
-		next_look_ms = link_now_ms() + LOOK_MS + 4 * (link_now_ms() - since_ms);
+/* Explains why the worker can never take the task, or returns NULL. A worker that is lost may come back. */
+static const char *
+find_obstacle(struct arena *arena, const struct found_task *found, const char *name)
+{
+	const struct place_class *class = &found->task->class->round.place;
+	const struct worker *chosen = NULL;
+	const char *about = NULL;
+
+	for (const struct worker *worker = tree_snapshot_tree(found->snapshot)->workers; worker;
+	     worker = worker->hh.next)
+		if (strcmp(worker->name, name) == 0 && (!worker->place.lost || (!chosen && worker->unresolved)))
+			chosen = worker;
+	if (!chosen)
+		return arena_printf(arena, "worker %s is not registered; see 'zkq worker list'", name);
+	const enum refusal mismatch = chosen->place.lost ? REFUSAL_NONE : place_match(class, &chosen->place, &about);
+	if (mismatch == REFUSAL_NONE)
+		return NULL;
+	const char *details = refusal_text(arena, &chosen->place, class, mismatch, about);
+	return arena_printf(arena, "worker %s can never take it: %s", name, details ? details : "see 'zkq explain'");
+}
+
+static void
+inspect_move(struct zkq_call *call, const struct found_task *found, void *context)
+{
+	if (found->task)
+		put_string(found->object, "obstacle",
+		    find_obstacle(&call->arena, found, get_string(call->request, "to")));
+}
+
+/* The leader would just drop an impossible move, so it is refused before it is requested. */
+static void
+check_movable(struct change *change, struct target *target, json_t *task)
+{
+	if (get_string(task, "obstacle"))
+		finish(change, target, refusal("NoMatch", get_string(task, "obstacle")));
+}
+
+/* A migration is also over if it was withdrawn or the worker is gone, so only the task shows whether it succeeded. */
+static void
+check_moved(struct change *change, struct target *target, json_t *task)
+{
+	const char *to = change->work.ids.to;
+
+	if (has_string(task, "worker", to))
+		finish(change, target,
+		    (struct task_verdict){
+			.applied = true, .message = arena_printf(&change->call->arena, "is with %s", to) });
+	else
+		finish(change, target, refusal("Superseded", change->kind->superseded));
+}
+
+/* ---- writing requests and waiting for them ---- */
+
+static void
+on_answer(void *context, const struct answer *answer)
+{
+	struct change *change = context;
+	struct target *target = change->step[answer->index];
+
+	if (answer->kind == ANSWER_UNKNOWN || target->stage == STAGE_FINISHED)
+		return;
+	if (answer->kind == ANSWER_REFUSED && answer->code == REFUSED_NOTSENT) {
+		target->stage = STAGE_NEW;
+	} else if (answer->kind == ANSWER_REQUESTED) {
+		target->stage = STAGE_REQUESTED;
+		memcpy(target->request, answer->request, sizeof target->request);
+		if (change->wait == NO_WAIT)
+			finish(change, target,
+			    (struct task_verdict){
+				.message = arena_printf(&change->call->arena, "goes to %s", change->work.ids.to) });
+	} else if (answer->kind == ANSWER_MOVED) {
+		target->stage = STAGE_UNBOUND;
+		change->unbound++;
+	} else {
+		finish(change, target, verdict_of_answer(change, target, answer));
 	}
-	return give_up(handle, all);
 }
 
-/* ---- calls ---- */
-
-/* The blocking form. */
 static int
-request_sync(struct zkq *handle, const char *const *ids, int count, const char *reason, struct request_batch wanted,
-    int timeout_ms)
+await_writes(struct change *change, const struct submission *submission)
 {
-	struct request_batch *all;
+	struct zkq_call *call = change->call;
+	int error = ZKQ_OK;
 
-	wanted.blocking = true;
-	int error = handle->inside ? ZKQ_EINVAL : request_begin(handle, ids, count, reason, wanted, &all);
-	return error == ZKQ_OK ? wait_for(handle, all, timeout_ms) : error;
+	while (error == ZKQ_OK && submission->unanswered) {
+		const bool extended = call->handle->connected && change->timeout_ms < WRITE_TIMEOUT_MS;
+		const int64_t timeout_ms = extended ? WRITE_TIMEOUT_MS : change->timeout_ms;
+
+		/* A change of the connection is not progress, so the timeout is adjusted and not restarted. */
+		call->deadline_ms += timeout_ms - call->timeout_ms;
+		call->timeout_ms = timeout_ms;
+		error = call_wait(call, NEVER);
+	}
+	return error;
 }
 
-static struct request_batch
-request_plain(enum call_kind kind, zkq_info_fn *callback, void *context)
+static int
+await_effects(struct change *change)
 {
-	return (struct request_batch){ .kind = kind, .callback = callback, .context = context };
+	int64_t poll_ms = change->wait == CALL_HELD ? link_now_ms() + POLL_DELAY_MS : NEVER;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && change->unfinished) {
+		const int64_t now_ms = link_now_ms();
+		const int unfinished = change->unfinished;
+
+		if (change->unbound) {
+			change->unbound = 0;
+			error = review_tasks(change, STAGE_UNBOUND, unfinished, NULL, check_moved);
+		} else if (now_ms >= poll_ms) {
+			error = review_tasks(change, STAGE_REQUESTED, POLL_TASKS_MAX, NULL, check_held);
+			/* Leave most of the server's time to the dispatcher. */
+			poll_ms = link_now_ms() + POLL_INTERVAL_MS + 4 * (link_now_ms() - now_ms);
+		} else {
+			error = call_wait(change->call, poll_ms);
+			if (change->unfinished < unfinished && poll_ms < link_now_ms() + POLL_DELAY_MS)
+				poll_ms = link_now_ms() + POLL_DELAY_MS;
+		}
+	}
+	return error;
 }
 
-int
-zkq_cancel(struct zkq *handle, const char *const *ids, int count, const char *reason, zkq_info_fn *callback,
-    void *context)
+/* Passes all targets in a stage to the submitter: new ones to write their requests, others to wait for the effect. */
+static int
+run_step(struct change *change, enum stage stage)
 {
-	return request_begin(handle, ids, count, reason, request_plain(CALL_CANCEL, callback, context), NULL);
+	const int most = change->kind->batch_max ? change->kind->batch_max : change->count;
+	struct task_id *ids = xcalloc((size_t)most, sizeof *ids);
+	char(*requests)[TOKEN_MAX + 1] = xcalloc((size_t)most, sizeof *requests);
+	struct call work = change->work;
+	struct submission submission;
+	int error = ZKQ_OK;
+
+	work.kind = stage == STAGE_NEW ? change->kind->write : change->wait;
+	work.ids.ids = ids;
+	work.ids.requests = (const char(*)[TOKEN_MAX + 1]) requests;
+	for (int next = 0; error == ZKQ_OK && next < change->count && (error = call_check(change->call)) == ZKQ_OK;) {
+		change->step = collect_targets(change, stage, most, &next, &work.ids.count);
+		for (int i = 0; i < work.ids.count; i++) {
+			ids[i] = change->step[i]->selected->id;
+			memcpy(requests[i], change->step[i]->request, sizeof requests[i]);
+			if (stage == STAGE_NEW)
+				change->step[i]->stage = STAGE_SENT;
+		}
+		submission_start(change->call, &submission, work, on_answer, change);
+		error = stage == STAGE_NEW ? await_writes(change, &submission) : await_effects(change);
+		submission_stop(&submission);
+		free(change->step);
+	}
+	free(ids);
+	free(requests);
+	return error;
 }
 
-int
-zkq_cancel_sync(struct zkq *handle, const char *const *ids, int count, const char *reason, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+static void
+on_candidates(void *context, const struct zk_reply *reply)
 {
-	return request_sync(handle, ids, count, reason, request_plain(CALL_CANCEL, callback, context), timeout_ms);
+	int *count = context;
+
+	if (reply->rc == RC_OK)
+		*count = 0;
+	else
+		*count = reply->rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(reply->rc);
+	for (int i = 0; i < reply->child_count; i++)
+		*count += reply->children[i].kind == NODE_CANDIDATE;
 }
 
-int
-zkq_cancel_brief_sync(struct zkq *handle, const char *const *ids, int count, const char *reason, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+/* Returns the number of running dispatchers, or an error. */
+static int
+count_dispatchers(struct zkq_call *call)
 {
-	struct request_batch wanted = request_plain(CALL_CANCEL, callback, context);
+	int count = 0;
 
-	wanted.brief = true;
-	return request_sync(handle, ids, count, reason, wanted, timeout_ms);
+	plan_list(&call->plan, 0, 0, node_plain(NODE_CANDIDATES), false);
+	const int error = call_read(call, on_candidates, &count);
+	return error == ZKQ_OK ? count : error;
 }
 
-int
-zkq_signal_number(const char *name)
+/* Emits the items of the targets that have none when the method has to stop. */
+static void
+finish_remaining(struct change *change, int dispatchers)
 {
-	return signal_parse(name);
+	/* A dispatcher that died just before the call is known to be gone by now. */
+	call_set_timeout(change->call, RECOUNT_TIMEOUT_MS);
+	if (dispatchers > 0 && change->call->handle->connected && count_dispatchers(change->call) == 0)
+		dispatchers = 0;
+	const struct task_verdict pending = { .pending = true,
+		.message = dispatchers ? change->kind->pending : change->kind->no_dispatcher };
+
+	for (struct target *target = change->targets; target < change->targets + change->count; target++)
+		if (target->stage == STAGE_NEW)
+			finish(change, target,
+			    (struct task_verdict){ .error = ZKQ_EUNREACHABLE, .message = "not requested" });
+		else if (target->stage == STAGE_SENT)
+			finish(change, target,
+			    (struct task_verdict){ .error = ZKQ_EUNKNOWN, .message = "not known to be requested" });
+		else
+			finish(change, target, pending);
 }
 
-int
-zkq_signal_sync(struct zkq *handle, const char *const *ids, int count, int signal, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+/* Returns ZKQ_OK after a timeout, too, because the items then describe how far each task got. */
+static int
+send_requests(struct change *change, int dispatchers)
 {
-	struct request_batch wanted = request_plain(CALL_SIGNAL, callback, context);
+	struct zkq_call *call = change->call;
 
-	wanted.signal = signal;
-	return signal < 1 || signal > SIGNAL_MAX ? ZKQ_EINVAL
-						 : request_sync(handle, ids, count, NULL, wanted, timeout_ms);
+	call_set_timeout(call, change->timeout_ms);
+	int error = run_step(change, STAGE_NEW);
+	if (dispatchers == 0 && change->timeout_ms != NEVER && change->timeout_ms > NO_DISPATCHER_TIMEOUT_MS)
+		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
+	call_set_timeout(call, change->timeout_ms);
+	call->polling = true;
+	if (error == ZKQ_OK && change->unfinished && change->wait != NO_WAIT)
+		error = run_step(change, STAGE_REQUESTED);
+	if (change->unfinished)
+		finish_remaining(change, dispatchers);
+	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
 }
 
-/* What an update asks for, or kind CALL_FORGET when it cannot be. */
-static struct request_batch
-wanted_update(const struct zkq_update *given, zkq_info_fn *callback, void *context)
-{
-	struct zkq_update update = { .size = 0 };
+/* ---- the methods ---- */
 
-	/* A program that was built with an earlier zkq.h does not know the last member. */
-	if (given && given->size >= offsetof(struct zkq_update, start_at_ms))
-		memcpy(&update, given, given->size < sizeof update ? given->size : sizeof update);
-	if (!update.size || update.priority > PRIORITY_MAX || update.time_limit_ms > TIME_LIMIT_MOST_MS ||
-	    (update.priority < 0 && update.time_limit_ms < 0 && !update.start_at_ms && !update.no_deps))
-		return (struct request_batch){ .kind = CALL_FORGET };
-	return (struct request_batch){ .kind = CALL_UPDATE,
-		.priority = update.priority < 0 ? -1 : update.priority,
-		.time_limit_ms = update.time_limit_ms < 0 ? -1 : update.time_limit_ms,
-		.start_at_ms = !update.start_at_ms ? -1
-		    : update.start_at_ms < 0       ? 0
-						   : update.start_at_ms,
-		.no_deps = update.no_deps,
-		.callback = callback,
-		.context = context };
+static struct change
+new_change(struct zkq_call *call, const struct request_kind *kind)
+{
+	return (struct change){ .call = call,
+		.kind = kind,
+		.wait = kind->wait,
+		.timeout_ms = call->timeout_ms,
+		.work.ids = { .by = call->handle->by, .reason = get_string(call->request, "reason") } };
 }
 
-int
-zkq_update(struct zkq *handle, const char *const *ids, int count, const struct zkq_update *update,
-    zkq_info_fn *callback, void *context)
+static int
+select_targets(struct change *change)
 {
-	return request_begin(handle, ids, count, NULL, wanted_update(update, callback, context), NULL);
+	struct zkq_call *call = change->call;
+	json_t *request = call->request;
+	const char *const *states = change->kind->states;
+	struct selection selection;
+
+	/* The default states must not turn a request without conditions, which is invalid, into one for all tasks. */
+	if (states[0] && filter_parse(request, SELECT_ALL).given && !json_object_get(request, "ids") &&
+	    !json_object_get(request, "states"))
+		for (json_t *list = put_value(request, "states", json_array()); *states; states++)
+			add_string(list, *states);
+	const int error = select_tasks(call, change->kind->scope, &selection);
+	if (error != ZKQ_OK)
+		return error;
+	change->count = change->unfinished = selection.count;
+	change->targets = arena_alloc(&call->arena, (size_t)selection.count * sizeof *change->targets);
+	for (int i = 0; i < selection.count; i++) {
+		change->targets[i].selected = &selection.tasks[i];
+		if (!selection.tasks[i].valid)
+			finish(change, &change->targets[i], verdict_of_missing(change));
+	}
+	return ZKQ_OK;
 }
 
-int
-zkq_update_sync(struct zkq *handle, const char *const *ids, int count, const struct zkq_update *update, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+/* If check is not NULL, the tasks are read first, and it may finish those that need no request. */
+static int
+run_change(struct change *change, inspect_fn *inspect, review_fn *check)
 {
-	return request_sync(handle, ids, count, NULL, wanted_update(update, callback, context), timeout_ms);
+	int error = select_targets(change);
+
+	if (error == ZKQ_OK && check && change->unfinished)
+		error = review_tasks(change, STAGE_NEW, change->count, inspect, check);
+	const int dispatchers = error == ZKQ_OK && change->unfinished ? count_dispatchers(change->call) : 0;
+	if (dispatchers < 0)
+		error = dispatchers;
+	/* Nothing has been written so far, which only ZKQ_EUNREACHABLE promises. */
+	if (error != ZKQ_OK)
+		return error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
+	return send_requests(change, dispatchers);
 }
 
-int
-zkq_hold(struct zkq *handle, const char *const *ids, int count, const char *reason, zkq_info_fn *callback,
-    void *context)
+static int
+cancel_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_begin(handle, ids, count, reason, request_plain(CALL_HOLD, callback, context), NULL);
+	struct change change = new_change(call, &kind_cancel);
+
+	if (get_bool(request, "brief"))
+		change.wait = CALL_CANCELLED;
+	return run_change(&change, NULL, get_bool(request, "dry_run") ? preview_cancel : NULL);
 }
 
-int
-zkq_hold_sync(struct zkq *handle, const char *const *ids, int count, const char *reason, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+static int
+signal_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_sync(handle, ids, count, reason, request_plain(CALL_HOLD, callback, context), timeout_ms);
+	struct change change = new_change(call, &kind_signal);
+
+	change.work.ids.signal = signal_parse(get_string(request, "signal"));
+	return run_change(&change, NULL, check_running);
 }
 
-int
-zkq_release(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *callback, void *context)
+static int
+hold_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_begin(handle, ids, count, NULL, request_plain(CALL_RELEASE, callback, context), NULL);
+	struct change change = new_change(call, &kind_hold);
+
+	return run_change(&change, NULL, NULL);
 }
 
-int
-zkq_release_sync(struct zkq *handle, const char *const *ids, int count, int timeout_ms, zkq_info_fn *callback,
-    void *context)
+static int
+release_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_sync(handle, ids, count, NULL, request_plain(CALL_RELEASE, callback, context), timeout_ms);
+	struct change change = new_change(call, &kind_release);
+
+	return run_change(&change, NULL, NULL);
 }
 
-/* What a move asks for, or kind CALL_FORGET when it cannot be. */
-static struct request_batch
-wanted_move(const char *worker, bool once, zkq_info_fn *callback, void *context)
+static int
+discard_tasks(struct zkq_call *call, const json_t *request)
 {
-	return (struct request_batch){ .kind = !worker ? CALL_ANYWHERE
-		    : worker_name_ok(worker)           ? CALL_MIGRATE
-						       : CALL_FORGET,
-		.to = worker,
-		.once = once && worker,
-		.callback = callback,
-		.context = context };
+	struct change change = new_change(call, &kind_discard);
+
+	return run_change(&change, NULL, NULL);
 }
 
-int
-zkq_migrate(struct zkq *handle, const char *const *ids, int count, const char *worker, zkq_info_fn *callback,
-    void *context)
+static int
+update_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_begin(handle, ids, count, NULL, wanted_move(worker, false, callback, context), NULL);
+	struct change change = new_change(call, &kind_update);
+	struct call *work = &change.work;
+
+	work->ids.priority = (int)get_int(request, "priority", -1);
+	work->ids.time_limit_ms = get_ms(request, "time_limit_seconds", -1);
+	work->ids.start_at_ms = get_string(request, "start_at") ? get_time(request, "start_at") : -1;
+	work->ids.no_deps = get_bool(request, "no_deps");
+	if (work->ids.start_at_ms == 0 && !has_string(request, "start_at", "now"))
+		return call_fail(call, ZKQ_EREQUEST, "start_at: expected 'now' or a time such as 2026-11-20T08:30:00Z");
+	if (work->ids.priority < 0 && work->ids.time_limit_ms < 0 && work->ids.start_at_ms < 0 && !work->ids.no_deps)
+		return call_fail(call, ZKQ_EREQUEST,
+		    "task.update requires priority, time_limit_seconds, start_at or no_deps");
+	return run_change(&change, NULL, NULL);
 }
 
-int
-zkq_migrate_sync(struct zkq *handle, const char *const *ids, int count, const char *worker, int there, int timeout_ms,
-    zkq_info_fn *callback, void *context)
+static int
+migrate_tasks(struct zkq_call *call, const json_t *request)
 {
-	return request_sync(handle, ids, count, NULL, wanted_move(worker, !there, callback, context), timeout_ms);
+	const char *to = get_string(request, "to");
+	struct change change = new_change(call, to ? &kind_migrate : &kind_anywhere);
+
+	if (!to == !get_bool(request, "anywhere"))
+		return call_fail(call, ZKQ_EREQUEST, "task.migrate requires either 'to' or 'anywhere'");
+	if (!to)
+		return run_change(&change, NULL, NULL);
+	change.work.ids.to = to;
+	if (!get_bool(request, "wait"))
+		change.wait = NO_WAIT;
+	else if (!json_object_get(request, "timeout_seconds"))
+		change.timeout_ms = NEVER;
+	return run_change(&change, inspect_move, check_movable);
 }
 
-int
-zkq_discard(struct zkq *handle, const char *const *ids, int count, const char *reason, zkq_info_fn *callback,
-    void *context)
+static const char *
+check_signal(const char *text)
 {
-	return request_begin(handle, ids, count, reason, request_plain(CALL_DISCARD, callback, context), NULL);
+	return signal_parse(text) ? NULL : "the name or number of a signal, such as USR1";
 }
 
-int
-zkq_discard_sync(struct zkq *handle, const char *const *ids, int count, const char *reason, int timeout_ms,
-    zkq_info_fn *callback, void *context)
-{
-	return request_sync(handle, ids, count, reason, request_plain(CALL_DISCARD, callback, context), timeout_ms);
-}
+const struct method method_task_cancel = {
+	.name = "task.cancel",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "reason", PARAM_STRING, .check = check_remark },
+		{ "brief", .type = PARAM_BOOLEAN },
+		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = cancel_tasks,
+	.items = true,
+};
+
+const struct method method_task_discard = {
+	.name = "task.discard",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { "reason", PARAM_STRING, .check = check_remark }, { 0 } },
+	.run = discard_tasks,
+	.items = true,
+};
+
+const struct method method_task_hold = {
+	.name = "task.hold",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { "reason", PARAM_STRING, .check = check_remark }, { 0 } },
+	.run = hold_tasks,
+	.items = true,
+};
+
+const struct method method_task_migrate = {
+	.name = "task.migrate",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "to", PARAM_STRING, .check = check_worker_name },
+		{ "anywhere", .type = PARAM_BOOLEAN },
+		{ "wait", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = migrate_tasks,
+	.items = true,
+};
+
+const struct method method_task_release = {
+	.name = "task.release",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.run = release_tasks,
+	.items = true,
+};
+
+const struct method method_task_signal = {
+	.name = "task.signal",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "signal", PARAM_STRING, .required = true, .check = check_signal },
+		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = signal_tasks,
+	.items = true,
+};
+
+const struct method method_task_update = {
+	.name = "task.update",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "priority", PARAM_INTEGER, .max = PRIORITY_MAX },
+		{ "time_limit_seconds", PARAM_SECONDS, .max = TIME_LIMIT_MAX_MS },
+		{ "start_at", .type = PARAM_STRING },
+		{ "no_deps", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = update_tasks,
+	.items = true,
+};

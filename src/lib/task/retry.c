@@ -8,17 +8,29 @@
  * These keys also preserve the order: a dependency on a retried task becomes a dependency on its latest retry, whether
  * this call or an earlier one created that. Tasks are therefore submitted in waves, each after its dependencies.
  */
+#include "config.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/tree/awaited.h"
+#include "core/tree/condition.h"
+#include "core/tree/queue.h"
+#include "core/tree/segment.h"
 #include "core/util/array.h"
-#include "lib/handle/error.h"
-#include "lib/handle/loop.h"
-#include "lib/handle/pending.h"
+#include "lib/api/method.h"
+#include "lib/handle/submission.h"
+#include "lib/task/get.h"
+#include "lib/task/list.h"
+#include "lib/task/retry_key.h"
 #include "lib/task/retry_set.h"
+#include "lib/task/select.h"
 
 #define ID_LIST_SIZE (AFTER_MAX * (ID_MAX + 1) + 1)
+#define WAVE_MAX 250
+/* The interval at which the leader is checked for having skipped the dependent tasks. */
+#define POLL_INTERVAL_MS 100
 
 enum dependency_kind {
 	AFTER,
@@ -30,21 +42,64 @@ enum dependency_kind {
 struct retry {
 	struct retry_set set;
 	bool no_deps;
-	zkq_retry_fn *callback;
-	void *context;
-	struct start_rule *blocked; /* the dependencies of live tasks, from the last scan */
-	int blocked_count, blocked_room;
+	struct selection named;
+	int reported;                   /* named tasks whose items have been emitted */
+	struct retry_task **dependents; /* the other tasks that are answered, in that order */
+	int dependent_count, dependent_room;
 };
 
+/* ---- items ---- */
+
 static void
-answer(struct retry *retry, struct retry_task *task, int error, const char *id, bool existed, const char *text)
+emit_item(struct zkq_call *call, struct retry_task *task)
+{
+	const char *why = task->error == ZKQ_ENOENT && !task->why ? NO_TASK_MESSAGE : task->why;
+	json_t *item =
+	    task->error ? error_item(call->handle, task->name, task->error, why) : json_pack("{ss}", "id", task->name);
+
+	if (task->new_id[0])
+		put_string(item, task->error == ZKQ_EUNKNOWN ? "perhaps" : "retried_as", task->new_id);
+	put_bool(item, "existed", task->existed);
+	if (!task->named)
+		put_bool(item, "dependent", true);
+	if (task->error == ZKQ_EBUSY)
+		put_string(json_object_get(item, "error"), "code", "NotEnded");
+	task->existed = task->error == ZKQ_OK; /* in case the request names it again */
+	call_emit(call, item);
+}
+
+/* Answers arrive in the order of the dependencies, but the items of named tasks keep the order of the request. */
+static void
+emit_named(struct retry *retry)
+{
+	struct zkq_call *call = retry->set.call;
+
+	for (; retry->reported < retry->named.count; retry->reported++) {
+		const struct selected *named = &retry->named.tasks[retry->reported];
+		struct retry_task *task = named->valid ? retry_set_find(&retry->set, &named->id) : NULL;
+
+		if (!task)
+			call_emit(call, error_item(call->handle, named->text, ZKQ_ENOENT, NO_TASK_MESSAGE));
+		else if (task->answered)
+			emit_item(call, task);
+		else
+			break;
+	}
+}
+
+/* Records the outcome of a task, unless it has one. why may be NULL, and is copied. */
+static void
+answer(struct retry *retry, struct retry_task *task, int error, const char *why)
 {
 	if (task->answered)
 		return;
 	task->answered = true;
 	task->error = error;
-	snprintf(task->new_id, sizeof task->new_id, "%s", id);
-	retry->callback(retry->context, task->index, task->name, error, id, existed, text);
+	task->why = arena_string(&retry->set.call->arena, why);
+	if (!task->named)
+		*(struct retry_task **)array_add(&retry->dependents, &retry->dependent_count, &retry->dependent_room,
+		    sizeof task) = task;
+	emit_named(retry);
 }
 
 /* ---- dependencies ---- */
@@ -84,7 +139,7 @@ find_latest(const struct retry_set *set, const struct task_id *id)
 	struct retry_task *task = retry_set_find(set, id), *next;
 
 	/* The limit ends a cycle of keys that were written by hand. */
-	for (int i = 0; task && task->retried_as.token[0] && i < set->count; i++, task = next)
+	for (unsigned i = 0; task && task->retried_as.token[0] && i < HASH_COUNT(set->tasks); i++, task = next)
 		if (!(next = retry_set_find(set, &task->retried_as)))
 			break;
 	return task;
@@ -113,48 +168,32 @@ is_skipped(const struct retry_task *task)
 static int
 read_related(struct retry_set *set)
 {
-	int error = retry_set_read(set);
+	int error = ZKQ_OK;
 
-	for (int first = 0; error == ZKQ_OK && first < set->count; error = retry_set_read(set))
-		for (const int end = set->count; first < end; first++) {
-			const struct retry_task *task = set->tasks[first];
-
-			if (task->retried_as.token[0])
-				retry_set_add(set, &task->retried_as);
-			if (task->selected || is_skipped(task))
-				for (struct cursor cursor = { .when = &task->when }; next_dependency(&cursor);)
-					retry_set_add(set, &cursor.id);
-		}
+	for (const struct retry_task *task = set->tasks; task && error == ZKQ_OK; task = task->hh.next) {
+		if (!task->read)
+			error = retry_set_read(set);
+		if (task->retried_as.token[0])
+			retry_set_add(set, &task->retried_as);
+		if (task->selected || is_skipped(task))
+			for (struct cursor cursor = { .when = &task->when }; next_dependency(&cursor);)
+				retry_set_add(set, &cursor.id);
+	}
 	return error;
 }
 
 /* ---- finding the tasks that were skipped ---- */
 
 static void
-on_listed(void *context, int index, int error, const struct zkq_info *info)
+on_skipped(void *context, json_t *object)
 {
-	struct retry *retry = context;
-	struct arena *arena = &retry->set.arena;
 	struct task_id id;
 
-	(void)index;
-	if (error != ZKQ_OK || !id_parse(info->id, &id))
+	if (!id_parse(get_string(object, "id"), &id))
 		return;
-	if (info->ended) {
-		struct retry_task *task = retry_set_add(&retry->set, &id);
-
-		if (task && task->live && !task->answered)
-			task->read = false; /* it has been skipped since the last scan */
-	} else if (info->after || info->after_fail) {
-		struct start_rule *when =
-		    array_add(&retry->blocked, &retry->blocked_count, &retry->blocked_room, sizeof *when);
-
-		if (when)
-			*when = (struct start_rule){ .after = arena_string(arena, info->after),
-				.after_fail = arena_string(arena, info->after_fail) };
-		else
-			arena->failed = true;
-	}
+	struct retry_task *task = retry_set_add(context, &id);
+	if (task->live && !task->answered)
+		task->read = false; /* it has been skipped since the last scan */
 }
 
 static void
@@ -162,14 +201,12 @@ select_dependents(struct retry *retry)
 {
 	const struct retry_set *set = &retry->set;
 
-	for (int i = 0; i < set->count; i++)
-		if (set->tasks[i]->selected)
-			find_latest(set, &set->tasks[i]->id)->retried_by = set->tasks[i];
+	EACH_RETRY_TASK (set, task)
+		if (task->selected)
+			find_latest(set, &task->id)->retried_by = task;
 	for (bool more = true; more;) {
 		more = false;
-		for (int i = 0; i < set->count; i++) {
-			struct retry_task *task = set->tasks[i];
-
+		EACH_RETRY_TASK (set, task) {
 			if (!is_skipped(task) || task->retried_by || task->selected || task->answered ||
 			    task->error != ZKQ_OK || !depends_on_retried(retry, &task->when, false))
 				continue;
@@ -179,45 +216,76 @@ select_dependents(struct retry *retry)
 	}
 }
 
+static bool
+waits_for_selected(const struct retry_set *set, const struct conditions *conditions)
+{
+	for (const struct condition_znode *znode = conditions->znodes; conditions->task && znode; znode = znode->next) {
+		if (znode->is.kind != CONDITION_AFTER && znode->is.kind != CONDITION_AFTER_FAIL)
+			continue;
+		const struct task_id id = awaited_task(znode->is.text);
+		const struct retry_task *other = retry_set_find(set, &id);
+		if (other && other->selected)
+			return true;
+	}
+	return false;
+}
+
 /* Whether a live task still waits for a selected one. The leader may be about to skip it. */
 static bool
-has_unsettled_dependent(const struct retry *retry)
+has_unsettled_dependent(const struct retry_set *set, const struct tree *tree)
 {
-	for (int i = 0; i < retry->blocked_count; i++)
-		for (struct cursor cursor = { .when = &retry->blocked[i] }; next_dependency(&cursor);) {
-			const struct retry_task *other = retry_set_find(&retry->set, &cursor.id);
-
-			if (other && other->selected)
-				return true;
-		}
+	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+		for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+			for (const struct conditions *each = segment->conditions; each; each = each->hh.next)
+				if (waits_for_selected(set, each))
+					return true;
 	return false;
+}
+
+/* The snapshot is older than the list of results, so a task that is skipped in between is not missed. */
+static int
+scan_dependents(struct retry *retry, bool *unsettled)
+{
+	json_t *selector = json_pack("{s[s]}", "states", "skipped");
+	struct task_list list = { .call = retry->set.call,
+		.filter = filter_parse(selector, SELECT_ALL),
+		.each = on_skipped,
+		.context = &retry->set,
+		.brief = true,
+		.all_counts = true };
+	int error = list_tasks(&list);
+
+	if (error == ZKQ_OK)
+		error = read_related(&retry->set);
+	if (error == ZKQ_OK) {
+		select_dependents(retry);
+		*unsettled = has_unsettled_dependent(&retry->set, tree_snapshot_tree(&list.snapshot));
+	}
+	tree_snapshot_free(&list.snapshot);
+	json_decref(selector);
+	return error;
 }
 
 /* A script may retry a task as soon as it has failed, so this waits until the leader has skipped the dependents. */
 static int
 find_dependents(struct retry *retry, const char **why)
 {
-	static const char *const states[] = { "blocked", "held", "delayed", "skipped", NULL };
-	const struct zkq_list_options options = { .size = sizeof options, .ended = 1, .states = states, .brief = 1 };
-	struct retry_set *set = &retry->set;
+	struct zkq_call *call = retry->set.call;
+	bool unsettled = false;
+	int error = scan_dependents(retry, &unsettled);
+	const int64_t deadline_ms = call->deadline_ms;
 
-	for (int64_t deadline = 0;; loop_wait_briefly(set->handle, deadline)) {
-		retry->blocked_count = 0;
-		int error = zkq_list_sync(set->handle, &options, set->timeout_ms, on_listed, retry, NULL);
-		if (error == ZKQ_OK)
-			error = read_related(set);
-		if (error != ZKQ_OK)
-			return error;
-		select_dependents(retry);
-		if (!has_unsettled_dependent(retry))
-			return ZKQ_OK;
-		if (!deadline)
-			deadline = loop_deadline(set->timeout_ms);
-		if (link_now_ms() >= deadline) {
+	while (error == ZKQ_OK && unsettled) {
+		if (link_now_ms() + POLL_INTERVAL_MS >= deadline_ms) {
 			*why = "no dispatcher has skipped the tasks that wait for it yet; try again, or use --no-deps";
 			return ZKQ_ETIMEOUT;
 		}
+		error = call_sleep(call, POLL_INTERVAL_MS);
+		call->polling = false; /* a scan of many results may take longer than the timeout */
+		if (error == ZKQ_OK)
+			error = scan_dependents(retry, &unsettled);
 	}
+	return error;
 }
 
 /* ---- the start rule of a new task ---- */
@@ -262,7 +330,7 @@ describe_obstacle(struct arena *arena, const struct retry_task *other, const cha
 static bool
 map_dependencies(struct retry *retry, const struct retry_task *task, struct start_rule *when, const char **why)
 {
-	struct arena *arena = &retry->set.arena;
+	struct arena *arena = &retry->set.call->arena;
 	char lists[DEPENDENCY_KINDS][ID_LIST_SIZE];
 	const struct retry_task *not_failed = NULL;
 	bool failed = false;
@@ -324,7 +392,7 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 	const char *why = NULL;
 
 	if (!retry->no_deps && !map_dependencies(retry, task, &when, &why)) {
-		answer(retry, task, ZKQ_EINVAL, "", false, why);
+		answer(retry, task, ZKQ_EINVAL, why);
 		return false;
 	}
 	if (!retry->no_deps && is_skipped(task))
@@ -335,16 +403,15 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 		.key_hash = task->key_hash,
 		.letter = task->dead ? &task->result : NULL };
 	to->text = task_text_again(arena, task->result.task, strlen(task->result.task), task->name, &when,
-	    retry->set.handle->by, link_wall_ms(), &to->len);
+	    retry->set.call->handle->by, link_wall_ms(), &to->len);
 	to->condition_count = start_rule_conditions(arena, &when, link_wall_ms(), &to->conditions);
 	/* A repeated retry is recorded as the successor of the latest one, so that the latest no longer counts. */
 	struct retry_task *latest = find_latest(&retry->set, &task->id);
 	if (!latest->retried_as.token[0] && !latest->key_used && (latest == task || !latest->selected)) {
 		latest->key_used = true;
-		to->idempotency_hash = info_retry_key(&latest->id, key);
+		to->idempotency_hash = retry_key_write(&latest->id, key);
 		to->key = arena_string(arena, key);
 	}
-	arena->failed |= !to->text;
 	return true;
 }
 
@@ -352,59 +419,42 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 
 struct wave {
 	struct retry *retry;
-	struct retry_task *tasks[RETRY_SLICE]; /* of one queue */
-	int count, unanswered;
+	struct retry_task *tasks[WAVE_MAX]; /* of one queue */
+	int count;
 };
 
 static void
-on_submitted(void *context, int index, int error, const struct answer *reply)
+on_submitted(void *context, const struct answer *reply)
 {
 	struct wave *wave = context;
-	char id[ID_MAX + 1] = "";
+	struct retry_task *task = wave->tasks[reply->index];
+	int error = reply->kind == ANSWER_UNKNOWN ? ZKQ_EUNKNOWN : ZKQ_OK;
 
-	if (reply && reply->kind != ANSWER_REFUSED)
-		id_write(&reply->task_id, id);
-	if (reply)
-		error = reply->kind == ANSWER_REFUSED ? error_of_refusal(reply)
-		    : reply->kind == ANSWER_UNKNOWN   ? ZKQ_EUNKNOWN
-						      : ZKQ_OK;
-	wave->unanswered--;
-	answer(wave->retry, wave->tasks[index], error, id, reply && reply->kind == ANSWER_EXISTS,
-	    reply ? reply->text : NULL);
+	if (reply->kind == ANSWER_REFUSED)
+		error = error_of_refusal(reply);
+	else
+		id_write(&reply->task_id, task->new_id);
+	task->existed = reply->kind == ANSWER_EXISTS;
+	answer(wave->retry, task, error, reply->text);
 }
 
 static int
 submit_wave(struct retry *retry, struct wave *wave)
 {
-	struct zkq *handle = retry->set.handle;
-	struct pending_call *pending = pending_make(CALL_SUBMIT, wave->count);
-	const int64_t deadline = loop_deadline(retry->set.timeout_ms);
-	int count = 0, error = ZKQ_OK;
+	struct zkq_call *call = retry->set.call;
+	struct arena arena = { 0 };
+	struct submit_task *tasks = arena_alloc(&arena, (size_t)wave->count * sizeof *tasks);
+	struct call work = { .kind = CALL_SUBMIT,
+		.submit = { .queue = wave->tasks[0]->id.queue,
+		    .tasks = tasks,
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
 
-	if (!pending)
-		return ZKQ_ENOMEM;
-	struct submit_task *tasks = arena_alloc(&pending->arena, (size_t)wave->count * sizeof *tasks);
-	for (int i = 0; tasks && i < wave->count; i++)
-		if (make_task(retry, wave->tasks[i], &pending->arena, &tasks[count]))
-			wave->tasks[count++] = wave->tasks[i];
-	pending->count = pending->left = pending->call.submit.count = wave->unanswered = count;
-	pending->call.submit.queue = wave->tasks[0]->id.queue;
-	pending->call.submit.tasks = tasks;
-	pending->call.submit.by = handle->by;
-	pending->call.submit.at_wall_ms = link_wall_ms();
-	pending->on_answer = on_submitted;
-	pending->context = wave;
-	if (pending->arena.failed || retry->set.arena.failed)
-		error = ZKQ_ENOMEM;
-	if (error != ZKQ_OK || !count) {
-		pending_free(pending);
-		return error;
-	}
-	const uint64_t call = pending_begin(handle, pending);
-	while (wave->unanswered > 0 && error == ZKQ_OK)
-		if (!loop_turn(handle, deadline, NULL, 0))
-			error = loop_late(handle);
-	pending_forget(handle, call); /* answers for the remaining tasks */
+	for (int i = 0; i < wave->count; i++)
+		if (make_task(retry, wave->tasks[i], &arena, &tasks[work.submit.count]))
+			wave->tasks[work.submit.count++] = wave->tasks[i];
+	const int error = submission_run(call, work, on_submitted, wave);
+	arena_free(&arena);
 	return error;
 }
 
@@ -417,32 +467,26 @@ is_open(const struct retry_task *task)
 static int
 submit_all(struct retry *retry)
 {
-	const struct retry_set *set = &retry->set;
 	int error = ZKQ_OK;
 
-	for (int first = 0; first < set->count && error == ZKQ_OK;) {
-		if (!is_open(set->tasks[first])) {
-			first++;
-			continue;
-		}
-		struct wave wave = { .retry = retry };
-		for (int i = first; i < set->count && wave.count < RETRY_SLICE; i++) {
-			struct retry_task *task = set->tasks[i];
+	EACH_RETRY_TASK (&retry->set, first)
+		while (error == ZKQ_OK && is_open(first)) {
+			struct wave wave = { .retry = retry };
 
-			if (is_open(task) && (!wave.count || strcmp(task->id.queue, wave.tasks[0]->id.queue) == 0) &&
-			    !depends_on_retried(retry, &task->when, true))
-				wave.tasks[wave.count++] = task;
+			for (struct retry_task *task = first; task && wave.count < WAVE_MAX; task = task->hh.next)
+				if (is_open(task) &&
+				    (!wave.count || strcmp(task->id.queue, wave.tasks[0]->id.queue) == 0) &&
+				    !depends_on_retried(retry, &task->when, true))
+					wave.tasks[wave.count++] = task;
+			if (wave.count)
+				error = submit_wave(retry, &wave);
+			else
+				answer(retry, first, ZKQ_EINVAL, "its dependencies form a cycle; use --no-deps");
 		}
-		if (wave.count)
-			error = submit_wave(retry, &wave);
-		else
-			answer(retry, set->tasks[first], ZKQ_EINVAL, "", false,
-			    "its dependencies form a cycle; use --no-deps");
-	}
 	return error;
 }
 
-/* ---- the call ---- */
+/* ---- the method ---- */
 
 /* Selects the named tasks that can be retried, and answers for the others. Returns whether any was selected. */
 static bool
@@ -450,15 +494,13 @@ select_named(struct retry *retry)
 {
 	bool any = false;
 
-	for (int i = 0; i < retry->set.count; i++) {
-		struct retry_task *task = retry->set.tasks[i];
-		char id[ID_MAX + 1];
-
+	EACH_RETRY_TASK (&retry->set, task) {
 		if (task->retried_as.token[0] && !task->again) {
-			id_write(&task->retried_as, id);
-			answer(retry, task, ZKQ_OK, id, true, NULL);
+			id_write(&task->retried_as, task->new_id);
+			task->existed = true;
+			answer(retry, task, ZKQ_OK, NULL);
 		} else if (task->error != ZKQ_OK) {
-			answer(retry, task, task->error, "", false, task->why);
+			answer(retry, task, task->error, task->why);
 		} else {
 			task->selected = any = true;
 		}
@@ -466,57 +508,48 @@ select_named(struct retry *retry)
 	return any;
 }
 
-/* Answers for the ids that have no task of their own in the set: malformed ones, and repetitions. */
-static void
-answer_others(struct retry *retry, const char *const *ids, int count)
+/* Returns ZKQ_OK after a timeout, too, because each task that was not retried has an item with the error. */
+static int
+retry_tasks(struct zkq_call *call, const json_t *request)
 {
-	for (int i = 0; i < count; i++) {
-		struct task_id id;
-		const bool valid = ids[i] && id_parse(ids[i], &id);
-		const struct retry_task *task = valid ? retry_set_find(&retry->set, &id) : NULL;
-
-		if (!valid)
-			retry->callback(retry->context, i, ids[i] ? ids[i] : "", ZKQ_EINVAL, "", false, "no task id");
-		else if (!task)
-			retry->callback(retry->context, i, ids[i], ZKQ_ENOMEM, "", false, NULL);
-		else if (task->index != i)
-			retry->callback(retry->context, i, ids[i], task->error, task->new_id, task->error == ZKQ_OK,
-			    task->why);
-	}
-}
-
-int
-zkq_retry_sync(struct zkq *handle, const char *const *ids, int count, int flags, int timeout_ms, zkq_retry_fn *callback,
-    void *context)
-{
-	struct retry retry = { .set = { .handle = handle, .timeout_ms = timeout_ms },
-		.no_deps = flags & ZKQ_RETRY_NO_DEPS,
-		.callback = callback,
-		.context = context };
-	struct retry_set *set = &retry.set;
+	struct retry retry = { .set.call = call, .no_deps = get_bool(request, "no_deps") };
 	const char *why = NULL;
+	int error = select_tasks(call, SELECT_FAILED, &retry.named);
 
-	if (!ids || count < 1 || !callback || handle->inside)
-		return ZKQ_EINVAL;
-	for (int i = 0; i < count; i++) {
-		struct task_id id;
-		struct retry_task *task = ids[i] && id_parse(ids[i], &id) ? retry_set_add(set, &id) : NULL;
-
-		if (task && task->index < 0) {
-			task->index = i;
-			task->again = flags & ZKQ_RETRY_AGAIN;
-		}
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < retry.named.count; i++) {
+		if (!retry.named.tasks[i].valid)
+			continue;
+		struct retry_task *task = retry_set_add(&retry.set, &retry.named.tasks[i].id);
+		task->named = true;
+		task->again = get_bool(request, "again");
 	}
-	int error = retry_set_read(set);
+	error = retry_set_read(&retry.set);
 	if (error == ZKQ_OK && select_named(&retry))
-		error = retry.no_deps ? read_related(set) : find_dependents(&retry, &why);
+		error = retry.no_deps ? read_related(&retry.set) : find_dependents(&retry, &why);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
-	for (int i = 0; i < set->count; i++)
-		if (set->tasks[i]->index >= 0 || set->tasks[i]->selected)
-			answer(&retry, set->tasks[i], error, "", false, why);
-	answer_others(&retry, ids, count);
-	free(retry.blocked);
-	arena_free(&set->arena);
-	return error;
+	EACH_RETRY_TASK (&retry.set, task)
+		if (task->named || task->selected)
+			answer(&retry, task, error, why);
+	emit_named(&retry);
+	for (int i = 0; i < retry.dependent_count; i++)
+		emit_item(call, retry.dependents[i]);
+	free(retry.dependents);
+	HASH_CLEAR(hh, retry.set.tasks);
+	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
 }
+
+const struct method method_task_retry = {
+	.name = "task.retry",
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "again", .type = PARAM_BOOLEAN },
+		{ "no_deps", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = retry_tasks,
+	.items = true,
+};

@@ -1,48 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "lib/task/retry_set.h"
 
 #include <string.h>
 
 #include "codec/hash.h"
-#include "lib/handle/loop.h"
+#include "lib/task/retry_key.h"
+
+/* Tasks that are read together. Finding their distinct segments takes quadratic time. */
+#define SLICE_MAX 1000
 
 /* ---- the set ---- */
-
-/* Returns the slot that has the task, or the empty slot where it belongs. */
-static struct retry_task **
-find_slot(const struct retry_set *set, const struct task_id *id)
-{
-	char name[ID_MAX + 1];
-
-	id_write(id, name);
-	for (uint64_t i = text_hash(name, strlen(name));; i++) {
-		struct retry_task **slot = &set->table[i % (2 * (uint64_t)set->room)];
-
-		if (!*slot || strcmp((*slot)->name, name) == 0)
-			return slot;
-	}
-}
-
-static bool
-grow(struct retry_set *set)
-{
-	const int room = set->room ? 4 * set->room : 16;
-	struct retry_task **tasks = arena_alloc(&set->arena, 3 * (size_t)room * sizeof *tasks);
-
-	if (!tasks)
-		return false;
-	set->table = tasks + room;
-	set->room = room;
-	for (int i = 0; i < set->count; i++)
-		*find_slot(set, &set->tasks[i]->id) = tasks[i] = set->tasks[i];
-	set->tasks = tasks;
-	return true;
-}
 
 struct retry_task *
 retry_set_find(const struct retry_set *set, const struct task_id *id)
 {
-	return set->count ? *find_slot(set, id) : NULL;
+	char name[ID_MAX + 1];
+	struct retry_task *task;
+
+	id_write(id, name);
+	HASH_FIND_STR(set->tasks, name, task);
+	return task;
 }
 
 struct retry_task *
@@ -52,12 +31,11 @@ retry_set_add(struct retry_set *set, const struct task_id *id)
 
 	if (task)
 		return task;
-	if ((set->count == set->room && !grow(set)) || !(task = arena_alloc(&set->arena, sizeof *task)))
-		return NULL;
+	task = arena_alloc(&set->call->arena, sizeof *task);
 	task->id = *id;
-	task->index = -1;
 	id_write(id, task->name);
-	return *find_slot(set, id) = set->tasks[set->count++] = task;
+	HASH_ADD_STR(set->tasks, name, task);
+	return task;
 }
 
 /* ---- decoding ---- */
@@ -100,7 +78,7 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 	task->submitted_ms = spec.at_wall_ms;
 	task->key_hash = affinity_hash(spec.affinity);
 	task->class_text = class_text_of(arena, &spec);
-	task->class_hash = task->class_text ? text_hash(task->class_text, strlen(task->class_text)) : 0;
+	task->class_hash = text_hash(task->class_text, strlen(task->class_text));
 	/* The class follows from the task, unless it was created by hand. Then it is read from the tree. */
 	if (task->result.class_hash && task->result.class_hash != task->class_hash) {
 		task->class_hash = task->result.class_hash;
@@ -110,33 +88,29 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 
 /* ---- reading ---- */
 
-struct lookup {
-	struct query query;
-	struct arena *arena;
-	struct retry_task *tasks[RETRY_SLICE];
+struct slice {
+	struct zkq_call *call;
+	struct retry_task *tasks[SLICE_MAX];
 	int count;
 };
 
 static void
 on_key(void *context, const struct zk_reply *reply)
 {
-	struct retry_task *task = ((struct lookup *)context)->tasks[reply->arg];
+	struct retry_task *task = ((struct slice *)context)->tasks[reply->arg];
 
 	if (reply->kind != REQ_SYNC)
-		info_read_retry(reply, &task->id, &task->retried_as);
+		task->retried_as = retry_key_read(reply, &task->id);
 }
 
 /* The keys are read first, because a submit that is refused for its key costs a write and delays the next one. */
 static int
-fetch_keys(struct query *query)
+read_keys(struct slice *slice)
 {
-	struct lookup *lookup = (struct lookup *)query;
-
-	plan_sync(&query->reads.plan, 0, 0, node_plain(NODE_ROOT));
-	for (int i = 0; i < lookup->count; i++)
-		info_fetch_retry(&query->reads.plan, (uint64_t)i, &lookup->tasks[i]->id);
-	query_request(query, on_key, query);
-	return ZKQ_OK;
+	plan_sync(&slice->call->plan, 0, 0, node_plain(NODE_ROOT));
+	for (int i = 0; i < slice->count; i++)
+		retry_key_fetch(&slice->call->plan, (uint64_t)i, &slice->tasks[i]->id);
+	return call_read(slice->call, on_key, slice);
 }
 
 static bool
@@ -148,38 +122,37 @@ is_missing(const struct retry_task *task)
 static void
 on_record(void *context, const struct zk_reply *reply)
 {
-	struct lookup *lookup = context;
-	struct retry_task *task = lookup->tasks[reply->arg];
+	struct slice *slice = context;
+	struct arena *arena = &slice->call->arena;
+	struct retry_task *task = slice->tasks[reply->arg];
+	const size_t len = reply->record.bytes.len;
 
 	if (reply->rc == RC_NOAUTH)
 		task->error = ZKQ_ENOAUTH;
 	if (reply->rc != RC_OK)
 		return;
-	const char *json = arena_copy(lookup->arena, reply->record.bytes.data, reply->record.bytes.len);
 	task->ended = true;
 	task->dead = reply->node.kind == NODE_DEAD;
-	if (json)
-		decode_result(lookup->arena, task, json, reply->record.bytes.len);
+	decode_result(arena, task, arena_copy(arena, reply->record.bytes.data, len), len);
 }
 
 /* Reads the dead letter before the result, because a discarded task moves in that direction. */
 static int
-fetch_records(struct query *query)
+read_records(struct slice *slice)
 {
-	struct lookup *lookup = (struct lookup *)query;
+	struct plan *plan = &slice->call->plan;
 
-	for (int i = 0; i < lookup->count; i++) {
-		const struct task_id *id = &lookup->tasks[i]->id;
+	for (int i = 0; i < slice->count; i++) {
+		const struct task_id *id = &slice->tasks[i]->id;
 
-		if (!is_missing(lookup->tasks[i]))
+		if (!is_missing(slice->tasks[i]))
 			continue;
-		plan_get(&query->reads.plan, 0, (uint64_t)i, node_of_token(NODE_DEAD, id->queue, id->seg, id->token),
-		    REC_BYTES, false);
-		plan_get(&query->reads.plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token),
-		    REC_BYTES, false);
+		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_DEAD, id->queue, id->seg, id->token), REC_BYTES,
+		    false);
+		plan_get(plan, 0, (uint64_t)i, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_BYTES,
+		    false);
 	}
-	query_request(query, on_record, query);
-	return ZKQ_OK;
+	return call_read(slice->call, on_record, slice);
 }
 
 static bool
@@ -191,10 +164,10 @@ is_missing_in(const struct retry_task *task, const char *queue, uint32_t seg)
 static void
 on_segment(void *context, const struct zk_reply *reply)
 {
-	struct lookup *lookup = context;
+	struct slice *slice = context;
 
-	for (int i = 0; i < lookup->count; i++) {
-		struct retry_task *task = lookup->tasks[i];
+	for (int i = 0; i < slice->count; i++) {
+		struct retry_task *task = slice->tasks[i];
 
 		if (!is_missing_in(task, reply->node.queue, reply->node.seg))
 			continue;
@@ -204,87 +177,73 @@ on_segment(void *context, const struct zk_reply *reply)
 			task->live |= reply->children[k].kind == NODE_TASK &&
 			    strcmp(reply->children[k].task.token, task->id.token) == 0;
 		if (task->live)
-			task->error = ZKQ_EBUSY;
+			refuse(task, ZKQ_EBUSY, "it has not ended");
 	}
 }
 
 static int
-fetch_segments(struct query *query)
+read_segments(struct slice *slice)
 {
-	struct lookup *lookup = (struct lookup *)query;
-
-	for (int i = 0; i < lookup->count; i++) {
-		const struct task_id *id = &lookup->tasks[i]->id;
+	for (int i = 0; i < slice->count; i++) {
+		const struct task_id *id = &slice->tasks[i]->id;
 		int first = 0;
 
-		if (!is_missing(lookup->tasks[i]))
+		if (!is_missing(slice->tasks[i]))
 			continue;
-		while (!is_missing_in(lookup->tasks[first], id->queue, id->seg))
+		while (!is_missing_in(slice->tasks[first], id->queue, id->seg))
 			first++;
 		if (first == i)
-			plan_list(&query->reads.plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
+			plan_list(&slice->call->plan, 0, 0, node_of_segment(NODE_SEGMENT, id->queue, id->seg), false);
 	}
-	query_request(query, on_segment, query);
-	return ZKQ_OK;
+	return call_read(slice->call, on_segment, slice);
 }
 
 static void
 on_class(void *context, const struct zk_reply *reply)
 {
-	struct lookup *lookup = context;
-	struct retry_task *task = lookup->tasks[reply->arg];
+	struct slice *slice = context;
+	struct retry_task *task = slice->tasks[reply->arg];
 
 	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches)
-		task->class_text = arena_string(lookup->arena, reply->record.class.text);
+		task->class_text = arena_string(&slice->call->arena, reply->record.class.text);
 	else
 		refuse(task, ZKQ_EINVAL, "its class is not in the tree any more: submit it again");
 }
 
 static int
-fetch_classes(struct query *query)
+read_classes(struct slice *slice)
 {
-	struct lookup *lookup = (struct lookup *)query;
-
-	for (int i = 0; i < lookup->count; i++) {
-		const struct retry_task *task = lookup->tasks[i];
+	for (int i = 0; i < slice->count; i++) {
+		const struct retry_task *task = slice->tasks[i];
 
 		if (task->error == ZKQ_OK && !task->class_text)
-			plan_get(&query->reads.plan, 0, (uint64_t)i,
+			plan_get(&slice->call->plan, 0, (uint64_t)i,
 			    node_of_hash(NODE_CLASS, task->id.queue, task->class_hash), REC_CLASS, false);
 	}
-	query_request(query, on_class, query);
-	return lookup->arena->failed ? ZKQ_ENOMEM : ZKQ_OK;
+	return call_read(slice->call, on_class, slice);
 }
 
 int
 retry_set_read(struct retry_set *set)
 {
 	/* Records are read twice, because a task may end between the first read and the listing. */
-	static query_step_fn *const steps[] = { fetch_keys, fetch_records, fetch_segments, fetch_records, fetch_classes,
-		NULL };
+	static int (*const steps[])(struct slice *) = { read_keys, read_records, read_segments, read_records,
+		read_classes };
 	int error = ZKQ_OK;
 
-	for (int next = 0; error == ZKQ_OK && !set->arena.failed;) {
-		while (next < set->count && set->tasks[next]->read)
-			next++;
-		if (next == set->count)
-			break;
-		struct lookup *lookup = query_new(sizeof *lookup, set->handle, steps, NULL);
-		if (!lookup)
-			return ZKQ_ENOMEM;
-		lookup->arena = &set->arena;
-		for (; next < set->count && lookup->count < RETRY_SLICE; next++) {
-			struct retry_task *task = set->tasks[next];
+	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK;) {
+		struct slice slice = { .call = set->call };
 
+		for (; task && slice.count < SLICE_MAX; task = task->hh.next) {
 			if (task->read)
 				continue;
 			task->read = true;
 			task->live = false;
-			task->error = ZKQ_ENOENT;
-			lookup->tasks[lookup->count++] = task;
+			refuse(task, ZKQ_ENOENT, NULL);
+			slice.tasks[slice.count++] = task;
 		}
-		query_begin(&lookup->query, NULL);
-		error = loop_query(set->handle, ZKQ_OK, loop_deadline(set->timeout_ms), NULL);
+		for (size_t i = 0; slice.count && error == ZKQ_OK && i < sizeof steps / sizeof *steps; i++)
+			error = steps[i](&slice);
 	}
-	return set->arena.failed ? ZKQ_ENOMEM : error;
+	return error;
 }

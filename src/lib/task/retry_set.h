@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retry_set.h: the tasks that one call of zkq_retry_sync() considers, and what the tree contains about them. These are
+ * retry_set.h: the tasks that one call of task.retry considers, and what the tree contains about them. These are
  * the named tasks, the skipped tasks, the dependencies of both, and the tasks that earlier retries created.
  */
 #pragma once
 
-#include "codec/json.h"
-#include "lib/handle/handle.h"
-#include "lib/task/info.h"
+#include <uthash.h>
 
-#define RETRY_SLICE 250 /* tasks that are read, or submitted, together */
+#include "codec/json.h"
+#include "lib/handle/requests.h"
 
 struct retry_task {
 	struct task_id id;
 	char name[ID_MAX + 1]; /* the id as text */
 	bool again;            /* read its result even if it was retried before */
+	UT_hash_handle hh;
 
 	/* Set by retry_set_read(). */
 	bool read;
@@ -30,25 +30,22 @@ struct retry_task {
 	uint64_t class_hash, key_hash;
 
 	/* For retry.c. */
-	bool selected, answered;
-	int index;                     /* in the call; -1 = not named */
+	bool named, selected, answered;
+	bool existed;                  /* new_id was created by an earlier call, or has been reported already */
 	struct retry_task *retried_by; /* the selected task whose retry replaces this one, usually itself; or NULL */
-	char new_id[ID_MAX + 1];       /* once answered without an error */
+	char new_id[ID_MAX + 1];       /* once answered without an error, or with ZKQ_EUNKNOWN */
 };
 
 struct retry_set {
-	struct zkq *handle;
-	int timeout_ms;            /* for each step */
-	struct arena arena;        /* owns everything; failed = out of memory */
-	struct retry_task **tasks; /* in the order of their addition */
-	int count;
-	struct retry_task **table; /* hash table by id, with 2 * room slots */
-	int room;
+	struct zkq_call *call;    /* its arena owns the tasks */
+	struct retry_task *tasks; /* hash by name, in the order of their addition */
 };
+
+#define EACH_RETRY_TASK(set, task) for (struct retry_task *task = (set)->tasks; task; task = task->hh.next)
 
 /* Returns the task, or NULL if it is not in the set. */
 struct retry_task *retry_set_find(const struct retry_set *set, const struct task_id *id);
-/* Returns the task, and adds it as unread if necessary. NULL if memory runs out. */
+/* Returns the task, and adds it as unread if necessary. */
 struct retry_task *retry_set_add(struct retry_set *set, const struct task_id *id);
-/* Reads all unread tasks. Blocks, and returns ZKQ_OK or the error that stopped it. */
+/* Reads all unread tasks. Returns ZKQ_OK or an error of call_read(). */
 int retry_set_read(struct retry_set *set);

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zkq discard: turns dead letters into results. */
+#include "config.h"
+
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "cli/common/request.h"
+
+static bool all, yes;
+
+static const struct option_row options[] = {
+	{ .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "all dead letters" },
+	SELECTOR_ROWS,
+	REASON_CONTAINS_ROW,
+	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
+	{ 0 },
+};
+
+static int
+confirm_discard(int count, int running)
+{
+	if (cli_confirm("Discard %d dead letter%s? Retention then removes them like other results.", count,
+		count == 1 ? "" : "s"))
+		return EXIT_OK;
+	return cli_fail(EXIT_NO, "NotConfirmed", NULL, true, "nothing was discarded");
+}
+
+static int
+report_discard(const json_t *item)
+{
+	if (settings.json || !request_has_error(item, "Ended"))
+		return request_report(item);
+	cli_message("%s: not a dead letter: %s", get_string(item, "id"), request_result_text(item));
+	return EXIT_NO;
+}
+
+static int
+cmd_discard(int argc, char **argv)
+{
+	const struct request_command command = { .method = "task.discard",
+		.confirm = yes ? NULL : confirm_discard,
+		.scope = "dead",
+		.may_be_empty = all,
+		.report = report_discard };
+
+	if (all && argc > 0)
+		return cli_usage("--all means all dead letters: '%s' is one word too many", argv[0]);
+	if ((all || request_reason_part) && !choice.states)
+		choice.states = "dead";
+	if (argc == 0 && selector_has_filter() && !yes && !isatty(STDIN_FILENO))
+		return cli_usage("cannot ask for confirmation without a terminal: use --yes");
+	return request_run(&command, argv, json_object());
+}
+
+const struct command command_discard = {
+	.name = "discard",
+	.about = "give up dead letters, so that retention removes them",
+	.usage = "zkq discard [OPTIONS] ID...\n"
+		 "zkq discard --all [--yes] [-Q QUEUE] [--reason-contains=TEXT]",
+	.notes = "'-' reads ids from standard input. To list dead letters: zkq status -s dead.\n"
+		 "Exit code: 0 all are discarded, 1 some are not dead letters, 75 outcome unknown.",
+	.options = options,
+	.run = cmd_discard,
+};
