@@ -3,7 +3,7 @@ noinst_LIBRARIES += libclient.a
 libclient_a_CFLAGS = $(AM_CFLAGS) -Wno-unused-parameter
 libclient_a_SOURCES = \
 	%D%/admin/export.c \
-	%D%/admin/fsck.c \
+	%D%/admin/fsck.c %D%/admin/fsck.h \
 	%D%/admin/import.c \
 	%D%/admin/inspect_queue.c \
 	%D%/admin/inspect_znode.c \
@@ -32,10 +32,11 @@ libclient_a_SOURCES = \
 	%D%/doctor/check_servers.c \
 	%D%/doctor/check_tree.c \
 	%D%/doctor/checks.c \
-	%D%/doctor/doctor.c \
+	%D%/doctor/doctor.c %D%/doctor/doctor.h \
 	%D%/doctor/facts.c %D%/doctor/facts.h \
 	%D%/doctor/finding.c %D%/doctor/finding.h \
-	%D%/doctor/stalled.c %D%/doctor/stalled.h \
+	%D%/doctor/tasks.c \
+	%D%/doctor/znodes.c \
 	%D%/handle/call.c %D%/handle/pending.h \
 	%D%/handle/connect.c %D%/handle/connect.h \
 	%D%/handle/error.c %D%/handle/error.h \
@@ -54,7 +55,7 @@ libclient_a_SOURCES = \
 	%D%/output/http.c %D%/output/http.h \
 	%D%/output/output.c \
 	%D%/output/tail.c \
-	%D%/schedule/schedule.c \
+	%D%/schedule/schedule.c %D%/schedule/schedule.h \
 	%D%/schedule/schedule_edit.c \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/batch.c \

@@ -1610,7 +1610,7 @@ def health():
     expect("doctor: --no-write", run(["doctor", "--no-write"], tree=tree), 0)
     if CLUSTER.client.exists(tree.chroot + "/zkq") != before:
         failures.append("doctor --no-write: has created its probe")
-    expect("doctor: memory", run(["doctor"], "doctor=ENOMEM"), 71)
+    expect("doctor: memory", run(["doctor"], "cluster.doctor=ENOMEM"), 71)
     more = {path.replace("/default", "/" + name): record for name in ("mine", "render") for path,
             record in tree_znodes("").items() if path.startswith(QUEUE)}
     more.update({**worker_znodes("w1", users="zkq-task"), **worker_znodes("w2", users="zkq-task"), **worker_znodes("w3",
@@ -1624,12 +1624,12 @@ render   everybody   -                  none
 
 """)
     answer = json.loads(run(["doctor", "--json"], tree=checked_tree(tasks="", more=more)).stdout)
-    row = next(item for item in answer["items"] if "submitters" in item)
+    row = next(item["values"] for item in answer["items"] if item["code"] == "Access")
     if [row[key] for key in ("queue", "submitters", "user", "workers")] != ["default", "everybody", "zkq-task",
         ["w1", "w2"]]:
         failures.append("doctor --json: %r" % row)
     errors = [item for item in answer["items"] if item["level"] == "error"]
-    if answer["schema"] != "zkq.doctor/1" or answer["items"][0]["level"] != "ok" or \
+    if answer["schema"] != "zkq.cluster.doctor/1" or answer["items"][0]["level"] != "ok" or \
             "zkq-dispatcher" not in errors[0]["next"]:
         failures.append("doctor --json: %r" % answer)
 
@@ -1646,7 +1646,7 @@ default  key admin   u\\x1b[2J\\xe2\\x80\\xae  w1
 
 """)
     items = json.loads(run(["doctor", "--json"], tree=tree, env=key).stdout)["items"]
-    rows = [(item["submitters"], item["user"]) for item in items if "submitters" in item]
+    rows = [(item["values"]["submitters"], item["values"]["user"]) for item in items if item["code"] == "Access"]
     if rows != [("key admin", "u\x1b[2J\u202e")]:
         failures.append("doctor --json: %r" % rows)
 

@@ -164,7 +164,8 @@ class Doctor(unittest.TestCase):
             code, items = examine(cluster)
             self.assertEqual(code, 0)
             self.assertEqual(found(items, "warning", "permissions"), [])
-            rows = [(item["queue"], item["submitters"], item["user"], item["workers"]) for item in found(items, "ok", "access")]
+            rows = [tuple(item["values"][key] for key in ("queue", "submitters", "user", "workers"))
+                    for item in found(items, "ok", "access")]
             served = [("nobody", ["w1"]), ("root", ["w2"])] if root else [("", ["w1", "w2"])]
             self.assertEqual(rows, [("default", "key admin", *row) for row in served] + [("lonely", "key admin", None, [])])
             opened = [item["value"] for item in items if item["check"] == "open"]

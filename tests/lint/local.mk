@@ -19,6 +19,7 @@ EXTRA_DIST += \
 	%D%/completion \
 	%D%/core.allowed \
 	%D%/exports \
+	%D%/findings \
 	%D%/format \
 	%D%/includes \
 	%D%/library \

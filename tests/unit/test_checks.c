@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* test_checks: what zkq doctor makes of facts, check by check; and how it reads four-letter words. */
+/* test_checks: the findings that cluster.doctor derives from facts, and the parsing of four-letter words. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,13 +10,33 @@
 static struct arena arena;
 static struct facts facts;
 static struct fact_server servers[3];
-static struct fact_worker worker;
-static struct fact_queue queue;
-static struct fact_clock worker_clock;
-static struct fact_right right;
-static struct fact_folder folder;
+static json_t *worker, *queue; /* the first ones of the facts */
 
-static const char *const hosts_used[] = { "a", "a", "b" };
+/* In the text, single quotes stand for double quotes. */
+static json_t *
+parse(const char *text)
+{
+	char *copy = arena_string(&arena, text);
+
+	for (char *quote = copy; (quote = strchr(quote, '\''));)
+		*quote = '"';
+	json_t *value = json_loads(copy, 0, NULL);
+	ck_assert_msg(value, "invalid JSON: %s", text);
+	return value;
+}
+
+static void
+update(json_t *object, const char *members)
+{
+	json_object_update_new(object, parse(members));
+}
+
+static void
+replace(json_t **array, const char *text)
+{
+	json_decref(*array);
+	*array = parse(text);
+}
 
 /* A cluster with which nothing is wrong. */
 static void
@@ -39,28 +59,13 @@ setup(void)
 			.tick_ms = 500,
 			.sync_limit = 4,
 			.max_connections = 0,
-			.max_session_ms = 40000,
 			.data_bytes = 1000,
 			.slow_syncs = 0,
 			.open_files = 10,
 			.max_files = 1000,
 			.large_known = true,
 			.large_ok = true };
-	worker = (struct fact_worker){
-		.name = "w1",
-		.host = "b",
-		.version = "1.0.0",
-		.state = "up",
-		.queues = "default",
-		.users = "zkq-task",
-		.output_address = "10.0.0.7:9797",
-	};
-	queue = (struct fact_queue){
-		.name = "default", .submitters = "key admin", .served = true, .taken = true, .waiting_max = 200000
-	};
-	worker_clock = (struct fact_clock){ "w1", 100 };
-	right = (struct fact_right){ "submit to it", "/zkq/queues/default/inbox", .allowed = true };
-	folder = (struct fact_folder){ "/zkq/queues/default/inbox", 30000 };
+	facts_free(&facts);
 	facts = (struct facts){ .hosts = "zk1,zk2,zk3",
 		.root = "/zkq",
 		.key_advice = "get the key",
@@ -77,49 +82,33 @@ setup(void)
 		.root_state = ROOT_GOOD,
 		.format = 2,
 		.cluster = "x",
-		.rights = &right,
-		.right_count = 1,
-		.candidates = 2,
-		.leader = "d1",
-		.leader_host = "a",
-		.candidate_age_ms = 100000,
-		.hosts_used = hosts_used,
-		.hosts_used_count = 3,
-		.workers = &worker,
-		.worker_count = 1,
-		.clocks = &worker_clock,
-		.clock_count = 1,
-		.queues = &queue,
-		.queue_count = 1 };
+		.permissions =
+		    parse("[{'path':'/zkq/queues/default/inbox','action':'submit to it','result':'allowed'}]"),
+		.dispatchers = parse("[{'name':'d1','host':'a','candidate_seconds':100},{'name':'d2','host':'a'}]"),
+		.workers = parse("[{'name':'w1','host':'b','version':'1.0.0','state':'up','claims':0,"
+				 "'queues':['default'],'users':{'default':'zkq-task'},'log':'10.0.0.7:9797'}]"),
+		.clocks = parse("[{'worker':'w1','offset_seconds':0.1}]"),
+		.queues = parse("[{'name':'default','submitters':'key admin','workers':1,'max_waiting':200000}]") };
+	worker = json_array_get(facts.workers, 0);
+	queue = json_array_get(facts.queues, 0);
 }
+
+static json_t *findings;
 
 static void
 teardown(void)
 {
+	facts_free(&facts);
+	facts = (struct facts){ 0 };
+	json_decref(findings);
+	findings = NULL;
 	arena_free(&arena);
 }
 
 struct seen {
-	int count[ZKQ_LEVEL_ERROR + 1];
-	char text[16384]; /* "error leader dispatcher: nobody leads" ... one a line, without those that are ok */
+	int ok, errors;
+	char text[16384]; /* "error leader dispatcher: nobody leads -> ...", a line for each finding that is not ok */
 };
-
-static void
-see(void *context, const struct zkq_finding *finding)
-{
-	static const char *const words[] = { "ok", "note", "warning", "error" };
-	struct seen *seen = context;
-	size_t len = strlen(seen->text);
-
-	ck_assert_ptr_nonnull(finding->what);
-	ck_assert_ptr_nonnull(finding->value);
-	ck_assert(*finding->value);
-	ck_assert((finding->next == NULL) == (finding->level == ZKQ_LEVEL_OK));
-	seen->count[finding->level]++;
-	if (finding->level != ZKQ_LEVEL_OK)
-		snprintf(seen->text + len, sizeof seen->text - len, "%s %s %s: %s -> %s\n", words[finding->level],
-		    finding->check, finding->what, finding->value, finding->next);
-}
 
 static const struct seen *
 judge(void)
@@ -127,8 +116,39 @@ judge(void)
 	static struct seen seen;
 
 	memset(&seen, 0, sizeof seen);
-	checks_run(&facts, &arena, see, &seen);
+	json_decref(findings);
+	findings = checks_run(&facts, &arena);
+	EACH_ITEM (finding, findings) {
+		const bool ok = has_string(finding, "level", "ok");
+		const size_t len = strlen(seen.text);
+
+		ck_assert(*get_string(finding, "code") && *get_string(finding, "what") &&
+		    *get_string(finding, "value"));
+		ck_assert(json_is_object(json_object_get(finding, "values")));
+		ck_assert((get_string(finding, "next") == NULL) == ok);
+		ck_assert_msg(!strchr(get_string(finding, "value"), '?'), "a value is missing: %s",
+		    get_string(finding, "value"));
+		seen.ok += ok;
+		seen.errors += has_string(finding, "level", "error");
+		if (!ok)
+			snprintf(seen.text + len, sizeof seen.text - len, "%s %s %s: %s -> %s\n",
+			    get_string(finding, "level"), get_string(finding, "check"), get_string(finding, "what"),
+			    get_string(finding, "value"), get_string(finding, "next"));
+	}
 	return &seen;
+}
+
+/* Asserts that the last judge() had a finding with this code and exactly these values. */
+static void
+expect_values(const char *code, const char *text)
+{
+	json_t *values = parse(text);
+	bool found = false;
+
+	EACH_ITEM (finding, findings)
+		found |= has_string(finding, "code", code) && json_equal(json_object_get(finding, "values"), values);
+	json_decref(values);
+	ck_assert_msg(found, "no %s with %s", code, text);
 }
 
 /* The facts lead to exactly one finding that is not ok, which begins with start and holds part. */
@@ -148,20 +168,20 @@ START_TEST(nothing_wrong)
 	const struct seen *seen = judge();
 
 	ck_assert_str_eq(seen->text, "");
-	ck_assert_int_ge(seen->count[ZKQ_LEVEL_OK], 10);
+	ck_assert_int_ge(seen->ok, 10);
 }
 END_TEST
 
 START_TEST(output_ports)
 {
-	worker.output_error = "no answer";
+	put_string(worker, "output_error", "no answer");
 	expect("warning output worker w1", "10.0.0.7:9797: no answer -> open that port");
-	worker.output_error = NULL;
-	worker.output_address = "127.0.0.1:9797"; /* the port that answered is one of this machine's */
+	json_object_del(worker, "output_error");
+	put_string(worker, "log", "127.0.0.1:9797"); /* the port that answered is one of this machine's */
 	expect("warning output worker w1", "loopback address");
 	facts.own_host = "b.example.com";
 	ck_assert_str_eq(judge()->text, "");
-	worker.output_address = NULL;
+	json_object_del(worker, "log");
 	expect("warning output worker w1", "no output port");
 }
 END_TEST
@@ -171,7 +191,7 @@ START_TEST(worker_on_a_server)
 	servers[1].address = "10.0.0.7:2181";
 	expect("note colocated worker w1", "zk2:2181");
 	servers[1].address = "10.0.0.2:2181";
-	worker.host = "zk3.example.com:4026532301";
+	put_string(worker, "host", "zk3.example.com:4026532301");
 	expect("note colocated worker w1", "zk3:2181");
 }
 END_TEST
@@ -220,9 +240,10 @@ START_TEST(unreachable)
 		servers[i] =
 		    (struct fact_server){ .name = "zk", .why = "refused", .version = { UNKNOWN }, .tick_ms = UNKNOWN };
 	facts.connected = false;
+	facts.trouble = "connecting to zk";
 	facts.root_state = ROOT_UNKNOWN;
 	const struct seen *seen = judge();
-	ck_assert_int_eq(seen->count[ZKQ_LEVEL_ERROR], 4);
+	ck_assert_int_eq(seen->errors, 4);
 	ck_assert_ptr_nonnull(strstr(seen->text, "error session session: none: "));
 }
 END_TEST
@@ -343,7 +364,7 @@ START_TEST(clocks)
 	facts.clock_off_ms = 7300000;
 	expect("warning clock clock: ours is 2 h ahead of the server's", "NTP");
 	facts.clock_known = false;
-	worker_clock.off_ms = -5000;
+	put_ms(json_array_get(facts.clocks, 0), "offset_seconds", -5000);
 	expect("warning clock clock of worker w1: 5.0 s behind", "NTP");
 }
 END_TEST
@@ -367,13 +388,14 @@ END_TEST
 
 START_TEST(permissions)
 {
-	right.allowed = false;
+	json_t *probe = json_array_get(facts.permissions, 0);
+
+	put_string(probe, "result", "denied");
 	expect("warning permissions /zkq/queues/default/inbox: you are not allowed to submit",
 	    "if you need that: get the key");
-	right.full = true;
+	put_string(probe, "result", "quota");
 	expect("error permissions /zkq/queues/default/inbox: nothing can be added: a quota", "setquota");
-	right.full = false;
-	right.missing = true;
+	put_string(probe, "result", "missing");
 	ck_assert_str_eq(judge()->text, "");
 	setup();
 	facts.no_write = true;
@@ -383,19 +405,16 @@ END_TEST
 
 START_TEST(structure)
 {
-	struct zkq_finding broken = {
-		.what = "/zkq/queues/default/done", .value = "is missing", .next = "zkq admin fsck --repair: make it"
-	};
-
-	facts.broken = &broken;
-	facts.broken_count = 1;
+	replace(&facts.violations,
+	    "[{'level':'note'},{'level':'error','path':'/zkq/queues/default/done','value':'is missing',"
+	    "'next':'zkq admin fsck --repair: make it'}]");
 	expect("error structure /zkq/queues/default/done: is missing", "-> zkq admin fsck --repair: make it");
 }
 END_TEST
 
 START_TEST(daemons)
 {
-	facts.candidates = 1;
+	json_array_remove(facts.dispatchers, 1);
 	expect("note leader dispatcher: d1 on a leads, candidate since 100.0 s, alone", "second");
 	facts.stalled = 2;
 	facts.stalled_ms = 7500;
@@ -403,19 +422,22 @@ START_TEST(daemons)
 	expect("error leader dispatcher: d1 on a leads, but has assigned nothing for 7.5 s: 2 tasks could start, "
 	       "default.0.abc for example",
 	    "systemctl restart zkq-dispatcher");
-	facts.leader = NULL;
+	facts.stalled = STALLED_MAX;
+	expect("error leader dispatcher: d1", "100 or more tasks could start");
+	json_array_clear(facts.dispatchers);
 	expect("error leader dispatcher: nobody leads", "zkq-dispatcher --zk zk1,zk2,zk3");
 	facts.root = "/other";
 	expect("error leader dispatcher: nobody leads", "zkq-dispatcher --zk zk1,zk2,zk3 --root /other");
 	setup();
-	worker.state = "lost";
-	worker.claims = 3;
+	put_string(worker, "state", "lost");
+	put_int(worker, "claims", 3);
 	const struct seen *seen = judge();
 	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers worker w1: lost, with 3 claims"));
+	expect_values("WorkerLost", "{'name':'w1','claims':3}");
 	ck_assert_ptr_nonnull(strstr(seen->text, "warning workers workers: none is up"));
-	worker.state = "draining";
-	queue.waiting = 1;
-	queue.taken = false;
+	put_string(worker, "state", "draining");
+	put_int(queue, "waiting", 1);
+	put_int(queue, "workers", 0);
 	seen = judge();
 	ck_assert_ptr_nonnull(strstr(seen->text,
 	    "warning workers workers: none takes new tasks: 1 draining, 0 degraded"));
@@ -424,120 +446,113 @@ START_TEST(daemons)
 	ck_assert_ptr_null(strstr(seen->text, "none is up"));
 	ck_assert_ptr_null(strstr(seen->text, "no worker serves it"));
 	setup();
-	worker.stray = "rendr";
+	update(worker, "{'queues':['default','rendr']}");
 	expect("warning workers worker w1: serves queue rendr, which does not exist", "zkq queue create rendr");
 	setup();
-	worker.unserved = "queue render: no user \"render\"";
+	put_string(worker, "unserved", "queue render: no user \"render\"");
 	expect("warning workers worker w1: does not serve queue render: no user", "zkq.conf");
 	setup();
-	worker.version = "0.9.0";
+	put_string(worker, "version", "0.9.0");
 	expect("note release worker w1: zkq 0.9.0, this is 1.0.0", "upgrading");
 	setup();
-	worker.unenforced = "no cgroup v2";
+	put_string(worker, "unenforced", "no cgroup v2");
 	expect("note enforcement worker w1: no cgroup v2", "zkq-worker(8)");
-	struct fact_worker alike[] = { worker, worker, worker };
-	alike[1].unenforced = NULL;
-	facts.workers = alike;
-	facts.worker_count = 3;
+	add_value(facts.workers, json_deep_copy(worker));
+	json_object_del(add_value(facts.workers, json_deep_copy(worker)), "unenforced");
 	expect("note enforcement worker w1 and 1 more: no cgroup v2", "zkq-worker(8)");
 }
 END_TEST
 
 START_TEST(queues)
 {
-	queue.paused = true;
-	queue.paused_by = "anna";
-	expect("note queues queue default: paused by anna", "zkq queue resume default");
+	put_bool(queue, "paused", true);
+	put_string(queue, "paused_by", "anna");
+	expect("note queues queue default: paused by anna ->", "zkq queue resume default");
+	put_string(queue, "paused_reason", "<{name}>"); /* a value is not a template */
+	expect("note queues queue default: paused by anna: <{name}> ->", "zkq queue resume default");
 	setup();
-	queue.inbox = 3;
-	queue.inbox_age_ms = 60000;
+	put_int(queue, "inbox", 3);
+	put_int(queue, "inbox_age_seconds", 60);
 	ck_assert_str_eq(judge()->text, "");
-	queue.inbox_age_ms = 300000;
+	put_int(queue, "inbox_age_seconds", 300);
 	expect("warning queues queue default: 3 tasks in the inbox, the oldest for 300.0 s", "leader's log");
+	expect_values("InboxStuck", "{'name':'default','inbox':3,'inbox_age_seconds':300}");
 	setup();
-	queue.waiting = 5;
-	queue.served = false;
+	put_int(queue, "waiting", 5);
+	update(worker, "{'queues':[]}");
 	expect("warning queues queue default: 5 tasks wait, and no worker", "--queues default");
 	setup();
-	queue.full = true;
+	put_bool(queue, "full", true);
 	expect("warning queues queue default: full: tasks use all memory", "--tree-memory");
 	setup();
-	queue.looked = 5;
-	queue.misfits = 4;
-	queue.misfit = "default.1.iii";
+	put_int(queue, "waiting", 5);
+	put_int(queue, "checked", 5);
+	put_int(queue, "misfits", 4);
+	put_string(queue, "misfit", "default.1.iii");
 	expect("warning queues queue default: 4 of 5 waiting tasks", "zkq explain default.1.iii");
 	setup();
-	queue.waiting = 190000;
+	put_int(queue, "waiting", 190000);
 	expect("warning queues queue default: 190000 of 200000", "workers");
 	setup();
-	queue.dead = 2;
+	put_int(queue, "dead", 2);
 	expect("note queues queue default: 2 dead letters", "zkq show");
 	setup();
-	queue.dead = 1;
+	put_int(queue, "dead", 1);
 	expect("note queues queue default: 1 dead letter ->", "zkq show");
 }
 END_TEST
 
 START_TEST(schedules)
 {
-	facts.schedules = 5;
-	facts.schedules_broken = (struct fact_schedules){ 1, "default", "hand", "times: missing" };
+	replace(&facts.schedules, "[{'name':'a'},{'queue':'default','name':'hand','wrong':'times: missing'}]");
 	expect("error schedules schedule hand: cannot be used: times: missing", "zkq cron set -Q default hand");
 	setup();
-	facts.schedules_overdue = (struct fact_schedules){ 3, "default", "nightly", NULL };
+	replace(&facts.schedules,
+	    "[{'overdue':false},{'queue':'default','name':'nightly','overdue':true},{'overdue':true},"
+	    "{'overdue':true}]");
 	expect("warning schedules schedule nightly and 2 more: overdue", "zkq cron show -Q default nightly");
 	setup();
-	facts.schedules_old_rules = (struct fact_schedules){ 1, "default", "nightly", "Europe/Berlin" };
+	replace(&facts.schedules, "[{'queue':'default','name':'nightly','zone':'Europe/Berlin','other_rules':true}]");
 	expect("warning schedules schedule nightly: was set with other rules for Europe/Berlin", "tzdata");
 }
 END_TEST
 
 START_TEST(folders_and_strangers)
 {
-	facts.folders = &folder;
-	facts.folder_count = 1;
+	replace(&facts.parents, "[{'path':'/zkq/queues/default/inbox','children':30000}]");
 	expect("warning folders /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
 	setup();
-	facts.strangers = 1;
-	facts.stranger = "/zkq/x";
+	facts.foreign = (struct fact_znodes){ 1, "/zkq/x" };
 	expect("note strangers /zkq/x: is not zkq's", "fsck");
 }
 END_TEST
 
-/* The table who may do what, a row a line: "default, key admin: render on w1 w3;" */
-static void
-see_access(void *context, const struct zkq_finding *finding)
-{
-	FILE *out = context;
-	const struct zkq_access *access = finding->access;
-
-	if (!access)
-		return;
-	fprintf(out, "%s, %s: %s on", access->queue, access->submitters, access->user ? access->user : "none");
-	for (int i = 0; i < access->worker_count; i++)
-		fprintf(out, " %s", access->workers[i]);
-	fputs(";\n", out);
-}
-
 START_TEST(access_table)
 {
-	struct fact_worker workers[] = {
-		{ .name = "w1", .state = "up", .queues = "default,render", .users = "zkq-task,render" },
-		{ .name = "w2", .state = "up", .queues = "default", .users = "anna" },
-		{ .name = "w3", .state = "up", .queues = "render,default", .users = "render,zkq-task" },
-		{ .name = "w4", .state = "lost" },
-		{ .name = "w5", .state = "up", .queues = "default" },
-	};
-	struct fact_queue three[] = { { .name = "default", .submitters = "key admin" },
-		{ .name = "rend", .submitters = EVERYBODY }, { .name = "render", .submitters = "key admin" } };
 	char text[512];
 	FILE *out = fmemopen(text, sizeof text, "w");
 
-	facts.workers = workers;
-	facts.worker_count = 5;
-	facts.queues = three;
-	facts.queue_count = 3;
-	checks_run(&facts, &arena, see_access, out);
+	replace(&facts.workers,
+	    "[{'name':'w1','queues':['default','render'],'users':{'default':'zkq-task','render':'render'}},"
+	    "{'name':'w2','queues':['default'],'users':{'default':'anna'}},"
+	    "{'name':'w3','queues':['render','default'],'users':{'default':'zkq-task','render':'render'}},"
+	    "{'name':'w4','state':'lost','claims':1},{'name':'w5','queues':['default']}]");
+	replace(&facts.queues,
+	    "[{'name':'default','submitters':'key admin'},{'name':'rend','submitters':'everybody'},"
+	    "{'name':'render','submitters':'key admin'}]");
+	judge();
+	EACH_ITEM (finding, findings) {
+		const json_t *values = json_object_get(finding, "values");
+		const char *user = get_string(values, "user");
+
+		if (!has_string(finding, "code", "Access"))
+			continue;
+		fprintf(out, "%s, %s: %s on", get_string(values, "queue"), get_string(values, "submitters"),
+		    user ? user : "none");
+		EACH_ITEM (name, json_object_get(values, "workers"))
+			fprintf(out, " %s", json_string_value(name));
+		fputs(";\n", out);
+	}
 	fclose(out);
 	ck_assert_str_eq(text,
 	    "default, key admin: zkq-task on w1 w3;\ndefault, key admin: anna on w2;\ndefault, key admin:  on w5;\n"
@@ -551,14 +566,13 @@ START_TEST(what_is_open)
 	expect("warning open /zkq: everybody", "zkq admin secure");
 	setup();
 	facts.key = "admin:zJ3vQ8kx";
-	facts.keyless = 3;
-	facts.keyless_name = "worker w1";
-	expect("warning open key admin:zJ3vQ8kx: worker w1 does not have it, and 2 more", "copy the key file");
+	update(json_array_get(facts.dispatchers, 0), "{'keys':['admin:old','admin:zJ3vQ8kx']}");
+	expect("warning open key admin:zJ3vQ8kx: dispatcher d2 does not have it, and 1 more", "copy the key file");
 	setup();
-	worker.users = "root";
+	update(worker, "{'users':{'default':'root'}}");
 	expect("warning open queue default: whoever can submit to it is root on worker w1",
 	    "[queue default] user = zkq-task");
-	worker.users = NULL;
+	update(worker, "{'users':{}}");
 	expect("note open queue default: its tasks run as the worker's own user on worker w1",
 	    "let root start the worker");
 }
@@ -578,7 +592,6 @@ START_TEST(words)
 	ck_assert_double_eq_tol(one.latency_avg_ms, 1.25, 1e-9);
 	ck_assert_int_eq(one.outstanding, 7);
 	ck_assert_str_eq(one.mode, "standalone");
-	ck_assert_int_eq(one.znodes, 5);
 	facts_read_conf(&one, "clientPort=1\ntickTime=2000\nmaxClientCnxns=60\nsyncLimit=5\nmaxSessionTimeout=40000\n");
 	ck_assert_int_eq(one.tick_ms, 2000);
 	ck_assert_int_eq(one.sync_limit, 5);

@@ -1,19 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq doctor: looks at the whole cluster and says what is wrong and what to do about it. */
+/* zkq doctor: examines the cluster, and reports each problem with its remedy. */
 #include "config.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "base/table.h"
-#include "cli/common/cli.h"
-#include "cli/common/task_info.h"
+#include "cli/common/call.h"
 
 static bool no_write;
-static struct jsonout json;
-static int counts[ZKQ_LEVEL_ERROR + 1];
-static struct table *table; /* who may do what, until it is printed */
 
 static const struct option_row rows[] = {
 	{ .name = "no-write",
@@ -21,16 +15,6 @@ static const struct option_row rows[] = {
 	    .into = &no_write,
 	    .help = "only read; do not check permissions and clocks" },
 	{ 0 },
-};
-
-static const struct {
-	const char *word;
-	int sgr;
-} levels[] = {
-	[ZKQ_LEVEL_OK] = { "ok", 32 },
-	[ZKQ_LEVEL_NOTE] = { "note", 36 },
-	[ZKQ_LEVEL_WARNING] = { "warning", 33 },
-	[ZKQ_LEVEL_ERROR] = { "error", 31 },
 };
 
 #define COLUMNS 4
@@ -42,137 +26,98 @@ static const struct table_column columns[COLUMNS] = {
 };
 
 static void
-add_access(const struct zkq_access *access)
+add_access(struct table *table, const json_t *values)
 {
-	char workers[512] = "-";
-	int len = access->worker_count > 1 ? snprintf(workers, sizeof workers, "%d: ", access->worker_count) : 0;
+	const json_t *names = json_object_get(values, "workers");
+	const size_t count = json_array_size(names);
+	const char *user = get_string(values, "user");
+	char workers[512] = "none";
+	size_t len = count > 1 ? (size_t)snprintf(workers, sizeof workers, "%zu: ", count) : 0;
 
-	for (int i = 0; i < access->worker_count && len < (int)sizeof workers; i++)
-		len += snprintf(workers + len, sizeof workers - (size_t)len, "%s%s", i ? ", " : "", access->workers[i]);
-	if (!table)
-		table = table_new(columns, COLUMNS);
+	for (size_t i = 0; i < count && len < sizeof workers; i++)
+		len += (size_t)snprintf(workers + len, sizeof workers - len, "%s%s", i ? ", " : "",
+		    json_string_value(json_array_get(names, i)));
 	table_row(table,
-	    (const char *[COLUMNS]){ access->queue, access->submitters,
-		access->user && !access->user[0] ? "the worker's user" : access->user,
-		access->worker_count ? workers : "none" });
+	    (const char *[COLUMNS]){ get_string(values, "queue"), get_string(values, "submitters"),
+		user && !*user ? "the worker's user" : user, workers });
 }
 
-static void
-print_access(void)
+/* Prints the findings with the code "Access" that begin at index as a table. Returns the index of the last one. */
+static size_t
+print_access(const json_t *findings, size_t index)
 {
-	if (!table)
-		return;
+	struct table *table = table_new(columns, COLUMNS);
+
+	while (has_string(json_array_get(findings, index), "code", "Access"))
+		add_access(table, json_object_get(json_array_get(findings, index++), "values"));
 	putchar('\n');
 	table_print(table, stdout, true, terminal_color(stdout, settings.color), terminal_columns(stdout));
 	putchar('\n');
 	table_free(table);
-	table = NULL;
-}
-
-static void
-add_access_json(const struct zkq_access *access)
-{
-	jsonout_string(&json, "queue", access->queue);
-	jsonout_string(&json, "submitters", access->submitters);
-	jsonout_string(&json, "user", access->user);
-	jsonout_array(&json, "workers");
-	for (int i = 0; i < access->worker_count; i++)
-		jsonout_string(&json, NULL, access->workers[i]);
-	jsonout_end(&json);
-}
-
-static void
-add_json(const struct zkq_finding *finding)
-{
-	jsonout_object(&json, NULL);
-	jsonout_string(&json, "level", levels[finding->level].word);
-	jsonout_string(&json, "check", finding->check);
-	jsonout_string(&json, "what", finding->what);
-	jsonout_string(&json, "value", finding->value);
-	if (finding->next)
-		jsonout_string(&json, "next", finding->next);
-	if (finding->access)
-		add_access_json(finding->access);
-	jsonout_end(&json);
-}
-
-/* level  what: value
- *          -> what to do */
-static void
-print_finding(const struct zkq_finding *finding)
-{
-	bool color = terminal_color(stdout, settings.color);
-
-	if (settings.quiet && finding->level < ZKQ_LEVEL_WARNING)
-		return;
-	if (finding->access) {
-		add_access(finding->access);
-		return;
-	}
-	print_access();
-	if (color)
-		printf("\033[%dm%-9s\033[0m", levels[finding->level].sgr, levels[finding->level].word);
-	else
-		printf("%-9s", levels[finding->level].word);
-	terminal_print(finding->what);
-	fputs(": ", stdout);
-	terminal_print(finding->value);
-	if (finding->next) {
-		fputs("\n         -> ", stdout);
-		terminal_print(finding->next);
-	}
-	putchar('\n');
-}
-
-static void
-on_finding(void *context, const struct zkq_finding *finding)
-{
-	counts[finding->level]++;
-	if (settings.json)
-		add_json(finding);
-	else
-		print_finding(finding);
-}
-
-static void
-print_counts(void)
-{
-	print_access();
-	if (!settings.quiet)
-		printf("%d error%s, %d warning%s, %d note%s\n", counts[ZKQ_LEVEL_ERROR],
-		    counts[ZKQ_LEVEL_ERROR] == 1 ? "" : "s", counts[ZKQ_LEVEL_WARNING],
-		    counts[ZKQ_LEVEL_WARNING] == 1 ? "" : "s", counts[ZKQ_LEVEL_NOTE],
-		    counts[ZKQ_LEVEL_NOTE] == 1 ? "" : "s");
+	return index - 1;
 }
 
 static int
-run_checks(struct zkq *handle)
+color_of(const char *level)
 {
-	if (settings.json)
-		task_info_json_begin(&json, "zkq.doctor/1");
-	int error = zkq_doctor_sync(handle, no_write ? ZKQ_DOCTOR_NO_WRITE : 0, cli_left(), on_finding, NULL);
-	bool told = error == ZKQ_OK || error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL;
-	if (settings.json) {
-		jsonout_end(&json);
-		task_info_json_finish(&json, told);
-	} else if (told) {
-		print_counts();
+	if (strcmp(level, "ok") == 0)
+		return 32;
+	if (strcmp(level, "note") == 0)
+		return 36;
+	return strcmp(level, "warning") == 0 ? 33 : 31;
+}
+
+static void
+print_finding(const json_t *finding)
+{
+	const char *level = get_string(finding, "level");
+
+	if (terminal_color(stdout, settings.color))
+		printf("\033[%dm%-9s\033[0m", color_of(level), level);
+	else
+		printf("%-9s", level);
+	terminal_print(get_string(finding, "what"));
+	fputs(": ", stdout);
+	terminal_print(get_string(finding, "value"));
+	if (get_string(finding, "next")) {
+		fputs("\n         -> ", stdout);
+		terminal_print(get_string(finding, "next"));
 	}
-	if (error != ZKQ_OK)
-		return told ? cli_error_exit(error) : cli_fail_error(error, NULL, NULL);
-	return counts[ZKQ_LEVEL_ERROR] ? EXIT_NO : EXIT_OK;
+	putchar('\n');
 }
 
 static int
 cmd_doctor(int argc, char **argv)
 {
-	struct zkq *handle;
+	json_t *reply;
+	const int error = cli_try("cluster.doctor", json_pack("{sb}", "no_write", no_write), NULL, NULL, &reply);
+	const json_t *findings = json_object_get(reply, "items");
+	const long long errors = get_int(reply, "errors", 0), warnings = get_int(reply, "warnings", 0);
+	const long long notes = get_int(reply, "notes", 0);
+	int code = errors ? EXIT_NO : EXIT_OK;
 
-	int code = cli_open(&handle, false);
-	if (code)
-		return code;
-	code = run_checks(handle);
-	zkq_close(handle);
+	for (size_t i = 0; i < json_array_size(findings); i++) {
+		const json_t *finding = json_array_get(findings, i);
+		const bool minor = has_string(finding, "level", "ok") || has_string(finding, "level", "note");
+
+		if (has_string(finding, "code", "NoSession"))
+			code = EXIT_UNAVAILABLE;
+		else if (has_string(finding, "code", "SaslRequired"))
+			code = EXIT_CONFIG;
+		if (settings.json || (settings.quiet && minor))
+			continue;
+		if (has_string(finding, "code", "Access"))
+			i = print_access(findings, i);
+		else
+			print_finding(finding);
+	}
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	if (settings.json)
+		cli_print_json(reply);
+	else if (!settings.quiet)
+		printf("%lld error%s, %lld warning%s, %lld note%s\n", errors, errors == 1 ? "" : "s", warnings,
+		    warnings == 1 ? "" : "s", notes, notes == 1 ? "" : "s");
 	return code;
 }
 

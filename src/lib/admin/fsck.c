@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/admin/fsck.h"
 #include "lib/admin/invariants.h"
-#include "lib/doctor/facts.h"
 
 struct fsck {
 	struct zkq *handle;
@@ -245,13 +245,48 @@ zkq_fsck_sync(struct zkq *handle, int flags, const char *path, int timeout_ms, z
 	return fsck_check(&fsck);
 }
 
-int
-fsck_frame(struct zkq *handle, int stall_ms, zkq_finding_fn *found, void *context)
+static void
+add_finding(void *context, const struct zkq_finding *finding)
 {
-	struct zkq_fsck_info info = { 0 };
-	struct fsck fsck = {
-		.handle = handle, .frame = true, .stall_ms = stall_ms, .found = found, .context = context, .info = &info
-	};
+	json_t *item = add_value(context, json_object());
 
-	return fsck_check(&fsck);
+	put_string(item, "level", finding->level == ZKQ_LEVEL_ERROR ? "error" : "note");
+	put_format(item, "path", "%s", finding->what);
+	put_format(item, "value", "%s", finding->value);
+	put_format(item, "next", "%s", finding->next);
+}
+
+struct frame_check {
+	struct zkq_options options;
+	struct fsck fsck;
+	int error;
+};
+
+/* The check blocks, so it needs a handle of its own. */
+static void
+check_frame(void *context)
+{
+	struct frame_check *check = context;
+
+	check->error = zkq_open(&check->options, &check->fsck.handle);
+	if (check->error == ZKQ_OK)
+		check->error = fsck_check(&check->fsck);
+	zkq_close(check->fsck.handle);
+}
+
+int
+fsck_frame(struct zkq_call *call, json_t *findings)
+{
+	const struct zkq *handle = call->handle;
+	struct zkq_fsck_info info = { 0 };
+	struct frame_check check = { .options = { .hosts = handle->connect_string,
+					 .root = handle->relative_root,
+					 .auth = handle->auth,
+					 .flags = ZKQ_ANY_TREE },
+		.fsck = {
+		    .frame = true, .stall_ms = 10000, .found = add_finding, .context = findings, .info = &info } };
+
+	call_blocking(call, check_frame, &check);
+	call_progress(call);
+	return check.error;
 }

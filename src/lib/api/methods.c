@@ -13,6 +13,7 @@
 	/* admin */ \
 	\
 	/* cluster */ \
+	X(cluster_doctor) \
 	X(cluster_ping) \
 	X(dispatcher_list) \
 	\

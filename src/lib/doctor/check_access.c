@@ -1,173 +1,198 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * check_access.c: what zkq doctor says about who may do what.
+ * check_access.c: the findings about who may submit tasks, as which user they run, and what is unprotected.
  */
+#include "config.h"
+
 #include <string.h>
 
 #include "lib/doctor/finding.h"
 
-/* Whose rights the tasks of a queue have on a worker; NULL when it does not serve it. */
-static const char *
-user_on(const struct finding_context *judge, const struct fact_worker *worker, const char *queue)
-{
-	const char *name = worker->queues, *user = worker->users ? worker->users : "";
-	size_t len = strlen(queue);
+#define ZNODES(znodes) TEXT("path", (znodes).path), NUMBER("count", (znodes).count)
+/* For a row of describe_access(). */
+#define ON_WORKERS "on <worker {worker}><{count} workers>"
+/* clang-format off */
+#define MEMBER(row, key) { key, json_incref(json_object_get(row, key)) }
+/* clang-format on */
+#define ACCESS(row) MEMBER(row, "submitters"), MEMBER(row, "user"), MEMBER(row, "workers")
 
-	while (name && *name && (strcspn(name, ",") != len || strncmp(name, queue, len) != 0)) {
-		name += strcspn(name, ",");
-		name += *name == ',';
-		user += strcspn(user, ",");
-		user += *user == ',';
-	}
-	return name && *name ? TEXT(judge, "%.*s", (int)strcspn(user, ","), user) : NULL;
+static json_t *
+new_row(const json_t *queue, const char *user)
+{
+	json_t *row = json_pack("{s[]}", "workers");
+
+	put_string(row, "queue", get_string(queue, "name"));
+	put_string_or_null(row, "submitters", get_string(queue, "submitters"));
+	put_string_or_null(row, "user", user);
+	return row;
 }
 
-/* Makes one row of all workers on which the tasks have the same user as on the first, and removes them from users. */
+/* A row has "worker" if there is only one, and otherwise "count". */
 static void
-group_workers(const struct finding_context *judge, struct zkq_access *access, const char **users, int first)
+add_worker(json_t *row, const json_t *worker)
 {
-	const struct facts *facts = judge->facts;
-	const char **workers = arena_alloc(judge->arena, (size_t)facts->worker_count * sizeof *workers);
+	json_t *names = json_object_get(row, "workers");
 
-	access->user = users[first];
-	access->workers = workers;
-	access->worker_count = 0;
-	for (int i = first; workers && i < facts->worker_count; i++)
-		if (users[i] && strcmp(users[i], access->user) == 0) {
-			workers[access->worker_count++] = facts->workers[i].name;
-			users[i] = NULL;
+	add_string(names, get_string(worker, "name"));
+	put_string_or_null(row, "worker", json_array_size(names) == 1 ? get_string(worker, "name") : NULL);
+	if (json_array_size(names) > 1)
+		put_int(row, "count", (int64_t)json_array_size(names));
+}
+
+/*
+ * Returns a new array with a row for each queue and user that its tasks run as. The user is "" for the worker's own
+ * user, and null if no worker serves the queue.
+ */
+static json_t *
+describe_access(const struct facts *facts)
+{
+	json_t *rows = json_array();
+
+	EACH_ITEM (queue, facts->queues) {
+		const char *name = get_string(queue, "name");
+		const size_t first = json_array_size(rows);
+
+		EACH_ITEM (worker, facts->workers) {
+			const char *named = get_string(json_object_get(worker, "users"), name),
+				   *user = named ? named : "";
+			size_t at = first;
+
+			if (!contains_string(json_object_get(worker, "queues"), name))
+				continue;
+			while (at < json_array_size(rows) && !has_string(json_array_get(rows, at), "user", user))
+				at++;
+			if (at == json_array_size(rows))
+				add_value(rows, new_row(queue, user));
+			add_worker(json_array_get(rows, at), worker);
 		}
-}
-
-static void
-each_access(const struct finding_context *judge,
-    void (*each)(const struct finding_context *judge, const struct zkq_access *access))
-{
-	const struct facts *facts = judge->facts;
-	const char **users = arena_alloc(judge->arena, (size_t)facts->worker_count * sizeof *users + 1);
-
-	for (int i = 0; users && i < facts->queue_count; i++) {
-		struct zkq_access access = { .queue = facts->queues[i].name,
-			.submitters = facts->queues[i].submitters };
-
-		for (int k = 0; k < facts->worker_count; k++)
-			users[k] = user_on(judge, &facts->workers[k], access.queue);
-		for (int k = 0; k < facts->worker_count; k++)
-			if (users[k]) {
-				group_workers(judge, &access, users, k);
-				each(judge, &access);
-			}
-		if (!access.user)
-			each(judge, &access);
+		if (json_array_size(rows) == first)
+			add_value(rows, new_row(queue, NULL));
 	}
-}
-
-static const char *
-places(const struct finding_context *judge, const struct zkq_access *access)
-{
-	return access->worker_count == 1 ? TEXT(judge, "worker %s", access->workers[0])
-					 : TEXT(judge, "%d workers", access->worker_count);
-}
-
-static void
-report_access(const struct finding_context *judge, const struct zkq_access *access)
-{
-	const char *user = access->user && access->user[0] ? access->user : "the worker's own user";
-	struct zkq_finding finding = { .level = ZKQ_LEVEL_OK,
-		.check = judge->check,
-		.what = TEXT(judge, "queue %s", access->queue),
-		.value = access->user ? TEXT(judge, "its tasks run as %s on %s", user, places(judge, access))
-				      : "no worker serves it",
-		.access = access };
-
-	judge->found(judge->context, &finding);
+	return rows;
 }
 
 void
-check_access(const struct finding_context *judge)
+check_access(const struct checker *checker)
 {
-	each_access(judge, report_access);
+	json_t *rows = describe_access(checker->facts);
+
+	EACH_ITEM (row, rows) {
+		const char *user = get_string(row, "user");
+		const char *text = user && *user ? "its tasks run as {user} " ON_WORKERS
+						 : "its tasks run as the worker's own user " ON_WORKERS;
+
+		REPORT(checker, LEVEL_OK, "Access", "queue {queue}", user ? text : "no worker serves it", NULL, row,
+		    { ACCESS(row) });
+	}
+	json_decref(rows);
 }
 
 static void
-report_open(const struct finding_context *judge, const struct zkq_access *access)
+check_task_users(const struct checker *checker)
 {
-	const char *what = TEXT(judge, "queue %s", access->queue);
+	json_t *rows = describe_access(checker->facts);
 
-	if (access->user && strcmp(access->user, "root") == 0)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    TEXT(judge, "in zkq.conf there: [queue %s] user = zkq-task; see USERS in zkq-worker(8)",
-			access->queue),
-		    "whoever can submit to it is root on %s", places(judge, access));
-	else if (access->user && !access->user[0])
-		finding_report(judge, ZKQ_LEVEL_NOTE, what,
-		    "let root start the worker there: see USERS in zkq-worker(8)",
-		    "its tasks run as the worker's own user on %s, and can read its key", places(judge, access));
+	EACH_ITEM (row, rows) {
+		if (has_string(row, "user", "root"))
+			REPORT(checker, LEVEL_WARNING, "TasksRunAsRoot", "queue {queue}",
+			    "whoever can submit to it is root " ON_WORKERS,
+			    "in zkq.conf there: [queue {queue}] user = zkq-task; see USERS in zkq-worker(8)", row,
+			    { ACCESS(row) });
+		else if (has_string(row, "user", ""))
+			REPORT(checker, LEVEL_NOTE, "TasksRunAsWorker", "queue {queue}",
+			    "its tasks run as the worker's own user " ON_WORKERS ", and can read its key",
+			    "let root start the worker there: see USERS in zkq-worker(8)", row, { ACCESS(row) });
+	}
+	json_decref(rows);
 }
 
 static void
-report_untrusted(const struct finding_context *judge)
+check_trust(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	const struct facts *facts = checker->facts;
 
 	if (facts->trust == TREE_FOREIGN)
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root,
+		REPORT(checker, LEVEL_ERROR, "TreeNotSealed", "{path}",
+		    "is not sealed with your access key, so another client may have created it; daemons refuse it",
 		    "if it is yours, run zkq admin secure; otherwise delete it and run zkq admin init",
-		    "is not sealed with your access key, so another client may have created it; daemons refuse it");
+		    .values = { TEXT("path", facts->root) });
 	else if (facts->trust == TREE_LOCKED)
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root, facts->key_advice,
-		    "belongs to another access key; daemons with yours refuse it");
+		REPORT(checker, LEVEL_ERROR, "TreeHasOtherKey", "{path}",
+		    "belongs to another access key; daemons with yours refuse it", "{key_advice}",
+		    .values = { TEXT("path", facts->root), TEXT("key_advice", facts->key_advice) });
 	else if (facts->trust == TREE_OPEN && !facts->open_path)
-		finding_report(judge, ZKQ_LEVEL_WARNING, facts->root, "run zkq admin secure again",
-		    "counts as open, because zkq admin secure has not finished");
+		REPORT(checker, LEVEL_WARNING, "SecureUnfinished", "{path}",
+		    "counts as open, because zkq admin secure has not finished", "run zkq admin secure again",
+		    .values = { TEXT("path", facts->root) });
 	if (facts->untrusted.count)
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->untrusted.path,
-		    "zkq admin fsck lists each of them with its remedy",
-		    "a client without the access key can change it, or may have done so (%d such znode%s)",
-		    facts->untrusted.count, facts->untrusted.count == 1 ? "" : "s");
+		REPORT(checker, LEVEL_ERROR, "UntrustedZnodes", "{path}",
+		    "a client without the access key can change it, or may have done so ({count} such "
+		    "{count|znode|znodes})",
+		    "zkq admin fsck lists each of them with its remedy", .values = { ZNODES(facts->untrusted) });
 	if (facts->open_schedules.count)
-		finding_report(judge, ZKQ_LEVEL_WARNING, facts->open_schedules.path,
+		REPORT(checker, LEVEL_WARNING, "OpenSchedules", "{path}",
+		    "a client without the access key can change this schedule, which then stops ({count} such "
+		    "{count|schedule|schedules})",
 		    "if it is yours, replace it with zkq cron set; otherwise zkq cron remove",
-		    "a client without the access key can change this schedule, which then stops (%d such schedule%s)",
-		    facts->open_schedules.count, facts->open_schedules.count == 1 ? "" : "s");
-}
-
-void
-check_open(const struct finding_context *judge)
-{
-	report_untrusted(judge);
-	if (judge->facts->open_path)
-		finding_report(judge, ZKQ_LEVEL_WARNING, judge->facts->open_path,
+		    .values = { ZNODES(facts->open_schedules) });
+	if (facts->open_path)
+		REPORT(checker, LEVEL_WARNING, "TreeOpen", "{path}",
+		    "everybody who reaches ZooKeeper can change it, and so run commands on the workers",
 		    "close it: zkq admin secure; or guard the port; see SECURITY in zkq(7)",
-		    "everybody who reaches ZooKeeper can change it, and so run commands on the workers");
-	if (judge->facts->keyless)
-		finding_report(judge, ZKQ_LEVEL_WARNING, TEXT(judge, "key %s", judge->facts->key),
-		    "copy the key file there, and reload the daemons; zkq admin key names them",
-		    judge->facts->keyless > 1 ? "%s does not have it, and %d more" : "%s does not have it",
-		    judge->facts->keyless_name, judge->facts->keyless - 1);
-	each_access(judge, report_open);
+		    .values = { TEXT("path", facts->open_path) });
+}
+
+/* Counts the running daemons that do not have the newest access key, and names the first one. */
+static void
+count_keyless(const struct checker *checker, json_t *daemons, const char *kind, int *count, const char **first)
+{
+	const char *key = checker->facts->key;
+
+	EACH_ITEM (daemon, daemons)
+		if (key && !has_string(daemon, "state", "lost") &&
+		    !contains_string(json_object_get(daemon, "keys"), key) && ++*count == 1)
+			*first = arena_printf(checker->arena, "%s %s", kind, get_string(daemon, "name"));
 }
 
 void
-check_quorum_ports(const struct finding_context *judge)
+check_open(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	const char *first = NULL;
+	int keyless = 0;
+
+	check_trust(checker);
+	count_keyless(checker, checker->facts->dispatchers, "dispatcher", &keyless, &first);
+	count_keyless(checker, checker->facts->workers, "worker", &keyless, &first);
+	if (keyless)
+		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "key {access_key}",
+		    "{daemon} does not have it<, and {others} more>",
+		    "copy the key file there, and reload the daemons; zkq admin key names them",
+		    .values = { TEXT("access_key", checker->facts->key), TEXT("daemon", first),
+			NUMBER("others", keyless - 1) });
+	check_task_users(checker);
+}
+
+void
+check_quorum_ports(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
 
 	if (facts->quorum_reached && facts->on_server)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "quorum ports",
-		    "run zkq doctor on a worker, too, and allow no untrusted users or tasks here; "
-		    "see SECURITY in zkq(7)",
-		    "this machine is a ZooKeeper server: each of its users can join the ensemble at %s and bypass the "
-		    "access key",
-		    facts->quorum_reached);
+		REPORT(checker, LEVEL_NOTE, "QuorumPortsLocal", "quorum ports",
+		    "this machine is a ZooKeeper server: each of its users can join the ensemble at {ports} and "
+		    "bypass the access key",
+		    "run zkq doctor on a worker, too, and allow no untrusted users or tasks here; see SECURITY in "
+		    "zkq(7)",
+		    .values = { TEXT("ports", facts->quorum_reached) });
 	else if (facts->quorum_reached)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "quorum ports",
+		REPORT(checker, LEVEL_WARNING, "QuorumPortsReachable", "quorum ports",
+		    "reachable from this machine ({ports}): a client that can connect there can join the ensemble and "
+		    "bypass the access key",
 		    "restrict them to the servers with a firewall, unless the ensemble uses quorum TLS or SASL; see "
 		    "SECURITY in zkq(7)",
-		    "reachable from this machine (%s): a client that can connect there can join the ensemble and "
-		    "bypass the access key",
-		    facts->quorum_reached);
+		    .values = { TEXT("ports", facts->quorum_reached) });
 	else if (facts->quorum_ports)
-		finding_report(judge, ZKQ_LEVEL_OK, "quorum ports", NULL, "none of %d is reachable from this machine",
-		    facts->quorum_ports);
+		REPORT(checker, LEVEL_OK, "QuorumPortsOk", "quorum ports",
+		    "none of {count} is reachable from this machine",
+		    .values = { NUMBER("count", facts->quorum_ports) });
 }

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * check_servers.c: what zkq doctor says about ZooKeeper's servers, our session and clocks.
+ * check_servers.c: the findings about the ZooKeeper servers, the session and clocks.
  */
+#include "config.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,11 +17,17 @@
 #define VERY_SLOW_MS 200
 #define BUSY 100               /* requests waiting in a server */
 #define DATA_LARGE (1LL << 30) /* servers hold all of it on their heap, and send it to each other */
-#define SPARE_CONNECTIONS 10   /* for the commands of people on a host */
+#define SPARE_CONNECTIONS 10   /* for the commands of users on a host */
 #define SESSION_SHORT_MS 4000
 
+#define SERVER(server) TEXT("server", (server)->name)
+#define TIMEOUTS(facts) SECONDS("granted_seconds", (facts)->granted_ms), SECONDS("requested_seconds", (facts)->asked_ms)
+#define DIRECTION(offset_ms) TEXT("direction", (offset_ms) > 0 ? "ahead of" : "behind")
+#define NAME_ALL_SERVERS "name all servers in --zk (ZKQ_ZK, zkq.conf)"
+#define SEPARATE_DISK "give its transaction log (dataLogDir) a disk of its own"
+
 static int
-reachable(const struct facts *facts)
+count_reachable(const struct facts *facts)
 {
 	int count = 0;
 
@@ -34,92 +42,94 @@ mode_is(const struct fact_server *server, const char *mode)
 	return server->mode && strcmp(server->mode, mode) == 0;
 }
 
+static const char *
+version_of(const struct checker *checker, const struct fact_server *server)
+{
+	return arena_printf(checker->arena, "%d.%d.%d", server->version[0], server->version[1], server->version[2]);
+}
+
 static void
-check_server(const struct finding_context *judge, const struct fact_server *server)
+check_server(const struct checker *checker, const struct fact_server *server)
 {
 	if (server->why)
-		finding_report(judge, reachable(judge->facts) ? ZKQ_LEVEL_WARNING : ZKQ_LEVEL_ERROR, server->name,
+		REPORT(checker, count_reachable(checker->facts) ? LEVEL_WARNING : LEVEL_ERROR, "ServerUnreachable",
+		    "{server}", "{error}",
 		    "start it, or correct --zk (ZKQ_ZK, zkq.conf); the ensemble works while more than half of its "
 		    "servers do",
-		    "%s", server->why);
+		    .values = { SERVER(server), TEXT("error", server->why) });
 	else if (server->idle)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name, "see its log: it is not part of a majority",
-		    "up, but it serves no requests");
+		REPORT(checker, LEVEL_WARNING, "ServerNotServing", "{server}", "up, but it serves no requests",
+		    "see its log: it is not part of a majority", .values = { SERVER(server) });
 	else if (server->srvr == NOT_ALLOWED)
-		finding_report(judge, ZKQ_LEVEL_NOTE, server->name,
-		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr",
-		    "reachable, but not allowed to say what it is");
+		REPORT(checker, LEVEL_NOTE, "ServerStatusDenied", "{server}",
+		    "reachable, but the command srvr is disabled",
+		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr", .values = { SERVER(server) });
 	else if (server->srvr == NOT_SAID)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name,
+		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
 		    "it may hang, be frozen, overloaded, in a long garbage collection: see its log; or this is the "
-		    "port for "
-		    "TLS or of another service",
-		    "accepts connections, but does not answer");
+		    "port for TLS or of another service",
+		    .values = { SERVER(server) });
 	else
-		finding_report(judge, ZKQ_LEVEL_OK, server->name, NULL, "%s, %s%d.%d.%d, connected in %lld ms",
-		    server->mode ? server->mode : "mode unknown", server->keeper ? "ClickHouse Keeper " : "",
-		    server->version[0], server->version[1], server->version[2], (long long)server->connect_ms);
+		REPORT(checker, LEVEL_OK, "ServerOk", "{server}",
+		    "<{mode}, ><{product} >{version}, connected in {connect_ms} ms",
+		    .values = { SERVER(server), TEXT("mode", server->mode),
+			TEXT("product", server->keeper ? "ClickHouse Keeper" : NULL),
+			TEXT("version", version_of(checker, server)), NUMBER("connect_ms", server->connect_ms) });
 }
 
 void
-check_servers(const struct finding_context *judge)
+check_servers(const struct checker *checker)
 {
-	for (int i = 0; i < judge->facts->server_count; i++)
-		check_server(judge, &judge->facts->servers[i]);
+	for (int i = 0; i < checker->facts->server_count; i++)
+		check_server(checker, &checker->facts->servers[i]);
 }
 
 void
-check_ensemble(const struct finding_context *judge)
+check_ensemble(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
-	int leaders = 0, alone = 0, told = 0;
+	const struct facts *facts = checker->facts;
+	int leaders = 0, standalone = 0, known = 0;
 
 	for (int i = 0; i < facts->server_count; i++) {
-		const struct fact_server *server = &facts->servers[i];
-
-		told += server->mode != NULL;
-		leaders += mode_is(server, "leader");
-		alone += mode_is(server, "standalone");
+		known += facts->servers[i].mode != NULL;
+		leaders += mode_is(&facts->servers[i], "leader");
+		standalone += mode_is(&facts->servers[i], "standalone");
 	}
-	if (leaders > 1 || (alone && told > 1))
-		finding_report(judge, ZKQ_LEVEL_ERROR, "ensemble",
+	if (leaders > 1 || (standalone && known > 1))
+		REPORT(checker, LEVEL_ERROR, "SeveralEnsembles", "ensemble",
+		    "these servers are not of one ensemble: {leaders} lead, {standalone} are standalone",
 		    "name the servers of one ensemble only in --zk (ZKQ_ZK, zkq.conf)",
-		    "these servers are not of one ensemble: %d lead, %d are alone", leaders, alone);
-	else if (alone)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "ensemble", "three servers survive the loss of one",
-		    "one server alone: while it is down nothing works");
-	else if (told == facts->server_count && told && !leaders)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "ensemble", "name all servers in --zk (ZKQ_ZK, zkq.conf)",
-		    "its leader is not in the list");
+		    .values = { NUMBER("leaders", leaders), NUMBER("standalone", standalone) });
+	else if (standalone)
+		REPORT(checker, LEVEL_NOTE, "Standalone", "ensemble",
+		    "one server alone: while it is down nothing works", "three servers survive the loss of one");
+	else if (known == facts->server_count && known && !leaders)
+		REPORT(checker, LEVEL_NOTE, "EnsembleLeaderNotListed", "ensemble", "its leader is not in the list",
+		    NAME_ALL_SERVERS);
 	else if (facts->server_count == 1)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "ensemble", "name all servers in --zk (ZKQ_ZK, zkq.conf)",
-		    "one server is listed: clients lose their sessions when it stops");
-	else if (told)
-		finding_report(judge, ZKQ_LEVEL_OK, "ensemble", NULL, "%d servers, %d reachable", facts->server_count,
-		    reachable(facts));
+		REPORT(checker, LEVEL_NOTE, "OneServerListed", "ensemble",
+		    "one server is listed: clients lose their sessions when it stops", NAME_ALL_SERVERS);
+	else if (known)
+		REPORT(checker, LEVEL_OK, "EnsembleOk", "ensemble", "{servers} servers, {reachable} reachable",
+		    .values = { NUMBER("servers", facts->server_count), NUMBER("reachable", count_reachable(facts)) });
 }
 
-struct known_bug {
-	int from[3], below[3]; /* versions that have it */
-	enum zkq_level level;
-	const char *text, *next;
+static const struct known_bug {
+	int from[3], below[3]; /* the affected versions */
+	enum level level;
+	const char *problem, *upgrade;
+} known_bugs[] = {
+	{ { 0, 0, 0 }, { 3, 5, 0 }, LEVEL_ERROR, "too old: zkq needs 3.5", "3.8.5 or 3.9.4" },
+	{ { 3, 5, 0 }, { 3, 6, 0 }, LEVEL_WARNING, "not tested with zkq, and no longer maintained", "3.8.5 or 3.9.4" },
+	{ { 3, 6, 0 }, { 3, 8, 5 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
+	    "3.8.5 or 3.9.4" },
+	{ { 3, 9, 0 }, { 3, 9, 2 }, LEVEL_WARNING, "can lose committed writes when a server rejoins (ZOOKEEPER-4785)",
+	    "3.9.4" },
+	{ { 3, 9, 3 }, { 3, 9, 4 }, LEVEL_WARNING, "can lose data (ZOOKEEPER-4925)", "3.9.4" },
 };
-
-static const struct known_bug flaws[] = {
-	{ { 0, 0, 0 }, { 3, 5, 0 }, ZKQ_LEVEL_ERROR, "too old: zkq needs 3.5", "upgrade it to 3.8.5 or 3.9.4" },
-	{ { 3, 5, 0 }, { 3, 6, 0 }, ZKQ_LEVEL_WARNING, "not tested with zkq, and no longer maintained",
-	    "upgrade it to 3.8.5 or 3.9.4" },
-	{ { 3, 6, 0 }, { 3, 8, 5 }, ZKQ_LEVEL_WARNING,
-	    "can lose committed writes when a server rejoins (ZOOKEEPER-4785)", "upgrade it to 3.8.5 or 3.9.4" },
-	{ { 3, 9, 0 }, { 3, 9, 2 }, ZKQ_LEVEL_WARNING,
-	    "can lose committed writes when a server rejoins (ZOOKEEPER-4785)", "upgrade it to 3.9.4" },
-	{ { 3, 9, 3 }, { 3, 9, 4 }, ZKQ_LEVEL_WARNING, "can lose data (ZOOKEEPER-4925)", "upgrade it to 3.9.4" },
-};
-
-#define FLAWS ((int)(sizeof flaws / sizeof flaws[0]))
 
 static int
-compare_servers(const int a[3], const int b[3])
+compare_versions(const int a[3], const int b[3])
 {
 	for (int i = 0; i < 3; i++)
 		if (a[i] != b[i])
@@ -127,58 +137,67 @@ compare_servers(const int a[3], const int b[3])
 	return 0;
 }
 
-void
-check_versions(const struct finding_context *judge)
+static void
+check_known_bugs(const struct checker *checker, const struct fact_server *server)
 {
-	const struct facts *facts = judge->facts;
+	for (size_t i = 0; i < sizeof known_bugs / sizeof *known_bugs; i++) {
+		const struct known_bug *bug = &known_bugs[i];
+
+		if (compare_versions(server->version, bug->from) >= 0 &&
+		    compare_versions(server->version, bug->below) < 0)
+			REPORT(checker, bug->level, "ServerOutdated", "{server}", "{version} {problem}",
+			    "upgrade it to {upgrade}",
+			    .values = { SERVER(server), TEXT("version", version_of(checker, server)),
+				TEXT("problem", bug->problem), TEXT("upgrade", bug->upgrade) });
+	}
+}
+
+void
+check_versions(const struct checker *checker)
+{
 	const struct fact_server *first = NULL;
 
-	for (int i = 0; i < facts->server_count; i++) {
-		const struct fact_server *server = &facts->servers[i];
+	for (int i = 0; i < checker->facts->server_count; i++) {
+		const struct fact_server *server = &checker->facts->servers[i];
 
 		if (server->version[0] == UNKNOWN)
 			continue;
 		if (server->keeper && !(first && first->keeper))
-			finding_report(judge, ZKQ_LEVEL_NOTE, server->name,
-			    "use ZooKeeper's own servers if you need zkq audit",
-			    "ClickHouse Keeper: zkq audit cannot read its log, and it does not tell its syncLimit and "
-			    "tickTime");
-		if (first && compare_servers(first->version, server->version) != 0)
-			finding_report(judge, ZKQ_LEVEL_NOTE, server->name,
-			    "fine while upgrading; then bring all to the same", "another version than %s", first->name);
+			REPORT(checker, LEVEL_NOTE, "ClickHouseKeeper", "{server}",
+			    "ClickHouse Keeper: zkq audit cannot read its log, and it does not report its syncLimit "
+			    "and tickTime",
+			    "use ZooKeeper's own servers if you need zkq audit", .values = { SERVER(server) });
+		if (first && compare_versions(first->version, server->version) != 0)
+			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}", "another version than {other}",
+			    "fine while upgrading; afterwards, use one version",
+			    .values = { SERVER(server), TEXT("other", first->name) });
 		first = first ? first : server;
-		for (int k = 0; k < FLAWS; k++)
-			if (compare_servers(server->version, flaws[k].from) >= 0 &&
-			    compare_servers(server->version, flaws[k].below) < 0)
-				finding_report(judge, flaws[k].level, server->name, flaws[k].next, "%d.%d.%d %s",
-				    server->version[0], server->version[1], server->version[2], flaws[k].text);
+		check_known_bugs(checker, server);
 	}
 }
 
 void
-check_four_letter(const struct finding_context *judge)
+check_four_letter(const struct checker *checker)
 {
-	const char *who = NULL;
+	const struct fact_server *first = NULL;
 	int count = 0;
 
-	for (int i = 0; i < judge->facts->server_count; i++) {
-		const struct fact_server *server = &judge->facts->servers[i];
+	for (int i = 0; i < checker->facts->server_count; i++) {
+		const struct fact_server *server = &checker->facts->servers[i];
 
-		if (server->why || server->srvr != SAID || (server->conf == SAID && server->mntr == SAID))
-			continue;
-		who = who ? who : server->name;
-		count++;
+		if (!server->why && server->srvr == SAID && (server->conf != SAID || server->mntr != SAID) &&
+		    count++ == 0)
+			first = server;
 	}
-	if (count)
-		finding_report(judge, ZKQ_LEVEL_NOTE, who,
+	if (first)
+		REPORT(checker, LEVEL_NOTE, "ServerDetailsDenied", "{server}< and {others} more>",
+		    "configuration and counters are not available",
 		    "to have limits, disks and sizes checked, too, in zoo.cfg for the time of the check: "
 		    "4lw.commands.whitelist=srvr,conf,mntr",
-		    count > 1 ? "and %d more do not show their configuration and counters"
-			      : "does not show its configuration and counters",
-		    count - 1);
+		    .values = { SERVER(first), NUMBER("others", count - 1) });
 }
 
-/* The first server that told its configuration. */
+/* Returns the first server that has reported its configuration, or NULL. */
 static const struct fact_server *
 first_with_conf(const struct facts *facts)
 {
@@ -188,158 +207,173 @@ first_with_conf(const struct facts *facts)
 	return NULL;
 }
 
-void
-check_session(const struct finding_context *judge)
+static void
+check_session_timeout(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	const struct facts *facts = checker->facts;
 	const struct fact_server *conf = first_with_conf(facts);
-	int64_t stale = conf && conf->sync_limit > 0 ? conf->sync_limit * conf->tick_ms : 0;
 
-	if (facts->trust == TREE_NEEDS_SASL) {
-		finding_report(judge, ZKQ_LEVEL_ERROR, "session", "see SECURITY in zkq(7)", "none: " ZK_SASL_MESSAGE);
-		return;
-	}
-	if (!facts->connected) {
-		finding_report(judge, ZKQ_LEVEL_ERROR, "session",
-		    "see the servers above; do more than half of them run?", "none: %s",
-		    facts->trouble ? facts->trouble : "no answer");
-		return;
-	}
 	if (facts->granted_ms < facts->asked_ms)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "session time-out",
-		    TEXT(judge, "in zoo.cfg: maxSessionTimeout=%lld%s", (long long)facts->asked_ms * 4,
-			conf ? "" : " (its default is 20 x tickTime)"),
-		    "%s instead of %s", finding_seconds(judge, facts->granted_ms),
-		    finding_seconds(judge, facts->asked_ms));
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session time-out",
+		    "{granted_seconds} instead of {requested_seconds}",
+		    "in zoo.cfg: maxSessionTimeout={suggested_ms} (its default is 20 x tickTime)",
+		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->asked_ms * 4) });
 	else if (facts->granted_ms > facts->asked_ms)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "session time-out",
-		    "in zoo.cfg: a smaller tickTime, or minSessionTimeout",
-		    "%s instead of %s: lost daemons are noticed later", finding_seconds(judge, facts->granted_ms),
-		    finding_seconds(judge, facts->asked_ms));
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session time-out",
+		    "{granted_seconds} instead of {requested_seconds}: lost daemons are noticed later",
+		    "in zoo.cfg: a smaller tickTime, or minSessionTimeout", .values = { TIMEOUTS(facts) });
 	else if (facts->granted_ms < SESSION_SHORT_MS)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "session time-out", "ask for 10s",
-		    "%s: a pause of that length costs a daemon its session", finding_seconds(judge, facts->granted_ms));
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutShort", "session time-out",
+		    "{granted_seconds}: a pause of that length costs a daemon its session", "request 10s",
+		    .values = { TIMEOUTS(facts) });
 	else
-		finding_report(judge, ZKQ_LEVEL_OK, "session time-out", NULL, "%s as asked for, with %s",
-		    finding_seconds(judge, facts->granted_ms), facts->server ? facts->server : "a server");
-	if (stale > facts->granted_ms / 4)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "syncLimit",
-		    TEXT(judge, "in zoo.cfg: syncLimit=%lld, or a longer session time-out of the daemons",
-			(long long)(facts->granted_ms / 4 / conf->tick_ms > 1 ? facts->granted_ms / 4 / conf->tick_ms
-									      : 1)),
-		    "%lld x %lld ms: a server that is cut off shows an old tree for up to %s",
-		    (long long)conf->sync_limit, (long long)conf->tick_ms, finding_seconds(judge, stale));
+		REPORT(checker, LEVEL_OK, "SessionOk", "session time-out",
+		    "{granted_seconds} as requested<, with {server}>",
+		    .values = { TIMEOUTS(facts), TEXT("server", facts->server) });
+	if (!conf || conf->sync_limit * conf->tick_ms <= facts->granted_ms / 4)
+		return;
+	const int64_t suggested = facts->granted_ms / 4 / conf->tick_ms;
+	REPORT(checker, LEVEL_NOTE, "SyncLimitHigh", "syncLimit",
+	    "{sync_limit} x {tick_ms} ms: a server that is cut off shows an old tree for up to {stale_seconds}",
+	    "in zoo.cfg: syncLimit={suggested}, or a longer session time-out of the daemons",
+	    .values = { NUMBER("sync_limit", conf->sync_limit), NUMBER("tick_ms", conf->tick_ms),
+		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms),
+		NUMBER("suggested", suggested > 1 ? suggested : 1) });
 }
 
-/* How many daemons the host with most of them has. */
-static int
-max_daemons_per_host(const struct facts *facts)
+void
+check_session(const struct checker *checker)
 {
-	int most = 0;
+	const struct facts *facts = checker->facts;
 
-	for (int i = 0; i < facts->hosts_used_count; i++) {
-		int count = 0;
+	if (facts->trust == TREE_NEEDS_SASL)
+		REPORT(checker, LEVEL_ERROR, "SaslRequired", "session", "none: " ZK_SASL_MESSAGE,
+		    "see SECURITY in zkq(7)");
+	else if (!facts->connected)
+		REPORT(checker, LEVEL_ERROR, "NoSession", "session", "none: {error}",
+		    "see the servers above; do more than half of them run?",
+		    .values = { TEXT("error", facts->trouble) });
+	else
+		check_session_timeout(checker);
+}
 
-		for (int k = 0; k < facts->hosts_used_count; k++)
-			count += strcmp(facts->hosts_used[i], facts->hosts_used[k]) == 0;
+/* Adds the daemons to the counts of their hosts, and returns the largest count so far. */
+static int64_t
+count_hosts(json_t *counts, json_t *daemons, int64_t most)
+{
+	EACH_ITEM (daemon, daemons) {
+		const char *host = get_string(daemon, "host");
+		const int64_t count = host ? get_int(counts, host, 0) + 1 : 0;
+
+		if (host)
+			put_int(counts, host, count);
 		most = count > most ? count : most;
 	}
 	return most;
 }
 
 void
-check_connections(const struct finding_context *judge)
+check_connections(const struct checker *checker)
 {
-	const struct fact_server *conf = first_with_conf(judge->facts);
-	int daemons = max_daemons_per_host(judge->facts);
+	const struct facts *facts = checker->facts;
+	const struct fact_server *conf = first_with_conf(facts);
+	json_t *counts = json_object();
+	const int64_t daemons = count_hosts(counts, facts->workers, count_hosts(counts, facts->dispatchers, 0));
 
+	json_decref(counts);
 	if (!conf || conf->max_connections == UNKNOWN)
 		return;
 	if (conf->max_connections > 0 && conf->max_connections < daemons + SPARE_CONNECTIONS)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "maxClientCnxns",
-		    TEXT(judge, "in zoo.cfg: maxClientCnxns=0, or %d and more", daemons + 5 * SPARE_CONNECTIONS),
-		    "%lld connections from one address are allowed; one host has %d daemons",
-		    (long long)conf->max_connections, daemons);
+		REPORT(checker, LEVEL_WARNING, "MaxConnectionsLow", "maxClientCnxns",
+		    "{max} connections from one address are allowed; one host has {daemons} daemons",
+		    "in zoo.cfg: maxClientCnxns=0, or at least {suggested}",
+		    .values = { NUMBER("max", conf->max_connections), NUMBER("daemons", daemons),
+			NUMBER("suggested", daemons + 5 * SPARE_CONNECTIONS) });
 	else
-		finding_report(judge, ZKQ_LEVEL_OK, "maxClientCnxns", NULL,
-		    conf->max_connections ? "%lld" : "%lld: no limit", (long long)conf->max_connections);
+		REPORT(checker, LEVEL_OK, "MaxConnectionsOk", "maxClientCnxns",
+		    conf->max_connections ? "{max}" : "0: no limit",
+		    .values = { NUMBER("max", conf->max_connections) });
 }
 
 void
-check_requests(const struct finding_context *judge)
+check_requests(const struct checker *checker)
 {
-	int known = 0;
+	int accepting = 0;
 
-	for (int i = 0; i < judge->facts->server_count; i++) {
-		const struct fact_server *server = &judge->facts->servers[i];
+	for (int i = 0; i < checker->facts->server_count; i++) {
+		const struct fact_server *server = &checker->facts->servers[i];
 
-		known += server->large_known && server->large_ok;
+		accepting += server->large_known && server->large_ok;
 		if (server->large_known && !server->large_ok)
-			finding_report(judge, ZKQ_LEVEL_ERROR, server->name,
-			    "remove -Djute.maxbuffer from the server's options: its default, 1 MB, will do",
-			    "refuses requests of %d bytes: batches will break the connection", REQUEST_BYTES_MAX);
+			REPORT(checker, LEVEL_ERROR, "MaxBufferLow", "{server}",
+			    "refuses requests of {bytes} bytes: batches will break the connection",
+			    "remove -Djute.maxbuffer from the server's options: its default, 1 MB, is enough",
+			    .values = { SERVER(server), NUMBER("bytes", REQUEST_BYTES_MAX) });
 	}
-	if (known == judge->facts->server_count)
-		finding_report(judge, ZKQ_LEVEL_OK, "jute.maxbuffer", NULL, "requests of %d bytes are accepted",
-		    REQUEST_BYTES_MAX);
+	if (accepting == checker->facts->server_count)
+		REPORT(checker, LEVEL_OK, "MaxBufferOk", "jute.maxbuffer", "requests of {bytes} bytes are accepted",
+		    .values = { NUMBER("bytes", REQUEST_BYTES_MAX) });
 }
 
 static void
-check_load_of(const struct finding_context *judge, const struct fact_server *server)
+check_server_load(const struct checker *checker, const struct fact_server *server)
 {
 	if (server->in_tmp)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name,
+		REPORT(checker, LEVEL_WARNING, "DataInTmp", "{server}",
+		    "keeps its data in /tmp/zookeeper: a reboot removes the tree, with all tasks",
 		    "stop it, move /tmp/zookeeper/version-2 to /var/lib/zookeeper, write dataDir=/var/lib/zookeeper "
-		    "into its zoo.cfg, "
-		    "and a number, such as 1, into the file myid beside that; start it",
-		    "keeps its data in /tmp/zookeeper: a reboot removes the tree, with all tasks");
+		    "into its zoo.cfg, and a number, such as 1, into the file myid beside that; start it",
+		    .values = { SERVER(server) });
 	if (server->latency_avg_ms >= SLOW_MS)
-		finding_report(judge, server->latency_avg_ms >= VERY_SLOW_MS ? ZKQ_LEVEL_WARNING : ZKQ_LEVEL_NOTE,
-		    server->name,
-		    "give its transaction log (dataLogDir) a disk of its own; look for long pauses of Java",
-		    "average latency %.0f ms", server->latency_avg_ms);
+		REPORT(checker, server->latency_avg_ms >= VERY_SLOW_MS ? LEVEL_WARNING : LEVEL_NOTE, "LatencyHigh",
+		    "{server}", "average latency {latency_ms} ms", SEPARATE_DISK "; look for long pauses of Java",
+		    .values = { SERVER(server),
+			NUMBER("latency_ms",
+			    server->latency_avg_ms < INT32_MAX ? server->latency_avg_ms : INT32_MAX) });
 	if (server->outstanding >= BUSY)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name, "who else uses it? Above 1,000 it stops reading",
-		    "%lld requests wait", (long long)server->outstanding);
+		REPORT(checker, LEVEL_WARNING, "RequestsOutstanding", "{server}", "{requests} requests wait",
+		    "look for other clients that use it; above 1,000 it stops reading",
+		    .values = { SERVER(server), NUMBER("requests", server->outstanding) });
 	if (server->slow_syncs > 0)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name,
-		    "give its transaction log (dataLogDir) a disk of its own",
-		    "%lld times a write to disk took longer than a second", (long long)server->slow_syncs);
+		REPORT(checker, LEVEL_WARNING, "SlowDisk", "{server}",
+		    "{count} times a write to disk took longer than a second", SEPARATE_DISK,
+		    .values = { SERVER(server), NUMBER("count", server->slow_syncs) });
 	if (server->data_bytes > DATA_LARGE)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name,
-		    "what fills it? Delete what nobody needs; mind -Xmx of the server", "the tree has %lld MB",
-		    (long long)(server->data_bytes >> 20));
+		REPORT(checker, LEVEL_WARNING, "DataLarge", "{server}", "the tree has {megabytes} MB",
+		    "delete data that is no longer needed, and check -Xmx of the server",
+		    .values = { SERVER(server), NUMBER("megabytes", server->data_bytes >> 20) });
 	if (server->max_files > 0 && server->open_files * 10 > server->max_files * 8)
-		finding_report(judge, ZKQ_LEVEL_WARNING, server->name, "LimitNOFILE= in its unit, or fewer clients",
-		    "%lld of %lld file descriptors are used", (long long)server->open_files,
-		    (long long)server->max_files);
+		REPORT(checker, LEVEL_WARNING, "FileDescriptorsLow", "{server}",
+		    "{open} of {max} file descriptors are used", "LimitNOFILE= in its unit, or fewer clients",
+		    .values = { SERVER(server), NUMBER("open", server->open_files), NUMBER("max", server->max_files) });
 }
 
 void
-check_load(const struct finding_context *judge)
+check_load(const struct checker *checker)
 {
-	for (int i = 0; i < judge->facts->server_count; i++)
-		check_load_of(judge, &judge->facts->servers[i]);
+	for (int i = 0; i < checker->facts->server_count; i++)
+		check_server_load(checker, &checker->facts->servers[i]);
 }
 
 void
-check_clock(const struct finding_context *judge)
+check_clock(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
-	int64_t off = llabs(facts->clock_off_ms) - facts->clock_doubt_ms;
+	const struct facts *facts = checker->facts;
+	const int64_t least_ms = llabs(facts->clock_off_ms) - facts->clock_doubt_ms;
 
-	if (facts->clock_known && off > CLOCK_OFF_MS)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "clock",
-		    "run an NTP service on both; times shown are wrong by that, nothing is decided by them",
-		    "ours is %s %s the server's", finding_seconds(judge, off),
-		    facts->clock_off_ms > 0 ? "ahead of" : "behind");
+	if (facts->clock_known && least_ms > CLOCK_OFF_MS)
+		REPORT(checker, LEVEL_WARNING, "ClockSkew", "clock", "ours is {skew_seconds} {direction} the server's",
+		    "run an NTP service on both; displayed times are wrong, but no decision depends on them",
+		    .values = { SECONDS("skew_seconds", least_ms), DIRECTION(facts->clock_off_ms) });
 	else if (facts->clock_known)
-		finding_report(judge, ZKQ_LEVEL_OK, "clock", NULL, "within %s of the server's",
-		    finding_seconds(judge, llabs(facts->clock_off_ms) + facts->clock_doubt_ms));
-	for (int i = 0; i < facts->clock_count; i++)
-		if (llabs(facts->clocks[i].off_ms) > WORKER_OFF_MS)
-			finding_report(judge, ZKQ_LEVEL_WARNING,
-			    TEXT(judge, "clock of worker %s", facts->clocks[i].name), "run an NTP service there",
-			    "%s %s the server's", finding_seconds(judge, llabs(facts->clocks[i].off_ms)),
-			    facts->clocks[i].off_ms > 0 ? "ahead of" : "behind");
+		REPORT(checker, LEVEL_OK, "ClockOk", "clock", "within {skew_seconds} of the server's",
+		    .values = { SECONDS("skew_seconds", llabs(facts->clock_off_ms) + facts->clock_doubt_ms) });
+	EACH_ITEM (clock, facts->clocks) {
+		const int64_t offset_ms = get_ms(clock, "offset_seconds", 0);
+
+		if (llabs(offset_ms) > WORKER_OFF_MS)
+			REPORT(checker, LEVEL_WARNING, "WorkerClockSkew", "clock of worker {worker}",
+			    "{skew_seconds} {direction} the server's", "run an NTP service there", clock,
+			    { SECONDS("skew_seconds", llabs(offset_ms)), DIRECTION(offset_ms) });
+	}
 }

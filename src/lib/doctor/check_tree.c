@@ -1,352 +1,353 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * check_tree.c: what zkq doctor says about the tree, dispatchers, workers and queues.
+ * check_tree.c: the findings about the tree, dispatchers, workers, queues and schedules.
  */
+#include "config.h"
+
 #include <string.h>
 
 #include "lib/doctor/finding.h"
 
 #define INBOX_OLD_MS 60000 /* a leader moves tasks within seconds */
 
-/* For the command line of a dispatcher or worker. */
-static const char *
-daemon_options(const struct finding_context *judge)
-{
-	const char *root = judge->facts->root;
-	bool other = strcmp(root, "/zkq") != 0;
+#define ROOT(facts) TEXT("path", (facts)->root)
+#define KEY_ADVICE(facts) TEXT("key_advice", (facts)->key_advice)
+/* For the command line of a daemon. */
+#define OPTIONS "--zk {hosts}< --root {root}>"
+#define OPTION_VALUES(facts) \
+	TEXT("hosts", (facts)->hosts), TEXT("root", strcmp((facts)->root, "/zkq") != 0 ? (facts)->root : NULL)
+#define TASKS_WAIT "{waiting} {waiting|task waits|tasks wait}"
 
-	return TEXT(judge, "--zk %s%s%s", judge->facts->hosts, other ? " --root " : "", other ? root : "");
+void
+check_root(const struct checker *checker)
+{
+	const struct facts *facts = checker->facts;
+
+	if (facts->root_state == ROOT_ABSENT)
+		REPORT(checker, LEVEL_ERROR, "NoTree", "{path}", "there is no zkq tree",
+		    "make it: sudo zkq admin init " OPTIONS, .values = { ROOT(facts), OPTION_VALUES(facts) });
+	else if (facts->root_state == ROOT_DENIED)
+		REPORT(checker, LEVEL_ERROR, "RootUnreadable", "{path}", "may not be read", "{key_advice}",
+		    .values = { ROOT(facts), KEY_ADVICE(facts) });
+	else if (facts->root_state == ROOT_FOREIGN)
+		REPORT(checker, LEVEL_ERROR, "RootForeign", "{path}", "is there, but is not zkq's",
+		    "choose another --root (ZKQ_ROOT)", .values = { ROOT(facts) });
+	else if (facts->root_state == ROOT_HALF)
+		REPORT(checker, LEVEL_ERROR, "ImportUnfinished", "{path}",
+		    "an import has not finished: dispatchers wait", "run the same import again to continue it",
+		    .values = { ROOT(facts) });
+	else if (facts->root_state == ROOT_PARTLY)
+		REPORT(checker, LEVEL_ERROR, "PartUnreadable", "{path}",
+		    "cannot be read, although the root can: tasks are not shown",
+		    "{key_advice}; or, if rights were being changed, finish that: zkq admin secure",
+		    .values = { TEXT("path", facts->denied), KEY_ADVICE(facts) });
+	else if (facts->root_state == ROOT_GOOD)
+		REPORT(checker, LEVEL_OK, "RootOk", "{path}", "format {format}<, cluster {cluster}>",
+		    .values = { ROOT(facts), NUMBER("format", facts->format), TEXT("cluster", facts->cluster) });
 }
 
 void
-check_root(const struct finding_context *judge)
+check_permissions(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
-	const char *make = TEXT(judge, "make it: sudo zkq admin init %s", daemon_options(judge));
+	const struct facts *facts = checker->facts;
+	size_t allowed = 0, full = 0;
 
-	switch (facts->root_state) {
-	case ROOT_UNKNOWN:
-		break;
-	case ROOT_ABSENT:
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root, make, "there is no zkq tree");
-		break;
-	case ROOT_DENIED:
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root, facts->key_advice, "may not be read");
-		break;
-	case ROOT_FOREIGN:
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root, "choose another --root (ZKQ_ROOT)",
-		    "is there, but is not zkq's");
-		break;
-	case ROOT_HALF:
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->root, "run the same import again: it goes on",
-		    "an import has not finished: dispatchers wait");
-		break;
-	case ROOT_PARTLY:
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->denied,
-		    TEXT(judge,
-			"%s; or, if rights were being changed, finish "
-			"that: zkq admin secure",
-			facts->key_advice),
-		    "cannot be read, although the root can: tasks are not shown");
-		break;
-	case ROOT_GOOD:
-		finding_report(judge, ZKQ_LEVEL_OK, facts->root, NULL, "format %d, cluster %s", facts->format,
-		    facts->cluster ? facts->cluster : "unnamed");
-	}
-}
-
-void
-check_permissions(const struct finding_context *judge)
-{
-	const struct facts *facts = judge->facts;
-	int refused = 0, full = 0;
-
-	for (int i = 0; i < facts->right_count; i++) {
-		refused += !facts->rights[i].allowed;
-		full += facts->rights[i].full;
-		if (facts->rights[i].full && full == 1) /* one finding is enough, also for what lies in the folder */
-			finding_report(judge, ZKQ_LEVEL_ERROR, facts->rights[i].path,
-			    "raise it in zkCli.sh: see listquota and setquota",
-			    "nothing can be added: a quota that somebody has set in ZooKeeper is used up");
-		else if (!facts->rights[i].allowed && !facts->rights[i].missing && !facts->rights[i].full)
-			/* Missing znodes are reported by check_structure(). */
-			finding_report(judge, ZKQ_LEVEL_WARNING, facts->rights[i].path,
-			    TEXT(judge, "if you need that: %s", facts->key_advice), "you are not allowed to %s",
-			    facts->rights[i].what);
+	/* check_structure() reports missing znodes. One finding is enough for a quota, which covers a whole subtree. */
+	EACH_ITEM (probe, facts->permissions) {
+		allowed += has_string(probe, "result", "allowed");
+		if (has_string(probe, "result", "quota") && full++ == 0)
+			REPORT(checker, LEVEL_ERROR, "QuotaExceeded", "{path}",
+			    "nothing can be added: a quota in ZooKeeper is used up",
+			    "raise it in zkCli.sh: see listquota and setquota", probe);
+		else if (has_string(probe, "result", "denied"))
+			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
+			    "if you need that: {key_advice}", probe, { KEY_ADVICE(facts) });
 	}
 	if (facts->no_write)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "permissions", "run it without --no-write",
-		    "permissions and clock were not checked");
-	else if (facts->right_count && !refused)
-		finding_report(judge, ZKQ_LEVEL_OK, "permissions", NULL, "everything is allowed that was tried");
+		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
+		    "permissions and clock were not checked", "run it without --no-write");
+	else if (allowed && allowed == json_array_size(facts->permissions))
+		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "everything is allowed that was tried");
 }
 
 void
-check_structure(const struct finding_context *judge)
+check_structure(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	int errors = 0;
 
-	for (int i = 0; i < facts->broken_count; i++)
-		finding_report(judge, ZKQ_LEVEL_ERROR, facts->broken[i].what, facts->broken[i].next, "%s",
-		    facts->broken[i].value);
-	if (facts->frame_known && !facts->broken_count)
-		finding_report(judge, ZKQ_LEVEL_OK, "structure", NULL, "all folders and open segments are there");
+	EACH_ITEM (violation, checker->facts->violations) {
+		if (!has_string(violation, "level", "error"))
+			continue;
+		errors++;
+		REPORT(checker, LEVEL_ERROR, "StructureDamaged", "{path}", "{value}", "{next}", violation,
+		    { TEXT("fsck_code", get_string(violation, "code")) });
+	}
+	if (checker->facts->violations && errors == 0)
+		REPORT(checker, LEVEL_OK, "StructureOk", "structure", "all parent znodes and open segments exist");
 }
 
 void
-check_leader(const struct finding_context *judge)
+check_leader(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	const struct facts *facts = checker->facts;
+	const json_t *leader = json_array_get(facts->dispatchers, 0);
 
-	if (!facts->leader)
-		finding_report(judge, ZKQ_LEVEL_ERROR, "dispatcher",
-		    TEXT(judge,
-			"start one: systemctl start zkq-dispatcher, or zkq-dispatcher %s; if it runs: journalctl -u "
-			"zkq-dispatcher",
-			daemon_options(judge)),
-		    "nobody leads: tasks wait");
+	if (!leader)
+		REPORT(checker, LEVEL_ERROR, "NoLeader", "dispatcher", "nobody leads: tasks wait",
+		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher " OPTIONS
+		    "; if it runs: journalctl -u zkq-dispatcher",
+		    .values = { OPTION_VALUES(facts) });
 	else if (facts->stalled)
-		finding_report(judge, ZKQ_LEVEL_ERROR, "dispatcher",
-		    TEXT(judge,
-			"restart it on %s: systemctl restart zkq-dispatcher; why it stands still may be in journalctl "
-			"-u zkq-dispatcher",
-			facts->leader_host ? facts->leader_host : "its host"),
-		    "%s on %s leads, but has assigned nothing for %s: %d%s task%s could start, %s for example",
-		    facts->leader, facts->leader_host ? facts->leader_host : "?",
-		    finding_seconds(judge, facts->stalled_ms), facts->stalled,
-		    facts->stalled == STALLED_MAX ? " or more" : "", facts->stalled == 1 ? "" : "s", facts->stalled_id);
-	else if (facts->leader_unreadable)
-		finding_report(judge, ZKQ_LEVEL_ERROR, "dispatcher",
-		    "its log tells more; give it the key, or mend the rights: zkq admin secure",
-		    "%s on %s leads, but cannot read %s: tasks wait", facts->leader,
-		    facts->leader_host ? facts->leader_host : "?", facts->leader_unreadable);
-	else if (facts->candidates == 1)
-		finding_report(judge, ZKQ_LEVEL_NOTE, "dispatcher",
-		    "start a second one on another host: it takes over when this one fails",
-		    "%s on %s leads, candidate since %s, alone", facts->leader,
-		    facts->leader_host ? facts->leader_host : "?", finding_seconds(judge, facts->candidate_age_ms));
+		REPORT(checker, LEVEL_ERROR, "LeaderStalled", "dispatcher",
+		    "{name} on {host} leads, but has assigned nothing for {stalled_seconds}: {tasks} "
+		    "{counted_all||or more }{tasks|task|tasks} could start, {id} for example",
+		    "restart it< on {host}>: systemctl restart zkq-dispatcher; for the cause, see journalctl -u "
+		    "zkq-dispatcher",
+		    leader,
+		    { SECONDS("stalled_seconds", facts->stalled_ms), NUMBER("tasks", facts->stalled),
+			NUMBER("counted_all", facts->stalled < STALLED_MAX), TEXT("id", facts->stalled_id) });
+	else if (get_string(leader, "unreadable"))
+		REPORT(checker, LEVEL_ERROR, "LeaderCannotRead", "dispatcher",
+		    "{name} on {host} leads, but cannot read {unreadable}: tasks wait",
+		    "see its log; give it the access key, or repair the ACLs: zkq admin secure", leader);
+	else if (json_array_size(facts->dispatchers) == 1)
+		REPORT(checker, LEVEL_NOTE, "NoStandby", "dispatcher",
+		    "{name} on {host} leads, candidate since {candidate_seconds}, alone",
+		    "start a second one on another host: it takes over when this one fails", leader);
 	else
-		finding_report(judge, ZKQ_LEVEL_OK, "dispatcher", NULL,
-		    "%s on %s leads, candidate since %s; %d stand by", facts->leader,
-		    facts->leader_host ? facts->leader_host : "?", finding_seconds(judge, facts->candidate_age_ms),
-		    facts->candidates - 1);
+		REPORT(checker, LEVEL_OK, "LeaderOk", "dispatcher",
+		    "{name} on {host} leads, candidate since {candidate_seconds}; {standbys} stand by", NULL, leader,
+		    { NUMBER("standbys", json_array_size(facts->dispatchers) - 1) });
+}
+
+/* Returns a queue that the worker serves and that does not exist, or NULL. */
+static const char *
+find_missing_queue(const struct facts *facts, const json_t *worker)
+{
+	EACH_ITEM (name, json_object_get(worker, "queues")) {
+		bool exists = false;
+
+		EACH_ITEM (queue, facts->queues)
+			exists |= has_string(queue, "name", json_string_value(name));
+		if (!exists)
+			return json_string_value(name);
+	}
+	return NULL;
+}
+
+static void
+check_worker(const struct checker *checker, const json_t *worker)
+{
+	const char *missing = find_missing_queue(checker->facts, worker);
+
+	if (has_string(worker, "state", "lost"))
+		REPORT(checker, LEVEL_WARNING, "WorkerLost", "worker {name}",
+		    "lost, with {claims} {claims|claim|claims}",
+		    "check its host; its tasks run elsewhere after lost-after", worker);
+	else if (has_string(worker, "state", "degraded"))
+		REPORT(checker, LEVEL_WARNING, "WorkerDegraded", "worker {name}",
+		    "degraded: it takes no new tasks: {unfit}", "check its host; it takes tasks again by itself",
+		    worker);
+	else if (has_string(worker, "state", "draining"))
+		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
+		    "draining, {claims} {claims|claim|claims} left", "nothing, if that is intended", worker);
+	if (get_string(worker, "failing"))
+		REPORT(checker, LEVEL_WARNING, "WorkerFailing", "worker {name}",
+		    "several tasks of queue {failing} have failed there in a row",
+		    "zkq status -s failed -Q {failing} shows them; if they succeed elsewhere, something is missing "
+		    "there",
+		    worker);
+	if (get_string(worker, "unserved"))
+		REPORT(checker, LEVEL_WARNING, "WorkerCannotServe", "worker {name}", "does not serve {unserved}",
+		    "create the user there, or use another in zkq.conf, see zkq-worker(8)", worker);
+	if (missing)
+		REPORT(checker, LEVEL_WARNING, "WorkerQueueMissing", "worker {name}",
+		    "serves queue {queue}, which does not exist", "zkq queue create {queue}, or correct its --queues",
+		    worker, { TEXT("queue", missing) });
 }
 
 void
-check_workers(const struct finding_context *judge)
+check_workers(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
 	int up = 0, draining = 0, degraded = 0;
 
-	for (int i = 0; i < facts->worker_count; i++) {
-		const struct fact_worker *worker = &facts->workers[i];
-		const char *what = TEXT(judge, "worker %s", worker->name);
-
-		up += strcmp(worker->state, "up") == 0;
-		draining += strcmp(worker->state, "draining") == 0;
-		degraded += strcmp(worker->state, "degraded") == 0;
-		if (strcmp(worker->state, "lost") == 0)
-			finding_report(judge, ZKQ_LEVEL_WARNING, what,
-			    "check its host; its tasks run elsewhere after lost-after", "lost, with %d claim%s",
-			    worker->claims, worker->claims == 1 ? "" : "s");
-		else if (strcmp(worker->state, "degraded") == 0)
-			finding_report(judge, ZKQ_LEVEL_WARNING, what, "check its host; it takes tasks again by itself",
-			    "degraded: it takes no new tasks: %s", worker->unfit ? worker->unfit : "?");
-		else if (strcmp(worker->state, "draining") == 0)
-			finding_report(judge, ZKQ_LEVEL_NOTE, what, "nothing, if that is meant",
-			    "draining, %d claim%s left", worker->claims, worker->claims == 1 ? "" : "s");
-		if (worker->failing)
-			finding_report(judge, ZKQ_LEVEL_WARNING, what,
-			    TEXT(judge,
-				"zkq status -s failed -Q %s shows them; if they succeed elsewhere, something is "
-				"missing "
-				"there",
-				worker->failing),
-			    "several tasks of queue %s have failed there in a row", worker->failing);
-		if (worker->unserved)
-			finding_report(judge, ZKQ_LEVEL_WARNING, what,
-			    "create the user there, or use another in zkq.conf, see zkq-worker(8)", "does not serve %s",
-			    worker->unserved);
-		if (worker->stray)
-			finding_report(judge, ZKQ_LEVEL_WARNING, what,
-			    TEXT(judge, "zkq queue create %s, or correct its --queues", worker->stray),
-			    "serves queue %s, which does not exist", worker->stray);
+	EACH_ITEM (worker, checker->facts->workers) {
+		up += has_string(worker, "state", "up");
+		draining += has_string(worker, "state", "draining");
+		degraded += has_string(worker, "state", "degraded");
+		check_worker(checker, worker);
 	}
-	if (!up && draining + degraded)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "workers",
+	if (up)
+		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
+	else if (draining + degraded)
+		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
+		    "none takes new tasks: {draining} draining, {degraded} degraded",
 		    "start another one, or end a drain: zkq worker resume NAME",
-		    "none takes new tasks: %d draining, %d degraded", draining, degraded);
-	else if (!up)
-		finding_report(judge, ZKQ_LEVEL_WARNING, "workers",
-		    TEXT(judge,
-			"on a host: systemctl start zkq-worker, or zkq-worker %s; if it runs: journalctl -u zkq-worker",
-			daemon_options(judge)),
-		    "none is up: nothing runs");
+		    .values = { NUMBER("draining", draining), NUMBER("degraded", degraded) });
 	else
-		finding_report(judge, ZKQ_LEVEL_OK, "workers", NULL, "%d up", up);
+		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up: nothing runs",
+		    "on a host: systemctl start zkq-worker, or zkq-worker " OPTIONS
+		    "; if it runs: journalctl -u zkq-worker",
+		    .values = { OPTION_VALUES(checker->facts) });
 }
 
-/* Counts the workers among the first `end` that report this limitation. */
-static int
-count_unenforced(const struct facts *facts, int end, const char *limitation)
+/*
+ * Returns the first item whose member equals value or, if value is NULL, is true or a string. Sets *others to the
+ * number of further such items.
+ */
+static const json_t *
+find_first(json_t *items, const char *key, const char *value, int *others)
 {
-	int count = 0;
+	const json_t *first = NULL;
 
-	for (int i = 0; i < end; i++)
-		count += facts->workers[i].unenforced && strcmp(facts->workers[i].unenforced, limitation) == 0;
-	return count;
+	*others = -1;
+	EACH_ITEM (item, items) {
+		const bool matches =
+		    value ? has_string(item, key, value) : get_bool(item, key) || get_string(item, key);
+
+		if (matches && ++*others == 0)
+			first = item;
+	}
+	return first;
 }
 
 /* The machines of a cluster are usually alike, so workers with the same limitation share one finding. */
 void
-check_enforcement(const struct finding_context *judge)
+check_enforcement(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
+	EACH_ITEM (worker, checker->facts->workers) {
+		const char *limitation = get_string(worker, "unenforced");
+		int others;
 
-	for (int i = 0; i < facts->worker_count; i++) {
-		const struct fact_worker *worker = &facts->workers[i];
-
-		if (!worker->unenforced || count_unenforced(facts, i, worker->unenforced) > 0)
-			continue;
-		int others = count_unenforced(facts, facts->worker_count, worker->unenforced) - 1;
-		const char *what = others ? TEXT(judge, "worker %s and %d more", worker->name, others)
-					  : TEXT(judge, "worker %s", worker->name);
-
-		finding_report(judge, ZKQ_LEVEL_NOTE, what,
-		    "if you need this, run the worker in a delegated cgroup v2, as zkq-worker.service does; see "
-		    "zkq-worker(8)",
-		    "%s", worker->unenforced);
+		if (limitation && find_first(checker->facts->workers, "unenforced", limitation, &others) == worker)
+			REPORT(checker, LEVEL_NOTE, "NotEnforced", "worker {name}< and {others} more>", "{unenforced}",
+			    "if you need this, run the worker in a delegated cgroup v2, as zkq-worker.service does; "
+			    "see zkq-worker(8)",
+			    worker, { NUMBER("others", others) });
 	}
 }
 
 void
-check_release(const struct finding_context *judge)
+check_release(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
-
-	for (int i = 0; i < facts->worker_count; i++)
-		if (facts->workers[i].version && strcmp(facts->workers[i].version, facts->version) != 0)
-			finding_report(judge, ZKQ_LEVEL_NOTE, TEXT(judge, "worker %s", facts->workers[i].name),
-			    "fine while upgrading; then bring all to the same", "zkq %s, this is %s",
-			    facts->workers[i].version, facts->version);
-}
-
-/* "1 task waits" */
-static const char *
-tasks_wait(const struct finding_context *judge, int64_t count)
-{
-	return count == 1 ? "1 task waits" : TEXT(judge, "%lld tasks wait", (long long)count);
+	EACH_ITEM (worker, checker->facts->workers)
+		if (get_string(worker, "version") && !has_string(worker, "version", checker->facts->version))
+			REPORT(checker, LEVEL_NOTE, "WorkerVersionDiffers", "worker {name}",
+			    "zkq {version}, this is {own_version}", "fine while upgrading; afterwards, use one version",
+			    worker, { TEXT("own_version", checker->facts->version) });
 }
 
 static void
-check_queue(const struct finding_context *judge, const struct fact_queue *queue)
+check_queue_workers(const struct checker *checker, const json_t *queue)
 {
-	const char *what = TEXT(judge, "queue %s", queue->name);
+	bool served = false;
 
-	if (queue->unreadable)
-		finding_report(judge, ZKQ_LEVEL_ERROR, what, judge->facts->key_advice,
-		    "you may not read %s: not all of its tasks are shown", queue->unreadable);
-	if (queue->paused)
-		finding_report(judge, ZKQ_LEVEL_NOTE, what, TEXT(judge, "zkq queue resume %s", queue->name),
-		    "paused by %s%s%s", queue->paused_by ? queue->paused_by : "somebody",
-		    queue->paused_reason ? ": " : "", queue->paused_reason ? queue->paused_reason : "");
-	if (queue->inbox && queue->inbox_age_ms > INBOX_OLD_MS)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    "see the leader's log: it tells which ones it cannot read or remove, and why",
-		    "%lld task%s in the inbox, the oldest for %s", (long long)queue->inbox,
-		    queue->inbox == 1 ? "" : "s", finding_seconds(judge, queue->inbox_age_ms));
-	if (queue->waiting && !queue->served)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    TEXT(judge,
-			"in zkq.conf of a worker: [queue %s] and user = NAME, then "
-			"systemctl reload zkq-worker; or zkq-worker --queues %s",
-			queue->name, queue->name),
-		    "%s, and no worker serves it", tasks_wait(judge, queue->waiting));
-	else if (queue->waiting && !queue->taken)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what, "zkq worker list tells why",
-		    "%s, and no worker that serves it takes new ones", tasks_wait(judge, queue->waiting));
-	if (queue->misfits)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    TEXT(judge, "zkq explain %s tells what is missing on each", queue->misfit),
-		    "%d of %d waiting tasks that were checked need%s something that no worker has", queue->misfits,
-		    queue->looked, queue->misfits == 1 ? "s" : "");
-	if (queue->full)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    "more workers, smaller tasks, or --tree-memory of the dispatchers: see MEMORY in zkq(7)",
-		    "full: tasks use all memory of the ZooKeeper servers that they may have; no more are accepted");
-	if (queue->waiting_max > 0 && queue->waiting * 10 > queue->waiting_max * 9)
-		finding_report(judge, ZKQ_LEVEL_WARNING, what,
-		    "start more workers; when it is full, no more tasks are accepted", "%lld of %lld tasks wait",
-		    (long long)queue->waiting, (long long)queue->waiting_max);
-	if (queue->dead)
-		finding_report(judge, ZKQ_LEVEL_NOTE, what,
-		    TEXT(judge, "zkq status --failed -Q %s, zkq show ID", queue->name), "%lld dead letter%s",
-		    (long long)queue->dead, queue->dead == 1 ? "" : "s");
+	EACH_ITEM (worker, checker->facts->workers)
+		served |= contains_string(json_object_get(worker, "queues"), get_string(queue, "name"));
+	if (!served)
+		REPORT(checker, LEVEL_WARNING, "QueueUnserved", "queue {name}", TASKS_WAIT ", and no worker serves it",
+		    "in zkq.conf of a worker: [queue {name}] and user = NAME, then systemctl reload zkq-worker; or "
+		    "zkq-worker --queues {name}",
+		    queue);
+	else if (get_int(queue, "workers", 0) == 0)
+		REPORT(checker, LEVEL_WARNING, "QueueWorkersUnavailable", "queue {name}",
+		    TASKS_WAIT ", and no worker that serves it takes new ones", "zkq worker list shows why", queue);
+	if (served && get_int(queue, "misfits", 0))
+		REPORT(checker, LEVEL_WARNING, "TasksMatchNoWorker", "queue {name}",
+		    "{misfits} of {checked} waiting tasks that were checked {misfits|needs|need} something that no "
+		    "worker has",
+		    "zkq explain {misfit} shows what is missing on each", queue);
+}
+
+static void
+check_queue(const struct checker *checker, const json_t *queue)
+{
+	const int64_t waiting = get_int(queue, "waiting", 0), max_waiting = get_int(queue, "max_waiting", 0);
+
+	if (get_string(queue, "unreadable"))
+		REPORT(checker, LEVEL_ERROR, "QueueUnreadable", "queue {name}",
+		    "you may not read {unreadable}: not all of its tasks are shown", "{key_advice}", queue,
+		    { KEY_ADVICE(checker->facts) });
+	if (get_bool(queue, "paused"))
+		REPORT(checker, LEVEL_NOTE, "QueuePaused", "queue {name}", "paused< by {paused_by}><: {paused_reason}>",
+		    "zkq queue resume {name}", queue);
+	if (get_ms(queue, "inbox_age_seconds", 0) > INBOX_OLD_MS)
+		REPORT(checker, LEVEL_WARNING, "InboxStuck", "queue {name}",
+		    "{inbox} {inbox|task|tasks} in the inbox, the oldest for {inbox_age_seconds}",
+		    "see the leader's log: it names those that it cannot read or remove, and why", queue);
+	if (waiting)
+		check_queue_workers(checker, queue);
+	if (get_bool(queue, "full"))
+		REPORT(checker, LEVEL_WARNING, "QueueFull", "queue {name}",
+		    "full: tasks use all memory of the ZooKeeper servers that they may have; no more are accepted",
+		    "more workers, smaller tasks, or --tree-memory of the dispatchers: see MEMORY in zkq(7)", queue);
+	if (max_waiting > 0 && (double)waiting > 0.9 * (double)max_waiting)
+		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
+		    "{waiting} of {max_waiting} tasks wait",
+		    "start more workers; when it is full, no more tasks are accepted", queue);
+	if (get_int(queue, "dead", 0))
+		REPORT(checker, LEVEL_NOTE, "DeadLetters", "queue {name}", "{dead} dead {dead|letter|letters}",
+		    "zkq status --failed -Q {name}, zkq show ID", queue);
 }
 
 void
-check_queues(const struct finding_context *judge)
+check_queues(const struct checker *checker)
 {
 	int64_t waiting = 0, running = 0;
 
-	for (int i = 0; i < judge->facts->queue_count; i++) {
-		check_queue(judge, &judge->facts->queues[i]);
-		waiting += judge->facts->queues[i].waiting;
-		running += judge->facts->queues[i].running;
+	EACH_ITEM (queue, checker->facts->queues) {
+		check_queue(checker, queue);
+		waiting += get_int(queue, "waiting", 0);
+		running += get_int(queue, "running", 0);
 	}
-	finding_report(judge, ZKQ_LEVEL_OK, "queues", NULL, "%d; %s, %lld run%s", judge->facts->queue_count,
-	    tasks_wait(judge, waiting), (long long)running, running == 1 ? "s" : "");
-}
-
-/* "schedule nightly", "schedule nightly and 3 more" */
-static const char *
-schedules_named(const struct finding_context *judge, const struct fact_schedules *some)
-{
-	return some->count == 1 ? TEXT(judge, "schedule %s", some->name)
-				: TEXT(judge, "schedule %s and %d more", some->name, some->count - 1);
+	REPORT(checker, LEVEL_OK, "QueuesOk", "queues", "{queues}; " TASKS_WAIT ", {running} {running|runs|run}",
+	    .values = { NUMBER("queues", json_array_size(checker->facts->queues)), NUMBER("waiting", waiting),
+		NUMBER("running", running) });
 }
 
 void
-check_schedules(const struct finding_context *judge)
+check_schedules(const struct checker *checker)
 {
-	const struct facts *facts = judge->facts;
-	const struct fact_schedules *broken = &facts->schedules_broken, *overdue = &facts->schedules_overdue;
-	const struct fact_schedules *old = &facts->schedules_old_rules;
+	static const char what[] = "schedule {name}< and {others} more>";
+	json_t *all = checker->facts->schedules;
+	const json_t *schedule;
+	int others;
 
-	if (broken->count)
-		finding_report(judge, ZKQ_LEVEL_ERROR, schedules_named(judge, broken),
-		    TEXT(judge, "write it anew: zkq cron set -Q %s %s ...", broken->queue, broken->name),
-		    "cannot be used: %s", broken->detail);
-	if (overdue->count)
-		finding_report(judge, ZKQ_LEVEL_WARNING, schedules_named(judge, overdue),
-		    TEXT(judge, "zkq cron show -Q %s %s tells what became of its times", overdue->queue, overdue->name),
-		    "overdue: no task has been done for longer than it should");
-	if (old->count)
-		finding_report(judge, ZKQ_LEVEL_WARNING, schedules_named(judge, old),
-		    TEXT(judge, "update tzdata here; if this stays, set it again: zkq cron set -Q %s %s ...",
-			old->queue, old->name),
-		    "was set with other rules for %s than this machine has, and may run at the wrong hour",
-		    old->detail);
-	if (facts->schedules)
-		finding_report(judge, ZKQ_LEVEL_OK, "schedules", NULL, "%d, %d of them paused", facts->schedules,
-		    facts->schedules_paused);
+	if ((schedule = find_first(all, "wrong", NULL, &others)))
+		REPORT(checker, LEVEL_ERROR, "ScheduleInvalid", what, "cannot be used: {wrong}",
+		    "set it again: zkq cron set -Q {queue} {name} ...", schedule, { NUMBER("others", others) });
+	if ((schedule = find_first(all, "overdue", NULL, &others)))
+		REPORT(checker, LEVEL_WARNING, "ScheduleOverdue", what,
+		    "overdue: no task has been done for longer than it should",
+		    "zkq cron show -Q {queue} {name} lists its recent runs", schedule, { NUMBER("others", others) });
+	if ((schedule = find_first(all, "other_rules", NULL, &others)))
+		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
+		    "was set with other rules for {zone} than this machine has, and may run at the wrong hour",
+		    "update tzdata here; if this stays, set it again: zkq cron set -Q {queue} {name} ...", schedule,
+		    { NUMBER("others", others) });
+	find_first(all, "paused", NULL, &others);
+	if (json_array_size(all))
+		REPORT(checker, LEVEL_OK, "SchedulesOk", "schedules", "{schedules}, {paused} of them paused",
+		    .values = { NUMBER("schedules", json_array_size(all)), NUMBER("paused", others + 1) });
 }
 
 void
-check_dirs(const struct finding_context *judge)
+check_parents(const struct checker *checker)
 {
-	for (int i = 0; i < judge->facts->folder_count; i++)
-		finding_report(judge, ZKQ_LEVEL_WARNING, judge->facts->folders[i].path,
+	EACH_ITEM (parent, checker->facts->parents)
+		REPORT(checker, LEVEL_WARNING, "ManyChildren", "{path}", "{children} children",
 		    "Java clients fail at about 20,000; for zkCli.sh set CLIENT_JVMFLAGS=-Djute.maxbuffer=100000000",
-		    "%lld children", (long long)judge->facts->folders[i].children);
+		    parent);
 }
 
 void
-check_foreign_znodes(const struct finding_context *judge)
+check_foreign_znodes(const struct checker *checker)
 {
-	if (judge->facts->strangers)
-		finding_report(judge, ZKQ_LEVEL_NOTE, judge->facts->stranger,
-		    "find out who made it, and delete what nobody needs: zkq admin fsck lists them",
-		    judge->facts->strangers > 1 ? "and %lld more are not zkq's" : "is not zkq's",
-		    (long long)(judge->facts->strangers - 1));
+	const struct fact_znodes *foreign = &checker->facts->foreign;
+
+	if (foreign->count)
+		REPORT(checker, LEVEL_NOTE, "ForeignZnodes", "{path}",
+		    foreign->count > 1 ? "and {others} more are not zkq's" : "is not zkq's",
+		    "find out who created it, and delete what is not needed: zkq admin fsck lists them",
+		    .values = { TEXT("path", foreign->path), NUMBER("others", foreign->count - 1) });
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * checks.c: all checks of zkq doctor, in the order in which they are told.
+ * checks.c: all checks of cluster.doctor, in the order of their findings.
  */
 #include "lib/doctor/finding.h"
 
@@ -13,7 +13,7 @@ enum needs {
 static const struct {
 	const char *name;
 	enum needs needs;
-	void (*check)(const struct finding_context *judge);
+	void (*check)(const struct checker *checker);
 } checks[] = {
 	{ "server", NEEDS_NOTHING, check_servers },
 	{ "ensemble", NEEDS_NOTHING, check_ensemble },
@@ -36,23 +36,24 @@ static const struct {
 	{ "release", NEEDS_TREE, check_release },
 	{ "queues", NEEDS_TREE, check_queues },
 	{ "schedules", NEEDS_TREE, check_schedules },
-	{ "folders", NEEDS_TREE, check_dirs },
+	{ "folders", NEEDS_TREE, check_parents },
 	{ "strangers", NEEDS_TREE, check_foreign_znodes },
 	{ "access", NEEDS_TREE, check_access },
 	{ "open", NEEDS_TREE, check_open },
 };
 
-void
-checks_run(const struct facts *facts, struct arena *arena, zkq_finding_fn *found, void *context)
+json_t *
+checks_run(const struct facts *facts, struct arena *arena)
 {
-	struct finding_context judge = { .facts = facts, .arena = arena, .found = found, .context = context };
+	struct checker checker = { .facts = facts, .arena = arena, .findings = json_array() };
 
-	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
+	for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
 		if (checks[i].needs >= NEEDS_SESSION && !facts->connected)
 			continue;
 		if (checks[i].needs >= NEEDS_TREE && facts->root_state != ROOT_GOOD)
 			continue;
-		judge.check = checks[i].name;
-		checks[i].check(&judge);
+		checker.check = checks[i].name;
+		checks[i].check(&checker);
 	}
+	return checker.findings;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * facts.c: what the answers to four-letter words say. Foreign text: whatever does not look right is left UNKNOWN.
+ * facts.c: parses the responses to four-letter words. A value that is not well-formed remains UNKNOWN.
  */
 #include "lib/doctor/facts.h"
 
@@ -55,7 +55,6 @@ facts_read_srvr(struct fact_server *server, const char *text, struct arena *aren
 	if (latency && (latency = strchr(latency, '/')))
 		server->latency_avg_ms = strtod(latency + 1, NULL);
 	server->outstanding = number_of(text, "Outstanding: ");
-	server->znodes = number_of(text, "Node count: ");
 	if (mode)
 		server->mode = arena_printf(arena, "%.*s", (int)strcspn(mode, "\r\n"), mode);
 }
@@ -66,10 +65,7 @@ facts_read_conf(struct fact_server *server, const char *text)
 	server->tick_ms = number_of(text, "tickTime=");
 	server->sync_limit = number_of(text, "syncLimit=");
 	server->max_connections = number_of(text, "maxClientCnxns=");
-	server->max_session_ms = number_of(text, "maxSessionTimeout=");
-	/*
-	 * The folder of zoo_sample.cfg and of Debian's package; others below /tmp are of people who know what they do.
-	 */
+	/* This is the directory in zoo_sample.cfg and in Debian's package. Others below /tmp were chosen on purpose. */
 	server->in_tmp = strstr(text, "dataDir=/tmp/zookeeper/") || strstr(text, "dataLogDir=/tmp/zookeeper/");
 }
 
@@ -88,8 +84,8 @@ facts_read_quorum_ports(const char *config, struct arena *arena)
 {
 	const char *list = "";
 
-	for (const char *at = config; list && (at = line_of(at, "server.")); at += strcspn(at, "\n")) {
-		for (at += strcspn(at, "=\n"); list && (*at == '=' || *at == '|'); at += strcspn(at, "|;\n")) {
+	for (const char *at = config; (at = line_of(at, "server.")); at += strcspn(at, "\n")) {
+		for (at += strcspn(at, "=\n"); *at == '=' || *at == '|'; at += strcspn(at, "|;\n")) {
 			const char *host = ++at;
 			const int len = (int)(*host == '[' ? strcspn(host, "]\n") : strcspn(host, ":\n"));
 			const int host_len = len + (host[len] == ']');
@@ -101,4 +97,14 @@ facts_read_quorum_ports(const char *config, struct arena *arena)
 		}
 	}
 	return list;
+}
+
+void
+facts_free(struct facts *facts)
+{
+	json_t *const arrays[] = { facts->dispatchers, facts->workers, facts->queues, facts->schedules,
+		facts->violations, facts->permissions, facts->clocks, facts->parents };
+
+	for (size_t i = 0; i < sizeof arrays / sizeof *arrays; i++)
+		json_decref(arrays[i]);
 }

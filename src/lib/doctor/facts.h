@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * facts.h: what zkq doctor knows of a cluster. doctor.c gathers the facts; checks.c judges them.
- *
- * Numbers that could not be learned are UNKNOWN, strings NULL.
+ * facts.h: what cluster.doctor knows about a cluster. doctor.c and znodes.c gather the facts, and check_*.c evaluate
+ * them. A number that could not be determined is UNKNOWN, and a string or a JSON array is NULL.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/members.h"
 #include "core/util/arena.h"
 #include "zk/trust.h"
-#include "zkq.h"
 
 #define UNKNOWN (-1)
+#define EVERYBODY "everybody" /* the submitters of an open queue */
+#define STALLED_MAX 100       /* tasks that are watched; a working leader starts one of them at once */
+#define CHILDREN_MANY 10000   /* their listing is half of the 1 MB that zkCli and Java clients accept */
 
+/* The response to a four-letter word. */
 enum word_fact {
 	NOT_SAID,
 	NOT_ALLOWED,
@@ -23,19 +26,19 @@ enum word_fact {
 
 struct fact_server {
 	const char *name, *address;
-	const char *why; /* why it cannot be reached; NULL = it can */
+	const char *why; /* why it cannot be reached, or NULL */
 	int64_t connect_ms;
 	enum word_fact srvr, conf, mntr;
-	bool idle;        /* up, but it serves nothing */
-	int version[3];   /* major UNKNOWN = not known */
+	bool idle;        /* up, but not serving requests */
+	int version[3];   /* version[0] may be UNKNOWN */
 	bool keeper;      /* ClickHouse Keeper; version is that of ClickHouse */
 	const char *mode; /* "leader", "follower", "observer", "standalone" */
 	double latency_avg_ms;
-	int64_t outstanding, znodes;
-	int64_t tick_ms, sync_limit, max_connections, max_session_ms; /* conf */
-	bool in_tmp;                                           /* the same: its data are where a reboot removes them */
-	int64_t data_bytes, slow_syncs, open_files, max_files; /* mntr */
-	bool large_known, large_ok;                            /* requests of 900 kB */
+	int64_t outstanding;
+	int64_t tick_ms, sync_limit, max_connections;          /* from conf */
+	bool in_tmp;                                           /* a reboot removes its data */
+	int64_t data_bytes, slow_syncs, open_files, max_files; /* from mntr */
+	bool large_known, large_ok;                            /* whether it accepts requests of 900 kB */
 };
 
 enum root_fact {
@@ -43,54 +46,9 @@ enum root_fact {
 	ROOT_ABSENT,
 	ROOT_DENIED,
 	ROOT_FOREIGN,
-	ROOT_HALF,
-	ROOT_PARTLY,
+	ROOT_HALF,   /* an import has not finished */
+	ROOT_PARTLY, /* the root is readable, but "denied" is not */
 	ROOT_GOOD
-};
-
-struct fact_right {
-	const char *what; /* "submit to default" */
-	const char *path;
-	bool allowed;
-	bool missing; /* there is no such path */
-	bool full;    /* a quota allows no more below it */
-};
-
-struct fact_worker {
-	const char *name, *host, *version, *state, *queues; /* as in struct zkq_worker_info */
-	const char *unfit, *failing, *unserved, *users;     /* as there */
-	const char *unenforced;                             /* as there */
-	const char *output_address;                         /* HOST:PORT; NULL = it serves no output */
-	const char *output_error; /* why this machine cannot connect to output_address; NULL = it can */
-	const char *stray;        /* a queue that it serves and that is not there; NULL = none */
-	int claims;
-};
-
-struct fact_clock {
-	const char *name; /* of a worker */
-	int64_t off_ms;   /* its clock less the servers' */
-};
-
-struct fact_queue {
-	const char *name;
-	bool paused, served; /* served: a worker that is there serves it, */
-	bool taken;          /* ... and one of these takes new tasks */
-	bool deleting;
-	bool full; /* the leader says so: tasks take too much memory */
-	const char *paused_by, *paused_reason;
-	const char *unreadable; /* as in struct zkq_queue_info */
-	const char *submitters; /* as in struct zkq_access */
-	int64_t waiting, running, inbox, dead, waiting_max;
-	int64_t inbox_age_ms; /* of the oldest task in the inbox */
-	int looked, misfits;  /* so many of its waiting tasks were looked at; no worker is what these ask for, */
-	const char *misfit;   /* ... this one for example */
-};
-
-/* So many schedules are in some state; */
-struct fact_schedules {
-	int count;
-	const char *queue, *name; /* ... this one for example */
-	const char *detail;       /* of broken ones: why; of those with old rules: the time zone */
 };
 
 struct fact_znodes {
@@ -98,80 +56,65 @@ struct fact_znodes {
 	const char *path; /* an example */
 };
 
-struct fact_folder {
-	const char *path;
-	int64_t children;
-};
-
 struct facts {
 	const char *hosts, *root, *version; /* of this program */
 	const char *own_host;               /* the name of this machine */
-	const char *key_advice;             /* how to get the right key */
+	const char *key_advice;             /* how to get the right access key */
+	bool no_write;
+
 	struct fact_server *servers;
 	int server_count;
+	int quorum_ports;           /* quorum and election ports in the ensemble's configuration; 0 = unknown */
+	const char *quorum_reached; /* those that accept connections from here, "zk1:3888, ..."; NULL = none */
+	bool on_server;             /* one of them is on this machine */
+
 	bool connected;
-	const char *trouble;          /* why not */
+	const char *trouble;          /* why there is no session */
 	const char *server;           /* of the session */
-	int64_t asked_ms, granted_ms; /* session time-out */
-	bool no_write;
+	int64_t asked_ms, granted_ms; /* the session timeout */
 	bool clock_known;
-	int64_t clock_off_ms, clock_doubt_ms; /* our clock less the server's, give or take */
+	int64_t clock_off_ms, clock_doubt_ms; /* our clock minus the server's, and the margin of error */
+
 	enum root_fact root_state;
+	const char *denied;
 	int format;
 	const char *cluster;
-	const char *key; /* mark of the newest one that opens the tree; NULL = the record of its root names none */
-	int keyless;     /* so many daemons do not show it, */
-	const char *keyless_name; /* ... "worker node07" for example */
-	const char *open_path;    /* the highest part of the tree that anybody may change; NULL = none */
+	const char *key; /* the mark of the newest access key; NULL = the root names none */
 	enum tree_trust trust;
-	struct fact_znodes untrusted;      /* of a closed tree: ZNODE_UNTRUSTED, or unreadable for us */
-	struct fact_znodes open_schedules; /* of a closed tree: ZNODE_AS_CREATED */
-	int quorum_ports;                  /* quorum and election ports in the ensemble's configuration; 0 = unknown */
-	const char *quorum_reached;        /* those that accept connections from here, "zk1:3888, ..."; NULL = none */
-	bool on_server;                    /* one of them is on this machine */
-	struct fact_right *rights;
-	int right_count;
-	int candidates;
-	const char *leader, *leader_host;
-	int64_t candidate_age_ms;      /* the leader's: since when it leads no znode tells */
-	const char *leader_unreadable; /* as in struct zkq_dispatcher_info */
-	int stalled;                   /* so many tasks could start, and the leader has assigned none of them */
-	int64_t stalled_ms;            /* ... for so long; */
-	const char *stalled_id;        /* ... this one for example */
-	const char *const *hosts_used; /* host of every dispatcher and worker */
-	int hosts_used_count;
-	struct fact_worker *workers;
-	int worker_count;
-	struct fact_clock *clocks;
-	int clock_count;
-	struct fact_queue *queues;
-	int queue_count;
-	int schedules, schedules_paused;
-	struct fact_schedules schedules_broken, schedules_overdue;
-	struct fact_schedules schedules_old_rules; /* this machine has other rules for their time zone */
-	struct fact_folder *folders;               /* of more than FOLDER_LONG children */
-	int folder_count;
-	const char *denied;   /* of ROOT_PARTLY: the first part that may not be read */
-	int64_t strangers;    /* znodes whose names are not of this tree */
-	const char *stranger; /* path of one of them */
-	bool frame_known;
-	struct zkq_finding *broken; /* what zkq admin fsck calls errors in the frame of the tree */
-	int broken_count;
+	const char *open_path;             /* the highest part of the tree that every client may change, or NULL */
+	struct fact_znodes untrusted;      /* in a closed tree: ZNODE_UNTRUSTED, or unreadable for us */
+	struct fact_znodes open_schedules; /* in a closed tree: ZNODE_AS_CREATED */
+	struct fact_znodes foreign;        /* znodes whose names do not belong in the tree */
+
+	int stalled;            /* tasks that could start, but that the leader does not assign */
+	int64_t stalled_ms;     /* how long they were watched */
+	const char *stalled_id; /* an example */
+
+	/* The items of dispatcher.list, with "candidate_seconds". */
+	json_t *dispatchers;
+	/* Those of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
+	json_t *workers;
+	/*
+	 * Those of queue.list, with "submitters", "inbox_age_seconds", "full" (the leader accepts no tasks), "checked"
+	 * (a number of waiting tasks), "misfits" (those of them that no worker matches) and "misfit" (an example).
+	 */
+	json_t *queues;
+	/* Those of schedule.list, with "other_rules" if this machine has other rules for the time zone. */
+	json_t *schedules;
+	json_t *violations;  /* the findings of admin.fsck about the structure */
+	json_t *permissions; /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */
+	json_t *clocks;      /* "worker" and "offset_seconds", its clock minus the server's */
+	json_t *parents;     /* "path" and "children" of znodes with more than CHILDREN_MANY */
 };
 
-#define EVERYBODY "everybody" /* the submitters of an open queue */
-#define STALLED_MAX 100       /* so many tasks are remembered; a leader that works starts one of them in no time */
-#define FOLDER_LONG 10000     /* a listing of half the 1 MB that zkCli and Java clients take */
-
-/* What zkq admin fsck finds wrong with the frame of the tree (tree_read_frame()), and what it says to do. */
-int fsck_frame(struct zkq *handle, int stall_ms, zkq_finding_fn *found, void *context);
-
-/* Reads what a server said into its facts; for doctor.c and its test. */
+/* Parse the responses to four-letter words. */
 void facts_read_srvr(struct fact_server *server, const char *text, struct arena *arena);
 void facts_read_conf(struct fact_server *server, const char *text);
 void facts_read_mntr(struct fact_server *server, const char *text);
 /*
  * Extracts the quorum and election ports from the data of /zookeeper/config, as "host:port,...". The result is in the
- * arena; it is "" for a standalone server, and NULL when memory runs out.
+ * arena; it is "" for a standalone server.
  */
 const char *facts_read_quorum_ports(const char *config, struct arena *arena);
+/* Frees the JSON arrays. */
+void facts_free(struct facts *facts);

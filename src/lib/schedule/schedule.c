@@ -11,6 +11,7 @@
 #include "codec/path.h"
 #include "core/util/array.h"
 #include "lib/handle/loop.h"
+#include "lib/schedule/schedule.h"
 #include "lib/schedule/zones.h"
 #include "lib/task/submit.h"
 
@@ -572,13 +573,12 @@ free_schedules(struct query *query)
 	free(((struct schedules *)query)->list);
 }
 
+static query_step_fn *const steps[] = { fetch_queues, fetch_names, fetch_texts, fetch_results, deliver_all, NULL };
+
 int
 zkq_schedules_sync(struct zkq *handle, const char *queue, const char *name, int most, int timeout_ms,
     zkq_schedule_fn *callback, void *context)
 {
-	static query_step_fn *const steps[] = { fetch_queues, fetch_names, fetch_texts, fetch_results, deliver_all,
-		NULL };
-
 	if (!callback || handle->inside || (queue && !queue_name_ok(queue)) || (name && !worker_name_ok(name)))
 		return ZKQ_EINVAL;
 	struct schedules *schedules = query_new(sizeof *schedules, handle, steps, context);
@@ -591,4 +591,43 @@ zkq_schedules_sync(struct zkq *handle, const char *queue, const char *name, int 
 	memcpy(schedules->name, name ? name : "", strlen(name ? name : "") + 1);
 	query_begin(&schedules->query, NULL);
 	return loop_query(handle, ZKQ_OK, loop_deadline(timeout_ms), NULL);
+}
+
+static void
+add_item(void *context, const struct zkq_schedule_info *info)
+{
+	json_t *item = add_value(context, json_object());
+
+	put_string(item, "name", info->name);
+	put_string(item, "queue", info->queue);
+	put_bool(item, "paused", info->paused);
+	if (info->wrong)
+		put_format(item, "wrong", "%s", info->wrong);
+	put_bool(item, "overdue", info->overdue_ms && info->overdue_ms <= link_wall_ms());
+	put_time(item, "next", info->next_ms);
+	put_string(item, "zone", info->zone);
+	if (info->json)
+		put_json(item, "schedule", info->json, strlen(info->json));
+}
+
+int
+describe_schedules(struct zkq_call *call, const char *queue, int most, json_t **array)
+{
+	struct schedules *schedules = query_new(sizeof *schedules, call->handle, steps, *array = json_array());
+	struct query *query = &schedules->query;
+	int error = ZKQ_OK;
+
+	query->free = free_schedules;
+	query->waited = true;
+	schedules->callback = add_item;
+	schedules->most = most;
+	snprintf(schedules->queue, sizeof schedules->queue, "%s", queue ? queue : "");
+	query_begin(query, NULL);
+	while (error == ZKQ_OK && !query->over)
+		error = call_wait(call, link_now_ms() + 2);
+	if (!query->over)
+		query_finish(query, error);
+	error = query->error;
+	query_free(query);
+	return error;
 }

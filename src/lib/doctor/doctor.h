@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * doctor.h: the parts of cluster.doctor that gather facts. They return ZKQ_OK or an error of call_read().
+ */
+#pragma once
+
+#include "lib/doctor/facts.h"
+#include "lib/handle/requests.h"
+
+struct doctor {
+	struct zkq_call *call;
+	struct facts facts;
+	const char *quorum_ports; /* see facts_read_quorum_ports() */
+};
+
+/* znodes.c: reads the root and the configuration of the ensemble. */
+int doctor_read_root(struct doctor *doctor);
+/* znodes.c: finds a part of the tree that may not be read. */
+int doctor_find_denied(struct doctor *doctor);
+/* znodes.c: examines ACLs, sizes, names and clocks and, unless facts.no_write is set, permissions. */
+int doctor_read_znodes(struct doctor *doctor);
+/* tasks.c: reads the workers and queues, and finds tasks that do not start. Also returns ZKQ_ENOTREE or ZKQ_ENOAUTH. */
+int doctor_read_tasks(struct doctor *doctor);
