@@ -514,7 +514,7 @@ Command("retry: an id that is not there, of a queue", ["$ZKQ", "retry", "-Q", "d
         tasks="default.1.bbbbbbbbbbbb|f|done|0|||")
 Command("retry: a time that is none", ["$ZKQ", "retry", "--failed", "--since=x"], 64, "option '--since': 'x'")
 for word in ("retry --failed", "discard --all --yes"):
-    Command("%s: a queue that can be none" % word, ["$ZKQ", *word.split(), "-Q", "a/b"], 64, "'a/b' is no name of a queue")
+    Command("%s: a queue that can be none" % word, ["$ZKQ", *word.split(), "-Q", "a/b"], 64, "invalid queue 'a/b'")
     Command("%s: no such queue" % word, ["$ZKQ", *word.split(), "-Q", "nope"], 65, "nope: no such queue", tasks=TASKS)
 Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dead'; list dead letters with 'zkq status -s dead'")
 Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "one word too many")
