@@ -145,9 +145,10 @@ def abbreviated_ids():
         expect(command + ": no such beginning", run([command, *more, "zzzz"], tree=tree), 125
                if command == "wait" else 1, out_has="",
                err_has=["zkq-%s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
-        expect(command + ": not allowed to look", run([command, *more, "k3v9q"], "find=ENOAUTH", tree=tree), 125
-               if command == "wait" else 77,
-               err_has="not allowed")
+        method = {"show": "get", "status": "list", "results": "list", "logs": "output"}.get(command, command)
+        expect(command + ": not allowed to look",
+               run([command, *more, "k3v9q"], "find=ENOAUTH task.%s=ENOAUTH" % method, tree=tree),
+               125 if command == "wait" else 77, err_has="not allowed")
     expect("too little", run(["cancel", "k3v"], tree=tree), 65, err_has="no task id: 'k3v'")
     for wrong in ("simulation", "no!id", "t-0000000007", "default.1.zz"):
         words = ["k3v9q", wrong, "k3w0"]

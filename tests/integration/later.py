@@ -39,7 +39,7 @@ class Later(unittest.TestCase):
             # Not tomorrow, but now; one of them came from the inbox.
             waiting = json.loads(cluster.zkq("status", "--json", "--state=delayed").stdout)["items"]
             self.assertEqual(len(waiting), 2)
-            done = cluster.zkq("update", "--at=now", *[item["id"] for item in waiting])
+            done = cluster.zkq("update", "--start-at=now", *[item["id"] for item in waiting])
             self.assertEqual((done.returncode, done.stdout.count("changed")), (0, 2), done.stderr)
             for item in waiting:
                 self.assertEqual(cluster.result(item["id"])["state"], "done")
@@ -97,7 +97,7 @@ class Later(unittest.TestCase):
                     text='{"noop":true,"after":["default.0.zzzzzzzzzzzz"]}')
             refused(65, "has 101 tasks, but a task can wait for at most 100; use 'zkq wait %s && " % large, "submit", "--after", large, "true")
             refused(65, "has 101 tasks", "submit", "--file=-", text=json.dumps({"noop": True, "after": [large]}))
-            refused(1, "still waits for other tasks", "update", "--at=now", cleanup)
+            refused(1, "still waits for other tasks", "update", "--start-at=now", cleanup)
             self.assertEqual(cluster.zkq("update", "--no-deps", cleanup).returncode, 0)
             self.assertEqual(cluster.result(cleanup)["state"], "done")
 
