@@ -4,8 +4,8 @@
 # Options of a command, without those that all have.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-lost= --pause-limit= --overlap --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --key= --shell='
-	local start='--in= --at= --start-by= --after= --after-any= --after-fail='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
+	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
 
@@ -14,19 +14,19 @@ _zkq_own()
 	run) echo "$task $start --no-stdin" ;;
 	status) echo "$choice --all --failed --count= --watch" ;;
 	show) echo '--short' ;;
-	wait) echo "$choice --since= --any --progress" ;;
+	wait) echo "$choice --any --progress" ;;
 	migrate) echo "$choice --to= --anywhere --wait" ;;
 	cancel) echo "$choice --user= --reason= --signal= --dry-run --yes" ;;
 	hold) echo "$choice --reason=" ;;
 	release | results) echo "$choice" ;;
 	retry) echo "$choice --failed --since= --reason-contains= --again --no-deps" ;;
 	discard) echo "$choice --all --reason-contains= --yes" ;;
-	update) echo "$choice --priority= --time-limit= --at= --no-deps" ;;
-	'cron set') echo "${task/ --overlap / } --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
+	update) echo "$choice --priority= --time-limit= --start-at= --no-deps" ;;
+	'cron set') echo "$task --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
 	'cron next') echo '--limit= --queue=' ;;
 	'cron pause') echo '--reason= --queue=' ;;
 	'cron run') echo '--wait --follow --queue=' ;;
-	'cron import') echo "${task/ --overlap / } --system --dry-run --replace --keep-both --tz= --overlap= --catch-up=" ;;
+	'cron import') echo "$task --system --dry-run --replace --keep-both --tz= --overlap= --catch-up=" ;;
 	'cron list' | 'cron show' | 'cron resume' | 'cron remove') echo '--queue=' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;

@@ -41,11 +41,7 @@ libcli_a_SOURCES = \
 	%D%/main.c \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
-	%D%/submit/dependencies.c \
-	%D%/submit/dependencies.h \
 	%D%/submit/follow.c %D%/submit/follow.h \
-	%D%/submit/placement_options.c %D%/submit/placement_options.h \
-	%D%/submit/retry_options.c %D%/submit/retry_options.h \
 	%D%/submit/run.c \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_file.c \

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "codec/task_fields.h"
 #include "core/model/record.h"
 #include "core/util/arena.h"
 
@@ -28,32 +29,22 @@ bool record_decode(struct arena *arena, enum record_kind kind, const char *data,
 /* The field "format" of a root record of any version, even one that record_decode() rejects. 0 if there is none. */
 int record_tree_format(struct arena *arena, const char *data, size_t len);
 
-/*
- * Plain fields of a task, a row each: ADD(type, member, how JSON has it: see codec/json_fields.h). From a row follow
- * the member of struct task_spec, reading and writing, what libzkq takes over from the member of the same name in
- * struct zkq_task, and the way to the runner. A new field needs a row here, and one among the options in
- * cli/submit/task_options.c: the command line sees zkq.h alone.
- */
-#define TASK_FIELDS(ADD) \
-	ADD(int64_t, time_limit_ms, DURATION, "time_limit") /* 0 = none */ \
-	ADD(int64_t, kill_grace_ms, DURATION, "kill_grace", .absent = KILL_GRACE_MS, \
-	    .zero_too = true) /* < 0 = not said */ \
-	ADD(int64_t, pause_limit_ms, DURATION, "pause_limit", .absent = PAUSE_LIMIT_MS, \
-	    .zero_too = true)                                   /* 0 = killed when the lease ends; < 0 = not said */ \
-	ADD(int, nice, FIELD, "nice", .least = -20, .most = 19) /* 0 = as the worker */ \
-	ADD(const char *, umask, FIELD, "umask", .ok = umask_ok, .phrase = UMASK_PHRASE) /* octal; NULL = 022 */
-#define TASK_MEMBER(type, member, ...) type member;
+#define TASK_TYPE_FLAG bool
+#define TASK_TYPE_INTEGER int
+#define TASK_TYPE_DURATION int64_t
+#define TASK_TYPE_TEXT const char *
+#define TASK_MEMBER(key, type, member, ...) TASK_TYPE_##type member;
 
 /* All that a task says: what its runner needs and what a submitter may write. */
 struct task_spec {
 	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL = noop only */
 	bool noop;
-	const char *name;       /* NULL = none */
 	const char *cwd;        /* absolute; NULL = the worker's */
 	const char *const *env; /* NULL-terminated "NAME=VALUE"; NULL = none */
 	const char *input;      /* standard input, any bytes; NULL = empty */
 	size_t input_len;
-	TASK_FIELDS(TASK_MEMBER)
+	/* Text is NULL if absent. A duration that has a default is negative if it is not to be written. */
+	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	int warn_signal;            /* number; 0 = none */
 	int64_t warn_before_ms;     /* < 0 = not said; decoded: the default then */
 	int priority;               /* < 0 = not said; decoded: the default then */
@@ -64,18 +55,19 @@ struct task_spec {
 	struct placing placing; /* need.slots 0 = not said */
 	const char *affinity;   /* NULL = none */
 	const char *by;         /* NULL = not said */
-	/* Decoded only; NULL = no schedule made it. */
+	const char *retry_of;   /* the id of the retried task; NULL = none */
+	/* NULL = no schedule made it. */
 	const char *schedule, *instant; /* instant: "2026-12-24T01:30:00Z" */
 	int64_t missed;                 /* instants right before that for which there is no task */
 	const char *key;                /* idempotency key, NULL = none; decoded only */
-	int64_t at_wall_ms;             /* 0 = not said; encoded only */
+	int64_t at_wall_ms;             /* 0 = not said */
+	bool hold;                      /* decoded only; applies only when libzkq submits the task */
 };
 
 /* The name that lists show: the task's own, or else that of its program. NULL = none. */
 const char *task_label(const struct task_spec *spec);
-/* Spells a task in arena. NULL when it cannot be spelled; then *why is a phrase for people ("env: not
- * UTF-8"). What is spelled may still be invalid: task_decode() tells. */
-const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len, const char **why);
+/* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
+const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
 /* Reads a task, everything in arena. False when it is invalid (zkq-task(5)); then *why says why. */
 bool task_decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
 /* The same, but unknown fields are refused: for tasks that come from a user's file. */
@@ -99,7 +91,7 @@ bool ends_parse(const char *list, struct end_set *set);
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);
 /* 0 when key is NULL. */
 uint64_t affinity_hash(const char *key);
-/* "exclusive", "overlap" ...; "requeue", "fail", "hold". */
+/* "exclusive", "non-exclusive" ...; "requeue", "fail", "hold". */
 const char *class_mode_word(enum class_mode mode);
 const char *on_lost_word(enum on_lost on_lost);
 /* The reverse; NULL is the default. False when it is no such word. */

@@ -135,6 +135,7 @@ bool is_object(struct arena *arena, const char *text, size_t len);
 /* ---- records as tables ---- */
 
 enum field_type {
+	FIELD_OWN, /* the default */
 	FIELD_END,
 	FIELD_BOOL,
 	FIELD_INT,
@@ -149,8 +150,7 @@ enum field_type {
 	FIELD_ID,
 	FIELD_RANGES,
 	FIELD_OBJECT,
-	FIELD_LIST,
-	FIELD_OWN
+	FIELD_LIST
 };
 
 /* A row for each field of a record, by which it is written and read. */
@@ -166,6 +166,7 @@ struct field {
 	bool lenient;  /* WORD: an unknown word, perhaps of a later version, counts as absent */
 	bool (*ok)(const char *text);        /* STRING: others are wrong; may be NULL */
 	const char *(*word)(unsigned value); /* WORD: the word for a value; NULL = it is not written */
+	bool omit_default;                   /* WORD: the value "absent" is not written */
 	const char *phrase;                  /* STRING, WORD, LIST: the error message */
 	const struct field *fields;          /* OBJECT: of the same record; LIST: of each item */
 	size_t count_at, size;               /* LIST, RANGES: where the number of items is; LIST: the size of one */
@@ -244,7 +245,7 @@ void decode_labels(struct reader *reader, struct labels *labels);
 /* "key":["1-814","816"]: numbers of claims. */
 void write_ranges(struct text *text, const char *key, const struct range *ranges, int count);
 const struct range *read_ranges(struct reader *reader, const char *key, int *count);
-/* The fields of a task that say what the end of an attempt means. */
+/* The fields of a task that say what the end of an attempt means, except for "retries", which must be read first. */
 void encode_policy(struct text *text, const struct retry_policy *policy);
 void decode_policy(struct reader *reader, struct retry_policy *policy);
 /*

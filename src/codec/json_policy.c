@@ -146,8 +146,6 @@ encode_policy(struct text *text, const struct retry_policy *policy)
 {
 	char code[ITEM_MAX];
 
-	if (policy->retries)
-		text_int(text, "retries", policy->retries);
 	add_ends(text, "retry_on", &policy->on);
 	add_ends(text, "no_retry_on", &policy->not_on);
 	if (policy->retries && policy->delay_ms >= 0)
@@ -167,7 +165,7 @@ encode_policy(struct text *text, const struct retry_policy *policy)
 
 /* ---- reading ---- */
 
-#define LIST_PHRASE "must be an array of exit codes (\"75\", \"1-3\"; 1 to 255), signals (\"SIGSEGV\") and \"timeout\""
+#define LIST_PHRASE "must be a list of exit codes (\"75\", \"1-3\"; 1 to 255), signals (\"SIGSEGV\") and \"timeout\""
 
 static void
 read_ends(struct reader *reader, const char *key, struct end_set *set)
@@ -221,7 +219,6 @@ read_snoozes(struct reader *reader, struct retry_policy *policy)
 void
 decode_policy(struct reader *reader, struct retry_policy *policy)
 {
-	policy->retries = (int)read_int(reader, "retries", 0, RETRIES_MAX, 0);
 	read_ends(reader, "retry_on", &policy->on);
 	read_ends(reader, "no_retry_on", &policy->not_on);
 	policy->delay_ms = read_duration(reader, "retry_delay", true, -1);
@@ -232,8 +229,7 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 
 		for (size_t i = 0; i < sizeof needy / sizeof needy[0]; i++)
 			if (read_field(reader, needy[i]))
-				reader_fail(reader, needy[i],
-				    "means nothing without retries: give these, or leave it out");
+				reader_fail(reader, needy[i], "has no effect without retries");
 	}
 	if (policy->delay_ms >= 0 && policy->max_delay_ms >= 0 && policy->max_delay_ms < policy->delay_ms)
 		reader_fail(reader, "retry_max_delay", "shorter than retry_delay, which is the first delay");

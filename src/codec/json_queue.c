@@ -17,7 +17,7 @@
 
 static const char *const mode_words[] = {
 	[MODE_EXCLUSIVE] = "exclusive",
-	[MODE_OVERLAP] = "overlap",
+	[MODE_OVERLAP] = "non-exclusive",
 	[MODE_AT_MOST_ONCE] = "at-most-once",
 };
 

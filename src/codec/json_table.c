@@ -65,7 +65,8 @@ write_field(struct text *text, const struct field *field, const char *record)
 		text_time(text, field->key, *(const int64_t *)at);
 		break;
 	case FIELD_WORD:
-		text_string(text, field->key, field->word(*(const unsigned *)at));
+		if (!field->omit_default || *(const unsigned *)at != field->absent)
+			text_string(text, field->key, field->word(*(const unsigned *)at));
 		break;
 	case FIELD_ID:
 		text_id(text, field->key, at);

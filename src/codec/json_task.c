@@ -22,7 +22,23 @@
 #define AFFINITY_MAX_BYTES 256
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
 
-#define UMASK_PHRASE "must be octal, from 000 to 777"
+static bool
+name_ok(const char *text)
+{
+	return strlen(text) <= NAME_MAX_BYTES && utf8_printable(text);
+}
+
+static bool
+cwd_ok(const char *text)
+{
+	return text[0] == '/' && strlen(text) <= CWD_MAX_BYTES;
+}
+
+static bool
+affinity_ok(const char *text)
+{
+	return text[0] && strlen(text) <= AFFINITY_MAX_BYTES;
+}
 
 static bool
 umask_ok(const char *text)
@@ -30,11 +46,17 @@ umask_ok(const char *text)
 	return text[0] && strspn(text, "01234567") == strlen(text) && strtoul(text, NULL, 8) <= 0777;
 }
 
-#define TASK_ROW(type, member, kind, key, ...) kind(task_spec, key, member, __VA_ARGS__),
-static const struct field task_fields[] = { TASK_FIELDS(TASK_ROW) END };
+static const char *
+mode_name(unsigned mode)
+{
+	return class_mode_word(mode);
+}
 
-static const struct field when_fields[] = { TIME(task_spec, "start_at", when.at_ms),
-	DURATION(task_spec, "start_in", when.in_ms), TIME(task_spec, "start_by", when.by_ms), END };
+static const char *
+on_lost_name(unsigned on_lost)
+{
+	return on_lost_word(on_lost);
+}
 
 /* In JSON an array of ids; in struct start_rule they are separated by commas. */
 static const struct {
@@ -59,10 +81,13 @@ all_utf8(const char *const *strings)
 }
 
 static void
-add_argv(struct text *text, const char *const *argv)
+write_argv(struct text *text, const void *record)
 {
+	const char *const *argv = ((const struct task_spec *)record)->argv;
 	int count = 0;
 
+	if (!argv)
+		return;
 	while (argv[count])
 		count++;
 	if (all_utf8(argv)) {
@@ -79,12 +104,15 @@ add_argv(struct text *text, const char *const *argv)
 
 /* If a name comes twice, the later value counts, as in env(1). */
 static void
-add_env(struct text *text, const char *const *env)
+write_env(struct text *text, const void *record)
 {
+	const char *const *env = ((const struct task_spec *)record)->env;
 	const char *name;
 	json_t *object, *which;
 	bool first = true;
 
+	if (!env)
+		return;
 	object = xcheck(json_object());
 	for (int i = 0; env[i]; i++)
 		if (json_object_setn_new_nocheck(object, env[i], strcspn(env[i], "="), json_integer(i)) != 0)
@@ -105,8 +133,13 @@ add_env(struct text *text, const char *const *env)
 }
 
 static void
-add_input(struct text *text, const char *input, size_t len)
+write_input(struct text *text, const void *record)
 {
+	const char *input = ((const struct task_spec *)record)->input;
+	const size_t len = ((const struct task_spec *)record)->input_len;
+
+	if (!input)
+		return;
 	if (utf8_ok(input, len) && !memchr(input, '\0', len)) {
 		text_key(text, "stdin");
 		text_quoted(text, input, len);
@@ -117,8 +150,9 @@ add_input(struct text *text, const char *input, size_t len)
 }
 
 static void
-add_warning(struct text *text, const struct task_spec *spec)
+write_warning(struct text *text, const void *record)
 {
+	const struct task_spec *spec = record;
 	const char *word = signal_word(spec->warn_signal);
 	char number[16];
 
@@ -131,8 +165,10 @@ add_warning(struct text *text, const struct task_spec *spec)
 }
 
 static void
-add_after(struct text *text, const struct start_rule *when)
+write_after(struct text *text, const void *record)
 {
+	const struct start_rule *when = &((const struct task_spec *)record)->when;
+
 	for (size_t i = 0; i < AFTER_FIELDS; i++) {
 		const char *ids = *(const char *const *)((const char *)when + after_fields[i].at);
 
@@ -148,58 +184,26 @@ add_after(struct text *text, const struct start_rule *when)
 	}
 }
 
-/* Names a field that is not UTF-8, as JSON must be, or NULL. */
-static const char *
-non_utf8_field(const struct task_spec *spec)
+static void
+write_submitted(struct text *text, const void *record)
 {
-	if (spec->name && !utf8_ok(spec->name, strlen(spec->name)))
-		return "name: not UTF-8";
-	if (spec->cwd && !utf8_ok(spec->cwd, strlen(spec->cwd)))
-		return "cwd: not UTF-8";
-	if (!all_utf8(spec->env))
-		return "env: not UTF-8";
-	if (!utf8_ok(spec->placing.group, strlen(spec->placing.group)))
-		return "group: not UTF-8";
-	if (spec->affinity && !utf8_ok(spec->affinity, strlen(spec->affinity)))
-		return "affinity: not UTF-8";
-	return NULL;
+	text_time(text, "at", ((const struct task_spec *)record)->at_wall_ms);
 }
 
-const char *
-task_encode(struct arena *arena, const struct task_spec *spec, size_t *len, const char **why)
+static void
+write_retry_rules(struct text *text, const void *record)
 {
-	struct text text;
+	encode_policy(text, &((const struct task_spec *)record)->policy);
+}
 
-	*why = non_utf8_field(spec);
-	if (*why)
-		return NULL;
-	text_open(&text, arena, 1);
-	if (spec->argv)
-		add_argv(&text, spec->argv);
-	if (spec->noop)
-		text_bool(&text, "noop", true);
-	text_string(&text, "name", spec->name);
-	text_string(&text, "by", spec->by);
-	text_time(&text, "at", spec->at_wall_ms);
-	text_string(&text, "cwd", spec->cwd);
-	if (spec->env)
-		add_env(&text, spec->env);
-	if (spec->input)
-		add_input(&text, spec->input, spec->input_len);
-	fields_write(&text, task_fields, spec);
-	fields_write(&text, when_fields, spec);
-	add_after(&text, &spec->when);
-	add_warning(&text, spec);
-	encode_policy(&text, &spec->policy);
-	if (spec->mode != MODE_EXCLUSIVE)
-		text_string(&text, "mode", class_mode_word(spec->mode));
-	if (spec->on_lost != ON_LOST_REQUEUE)
-		text_string(&text, "on_lost", on_lost_word(spec->on_lost));
-	encode_placing(&text, &spec->placing);
-	text_string(&text, "affinity", spec->affinity);
-	if (spec->priority >= 0)
-		text_int(&text, "priority", spec->priority);
-	return text_close(&text, len);
+/* The field "preemptible" has a row of its own. */
+static void
+write_placement(struct text *text, const void *record)
+{
+	struct placing placing = ((const struct task_spec *)record)->placing;
+
+	placing.preemptible = false;
+	encode_placing(text, &placing);
 }
 
 /* ---- reading ---- */
@@ -253,8 +257,9 @@ read_strings(struct reader *reader, const char *key, bool base64)
 }
 
 static void
-read_argv(struct reader *reader, struct task_spec *spec)
+read_argv(struct reader *reader, void *record)
 {
+	struct task_spec *spec = record;
 	bool plain = read_field(reader, "argv"), base64 = read_field(reader, "argv_base64");
 
 	if (read_field(reader, "shell"))
@@ -263,7 +268,7 @@ read_argv(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "argv", "given twice, plain and in base64");
 	else if (plain || base64)
 		spec->argv = read_strings(reader, plain ? "argv" : "argv_base64", base64);
-	else if (!spec->noop)
+	else if (!read_bool(reader, "noop", false))
 		reader_fail(reader, "argv", "missing");
 }
 
@@ -277,8 +282,9 @@ env_name_ok(const char *name)
 }
 
 static void
-read_env(struct reader *reader, struct task_spec *spec)
+read_env(struct reader *reader, void *record)
 {
+	struct task_spec *spec = record;
 	json_t *object = read_field(reader, "env"), *value;
 	const char *name;
 	size_t count = 0;
@@ -302,8 +308,9 @@ read_env(struct reader *reader, struct task_spec *spec)
 }
 
 static void
-read_input(struct reader *reader, struct task_spec *spec)
+read_input(struct reader *reader, void *record)
 {
+	struct task_spec *spec = record;
 	json_t *plain = read_field(reader, "stdin");
 
 	if (plain && read_field(reader, "stdin_base64"))
@@ -318,35 +325,10 @@ read_input(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "stdin", "longer than 65536 bytes");
 }
 
-/* Fields that contradict each other are refused, so that nobody relies on one of them. */
 static void
-read_retry_options(struct reader *reader, struct task_spec *spec)
+read_warning(struct reader *reader, void *record)
 {
-	decode_policy(reader, &spec->policy);
-	if (!class_mode_parse(read_string(reader, "mode"), &spec->mode))
-		reader_fail(reader, "mode", "unknown");
-	if (!on_lost_parse(read_string(reader, "on_lost"), &spec->on_lost))
-		reader_fail(reader, "on_lost", "unknown");
-	decode_placing(reader, &spec->placing);
-	if (spec->mode != MODE_AT_MOST_ONCE)
-		return;
-	if (spec->placing.preemptible)
-		reader_fail(reader, "preemptible",
-		    "a task that runs at most once cannot stop and start again: leave out one of the two");
-	if (spec->policy.retries)
-		reader_fail(reader, "retries",
-		    "a task that runs at most once cannot be tried again: leave out one of the two");
-	if (spec->policy.snooze_count)
-		reader_fail(reader, "snooze_on",
-		    "a task that runs at most once cannot be tried again: leave out one of the two");
-	if (read_field(reader, "on_lost") && spec->on_lost != ON_LOST_FAIL)
-		reader_fail(reader, "on_lost",
-		    "a task that runs at most once ends when its worker is lost: leave it out");
-}
-
-static void
-read_warning(struct reader *reader, struct task_spec *spec)
-{
+	struct task_spec *spec = record;
 	const char *word = read_string(reader, "warn_signal");
 
 	spec->warn_before_ms = read_duration(reader, "warn_before", true, WARN_BEFORE_MS);
@@ -363,8 +345,9 @@ read_warning(struct reader *reader, struct task_spec *spec)
 }
 
 static void
-read_after(struct reader *reader, struct start_rule *when)
+read_after(struct reader *reader, void *record)
 {
+	struct start_rule *when = &((struct task_spec *)record)->when;
 	size_t all = 0;
 
 	for (size_t i = 0; i < AFTER_FIELDS; i++) {
@@ -390,54 +373,109 @@ read_after(struct reader *reader, struct start_rule *when)
 	}
 }
 
+/* The time is only informative, so an invalid one is ignored. */
 static void
-read_start_rule(struct reader *reader, struct task_spec *spec)
+read_submitted(struct reader *reader, void *record)
 {
-	const struct start_rule *when = &spec->when;
+	struct task_spec *spec = record;
+	const char *at = read_string(reader, "at");
 
-	fields_read(reader, when_fields, spec);
-	read_after(reader, &spec->when);
-	if (when->at_ms && when->in_ms)
-		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
-	if (when->by_ms && when->by_ms <= when->at_ms)
-		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
+	if (!at || !time_parse(at, &spec->at_wall_ms))
+		spec->at_wall_ms = 0;
+}
+
+static void
+read_retry_rules(struct reader *reader, void *record)
+{
+	decode_policy(reader, &((struct task_spec *)record)->policy);
+}
+
+static void
+read_placement(struct reader *reader, void *record)
+{
+	decode_placing(reader, &((struct task_spec *)record)->placing);
+}
+
+static void
+read_idempotency_key(struct reader *reader, void *record)
+{
+	struct task_spec *spec = record;
+
+	/* Ignoring the former name would silently allow duplicates. */
+	if (read_field(reader, "key"))
+		reader_fail(reader, "key", "this field is now called idempotency_key");
+	spec->key = read_string(reader, "idempotency_key");
+	if (spec->key && task_key_error(spec->key))
+		reader_fail(reader, "idempotency_key", task_key_error(spec->key));
+}
+
+static void
+read_hold(struct reader *reader, void *record)
+{
+	((struct task_spec *)record)->hold = read_bool(reader, "hold", false);
+}
+
+/* ---- the tables ---- */
+
+#define MEMBER(field_type, member) .type = field_type, .at = offsetof(struct task_spec, member)
+#define AS_FLAG(member, min, max) MEMBER(FIELD_BOOL, member)
+#define AS_INTEGER(member, min, max) MEMBER(FIELD_INT, member), .least = (min), .most = (max)
+#define AS_DURATION(member, min, max) MEMBER(FIELD_DURATION, member), .zero_too = (min) == 0
+#define AS_TEXT(member, min, max) MEMBER(FIELD_STRING, member)
+#define UNWRAP(...) __VA_ARGS__
+#define TYPED_ROW(name, type, member, min, max, codec, ...) { .key = name, AS_##type(member, min, max), UNWRAP codec },
+#define INTERNAL_ROW(name, codec) { .key = name, UNWRAP codec },
+#define CUSTOM_ROW(name, type, convert, codec, ...) INTERNAL_ROW(name, codec)
+
+_Static_assert(TASK_RETRIES_MAX == RETRIES_MAX, "the table cannot include core/limits.h");
+static const struct field task_fields[] = { TASK_FIELDS(TYPED_ROW, TYPED_ROW, CUSTOM_ROW, INTERNAL_ROW) END };
+static const struct field start_fields[] = { TASK_START_FIELDS(TYPED_ROW, CUSTOM_ROW) END };
+
+const char *
+task_encode(struct arena *arena, const struct task_spec *spec, size_t *len)
+{
+	struct text text;
+
+	text_open(&text, arena, 1);
+	fields_write(&text, task_fields, spec);
+	fields_write(&text, start_fields, spec);
+	return text_close(&text, len);
+}
+
+/* Fields that contradict each other are refused, so that nobody relies on one of them. */
+static void
+check_at_most_once(struct reader *reader, const struct task_spec *spec)
+{
+	if (spec->placing.preemptible)
+		reader_fail(reader, "preemptible",
+		    "a task that runs at most once cannot stop and start again: leave out one of the two");
+	if (spec->policy.retries)
+		reader_fail(reader, "retries",
+		    "a task that runs at most once cannot be tried again: leave out one of the two");
+	if (spec->policy.snooze_count)
+		reader_fail(reader, "snooze_on",
+		    "a task that runs at most once cannot be tried again: leave out one of the two");
+	if (read_field(reader, "on_lost") && spec->on_lost != ON_LOST_FAIL)
+		reader_fail(reader, "on_lost",
+		    "a task that runs at most once ends when its worker is lost: leave it out");
 }
 
 static void
 read_task(struct reader *reader, struct task_spec *spec)
 {
-	spec->noop = read_bool(reader, "noop", false);
-	read_argv(reader, spec);
-	spec->name = read_string(reader, "name");
-	if (spec->name && (strlen(spec->name) > NAME_MAX_BYTES || !utf8_printable(spec->name)))
-		reader_fail(reader, "name", "must be at most 128 bytes without control characters");
-	if (spec->name && !spec->name[0])
-		spec->name = NULL; /* none: lists would show nothing */
-	spec->cwd = read_string(reader, "cwd");
-	if (spec->cwd && (spec->cwd[0] != '/' || strlen(spec->cwd) > CWD_MAX_BYTES))
-		reader_fail(reader, "cwd", "must be an absolute path of at most 4095 bytes");
-	read_env(reader, spec);
-	read_input(reader, spec);
+	const struct start_rule *when = &spec->when;
+
 	fields_read(reader, task_fields, spec);
-	read_start_rule(reader, spec);
-	read_warning(reader, spec);
-	read_retry_options(reader, spec);
-	spec->affinity = read_string(reader, "affinity");
-	if (spec->affinity && (!spec->affinity[0] || strlen(spec->affinity) > AFFINITY_MAX_BYTES))
-		reader_fail(reader, "affinity", "must be 1 to 256 bytes");
+	fields_read(reader, start_fields, spec);
+	if (spec->name && !spec->name[0])
+		spec->name = NULL; /* lists would show nothing */
+	if (when->at_ms && when->in_ms)
+		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
+	if (when->by_ms && when->by_ms <= when->at_ms)
+		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
+	if (spec->mode == MODE_AT_MOST_ONCE)
+		check_at_most_once(reader, spec);
 	decode_aim(reader, &spec->placing, spec->affinity);
-	spec->priority = (int)read_int(reader, "priority", PRIORITY_MIN, PRIORITY_MAX, PRIORITY_DEFAULT);
-	spec->by = read_string(reader, "by");
-	const char *at = read_string(reader, "at");
-	if (!at || !time_parse(at, &spec->at_wall_ms)) /* may be anything: only people read it */
-		spec->at_wall_ms = 0;
-	read_string(reader, "retry_of");
-	spec->schedule = read_string(reader, "schedule");
-	spec->instant = read_string(reader, "instant");
-	spec->missed = read_int(reader, "missed", 0, INT64_MAX, 0);
-	spec->key = read_string(reader, "key");
-	if (spec->key && task_key_error(spec->key))
-		reader_fail(reader, "key", task_key_error(spec->key));
 }
 
 void
@@ -510,7 +548,6 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 {
 	struct task_spec canonical = *spec;
 	size_t count = 0, len;
-	const char *why;
 
 	while (spec->env && spec->env[count])
 		count++;
@@ -522,7 +559,7 @@ task_fingerprint(struct arena *arena, const struct task_spec *spec)
 	canonical.name = task_label(spec);
 	canonical.by = NULL;
 	canonical.at_wall_ms = canonical.when.at_ms = canonical.when.in_ms = canonical.when.by_ms = 0;
-	const char *text = task_encode(arena, &canonical, &len, &why);
+	const char *text = task_encode(arena, &canonical, &len);
 	return text ? text_hash(text, len) >> 1 | 1 : 0;
 }
 
@@ -620,8 +657,7 @@ retry_fields_of(struct arena *arena, const char *id, const struct start_rule *wh
 	text_string(&text, "retry_of", id);
 	text_time(&text, "at", at_wall_ms);
 	text_string(&text, "by", by);
-	fields_write(&text, when_fields, &spec);
-	add_after(&text, when);
+	fields_write(&text, start_fields, &spec);
 	const char *json = text_close(&text, &len);
 	return json_read_parse(arena, json, len, NULL);
 }
@@ -634,11 +670,10 @@ task_text_again(struct arena *arena, const char *text, size_t len, const char *i
 
 	json_t *object = json_read_parse(arena, text, len, NULL);
 	if (json_is_object(object)) {
-		json_object_del(object, "key");
-		for (const struct field *field = when_fields; field->key; field++)
+		json_object_del(object, "idempotency_key");
+		json_object_del(object, "hold");
+		for (const struct field *field = start_fields; field->key; field++)
 			json_object_del(object, field->key);
-		for (size_t i = 0; i < AFTER_FIELDS; i++)
-			json_object_del(object, after_fields[i].key);
 		if (json_object_update_new(object, retry_fields_of(arena, id, when, by, at_wall_ms)) != 0)
 			out_of_memory();
 		again = jansson_format(arena, object, new_len);

@@ -22,6 +22,7 @@ libcodec_a_SOURCES = \
 	%D%/placing.c %D%/placing.h \
 	%D%/raw.h \
 	%D%/signal.c %D%/signal.h \
+	%D%/task_fields.h \
 	%D%/time.c %D%/time.h \
 	%D%/utf8.c %D%/utf8.h \
 	%D%/wire.c %D%/wire.h \

@@ -59,6 +59,7 @@ libclient_a_SOURCES = \
 	%D%/schedule/schedule_edit.c \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/batch.c \
+	%D%/task/dependencies.c %D%/task/dependencies.h \
 	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c %D%/task/explain.h \
 	%D%/task/filter.c %D%/task/filter.h \
@@ -75,6 +76,7 @@ libclient_a_SOURCES = \
 	%D%/task/live_task.c %D%/task/live_task.h \
 	%D%/task/overview.c %D%/task/overview.h \
 	%D%/task/position.c %D%/task/position.h \
+	%D%/task/prepare.c \
 	%D%/task/refusal_text.c %D%/task/refusal_text.h \
 	%D%/task/request.c \
 	%D%/task/resolve.c %D%/task/resolve.h \
@@ -84,7 +86,9 @@ libclient_a_SOURCES = \
 	%D%/task/retry_set.h \
 	%D%/task/select.c %D%/task/select.h \
 	%D%/task/submit.c %D%/task/submit.h \
-	%D%/task/wait.c
+	%D%/task/submit_old.c %D%/task/submit_old.h \
+	%D%/task/wait.c \
+	%D%/task/wait_old.c
 
 include_HEADERS = include/zkq.h
 pkgconfigdir = $(libdir)/pkgconfig

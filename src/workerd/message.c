@@ -224,27 +224,21 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_string(walk, &out->message);
 }
 
-static void
-walk_text(struct walk *walk, void *text, size_t size)
-{
-	(void)size;
-	walk_string(walk, text);
-}
-
-#define TASK_WALK(type, member, ...) \
-	_Generic(task->member, const char *: walk_text, default: walk_bytes)(walk, \
-	&task->member, sizeof task->member);
+#define WALK_FLAG walk_flag
+#define WALK_INTEGER(walk, value) FIELD(walk, *value)
+#define WALK_DURATION WALK_INTEGER
+#define WALK_TEXT walk_string
+#define TASK_WALK(key, type, member, ...) WALK_##type(walk, &task->member);
 
 static void
 walk_spec(struct walk *walk, struct task_spec *task)
 {
 	walk_strings(walk, &task->argv);
 	walk_flag(walk, &task->noop);
-	walk_string(walk, &task->name);
 	walk_string(walk, &task->cwd);
 	walk_strings(walk, &task->env);
 	walk_blob(walk, &task->input, &task->input_len);
-	TASK_FIELDS(TASK_WALK)
+	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
 	walk_string(walk, &task->schedule);

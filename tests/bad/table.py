@@ -44,7 +44,7 @@ Task("a key twice, deeper", '{"argv":["true"],"env":{"A":"1","A":"2"}}', "not JS
 Task("an unknown key in the inbox", '{"argv":["true"],"later":{"x":[1,null]}}', None, DONE, only="inbox")
 for field in ("later", "Argv", "cpu", "memory", "args"):
     Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": there is no such field: see zkq-task(5)", only="file")
-Task("a field of every kind", '{"v":1,"argv":["true"],"mem":268435456,"mutex":"a","by":"x","at":"y","retry_of":"z","key":null}', None, DONE)
+Task("a field of every kind", '{"v":1,"argv":["true"],"mem":268435456,"mutex":"a","by":"x","at":"y","retry_of":"z","idempotency_key":null}', None, DONE)
 Task("bytes that are not UTF-8", b'{"argv":["\xff"]}', "not JSON: unable to decode byte 0xff")
 Task("overlong UTF-8", b'{"argv":["\xc0\xaf"]}', "not JSON: unable to decode byte 0xc0")
 Task("a surrogate as UTF-8", b'{"argv":["\xed\xa0\x80"]}', "not JSON: unable to decode byte 0xed")
@@ -96,7 +96,8 @@ FIELDS = {
     "by": (("number", "boolean", "array", "object"), "by: must be a string"),
     "at": (("number", "boolean", "array", "object"), "at: must be a string"),
     "retry_of": (("number", "boolean", "array", "object"), "retry_of: must be a string"),
-    "key": (("number", "boolean", "array", "object"), "key: must be a string"),
+    "hold": (("number", "string", "array", "object"), "hold: must be true or false"),
+    "idempotency_key": (("number", "boolean", "array", "object"), "idempotency_key: must be a string"),
     "schedule": (("number", "boolean", "array", "object"), "schedule: must be a string"),
     "instant": (("number", "boolean", "array", "object"), "instant: must be a string"),
     "missed": (("string", "boolean", "array", "object"), "missed: must be a whole number of at least 0"),
@@ -128,13 +129,13 @@ Task("a warning that cannot be noticed", '{"argv":["true"],"warn_signal":"SIGKIL
 Task("a warning without a signal", '{"argv":["true"],"warn_before":5}', "warn_before: says when, and warn_signal is missing")
 Task("a warning of -1 s", '{"argv":["true"],"warn_signal":"USR1","warn_before":-1}', "warn_before: must be a number of seconds from 0")
 for field, value in (("retry_on", '["1"]'), ("no_retry_on", '["1"]'), ("retry_delay", "1"), ("retry_max_delay", "1")):
-    Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": means nothing without retries: give these, or leave it out")
+    Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": has no effect without retries")
 for field, value in (("retry_on", "[]"), ("retry_on", '["0"]'), ("no_retry_on", '["SIGFOO"]'), ("no_retry_on", '[256]')):
-    Task("%s %s" % (field, value), '{"argv":["true"],"retries":1,"%s":%s}' % (field, value), field + ": must be an array of exit codes")
+    Task("%s %s" % (field, value), '{"argv":["true"],"retries":1,"%s":%s}' % (field, value), field + ": must be a list of exit codes")
 for value in ("{}", '{"0":1}', '{"75":0}', '{"75":86401}', '{"75":"1"}', "[75]"):
     Task("snooze_on " + value, '{"argv":["true"],"snooze_on":%s}' % value, "snooze_on: must be an object of at most 8 exit codes")
-Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: unknown")
-Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: unknown")
+Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: must be exclusive, non-exclusive or at-most-once")
+Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: must be requeue, fail or hold")
 Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be tried again")
 Task("1,001 retries", '{"argv":["true"],"retries":1001}', "retries: must be a whole number from 0 to 1000")
 NotApplicable("number of attempts 0", "there is no such field: retries counts from 0; the crash limit is not the task's to choose")
@@ -209,8 +210,9 @@ for title, text in (("an escape sequence", "e\\u001b[2J"), ("a carriage return",
 for title, text in (("direction turned round", "\\u202eabc"), ("zero width", "\\u200b"), ("HTML and quotes", "<b onload=x>\\\"'"),
                     ("a spreadsheet's formula", "=cmd()"), ("nothing", "")):
     Task("name with %s" % title, '{"argv":["true"],"name":"%s"}' % text, None, DONE)
-Task("an empty key", '{"argv":["true"],"key":""}', "key: must be 1 to 1024 bytes")
-Task("a key of 1,025 bytes", '{"argv":["true"],"key":"%s"}' % ("k" * 1025), "key: must be 1 to 1024 bytes")
+Task("the former name of the idempotency key", '{"argv":["true"],"key":"k"}', "key: this field is now called idempotency_key")
+Task("an empty key", '{"argv":["true"],"idempotency_key":""}', "idempotency_key: must be 1 to 1024 bytes")
+Task("a key of 1,025 bytes", '{"argv":["true"],"idempotency_key":"%s"}' % ("k" * 1025), "idempotency_key: must be 1 to 1024 bytes")
 Task("control characters in by", '{"argv":["true"],"by":"\\u001b[2J"}', None, DONE)
 Task("a queue in the text", '{"argv":["true"],"queue":"other"}', "queue: all lines go to one: --queue=NAME", only="file")
 
@@ -250,18 +252,18 @@ for word, code in LOOK.items():
 Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',
         tasks=TASKS)
 Command("show: a name of the inbox that is not there", ["$ZKQ", "show", "x" * 128], 1, "no such task", tasks=TASKS)
-NotApplicable("a chosen id that is used already", "ids are made by zkq; --key makes a submit repeatable")
+NotApplicable("a chosen id that is used already", "ids are made by zkq; --idempotency-key makes a submit repeatable")
 
 section("command line: tasks")
 Command("100,000 arguments", ["$ZKQ", "submit", "--dry-run", "true"] + ["x"] * 100000, 65, "invalid task: 400[0-9]+ bytes of JSON: at most 65536")
 Command("an argument of 128 KiB", ["$ZKQ", "submit", "--dry-run", "x" * 131000], 65, "invalid task: 131[0-9]+ bytes of JSON")
 NotApplicable("an argument of 1 MiB on the command line", "the kernel takes 128 KiB; in a file it is refused, above")
 Command("an argument that is not UTF-8", ["$ZKQ", "submit", "--dry-run", "ls", b"\xff\xfe"], 0, None, out='"argv_base64":\\["bHM=","//4="\\]')
-for option in ("--name", "--chdir", "--key"):
+for option in ("--name", "--chdir", "--idempotency-key"):
     Command("%s that is not UTF-8" % option, ["$ZKQ", "submit", "--dry-run", option, b"/\xff", "true"], 64, "option '%s': not UTF-8" % option)
 Command("a variable that is not UTF-8", ["$ZKQ", "submit", "--dry-run", "-e", b"A=\xff", "true"], 64, "option '--env': not UTF-8")
-Command("an empty key, as of an unset variable", ["$ZKQ", "submit", "--dry-run", "--key=", "true"], 64, "option '--key': must be 1 to 1024")
-Command("a key of 100,000 letters", ["$ZKQ", "submit", "--dry-run", "--key=" + "k" * 100000, "true"], 64, "option '--key': must be 1 to 1024")
+Command("an empty key, as of an unset variable", ["$ZKQ", "submit", "--dry-run", "--idempotency-key=", "true"], 64, "option '--idempotency-key': must be 1 to 1024")
+Command("a key of 100,000 letters", ["$ZKQ", "submit", "--dry-run", "--idempotency-key=" + "k" * 100000, "true"], 64, "option '--idempotency-key': must be 1 to 1024")
 Command("an empty name: none", ["$ZKQ", "submit", "--dry-run", "-n", "", "/bin/true"], 0, None, out='"name":"true"')
 Command("a name with ESC", ["$ZKQ", "submit", "--dry-run", "-n", "e\x1b[2J", "true"], 64, "option '--name': must be at most 128 bytes without control")
 Command("a program whose name is no label", ["$ZKQ", "submit", "--dry-run", "/x/\x1b[2J"], 0, None, out='^(?!.*"name")')
@@ -286,7 +288,7 @@ NotApplicable("reserved names of queues (pending, dead, zookeeper)", "none is re
 
 section("command line: options")
 Command("an unknown option", ["$ZKQ", "status", "--bogus"], 64, "unknown option '--bogus'; try 'zkq status --help'")
-Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--k", "x", "true"], 64, "option '--k' may be --kill-grace or --key: write more of it")
+Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--m", "x", "true"], 64, "option '--m' may be --mem or --mutex: write more of it")
 Command("an abbreviation", ["$ZKQ", "submit", "--dry-r", "--time-l", "5s", "true"], 0, None, out='"time_limit":5.0')
 Command("an option twice: the later one", ["$ZKQ", "submit", "--dry-run", "-t", "5s", "-t", "6s", "true"], 0, None, out='"time_limit":6.0')
 Command("options behind the command are the command's", ["$ZKQ", "submit", "--dry-run", "ls", "--bogus", "-l"], 0, None, out='"ls","--bogus","-l"')
@@ -321,8 +323,8 @@ for text in ("", "-1", "1001", "1.0", "x"):
     Command("retries %r" % text, ["$ZKQ", "submit", "--dry-run", "--retries=" + text, "true"], 64, "must be a number from 0 to 1000")
 for text in ("", ",", "0", "256", "3-1", "1-", "SIGFOO", "1 2", "1,,2", "\x1b", "9" * 5000):
     Command("failures %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-on=" + text, "true"], 64,
-            "option '--retry-on': '[^']*': must be exit codes \\(75, 1-3; 1 to 255\\), signals \\(SIGSEGV\\) and timeout")
-Command("failures that are none", ["$ZKQ", "submit", "--dry-run", "-r1", "--no-retry-on=x", "true"], 64, "option '--no-retry-on': 'x'")
+            "option '--retry-on': must be a list of exit codes")
+Command("failures that are none", ["$ZKQ", "submit", "--dry-run", "-r1", "--no-retry-on=x", "true"], 64, "option '--no-retry-on': must be a list of exit codes")
 for options in (["--retry-on=1", "--no-retry-on=1"], ["--retry-on=3,KILL", "--retry-on=1-3", "--no-retry-on=2,1-3"]):
     Command("failures that are both: " + options[-1], ["$ZKQ", "submit", "--dry-run", "-r1"] + options + ["true"], 64,
             "--retry-on and --no-retry-on contradict each other: both say '1(-3)?'; leave it out of one of them")
@@ -332,20 +334,20 @@ Command("failures of which one is left", ["$ZKQ", "submit", "--dry-run", "-r1", 
         out='"retry_on":\\["1","timeout"\\],"no_retry_on":\\["1-3"\\]')
 for text in ("", "75", "75:", ":30s", "0:1s", "256:1s", "75:0", "75:25h", "75:1s:2s", "x:1s", "075:1s", "75:-1s"):
     Command("a snooze %r" % text, ["$ZKQ", "submit", "--dry-run", "--snooze-on=" + text, "true"], 64, "option '--snooze-on': '.*': .*; try")
-Command("a snooze twice", ["$ZKQ", "submit", "--dry-run", "--snooze-on=75:1s", "--snooze-on=75:2s", "true"], 64, "was given before")
+Command("a snooze twice", ["$ZKQ", "submit", "--dry-run", "--snooze-on=75:1s", "--snooze-on=75:2s", "true"], 64, "75: given twice")
 Command("snoozes in one list", ["$ZKQ", "submit", "--dry-run", "--snooze-on=75:30s,76:3s", "--snooze-on=77:1m", "true"], 0, None,
         out='"snooze_on":{"75":30.0,"76":3.0,"77":60.0}')
-Command("nine snoozes", ["$ZKQ", "submit", "--dry-run"] + ["--snooze-on=%d:1s" % code for code in range(1, 10)] + ["true"], 64, "'--snooze-on': at most 8")
+Command("nine snoozes", ["$ZKQ", "submit", "--dry-run"] + ["--snooze-on=%d:1s" % code for code in range(1, 10)] + ["true"], 64, "'--snooze-on': .*at most 8")
 for text in ("", "Fail", "wait", "requeue,fail"):
     Command("on-lost %r" % text, ["$ZKQ", "submit", "--dry-run", "--on-lost=" + text, "true"], 64, "must be requeue, fail or hold")
 for option in ("--retry-on=1", "--no-retry-on=1", "--retry-delay=1s", "--retry-max-delay=1s"):
-    Command("without retries: " + option, ["$ZKQ", "submit", "--dry-run", option, "true"], 64, "has no effect without --retries: give")
-for options, why in ((["--overlap"], "--overlap and --at-most-once exclude each other"), (["-r2"], "leave out --retries"),
-                     (["--snooze-on=75:1s"], "leave out --snooze-on"), (["--on-lost=hold"], "leave out --on-lost"),
-                     (["--on-lost=requeue"], "leave out --on-lost")):
+    Command("without retries: " + option, ["$ZKQ", "submit", "--dry-run", option, "true"], 64, "has no effect without retries")
+for options, why in ((["--non-exclusive"], "--non-exclusive and --at-most-once exclude each other"), (["-r2"], "'--retries': a task that runs at most once"),
+                     (["--snooze-on=75:1s"], "'--snooze-on': a task that runs at most once"), (["--on-lost=hold"], "'--on-lost': a task that runs at most once"),
+                     (["--on-lost=requeue"], "'--on-lost': a task that runs at most once")):
     Command("at most once with " + options[0], ["$ZKQ", "submit", "--dry-run", "--at-most-once"] + options + ["true"], 64, why)
 Command("a longest delay that is shorter", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-delay=2s", "--retry-max-delay=1s", "true"], 64,
-        "--retry-max-delay is shorter than --retry-delay")
+        "'--retry-max-delay': shorter than retry_delay")
 Command("all that can be said of failures", ["$ZKQ", "submit", "--dry-run", "-r2", "--retry-on=1-3,segv,timeout", "--no-retry-on=2",
         "--retry-delay=500ms", "--retry-max-delay=4s", "--snooze-on=75:30s", "--on-lost=hold", "true"], 0, None,
         out='"retries":2,"retry_on":\\["1-3","SIGSEGV","timeout"\\],"no_retry_on":\\["2"\\],"retry_delay":0.5,"retry_max_delay":4.0,'
@@ -374,7 +376,7 @@ for text, why in (("", "names begin with a letter"), ("GPU", "GPU: names begin w
                   ("slots=2", "slots: slots are taken by --cpus")):
     Command("resource %r" % text, ["$ZKQ", "submit", "--dry-run", "--res=" + text, "true"], 64, "option '--res': .*" + why)
 Command("a resource twice", ["$ZKQ", "submit", "--dry-run", "--res=gpu", "--res=gpu=2", "true"], 64, "'--res': gpu: given twice")
-Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=1G", "true"], 64, "'--res': mem: given twice")
+Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=1G", "true"], 64, "'--mem': given twice")
 Command("17 resources", ["$ZKQ", "submit", "--dry-run"] + ["--res=r%d" % n for n in range(17)] + ["true"], 64, "'--res': .*at most 16 resources")
 for text, why in (("zone=eu", "equal is written =="), ("zone==", "a value is missing"), ("==eu", "the name of a label is missing"),
                   ("(a", "closing parenthesis is missing"), ("a)", "a parenthesis is closed that is not open"), ("a & b", "and is written &&"),
@@ -388,17 +390,17 @@ for text in ("", "a.b", "w1,,w2", "a b", "\x1b", "w" * 65):
 Command("not on a host", ["$ZKQ", "submit", "--dry-run", "--not-on=node.example.com", "true"], 64, "has dashes in place of dots")
 Command("where twice", ["$ZKQ", "submit", "--dry-run", "--where=zone==eu||ssd", "--where=cores>=8", "--where=gpu", "true"], 0, None,
         out='"where":"\\(zone==eu \\|\\| ssd\\) && cores>=8 && gpu"')
-Command("not on nine", ["$ZKQ", "submit", "--dry-run", "--not-on=1,2,3,4,5,6,7,8,9", "true"], 64, "'--not-on': 9: more than 8 workers: give these a label")
+Command("not on nine", ["$ZKQ", "submit", "--dry-run", "--not-on=1,2,3,4,5,6,7,8,9", "true"], 64, "'--not-on': more than 8 workers: give these a label")
 for option in ("--spread", "--limit"):
     for text in ("", "a", "a:", ":1", "a:x", "a:-1", "a:1:2"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "must be a name and a number")
     for text in ("a:0", "a:1.5", "a:1000001"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "'%s': a: must be a whole number from 1 to 1000000" % option)
-Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "--spread is given twice")
+Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "'--spread' is there twice")
 for text in ("", "DB", "-a", "a b", "a" * 33):
     Command("mutex %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--mutex=" + text, "true"], 64, "'--mutex': .*names are at most 32 of a-z")
-Command("a mutex that is a limit, too", ["$ZKQ", "submit", "--dry-run", "--mutex=db", "--limit=db:3", "true"], 64, "'--limit': db: given twice")
-Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': m4: is one too many: at most 4")
+Command("a mutex that is a limit, too", ["$ZKQ", "submit", "--dry-run", "--mutex=db", "--limit=db:3", "true"], 64, "'--mutex': given twice")
+Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': is one too many: at most 4")
 for text in ("", "Pack", "best", "pack,hash"):
     Command("policy %r" % text, ["$ZKQ", "submit", "--dry-run", "--policy=" + text, "true"], 64, "'--policy': must be random, round-robin, weighted")
 for text in ("", "/", "eu", "/a//b", "91,0", "0,181", "1,2,3", "48.85", "nan,1", "/" + "x" * 200):
@@ -435,7 +437,7 @@ for text in ("", "-1", "10", "0x1", "1.0", "007x", "99999999999999999999", " 1")
 for text in ("", "-21", "20", "1.5", "x"):
     Command("niceness %r" % text, ["$ZKQ", "submit", "--dry-run", "--nice=" + text, "true"], 64, "must be a number from -20 to 19")
 for text in ("", "20", "-1s", "25:00", "lunch", "24.12. 18:00", "2026-13-01", "18:00 pm", "\u00e9", "1" * 100000):
-    Command("a start at %r" % text[:20], ["$ZKQ", "submit", "--dry-run", "--at=" + text, "true"], 64, "option '--at': .*must be a time")
+    Command("a start at %r" % text[:20], ["$ZKQ", "submit", "--dry-run", "--start-at=" + text, "true"], 64, "option '--start-at': .*must be a time")
     Command("a start by %r" % text[:20], ["$ZKQ", "submit", "--dry-run", "--start-by=" + text, "true"], 64, "option '--start-by': .*must be a time")
 for text in ("", "8", "1000", "-1", "0x1", "u=rwx", " 22"):
     Command("umask %r" % text, ["$ZKQ", "submit", "--dry-run", "--umask=" + text, "true"], 64, "'--umask': must be octal, from 000 to 777")
@@ -505,7 +507,7 @@ Command("a reader that goes away", "{ $ZKQ results --no-header -; echo code $? >
 
 section("command line: the newer commands")
 Command("explain: no id", ["$ZKQ", "explain", "a.b"], 65, "no task id: 'a.b' \\(ids look like")
-Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --at or --no-deps is needed; try")
+Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --start-at or --no-deps is needed; try")
 Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "no task id: 'a.b'")
 Command("update: a priority of 10", ["$ZKQ", "update", "-p", "10", ID], 64, "must be a number from 0 to 9")
 Command("update: a time limit that is none", ["$ZKQ", "update", "-t", "x", ID], 64, "option '--time-limit': 'x'")

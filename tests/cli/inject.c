@@ -109,6 +109,15 @@ intercept_reply(void *context, int error, json_t *reply)
 
 	for (size_t i = 0; i < json_array_size(items); i++)
 		alter_item(call, json_array_get(items, i));
+	/* An error that all tasks of task.submit share is also the error of the call. */
+	const json_t *first = json_array_get(items, 0);
+	if (call->item_error && json_object_get(first, "error") && has_string(reply, "schema", "zkq.task.submit/1")) {
+		error = call->item_error;
+		put_string(reply, "schema", "zkq.error/1");
+		put_error(reply, error);
+		put_string(json_object_get(reply, "error"), "id",
+		    error == ZKQ_EUNKNOWN ? get_string(first, "id") : NULL);
+	}
 	if (call->error) {
 		json_object_clear(reply);
 		put_string(reply, "schema", "zkq.error/1");
@@ -125,7 +134,7 @@ WRAP(int, zkq_call_json,
 	struct intercepted *call = malloc(sizeof *call);
 
 	*call = (struct intercepted){ injected(method) ? injected(method) : injected_for(method, ".after"),
-		injected_for(method, ".each"), on_item, on_reply, context };
+		get_bool(request, "dry_run") ? 0 : injected_for(method, ".each"), on_item, on_reply, context };
 	return REAL(zkq_call_json)(handle, injected(method) ? "" : method, request, on_item ? intercept_item : NULL,
 	    intercept_reply, call, started);
 }
@@ -170,13 +179,6 @@ WRAP(int, zkq_workers_sync, (HANDLE, int ms, zkq_worker_fn *fn, void *context))
 	return REAL(zkq_workers_sync)(handle, injected("patient") ? 60000 : ms, fn, context);
 }
 
-/* "mute=1": no answer is ever delivered to the event loop of the command. */
-WRAP(void, zkq_dispatch, (HANDLE))
-{
-	if (!injected("mute"))
-		REAL(zkq_dispatch)(handle);
-}
-
 /* "wait=ERROR". "each=ERROR": the callback receives the error. */
 WRAP(int, zkq_wait_sync, (HANDLE, const char *id, int ms, INFO))
 {
@@ -219,44 +221,7 @@ WRAP(int, zkq_cancel_brief_sync, (HANDLE, IDS, const char *reason, int ms, INFO)
 	return error;
 }
 
-/* "submit=ERROR from=N": submitted or retried tasks from the Nth on get the error. "text=1" adds a text. */
-static struct submission {
-	zkq_submit_fn *fn;
-	void *context;
-	int first;
-} submissions[4096];
-
-static struct submission *
-add_submission(zkq_submit_fn *fn, void *context, int count)
-{
-	static size_t calls;
-	static int tasks;
-	struct submission *submission = &submissions[calls++ % (sizeof submissions / sizeof submissions[0])];
-
-	*submission = (struct submission){ fn, context, tasks + 1 };
-	tasks += count;
-	return submission;
-}
-
-static void
-on_submitted(void *context, int index, int error, const char *id, int existed, const char *text)
-{
-	struct submission *submission = context;
-
-	if (injected("submit") && submission->first + index >= injected("from")) {
-		error = injected("submit");
-		id = error == ZKQ_EUNKNOWN ? id : "";
-		text = injected("text") ? "injected text" : NULL;
-	}
-	submission->fn(submission->context, index, error, id, existed, text);
-}
-
-WRAP(int, zkq_submit,
-    (HANDLE, const char *queue, const struct zkq_task *tasks, int count, zkq_submit_fn *fn, void *context, int *bad))
-{
-	return REAL(zkq_submit)(handle, queue, tasks, count, on_submitted, add_submission(fn, context, count), bad);
-}
-
+/* "submit=ERROR from=N": retried tasks from the Nth on get the error. "text=1" adds a text. */
 static zkq_retry_fn *real_retry_fn;
 
 static void

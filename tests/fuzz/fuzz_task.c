@@ -14,11 +14,11 @@ spell_again(struct arena *arena, const struct task_spec *spec)
 	size_t len, len_again;
 
 	fuzz_abroad(true);
-	const char *text = task_encode(arena, spec, &len, &why);
+	const char *text = task_encode(arena, spec, &len);
 	MUST(text);
 	MUST(task_decode(arena, text, len, &again, &why));
 	fuzz_abroad(false);
-	const char *text_again = task_encode(arena, &again, &len_again, &why);
+	const char *text_again = task_encode(arena, &again, &len_again);
 	MUST(text_again && len == len_again && memcmp(text, text_again, len) == 0);
 }
 
@@ -47,19 +47,16 @@ limits(const struct task_spec *spec)
 	MUST(!spec->key || (*spec->key && strlen(spec->key) <= 1024));
 }
 
-#define BEGINS(type, member, kind, key, ...) key ": ",
+#define BEGINS(key, ...) key ": ",
 
 /* Says which field is wrong, or that the whole is. */
 static bool
 names_what(const char *why)
 {
-	static const char *const begins[] = { "v: ", "argv: ", "argv_base64: ", "shell: ", "noop: ", "name: ", "cwd: ",
-		"env: ", "stdin: ", "stdin_base64: ", TASK_FIELDS(BEGINS) "warn_signal: ", "warn_before: ", "retries: ",
-		"retry_on: ", "no_retry_on: ", "retry_delay: ", "retry_max_delay: ", "snooze_on: ", "mode: ",
-		"on_lost: ", "priority: ", "by: ", "at: ", "key: ", "cpus: ", "resources: ", "where: ", "not_on: ",
-		"spread: ", "group: ", "limits: ", "policy: ", "near: ", "preemptible: ", "affinity: ", "mem: ",
-		"mutex: ", "retry_of: ", "not JSON: ", "a string holds \\u0000 ", "not a JSON object", "empty",
-		"larger than " };
+	static const char *const begins[] = { TASK_FIELDS(BEGINS, BEGINS, BEGINS, BEGINS)
+						  TASK_START_FIELDS(BEGINS, BEGINS) "v: ",
+		"argv_base64: ", "shell: ", "stdin_base64: ", "warn_before: ", "key: ", "not JSON: ",
+		"a string holds \\u0000 ", "not a JSON object", "empty", "larger than " };
 
 	for (size_t i = 0; i < sizeof begins / sizeof *begins; i++)
 		if (strncmp(why, begins[i], strlen(begins[i])) == 0)

@@ -75,7 +75,7 @@ class Transfer(unittest.TestCase):
             failed = old.submit("false")
             running = old.submit_many([again] * 3)
             old.wait(lambda: len(ledger.lines()) == 3, 20, "three tasks run")
-            waiting = old.submit_many([again] * 60) + old.submit("-p", "9", "--key=k1", "true")
+            waiting = old.submit_many([again] * 60) + old.submit("-p", "9", "--idempotency-key=k1", "true")
             old.zkq("queue", "create", "paper")
             old.zkq("queue", "pause", "paper")
             waiting_there = old.submit("-Q", "paper", "true")
@@ -136,7 +136,7 @@ class Transfer(unittest.TestCase):
             self.assertEqual(new.state(failed[0]), "failed")
             self.assertEqual(sorted(line[0] for line in ledger.lines()), sorted(running + waiting[:-1]))
             self.assertEqual({line[1] for line in ledger.lines() if line[0] in running}, {"2"})
-            self.assertEqual(new.submit("-p", "9", "--key=k1", "true"), [waiting[-1]])
+            self.assertEqual(new.submit("-p", "9", "--idempotency-key=k1", "true"), [waiting[-1]])
             self.assertEqual(new.zkq("show", waiting_there[0], "-s").stdout.count("WAITING"), 1)
             new.zkq("queue", "resume", "paper")
             new.zkq("wait", "--timeout=100s", *waiting_there)
@@ -157,7 +157,7 @@ class Transfer(unittest.TestCase):
         with Cluster() as cluster:
             leader = cluster.dispatcher("d1")
             cluster.ready(0)
-            cluster.submit_many([{"noop": True, "key": "k%d" % i} for i in range(300)])
+            cluster.submit_many([{"noop": True, "idempotency_key": "k%d" % i} for i in range(300)])
             path = os.path.join(cluster.folder, "export")
             leader.terminate()
             self.assertEqual(cluster.zkq("admin", "export", "--file=" + path).returncode, 0)
@@ -174,7 +174,7 @@ class Transfer(unittest.TestCase):
             plain = cluster.submit_many([{"argv": runs + ["0"]}] * 5)
             once = cluster.submit("--at-most-once", *runs, "0")
             fails = cluster.submit("--retries=1", "--retry-delay=100ms", *runs, "1")
-            keyed = cluster.submit("--key=k1", *runs, "0")
+            keyed = cluster.submit("--idempotency-key=k1", *runs, "0")
             cancelled, held = cluster.submit(*runs, "0"), cluster.submit("--hold", *runs, "0")
             everything = plain + once + fails + keyed + cancelled + held
             path = cluster.folder + "/export"
@@ -230,7 +230,7 @@ class Transfer(unittest.TestCase):
                 other.wait_ended(502 + len(everything) - 1, 40)
                 self.assertEqual(sorted(line[0] for line in ledger.lines()), sorted(plain + once + fails * 2 + keyed + cancelled))
                 self.assertEqual(other.state(mine[0]), "done")
-                self.assertEqual(other.submit("--key=k1", *runs, "0"), keyed)
+                self.assertEqual(other.submit("--idempotency-key=k1", *runs, "0"), keyed)
                 other.zkq("release", *held)
                 other.wait(lambda: "0" not in other.children("/other/queues/default/tasks"), 30, "it is over once more")
                 self.assertEqual(fsck(other), (0, []))
@@ -410,7 +410,7 @@ class Damage(unittest.TestCase):
                 ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "folder", "is missing", True, True),
                 ("orphan condition", lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)), "orphan", "not live", False, False),
                 ("orphan request", lambda: make(QUEUE + "/requests/0." + "z" * 12, b'{"hold":true}'), "orphan", "not live", False, False),
-                ("class text changed", lambda: client.set("%s/classes/%s" % (QUEUE, hashed), b'{"v":1,"mode":"overlap","crash_limit":5}'),
+                ("class text changed", lambda: client.set("%s/classes/%s" % (QUEUE, hashed), b'{"v":1,"mode":"non-exclusive","crash_limit":5}'),
                  "class", "not the hash", True, True),
                 ("class gone", lambda: client.delete("%s/classes/%s" % (QUEUE, hashed)), "class", "no such class", True, True),
                 ("retry unreadable", lambda: make(QUEUE + "/retry/0/" + token, b"[]"), "record", "cannot be read", True, True),

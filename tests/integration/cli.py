@@ -261,7 +261,7 @@ def submitting():
         "Command   ls -l\n"])
     tree = Tree(CLUSTER)
     for err in ("", "zkq-submit: the key stands for this task already; nothing was added\n"):
-        expect("submit --key", run(["submit", "--key", "k", "true"], tree=tree), 0, out="default.1.tok000000001\n",
+        expect("submit --idempotency-key", run(["submit", "--idempotency-key", "k", "true"], tree=tree), 0, out="default.1.tok000000001\n",
                err=err)
     for words, content, text in ((["--cpus=64"], {}, "cpus: has 4, needs 64"), (["--hold", "--cpus=64"], {}, "needs 64"),
                                  (["--where=worker==typo"], {}, "worker=typo"), ([], {"workers": False}, "no worker can"),
@@ -279,43 +279,42 @@ def submitting():
     there, nowhere = "default.1.k3v9q7xa2m4t", "default.1.k3v9q7xa2m4u"
     for words, code, err in ((["--after=" + there], 0, ""),
                              (["--after", there + "," + nowhere], 1,
-                              "zkq-submit: %s: no such task, or its result was removed by retention\n" % nowhere),
+                              "zkq-submit: after: %s: no such task, or its result was removed by retention\n" % nowhere),
                              (["--after-fail", nowhere], 1,
-                              "zkq-submit: %s: no such task, or its result was removed by retention\n" % nowhere),
+                              "zkq-submit: after_fail: %s: no such task, or its result was removed by retention\n" % nowhere),
                              (["--after-any", "k3v9q7xa2m4u"], 1,
-                              "zkq-submit: k3v9q7xa2m4u: no such task, or its result was removed by retention\n"),
+                              "zkq-submit: k3v9q7xa2m4u: no such task, or its result was removed by retention; if this "
+                              "is the name of a task, find its id with 'zkq status --all --name=k3v9q7xa2m4u'\n"),
                              (["--after-any", nowhere], 0,
                               "zkq-submit: %s: no such task, or its result was removed by retention; it counts as "
                               "ended\n" % nowhere)):
         expect("submit " + " ".join(words), run(["submit", *words, "true"], tasks=there + "|x|running||||"), code,
                out="" if code else "default.1.tok000000001\n", err=err)
-    expect("unknown", run(["submit", "true"], "submit=EUNKNOWN"), 75, out="", err_has=[
-        "outcome unknown: the connection broke after the task was sent", "look for token tok000000001, or use --key"])
-    expect("unknown with a key", run(["submit", "--key=k", "true"], "submit=EUNKNOWN"), 75,
-           err_has="again with the same --key")
-    expect("no answer", run(["submit", "--timeout=100ms", "true"], "mute=1"), 75, out="",
-           err_has="outcome unknown: no answer in 100ms")
+    expect("unknown", run(["submit", "true"], "task.submit.each=EUNKNOWN"), 75, out="", err_has=[
+        "outcome unknown: the connection broke after it was sent", "look for token tok000000001, or use --idempotency-key"])
+    expect("unknown with a key", run(["submit", "--idempotency-key=k", "true"], "task.submit.each=EUNKNOWN"), 75,
+           err_has="again with the same --idempotency-key")
     expect("full", run(["submit", "true"], more={QUEUE + "/tasks": {"v": 2, "tail": 1, "full": True}}), 75, out="",
-           err_has="queue default is full for now: not accepted, try again later")
-    expect("too many kinds", run(["submit", "true"], "submit=EFULL text=1"), 75, out="",
-           err="zkq-submit: queue default: not accepted: injected text\n")
+           err_has="queue default is full for now; try again later")
     expect("not allowed", run(["submit", "true"], locked=[QUEUE]), 77, out="")
-    expect("quota", run(["submit", "--json", "true"], "submit=EQUOTA"), 75, out_has='"code":"Quota","exit":75')
+    expect("quota", run(["submit", "--json", "true"], "task.submit.each=EQUOTA"), 75,
+           out_has=['"code":"Quota"', '"exit":75'])
     expect("no queue", run(["submit", "-Q", "none", "true"]), 65,
            err="zkq-submit: none: no such queue; zkq queue list shows those there are\n")
     expect("no queue, nearest", run(["submit", "-Q", "defualt", "true"]), 65,
            err_has="defualt: no such queue; is 'default' meant?")
     expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="is 'default' meant?")
     expect("file: no queue", run(["submit", "-Q", "defualt", "--file=-"], stdin='{"argv":["true"]}\n'), 65,
-           err_has="defualt; is 'default' meant?")
+           err_has="defualt: no such queue; is 'default' meant?")
     expect("no tree", run(["submit", "true"], more={"/zkq": None}), 78)
     expect("too large", run(["submit", "-i", "-", "true"], stdin="x" * 70000), 65)
     done = run(["submit", "--json", "true"])
     expect("json", done, 0)
     answer = json.loads(done.stdout)
-    if answer["schema"] != "zkq.submit/1" or answer["items"] != [{"id": "default.1.tok000000001", "existed": False}]:
+    if answer["schema"] != "zkq.task.submit/1" or answer["items"] != [{"id": "default.1.tok000000001", "existed": False,
+                                                                       "index": 0}]:
         failures.append("submit --json: %s" % answer)
-    done = run(["submit", "--json", "true"], "submit=EUNKNOWN")
+    done = run(["submit", "--json", "true"], "task.submit.each=EUNKNOWN")
     expect("json error", done, 75)
     answer = json.loads(done.stdout)
     if answer["schema"] != "zkq.error/1" or answer["error"]["code"] != "OutcomeUnknown" or \
@@ -346,8 +345,8 @@ def files():
         expect("empty lines, no last newline", run(["submit", "--file", path]), 0, err_has="2 tasks accepted")
         write(line * 1300)
         write(line * 4000)
-        done = run(["submit", "--file", path], "submit=EFULL from=601")
-        expect("full on the way", done, 75, err_has=["lines 601-750: not accepted: the queue is full for now",
+        done = run(["submit", "--file", path], "task.submit.each=EFULL from=601")
+        expect("full on the way", done, 75, err_has=["lines 601-1000: not accepted: the queue is full for now",
             "600 tasks accepted"])
         totals = re.search(rb"; ([\d,]+) not accepted, 0 unknown; nothing after line (\d+) was sent", done.stderr)
         if not totals or 600 + int(totals[1].replace(b",", b"")) != int(totals[2]):
@@ -355,18 +354,16 @@ def files():
         write(line * 1000)
         if done.stdout.decode() != "".join("default.1.tok%09d\n" % i for i in range(1, 601)):
             failures.append("full on the way: other ids than those accepted")
-        expect("unreachable on the way", run(["submit", "--file", path], "submit=EUNREACHABLE from=601"), 75,
+        expect("unreachable on the way", run(["submit", "--file", path], "task.submit.each=EUNREACHABLE from=601"), 75,
                err_has=["600 tasks accepted", "400 not accepted"])
-        expect("unreachable from the first", run(["submit", "--file", path], "submit=EUNREACHABLE"), 69,
+        expect("unreachable from the first", run(["submit", "--file", path], "task.submit.each=EUNREACHABLE"), 69,
                err_has="0 tasks accepted")
         write(line * 1300)
-        expect("unknown on the way", run(["submit", "--file", path], "submit=EUNKNOWN from=1300"), 75,
+        expect("unknown on the way", run(["submit", "--file", path], "task.submit.each=EUNKNOWN from=1300"), 75,
                err_has=["line 1300: outcome unknown", "1,299 tasks accepted", "1 unknown"])
-        expect("no answer", run(["submit", "--timeout=200ms", "--file", path], "mute=1"), 75, out="",
-               err_has=["no answer in 200ms", "outcome unknown", "0 tasks accepted"])
         done = run(["submit", "--json", "--file", path])
         lines = [json.loads(text) for text in done.stdout.splitlines()]
-        if len(lines) != 1300 or lines[7] != {"schema": "zkq.submit/1", "line": 8, "id": "default.1.tok000000008",
+        if len(lines) != 1300 or lines[7] != {"schema": "zkq.task.submit/1", "line": 8, "id": "default.1.tok000000008",
                                               "existed": False}:
             failures.append("submit --json --file: %s" % lines[:2])
         expect("empty file", run(["submit", "--file", "/dev/null"]), 0, out="", err_has="0 tasks accepted")
@@ -413,7 +410,7 @@ def as_task():
         if not err and done.stderr:
             failures.append("wait %s: talks without need: %r" % (token, done.stderr))
     for command, inject, safe in ((["submit", "-w"], "wait=ETIMEOUT", False), (["submit", "-w"], "wait=EUNREACHABLE",
-        False), (["run"], "follow=ETIMEOUT", False), (["submit", "-w", "--key=k"], "wait=ETIMEOUT", True)):
+        False), (["run"], "follow=ETIMEOUT", False), (["submit", "-w", "--idempotency-key=k"], "wait=ETIMEOUT", True)):
         done = run([*command, "--json", "x"], inject)
         error = json.loads(done.stdout.splitlines()[-1])["error"]
         if error["retry_safe"] != safe:
@@ -432,7 +429,7 @@ def as_task():
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
     expect("submit -w: the task is gone", run(["submit", "-w", "x"], "each=ENOENT"), 125,
            err_has="default.1.tok000000001: not found")
-    expect("run: unknown", run(["run", "x"], "submit=EUNKNOWN"), 125, err_has="outcome unknown")
+    expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")
     expect("run: time is over", run(["run", "--timeout=1s", "x"], "follow=ETIMEOUT"), 124, err_has="the task goes on")
     expect("submit -w: broken", run(["submit", "-w", "x"], "wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
@@ -506,7 +503,7 @@ def waiting():
     expect("wait --progress", run(["wait", "--progress", "-"], stdin=ids), 2, out="",
            err_has=["     2/2  100 %   done 1   failed 1   lost 0   "])
     lines = [json.loads(text) for text in run(["wait", "--json", "-"], stdin=ids).stdout.splitlines()]
-    if [line["exit"] for line in lines] != [0, 2] or lines[0]["schema"] != "zkq.wait/1" or \
+    if [line["exit"] for line in lines] != [0, 2] or lines[0]["schema"] != "zkq.task.wait/1" or \
             lines[0]["signal"] is not None:
         failures.append("wait --json: %s" % lines)
 
@@ -874,10 +871,10 @@ def showing():
         item = json.loads(run(["show", "--json", "default.1.bbbbbbbbbbbb"], result=attempts(count)).stdout)["items"][0]
         if item.get("attempts_missing", 0) != count - 16 or len(item["attempts"]) != 16:
             failures.append("show --json: %d attempts: %s" % (count, item))
-    payload = '{"argv":["x"],"time_limit":%s,"mode":"overlap","on_lost":null}'
+    payload = '{"argv":["x"],"time_limit":%s,"mode":"non-exclusive","on_lost":null}'
     for limit, text in (("3.0", "3 s"), ("0.25", "0.25 s"), ("7200", "7200 s"), ('"\\u0007"', "\\x07")):
         done = run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload % limit))
-        expect("show: limit " + limit, done, 0, out_has='Command   x\nLimit     %s\nMode      overlap\nState ' % text)
+        expect("show: limit " + limit, done, 0, out_has='Command   x\nLimit     %s\nMode      non-exclusive\nState ' % text)
     payload = '{"argv":["x"],"warn_signal":"USR1","warn_before":60.0,"retries":2,' \
         '"retry_on":["1-3"],"no_retry_on":["2"],' \
         '"retry_delay":5.0,"retry_max_delay":300.0,"snooze_on":{"75":30.0},"on_lost":"hold"}'
@@ -965,9 +962,9 @@ def explaining():
                                            tasks="default.1.aaaaaaaaaaaa|x|running||||\n"
                                            "default.1.bbbbbbbbbbbb|x|running||||"), 0,
            out_has="\nRoom      2 running tasks of a lower priority may be stopped for it in ")
-    expect("explain: overlap", run(["explain", "default.1.hhhhhhhhhhhh"], needs={"mode": "overlap"}), 0,
+    expect("explain: overlap", run(["explain", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}), 0,
            out_has="If lost   another worker gets it at once; it may still run there\n")
-    expect("explain --json: if lost", run(["explain", "--json", "default.1.hhhhhhhhhhhh"], needs={"mode": "overlap"}),
+    expect("explain --json: if lost", run(["explain", "--json", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}),
            0,
            out_has='"lost_after_seconds":30.000,"if_lost":"waiting","lost_at_once":true')
     expect("explain: ended", run(["explain", "default.1.bbbbbbbbbbbb"]), 0, err="",
@@ -1405,7 +1402,7 @@ def with_worker():
         expect("submit %s: a pipe as input" % option, live(["submit", option, "cat"], stdin="hello\n"), 0,
                err_has="standard input is not sent with the task; use '-i -'")
     for words in (["submit", "-w"], ["submit", "-f"], ["run"]):
-        expect("%s: the key of a failed task" % words, live([*words, "--key=failed", *script]), 2)
+        expect("%s: the key of a failed task" % words, live([*words, "--idempotency-key=failed", *script]), 2)
     expect("run --no-stdin", live(["run", "-q", "--no-stdin", "cat"], stdin="hello\n"), 0, out="", err="")
     with tempfile.TemporaryFile() as file:
         file.write(b"echo ran; exit 7\n")
@@ -1469,7 +1466,7 @@ def with_worker():
     retried = ID.search(err)[0].decode()
     expect("logs --attempt", run(["logs", "--attempt", "1", retried], tree=tree), 0, out="out 1\n")
     lines = [json.loads(text) for text in live(["run", "--json", *script]).stdout.splitlines()]
-    if lines[0]["schema"] != "zkq.submit/1" or {"schema": "zkq.output/1", "stream": "stdout",
+    if lines[0]["schema"] != "zkq.task.submit/1" or {"schema": "zkq.output/1", "stream": "stdout",
         "data": "out \u00e4\n"} not in lines or lines[-1]["exit"] != 2:
         failures.append("run --json: %s" % lines)
     for words, said in ((["--hold", "-w"], True), (["--hold", "-wq"], False), (["-w"], False)):

@@ -109,7 +109,7 @@ class Commands(unittest.TestCase):
             self.assertEqual(dev.run("run", "--shell", "echo a; echo b | tr b c").stdout, "a\nc\n")
             dev.run("wait", "default.0.aaaaaaaaaaaa", code=125)
             dev.run("show", "default.0.aaaaaaaaaaaa", code=1)
-            key = [dev.run("submit", "--key", "once", "true").stdout for _ in range(2)]
+            key = [dev.run("submit", "--idempotency-key", "once", "true").stdout for _ in range(2)]
             self.assertEqual(key[0], key[1])
             big = dev.run("run", "--", "sh", "-c", "seq 200000; seq 200000 >&2")
             wanted = "".join("%d\n" % i for i in range(1, 200001))

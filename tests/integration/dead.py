@@ -39,7 +39,7 @@ class Dead(unittest.TestCase):
             self.assertEqual([words[0] for words in ledger.lines()], ["cancelled"])
             # A batch, whose payloads lie elsewhere; the new one fails, too, and says whose place it took.
             bad = cluster.submit_many([{"argv": ["sh", "-c", "echo %d; exit 3" % i], "name": "n%d" % i} for i in range(3)])
-            good, = cluster.submit("--key=once", "true")
+            good, = cluster.submit("--idempotency-key=once", "true")
             for one in bad + [good]:
                 cluster.result(one)
             done = cluster.zkq("retry", good)

@@ -251,7 +251,7 @@ class Judge:
     def check_two(self, one, mode, older, newer):
         """Nothing is seen of the older attempt when the newer one has begun. A worker that stood still then may need a moment to
         end the older one, even one that it had only just started."""
-        if older.last < newer.began or mode == "overlap":
+        if older.last < newer.began or mode == "non-exclusive":
             return
         stops = self.stops.get(older.worker.split(".")[0], ())
         if any(begin <= newer.began and end >= newer.began - WAKE_NS and older.last <= end + WAKE_NS for begin, end in stops):

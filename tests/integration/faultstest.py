@@ -221,7 +221,7 @@ class JudgeTest(unittest.TestCase):
         self.assertEqual(self.good().overlaps_excused, 1)
 
     def test_overlap_that_was_asked_for(self):
-        self.bench.client[0]["tasks"][0]["mode"] = "overlap"
+        self.bench.client[0]["tasks"][0]["mode"] = "non-exclusive"
         self.bench.again(2, at=0.3)
         self.bench.finish(fence=2)
         self.good()

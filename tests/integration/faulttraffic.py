@@ -100,13 +100,13 @@ class Traffic:
             say.update(request)
         if say["noop"] or rng.random() < 0.4:
             return task, say
-        more = rng.choice(("retries", "flaky", "overlap", "at-most-once", "fail", "hold", "stubborn", "loud", "leaves", "preemptible"))
+        more = rng.choice(("retries", "flaky", "non-exclusive", "at-most-once", "fail", "hold", "stubborn", "loud", "leaves", "preemptible"))
         if more in ("retries", "flaky"):
             codes = [3] if more == "retries" else [3, 0]
             more = {"retries": 2, "retry_delay": 0.3}
             task["argv"][-2:] = ["%.3f" % rng.uniform(0, 0.5), ",".join(map(str, codes))]
             say["exit"] = codes
-        elif more in ("overlap", "at-most-once"):
+        elif more in ("non-exclusive", "at-most-once"):
             more = {"mode": more}
         elif more in ("fail", "hold"):
             more = {"on_lost": more}
@@ -151,7 +151,7 @@ class Traffic:
             again = None
             if rng.random() < 0.3:
                 say["key"] = "k%d" % n
-                options.append("--key=k%d" % n)
+                options.append("--idempotency-key=k%d" % n)
                 again = self.twice(who + "'", n, task, say, options) if rng.random() < 0.6 else None
             self.history.tell(who, "submit", "invoke", n, door="single", queue="default", tasks=[say])
             self.answer_of_submit(who, n, self.zkq("submit", *options, "--", *task["argv"]), 1)

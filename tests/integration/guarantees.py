@@ -44,7 +44,7 @@ class Guarantees(unittest.TestCase):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
-            task = ["--key=once", "true"]
+            task = ["--idempotency-key=once", "true"]
             with ReplyDropper(cluster.ensemble.address) as proxy:
                 done = cluster.zkq("submit", "--zk=" + proxy.endpoint + cluster.ensemble.chroot, "--timeout=8s", *task)
             self.assertEqual(done.returncode, 75, done.stderr)

@@ -19,7 +19,7 @@ class Later(unittest.TestCase):
             begun = time.time()
             later = cluster.zkq("submit", "--in=4s", "--", "date", "+%s.%N").stdout.strip()
             never = cluster.zkq("submit", "--hold", "--start-by=2s", "--", "false").stdout.strip()
-            soon = cluster.zkq("submit", "--at=tomorrow 23:59", "--", "true").stdout.strip()
+            soon = cluster.zkq("submit", "--start-at=tomorrow 23:59", "--", "true").stdout.strip()
             cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"],"start_in":3600}', sequence=True)
             self.assertRegex(cluster.zkq("status").stdout, r"DELAYED .*\(Delayed\) for ")
             self.assertRegex(cluster.zkq("explain", soon).stdout, r"Starts +at .*, in [0-9]")
@@ -101,16 +101,16 @@ class Later(unittest.TestCase):
             self.assertEqual(cluster.zkq("update", "--no-deps", cleanup).returncode, 0)
             self.assertEqual(cluster.result(cleanup)["state"], "done")
 
-            extract = ["--key=extract", "--shell=test -e %s.ok && echo extract >> %s" % (ledger.path, ledger.path)]
+            extract = ["--idempotency-key=extract", "--shell=test -e %s.ok && echo extract >> %s" % (ledger.path, ledger.path)]
             first, = cluster.submit(*extract)
             second, = cluster.submit("--after", first, "--shell=echo transform >> " + ledger.path)
             third, = cluster.submit("--after", second, "--hold", "--shell=echo load >> " + ledger.path)
             self.assertEqual(cluster.result(third)["state"], "skipped")
             refused(0, "%s: the task with this key has already ended as FAILED" % first, "submit", "-q", *extract)
             refused(0, "has already ended as FAILED", "submit", "--file=-",
-                    text=json.dumps({"key": "extract", "argv": ["/bin/sh", "-c", extract[1][len("--shell="):]]}))
-            refused(65, "task %s has this key, but a different command" % first, "submit", "--key=extract", "true")
-            refused(65, "task %s has this key" % first, "submit", "--file=-", text='{"key":"extract","noop":true}')
+                    text=json.dumps({"idempotency_key": "extract", "argv": ["/bin/sh", "-c", extract[1][len("--shell="):]]}))
+            refused(65, "task %s has this key, but a different command" % first, "submit", "--idempotency-key=extract", "true")
+            refused(65, "task %s has this key" % first, "submit", "--file=-", text='{"idempotency_key":"extract","noop":true}')
             refused(1, "it requires %s to succeed" % first, "retry", second)
             with open(ledger.path + ".ok", "w", encoding="utf-8"):
                 pass

@@ -34,7 +34,7 @@ class Outage(unittest.TestCase):
                 cluster.worker(name)
             cluster.ready(2)
             exclusive, first = self.beating(cluster, "exclusive", *options)
-            overlap, second = self.beating(cluster, "overlap", "--overlap")
+            overlap, second = self.beating(cluster, "overlap", "--non-exclusive")
             ids = cluster.submit_many([{"argv": ["sleep", "0.05"]} for _ in range(400)])
             cluster.wait(lambda: cluster.ended() >= 50, 30, "50 tasks have ended")
             self.assertTrue(cluster.live())

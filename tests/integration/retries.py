@@ -43,7 +43,7 @@ class Retries(unittest.TestCase):
             unknown, = cluster.submit("-r1", "--retry-delay=0", "/no/such/program")
             many = cluster.submit_many([{"argv": ["sh", "-c", 'test "$ZKQ_ATTEMPT" = 2'], "retries": 1, "retry_delay": 0.1}] * 3)
 
-            by_hand = '{"argv":["sh","-c","exit $((2 - ZKQ_ATTEMPT))"],"retries":1,"retry_delay":0,"mode":"overlap","on_lost":"hold"}'
+            by_hand = '{"argv":["sh","-c","exit $((2 - ZKQ_ATTEMPT))"],"retries":1,"retry_delay":0,"mode":"non-exclusive","on_lost":"hold"}'
             path = cluster.client.create(stories.QUEUE + "/inbox/t-", by_hand.encode(), sequence=True)
 
             result = cluster.result(third)
@@ -121,7 +121,7 @@ class Retries(unittest.TestCase):
             once = 'echo "$ZKQ_ATTEMPT $0" >> "$LEDGER"; test "$ZKQ_ATTEMPT" -gt 1 || exec sleep 1000'
             tasks = {}
             for name, options in (("requeue", ["-r1"]), ("fail", ["--on-lost=fail"]), ("hold", ["--on-lost=hold"]),
-                                  ("overlap", ["--overlap"]), ("once", ["--at-most-once"])):
+                                  ("overlap", ["--non-exclusive"]), ("once", ["--at-most-once"])):
                 tasks[name], = cluster.submit("-e", "LEDGER=" + ledger.path, *options, "sh", "-c", once, name)
             cluster.wait(lambda: len(ledger.lines()) == 5, 20, "all run")
             coordinator = cluster.coordinator_pid("w1")

@@ -423,25 +423,12 @@ items_as(const char *paths)
 	return members_of(json_object_get(reply, "items"), paths);
 }
 
-static void
-keep_id(void *context, int index, int error, const char *given, int existed, const char *text)
-{
-	(void)existed, (void)text;
-	ck_assert_int_eq(error, ZKQ_OK);
-	snprintf(ids[index], sizeof ids[index], "%s", given);
-	--*(int *)context;
-}
-
 void
 submit_json(const char *fields)
 {
-	char *json = xasprintf("{\"argv\":[\"true\"]%s%s}", *fields ? "," : "", fields);
-	const struct zkq_task task = { .size = sizeof task, .json = json, .priority = -1 };
-
-	for (char *quote = json; (quote = strchr(quote, '\''));)
-		*quote = '"';
-	ck_assert_int_eq(zkq_submit_sync(handle, NULL, &task, 5000, id), ZKQ_OK);
-	free(json);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'argv':['true']%s%s}]}", *fields ? "," : "", fields),
+	    ZKQ_OK);
+	snprintf(id, sizeof id, "%s", get_string(item_at(0), "id"));
 }
 
 void
@@ -453,15 +440,18 @@ submit_one(void)
 void
 submit_many(int count)
 {
-	struct zkq_task *tasks = xcalloc((size_t)count, sizeof *tasks);
-	int left = count;
+	json_t *tasks = json_array();
 
 	for (int i = 0; i < count; i++)
-		tasks[i] = (struct zkq_task){ .size = sizeof *tasks, .json = "{\"argv\":[\"true\"]}", .priority = -1 };
-	ck_assert_int_eq(zkq_submit(handle, NULL, tasks, count, keep_id, &left, NULL), ZKQ_OK);
-	free(tasks);
-	while (left)
-		zkq_dispatch(handle);
+		add_string(tasks, "{\"argv\":[\"true\"]}");
+	char *text = json_dumps(tasks, JSON_COMPACT);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':%s,'timeout_seconds':600}", text), ZKQ_OK);
+	for (int i = 0; i < count; i++) {
+		ck_assert_ptr_null(json_object_get(item_at((size_t)i), "error"));
+		snprintf(ids[i], sizeof ids[i], "%s", get_string(item_at((size_t)i), "id"));
+	}
+	free(text);
+	json_decref(tasks);
 }
 
 int

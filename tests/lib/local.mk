@@ -9,7 +9,8 @@ LIBRARY_TESTS = \
 	%D%/test_limit \
 	%D%/test_list \
 	%D%/test_request \
-	%D%/test_retry
+	%D%/test_retry \
+	%D%/test_submit
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
@@ -18,4 +19,5 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 endif

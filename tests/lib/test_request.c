@@ -299,7 +299,7 @@ START_TEST(update_in_vain)
 {
 	char path[PATH_BUFFER];
 
-	submit_json("'after':['" NO_TASK "']");
+	submit_json("'after_any':['" NO_TASK "']");
 	world = drop_when_asked;
 	ck_assert_str_eq(change("update", "changed", id, "'start_at':'now'"), "true:true:Blocked");
 	const struct node task = find_task(id);

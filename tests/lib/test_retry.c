@@ -34,13 +34,13 @@ START_TEST(ended_task)
 {
 	char first[ZKQ_ID_SIZE];
 
-	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"key\":\"once\",\"more\":7,\"by\":\"bob\"}";
+	kept_task = "{\"v\":1,\"argv\":[\"x\"],\"idempotency_key\":\"once\",\"more\":7,\"by\":\"bob\"}";
 	submit_one();
 	ck_assert_str_eq(retry(id, ""), "false:NotEnded");
 	finish(id, STATE_FAILED, 3, "", 1, false);
 	ck_assert_str_eq(retry(id, ""), "false:-");
 	strcpy(first, new_id);
-	ck_assert_str_eq(get(first, "state task.more task.by task.key"), "waiting:7:anna@desk:-");
+	ck_assert_str_eq(get(first, "state task.more task.by task.idempotency_key"), "waiting:7:anna@desk:-");
 	ck_assert_str_eq(get(first, "task.retry_of"), id);
 	/* The result stays, and the retry is remembered. */
 	ck_assert_str_eq(get(id, "state"), "failed");

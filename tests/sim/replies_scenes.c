@@ -621,7 +621,7 @@ schedule(struct cluster *cluster, int number)
 	static const char *const texts[] = {
 		"{\"v\":1,\"times\":\"@every 2s\",\"overlap\":\"allow\",\"task\":{\"argv\":[\"true\"]}}",
 		"{\"v\":1,\"times\":\"@every "
-		"3s\",\"start_within\":60,\"task\":{\"argv\":[\"true\"],\"mode\":\"overlap\"}}",
+		"3s\",\"start_within\":60,\"task\":{\"argv\":[\"true\"],\"mode\":\"non-exclusive\"}}",
 		"{\"v\":1,\"times\":\"@every 5s\",\"catch_up\":\"all\",\"task\":{\"argv\":[\"true\"]}}",
 		"{\"v\":1,\"times\":\"@every 2s\",\"removed\":true,\"task\":{\"argv\":[\"true\"]}}",
 	};

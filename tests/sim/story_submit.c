@@ -293,10 +293,12 @@ END_TEST
 /* Three inbox tasks have the same key. The second repeats the first in other words, and the third differs. */
 START_TEST(inbox_tasks_with_one_key)
 {
-	static const char *const tasks[] = { "{\"argv\":[\"x\"],\"key\":\"K1\",\"env\":{\"A\":\"1\",\"B\":\"2\"}}",
-		"{\"env\":{\"B\":\"2\",\"A\":\"1\"}, \"key\":\"K1\", \"argv\":[\"x\"],"
+	static const char *const tasks[] = {
+		"{\"argv\":[\"x\"],\"idempotency_key\":\"K1\",\"env\":{\"A\":\"1\",\"B\":\"2\"}}",
+		"{\"env\":{\"B\":\"2\",\"A\":\"1\"}, \"idempotency_key\":\"K1\", \"argv\":[\"x\"],"
 		" \"priority\":5, \"by\":\"anna\"}",
-		"{\"argv\":[\"y\"],\"key\":\"K1\",\"env\":{\"A\":\"1\",\"B\":\"2\"}}" };
+		"{\"argv\":[\"y\"],\"idempotency_key\":\"K1\",\"env\":{\"A\":\"1\",\"B\":\"2\"}}"
+	};
 	const char *moved[3];
 	char path[100];
 

@@ -114,7 +114,7 @@ const char *user_class_text(enum task_class class)
 {
 	static const char *const texts[CLASSES] = {
 		[CLASS_EXCLUSIVE] = "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5}",
-		[CLASS_OVERLAP] = "{\"v\":1,\"mode\":\"overlap\",\"on_lost\":\"requeue\",\"crash_limit\":5}",
+		[CLASS_OVERLAP] = "{\"v\":1,\"mode\":\"non-exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5}",
 		[CLASS_ONCE] = "{\"v\":1,\"mode\":\"at-most-once\",\"on_lost\":\"requeue\",\"crash_limit\":5}",
 		[CLASS_FRAGILE] = "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":1}",
 		[CLASS_FAIL] = "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"fail\",\"crash_limit\":5}",

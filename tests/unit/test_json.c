@@ -705,7 +705,7 @@ START_TEST(waits_for_others)
 	const struct condition *conditions;
 	const char *why;
 	size_t len;
-	const char *text = task_encode(&arena, &spec, &len, &why);
+	const char *text = task_encode(&arena, &spec, &len);
 
 	EQ(text,
 	    "{\"v\":1,\"noop\":true,\"after\":[\"a.1.aaaaaaaaaaa1\",\"b.2.aaaaaaaaaaa2\"],\"after_fail\":[\"a.1."
@@ -776,7 +776,7 @@ END_TEST
 START_TEST(classes)
 {
 	struct record record;
-	const char *why, *odd = "{\"v\":1,\"mode\":\"overlap\",\"future\":[1]}";
+	const char *why, *odd = "{\"v\":1,\"mode\":\"non-exclusive\",\"future\":[1]}";
 
 	ck_assert(record_decode(&arena, REC_CLASS, class_default_text, strlen(class_default_text), &record, &why));
 	ck_assert(record.class.hash == class_default_hash() && record.class.mode == MODE_EXCLUSIVE &&
@@ -1007,20 +1007,19 @@ START_TEST(a_policy_is_spelled_again)
 		.mode = MODE_OVERLAP,
 		.on_lost = ON_LOST_HOLD };
 	size_t len;
-	const char *why;
 
 	ck_assert(ends_parse("3,1,2,75,TERM,KILL,timeout,9-10", &spec.policy.on));
-	EQ(task_encode(&arena, &spec, &len, &why),
+	EQ(task_encode(&arena, &spec, &len),
 	    "{\"v\":1,\"argv\":[\"a\"],\"retries\":3,"
 	    "\"retry_on\":[\"1-3\",\"9-10\",\"75\",\"SIGKILL\",\"SIGTERM\",\"timeout\"],\"snooze_on\":{\"75\":30.0},"
-	    "\"mode\":\"overlap\",\"on_lost\":\"hold\"}");
+	    "\"mode\":\"non-exclusive\",\"on_lost\":\"hold\"}");
 	spec = (struct task_spec){ .argv = spec.argv,
 		.kill_grace_ms = -1,
 		.pause_limit_ms = -1,
 		.priority = -1,
 		.policy = { .retries = 1, .delay_ms = 0, .max_delay_ms = 2500 } };
 	ck_assert(ends_parse("1-255", &spec.policy.not_on));
-	EQ(task_encode(&arena, &spec, &len, &why),
+	EQ(task_encode(&arena, &spec, &len),
 	    "{\"v\":1,\"argv\":[\"a\"],\"retries\":1,"
 	    "\"no_retry_on\":[\"1-255\"],\"retry_delay\":0.0,\"retry_max_delay\":2.5}");
 }
@@ -1038,7 +1037,7 @@ START_TEST(tasks_say_their_class)
 	task = read_task("{\"argv\":[\"a\"],\"on_lost\":\"hold\"}");
 	EQ(task.class_text, "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"hold\",\"crash_limit\":5}");
 	read_task("{\"argv\":[\"a\"],\"mode\":\"at-most-once\",\"on_lost\":\"fail\"}");
-	read_task("{\"argv\":[\"a\"],\"mode\":\"overlap\",\"on_lost\":\"fail\",\"retries\":1}");
+	read_task("{\"argv\":[\"a\"],\"mode\":\"non-exclusive\",\"on_lost\":\"fail\",\"retries\":1}");
 }
 END_TEST
 
@@ -1269,15 +1268,13 @@ START_TEST(bad_tasks)
 		{ "{\"argv\":[\"a\"],\"warn_signal\":\"USR1\",\"warn_before\":-1}",
 		    "warn_before: must be a number of seconds from 0 to 1000000000" },
 		{ "{\"argv\":[\"a\"],\"retries\":-1}", "retries: must be a whole number from 0 to 1000" },
-		{ "{\"argv\":[\"a\"],\"retry_on\":[\"1\"]}",
-		    "retry_on: means nothing without retries: give these, or leave it out" },
-		{ "{\"argv\":[\"a\"],\"retries\":0,\"retry_delay\":1}",
-		    "retry_delay: means nothing without retries: give these, or leave it out" },
+		{ "{\"argv\":[\"a\"],\"retry_on\":[\"1\"]}", "retry_on: has no effect without retries" },
+		{ "{\"argv\":[\"a\"],\"retries\":0,\"retry_delay\":1}", "retry_delay: has no effect without retries" },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"retry_on\":[]}", NULL },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"retry_on\":\"1\"}", NULL },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"retry_on\":[0]}", NULL },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"no_retry_on\":[\"SIGFOO\"]}",
-		    "no_retry_on: must be an array of exit codes "
+		    "no_retry_on: must be a list of exit codes "
 		    "(\"75\", \"1-3\"; 1 to 255), signals (\"SIGSEGV\") and \"timeout\"" },
 		{ "{\"argv\":[\"a\"],\"retries\":1,\"retry_delay\":5,\"retry_max_delay\":4}",
 		    "retry_max_delay: shorter than retry_delay, which is the first delay" },
@@ -1289,7 +1286,7 @@ START_TEST(bad_tasks)
 		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"75\":86401}}", NULL },
 		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"75\":\"1\"}}", NULL },
 		{ "{\"argv\":[\"a\"],\"snooze_on\":{\"075\":1}}", NULL },
-		{ "{\"argv\":[\"a\"],\"mode\":\"fast\"}", "mode: unknown" },
+		{ "{\"argv\":[\"a\"],\"mode\":\"fast\"}", "mode: must be exclusive, non-exclusive or at-most-once" },
 		{ "{\"argv\":[\"a\"],\"on_lost\":1}", "on_lost: must be a string" },
 		{ "{\"argv\":[\"a\"],\"mode\":\"at-most-once\",\"retries\":1}",
 		    "retries: a task that runs at most once cannot be tried again: leave out one of the two" },
@@ -1328,8 +1325,7 @@ START_TEST(whole_tasks)
 {
 	static const char *const argv[] = { "./frame.sh", "17", "", NULL },
 				 *const raw_argv[] = { "ls", "\xff\x01", NULL };
-	static const char *const env[] = { "LANG=de", "A=b=c", "LANG=C", "E=", NULL },
-				 *const bad_env[] = { "A=\xff", NULL };
+	static const char *const env[] = { "LANG=de", "A=b=c", "LANG=C", "E=", NULL };
 	struct task_spec spec = { .argv = argv,
 		.name = "frame",
 		.cwd = "/srv",
@@ -1348,7 +1344,7 @@ START_TEST(whole_tasks)
 	struct task_spec again;
 	const char *why;
 	size_t len;
-	const char *text = task_encode(&arena, &spec, &len, &why);
+	const char *text = task_encode(&arena, &spec, &len);
 
 	EQ(text,
 	    "{\"v\":1,\"argv\":[\"./frame.sh\",\"17\",\"\"],\"name\":\"frame\",\"by\":\"anna@desk3\","
@@ -1372,17 +1368,14 @@ START_TEST(whole_tasks)
 		.priority = -1,
 		.input = "",
 		.env = argv + 3 };
-	text = task_encode(&arena, &bytes, &len, &why);
+	text = task_encode(&arena, &bytes, &len);
 	EQ(text, "{\"v\":1,\"argv_base64\":[\"bHM=\",\"/wE=\"],\"env\":{},\"stdin\":\"\"}");
 	ck_assert(task_decode(&arena, text, len, &again, &why));
 	EQ(again.argv[1], "\xff\x01");
 	ck_assert(again.kill_grace_ms == KILL_GRACE_MS && again.priority == PRIORITY_DEFAULT);
 	ck_assert_int_eq(again.pause_limit_ms, PAUSE_LIMIT_MS);
-	bytes.env = bad_env;
-	ck_assert_ptr_null(task_encode(&arena, &bytes, &len, &why));
-	EQ(why, "env: not UTF-8");
 	struct task_spec noop = { .noop = true, .kill_grace_ms = -1, .pause_limit_ms = -1, .priority = -1 };
-	EQ(task_encode(&arena, &noop, &len, &why), "{\"v\":1,\"noop\":true}");
+	EQ(task_encode(&arena, &noop, &len), "{\"v\":1,\"noop\":true}");
 }
 END_TEST
 

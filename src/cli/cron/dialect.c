@@ -71,7 +71,7 @@ advise_five_fields(char **fields, const char *year, const char *problem, bool ma
 	char names[3 * TEXT_MAX + 1], first[TEXT_MAX + 1];
 
 	if (year && !is_any(year))
-		return memory_print("%s, and a year cannot be expressed; to run a task once, use zkq submit --at",
+		return memory_print("%s, and a year cannot be expressed; to run a task once, use zkq submit --start-at",
 		    problem);
 	if (strchr(fields[2], 'W') || strstr(fields[2], "L-") || strpbrk(fields[4], "L#"))
 		return memory_print("%s, and '%s %s %s' cannot be expressed; let the command check the date, "
@@ -174,7 +174,7 @@ parse_date(char *word, struct calendar_event *event)
 	if (!day || strspn(word, DIGITS "*-~,./") != strlen(word))
 		return false;
 	if (strncmp(word, "*-", 2) != 0)
-		event->problem = "a year cannot be expressed; to run a task once, use zkq submit --at";
+		event->problem = "a year cannot be expressed; to run a task once, use zkq submit --start-at";
 	if (*day == '~' && strcmp(day, "~1") != 0 && strcmp(day, "~01") != 0)
 		event->problem = "of the days counted from the end of the month, only the last one can be expressed";
 	else if (*day == '~')
@@ -278,7 +278,7 @@ translate_words(char **words, int count, bool aws, char **advice)
 	if (times)
 		return times;
 	if (strcmp(words[0], "@at") == 0)
-		*advice = memory_string("there is no @at; to run a task once, use zkq submit --at");
+		*advice = memory_string("there is no @at; to run a task once, use zkq submit --start-at");
 	else if (count == 1 && strcasecmp(words[0], "weekly") == 0)
 		*advice = memory_string("'weekly' is Monday in systemd but Sunday in cron: write 'mon 00:00' or "
 					"'sun 00:00'");

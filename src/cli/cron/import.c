@@ -30,7 +30,7 @@
 static struct zkq_schedule schedule = { .size = sizeof schedule };
 static const char *queue;
 static bool dry, replace, keep_both;
-static struct zkq_task common_task; /* from the task options */
+static json_t *common_task; /* from the task options */
 static struct crontab crontab;
 
 static const struct option_row options[] = {
@@ -117,20 +117,30 @@ encode_schedule(struct zkq *handle, struct cron_line *line, const char *name)
 {
 	const char *argv[] = { "/bin/sh", "-c", WAIT_FOR_DESCENDANTS, line->shell, "-c", line->entry.command, NULL };
 	struct zkq_schedule one = schedule;
-	struct zkq_task task = common_task;
+	json_t *own = json_deep_copy(common_task), *env = json_object();
 
-	task.argv = line->entry.background ? argv : argv + 3;
-	task.cwd = task.cwd ? task.cwd : line->home;
-	task.input = line->entry.input;
-	task.input_size = line->entry.input ? strlen(line->entry.input) : 0;
-	task.env = line->env.items;
-	task.name = task.name ? task.name : name;
+	task_set_command(own, line->entry.background ? argv : argv + 3);
+	if (!get_string(own, "cwd"))
+		put_string(own, "cwd", line->home);
+	if (line->entry.input)
+		task_set_input(own, line->entry.input, strlen(line->entry.input));
+	for (const char *const *item = line->env.items; *item; item++)
+		json_object_setn_new(env, *item, strcspn(*item, "="), json_string(strchr(*item, '=') + 1));
+	json_object_update(env, json_object_get(own, "env"));
+	put_value(own, "env", env);
+	if (!get_string(own, "name"))
+		put_string(own, "name", name);
+	char *text = json_dumps(own, JSON_COMPACT | JSON_REAL_PRECISION(15));
+	const struct zkq_task task = { .size = sizeof task, .json = text, .priority = -1 };
+	json_decref(own);
 	one.times = line->entry.times;
 	one.zone = line->zone;
 	one.task = &task;
 	zkq_free(line->record);
 	line->record = NULL;
-	return zkq_schedule_json(handle, name, &one, &line->record);
+	const int error = zkq_schedule_json(handle, name, &one, &line->record);
+	free(text);
+	return error;
 }
 
 /* Of two variables with the same name the later one counts, so --env overrides the crontab. */
@@ -141,8 +151,6 @@ collect_variables(struct option_list *env)
 		option_list_add(env, "SHELL=/bin/sh");
 	for (int i = 0; i < crontab.env.count; i++)
 		option_list_add(env, crontab.env.items[i]);
-	for (int i = 0; common_task.env && common_task.env[i]; i++)
-		option_list_add(env, common_task.env[i]);
 	option_list_add(env, NULL);
 }
 
@@ -416,7 +424,7 @@ report_general_differences(void)
 		any_new |= lines[i].written && !lines[i].existing;
 	if (!any_new || settings.quiet)
 		return;
-	if (!common_task.where)
+	if (!get_string(common_task, "where"))
 		cli_message("these jobs may run on any worker of the queue %s, not only on the crontab's machine; "
 			    "to choose one, import with --where=worker==NAME",
 		    queue);
@@ -447,7 +455,7 @@ import_crontab(struct zkq *handle, FILE *in, const char *name)
 static int
 read_options(void)
 {
-	static const char *const per_line[] = { "shell", "stdin", "key" };
+	static const char *const per_line[] = { "shell", "stdin", "idempotency-key" };
 	static char placeholder[] = "true", *command[] = { placeholder, NULL };
 
 	if (replace && keep_both)
@@ -457,7 +465,8 @@ read_options(void)
 			return cli_usage("option '--%s' describes a single task and cannot apply to a crontab",
 			    per_line[i]);
 	cron_queue = queue = task_options_queue();
-	return task_options_make(command, &common_task);
+	common_task = json_object();
+	return task_options_make(command, common_task);
 }
 
 static int
@@ -481,7 +490,7 @@ cmd_cron_import(int argc, char **argv)
 	if (code == 0)
 		code = cli_open(&handle, true);
 	if (code == 0)
-		code = task_options_check(handle, &common_task, NULL);
+		code = task_options_check(common_task);
 	int error = code ? ZKQ_OK : cron_read(handle, NULL);
 	if (error != ZKQ_OK)
 		code = cron_fail(handle, error, queue, NULL);
@@ -501,14 +510,15 @@ const struct command command_cron_import = {
 	.name = "cron import",
 	.about = "create schedules from a crontab",
 	.usage = "zkq cron import [OPTIONS] [FILE]",
-	.notes = "Example:\n"
-		 "  crontab -l | zkq cron import --where=worker==node01 --dry-run\n"
-		 "\n"
-		 "Without FILE, or with '-', it reads standard input. The task options apply to every line;\n"
-		 "--shell, --stdin and --key cannot be used. Only --replace overwrites settings of a schedule.",
+	.notes =
+	    "Example:\n"
+	    "  crontab -l | zkq cron import --where=worker==node01 --dry-run\n"
+	    "\n"
+	    "Without FILE, or with '-', it reads standard input. The task options apply to every line;\n"
+	    "--shell, --stdin and --idempotency-key cannot be used. Only --replace overwrites settings of a schedule.",
 	.options = options,
 	.task_options = task_options,
-	.hints = task_hints + 3, /* without those about the start of one task */
+	.hints = task_hints + TASK_START_HINTS,
 	.more_hints = cron_hints,
 	.lists = true,
 	.run = cmd_cron_import,

@@ -68,7 +68,7 @@ static int
 report_invalid_option(const char *why)
 {
 	static const char *const named[][2] = { { "times", "at" }, { "zone", "tz" }, { "overlap", "overlap" },
-		{ "catch_up", "catch-up" }, { "key", "key" } };
+		{ "catch_up", "catch-up" }, { "key", "idempotency-key" } };
 	const bool torn = schedule.times[0] != '@' && !strchr(schedule.times, ' ');
 
 	for (size_t i = 0; i < sizeof named / sizeof named[0]; i++)
@@ -206,7 +206,7 @@ change_schedule(const char *name)
 	struct zkq *handle;
 
 	for (const struct option_row *row = task_options; row->name; row++)
-		if (options_given(row->name) && !has_word("queue overlap", row->name))
+		if (options_given(row->name) && strcmp(row->name, "queue") != 0)
 			return cli_usage("option '--%s' changes the task, which is replaced as a whole: repeat the "
 					 "command and its other options, which 'zkq cron show %s' prints",
 			    row->name, name);
@@ -231,7 +231,6 @@ replace_schedule(const char *name, char **command)
 {
 	const struct zkq_schedule_info *existing;
 	char path[PATH_MAX];
-	struct zkq_task task;
 	struct zkq *handle;
 
 	if (!schedule.times)
@@ -240,19 +239,26 @@ replace_schedule(const char *name, char **command)
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
 		    name, name);
-	int code = task_options_make(command, &task);
+	json_t *task = json_object();
+	int code = task_options_make(command, task);
+	if (!get_string(task, "name"))
+		put_string(task, "name", name);
+	if (code == 0)
+		code = task_options_check(task);
 	if (code == 0)
 		code = cli_open(&handle, true);
-	if (code)
+	char *text = json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15));
+	json_decref(task);
+	if (code) {
+		free(text);
 		return code;
-	if (!task.name)
-		task.name = name;
-	code = task_options_check(handle, &task, NULL);
+	}
 	cron_queue = task_options_queue();
+	code = read_existing(handle, name, &existing);
 	if (code == 0)
-		code = read_existing(handle, name, &existing);
-	if (code == 0)
-		code = store_schedule(handle, cron_queue, name, &task, existing);
+		code = store_schedule(handle, cron_queue, name,
+		    &(struct zkq_task){ .size = sizeof(struct zkq_task), .json = text, .priority = -1 }, existing);
+	free(text);
 	zkq_close(handle);
 	return code;
 }
@@ -301,10 +307,10 @@ const struct command command_cron_set = {
 		 "\n"
 		 "With a command, a schedule of that name is replaced as a whole. Without one, only the given\n"
 		 "options of the first list change, and the task stays as it is.\n"
-		 "Its tasks are named NAME, unless --name says otherwise. --key cannot be used.",
+		 "Its tasks are named NAME, unless --name says otherwise. --idempotency-key cannot be used.",
 	.options = options,
 	.task_options = task_options,
-	.hints = task_hints + 3, /* without those about the start of one task */
+	.hints = task_hints + TASK_START_HINTS,
 	.more_hints = cron_hints,
 	.runs = true,
 	.named = true,

@@ -17,14 +17,16 @@ static const struct option_row options[] = {
 static int
 cmd_run(int argc, char **argv)
 {
-	struct zkq_task task;
-
 	if (no_stdin && options_given("stdin"))
 		return cli_usage("--stdin and --no-stdin contradict each other: use one of them");
-	int code = task_options_make(argv, &task);
+	json_t *task = json_object();
+	int code = task_options_make(argv, task);
 	if (code == 0 && !no_stdin)
-		code = task_options_pass_stdin(&task);
-	return code ? code : submit_one(&task, SUBMIT_RUN);
+		code = task_options_pass_stdin(task);
+	if (code == 0)
+		code = submit_one(task, argv, SUBMIT_RUN);
+	json_decref(task);
+	return code;
 }
 
 const struct command command_run = {

@@ -4,10 +4,7 @@
 
 #include "cli/submit/submit.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,12 +13,11 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/last_id.h"
-#include "cli/common/cli.h"
-#include "cli/common/task_info.h"
+#include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
 #include "cli/submit/task_options.h"
 
-#define LOOKUP_MAX 500         /* ids in one call of zkq_get_sync() */
+#define KILL_GRACE_MS 30000    /* the default of a task */
 #define EXPLAIN_MS 2000        /* a warning is not worth a longer wait */
 #define LONG_TIMEOUT_MS 300000 /* nobody waits this long for ZooKeeper on purpose */
 
@@ -52,144 +48,97 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-struct submit_reply {
-	bool here;
-	int error, existed;
-	char id[ZKQ_ID_SIZE];
-	char text[256];
-	char state[SUBMIT_STATE_SIZE]; /* of the task that existed; "" = unknown */
-};
+/* ---- warnings ---- */
 
-static void
-on_repeated(void *context, int index, int error, const struct zkq_info *info)
+void
+submit_print_warnings(const json_t *reply)
 {
-	char state[32], outcome[TASK_INFO_TEXT];
+	static json_t *printed; /* the set of messages */
+	json_t *warning;
+	size_t i;
 
-	if (error != ZKQ_OK)
-		return;
-	if (context)
-		snprintf(context, SUBMIT_STATE_SIZE, "%s", info->state);
-	if (!info->ended || strcmp(info->state, "done") == 0)
-		return;
-	task_info_outcome(info, outcome);
-	cli_message("%s: the task with this key has already ended as %s%s%s%s; %s", info->id,
-	    task_info_state(info, state), *outcome ? " (" : "", outcome, *outcome ? ")" : "",
-	    info->retried_as ? "nothing was added" : "to run it again, use zkq retry or a new key");
+	json_array_foreach (json_object_get(reply, "warnings"), i, warning) {
+		const char *message = get_string(warning, "message");
+
+		if (!printed)
+			printed = json_object();
+		if (!settings.quiet && !json_object_get(printed, message))
+			cli_message("%s", message);
+		put_bool(printed, message, true);
+	}
 }
 
 void
-submit_report_repeated(struct zkq *handle, const struct ids *ids, char state[SUBMIT_STATE_SIZE])
+submit_warn_if_failed(const json_t *item)
 {
-	int error = ZKQ_OK;
+	const json_t *result = json_object_get(item, "result");
+	const char *id = get_string(item, "id");
+	char state[32], buffer[TASK_TEXT_SIZE];
 
-	for (int first = 0; first < ids->count && error == ZKQ_OK; first += LOOKUP_MAX) {
-		cli_restart();
-		error = zkq_get_sync(handle, (const char *const *)ids->items + first,
-		    ids->count - first < LOOKUP_MAX ? ids->count - first : LOOKUP_MAX, cli_left(), on_repeated, state);
-	}
-	if (error != ZKQ_OK)
-		cli_message("cannot read the state of the earlier task with this key: %s; see zkq show",
-		    zkq_strerror(error));
+	if (get_bool(item, "existed") && !get_string(item, "state"))
+		cli_message("%s: cannot read the state of the earlier task with this key; see 'zkq show %s'", id, id);
+	if (!result)
+		return;
+	const char *outcome = task_outcome(result, buffer);
+	cli_message("%s: the task with this key has already ended as %s%s%s%s; %s", id, task_state_title(result, state),
+	    *outcome ? " (" : "", outcome, *outcome ? ")" : "",
+	    get_string(result, "retried_as") ? "nothing was added" : "to run it again, use zkq retry or a new key");
 }
 
 static void
-on_submitted(void *context, int index, int error, const char *id, int existed, const char *text)
+warn_about_workers(const char *id, const json_t *task)
 {
-	struct submit_reply *answer = context;
+	const char *reason = get_string(task, "reason") ? get_string(task, "reason") : "";
+	const char *remedy = get_string(task, "remedy");
+	json_t *worker, *example = NULL;
+	size_t i;
 
-	answer->here = true;
-	answer->error = error;
-	answer->existed = existed;
-	snprintf(answer->id, sizeof answer->id, "%s", id ? id : "");
-	snprintf(answer->text, sizeof answer->text, "%s", text ? text : "");
-}
-
-/* Nobody can know whether the task was accepted. */
-static int
-report_unknown_outcome(const struct zkq_task *task, const struct submit_reply *answer, const char *why)
-{
-	const char *token = strrchr(answer->id, '.');
-	char next[128];
-
-	if (task->key)
-		snprintf(next, sizeof next, "submit it again with the same --key: it cannot be added twice");
-	else if (token)
-		snprintf(next, sizeof next, "look for token %s, or use --key next time: then it cannot be added twice",
-		    token + 1);
+	json_array_foreach (json_object_get(task, "workers"), i, worker) {
+		if (!has_string(worker, "reason", "NoMatch") && !has_string(worker, "reason", "WorkerLost")) {
+			if (has_word("NoLeader QueuePaused Draining", reason) && remedy)
+				cli_message("warning: %s cannot start yet (%s): %s", id, reason, remedy);
+			return;
+		}
+		if (!example && get_string(worker, "lacks"))
+			example = worker;
+	}
+	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
+	if (has_word("NoMatch NoWorker", reason) && remedy)
+		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, remedy, id);
+	else if (example)
+		cli_message("warning: no worker can run %s (%s: %s); see 'zkq explain %s'", id,
+		    get_string(example, "worker"), get_string(example, "lacks"), id);
 	else
-		snprintf(next, sizeof next, "use --key next time: then it cannot be added twice");
-	return cli_fail(EXIT_TEMPORARY, "OutcomeUnknown", answer->id, task->key != NULL, "outcome unknown: %s; %s", why,
-	    next);
+		cli_message("warning: no worker can run %s, because none is up; see 'zkq worker list'", id);
 }
 
-static int
-report_refusal(struct zkq *handle, const struct submit_reply *answer)
+void
+submit_warn_if_stuck(const char *id)
 {
-	const char *detail = *answer->text ? answer->text : NULL;
+	json_t *reply;
 
-	switch (answer->error) {
-	case ZKQ_EFULL:
-		if (detail)
-			return cli_fail(EXIT_TEMPORARY, "QueueFull", NULL, true, "queue %s: not accepted: %s",
-			    task_options_queue(), detail);
-		return cli_fail(EXIT_TEMPORARY, "QueueFull", NULL, true,
-		    "queue %s is full for now: not accepted, try again later", task_options_queue());
-	case ZKQ_ENOQUEUE:
-		if (detail)
-			return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "queue %s: %s", task_options_queue(), detail);
-		return cli_fail_queue(handle, EXIT_DATA, task_options_queue());
-	default:
-		return cli_fail_error(answer->error, NULL, detail);
-	}
+	if (settings.quiet || !isatty(STDERR_FILENO))
+		return;
+	json_t *request = json_pack("{s[s] sb}", "ids", id, "literal_ids", true);
+	put_ms(request, "timeout_seconds", EXPLAIN_MS);
+	cli_try("task.explain", request, NULL, NULL, &reply);
+	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	if (json_is_array(json_object_get(task, "workers")) && !task_has_ended(task) && !get_string(task, "worker"))
+		warn_about_workers(id, task);
 }
 
-static void
-print_id(const struct submit_reply *answer, enum submit_then then)
+/* Returns whether the items of the method include one with this name. */
+static bool
+lists_name(const char *method, const char *name)
 {
-	struct jsonout json;
+	json_t *reply, *item;
+	size_t i;
 
-	if (settings.json) {
-		task_info_json_begin(&json, "zkq.submit/1");
-		jsonout_object(&json, NULL);
-		jsonout_string(&json, "id", answer->id);
-		jsonout_bool(&json, "existed", answer->existed);
-		if (*answer->state)
-			jsonout_string(&json, "state", answer->state);
-		jsonout_end(&json);
-		jsonout_end(&json);
-		task_info_json_finish(&json, true);
-	} else if (then == SUBMIT_RUN) {
-		if (!settings.quiet)
-			cli_message("%s", answer->id);
-	} else {
-		printf("%s\n", answer->id);
-	}
-	/* An id that is lost is a task that nobody can ask for. */
-	if (fflush(stdout) != 0)
-		cli_message("accepted as %s", answer->id);
-	if (answer->existed && !settings.quiet)
-		cli_message("the key stands for this task already; nothing was added");
-}
-
-struct name_lookup {
-	const char *name;
-	bool found;
-};
-
-static void
-on_worker(void *context, const struct zkq_worker_info *info)
-{
-	struct name_lookup *lookup = context;
-
-	lookup->found |= strcmp(info->name, lookup->name) == 0;
-}
-
-static void
-on_queue(void *context, const struct zkq_queue_info *info)
-{
-	struct name_lookup *lookup = context;
-
-	lookup->found |= strcmp(info->name, lookup->name) == 0;
+	cli_try(method, NULL, NULL, NULL, &reply);
+	json_array_foreach (json_object_get(reply, "items"), i, item)
+		if (has_string(item, "name", name))
+			return true;
+	return false;
 }
 
 /*
@@ -197,111 +146,25 @@ on_queue(void *context, const struct zkq_queue_info *info)
  * program. The cluster is only asked if no such program exists locally.
  */
 static int
-check_program(struct zkq *handle, const struct zkq_task *task, enum submit_then then)
+check_program(char **operands, enum submit_then then)
 {
-	struct name_lookup lookup = { .name = task->argv[0] };
+	const char *name = operands[0];
 	char path[PATH_MAX];
 
-	if (!task->argv[1] || strchr(lookup.name, '/') || cli_in_path(lookup.name, path))
+	if (!name || !operands[1] || strchr(name, '/') || cli_in_path(name, path))
 		return 0;
-	/* Without --shell, whose program has a slash, task->argv points into the command line. */
-	const bool after_q = strcmp(task->argv[-1], "-q") == 0;
-	if (!after_q && then != SUBMIT_WAIT && then != SUBMIT_FOLLOW)
-		return 0;
-	int code = cli_connect(handle);
-	if (code)
-		return code;
-	if (after_q && strcmp(task->argv[1], "--") == 0)
-		lookup.found = true;
-	else if (after_q)
-		zkq_queues_sync(handle, cli_left(), on_queue, &lookup);
-	else
-		zkq_workers_sync(handle, cli_left(), on_worker, &lookup);
-	if (!lookup.found)
-		return 0;
-	if (after_q)
+	/* The operands are the end of the command line. */
+	if (strcmp(operands[-1], "-q") == 0 && (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
 		return cli_usage(
 		    "-q means --quiet, so '%s' would be run as the program: use -Q %s to name the queue, or "
 		    "write -- before the program",
-		    lookup.name, lookup.name);
-	return cli_usage("%s is a worker, not a program: to run the task there, use --where=worker==%s; -w means "
-			 "--wait",
-	    lookup.name, lookup.name);
-}
-
-static int
-send_one(struct zkq *handle, const struct zkq_task *task, enum submit_then then, struct submit_reply *answer)
-{
-	char text[DURATION_SIZE], why[96];
-	int code = check_program(handle, task, then);
-
-	if (code)
-		return code;
-	/* Before there is a connection: what is wrong with a task is said without one. */
-	int error = zkq_submit(handle, task_options_queue(), task, 1, on_submitted, answer, NULL);
-	if (error != ZKQ_OK) {
-		code = task_options_check(handle, task, NULL);
-		return code ? code : cli_fail_error(error, NULL, NULL);
-	}
-	code = cli_connect(handle);
-	if (code)
-		return code;
-	while (!answer->here && !cli_timed_out())
-		cli_dispatch(handle, cli_left(), -1);
-	if (!answer->here || answer->error == ZKQ_ETIMEOUT) {
-		snprintf(why, sizeof why, "no answer in %s", duration_exact(settings.timeout_ms, text));
-		return report_unknown_outcome(task, answer, why);
-	}
-	if (answer->error == ZKQ_EUNKNOWN)
-		return report_unknown_outcome(task, answer,
-		    *answer->text ? answer->text : "the connection broke after the task was sent");
-	return answer->error == ZKQ_OK ? 0 : report_refusal(handle, answer);
-}
-
-/* Who has mistaken the day sees it. */
-static void
-print_start_time(const struct zkq_task *task)
-{
-	const int64_t now_ms = cli_wall(), at_ms = task->start_in_ms ? now_ms + task->start_in_ms : task->start_at_ms;
-	char time[32], left[DURATION_SIZE];
-
-	if (at_ms && !settings.quiet && isatty(STDERR_FILENO))
-		cli_message("it starts at %s, in %s", task_info_time(at_ms, time), duration_age(at_ms - now_ms, left));
-}
-
-static void
-on_explained(void *context, int index, int error, const struct zkq_explanation *explanation)
-{
-	if (error != ZKQ_OK || explanation->info->ended || explanation->info->worker || !explanation->workers)
-		return;
-	const char *id = explanation->info->id, *reason = explanation->info->reason ? explanation->info->reason : "";
-	const struct zkq_candidate *example = NULL;
-	for (int i = 0; i < explanation->worker_count; i++) {
-		const struct zkq_candidate *worker = &explanation->workers[i];
-
-		if (!worker->reason || !has_word("NoMatch WorkerLost", worker->reason)) {
-			if (has_word("NoLeader QueuePaused Draining", reason) && explanation->remedy)
-				cli_message("warning: %s cannot start yet (%s): %s", id, reason, explanation->remedy);
-			return;
-		}
-		if (!example && worker->lacks)
-			example = worker;
-	}
-	/* The remedy is about the workers only if nothing else, such as a hold or a start time, delays the task. */
-	if (has_word("NoMatch NoWorker", reason) && explanation->remedy)
-		cli_message("warning: no worker can run %s: %s; see 'zkq explain %s'", id, explanation->remedy, id);
-	else if (example)
-		cli_message("warning: no worker can run %s (%s: %s); see 'zkq explain %s'", id, example->worker,
-		    example->lacks, id);
-	else
-		cli_message("warning: no worker can run %s, because none is up; see 'zkq worker list'", id);
-}
-
-void
-submit_warn_if_stuck(struct zkq *handle, const char *id)
-{
-	if (!settings.quiet && isatty(STDERR_FILENO))
-		zkq_explain_sync(handle, &id, 1, EXPLAIN_MS, on_explained, NULL);
+		    name, name);
+	if ((then == SUBMIT_WAIT || then == SUBMIT_FOLLOW) && lists_name("worker.list", name))
+		return cli_usage(
+		    "%s is a worker, not a program: to run the task there, use --where=worker==%s; -w means "
+		    "--wait",
+		    name, name);
+	return 0;
 }
 
 /* Whether standard input is an unread file or, if pipes is set, a pipe that has not reached its end. */
@@ -321,58 +184,113 @@ has_input(bool pipes)
 
 /* Warns about options and redirections that do not do what they seem to do. */
 static void
-warn_about_usage(const struct zkq_task *task, enum submit_then then)
+warn_about_usage(const json_t *task, enum submit_then then)
 {
 	const bool terminal = isatty(STDERR_FILENO), waits = then == SUBMIT_WAIT || then == SUBMIT_FOLLOW;
 
 	if (settings.quiet)
 		return;
-	if (settings.timeout_given && !task->time_limit_ms && (then == SUBMIT_ONLY || then == SUBMIT_DRY) &&
-	    (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
+	if (settings.timeout_given && !json_object_get(task, "time_limit") &&
+	    (then == SUBMIT_ONLY || then == SUBMIT_DRY) && (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
 		cli_message(
 		    "warning: --timeout only limits the wait for ZooKeeper; use --time-limit to limit the task");
-	if ((terminal || waits) && then != SUBMIT_RUN && !task->input && has_input(waits))
+	if ((terminal || waits) && then != SUBMIT_RUN && !options_given("stdin") && has_input(waits))
 		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
 }
 
-int
-submit_one(const struct zkq_task *task, enum submit_then then)
-{
-	static struct submit_reply answer; /* zkq_close() may still write to it */
-	struct zkq_task whole = *task;
-	struct zkq *handle;
-	char *json = NULL;
-	int code = cli_open(&handle, false);
+/* ---- one task ---- */
 
+static int
+report_failure(const json_t *task, json_t *reply)
+{
+	json_t *error = json_object_get(reply, "error");
+	const char *id = get_string(error, "id"), *hint = get_string(error, "hint");
+
+	/* For other commands, a missing queue is a negative answer. Here it is invalid input. */
+	if (has_string(error, "code", "NoQueue"))
+		return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s%s%s", get_string(error, "message"),
+		    hint ? "; " : "", hint ? hint : "");
+	if (has_string(error, "code", "OutcomeUnknown") && get_string(task, "idempotency_key"))
+		put_string(error, "hint", "submit it again with the same --idempotency-key: it cannot be added twice");
+	else if (has_string(error, "code", "OutcomeUnknown") && id)
+		put_format(error, "hint",
+		    "look for token %s, or use --idempotency-key next time: then it cannot be added twice",
+		    strrchr(id, '.') + 1);
+	return task_options_report(reply);
+}
+
+static void
+print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
+{
+	const char *id = get_string(item, "id");
+
+	submit_warn_if_failed(item);
+	if (settings.json)
+		cli_print_json(reply);
+	else if (then != SUBMIT_RUN)
+		puts(id);
+	else if (!settings.quiet)
+		cli_message("%s", id);
+	/* Without its id, the user could not find the task. */
+	if (fflush(stdout) != 0)
+		cli_message("accepted as %s", id);
+	if (get_bool(item, "existed") && !settings.quiet)
+		cli_message("the key stands for this task already; nothing was added");
+}
+
+/* Prints the start time so that a wrong date is noticed. */
+static void
+print_start_time(const json_t *task)
+{
+	const int64_t now_ms = cli_wall(), in_ms = get_ms(task, "start_in", 0);
+	const int64_t at_ms = in_ms ? now_ms + in_ms : get_time(task, "start_at");
+	char time[32], left[DURATION_SIZE];
+
+	if (at_ms && !settings.quiet && isatty(STDERR_FILENO))
+		cli_message("it starts at %s, in %s", cli_format_time(at_ms, time), duration_age(at_ms - now_ms, left));
+}
+
+int
+submit_one(json_t *task, char **operands, enum submit_then then)
+{
+	char id[ZKQ_ID_SIZE];
+	json_t *reply;
+
+	warn_about_usage(task, then);
+	const int code = then == SUBMIT_DRY ? 0 : check_program(operands, then);
 	if (code)
 		return code;
-	warn_about_usage(task, then);
-	code = task_options_find_dependencies(handle, &whole);
-	if (code == 0)
-		code = then == SUBMIT_DRY ? task_options_check(handle, &whole, &json)
-					  : send_one(handle, &whole, then, &answer);
-	if (json) {
-		printf("%s\n", json);
-		zkq_free(json);
-	} else if (code == 0) {
-		if (answer.existed)
-			submit_report_repeated(handle, &(struct ids){ .items = &(char *){ answer.id }, .count = 1 },
-			    answer.state);
-		print_id(&answer, then);
-		last_id_save(settings.zk, settings.root, answer.id);
-		if (!task->key)
-			cli_accepted();
-		print_start_time(task);
-		submit_warn_if_stuck(handle, answer.id);
-		if (then != SUBMIT_ONLY && task->hold && !settings.quiet)
-			cli_message("it is held and starts when somebody releases it: zkq release %s", answer.id);
-		if (then != SUBMIT_ONLY)
-			code = follow_task(handle, answer.id, then != SUBMIT_WAIT, then == SUBMIT_RUN,
-			    task->kill_grace_ms);
+	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
+	    "dry_run", then == SUBMIT_DRY);
+	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
+		return report_failure(task, reply);
+	submit_print_warnings(reply);
+	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
+	if (then == SUBMIT_DRY) {
+		cli_print_json(json_object_get(item, "task"));
+		return EXIT_OK;
 	}
+	snprintf(id, sizeof id, "%s", get_string(item, "id"));
+	print_accepted(reply, item, then);
+	last_id_save(settings.zk, settings.root, id);
+	if (!get_string(task, "idempotency_key"))
+		cli_accepted();
+	print_start_time(task);
+	submit_warn_if_stuck(id);
+	if (then == SUBMIT_ONLY)
+		return EXIT_OK;
+	if (hold && !settings.quiet)
+		cli_message("it is held until it is released: zkq release %s", id);
+	struct zkq *handle;
+	int ended = cli_open(&handle, false);
+	if (ended == 0)
+		ended = follow_task(handle, id, then != SUBMIT_WAIT, then == SUBMIT_RUN,
+		    get_ms(task, "kill_grace", KILL_GRACE_MS));
 	zkq_close(handle);
-	return code;
+	return ended;
 }
+
+/* ---- the command ---- */
 
 /* Whether word stands for the long option name, abbreviated to no less than least characters or not at all. */
 static bool
@@ -413,8 +331,7 @@ has_wait_option(char **argv)
 static int
 cmd_submit(int argc, char **argv)
 {
-	struct zkq_task task;
-	bool waits = wait_for || follow;
+	const bool waits = wait_for || follow;
 
 	if (file) {
 		if (argc > 0)
@@ -433,11 +350,15 @@ cmd_submit(int argc, char **argv)
 		return cli_usage("--dry-run sends nothing: there is nothing to wait for");
 	if (waits)
 		cli_set_as_task();
-	int code = task_options_make(argv, &task);
-	if (code)
-		return code;
-	task.hold = hold;
-	return submit_one(&task, dry ? SUBMIT_DRY : follow ? SUBMIT_FOLLOW : wait_for ? SUBMIT_WAIT : SUBMIT_ONLY);
+	enum submit_then then = dry ? SUBMIT_DRY : SUBMIT_ONLY;
+	if (waits)
+		then = follow ? SUBMIT_FOLLOW : SUBMIT_WAIT;
+	json_t *task = json_object();
+	int code = task_options_make(argv, task);
+	if (code == 0)
+		code = submit_one(task, argv, then);
+	json_decref(task);
+	return code;
 }
 
 const struct command command_submit = {

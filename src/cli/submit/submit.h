@@ -4,9 +4,7 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
-#include "zkq.h"
+#include "cli/common/call.h"
 
 enum submit_then {
 	SUBMIT_ONLY,   /* print the id */
@@ -16,19 +14,14 @@ enum submit_then {
 	SUBMIT_DRY,    /* check and print it, send nothing */
 };
 
-/* Returns the exit code. */
-int submit_one(const struct zkq_task *task, enum submit_then then);
-
-/* If standard error is a terminal, warns when no worker could run the accepted task, or the cluster cannot start it. */
-void submit_warn_if_stuck(struct zkq *handle, const char *id);
-
-/* Submits each line of file ("-": stdin) as a task in JSON. dry: checks only. Returns the exit code. */
+/* Submits a task that task_options_make() has made of these operands. Returns the exit code. */
+int submit_one(json_t *task, char **operands, enum submit_then then);
+/* Submits each line of file ("-" = standard input) as a task in JSON. dry: only checks. Returns the exit code. */
 int submit_file(const char *file, const char *queue, bool hold, bool dry);
 
-#define SUBMIT_STATE_SIZE 16
-struct ids;
-/*
- * Looks up the tasks that repeated idempotency keys stand for, and warns about each one that has ended without success.
- * state, if not NULL, receives the state of the last task that was found.
- */
-void submit_report_repeated(struct zkq *handle, const struct ids *ids, char state[SUBMIT_STATE_SIZE]);
+/* If standard error is a terminal, warns when no worker could run the accepted task, or the cluster cannot start it. */
+void submit_warn_if_stuck(const char *id);
+/* Warns if an item of task.submit stands for an earlier task that has ended without success. */
+void submit_warn_if_failed(const json_t *item);
+/* Prints the warnings of a reply of task.submit, each at most once. */
+void submit_print_warnings(const json_t *reply);

@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_options.h: the options that describe a task, shared by submit and run.
+ * task_options.h: the options that describe a task, shared by submit, run and cron. Functions that return an int return
+ * 0, or the exit code after printing an error.
  */
 #pragma once
 
-#include "base/options.h"
-#include "zkq.h"
+#include "cli/common/call.h"
 
 extern const struct option_row task_options[];
 extern const struct option_row task_starts[]; /* when one task starts */
-extern const struct option_hint task_hints[]; /* what others call them, and what there is instead */
+/* Former names, and the options of other tools. Commands without task_starts skip the first TASK_START_HINTS. */
+extern const struct option_hint task_hints[];
+#define TASK_START_HINTS 3
 
-/* --queue; "default" when absent. */
+/* Returns the value of --queue, or "default". */
 const char *task_options_queue(void);
-/* Name of the first option used that describes a task, other than --queue; NULL when none was. */
+/* Returns the name of the first given option that describes a task, other than --queue, or NULL. */
 const char *task_options_used(void);
-/* Makes the task of options and operands. Returns 0, or the exit code after having said what is wrong. The task borrows
- * from the operands and keeps what it made until the process ends. */
-int task_options_make(char **operands, struct zkq_task *task);
 /*
- * Makes a file or pipe on standard input the input of the task, unless --stdin was given. Returns 0, or the exit code
- * after printing an error.
+ * Adds the options and the command to task, a JSON object as in zkq-task(5). operands is NULL-terminated. This checks
+ * only the syntax of the options; the methods validate the task.
  */
-int task_options_pass_stdin(struct zkq_task *task);
+int task_options_make(char **operands, json_t *task);
+/* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
+void task_set_command(json_t *task, const char *const *argv);
+void task_set_input(json_t *task, const char *data, size_t len);
+/* Makes a file or pipe on standard input the input of the task, unless --stdin was given. */
+int task_options_pass_stdin(json_t *task);
+/* Validates a task without connecting. */
+int task_options_check(json_t *task);
 /*
- * Finds the tasks that it is to wait for: --after and the like. Returns 0, or the exit code after having said what is
- * wrong.
+ * Prints the error reply of a method that was given a task, and returns the exit code. If the member "field" of the
+ * error was set by an option, this is a usage error that names the option.
  */
-int task_options_find_dependencies(struct zkq *handle, struct zkq_task *task);
-/* Checks it by the library's rules; *json (if not NULL) gets it as it would be stored, for zkq_free(). */
-int task_options_check(struct zkq *handle, const struct zkq_task *task, char **json);
+int task_options_report(json_t *reply);

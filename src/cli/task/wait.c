@@ -9,24 +9,17 @@
 #include "base/exit_codes.h"
 #include "cli/common/number.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_info.h"
-#include "cli/submit/follow.h"
+#include "cli/common/task_view.h"
 
-#define SHOW_MS 200       /* between two refreshes of a line on a terminal */
+#define SHOW_MS 200       /* between two updates of the line on a terminal */
 #define FAILURES_SHOWN 20 /* without --verbose */
-#define WORKERS_MS 2000   /* between two looks at how many tasks run */
+#define WAITING_MS 3000   /* after this time, a user wants to know why a task waits */
+#define WORKERS_MS 2000   /* between two queries for the number of running tasks */
 
 static bool any, progress;
-static const char *since;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	{ .name = "since",
-	    .argument = "TIME",
-	    .kind = OPTION_TEXT,
-	    .into = &since,
-	    .once = true,
-	    .help = "with -Q, --name or -s, ignore tasks that ended\nbefore TIME: now, 1h, 08:30" },
 	{ .name = "any", .kind = OPTION_FLAG, .into = &any, .help = "wait only until one has ended" },
 	{ .name = "progress",
 	    .kind = OPTION_FLAG,
@@ -35,312 +28,238 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
+/* The counts of the summary. The first three are shown even if they are 0. */
+static const struct {
+	const char *key, *label;
+} categories[] = {
+	{ "done", "done" },
+	{ "failed", "failed" },
+	{ "lost", "lost" },
+	{ "timeout", "time limit" },
+	{ "cancelled", "cancelled" },
+	{ "expired", "expired" },
+	{ "skipped", "skipped" },
+	{ "discarded", "discarded" },
+	{ "dead", "dead letters" },
+	{ "unknown", "unknown" },
+	{ "again", "ran again" },
+};
+
 static struct {
-	const struct ids *ids;
-	int ended, done, failed, lost, cancelled, expired, skipped, timeout, dead, missing, again;
+	int selected; /* -1 until the method has found the tasks */
+	int ended;
 	int unsuccessful; /* tasks that ended in any state but done */
-	int first_code;   /* of the first that failed */
-	bool differ;      /* and another one failed otherwise */
-	bool ours;        /* something went wrong that is no task's code */
+	json_t *counts;   /* by the keys of categories */
+	int code;         /* the exit code that the unsuccessful tasks share, or else EXIT_NO */
 	int running;      /* on all workers; -1 = unknown */
 	int64_t began_ms, shown_ms, workers_ms;
 	int shown_tenth;
 	bool terminal;
-	struct ids unknown; /* that there is no such task is still to be said */
-	bool tree_known, denied;
-} state;
+	json_t *first_ids; /* of the tasks, until explain_waiting() has used them */
+	json_t *reply;     /* NULL until the call has ended */
+} state = { .selected = -1, .running = -1 };
 
 static void
-count_code(int code)
+count(const char *key)
 {
-	if (code == EXIT_OK)
-		return;
-	if (state.first_code == EXIT_OK)
-		state.first_code = code;
-	else if (state.first_code != code)
-		state.differ = true;
+	put_int(state.counts, key, get_int(state.counts, key, 0) + 1);
 }
 
 static void
-count_state(const struct zkq_info *info)
+print_result(const json_t *task)
 {
-	static const struct {
-		const char *word;
-		int *count;
-	} rows[] = {
-		{ "done", &state.done },
-		{ "lost", &state.lost },
-		{ "cancelled", &state.cancelled },
-		{ "expired", &state.expired },
-		{ "skipped", &state.skipped },
-		{ "timeout", &state.timeout },
-	};
+	char title[32], buffer[TASK_TEXT_SIZE];
+	const char *name = get_string(task, "name"), *outcome = task_outcome(task, buffer);
+	char *line = task_last_line(task);
 
-	if (info->attempt > 1)
-		state.again++;
-	if (info->dead) {
-		state.dead++;
-		return;
-	}
-	for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
-		if (strcmp(info->state, rows[i].word) == 0) {
-			++*rows[i].count;
-			return;
-		}
-	state.failed++;
+	cli_message("%s%s%s%s: %s%s%s%s%.200s", get_string(task, "id"), name ? " (" : "", name ? name : "",
+	    name ? ")" : "", task_state_title(task, title), *outcome ? ": " : "", outcome, *line ? ": " : "", line);
+	free(line);
 }
 
 static void
-print_missing(const char *id, int error)
+report_failure(const json_t *task)
 {
-	struct jsonout json;
+	const int code = task_exit_code(task);
 
-	error = cli_id_error(id, error);
-	state.missing++;
-	state.ours = true;
-	if (settings.json) {
-		task_info_json_line(&json, "zkq.wait/1");
-		task_info_json_error(&json, id, error);
-		jsonout_end(&json);
-		fflush(stdout);
-	}
-	if (error == ZKQ_ENOENT || error == ZKQ_EINVAL)
-		cli_message_id(id, error);
-	else
-		cli_message("%s: %s", id, zkq_strerror(error));
-}
-
-static void
-ignore_dispatcher(void *context, const struct zkq_dispatcher_info *info)
-{
-}
-
-/* A znode that is not there looks the same without the right key, and in a tree that is not there. Returns 0, or
- * the exit code after having said that. */
-static int
-print_unknown(struct zkq *handle)
-{
-	if (state.denied)
-		return cli_fail_error(ZKQ_ENOAUTH, NULL, NULL);
-	if (state.unknown.count == 0)
-		return 0;
-	int error = state.tree_known ? ZKQ_OK : zkq_dispatchers_sync(handle, 10000, ignore_dispatcher, NULL);
-	if (error == ZKQ_ENOAUTH || error == ZKQ_ENOTREE)
-		return cli_fail_error(error, NULL, NULL);
-	state.tree_known = error == ZKQ_OK;
-	for (int i = 0; i < state.unknown.count; i++)
-		print_missing(state.unknown.items[i], ZKQ_ENOENT);
-	cli_ids_free(&state.unknown);
-	return 0;
-}
-
-static void
-print_failure(const struct zkq_info *info)
-{
-	if (++state.unsuccessful > FAILURES_SHOWN && !settings.verbose)
-		return;
-	if (settings.quiet)
+	state.code = !state.unsuccessful || state.code == code ? code : EXIT_NO;
+	if ((++state.unsuccessful > FAILURES_SHOWN && !settings.verbose) || settings.quiet)
 		return;
 	if (progress && state.terminal)
 		fputs("\r\x1b[K", stderr);
-	follow_print_failure(info);
+	print_result(task);
 }
 
 static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
+on_item(void *context, json_t *item)
 {
-	struct jsonout json;
-	const char *id = state.ids->items[index];
-
-	if (any && state.ended > 0)
+	if (state.selected < 0) {
+		state.selected = (int)get_int(item, "selected", 0);
+		state.began_ms = cli_now();
+		if (!progress && state.terminal && !settings.quiet)
+			state.first_ids = json_incref(json_object_get(item, "first_ids"));
 		return;
+	}
 	state.ended++;
-	if (error == ZKQ_ENOENT) {
-		cli_ids_add(&state.unknown, id);
-		return;
-	}
-	if (error == ZKQ_ENOAUTH) {
-		state.denied = true;
-		return;
-	}
-	if (error != ZKQ_OK) {
-		print_missing(id, error);
-		return;
-	}
 	if (settings.json) {
-		task_info_json_line(&json, "zkq.wait/1");
-		task_info_json(&json, info);
-		jsonout_end(&json);
+		put_string(item, "schema", "zkq.task.wait/1");
+		cli_print_json(item);
 		fflush(stdout);
 	}
-	follow_warn_of_orphans(info);
-	count_state(info);
-	count_code(task_info_exit(info));
-	if (task_info_exit(info) != EXIT_OK)
-		print_failure(info);
-	else if (settings.verbose)
-		follow_message(info);
-}
-
-static void
-add_running(void *context, const struct zkq_worker_info *info)
-{
-	*(int *)context += info->running;
-}
-
-/* "  2213/2213  100 %   done 2,213   failed 0   lost 0   17.8 s", and what else there was. */
-static void
-print_summary_line(char *text, size_t size, int64_t now)
-{
-	char number[4][NUMBER_SIZE];
-	int used = snprintf(text, size, "%6d/%d  %3d %%   done %s   failed %s   lost %s", state.ended, state.ids->count,
-	    (int)(100LL * state.ended / state.ids->count), number_grouped(state.done, number[0]),
-	    number_grouped(state.failed, number[1]), number_grouped(state.lost, number[2]));
-	const struct {
-		const char *word;
-		int count;
-	} more[] = {
-		{ "time limit", state.timeout },
-		{ "cancelled", state.cancelled },
-		{ "expired", state.expired },
-		{ "skipped", state.skipped },
-		{ "dead letters", state.dead },
-		{ "unknown", state.missing },
-		{ "ran again", state.again },
-	};
-
-	for (size_t i = 0; i < sizeof more / sizeof more[0]; i++)
-		if (more[i].count > 0 && (size_t)used < size)
-			used += snprintf(text + used, size - (size_t)used, "   %s %s", more[i].word,
-			    number_grouped(more[i].count, number[3]));
-	if ((size_t)used < size)
-		snprintf(text + used, size - (size_t)used, "   %.1f s", (double)(now - state.began_ms) / 1000);
-}
-
-/* "   640/2213   29 %   212/s   4 running". */
-static void
-print_progress_line(char *text, size_t size, int64_t now)
-{
-	double seconds = (double)(now - state.began_ms) / 1000;
-	int used = snprintf(text, size, "%6d/%d  %3d %%   %.0f/s", state.ended, state.ids->count,
-	    (int)(100LL * state.ended / state.ids->count), seconds > 0 ? state.ended / seconds : 0.0);
-
-	if (state.running >= 0 && (size_t)used < size)
-		used += snprintf(text + used, size - (size_t)used, "   %d running", state.running);
-	const int not_done = state.failed + state.expired + state.skipped + state.lost + state.dead;
-	if (not_done > 0 && (size_t)used < size)
-		snprintf(text + used, size - (size_t)used, "   %d not done", not_done);
-}
-
-static void
-inspect_workers(struct zkq *handle, int64_t now)
-{
-	int running = 0;
-
-	if (now - state.workers_ms < WORKERS_MS)
-		return;
-	state.workers_ms = now;
-	state.running = zkq_workers_sync(handle, 1000, add_running, &running) == ZKQ_OK ? running : -1;
-}
-
-static void
-show_progress(struct zkq *handle, bool last)
-{
-	char text[256];
-	int64_t now = cli_now();
-	int tenth = 10 * state.ended / state.ids->count;
-
-	if (!progress)
-		return;
-	if (state.terminal) {
-		if (!last && now - state.shown_ms < SHOW_MS)
-			return;
-		if (!last)
-			inspect_workers(handle, now);
-		state.shown_ms = now;
-		if (last)
-			print_summary_line(text, sizeof text, now);
-		else
-			print_progress_line(text, sizeof text, now);
-		fprintf(stderr, "\r%s\x1b[K%s", text, last ? "\n" : "");
+	if (json_object_get(item, "error")) {
+		count("unknown");
+		selector_report_item(item);
 		return;
 	}
-	if (!last && tenth <= state.shown_tenth)
-		return;
-	state.shown_tenth = tenth;
-	if (last)
-		print_summary_line(text, sizeof text, now);
-	else
-		print_progress_line(text, sizeof text, now);
-	fprintf(stderr, "%s\n", text);
+	if (get_bool(item, "orphans_killed"))
+		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
+			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq(7))",
+		    get_string(item, "id"));
+	count(get_bool(item, "dead") ? "dead" : get_string(item, "state"));
+	if (get_int(item, "attempt", 1) > 1)
+		count("again");
+	if (task_exit_code(item) != EXIT_OK)
+		report_failure(item);
+	else if (settings.verbose)
+		print_result(item);
 }
 
-static int
-wait_result(int needed)
+static void
+on_reply(void *context, int error, json_t *reply)
 {
-	if (state.unsuccessful && needed > 1 && !settings.quiet)
-		cli_message("%d of %d tasks did not succeed%s", state.unsuccessful, needed,
+	state.reply = json_incref(reply);
+}
+
+/* ---- progress ---- */
+
+/* "   done 2,213   failed 0   lost 0   17.8 s" */
+static void
+print_counts(FILE *out, double seconds)
+{
+	char number[NUMBER_SIZE];
+
+	for (size_t i = 0; i < sizeof categories / sizeof *categories; i++) {
+		const int64_t tasks = get_int(state.counts, categories[i].key, 0);
+
+		if (tasks || i < 3)
+			fprintf(out, "   %s %s", categories[i].label, number_grouped(tasks, number));
+	}
+	fprintf(out, "   %.1f s", seconds);
+}
+
+/* "   212/s   4 running   1 not done" */
+static void
+print_rate(FILE *out, double seconds)
+{
+	fprintf(out, "   %.0f/s", seconds > 0 ? state.ended / seconds : 0.0);
+	if (state.running >= 0)
+		fprintf(out, "   %d running", state.running);
+	if (state.unsuccessful)
+		fprintf(out, "   %d not done", state.unsuccessful);
+}
+
+static void
+count_running(void)
+{
+	json_t *reply, *worker;
+	size_t i;
+
+	state.workers_ms = cli_now();
+	state.running = cli_try("worker.list", json_pack("{si}", "timeout_seconds", 1), NULL, NULL, &reply) ? -1 : 0;
+	json_array_foreach (json_object_get(reply, "items"), i, worker)
+		state.running += (int)get_int(worker, "running", 0);
+}
+
+/* A terminal gets one line that is updated, and a file gets a line for each tenth. */
+static void
+show_progress(bool last)
+{
+	const int tenth = (int)(10LL * state.ended / state.selected);
+	const int64_t now = cli_now();
+	const double seconds = (double)(now - state.began_ms) / 1000;
+
+	if (!last && (state.terminal ? now - state.shown_ms < SHOW_MS : tenth <= state.shown_tenth))
+		return;
+	if (!last && state.terminal && now - state.workers_ms >= WORKERS_MS)
+		count_running();
+	state.shown_ms = now;
+	state.shown_tenth = tenth;
+	fprintf(stderr, "%s%6d/%d  %3d %%", state.terminal ? "\r" : "", state.ended, state.selected,
+	    (int)(100LL * state.ended / state.selected));
+	(last ? print_counts : print_rate)(stderr, seconds);
+	fprintf(stderr, "%s%s", state.terminal ? "\x1b[K" : "", last || !state.terminal ? "\n" : "");
+}
+
+static void
+explain_waiting(void)
+{
+	json_t *reply, *task;
+	size_t i;
+
+	cli_try("task.get", json_pack("{so sb}", "ids", state.first_ids, "literal_ids", true), NULL, NULL, &reply);
+	state.first_ids = NULL;
+	json_array_foreach (json_object_get(reply, "items"), i, task) {
+		const char *id = get_string(task, "id"), *reason = get_string(task, "reason");
+
+		if (reason && !task_has_ended(task) && !has_string(task, "state", "running") &&
+		    !has_string(task, "state", "stopping")) {
+			cli_message("%s waits: %s; zkq explain %s tells why", id, reason, id);
+			return;
+		}
+	}
+}
+
+/* ---- the command ---- */
+
+static int
+report_end(bool ids_given)
+{
+	const json_t *error = json_object_get(state.reply, "error");
+
+	if (progress && state.selected > 0)
+		show_progress(true);
+	if (state.unsuccessful && state.selected > 1 && !any && !settings.quiet)
+		cli_message("%d of %d tasks did not succeed%s", state.unsuccessful, state.selected,
 		    state.unsuccessful > FAILURES_SHOWN && !settings.verbose ? "; use --verbose to list all of them"
 									     : "");
-	if (state.ended < needed)
+	if (state.selected > 0 && (has_string(error, "code", "NoAnswer") || has_string(error, "code", "Unreachable")))
 		return cli_fail_timeout(NULL, "the time is over: %d of %d ended; the tasks go on", state.ended,
-		    state.ids->count);
-	if (state.ours)
-		return EXIT_OURS;
-	return state.differ ? EXIT_NO : state.first_code;
-}
-
-static int
-wait_for_all(struct zkq *handle, const struct ids *ids)
-{
-	int needed = any ? 1 : ids->count;
-
-	state.ids = ids;
-	state.running = -1;
-	state.began_ms = cli_now();
-	state.terminal = isatty(STDERR_FILENO);
-	int error = zkq_wait(handle, (const char *const *)ids->items, ids->count, on_result, NULL);
-	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
-	if (!progress)
-		follow_waiting(handle, (const char *const *)ids->items, ids->count);
-	while (state.ended < needed && !(settings.timeout_given && cli_timed_out())) {
-		int64_t limit_ms = settings.timeout_given ? cli_left() : 60000;
-
-		if (progress && state.terminal && limit_ms > SHOW_MS)
-			limit_ms = SHOW_MS;
-		cli_dispatch(handle, limit_ms, -1);
-		int code = print_unknown(handle);
-		if (code)
-			return code;
-		show_progress(handle, state.ended >= needed);
-	}
-	return wait_result(needed);
+		    state.selected);
+	if (error)
+		return cli_report(state.reply);
+	/* An empty queue is a success, but a name that matches nothing may be mistyped. */
+	if (state.selected == 0 && (ids_given || choice.name))
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	if (state.selected == 0 && !settings.quiet)
+		cli_message("no task matches");
+	return json_object_get(state.counts, "unknown") ? EXIT_OURS : state.code;
 }
 
 static int
 cmd_wait(int argc, char **argv)
 {
-	static struct ids ids; /* zkq_close() may still call back */
-	struct zkq *handle;
-	/* Ended tasks count too, or the exit code would depend on whether a task fails before this listing. */
-	struct zkq_list_options usual = { .ended = !any };
-	int code = cli_since(since, &usual.since_ms);
-
-	if (code == 0 && since && argc > 0)
-		code = cli_usage("--since cannot be combined with ids: use it with -Q, --name or -s");
-	choice.may_be_empty = argc == 0;
-	choice.skip_retried = !choice.states;
-	if (code == 0)
-		code = selector_open(argv, &usual, &handle, &ids);
-	if (code)
+	if (argc == 0 && !selector_has_filter())
+		return selector_missing();
+	json_t *request = json_pack("{sb sb}", "any", any, "announce", true);
+	int code = selector_request(argv, request);
+	if (code) {
+		json_decref(request);
 		return code;
-	if (ids.count)
-		code = wait_for_all(handle, &ids);
-	any = true; /* nothing that the close calls back counts any more */
-	state.ended += 1;
-	zkq_close(handle);
-	cli_ids_free(&ids);
+	}
+	state.counts = json_object();
+	state.terminal = isatty(STDERR_FILENO);
+	cli_start("task.wait", request, on_item, on_reply, NULL);
+	while (!state.reply) {
+		cli_poll(state.first_ids || (progress && state.terminal) ? SHOW_MS : -1, -1);
+		if (state.first_ids && !state.reply && cli_now() - state.began_ms >= WAITING_MS)
+			explain_waiting();
+		if (progress && state.selected > 0 && !state.reply)
+			show_progress(false);
+	}
+	code = report_end(argc > 0);
+	json_decref(state.reply);
+	json_decref(state.counts);
+	json_decref(state.first_ids);
 	return code;
 }
 

@@ -36,6 +36,8 @@
 	/* schedules */ \
 	\
 	/* creating tasks */ \
+	X(task_submit) \
+	X(task_wait) \
 	\
 	/* reading tasks */ \
 	\

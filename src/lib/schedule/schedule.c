@@ -13,7 +13,7 @@
 #include "lib/handle/loop.h"
 #include "lib/schedule/schedule.h"
 #include "lib/schedule/zones.h"
-#include "lib/task/submit.h"
+#include "lib/task/submit_old.h"
 
 /* ---- spelling ---- */
 
@@ -141,7 +141,9 @@ zkq_schedule_json(struct zkq *handle, const char *name, const struct zkq_schedul
 	else
 		why = fill_record(&arena, name, schedule, &record.schedule);
 	const bool good = !why && submit_encode(handle, schedule->task, SPELL_TEMPLATE, &arena, &task, &error, &why);
-	if (good && task.condition_count) {
+	if (good && task.key) {
+		why = "key: a schedule makes one task for each of its times, without any key";
+	} else if (good && task.condition_count) {
 		error = ZKQ_EINVAL;
 		why = "task: the schedule says when its tasks start, and until when (start_within): leave out hold, "
 		      "start_at, start_in, "

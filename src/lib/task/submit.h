@@ -1,22 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.h: checks tasks and spells them as JSON.
+ * submit.h: validates and submits tasks from within a method.
  */
 #pragma once
 
-#include "core/submitter.h"
-#include "lib/handle/handle.h"
+#include "lib/handle/submission.h"
 
-enum encode_mode {
-	SPELL_KEPT,   /* unknown fields in JSON are kept */
-	SPELL_STRICT, /* they are refused: they are probably typing mistakes */
-	/* the same for a task that is to be made again and again: priority is in the text, who and when is not */
-	SPELL_TEMPLATE,
+enum task_source {
+	TASK_NEW,      /* from a user: unknown members are errors, and the submitter and the time are added */
+	TASK_TEMPLATE, /* from a user, for a schedule: the priority is stored, but not the submitter or the time */
+	TASK_STORED,   /* from the tree: it stays as it is, including unknown members */
 };
 
 /*
- * Checks a task, and makes one line of JSON of it and what the submitter must know about it; all in arena. False:
- * *error says why, and *why is a phrase for people, or NULL.
+ * Validates a task (zkq-task(5)) and fills in *prepared, whose strings are in the arena of the call. task is an object,
+ * or a string that holds its JSON; a string is stored unchanged. Does not block, and does not look up dependencies.
+ * Returns ZKQ_OK, or ZKQ_EINVAL or ZKQ_ESIZE after setting the "message" of call->error and, if one member is at fault,
+ * its name as "field".
  */
-bool submit_encode(struct zkq *handle, const struct zkq_task *given, enum encode_mode spelling, struct arena *arena,
-    struct submit_task *to, int *error, const char **why);
+int submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared);
+/*
+ * Submits tasks to a queue, in order, and blocks until each has an outcome. Returns a new array with one item for each
+ * task: {"id", "existed"} if it was accepted, and otherwise {"error"}. If the outcome is unknown, the item also has the
+ * "id" that the task would have. errors receives the error of each task. A timeout or a cancellation
+ * appears only in the items.
+ */
+json_t *submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count, int *errors);
+/* Makes the error of an item of submit_tasks() the error of the call, including its "id". Returns error. */
+int submit_fail(struct zkq_call *call, const json_t *item, int error);

@@ -114,9 +114,9 @@ class_changed(struct step *step, const struct change *change, const struct node 
 		class->key.hash = node->hash;
 		HASH_ADD(hh, step->audit->classes, key, sizeof class->key, class);
 	}
-	class->mode = strcmp(mode, "overlap") == 0 ? MODE_OVERLAP
-	    : strcmp(mode, "at-most-once") == 0    ? MODE_AT_MOST_ONCE
-						   : MODE_EXCLUSIVE;
+	class->mode = strcmp(mode, "non-exclusive") == 0 ? MODE_OVERLAP
+	    : strcmp(mode, "at-most-once") == 0          ? MODE_AT_MOST_ONCE
+							 : MODE_EXCLUSIVE;
 	class->marks = class->mode == MODE_AT_MOST_ONCE ||
 	    (record_string(record, "on_lost", on_lost, sizeof on_lost) && strcmp(on_lost, "requeue") != 0);
 }

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/task/dependencies.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "lib/handle/connect.h"
+#include "lib/handle/error.h"
+#include "lib/handle/requests.h"
+#include "lib/task/get.h"
+
+#define KINDS (sizeof kinds / sizeof *kinds)
+
+static const struct kind {
+	const char *field;
+	const char *shell_operator; /* that has the same meaning */
+	bool may_be_gone;           /* a task that is gone has ended, but its outcome is unknown */
+} kinds[] = {
+	{ "after", " &&", false },
+	{ "after_any", ";", true },
+	{ "after_fail", " ||", false },
+};
+
+/* Returns the task as a new object that may be changed, or NULL if it certainly has no valid dependencies. */
+static json_t *
+copy_as_object(json_t *task)
+{
+	const char *text = json_string_value(task);
+
+	if (!text)
+		return json_copy(task);
+	return strstr(text, "\"after") ? json_loadb(text, json_string_length(task), JSON_REJECT_DUPLICATES, NULL)
+				       : NULL;
+}
+
+/* ---- looking ids up ---- */
+
+/* Adds an id to found, and plans the listings of its segment unless segments has it already. */
+static void
+plan_lookup(struct zkq_call *call, const char *text, json_t *found, json_t *segments)
+{
+	/* A task only moves forward in this order, so the listings cannot miss it. */
+	static const enum node_kind parents[] = { NODE_SEGMENT, NODE_DEAD_SEG, NODE_DONE_SEG };
+	struct task_id id;
+
+	if (!text || !id_parse(text, &id) || json_object_get(found, text))
+		return;
+	put_value(found, text, json_array());
+	const char *segment = arena_copy(&call->arena, text, (size_t)(strrchr(text, '.') - text));
+	if (json_object_get(segments, segment))
+		return;
+	if (json_object_size(segments) == 0)
+		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	put_bool(segments, segment, true);
+	for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
+		plan_list(&call->plan, 0, 0, node_of_segment(parents[i], id.queue, id.seg), false);
+}
+
+/* Keeps the tasks of a batch in the order of their numbers, and without duplicates. */
+static void
+insert_id(json_t *ids, const char *id)
+{
+	size_t at = json_array_size(ids);
+	int order = 1;
+
+	while (at > 0 && (order = strverscmp(json_string_value(json_array_get(ids, at - 1)), id)) > 0)
+		at--;
+	if (ids && order != 0)
+		json_array_insert_new(ids, at, json_string(id));
+}
+
+struct lookup {
+	json_t *found;
+	int error;
+};
+
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	struct lookup *lookup = context;
+
+	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
+		lookup->error = error_of_rc(reply->rc);
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+		struct task_id id = { .seg = reply->node.seg };
+		char text[ID_MAX + 1];
+
+		if (child->kind != NODE_TASK && child->kind != NODE_RESULT && child->kind != NODE_DEAD)
+			continue;
+		memcpy(id.queue, reply->node.queue, sizeof id.queue);
+		memcpy(id.token, child->task.token, sizeof id.token);
+		id_write(&id, text);
+		insert_id(json_object_get(lookup->found, text), text);
+		if (token_is_batch(id.token, NULL, NULL))
+			insert_id(json_object_getn(lookup->found, text, (size_t)(strrchr(text, 'x') - text)), text);
+	}
+}
+
+int
+dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
+{
+	struct lookup lookup = { .found = found };
+	json_t *segments = json_object(), *task, *id;
+	size_t i, k;
+
+	json_array_foreach (tasks, i, task) {
+		json_t *object = copy_as_object(task);
+
+		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
+			json_array_foreach (json_object_get(object, kind->field), k, id)
+				plan_lookup(call, json_string_value(id), found, segments);
+		json_decref(object);
+	}
+	json_decref(segments);
+	if (json_object_size(found) == 0)
+		return ZKQ_OK;
+	int error = call_connect(call);
+	if (error == ZKQ_OK)
+		error = call_read(call, on_listing, &lookup);
+	return error != ZKQ_OK ? error : lookup.error;
+}
+
+/* ---- expanding ---- */
+
+static int
+reject_too_many(struct zkq_call *call, const struct kind *kind, const char *id, size_t count)
+{
+	const bool batch = count > AFTER_MAX;
+
+	put_format(call->error, "hint", "use 'zkq wait %s%s zkq submit ...' instead", batch ? id : "ID...",
+	    kind->shell_operator);
+	if (batch)
+		return call_fail(call, ZKQ_EINVAL, "%s: batch %s has %zu tasks, but a task can wait for at most %d",
+		    kind->field, id, count, AFTER_MAX);
+	return call_fail(call, ZKQ_EINVAL, "%s: a task can wait for at most %d others", kind->field, AFTER_MAX);
+}
+
+static void
+warn_gone(struct zkq_call *call, size_t index, const char *id)
+{
+	json_t *warnings = json_object_get(call->reply, "warnings");
+	json_t *warning =
+	    add_value(warnings ? warnings : put_value(call->reply, "warnings", json_array()), json_object());
+
+	put_string(warning, "code", "DependencyGone");
+	put_format(warning, "message", "%s: " NO_TASK_MESSAGE "; it counts as ended", id);
+	put_int(warning, "index", (int64_t)index);
+	put_string(warning, "id", id);
+}
+
+/* Expands one member of the task, and adds the number of its tasks to *total. */
+static int
+expand_member(struct zkq_call *call, json_t *task, size_t index, const struct kind *kind, const json_t *found,
+    size_t *total)
+{
+	json_t *given = json_object_get(task, kind->field), *id;
+	int error = ZKQ_OK;
+	size_t i;
+
+	if (json_array_size(given) == 0)
+		return ZKQ_OK;
+	json_incref(given);
+	json_t *expanded = put_value(task, kind->field, json_array());
+	json_array_foreach (given, i, id) {
+		const char *text = json_string_value(id);
+		json_t *members = text ? json_object_get(found, text) : NULL;
+		const size_t count = json_array_size(members);
+
+		if (count)
+			json_array_extend(expanded, members);
+		else
+			json_array_append(expanded, id);
+		if (*total + json_array_size(expanded) > AFTER_MAX) {
+			error = reject_too_many(call, kind, text, count);
+			break;
+		}
+		if (members && !count && !kind->may_be_gone) {
+			put_string(call->error, "id", text);
+			error = call_fail(call, ZKQ_ENOENT, "%s: %s: " NO_TASK_MESSAGE, kind->field, text);
+			break;
+		}
+		if (members && !count)
+			warn_gone(call, index, text);
+	}
+	*total += json_array_size(expanded);
+	json_decref(given);
+	return error;
+}
+
+int
+dependencies_expand(struct zkq_call *call, json_t *tasks, size_t index, const json_t *found)
+{
+	json_t *given = json_array_get(tasks, index);
+	json_t *task = json_object_size(found) ? copy_as_object(given) : NULL;
+	size_t total = 0;
+	int error = ZKQ_OK;
+
+	for (const struct kind *kind = kinds; error == ZKQ_OK && kind < kinds + KINDS; kind++)
+		error = expand_member(call, task, index, kind, found, &total);
+	if (total && json_is_string(given)) {
+		char *text = xcheck(json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15)));
+
+		json_array_set_new(tasks, index, json_string(text));
+		free(text);
+	} else if (total) {
+		json_array_set(tasks, index, task);
+	}
+	json_decref(task);
+	return error;
+}

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * prepare.c: validates a task before it is submitted, and derives what the submitter needs to know about it.
+ *
+ * The codec rejects tasks that cannot run. This file also rejects tasks that could run but are almost certainly
+ * mistakes; such tasks do no harm in the tree.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/hash.h"
+#include "lib/task/submit.h"
+
+/* No program starts with less memory, so a smaller amount was meant in another unit. */
+#define MEMORY_MIN_BYTES (1 << 20)
+
+/* why has the form "field: problem" if one field is at fault. */
+static int
+reject(struct zkq_call *call, const char *why)
+{
+	const size_t len = strspn(why, "abcdefghijklmnopqrstuvwxyz0123456789_");
+
+	if (len && why[len] == ':')
+		put_bytes(call->error, "field", why, len);
+	return call_fail(call, ZKQ_EINVAL, "%s", why);
+}
+
+static bool
+can_retry(const struct retry_policy *policy)
+{
+	const struct end_set *on = &policy->on, *not_on = &policy->not_on;
+
+	for (size_t i = 0; i < sizeof on->exits / sizeof *on->exits; i++)
+		if (on->exits[i] & ~not_on->exits[i])
+			return true;
+	return !on->given || on->signals & ~not_on->signals || (on->timeout && !not_on->timeout);
+}
+
+/* Returns whether the task waits for a failure among tasks that must all succeed. */
+static bool
+awaits_impossible_failure(const struct submit_task *task)
+{
+	int failures = 0, impossible = 0;
+
+	for (int i = 0; i < task->condition_count; i++) {
+		struct condition success = task->conditions[i];
+
+		if (success.kind != CONDITION_AFTER_FAIL)
+			continue;
+		failures++;
+		success.kind = CONDITION_AFTER;
+		for (int k = 0; k < task->condition_count; k++)
+			impossible += condition_same(&success, &task->conditions[k]);
+	}
+	return failures && impossible == failures;
+}
+
+static const char *
+find_mistake(struct arena *arena, const struct task_spec *spec, const struct submit_task *task)
+{
+	const int64_t memory = amount_of(&spec->placing.need.resources, MEMORY);
+
+	if (spec->warn_signal && spec->time_limit_ms && spec->warn_before_ms >= spec->time_limit_ms)
+		return arena_printf(arena, "warn_before: %g s before a time limit of %g s: it must be shorter",
+		    (double)spec->warn_before_ms / 1000, (double)spec->time_limit_ms / 1000);
+	if (memory > 0 && memory < MEMORY_MIN_BYTES)
+		return arena_printf(arena,
+		    "resources: mem: %lld bytes: it is counted in bytes, and a program needs 1048576 at least",
+		    (long long)memory);
+	if (!can_retry(&spec->policy))
+		return "no_retry_on: names all that retry_on does, so nothing would ever be tried again";
+	if (awaits_impossible_failure(task))
+		return "after_fail: a task cannot both succeed (after) and fail; to wait for any outcome, use after_any";
+	return NULL;
+}
+
+/* Standard input does not count, because JSON may need six bytes for each of its bytes. It has a limit of its own. */
+static size_t
+size_without_input(struct arena *arena, struct task_spec spec, size_t len)
+{
+	if (len <= PAYLOAD_DEFAULT_MAX || !spec.input)
+		return len;
+	spec.input = NULL;
+	task_encode(arena, &spec, &len);
+	return len;
+}
+
+/* Formats a task in its canonical form, without the defaults that decoding has filled in. */
+static void
+normalize(struct zkq_call *call, const json_t *task, enum task_source source, struct task_spec spec,
+    struct submit_task *prepared)
+{
+	const struct {
+		const char *key;
+		int64_t *ms;
+	} durations[] = {
+		{ "kill_grace", &spec.kill_grace_ms },
+		{ "pause_limit", &spec.pause_limit_ms },
+		{ "retry_delay", &spec.policy.delay_ms },
+		{ "retry_max_delay", &spec.policy.max_delay_ms },
+		{ "warn_before", &spec.warn_before_ms },
+	};
+
+	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
+		*durations[i].ms = get_ms(task, durations[i].key, -1);
+	if (!get_string(task, "policy"))
+		spec.placing.policy = POLICY_UNSAID;
+	spec.name = task_label(&spec);
+	spec.by = source == TASK_NEW ? call->handle->by : NULL;
+	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;
+	/* The priority of a task is in the name of its znode, where an update can change it. */
+	if (source == TASK_NEW)
+		spec.priority = -1;
+	prepared->text = task_encode(&call->arena, &spec, &prepared->len);
+}
+
+static void
+copy_text(struct arena *arena, const json_t *task, struct submit_task *prepared)
+{
+	char *dumped = json_is_string(task) ? NULL : json_dumps(task, JSON_COMPACT | JSON_ENCODE_ANY);
+	const char *source = dumped ? dumped : json_string_value(task);
+
+	prepared->len = dumped ? strlen(dumped) : json_string_length(task);
+	char *text = arena_copy(arena, source, prepared->len);
+	for (char *at = text; (at = strpbrk(at, "\r\n"));)
+		*at = ' ';
+	prepared->text = text;
+	free(dumped);
+}
+
+int
+submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared)
+{
+	struct arena *arena = &call->arena;
+	struct task_spec spec;
+	const char *why;
+
+	*prepared = (struct submit_task){ 0 };
+	copy_text(arena, task, prepared);
+	if (prepared->len > PAYLOAD_HARD_MAX)
+		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
+	if (!(source == TASK_STORED ? task_decode : task_decode_strict)(arena, prepared->text, prepared->len, &spec,
+		&why))
+		return reject(call, why);
+	if (source != TASK_STORED && json_is_object(task))
+		normalize(call, task, source, spec, prepared);
+	const size_t size = size_without_input(arena, spec, prepared->len);
+	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
+		return call_fail(call, ZKQ_ESIZE,
+		    "%zu bytes of JSON: at most 65536 are allowed, standard input not counted", size);
+	spec.when.hold = spec.hold;
+	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
+	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))
+		return reject(call, why);
+	prepared->priority = spec.priority;
+	prepared->class_text = class_text_of(arena, &spec);
+	prepared->class_hash = text_hash(prepared->class_text, strlen(prepared->class_text));
+	prepared->key_hash = affinity_hash(spec.affinity);
+	prepared->key = spec.key;
+	if (spec.key) {
+		prepared->idempotency_hash = text_hash(spec.key, strlen(spec.key));
+		prepared->fingerprint = task_fingerprint(arena, &spec);
+	}
+	return ZKQ_OK;
+}
