@@ -60,7 +60,7 @@ handle_applied(struct dispatcher *d, struct txn *txn)
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 
-		claim->phase = CLAIM_HELD;
+		claim_set_phase(d->tree, claim, CLAIM_HELD);
 		counters_assigned(d->tree, claim);
 		task_check_requests(d->tree, claim->task);
 	}
@@ -73,12 +73,8 @@ freeze_claims(struct dispatcher *d, struct txn *txn)
 {
 	struct worker *worker = txn->owner;
 
-	for (int i = 0; i < txn->item_count; i++) {
-		struct claim *claim = txn->items[i];
-
-		claim->phase = CLAIM_FROZEN;
-		d->tree->frozen++;
-	}
+	for (int i = 0; i < txn->item_count; i++)
+		claim_set_phase(d->tree, txn->items[i], CLAIM_FROZEN);
 	plan_note(d->plan, NOTICE, "worker %s: it is unknown whether %d tasks were assigned to it", worker->name,
 	    txn->item_count);
 	worker_settle(d->tree, worker);

@@ -23,8 +23,7 @@ checkpoint_run(struct dispatcher *d)
 	const struct node node = node_plain(NODE_CANDIDATES);
 
 	if (d->tree->ready && !d->checkpoints) {
-		d->checkpoints = read_new(d->tree, REQ_GET, node, REC_CLOCK, false, on_read, NULL);
-		read_want(d->tree, d->checkpoints);
+		d->checkpoints = read_start(d->tree, REQ_GET, node, REC_CLOCK, false, on_read, NULL);
 	}
 	if (!d->checkpoints_ms)
 		return;

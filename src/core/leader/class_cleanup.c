@@ -11,6 +11,7 @@
  * never comes. Meanwhile the data version of classes/ is odd: who leads next sees it, reads all classes and goes on
  * from there.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
@@ -67,15 +68,6 @@ forget_candidates(struct dispatcher *d, struct class_cleanup *unused)
 	unused->phase = UNUSED_IDLE;
 }
 
-static struct class *
-find_candidate(const struct class_cleanup *unused, uint64_t hash)
-{
-	struct class *class;
-
-	HASH_FIND(hh, unused->queue->classes, &hash, sizeof hash, class);
-	return class;
-}
-
 /* ---- deleting ---- */
 
 /* Whatever came of it: a listing tells, and whether its version is odd. */
@@ -86,7 +78,7 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	uint32_t gone = 0;
 
 	for (uint32_t i = 0; i < unused->count && reply->rc == RC_OK; i++) {
-		struct class *class = find_candidate(unused, unused->candidates[i].hash);
+		struct class *class = class_find(unused->queue, unused->candidates[i].hash);
 
 		if (!unused->candidates[i].closed || (class && class->tasks))
 			continue;
@@ -117,7 +109,7 @@ delete_classes(struct dispatcher *d, struct class_cleanup *unused)
 
 	for (uint32_t i = 0; i < unused->count; i++) {
 		const struct candidate *one = &unused->candidates[i];
-		const struct class *class = find_candidate(unused, one->hash);
+		const struct class *class = class_find(unused->queue, one->hash);
 		struct node node = node_of_hash(NODE_CLASS, unused->queue->name, one->hash);
 		struct record record = { .kind = REC_CLASS, .class = { .hash = one->hash, .text = one->text } };
 
@@ -244,7 +236,7 @@ pick_candidates(const struct class_cleanup *unused, const struct zk_reply *reply
 	for (int known = 0; known < 2; known++) {
 		for (int i = 0; i < reply->child_count && count < most; i++) {
 			const struct class *class = reply->children[i].kind == NODE_CLASS
-			    ? find_candidate(unused, reply->children[i].hash)
+			    ? class_find(unused->queue, reply->children[i].hash)
 			    : NULL;
 
 			if (reply->children[i].kind == NODE_CLASS &&
@@ -286,9 +278,8 @@ on_classes_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 
 		one->unused = unused;
 		one->hash = hashes[i];
-		one->read = read_new(d->tree, REQ_GET, node_of_hash(NODE_CLASS, unused->queue->name, one->hash),
+		one->read = read_start(d->tree, REQ_GET, node_of_hash(NODE_CLASS, unused->queue->name, one->hash),
 		    REC_CLASS, false, on_class_read, one);
-		read_want(d->tree, one->read);
 	}
 	if (!unused->count) /* all of them are gone, and nobody has said that it is over */
 		delete_classes(d, unused);
@@ -301,7 +292,7 @@ class_cleanup_run(struct dispatcher *d, struct queue *queue)
 {
 	struct class_cleanup *unused = queue->unused;
 
-	if (unused && unused->phase == UNUSED_WAITING && all_listed(unused))
+	if (unused->phase == UNUSED_WAITING && all_listed(unused))
 		delete_classes(d, unused);
 }
 
@@ -315,14 +306,13 @@ class_cleanup_notify(struct dispatcher *d, struct queue *queue)
 void
 class_cleanup_start(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->unused)
-		return;
 	struct class_cleanup *unused = xcalloc(1, sizeof *unused);
+
+	assert(!queue->unused);
 	unused->queue = queue;
-	unused->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_CLASSES, queue->name), REC_NONE, true,
+	unused->list = read_start(d->tree, REQ_LIST, node_of_queue(NODE_CLASSES, queue->name), REC_NONE, true,
 	    on_classes_listed, unused);
 	queue->unused = unused;
-	read_want(d->tree, unused->list);
 }
 
 void

@@ -181,7 +181,6 @@ on_resolved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 
 		continue_resolving(d, conditions, reply, i == reply->refused.item);
 		segment->refs--;
-		segment->queue->settling--;
 		segment_changed(d->tree, segment);
 	}
 }
@@ -211,7 +210,6 @@ delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions 
 	}
 	conditions->settling = true;
 	conditions->segment->refs++;
-	conditions->segment->queue->settling++;
 	return true;
 }
 
@@ -267,10 +265,4 @@ dependency_run(struct dispatcher *d)
 		next = conditions->unsettled_next; /* only now: more may have been added */
 		awaited_inspected(d->tree, conditions);
 	}
-}
-
-bool
-dependency_idle(const struct queue *queue)
-{
-	return !queue->settling;
 }

@@ -11,6 +11,7 @@
  * A task with an idempotency key creates the key in the transaction that moves it. If the key exists, the task is a
  * duplicate, whose entry in moved names the earlier task, or it differs from that task and becomes a dead letter.
  */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -162,7 +163,6 @@ inbox_drop(struct dispatcher *d, struct inbox_task *task)
 	remove_from_list(task);
 	read_free(d->tree, task->fetch);
 	HASH_DEL(task->queue->inbox->tasks, task);
-	task->queue->inbox_count--;
 	forget_text(task);
 	free(task->name);
 	free(task);
@@ -225,8 +225,7 @@ inbox_fetch(struct dispatcher *d, struct inbox_task *task)
 {
 	task->phase = INBOX_READING;
 	task->refused = false;
-	task->fetch = read_new(d->tree, REQ_GET, inbox_node(task), REC_TASK, false, on_read_done, task);
-	read_want(d->tree, task->fetch);
+	task->fetch = read_start(d->tree, REQ_GET, inbox_node(task), REC_TASK, false, on_read_done, task);
 }
 
 static void
@@ -301,8 +300,7 @@ handle_refused_key(struct dispatcher *d, struct inbox_task *task, const struct z
 	if (reply->rc != RC_NODEEXISTS)
 		return;
 	task->phase = INBOX_READING;
-	task->fetch = read_new(d->tree, REQ_GET, key_node(task, NODE_KEY), REC_KEY, false, on_key_read, task);
-	read_want(d->tree, task->fetch);
+	task->fetch = read_start(d->tree, REQ_GET, key_node(task, NODE_KEY), REC_KEY, false, on_key_read, task);
 }
 
 static void
@@ -569,6 +567,12 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 	inbox->moving = true;
 }
 
+uint32_t
+inbox_count(const struct queue *queue)
+{
+	return queue->inbox ? HASH_COUNT(queue->inbox->tasks) : 0;
+}
+
 bool
 inbox_idle(const struct queue *queue)
 {
@@ -650,7 +654,6 @@ inbox_add(struct dispatcher *d, struct queue *queue, const char *name)
 	task->in_tree = true;
 	task->name = xstrdup(name);
 	HASH_ADD_KEYPTR(hh, queue->inbox->tasks, task->name, strlen(task->name), task);
-	queue->inbox_count++;
 	task->phase = INBOX_FRESH;
 	DL_APPEND(queue->inbox->fresh, task);
 	if (strlen(name) > INBOX_NAME_MAX) {
@@ -658,7 +661,7 @@ inbox_add(struct dispatcher *d, struct queue *queue, const char *name)
 	} else {
 		struct node node = inbox_node(task);
 
-		size_sample(d->tree, queue, &node, queue->inbox_count == 1);
+		size_sample(d->tree, queue, &node, inbox_count(queue) == 1);
 	}
 }
 
@@ -706,13 +709,11 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 inbox_start(struct dispatcher *d, struct queue *queue)
 {
-	if (!queue->inbox)
-		queue->inbox = xcalloc(1, sizeof *queue->inbox);
+	assert(!queue->inbox);
+	queue->inbox = xcalloc(1, sizeof *queue->inbox);
 	queue->inbox->most = WINDOW_MAX;
-	if (!queue->inbox->list)
-		queue->inbox->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_INBOX, queue->name), REC_NONE, true,
-		    on_listed, queue);
-	read_want(d->tree, queue->inbox->list);
+	queue->inbox->list =
+	    read_start(d->tree, REQ_LIST, node_of_queue(NODE_INBOX, queue->name), REC_NONE, true, on_listed, queue);
 }
 
 void

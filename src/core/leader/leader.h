@@ -178,7 +178,6 @@ void request_apply_run(struct dispatcher *d, struct queue *queue);
 bool request_apply_idle(const struct queue *queue); /* no transaction of it is out */
 /* dependency.c: tasks that waited for another one, which has ended */
 void dependency_run(struct dispatcher *d);
-bool dependency_idle(const struct queue *queue); /* no transaction of it is out */
 /* migrate.c: tasks that are for one worker: what has moved, or cannot */
 void migrate_run(struct dispatcher *d);
 /* The worker that has it is told to give it back, as another one has room for it. For tree.call_back. */
@@ -202,6 +201,7 @@ void inbox_start(struct dispatcher *d, struct queue *queue);
 void inbox_end(struct dispatcher *d, struct queue *queue);
 void inbox_notify(struct dispatcher *d, struct queue *queue);
 void inbox_run(struct dispatcher *d, struct queue *queue);
+uint32_t inbox_count(const struct queue *queue);             /* of tasks that have not been moved yet */
 bool inbox_idle(const struct queue *queue);                  /* no transaction of it is out */
 void inbox_again(struct dispatcher *d, struct queue *queue); /* what was quarantined is read again */
 /* schedule.c: tasks that are made again and again */

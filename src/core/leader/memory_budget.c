@@ -27,7 +27,7 @@ mean(int64_t bytes, uint32_t count)
 static int64_t
 inbox_bytes(const struct queue *queue)
 {
-	return queue->inbox_count * (ZNODE_BYTES + mean(queue->inbox_bytes, queue->inbox_looked));
+	return inbox_count(queue) * (ZNODE_BYTES + mean(queue->inbox_bytes, queue->inbox_looked));
 }
 
 static int64_t
@@ -104,7 +104,7 @@ memory_budget_inbox(const struct dispatcher *d, const struct queue *queue)
 	/* A share for each: what waits in inboxes alone must never keep all queues full. */
 	int64_t more = inbox_bytes(queue) - d->tree_bytes / 16 / HASH_COUNT(d->tree->queues);
 
-	return more > 0 ? more * queue->inbox_count / inbox_bytes(queue) + 1 : 0;
+	return more > 0 ? more * inbox_count(queue) / inbox_bytes(queue) + 1 : 0;
 }
 
 /* ---- telling submitters ---- */

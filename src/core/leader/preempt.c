@@ -50,16 +50,6 @@ is_in_progress(const struct dispatcher *d)
 	return false;
 }
 
-static int
-compare_by_urgency(const void *a, const void *b)
-{
-	const struct claim *x = *(struct claim *const *)a, *y = *(struct claim *const *)b;
-
-	if (x->task->priority != y->task->priority)
-		return x->task->priority < y->task->priority ? -1 : 1;
-	return x->n > y->n ? -1 : x->n < y->n;
-}
-
 static bool
 fits(const struct place_kind *kind, const struct place_worker *worker)
 {
@@ -83,7 +73,7 @@ choose_victims(const struct worker *worker, const struct place_kind *kind, struc
 			claims[count++] = claim;
 	if (!count)
 		return 0;
-	qsort(claims, (size_t)count, sizeof *claims, compare_by_urgency);
+	qsort(claims, (size_t)count, sizeof *claims, claim_compare_urgency);
 	while (chosen < count && !fits(kind, &then)) {
 		place_release(&then, &claims[chosen]->task->class->round.place, claims[chosen]->task->priority);
 		chosen++;

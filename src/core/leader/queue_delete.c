@@ -208,7 +208,7 @@ is_idle(struct queue *queue)
 		if (segment->refs)
 			return false;
 	return !queue->rolling && create_idle(queue) && inbox_idle(queue) && request_apply_idle(queue) &&
-	    dependency_idle(queue) && retention_idle(queue) && schedule_idle(queue);
+	    retention_idle(queue) && schedule_idle(queue);
 }
 
 /* ---- the end of all that is known of it ---- */
@@ -460,9 +460,8 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 		for (int i = 0; i < reply->child_count; i++)
 			if (reply->children[i].kind == order[k]) {
 				deletion->folder = reply->children[i];
-				deletion->list = read_new(d->tree, REQ_LIST, deletion->folder, REC_NONE, false,
+				deletion->list = read_start(d->tree, REQ_LIST, deletion->folder, REC_NONE, false,
 				    on_parts_listed, deletion);
-				read_want(d->tree, deletion->list);
 				deletion->acting = true;
 				return;
 			}

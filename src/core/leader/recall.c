@@ -42,33 +42,21 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	worker_release(d->tree, worker);
 }
 
-/* The lowest priority first, of these the latest. */
+/* Stores the claims that may be recalled in *claims, least urgent first. Returns their number, but at most most. */
 static int
-compare_by_urgency(const void *a, const void *b)
+last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct claim ***claims)
 {
-	const struct claim *x = *(struct claim *const *)a, *y = *(struct claim *const *)b;
+	int count = 0;
 
-	if (x->task->priority != y->task->priority)
-		return x->task->priority < y->task->priority ? -1 : 1;
-	return x->n > y->n ? -1 : x->n < y->n;
-}
-
-static int
-find_candidates(struct dispatcher *d, struct worker *worker, struct claim ***claims)
-{
-	int count = 0, highest = 0;
-
+	*claims = NULL;
+	if (most <= 0)
+		return 0;
 	*claims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof **claims);
-	for (int p = 0; p <= PRIORITY_MAX; p++)
-		if (worker->place.held[p])
-			highest = p;
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		if (claim->phase == CLAIM_HELD && claim->task->priority < highest &&
-		    !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
+		if (claim->phase == CLAIM_HELD && !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
 			(*claims)[count++] = claim;
-	if (count)
-		qsort(*claims, (size_t)count, sizeof **claims, compare_by_urgency);
-	return count;
+	qsort(*claims, (size_t)count, sizeof **claims, claim_compare_urgency);
+	return count < most ? count : (int)most;
 }
 
 static void
@@ -104,11 +92,16 @@ recall_urgent(struct dispatcher *d, struct worker *worker)
 	int64_t over =
 	    -(worker->place.load.free + worker->place.ahead + worker->place.keeps) / UNIT - worker->release_ordered;
 	struct claim **claims;
+	int highest = PRIORITY_MAX;
 
-	if (over <= 0 || !may_recall(worker))
+	if (!may_recall(worker))
 		return;
-	int count = find_candidates(d, worker, &claims);
-	recall_claim(d, worker, claims, count < over ? count : (int)over, "a higher priority waits");
+	int count = last_claims(d, worker, over, &claims);
+	while (highest > PRIORITY_MIN && !worker->place.held[highest])
+		highest--;
+	while (count && claims[count - 1]->task->priority == highest)
+		count--;
+	recall_claim(d, worker, claims, count, "a higher priority waits");
 }
 
 /* ---- who falls behind ---- */
@@ -131,24 +124,6 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 		return true;
 	}
 	return false;
-}
-
-/* So many of its claims, those that start last. Returns how many there are. */
-static int
-last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct claim ***claims)
-{
-	int count = 0;
-
-	*claims = NULL;
-	if (most <= 0)
-		return 0;
-	*claims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof **claims);
-	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		if (claim->phase == CLAIM_HELD && !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
-			(*claims)[count++] = claim;
-	if (count)
-		qsort(*claims, (size_t)count, sizeof **claims, compare_by_urgency);
-	return count < most ? count : (int)most;
 }
 
 /* What was given to it beyond what it wants. */

@@ -92,15 +92,13 @@ on_tasks_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	queue->mending->version = reply->stat.version;
 	read_free(d->tree, queue->mending->last);
 	queue->mending->last =
-	    read_new(d->tree, REQ_EXISTS, node_of_segment(NODE_SEGMENT, queue->name, reply->record.tail.tail), REC_NONE,
-		false, on_last_segment_read, queue);
-	read_want(d->tree, queue->mending->last);
+	    read_start(d->tree, REQ_EXISTS, node_of_segment(NODE_SEGMENT, queue->name, reply->record.tail.tail),
+		REC_NONE, false, on_last_segment_read, queue);
 }
 
 static void
 on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	struct dispatcher *d = tree->leader;
 	struct queue *queue = read->owner;
 
 	if (reply->rc != RC_OK) {
@@ -112,9 +110,9 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 		if (reply->children[i].kind == NODE_DONE_SEG && reply->children[i].seg >= queue->mending->seg)
 			queue->mending->seg = reply->children[i].seg + 1;
 	if (!queue->mending->tail)
-		queue->mending->tail = read_new(d->tree, REQ_GET, node_of_queue(NODE_TASKS, queue->name), REC_TAIL,
-		    false, on_tasks_read, queue);
-	read_want(d->tree, queue->mending->tail);
+		queue->mending->tail = read_new(tree, REQ_GET, node_of_queue(NODE_TASKS, queue->name), REC_TAIL, false,
+		    on_tasks_read, queue);
+	read_want(tree, queue->mending->tail);
 }
 
 /* False when there is nothing to do now. */

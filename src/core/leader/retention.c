@@ -11,6 +11,7 @@
  * outcome of a submit must be able to tell "never accepted" from "no longer there". A mark made for dead letters says
  * so ("thinned"), and the results stay; their age then begins anew. For ages, see core/tree/clock.h.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -578,9 +579,9 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	}
 	plan_note(d->plan, NOTICE, "queue %s: %lld dead letters of segment %u are removed", name, (long long)here,
 	    retention->thinned);
-	retention->thinned_stamp = read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->thinned),
-	    REC_STAMP, false, on_letters_stamp_read, retention);
-	read_want(d->tree, retention->thinned_stamp);
+	retention->thinned_stamp =
+	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->thinned), REC_STAMP, false,
+		on_letters_stamp_read, retention);
 }
 
 static void
@@ -610,9 +611,8 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 	letters->zxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	letters->time_ms = reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
 	for (int i = 0; i < LETTERS_LOOKED && i < count; i++) {
-		letters->looks[i] = read_new(d->tree, REQ_EXISTS, reply->children[i * count / LETTERS_LOOKED], REC_NONE,
-		    false, on_letter_seen, letters);
-		read_want(d->tree, letters->looks[i]);
+		letters->looks[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTERS_LOOKED],
+		    REC_NONE, false, on_letter_seen, letters);
 		retention->letters_left++;
 	}
 	if (!--retention->letters_left)
@@ -622,12 +622,11 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 static void
 on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	struct dispatcher *d = tree->leader;
 	struct retention *retention = read->owner;
 
 	if (reply->rc != RC_OK || retention_busy(retention))
 		return;
-	retention->letters_at_ms = d->now_ms + PASS_MS;
+	retention->letters_at_ms = tree->now_ms + PASS_MS;
 	retention->queue->failed_before = retention->queue->counts.failed + retention->queue->counts.dead;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
@@ -639,9 +638,8 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 		letters->queue = retention->queue;
 		letters->live = child->seg >= retention->queue->tail_seg || segment_find(retention->queue, child->seg);
 		HASH_ADD(hh, retention->letters, seg, sizeof letters->seg, letters);
-		letters->look = read_new(d->tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
+		letters->look = read_start(tree, REQ_LIST, *child, REC_NONE, false, on_letters_seen, letters);
 		retention->letters_left++;
-		read_want(d->tree, letters->look);
 	}
 }
 
@@ -652,8 +650,7 @@ retention_run(struct dispatcher *d, struct queue *queue)
 {
 	struct retention *retention = queue->retention;
 
-	if (!retention)
-		return;
+	assert(retention);
 	/* until enough have gone */
 	if (queue->letters_due || (d->now_ms >= retention->letters_at_ms && memory_budget_trims_dead(d, queue))) {
 		retention->side = SIDE_DEAD;
@@ -688,11 +685,10 @@ retention_start(struct dispatcher *d, struct queue *queue)
 {
 	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_DEAD_ALL, NODE_KEYS };
 	static read_got *const got[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
-	struct retention *retention = queue->retention;
+	struct retention *retention = xcalloc(1, sizeof *retention);
 
-	if (retention)
-		return;
-	retention = queue->retention = xcalloc(1, sizeof *retention);
+	assert(!queue->retention);
+	queue->retention = retention;
 	retention->queue = queue;
 	retention->done_list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE, false,
 	    on_done_listed, retention);

@@ -29,37 +29,27 @@
 /* ---- what must be known before ---- */
 
 static void
-revoke_fetch(struct dispatcher *d, struct claim *claim, enum zk_request_kind kind, struct node node,
-    enum record_kind record_kind, read_got *got)
-{
-	claim->fetch = read_new(d->tree, kind, node, record_kind, false, got, claim);
-	read_want(d->tree, claim->fetch);
-}
-
-static void
 on_claim_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	struct dispatcher *d = tree->leader;
 	struct claim *claim = read->owner;
 
 	if (reply->rc == RC_OK)
 		claim->started = reply->stat.version > 0 ? STARTED_YES : STARTED_NO;
 	else if (reply->rc == RC_NONODE)
-		worker_settle(d->tree, claim->worker);
+		worker_settle(tree, claim->worker);
 	else {
-		read_want_at(d->tree, read, d->now_ms + RETRY_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	claim_fetched(d->tree, claim);
+	claim_fetched(tree, claim);
 }
 
 static void
 on_text_read(struct tree *tree, struct task_payload *text)
 {
-	struct dispatcher *d = tree->leader;
 	struct claim *claim = text->owner;
 
-	(void)d;
+	(void)tree;
 	if (text->rc == RC_NONODE)
 		claim->task_missing = true;
 }
@@ -119,7 +109,8 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 		return false;
 	}
 	if (claim->started == STARTED_UNKNOWN && (wants_mark(class) || history_of(claim->past)->suspect)) {
-		revoke_fetch(d, claim, REQ_EXISTS, claim_node(claim), REC_NONE, on_claim_seen);
+		claim->fetch =
+		    read_start(d->tree, REQ_EXISTS, claim_node(claim), REC_NONE, false, on_claim_seen, claim);
 		return false;
 	}
 	claim->fate = outcome_of(claim);
@@ -300,7 +291,7 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 
-		claim->phase = CLAIM_HELD;
+		claim_set_phase(d->tree, claim, CLAIM_HELD);
 		claim->hold_unknown |= claim->fate == FATE_HOLD && multi_outcome(reply) == MULTI_UNKNOWN;
 		if (reply->rc == RC_OK)
 			handle_revoked(d, claim);
@@ -337,16 +328,15 @@ pick_claims(struct dispatcher *d, struct claim *claim, struct claim **picked)
 	int count = 0;
 
 	for (uint64_t n = first; n == first || n < first + claim->together; n++) {
-		struct claim *one;
+		struct claim *one = claim_numbered(claim->worker, n);
 
-		HASH_FIND(hh, claim->worker->claims, &n, sizeof n, one);
 		if (one && (one->phase != CLAIM_HELD || !decide_outcome(d, one)))
 			return 0;
 		if (one)
 			picked[count++] = one;
 	}
 	for (int i = 0; i < count; i++)
-		picked[i]->phase = CLAIM_REVOKING;
+		claim_set_phase(d->tree, picked[i], CLAIM_REVOKING);
 	return count;
 }
 
@@ -377,7 +367,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 
 		if (bytes >= REQUEST_BYTES_MAX / 4 && !beside) {
 			for (; i < count; i++)
-				picked[i]->phase = CLAIM_HELD;
+				claim_set_phase(d->tree, picked[i], CLAIM_HELD);
 			break;
 		}
 		txn_item(txn, picked[i]);

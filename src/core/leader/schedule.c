@@ -11,6 +11,7 @@
  * one sets the folder, too. Then, and every minute, the records are read again, and those that have changed are looked
  * at.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -713,7 +714,7 @@ schedule_run(struct dispatcher *d, struct queue *queue)
 {
 	struct schedules *schedules = queue->schedules;
 
-	if (!schedules || !schedules->all)
+	if (!schedules->all)
 		return;
 	follow_clock(d, schedules);
 	if (d->now_ms >= schedules->round_ms) {
@@ -765,8 +766,7 @@ schedule_idle(const struct queue *queue)
 void
 schedule_start(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->schedules)
-		return;
+	assert(!queue->schedules);
 	queue->schedules = xcalloc(1, sizeof *queue->schedules);
 	queue->schedules->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE, true,
 	    on_schedules_listed, queue);

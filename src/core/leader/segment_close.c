@@ -223,9 +223,8 @@ handle_refused(struct dispatcher *d, struct segment *segment, const struct zk_re
 	const bool missing = reply->rc == RC_NONODE, full = reply->rc == RC_NOTEMPTY;
 
 	if (node == NODE_RETRY_SEG && full) {
-		segment->retries = read_new(d->tree, REQ_LIST, segment_dir(segment, NODE_RETRY_SEG), REC_NONE, false,
+		segment->retries = read_start(d->tree, REQ_LIST, segment_dir(segment, NODE_RETRY_SEG), REC_NONE, false,
 		    on_orphans_listed, segment);
-		read_want(d->tree, segment->retries);
 		return;
 	}
 	if (node == NODE_RETRY_SEG && missing)
@@ -367,9 +366,8 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	    segment->seg >= queue->tail_seg || segment->conditions)
 		return;
 	closing->under_way = true;
-	closing->results = read_new(d->tree, REQ_LIST, segment_dir(segment, NODE_DONE_SEG), REC_NONE, false,
+	closing->results = read_start(d->tree, REQ_LIST, segment_dir(segment, NODE_DONE_SEG), REC_NONE, false,
 	    on_results_listed, segment);
-	read_want(d->tree, closing->results);
 }
 
 void

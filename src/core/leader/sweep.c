@@ -218,7 +218,6 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 	sweep->record_kind = conf->record_kind;
 	sweep->turn = conf->turn;
 	sweep->keep_folder = conf->keep_folder;
-	sweep->list = read_new(d->tree, REQ_LIST, conf->folder, REC_NONE, false, on_listed, sweep);
-	read_want(d->tree, sweep->list);
+	sweep->list = read_start(d->tree, REQ_LIST, conf->folder, REC_NONE, false, on_listed, sweep);
 	return sweep;
 }

@@ -47,8 +47,7 @@ read_age(struct tree *tree, struct class *class)
 		    (task->seen_ms > tree->now_ms - LOOK_MS && !tree->once))
 			continue;
 		task->aged = true;
-		class->age = read_new(tree, REQ_EXISTS, task_node(task), REC_NONE, false, on_stat, class);
-		read_want(tree, class->age);
+		class->age = read_start(tree, REQ_EXISTS, task_node(task), REC_NONE, false, on_stat, class);
 	}
 }
 

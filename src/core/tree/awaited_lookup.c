@@ -36,8 +36,7 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	}
 	node.kind = places[awaited->looks];
 	read_free(tree, read);
-	awaited->result = read_new(tree, REQ_GET, node, REC_RESULT, false, on_result_read, awaited);
-	read_want(tree, awaited->result);
+	awaited->result = read_start(tree, REQ_GET, node, REC_RESULT, false, on_result_read, awaited);
 }
 
 static void

@@ -78,6 +78,27 @@ claim_numbered(const struct worker *worker, uint64_t n)
 	return claim;
 }
 
+int
+claim_compare_urgency(const void *a, const void *b)
+{
+	const struct claim *x = *(struct claim *const *)a, *y = *(struct claim *const *)b;
+
+	if (x->task->priority != y->task->priority)
+		return x->task->priority < y->task->priority ? -1 : 1;
+	return x->n > y->n ? -1 : x->n < y->n;
+}
+
+void
+claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase)
+{
+	assert(phase != claim->phase && phase != CLAIM_SENDING);
+	assert(phase != CLAIM_FROZEN || claim->phase == CLAIM_SENDING);
+	assert(phase != CLAIM_REVOKING || claim->phase == CLAIM_HELD);
+	tree->frozen -= claim->phase == CLAIM_FROZEN;
+	tree->frozen += phase == CLAIM_FROZEN;
+	claim->phase = (uint8_t)phase;
+}
+
 void
 claim_ordered(struct claim *claim, enum verb verb, bool there)
 {
@@ -121,6 +142,5 @@ claim_learn(struct tree *tree, struct claim *claim)
 {
 	if (claim->fetch)
 		return;
-	claim->fetch = read_new(tree, REQ_GET, task_retry_node(claim->task), REC_RETRY, false, on_retry_read, claim);
-	read_want(tree, claim->fetch);
+	claim->fetch = read_start(tree, REQ_GET, task_retry_node(claim->task), REC_RETRY, false, on_retry_read, claim);
 }

@@ -56,6 +56,10 @@ struct claim *claim_new(struct tree *tree, struct worker *worker, uint64_t n, st
 void claim_free(struct tree *tree, struct claim *claim);
 struct claim *claim_numbered(const struct worker *worker, uint64_t n); /* NULL = not known */
 struct node claim_node(const struct claim *claim);
+/* For qsort() of pointers to claims: the lowest priority first, and within a priority the latest claim. */
+int claim_compare_urgency(const void *a, const void *b);
+/* Changes the phase, which is CLAIM_SENDING for a new claim, and keeps tree.frozen right. */
+void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
 /* An order is there, or no longer. */
 void claim_ordered(struct claim *claim, enum verb verb, bool there);
 /* Reads the retry record of its task into past; when it is known another round is due. */

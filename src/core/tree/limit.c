@@ -63,8 +63,7 @@ limit_new(struct tree *tree, const char *name)
 
 	memcpy(limit->name, name, strlen(name) + 1);
 	HASH_ADD_STR(tree->limits, name, limit);
-	limit->read = read_new(tree, REQ_GET, node_of_queue(NODE_LIMIT, name), REC_LIMIT, true, on_limit_read, limit);
-	read_want(tree, limit->read);
+	limit->read = read_start(tree, REQ_GET, node_of_queue(NODE_LIMIT, name), REC_LIMIT, true, on_limit_read, limit);
 	return limit;
 }
 
@@ -102,8 +101,7 @@ on_limits_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 void
 limit_start(struct tree *tree)
 {
-	tree->limit_list = read_new(tree, REQ_LIST, node_plain(NODE_LIMITS), REC_NONE, true, on_limits_listed, NULL);
-	read_want(tree, tree->limit_list);
+	tree->limit_list = read_start(tree, REQ_LIST, node_plain(NODE_LIMITS), REC_NONE, true, on_limits_listed, NULL);
 }
 
 void

@@ -76,8 +76,6 @@ match_pick(struct tree *tree, struct worker *worker, struct task *task)
 	if (worker->next_n > tree->claim_base)
 		tree->claim_base = worker->next_n;
 	worker->next_n++;
-	claim->phase = CLAIM_SENDING;
-	claim->started = STARTED_UNKNOWN;
 	worker->picked[worker->picked_count++] = claim;
 	if (worker->picked_count == MULTI_TASKS_MAX)
 		worker->place.closed = true;

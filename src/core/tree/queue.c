@@ -240,18 +240,9 @@ queue_becomes_ready(struct tree *tree, struct queue *queue)
 static void
 drop_missing(struct tree *tree, struct queue *queue)
 {
-	struct segment *segment, *next;
-	uint32_t count = 0,
-		 *missing = arena_alloc(&tree->plan->arena, (HASH_COUNT(queue->segments) + 1) * sizeof *missing);
-
-	HASH_ITER (hh, queue->segments, segment, next)
+	for (struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		if (!segment->in_tree)
-			missing[count++] = segment->seg;
-	for (uint32_t i = 0; i < count; i++) {
-		segment = segment_find(queue, missing[i]);
-		if (segment)
 			listing_vanished(tree, segment);
-	}
 }
 
 static int

@@ -69,7 +69,6 @@ struct queue {
 	bool burying;
 	bool full, telling; /* takes no more tasks; that is being written */
 	bool rolling;
-	int settling;                      /* tasks whose conditions are being deleted: leader/dependency.c */
 	int creating;                      /* classes: leader/create_task.c */
 	int64_t bytes;                     /* of tasks and dead letters */
 	int64_t letters_bytes;             /* of dead letters, when they were last looked at, */
@@ -78,7 +77,6 @@ struct queue {
 	bool stamped;                      /* one more segment is closed: its results may be too many */
 	int64_t results_bytes, task_bytes; /* task_bytes: of one */
 	struct inbox *inbox;
-	uint32_t inbox_count;         /* tasks in it */
 	struct queue_repair *mending; /* NULL = it is whole */
 	struct deletion *deletion;
 	struct retention *retention;

@@ -102,6 +102,16 @@ read_want(struct tree *tree, struct read *read)
 		enqueue(tree, read);
 }
 
+struct read *
+read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
+    read_got *got, void *owner)
+{
+	struct read *read = read_new(tree, kind, node, record_kind, watch, got, owner);
+
+	read_want(tree, read);
+	return read;
+}
+
 void
 read_want_at(struct tree *tree, struct read *read, int64_t at_ms)
 {

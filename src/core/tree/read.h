@@ -40,6 +40,9 @@ struct read {
 /* Creates a read without sending it. node.text is copied. */
 struct read *read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
     bool watch, read_got *got, void *owner);
+/* Like read_new(), followed by read_want(). */
+struct read *read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
+    bool watch, read_got *got, void *owner);
 void read_free(struct tree *tree, struct read *read);
 void read_free_all(struct tree *tree);
 /* One more read after this step; answers to earlier ones do not count as its answer. */

@@ -305,8 +305,7 @@ request_new(struct tree *tree, struct queue *queue, const struct node *node)
 	strcpy(request->key.token, node->task.token);
 	HASH_ADD(hh, queue->requests.all, key, sizeof request->key, request);
 	queue->requests.unread++;
-	request->get = read_new(tree, REQ_GET, *node, REC_REQUEST, false, on_request_read, request);
-	read_want(tree, request->get);
+	request->get = read_start(tree, REQ_GET, *node, REC_REQUEST, false, on_request_read, request);
 	return request;
 }
 

@@ -150,8 +150,7 @@ segment_drop(struct tree *tree, struct segment *segment, struct task *task)
 	char batch[TOKEN_LEN + 1];
 	uint32_t i = lower_bound(segment, task->seq, task->token);
 
-	if (i >= segment->task_count || segment->tasks[i] != task)
-		return;
+	assert(i < segment->task_count && segment->tasks[i] == task);
 	segment->task_count--;
 	segment_retry_size(task, 0);
 	tree->size_changed = true;

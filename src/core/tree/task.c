@@ -108,7 +108,6 @@ count_task(struct tree *tree, const struct task *task, int more)
 		break;
 	case TASK_BLOCKED:
 		queue->blocked += (uint32_t)more;
-		tree->blocked += (uint64_t)more;
 		break;
 	case TASK_BOUND:
 		queue->bound += (uint32_t)more;
@@ -334,8 +333,8 @@ task_proceed(struct tree *tree, struct task *task)
 		return;
 	if (!task->retry_known) {
 		task_move(tree, task, TASK_READING);
-		task->aux.fetch = read_new(tree, REQ_GET, task_retry_node(task), REC_RETRY, false, on_retry_read, task);
-		read_want(tree, task->aux.fetch);
+		task->aux.fetch =
+		    read_start(tree, REQ_GET, task_retry_node(task), REC_RETRY, false, on_retry_read, task);
 		return;
 	}
 	const int64_t missed_ms = condition_missed_ms(tree, task);

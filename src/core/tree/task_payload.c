@@ -48,8 +48,7 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		return;
 	}
 	read_free(tree, text->out);
-	text->out = read_new(tree, REQ_GET, task_retry_node(text->task), REC_RETRY, false, on_history_read, text);
-	read_want(tree, text->out);
+	text->out = read_start(tree, REQ_GET, task_retry_node(text->task), REC_RETRY, false, on_history_read, text);
 }
 
 /* ---- batches ---- */
@@ -97,7 +96,6 @@ on_batch_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		leave_batch(tree, text);
 		token_is_batch(text->task->token, NULL, &index);
 		bool there = reply->rc == RC_OK && !reply->bad && index < (uint32_t)reply->record.batch.count;
-		text->of_batch = there;
 		keep_payload(tree, text, there ? RC_OK : RC_OTHER, there ? &reply->record.batch.tasks[index] : NULL);
 	}
 	free(batch);
@@ -117,9 +115,8 @@ join_batch(struct tree *tree, struct task_payload *text, const char *name)
 		batch = xcalloc(1, sizeof *batch);
 		batch->key = key;
 		HASH_ADD(hh, tree->batches, key, sizeof key, batch);
-		batch->read = read_new(tree, REQ_GET, node_batch(key.queue, key.seg, key.batch), REC_BATCH, false,
+		batch->read = read_start(tree, REQ_GET, node_batch(key.queue, key.seg, key.batch), REC_BATCH, false,
 		    on_batch_read, batch);
-		read_want(tree, batch->read);
 	}
 	text->batch = batch;
 	DL_APPEND(batch->texts, text);
@@ -147,8 +144,7 @@ task_payload_read(struct tree *tree, struct task_payload *text, const struct tas
 		join_batch(tree, text, batch);
 		return;
 	}
-	text->out = read_new(tree, REQ_GET, task_node(task), REC_TASK, false, on_task_read, text);
-	read_want(tree, text->out);
+	text->out = read_start(tree, REQ_GET, task_node(task), REC_TASK, false, on_task_read, text);
 }
 
 bool

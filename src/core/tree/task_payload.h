@@ -25,10 +25,9 @@ struct task_payload {
 	const struct task *task;
 	task_payload_fn *got;
 	void *owner;
-	bool known;    /* the following is */
-	enum rc rc;    /* RC_NONODE: there is no such task; others but RC_OK: what kept it from being read */
-	bool of_batch; /* it stands in the batch */
-	char *text;    /* NULL = none */
+	bool known; /* the following is */
+	enum rc rc; /* RC_NONODE: there is no such task; others but RC_OK: what kept it from being read */
+	char *text; /* NULL = none */
 	size_t len;
 	char *invalid;        /* why it is no task, or NULL */
 	char *name;           /* label, or NULL */

@@ -110,7 +110,7 @@ struct tree {
 	int worker_room;     /* of round.workers */
 	uint32_t next_round; /* for which waiting.c knows who gets the next slots */
 	/* counts */
-	uint64_t waiting, claimed, held, blocked, bound, frozen, segments, quarantined;
+	uint64_t waiting, claimed, held, bound, frozen, segments, quarantined;
 	int64_t quarantine_ms; /* when those are tried again */
 	int64_t age_ms;        /* when age.c looks again */
 	uint64_t assigned_total;

@@ -156,7 +156,7 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 		return;
 	}
 	struct claim *claim = claim_new(tree, worker, node->n, task, node->run, node->fence);
-	claim->phase = CLAIM_HELD;
+	claim_set_phase(tree, claim, CLAIM_HELD);
 	claim->seen = true;
 	claim->together = node->together;
 	claim->place = node->place;
@@ -166,9 +166,8 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 static void
 claim_listed(struct tree *tree, struct worker *worker, const struct node *node)
 {
-	struct claim *claim;
+	struct claim *claim = claim_numbered(worker, node->n);
 
-	HASH_FIND(hh, worker->claims, &node->n, sizeof node->n, claim);
 	if (!claim) {
 		adopt_claim(tree, worker, node);
 		return;
@@ -177,8 +176,7 @@ claim_listed(struct tree *tree, struct worker *worker, const struct node *node)
 	claim->together = node->together;
 	claim->place = node->place;
 	if (claim->phase == CLAIM_FROZEN) {
-		claim->phase = CLAIM_HELD;
-		tree->frozen--;
+		claim_set_phase(tree, claim, CLAIM_HELD);
 		counters_assigned(tree, claim);
 		task_check_requests(tree, claim->task);
 	}
@@ -208,8 +206,6 @@ znode_listed(struct tree *tree, struct worker *worker, const struct node *znode)
 static void
 orders_listed(struct worker *worker, const struct zk_reply *reply)
 {
-	struct claim *claim;
-
 	free(worker->strays);
 	worker->strays = NULL;
 	worker->stray_count = 0;
@@ -218,11 +214,9 @@ orders_listed(struct worker *worker, const struct zk_reply *reply)
 
 		if (node->kind != NODE_ORDER)
 			continue;
-		HASH_FIND(hh, worker->claims, &node->n, sizeof node->n, claim);
+		struct claim *claim = claim_numbered(worker, node->n);
 		if (claim) {
-			if (node->verb == VERB_RELEASE && !(claim->orders & 1 << VERB_RELEASE))
-				worker->release_ordered++;
-			claim->orders |= (uint8_t)(1 << node->verb);
+			claim_ordered(claim, node->verb, true);
 			continue;
 		}
 		worker->strays = xreallocarray(worker->strays, (size_t)worker->stray_count + 1, sizeof *worker->strays);
@@ -485,8 +479,7 @@ resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 
 		if (claim->phase == CLAIM_FROZEN) {
 			if (resolved) {
-				claim->phase = CLAIM_HELD;
-				tree->frozen--;
+				claim_set_phase(tree, claim, CLAIM_HELD);
 				tree->assigned_total++;
 			} else {
 				claim_free(tree, claim);
@@ -544,8 +537,7 @@ watch_live(struct tree *tree, struct worker *worker, uint32_t r)
 	read_free(tree, worker->live_read);
 	worker->r = r;
 	worker->live_read =
-	    read_new(tree, REQ_EXISTS, node_live(worker->name, worker->inc, r), REC_NONE, true, on_live_read, worker);
-	read_want(tree, worker->live_read);
+	    read_start(tree, REQ_EXISTS, node_live(worker->name, worker->inc, r), REC_NONE, true, on_live_read, worker);
 	read_want(tree, worker->record);
 }
 
