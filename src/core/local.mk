@@ -2,36 +2,37 @@
 noinst_LIBRARIES += libcore.a
 libcore_a_SOURCES = \
 	%D%/dispatcher.h \
-	%D%/leader/assign.c \
+	%D%/leader/assign.c %D%/leader/assign.h \
 	%D%/leader/bootstrap.c \
-	%D%/leader/candidate_record.c \
-	%D%/leader/checkpoint.c \
+	%D%/leader/candidate_record.c %D%/leader/candidate_record.h \
+	%D%/leader/checkpoint.c %D%/leader/checkpoint.h \
 	%D%/leader/class_cleanup.c \
 	%D%/leader/condition.c \
 	%D%/leader/create_task.c %D%/leader/create_task.h \
-	%D%/leader/dependency.c \
+	%D%/leader/dependency.c %D%/leader/dependency.h \
 	%D%/leader/dispatcher.c \
 	%D%/leader/election.c %D%/leader/election.h \
 	%D%/leader/end_task.c \
-	%D%/leader/fence.c \
+	%D%/leader/fence.c %D%/leader/fence.h \
 	%D%/leader/inbox.c \
 	%D%/leader/leader.c %D%/leader/leader.h \
-	%D%/leader/memory_budget.c \
-	%D%/leader/migrate.c \
+	%D%/leader/memory_budget.c %D%/leader/memory_budget.h \
+	%D%/leader/migrate.c %D%/leader/migrate.h \
 	%D%/leader/order.c \
 	%D%/leader/predecessor.c \
-	%D%/leader/preempt.c \
-	%D%/leader/prefetch.c \
+	%D%/leader/preempt.c %D%/leader/preempt.h \
+	%D%/leader/prefetch.c %D%/leader/prefetch.h \
 	%D%/leader/queue_delete.c \
-	%D%/leader/recall.c \
+	%D%/leader/recall.c %D%/leader/recall.h \
 	%D%/leader/repair_queue.c \
-	%D%/leader/repair_tree.c \
+	%D%/leader/repair_tree.c %D%/leader/repair_tree.h \
 	%D%/leader/request_apply.c %D%/leader/request_apply.h \
-	%D%/leader/retention.c \
-	%D%/leader/revoke.c \
+	%D%/leader/retention.c %D%/leader/retention.h \
+	%D%/leader/revoke.c %D%/leader/revoke.h \
+	%D%/leader/rule.h \
 	%D%/leader/schedule.c \
-	%D%/leader/segment_close.c \
-	%D%/leader/segment_roll.c \
+	%D%/leader/segment_close.c %D%/leader/segment_close.h \
+	%D%/leader/segment_roll.c %D%/leader/segment_roll.h \
 	%D%/leader/status.c \
 	%D%/leader/sweep.c %D%/leader/sweep.h \
 	%D%/leader/txn.c %D%/leader/txn.h \

@@ -27,6 +27,7 @@ EXTRA_DIST += \
 	%D%/options \
 	%D%/purity \
 	%D%/reasons \
+	%D%/rules \
 	%D%/run \
 	%D%/sample \
 	%D%/selftest \

@@ -114,8 +114,8 @@ truth_ask_leader(struct truth *truth, struct dispatcher *d)
 	asking = truth;
 	d->on_round = on_round;
 	d->tree->place_due = true;
-	if (d->max_rate && d->allowance < UNIT)
-		d->allowance = UNIT; /* or there may be no round for a while */
+	if (d->max_rate && d->rules.assign.allowance < UNIT)
+		d->rules.assign.allowance = UNIT; /* or there may be no round for a while */
 }
 
 /* Without a round it cannot tell why a task waits for a worker, but all else. */
@@ -137,6 +137,6 @@ truth_asked_leader(struct truth *truth, struct dispatcher *d)
 bool
 truth_is_idle(const struct dispatcher *d)
 {
-	return d->tree->ready && d->number && !d->tree->agenda && !d->tree->reads_out && !d->tree->frozen &&
-	    !d->tree->place_due && !d->tree->record_due && !d->record_busy && !d->tree->known_due;
+	return d->tree->ready && d->rules.fence.number && !d->tree->agenda && !d->tree->reads_out && !d->tree->frozen &&
+	    !d->tree->place_due && !d->tree->record_due && !d->rules.candidate_record.writing && !d->tree->known_due;
 }

@@ -64,7 +64,7 @@ handle_applied(struct dispatcher *d, struct txn *txn)
 		counters_assigned(d->tree, claim);
 		task_check_requests(d->tree, claim->task);
 	}
-	worker->given = true;
+	worker->rules->assign.succeeded = true;
 	recall_urgent(d, worker);
 }
 
@@ -112,7 +112,7 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 		read_want(d->tree, d->tree->worker_list);
 	} else if (reply->rc == RC_NODEEXISTS) {
 		worker_settle(d->tree, worker);
-	} else if (reply->rc == RC_NOAUTH && worker->given) {
+	} else if (reply->rc == RC_NOAUTH && worker->rules->assign.succeeded) {
 		read_denied(d->tree, arena_printf(&d->plan->arena, "assign tasks to worker %s any more", worker->name));
 	} else if (worker->refused != reply->rc) {
 		worker->refused = reply->rc;
@@ -127,7 +127,7 @@ on_assign_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *re
 {
 	struct worker *worker = txn->owner;
 
-	worker->assign = NULL;
+	worker->assigning = false;
 	d->tree->place_due = true;
 	if (reply->rc == RC_OK)
 		handle_applied(d, txn);
@@ -181,11 +181,12 @@ send_assignments(struct dispatcher *d, struct worker *worker)
 
 		txn_item(txn, claim);
 		txn_check(txn, task_node(claim->task), ANY_VERSION);
-		claim->fence = (struct fence){ .leader = d->number, .counter = ++d->fence_counter };
+		claim->fence =
+		    (struct fence){ .leader = d->rules.fence.number, .counter = ++d->rules.assign.fence_counter };
 	}
 	txn_no_item(txn);
 	add_claims(txn);
-	worker->assign = txn;
+	worker->assigning = true;
 	worker->refs++;
 	worker->picked_count = 0;
 }
@@ -267,9 +268,9 @@ make_ranges_consecutive(struct dispatcher *d)
 static bool
 rate_left(struct dispatcher *d)
 {
-	if (d->allowance >= UNIT)
+	if (d->rules.assign.allowance >= UNIT)
 		return true;
-	plan_wake(d->plan, d->now_ms + (UNIT - d->allowance + d->max_rate - 1) / d->max_rate);
+	plan_wake(d->plan, d->now_ms + (UNIT - d->rules.assign.allowance + d->max_rate - 1) / d->max_rate);
 	return false;
 }
 
@@ -283,10 +284,10 @@ rate_allows(struct dispatcher *d)
 		return true;
 	if (most < UNIT)
 		most = UNIT;
-	d->allowance += (d->now_ms - d->allowance_ms) * d->max_rate;
-	if (d->allowance > most)
-		d->allowance = most;
-	d->allowance_ms = d->now_ms;
+	d->rules.assign.allowance += (d->now_ms - d->rules.assign.allowance_ms) * d->max_rate;
+	if (d->rules.assign.allowance > most)
+		d->rules.assign.allowance = most;
+	d->rules.assign.allowance_ms = d->now_ms;
 	return rate_left(d);
 }
 
@@ -295,7 +296,7 @@ rate_consume(struct dispatcher *d, int given)
 {
 	if (!d->max_rate)
 		return;
-	d->allowance -= (int64_t)given * UNIT;
+	d->rules.assign.allowance -= (int64_t)given * UNIT;
 	if (!rate_left(d))
 		d->tree->place_due = true; /* there may have been more to assign */
 }
@@ -303,7 +304,8 @@ rate_consume(struct dispatcher *d, int given)
 void
 assign_run(struct dispatcher *d)
 {
-	if ((!d->tree->waiting && !d->tree->moves) || !d->tree->workers_ready || !d->tree->workers || !d->number)
+	if ((!d->tree->waiting && !d->tree->moves) || !d->tree->workers_ready || !d->tree->workers ||
+	    !d->rules.fence.number)
 		return;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		if (worker->not_before_ms > d->now_ms)
@@ -313,9 +315,9 @@ assign_run(struct dispatcher *d)
 			d->tree->place_due = true;
 		}
 	}
-	if (d->preempt_ms) {
-		plan_wake(d->plan, d->preempt_ms);
-		d->tree->place_due |= d->now_ms >= d->preempt_ms;
+	if (d->rules.preempt.check_ms) {
+		plan_wake(d->plan, d->rules.preempt.check_ms);
+		d->tree->place_due |= d->now_ms >= d->rules.preempt.check_ms;
 	}
 	if (d->tree->round.again_ms && d->now_ms >= d->tree->round.again_ms) {
 		d->tree->round.again_ms = 0;
@@ -326,7 +328,7 @@ assign_run(struct dispatcher *d)
 	if (!d->tree->place_due || !rate_allows(d) || !match_prepare(d->tree))
 		return;
 	d->tree->place_due = false;
-	rate_consume(d, match_run(d->tree, &d->rng, (int)(d->allowance / UNIT)));
+	rate_consume(d, match_run(d->tree, &d->rng, (int)(d->rules.assign.allowance / UNIT)));
 	if (d->on_round)
 		d->on_round(d);
 	round_unbook(&d->tree->round);

@@ -51,16 +51,17 @@ static void
 on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	(void)txn;
-	d->record_busy = false;
+	d->rules.candidate_record.writing = false;
 	if (reply->rc == RC_OK) {
 		clock_learn_exact(d->tree, &reply->stat);
 		return;
 	}
 	if (reply->rc == RC_NOAUTH)
 		read_denied(d->tree, "write into its own candidate");
-	d->record_short |= reply->rc == RC_QUOTA; /* what is as long as before may be written all the same */
+	d->rules.candidate_record.short_form |=
+	    reply->rc == RC_QUOTA; /* what is as long as before may be written all the same */
 	d->tree->record_due = true;
-	d->record_at_ms = d->now_ms + RETRY_PAUSE_MS;
+	d->rules.candidate_record.retry_ms = d->now_ms + RETRY_PAUSE_MS;
 }
 
 /* Why the worker gets nothing; NULL = it does, or its znodes tell. */
@@ -146,8 +147,8 @@ add_known(struct dispatcher *d, struct rec_candidate *record)
 				worker->doubted ? KNOWN_DOUBTED : KNOWN_EXCLUDED, why };
 	}
 	record->known_count += list_unreadable(d, list + record->known_count);
-	for (int i = 0; i < d->reserved_count; i++) {
-		const struct told_reserved *told = &d->reserved[i];
+	for (int i = 0; i < d->rules.candidate_record.reserved_count; i++) {
+		const struct announced_reservation *told = &d->rules.candidate_record.reserved[i];
 
 		list[record->known_count++] = (struct rec_known){ arena_string(arena, told->worker),
 			told->cleared ? KNOWN_CLEARED : KNOWN_RESERVED,
@@ -160,7 +161,7 @@ void
 candidate_record_reserved(struct dispatcher *d)
 {
 	const struct round *round = &d->tree->round;
-	struct told_reserved now[RESERVED_MAX];
+	struct announced_reservation now[RESERVED_MAX];
 	int count = 0;
 
 	memset(now, 0, sizeof now);
@@ -176,10 +177,11 @@ candidate_record_reserved(struct dispatcher *d)
 		now[count].task = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
 		now[count++].cleared = reserved->hurried;
 	}
-	if (count == d->reserved_count && !memcmp(now, d->reserved, sizeof now))
+	if (count == d->rules.candidate_record.reserved_count &&
+	    !memcmp(now, d->rules.candidate_record.reserved, sizeof now))
 		return;
-	memcpy(d->reserved, now, sizeof now);
-	d->reserved_count = count;
+	memcpy(d->rules.candidate_record.reserved, now, sizeof now);
+	d->rules.candidate_record.reserved_count = count;
 	d->tree->known_due = true;
 }
 
@@ -188,29 +190,29 @@ candidate_record_run(struct dispatcher *d)
 {
 	struct record record = { .kind = REC_CANDIDATE, .candidate = candidate_record_own(d) };
 
-	if (d->now_ms >= d->sign_ms) {
+	if (d->now_ms >= d->rules.candidate_record.heartbeat_ms) {
 		/* another round now and then, should one have been missed */
 		d->tree->record_due = d->tree->place_due = true;
-		d->sign_ms = d->now_ms + SIGN_OF_LIFE_MS;
+		d->rules.candidate_record.heartbeat_ms = d->now_ms + SIGN_OF_LIFE_MS;
 	}
-	plan_wake(d->plan, d->sign_ms);
-	if (d->tree->known_due && d->now_ms >= d->known_at_ms)
+	plan_wake(d->plan, d->rules.candidate_record.heartbeat_ms);
+	if (d->tree->known_due && d->now_ms >= d->rules.candidate_record.known_at_ms)
 		d->tree->record_due = true;
 	else if (d->tree->known_due)
-		plan_wake(d->plan, d->known_at_ms);
-	if (!d->tree->record_due || d->record_busy)
+		plan_wake(d->plan, d->rules.candidate_record.known_at_ms);
+	if (!d->tree->record_due || d->rules.candidate_record.writing)
 		return;
-	if (d->record_at_ms > d->now_ms) {
-		plan_wake(d->plan, d->record_at_ms);
+	if (d->rules.candidate_record.retry_ms > d->now_ms) {
+		plan_wake(d->plan, d->rules.candidate_record.retry_ms);
 		return;
 	}
 	struct txn *txn = txn_new(d, "announce", on_written, NULL);
-	if (!d->record_short) {
+	if (!d->rules.candidate_record.short_form) {
 		record.candidate.leads = d->tree->ready;
 		add_known(d, &record.candidate);
 	}
 	txn_set(txn, txn_own_node(d), ANY_VERSION, &record);
 	d->tree->record_due = d->tree->known_due = false;
-	d->known_at_ms = d->now_ms + KNOWN_PAUSE_MS;
-	d->record_busy = true;
+	d->rules.candidate_record.known_at_ms = d->now_ms + KNOWN_PAUSE_MS;
+	d->rules.candidate_record.writing = true;
 }

@@ -14,7 +14,7 @@ on_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	(void)read;
 	if (reply->rc == RC_OK && !reply->bad)
 		clock_restore(tree, &reply->record.clock);
-	tree->leader->checkpoints_ms = tree->now_ms + SAVE_MS;
+	tree->leader->rules.checkpoint.save_ms = tree->now_ms + SAVE_MS;
 }
 
 void
@@ -22,16 +22,16 @@ checkpoint_run(struct dispatcher *d)
 {
 	const struct node node = node_plain(NODE_CANDIDATES);
 
-	if (d->tree->ready && !d->checkpoints) {
-		d->checkpoints = read_start(d->tree, REQ_GET, node, REC_CLOCK, false, on_read, NULL);
+	if (d->tree->ready && !d->rules.checkpoint.read) {
+		d->rules.checkpoint.read = read_start(d->tree, REQ_GET, node, REC_CLOCK, false, on_read, NULL);
 	}
-	if (!d->checkpoints_ms)
+	if (!d->rules.checkpoint.save_ms)
 		return;
-	if (d->now_ms >= d->checkpoints_ms) {
+	if (d->now_ms >= d->rules.checkpoint.save_ms) {
 		const struct record record = { .kind = REC_CLOCK, .clock = clock_save(d->tree) };
 
 		txn_set(txn_new(d, "checkpoint", NULL, NULL), node, ANY_VERSION, &record);
-		d->checkpoints_ms = d->now_ms + SAVE_MS;
+		d->rules.checkpoint.save_ms = d->now_ms + SAVE_MS;
 	}
-	plan_wake(d->plan, d->checkpoints_ms);
+	plan_wake(d->plan, d->rules.checkpoint.save_ms);
 }

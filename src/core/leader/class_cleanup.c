@@ -290,7 +290,7 @@ on_classes_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 void
 class_cleanup_run(struct dispatcher *d, struct queue *queue)
 {
-	struct class_cleanup *unused = queue->unused;
+	struct class_cleanup *unused = queue->rules->class_cleanup;
 
 	if (unused->phase == UNUSED_WAITING && all_listed(unused))
 		delete_classes(d, unused);
@@ -299,8 +299,8 @@ class_cleanup_run(struct dispatcher *d, struct queue *queue)
 void
 class_cleanup_notify(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->unused)
-		read_want(d->tree, queue->unused->list);
+	if (queue->rules->class_cleanup)
+		read_want(d->tree, queue->rules->class_cleanup->list);
 }
 
 void
@@ -308,21 +308,21 @@ class_cleanup_start(struct dispatcher *d, struct queue *queue)
 {
 	struct class_cleanup *unused = xcalloc(1, sizeof *unused);
 
-	assert(!queue->unused);
+	assert(!queue->rules->class_cleanup);
 	unused->queue = queue;
 	unused->list = read_start(d->tree, REQ_LIST, node_of_queue(NODE_CLASSES, queue->name), REC_NONE, true,
 	    on_classes_listed, unused);
-	queue->unused = unused;
+	queue->rules->class_cleanup = unused;
 }
 
 void
 class_cleanup_end(struct dispatcher *d, struct queue *queue)
 {
-	if (!queue->unused)
+	if (!queue->rules->class_cleanup)
 		return;
-	txn_disown(d, queue->unused);
-	forget_candidates(d, queue->unused);
-	read_free(d->tree, queue->unused->list);
-	free(queue->unused);
-	queue->unused = NULL;
+	txn_disown(d, queue->rules->class_cleanup);
+	forget_candidates(d, queue->rules->class_cleanup);
+	read_free(d->tree, queue->rules->class_cleanup->list);
+	free(queue->rules->class_cleanup);
+	queue->rules->class_cleanup = NULL;
 }

@@ -14,7 +14,7 @@ on_class_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 	struct queue *queue = txn->owner;
 	struct class *class = class_find(queue, (uint64_t)(uintptr_t)txn->items[0]);
 
-	queue->creating--;
+	queue->rules->create_task.classes_pending--;
 	if (!class)
 		return;
 	class->creating = false;
@@ -35,7 +35,7 @@ create_class(struct dispatcher *d, struct class *class, const char *text)
 	record.class.text = arena_string(&d->plan->arena, text);
 	txn_create(txn, node_of_hash(NODE_CLASS, class->queue->name, class->hash), &record);
 	class->creating = true;
-	class->queue->creating++;
+	class->queue->rules->create_task.classes_pending++;
 }
 
 enum create_class
@@ -94,5 +94,5 @@ create_done(struct dispatcher *d, struct queue *queue, const struct zk_reply *re
 bool
 create_idle(const struct queue *queue)
 {
-	return !queue->creating;
+	return !queue->rules->create_task.classes_pending;
 }

@@ -5,9 +5,11 @@
  */
 #pragma once
 
-#include "core/leader/leader.h"
+#include "core/leader/rule.h"
 
-struct txn;
+struct create_task_queue {
+	int classes_pending; /* transactions that create a class */
+};
 
 enum create_class {
 	CREATE_NOW,       /* the class is there */

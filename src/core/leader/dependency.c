@@ -174,7 +174,7 @@ continue_resolving(struct dispatcher *d, struct conditions *conditions, const st
 static void
 on_resolved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
-	d->settling--;
+	d->rules.dependency.pending--;
 	for (int i = 0; i < txn->item_count; i++) {
 		struct conditions *conditions = txn->items[i];
 		struct segment *segment = conditions->segment;
@@ -190,10 +190,10 @@ static bool
 delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions *conditions, struct after_fail group)
 {
 	if (!*txn || (*txn)->multi->op_count > TOGETHER_MAX) {
-		if (d->settling == OUT_MAX)
+		if (d->rules.dependency.pending == OUT_MAX)
 			return false;
 		*txn = txn_new(d, "settle", on_resolved, NULL);
-		d->settling++;
+		d->rules.dependency.pending++;
 	}
 	txn_item(*txn, conditions);
 	for (struct condition_znode *znode = conditions->znodes; znode; znode = znode->next) {

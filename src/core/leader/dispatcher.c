@@ -17,6 +17,8 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->tree = xcalloc(1, sizeof *d->tree);
 	d->tree->leader = d;
 	d->tree->call_back = migrate_recall;
+	d->tree->queue_rules_size = sizeof(struct queue_rules);
+	d->tree->worker_rules_size = sizeof(struct worker_rules);
 	d->tree->reads_max = READS_IN_FLIGHT_MAX;
 	d->tree->leads = (struct leads){ .there = true, .max_rate = conf->max_rate };
 	d->name = xstrdup(conf->name);

@@ -15,13 +15,13 @@ kept_value(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	(void)txn;
 	if (reply->rc == RC_OK) {
-		d->number = (uint64_t)d->number_asked;
+		d->rules.fence.number = (uint64_t)d->rules.fence.proposed;
 		d->tree->place_due = true;
 		clock_begin(d->tree, &reply->stat);
 	} else if (reply->rc == RC_NOAUTH) {
 		read_denied(d->tree, "write into the root of the tree");
 	} else { /* somebody else wrote there, or the outcome is unknown: then one more is as good */
-		read_want_at(d->tree, d->root, d->now_ms + RETRY_PAUSE_MS);
+		read_want_at(d->tree, d->rules.fence.root, d->now_ms + RETRY_PAUSE_MS);
 	}
 }
 
@@ -42,14 +42,14 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	record.root.fence++;
 	if (record.root.fence < d->stood_ms * 1000)
 		record.root.fence = d->stood_ms * 1000;
-	d->number_asked = record.root.fence;
+	d->rules.fence.proposed = record.root.fence;
 	txn_set(txn, node_plain(NODE_ROOT), reply->stat.version, &record);
 }
 
 void
 fence_start(struct dispatcher *d)
 {
-	d->root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
-	d->root->must = "read the root of the tree";
-	read_want(d->tree, d->root);
+	d->rules.fence.root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
+	d->rules.fence.root->must = "read the root of the tree";
+	read_want(d->tree, d->rules.fence.root);
 }

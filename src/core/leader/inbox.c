@@ -17,7 +17,6 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/leader/create_task.h"
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
 #include "core/tree/class.h"
@@ -111,7 +110,7 @@ shard_find(struct queue *queue, uint32_t number)
 {
 	struct shard *shard;
 
-	HASH_FIND(hh, queue->inbox->shards, &number, sizeof number, shard);
+	HASH_FIND(hh, queue->rules->inbox->shards, &number, sizeof number, shard);
 	return shard;
 }
 
@@ -124,7 +123,7 @@ shard_add(struct queue *queue, uint32_t number)
 		return shard;
 	shard = xcalloc(1, sizeof *shard);
 	shard->shard = number;
-	HASH_ADD(hh, queue->inbox->shards, shard, sizeof shard->shard, shard);
+	HASH_ADD(hh, queue->rules->inbox->shards, shard, sizeof shard->shard, shard);
 	return shard;
 }
 
@@ -133,7 +132,7 @@ shard_add(struct queue *queue, uint32_t number)
 static void
 remove_from_list(struct inbox_task *task)
 {
-	struct inbox *inbox = task->queue->inbox;
+	struct inbox *inbox = task->queue->rules->inbox;
 
 	if (task->phase == INBOX_FRESH)
 		DL_DELETE(inbox->fresh, task);
@@ -162,7 +161,7 @@ inbox_drop(struct dispatcher *d, struct inbox_task *task)
 		d->tree->quarantined--;
 	remove_from_list(task);
 	read_free(d->tree, task->fetch);
-	HASH_DEL(task->queue->inbox->tasks, task);
+	HASH_DEL(task->queue->rules->inbox->tasks, task);
 	forget_text(task);
 	free(task->name);
 	free(task);
@@ -189,14 +188,14 @@ inbox_again(struct dispatcher *d, struct queue *queue)
 {
 	struct inbox_task *task, *next;
 
-	if (!queue->inbox)
+	if (!queue->rules->inbox)
 		return;
-	HASH_ITER (hh, queue->inbox->tasks, task, next) {
+	HASH_ITER (hh, queue->rules->inbox->tasks, task, next) {
 		if (task->phase != INBOX_QUARANTINED || strlen(task->name) > INBOX_NAME_MAX)
 			continue;
 		d->tree->quarantined--;
 		task->phase = INBOX_FRESH;
-		DL_APPEND(queue->inbox->fresh, task);
+		DL_APPEND(queue->rules->inbox->fresh, task);
 	}
 }
 
@@ -323,11 +322,11 @@ on_shard_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 {
 	struct queue *queue = txn->owner;
 
-	queue->inbox->opening = false;
+	queue->rules->inbox->opening = false;
 	if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS)
 		shard_add(queue, (uint32_t)(uintptr_t)txn->items[0]);
 	else
-		queue->inbox->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
+		queue->rules->inbox->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 }
 
 static void
@@ -337,7 +336,7 @@ create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 
 	txn_item(txn, (void *)(uintptr_t)shard);
 	txn_create(txn, node_of_segment(NODE_SHARD, queue->name, shard), NULL);
-	queue->inbox->opening = true;
+	queue->rules->inbox->opening = true;
 }
 
 /* Whether class and shard of this one are there; otherwise asks for them. */
@@ -348,7 +347,7 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	uint32_t shard = node_shard_of(task->name);
 
 	if (!shard_find(queue, shard)) {
-		if (!queue->inbox->opening)
+		if (!queue->rules->inbox->opening)
 			create_shard(d, queue, shard);
 		return false;
 	}
@@ -390,7 +389,7 @@ handle_refused_task(struct dispatcher *d, struct inbox_task *task, const struct 
 	else if (reply_refused(reply, OP_CREATE, NODE_MOVED_TASK, RC_NONODE)) {
 		shard = shard_find(task->queue, node_shard_of(task->name));
 		if (shard) {
-			HASH_DEL(task->queue->inbox->shards, shard);
+			HASH_DEL(task->queue->rules->inbox->shards, shard);
 			free(shard);
 		}
 	} else if (reply->refused.node != NODE_INBOX_TASK)
@@ -417,7 +416,8 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 			    "queue %s: '%s' in the inbox is not accepted: %s; it becomes dead letter %s", queue->name,
 			    task->name, task->invalid, task->token);
 			counters_end(d->tree, &queue->counts.dead);
-			queue->failed_before += task->refused; /* it left nothing large */
+			if (task->refused)
+				retention_ignore_letter(queue); /* it does not contain the task */
 		}
 		inbox_drop(d, task);
 	}
@@ -429,7 +429,7 @@ static void
 on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
-	struct inbox *inbox = queue->inbox;
+	struct inbox *inbox = queue->rules->inbox;
 	const bool unknown = multi_outcome(reply) == MULTI_UNKNOWN;
 
 	inbox->moving = false;
@@ -532,7 +532,7 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 {
 	struct inbox_task *picked[WINDOW_MAX], *task, *next;
 	uint64_t hashes[CLASSES_IN_MOVE_MAX];
-	struct inbox *inbox = queue->inbox;
+	struct inbox *inbox = queue->rules->inbox;
 	int count = 0, classes = 0;
 	size_t bytes = 0, data = 0;
 
@@ -570,27 +570,27 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 uint32_t
 inbox_count(const struct queue *queue)
 {
-	return queue->inbox ? HASH_COUNT(queue->inbox->tasks) : 0;
+	return queue->rules->inbox ? HASH_COUNT(queue->rules->inbox->tasks) : 0;
 }
 
 bool
 inbox_idle(const struct queue *queue)
 {
-	return !queue->inbox || (!queue->inbox->moving && !queue->inbox->opening);
+	return !queue->rules->inbox || (!queue->rules->inbox->moving && !queue->rules->inbox->opening);
 }
 
 void
 inbox_notify(struct dispatcher *d, struct queue *queue)
 {
-	if (queue->inbox)
-		read_want(d->tree, queue->inbox->list);
+	if (queue->rules->inbox)
+		read_want(d->tree, queue->rules->inbox->list);
 }
 
 /* What waits here takes memory, too, and nobody can keep clients from adding to it: the last ones are told. */
 static void
 reject_overflow(struct dispatcher *d, struct queue *queue)
 {
-	struct inbox *inbox = queue->inbox;
+	struct inbox *inbox = queue->rules->inbox;
 	struct inbox_task *task;
 	int64_t count = memory_budget_inbox(d, queue);
 
@@ -610,10 +610,10 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 void
 inbox_run(struct dispatcher *d, struct queue *queue)
 {
-	struct inbox *inbox = queue->inbox;
+	struct inbox *inbox = queue->rules->inbox;
 	struct inbox_task *task;
 
-	bool full = queue->full || (int64_t)queue->waiting >= queue->waiting_max;
+	bool full = queue->rules->memory_budget.full || (int64_t)queue->waiting >= queue->waiting_max;
 	if (full && !inbox->moving)
 		reject_overflow(d, queue);
 	/* Nothing is read long before it can be moved: it may be deleted and made anew meanwhile. */
@@ -624,7 +624,7 @@ inbox_run(struct dispatcher *d, struct queue *queue)
 		inbox->window_count++;
 		inbox_fetch(d, task);
 	}
-	if (!inbox->window || inbox->moving || inbox->opening || queue->rolling)
+	if (!inbox->window || inbox->moving || inbox->opening || queue->rules->segment_roll.pending)
 		return;
 	if (d->now_ms < inbox->not_before_ms)
 		plan_wake(d->plan, inbox->not_before_ms);
@@ -653,9 +653,9 @@ inbox_add(struct dispatcher *d, struct queue *queue, const char *name)
 	task->queue = queue;
 	task->in_tree = true;
 	task->name = xstrdup(name);
-	HASH_ADD_KEYPTR(hh, queue->inbox->tasks, task->name, strlen(task->name), task);
+	HASH_ADD_KEYPTR(hh, queue->rules->inbox->tasks, task->name, strlen(task->name), task);
 	task->phase = INBOX_FRESH;
-	DL_APPEND(queue->inbox->fresh, task);
+	DL_APPEND(queue->rules->inbox->fresh, task);
 	if (strlen(name) > INBOX_NAME_MAX) {
 		quarantine_task(d, task, "its name is too long");
 	} else {
@@ -685,20 +685,20 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	}
 	const struct node **fresh = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *fresh);
-	HASH_ITER (hh, queue->inbox->tasks, task, next)
+	HASH_ITER (hh, queue->rules->inbox->tasks, task, next)
 		task->in_tree = false;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
 		if (!child->text)
 			continue;
-		HASH_FIND_STR(queue->inbox->tasks, child->text, task);
+		HASH_FIND_STR(queue->rules->inbox->tasks, child->text, task);
 		if (task)
 			task->in_tree = true;
 		else
 			fresh[count++] = child;
 	}
-	HASH_ITER (hh, queue->inbox->tasks, task, next)
+	HASH_ITER (hh, queue->rules->inbox->tasks, task, next)
 		if (!task->in_tree && task->phase != INBOX_MOVING)
 			inbox_drop(d, task);
 	qsort(fresh, (size_t)count, sizeof *fresh, compare_by_arrival);
@@ -709,10 +709,10 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 inbox_start(struct dispatcher *d, struct queue *queue)
 {
-	assert(!queue->inbox);
-	queue->inbox = xcalloc(1, sizeof *queue->inbox);
-	queue->inbox->most = WINDOW_MAX;
-	queue->inbox->list =
+	assert(!queue->rules->inbox);
+	queue->rules->inbox = xcalloc(1, sizeof *queue->rules->inbox);
+	queue->rules->inbox->most = WINDOW_MAX;
+	queue->rules->inbox->list =
 	    read_start(d->tree, REQ_LIST, node_of_queue(NODE_INBOX, queue->name), REC_NONE, true, on_listed, queue);
 }
 
@@ -722,15 +722,15 @@ inbox_end(struct dispatcher *d, struct queue *queue)
 	struct inbox_task *task, *next;
 	struct shard *shard, *next_shard;
 
-	if (!queue->inbox)
+	if (!queue->rules->inbox)
 		return;
-	HASH_ITER (hh, queue->inbox->tasks, task, next)
+	HASH_ITER (hh, queue->rules->inbox->tasks, task, next)
 		inbox_drop(d, task);
-	HASH_ITER (hh, queue->inbox->shards, shard, next_shard) {
-		HASH_DEL(queue->inbox->shards, shard);
+	HASH_ITER (hh, queue->rules->inbox->shards, shard, next_shard) {
+		HASH_DEL(queue->rules->inbox->shards, shard);
 		free(shard);
 	}
-	read_free(d->tree, queue->inbox->list);
-	free(queue->inbox);
-	queue->inbox = NULL;
+	read_free(d->tree, queue->rules->inbox->list);
+	free(queue->rules->inbox);
+	queue->rules->inbox = NULL;
 }

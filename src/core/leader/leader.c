@@ -24,7 +24,6 @@ leader_start(struct dispatcher *d)
 static void
 lead_queue(struct dispatcher *d, struct queue *queue)
 {
-	queue->led = true;
 	inbox_start(d, queue);
 	retention_start(d, queue);
 	schedule_start(d, queue);
@@ -41,16 +40,8 @@ leader_stop(struct dispatcher *d)
 	}
 	txn_free_all(d);
 	tree_stop(d->tree);
-	for (int i = 0; i < TREE_PARTS; i++)
-		d->parts[i] = NULL;
-	d->root = d->default_look = d->checkpoints = NULL;
-	d->checkpoints_ms = 0;
-	d->ready_said = d->record_busy = d->record_short = d->deposed = false;
-	d->settling = 0;
-	d->preempt_ms = 0;
-	d->bridge = NULL;
-	d->reserved_count = 0;
-	d->number = 0;
+	d->rules = (struct rules){ 0 };
+	d->ready_said = d->deposed = false;
 }
 
 void
@@ -111,7 +102,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	queue_delete_run(d, queue);
 	if (!queue->ready || queue->deleted || queue->burying || queue->delete_force)
 		return;
-	if (!queue->led)
+	if (!queue->rules->inbox)
 		lead_queue(d, queue);
 	inbox_run(d, queue);
 	request_apply_run(d, queue);

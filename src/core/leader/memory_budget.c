@@ -48,7 +48,7 @@ segment_bytes(const struct segment *segment)
 static int64_t
 queue_bytes(const struct dispatcher *d, struct queue *queue)
 {
-	uint64_t failed = queue->counts.failed + queue->counts.dead - queue->failed_before;
+	uint64_t failed = queue->counts.failed + queue->counts.dead - queue->rules->retention.failed_before;
 	int64_t bytes = 0, tasks = 0;
 
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next) {
@@ -56,11 +56,11 @@ queue_bytes(const struct dispatcher *d, struct queue *queue)
 		tasks += segment->task_count;
 	}
 	if (tasks)
-		queue->task_bytes = bytes / tasks;
-	int64_t news = (int64_t)failed * (queue->task_bytes + LETTER_BYTES);
+		queue->rules->memory_budget.task_bytes = bytes / tasks;
+	int64_t news = (int64_t)failed * (queue->rules->memory_budget.task_bytes + LETTER_BYTES);
 	if (news > d->tree_bytes / 16)
-		queue->letters_due = true;
-	return bytes + news + queue->letters_bytes + inbox_bytes(queue);
+		retention_letters_grew(queue);
+	return bytes + news + queue->rules->retention.letters_bytes + inbox_bytes(queue);
 }
 
 /* Who is full stays so until there is room for more than a moment. */
@@ -73,11 +73,11 @@ is_full(int64_t bytes, int64_t most, bool full)
 bool
 memory_budget_trims_results(const struct dispatcher *d, const struct queue *queue)
 {
-	int64_t results = 0, left = d->tree_bytes - d->tasks_bytes;
+	int64_t results = 0, left = d->tree_bytes - d->rules.memory_budget.tasks_bytes;
 
 	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		results += other->results_bytes;
-		if (other->results_bytes > queue->results_bytes)
+		results += other->rules->retention.results_bytes;
+		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
 			return false; /* that one first */
 	}
 	return results > (left > d->tree_bytes / 5 ? left : d->tree_bytes / 5);
@@ -88,11 +88,11 @@ memory_budget_trims_dead(const struct dispatcher *d, const struct queue *queue)
 {
 	int64_t letters = 0;
 
-	if (!queue->letters_bytes)
+	if (!queue->rules->retention.letters_bytes)
 		return false;
 	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		letters += other->letters_bytes;
-		if (other->letters_bytes > queue->letters_bytes)
+		letters += other->rules->retention.letters_bytes;
+		if (other->rules->retention.letters_bytes > queue->rules->retention.letters_bytes)
 			return false;
 	}
 	return letters > d->tree_bytes / 4;
@@ -114,7 +114,7 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 {
 	struct queue *queue = txn->owner;
 
-	queue->telling = false;
+	queue->rules->memory_budget.publishing = false;
 	d->tree->size_changed = true;
 	if (reply->rc == RC_OK) {
 		queue->told_full = txn->flag;
@@ -122,7 +122,7 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 		    txn->flag
 			? "queue %s: full: tasks take %lld MB of each ZooKeeper server's memory; no more are accepted"
 			: "queue %s: accepts tasks again: they take %lld MB",
-		    queue->name, (long long)d->tasks_bytes / 1000000);
+		    queue->name, (long long)d->rules.memory_budget.tasks_bytes / 1000000);
 	} else if (reply->refused.node == NODE_SEGMENT) {
 		read_want(d->tree, queue->tail); /* somebody has rolled */
 	}
@@ -132,13 +132,14 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 static void
 publish_state(struct dispatcher *d, struct queue *queue)
 {
-	struct record record = { .kind = REC_TAIL, .tail = { .tail = queue->tail_seg, .full = queue->full } };
+	struct record record = { .kind = REC_TAIL,
+		.tail = { .tail = queue->tail_seg, .full = queue->rules->memory_budget.full } };
 	struct txn *txn = txn_new(d, "set-full", on_published, queue);
 
-	txn->flag = queue->full;
+	txn->flag = queue->rules->memory_budget.full;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
 	txn_set(txn, node_of_queue(NODE_TASKS, queue->name), ANY_VERSION, &record);
-	queue->telling = true;
+	queue->rules->memory_budget.publishing = true;
 }
 
 void
@@ -148,19 +149,22 @@ memory_budget_run(struct dispatcher *d)
 
 	if (!d->tree->size_changed || !d->tree->ready)
 		return;
-	if (d->now_ms < d->scale_at_ms) {
-		plan_wake(d->plan, d->scale_at_ms);
+	if (d->now_ms < d->rules.memory_budget.next_ms) {
+		plan_wake(d->plan, d->rules.memory_budget.next_ms);
 		return;
 	}
 	d->tree->size_changed = false;
-	d->scale_at_ms = d->now_ms + SCALE_MS;
+	d->rules.memory_budget.next_ms = d->now_ms + SCALE_MS;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-		all += queue->bytes = queue_bytes(d, queue);
-	d->tasks_bytes = all;
+		all += queue->rules->memory_budget.bytes = queue_bytes(d, queue);
+	d->rules.memory_budget.tasks_bytes = all;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
-		queue->full = is_full(queue->bytes, of_one, queue->full) || is_full(all, most, queue->full);
-		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted && !queue->telling &&
-		    !queue->rolling && queue->full != queue->told_full)
+		queue->rules->memory_budget.full =
+		    is_full(queue->rules->memory_budget.bytes, of_one, queue->rules->memory_budget.full) ||
+		    is_full(all, most, queue->rules->memory_budget.full);
+		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted &&
+		    !queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
+		    queue->rules->memory_budget.full != queue->told_full)
 			publish_state(d, queue);
 	}
 }

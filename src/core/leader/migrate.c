@@ -46,7 +46,7 @@ on_ended(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		conditions->out = false;
 		if (reply->rc != RC_OK) {
 			conditions->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
-			d->moves_ms = 0;
+			d->rules.migrate.check_ms = 0;
 			read_want(d->tree, segment->list); /* it may be gone, or another one is there */
 			condition_tidy(d->tree, conditions);
 		} else if (conditions->moves) { /* else a listing has told it before */
@@ -78,8 +78,8 @@ migrate_end(struct dispatcher *d, struct conditions *conditions)
 static void
 schedule_check(struct dispatcher *d, int64_t ms)
 {
-	if (ms < d->moves_ms)
-		d->moves_ms = ms;
+	if (ms < d->rules.migrate.check_ms)
+		d->rules.migrate.check_ms = ms;
 }
 
 /* Why the task is not for that worker any more, or NULL. */
@@ -117,11 +117,11 @@ migrate_run(struct dispatcher *d)
 
 	if (!d->tree->workers_ready || !d->tree->moves)
 		return;
-	if (!d->tree->place_due && d->now_ms < d->moves_ms) {
-		plan_wake(d->plan, d->moves_ms);
+	if (!d->tree->place_due && d->now_ms < d->rules.migrate.check_ms) {
+		plan_wake(d->plan, d->rules.migrate.check_ms);
 		return;
 	}
-	d->moves_ms = NEVER;
+	d->rules.migrate.check_ms = NEVER;
 	DL_FOREACH (d->tree->moves, conditions) {
 		if (conditions->not_before_ms > d->now_ms)
 			schedule_check(d, conditions->not_before_ms);
@@ -134,22 +134,7 @@ migrate_run(struct dispatcher *d)
 		    condition_to(conditions->task), why);
 		migrate_end(d, conditions);
 	}
-	plan_wake(d->plan, d->moves_ms);
-}
-
-/* ---- the round ---- */
-
-void
-migrate_promise(struct dispatcher *d)
-{
-	struct conditions *conditions;
-
-	DL_FOREACH (d->tree->moves, conditions) {
-		struct worker *to = match_worker(d->tree, condition_find(conditions, CONDITION_TO)->text);
-
-		if (to)
-			to->promised++;
-	}
+	plan_wake(d->plan, d->rules.migrate.check_ms);
 }
 
 void

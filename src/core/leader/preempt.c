@@ -151,11 +151,11 @@ is_starving(struct dispatcher *d, struct round_class *class, int priority)
 void
 preempt_run(struct dispatcher *d)
 {
-	if (d->now_ms < d->preempt_ms && !d->tree->aged)
+	if (d->now_ms < d->rules.preempt.check_ms && !d->tree->aged)
 		return;
 	d->tree->aged = false;
-	d->preempt_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + LOOK_MS : 0;
-	if (!d->preempt_ms || is_in_progress(d))
+	d->rules.preempt.check_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + LOOK_MS : 0;
+	if (!d->rules.preempt.check_ms || is_in_progress(d))
 		return;
 	for (int priority = PRIORITY_MAX; priority > PRIORITY_MIN; priority--)
 		for (struct round_queue *queue = d->tree->round.waiting[priority] ? d->tree->round.queues : NULL; queue;

@@ -131,7 +131,7 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
 	place->bridge_of = &class->round.place;
 	place->bridge_priority = priority; /* tasks of other classes come before its lower ones */
 	place->keeps = has_room ? has + step : has;
-	worker->bridged = true;
+	worker->rules->prefetch.active = true;
 	d->tree->place_due |= place->bridge > before;
 }
 
@@ -139,7 +139,7 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
 static void
 stop_prefetch(struct worker *worker)
 {
-	const int64_t has = worker->bridged ? surplus(worker) : 0;
+	const int64_t has = worker->rules->prefetch.active ? surplus(worker) : 0;
 
 	if (worker->place.keeps > has)
 		worker->place.keeps = has;
@@ -153,19 +153,20 @@ prefetch_run(struct dispatcher *d)
 	const struct class *next = next_class(d, &priority);
 	const int64_t bridge_ms = d->timeout_ms + TAKE_OVER_MS;
 	const int slots = slots_at_work(d);
-	const bool same = next && next == d->bridge && slots <= d->bridge_slots,
+	const bool same = next && next == d->rules.prefetch.class && slots <= d->rules.prefetch.slots,
 		   more = same && is_long(d, next, bridge_ms);
 
-	d->bridge = next;
-	d->bridge_slots = slots;
+	d->rules.prefetch.class = next;
+	d->rules.prefetch.slots = slots;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		if (worker->bridged && (!same || falls_behind(d, worker, bridge_ms))) {
-			worker->bridged = false;
-			worker->gives_back = true;
-			worker->bridge_at_ms = d->now_ms + AGAIN_MS;
+		if (worker->rules->prefetch.active && (!same || falls_behind(d, worker, bridge_ms))) {
+			worker->rules->prefetch.active = false;
+			recall_surplus(worker);
+			worker->rules->prefetch.not_before_ms = d->now_ms + AGAIN_MS;
 		}
-		worker->bridged = worker->bridged && surplus(worker);
-		if (more && !worker->gives_back && has_short_tasks(worker) && d->now_ms >= worker->bridge_at_ms)
+		worker->rules->prefetch.active = worker->rules->prefetch.active && surplus(worker);
+		if (more && !worker->rules->recall.surplus && has_short_tasks(worker) &&
+		    d->now_ms >= worker->rules->prefetch.not_before_ms)
 			extend_prefetch(d, worker, next, priority, bridge_ms);
 		else
 			stop_prefetch(worker);

@@ -15,7 +15,6 @@
  */
 #include <stdlib.h>
 
-#include "core/leader/create_task.h"
 #include "core/leader/sweep.h"
 #include "core/leader/txn.h"
 #include "core/tree/awaited.h"
@@ -51,17 +50,17 @@ struct deletion {
 static struct deletion *
 deletion_of(struct queue *queue)
 {
-	if (!queue->deletion) {
-		queue->deletion = xcalloc(1, sizeof *queue->deletion);
-		queue->deletion->queue = queue;
+	if (!queue->rules->queue_delete) {
+		queue->rules->queue_delete = xcalloc(1, sizeof *queue->rules->queue_delete);
+		queue->rules->queue_delete->queue = queue;
 	}
-	return queue->deletion;
+	return queue->rules->queue_delete;
 }
 
 void
 queue_delete_end(struct dispatcher *d, struct queue *queue)
 {
-	struct deletion *deletion = queue->deletion;
+	struct deletion *deletion = queue->rules->queue_delete;
 
 	if (!deletion)
 		return;
@@ -71,7 +70,7 @@ queue_delete_end(struct dispatcher *d, struct queue *queue)
 	read_free(d->tree, deletion->list);
 	free(deletion->parts);
 	free(deletion);
-	queue->deletion = NULL;
+	queue->rules->queue_delete = NULL;
 }
 
 static void
@@ -207,8 +206,8 @@ is_idle(struct queue *queue)
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		if (segment->refs)
 			return false;
-	return !queue->rolling && create_idle(queue) && inbox_idle(queue) && request_apply_idle(queue) &&
-	    retention_idle(queue) && schedule_idle(queue);
+	return !queue->rules->segment_roll.pending && create_idle(queue) && inbox_idle(queue) &&
+	    request_apply_idle(queue) && retention_idle(queue) && schedule_idle(queue);
 }
 
 /* ---- the end of all that is known of it ---- */
@@ -220,7 +219,6 @@ queue_delete_leave(struct dispatcher *d, struct queue *queue)
 	retention_end(d, queue);
 	schedule_end(d, queue);
 	class_cleanup_end(d, queue);
-	queue->led = false;
 }
 
 /* Its record says that it is deleted. Not while something points to it: then somebody wrote that by hand. */
@@ -494,7 +492,7 @@ is_reading_record(struct deletion *deletion)
 void
 queue_delete_run(struct dispatcher *d, struct queue *queue)
 {
-	struct deletion *deletion = queue->deletion;
+	struct deletion *deletion = queue->rules->queue_delete;
 
 	/* else somebody wrote that by hand while it was being removed */
 	if (queue->to_revive && !(deletion && deletion->acting)) {

@@ -6,10 +6,12 @@
  * The order asks; only the worker knows what it has started, and only it returns a claim.
  */
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "core/leader/txn.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
+#include "core/tree/condition.h"
 #include "core/tree/match.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
@@ -26,7 +28,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	const bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
 	bool moved = false; /* one may have got another znode */
 
-	worker->ordering = false;
+	worker->rules->recall.pending = false;
 	for (int i = 0; reply->rc != RC_OK && i < txn->item_count; i++) {
 		struct claim *claim = claim_numbered(worker, (uint64_t)(uintptr_t)txn->items[i]);
 		const bool why = i == reply->refused.item;
@@ -76,14 +78,14 @@ recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims,
 		txn_check(txn, claim_node(claims[i]), ANY_VERSION);
 		txn_create(txn, node_order(worker->name, worker->inc, n, VERB_RELEASE), &record);
 	}
-	worker->ordering = true;
+	worker->rules->recall.pending = true;
 	worker->refs++;
 }
 
 static bool
 may_recall(const struct worker *worker)
 {
-	return !worker->ordering && worker->live == LIVE_THERE && !worker->unsettled && !worker->gone;
+	return !worker->rules->recall.pending && worker->live == LIVE_THERE && !worker->unsettled && !worker->gone;
 }
 
 void
@@ -117,10 +119,10 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 		struct place_worker *place = &worker->place;
 
 		if (worker == claim->worker || !worker->read_once || worker->gone || worker->live != LIVE_THERE ||
-		    worker->draining || worker->unfit || worker->promised >= place->load.free / UNIT ||
+		    worker->draining || worker->unfit || worker->rules->recall.promised >= place->load.free / UNIT ||
 		    place_refusal(&kind, place, true, NULL) != REFUSAL_NONE)
 			continue;
-		worker->promised++;
+		worker->rules->recall.promised++;
 		return true;
 	}
 	return false;
@@ -135,7 +137,8 @@ recall_prefetched(struct dispatcher *d, struct worker *worker)
 	int count = last_claims(d, worker, over, &claims);
 
 	recall_claim(d, worker, claims, count, "others wait");
-	worker->gives_back = worker->assign || count > RELEASES_MAX; /* what is on its way goes back, too */
+	worker->rules->recall.surplus =
+	    worker->assigning || count > RELEASES_MAX; /* what is on its way goes back, too */
 }
 
 /*
@@ -185,7 +188,7 @@ recall_late(struct dispatcher *d, struct worker *worker)
 static bool
 is_stalled(const struct dispatcher *d, const struct worker *worker)
 {
-	return d->tree->waiting && worker->unstarted_count && !worker->bridged &&
+	return d->tree->waiting && worker->unstarted_count && !worker->rules->prefetch.active &&
 	    worker->run_seconds * 1000 >= AHEAD_WORK_MS && worker->place.load.free < 0;
 }
 
@@ -198,14 +201,34 @@ recall_stalled(struct dispatcher *d, struct worker *worker)
 	recall_claim(d, worker, claims, count, "its slots are taken by long tasks");
 }
 
+/* Counts the free slots that are needed for tasks which are moving to a worker. */
+static void
+promise_to_moves(struct dispatcher *d)
+{
+	struct conditions *conditions;
+
+	DL_FOREACH (d->tree->moves, conditions) {
+		struct worker *to = match_worker(d->tree, condition_find(conditions, CONDITION_TO)->text);
+
+		if (to)
+			to->rules->recall.promised++;
+	}
+}
+
+void
+recall_surplus(struct worker *worker)
+{
+	worker->rules->recall.surplus = true;
+}
+
 void
 recall_run(struct dispatcher *d)
 {
 	bool idle = false, behind = false;
 
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		worker->promised = 0;
-		if (worker->gives_back && may_recall(worker))
+		worker->rules->recall.promised = 0;
+		if (worker->rules->recall.surplus && may_recall(worker))
 			recall_prefetched(d, worker);
 		if (is_stalled(d, worker) && may_recall(worker))
 			recall_stalled(d, worker);
@@ -214,14 +237,14 @@ recall_run(struct dispatcher *d)
 	}
 	if (!idle || !behind || (d->tree->waiting && d->tree->place_due))
 		return; /* who has nothing to do gets what waits first, as far as it fits */
-	if (d->now_ms < d->late_ms) {
-		plan_wake(d->plan, d->late_ms);
+	if (d->now_ms < d->rules.recall.check_ms) {
+		plan_wake(d->plan, d->rules.recall.check_ms);
 		return;
 	}
-	d->late_ms = d->now_ms + LOOK_MS;
+	d->rules.recall.check_ms = d->now_ms + LOOK_MS;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		match_inspect(d->tree, worker);
-	migrate_promise(d);
+	promise_to_moves(d);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		if (worker->place.load.free < 0 && may_recall(worker))
 			recall_late(d, worker);

@@ -30,10 +30,10 @@ on_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
 
-	if (reply->rc == RC_OK && !queue->mending->said)
+	if (reply->rc == RC_OK && !queue->rules->repair_queue->said)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: parts of it were missing; they are created again",
 		    queue->name);
-	queue->mending->said |= reply->rc == RC_OK;
+	queue->rules->repair_queue->said |= reply->rc == RC_OK;
 }
 
 static void
@@ -50,14 +50,14 @@ static void
 open_next(struct dispatcher *d, struct queue *queue, int32_t version)
 {
 	const struct node tasks = node_of_queue(NODE_TASKS, queue->name);
-	const struct record tail = { .kind = REC_TAIL, .tail.tail = queue->mending->seg };
+	const struct record tail = { .kind = REC_TAIL, .tail.tail = queue->rules->repair_queue->seg };
 	struct txn *txn = txn_new(d, "repair", on_opened, queue);
 
 	if (version < 0)
 		txn_create(txn, tasks, &tail);
 	else
 		txn_set(txn, tasks, version, &tail);
-	segment_roll_open(txn, queue->name, queue->mending->seg);
+	segment_roll_open(txn, queue->name, queue->rules->repair_queue->seg);
 }
 
 /*
@@ -70,7 +70,7 @@ on_last_segment_read(struct tree *tree, struct read *read, const struct zk_reply
 	struct queue *queue = read->owner;
 
 	if (reply->rc == RC_NONODE)
-		open_next(d, queue, queue->mending->version);
+		open_next(d, queue, queue->rules->repair_queue->version);
 }
 
 static void
@@ -87,11 +87,11 @@ on_tasks_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		queue_incomplete(queue, true);
 		return;
 	}
-	if (queue->mending->seg <= reply->record.tail.tail)
-		queue->mending->seg = reply->record.tail.tail + 1;
-	queue->mending->version = reply->stat.version;
-	read_free(d->tree, queue->mending->last);
-	queue->mending->last =
+	if (queue->rules->repair_queue->seg <= reply->record.tail.tail)
+		queue->rules->repair_queue->seg = reply->record.tail.tail + 1;
+	queue->rules->repair_queue->version = reply->stat.version;
+	read_free(d->tree, queue->rules->repair_queue->last);
+	queue->rules->repair_queue->last =
 	    read_start(d->tree, REQ_EXISTS, node_of_segment(NODE_SEGMENT, queue->name, reply->record.tail.tail),
 		REC_NONE, false, on_last_segment_read, queue);
 }
@@ -105,14 +105,15 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 		queue_incomplete(queue, true);
 		return;
 	}
-	queue->mending->seg = queue->tail_read ? queue->tail_seg + 1 : 0;
+	queue->rules->repair_queue->seg = queue->tail_read ? queue->tail_seg + 1 : 0;
 	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_DONE_SEG && reply->children[i].seg >= queue->mending->seg)
-			queue->mending->seg = reply->children[i].seg + 1;
-	if (!queue->mending->tail)
-		queue->mending->tail = read_new(tree, REQ_GET, node_of_queue(NODE_TASKS, queue->name), REC_TAIL, false,
-		    on_tasks_read, queue);
-	read_want(tree, queue->mending->tail);
+		if (reply->children[i].kind == NODE_DONE_SEG &&
+		    reply->children[i].seg >= queue->rules->repair_queue->seg)
+			queue->rules->repair_queue->seg = reply->children[i].seg + 1;
+	if (!queue->rules->repair_queue->tail)
+		queue->rules->repair_queue->tail = read_new(tree, REQ_GET, node_of_queue(NODE_TASKS, queue->name),
+		    REC_TAIL, false, on_tasks_read, queue);
+	read_want(tree, queue->rules->repair_queue->tail);
 }
 
 /* False when there is nothing to do now. */
@@ -120,17 +121,17 @@ static bool
 is_due(struct dispatcher *d, struct queue *queue)
 {
 	if (queue->incomplete && queue->ours && !queue->deleting && !queue->deleted) {
-		if (!queue->mending)
-			queue->mending = xcalloc(1, sizeof *queue->mending);
-		if (!queue->mending->at_ms)
-			queue->mending->at_ms = d->now_ms + MEND_PAUSE_MS;
+		if (!queue->rules->repair_queue)
+			queue->rules->repair_queue = xcalloc(1, sizeof *queue->rules->repair_queue);
+		if (!queue->rules->repair_queue->at_ms)
+			queue->rules->repair_queue->at_ms = d->now_ms + MEND_PAUSE_MS;
 	}
 	queue->incomplete = false;
-	if (!queue->mending || !queue->mending->at_ms || queue->deleting || queue->deleted)
+	if (!queue->rules->repair_queue || !queue->rules->repair_queue->at_ms || queue->deleting || queue->deleted)
 		return false;
-	if (d->now_ms < queue->mending->at_ms)
-		plan_wake(d->plan, queue->mending->at_ms);
-	return d->now_ms >= queue->mending->at_ms;
+	if (d->now_ms < queue->rules->repair_queue->at_ms)
+		plan_wake(d->plan, queue->rules->repair_queue->at_ms);
+	return d->now_ms >= queue->rules->repair_queue->at_ms;
 }
 
 void
@@ -138,8 +139,8 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 {
 	if (!is_due(d, queue))
 		return;
-	queue->mending->at_ms = 0;
-	queue->mending->said = false;
+	queue->rules->repair_queue->at_ms = 0;
+	queue->rules->repair_queue->said = false;
 	for (int i = 0; i < QUEUE_PARTS; i++) {
 		struct txn *txn = txn_new(d, "repair", on_created, queue);
 
@@ -148,16 +149,16 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 	if (!queue->tail_lost)
 		return;
 	queue->tail_lost = false;
-	if (!queue->mending->done)
-		queue->mending->done = read_new(d->tree, REQ_LIST, node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE,
-		    false, on_done_listed, queue);
-	read_want(d->tree, queue->mending->done);
+	if (!queue->rules->repair_queue->done)
+		queue->rules->repair_queue->done = read_new(d->tree, REQ_LIST,
+		    node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE, false, on_done_listed, queue);
+	read_want(d->tree, queue->rules->repair_queue->done);
 }
 
 void
 repair_queue_end(struct dispatcher *d, struct queue *queue)
 {
-	struct queue_repair *mending = queue->mending;
+	struct queue_repair *mending = queue->rules->repair_queue;
 
 	if (!mending)
 		return;
@@ -165,5 +166,5 @@ repair_queue_end(struct dispatcher *d, struct queue *queue)
 	read_free(d->tree, mending->tail);
 	read_free(d->tree, mending->last);
 	free(mending);
-	queue->mending = NULL;
+	queue->rules->repair_queue = NULL;
 }

@@ -25,8 +25,8 @@ repair_tree_start(struct dispatcher *d)
 
 		if (part.kind == NODE_ROOT || part.kind == NODE_CANDIDATES)
 			continue; /* without these nobody leads */
-		d->parts[i] = read_new(d->tree, REQ_EXISTS, part, REC_NONE, true, on_part_seen, NULL);
-		read_want_at(d->tree, d->parts[i], d->now_ms + PARTS_LOOK_MS);
+		d->rules.repair_tree.parts[i] = read_new(d->tree, REQ_EXISTS, part, REC_NONE, true, on_part_seen, NULL);
+		read_want_at(d->tree, d->rules.repair_tree.parts[i], d->now_ms + PARTS_LOOK_MS);
 	}
 }
 
@@ -35,7 +35,7 @@ repair_tree_notify(struct dispatcher *d, const struct node *node)
 {
 	for (int i = 0; i < TREE_PARTS; i++)
 		if (tree_part(i).kind == node->kind)
-			read_want(d->tree, d->parts[i]);
+			read_want(d->tree, d->rules.repair_tree.parts[i]);
 }
 
 void
@@ -45,8 +45,8 @@ repair_tree_run(struct dispatcher *d)
 
 	d->tree->missing = NODE_STRANGER;
 	for (int i = 0; missing != NODE_STRANGER && i < TREE_PARTS; i++)
-		if (tree_part(i).kind == missing && d->parts[i]) {
-			d->parts[i]->not_before_ms = 0;
-			read_want(d->tree, d->parts[i]);
+		if (tree_part(i).kind == missing && d->rules.repair_tree.parts[i]) {
+			d->rules.repair_tree.parts[i]->not_before_ms = 0;
+			read_want(d->tree, d->rules.repair_tree.parts[i]);
 		}
 }

@@ -265,7 +265,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	}
 	bytes += live * (count ? bytes / count : RESULT_BYTES);
 	count += live;
-	retention->queue->results_bytes = bytes + count * ZNODE_BYTES;
+	retention->queue->rules->retention.results_bytes = bytes + count * ZNODE_BYTES;
 	const bool by_age = doomed && !doomed->removing;
 	if (!doomed && oldest &&
 	    (count > queue->retain_count || bytes > queue->retain_bytes || memory_budget_trims_results(d, queue)))
@@ -284,7 +284,7 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct dispatcher *d = tree->leader;
 	struct old_results *past = read->owner;
-	struct retention *retention = past->queue->retention;
+	struct retention *retention = past->queue->rules->retention.state;
 
 	if (reply->rc == RC_OK) {
 		past->version = reply->stat.version;
@@ -560,7 +560,7 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 		if ((!oldest || letters->seg < oldest->seg) && !awaited_needs(d->tree, retention->queue, letters->seg))
 			oldest = letters;
 	}
-	retention->queue->letters_bytes = bytes;
+	retention->queue->rules->retention.letters_bytes = bytes;
 	d->tree->size_changed = true;
 	int64_t here = oldest ? oldest->count : 0;
 	bool doomed = oldest &&
@@ -589,7 +589,7 @@ on_letter_seen(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct dispatcher *d = tree->leader;
 	struct dead_letters *letters = read->owner;
-	struct retention *retention = letters->queue->retention;
+	struct retention *retention = letters->queue->rules->retention.state;
 
 	if (reply->rc == RC_OK) {
 		letters->looked++;
@@ -604,7 +604,7 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 {
 	struct dispatcher *d = tree->leader;
 	struct dead_letters *letters = read->owner;
-	struct retention *retention = letters->queue->retention;
+	struct retention *retention = letters->queue->rules->retention.state;
 	int count = reply->rc == RC_OK ? reply->child_count : 0;
 
 	letters->count = count;
@@ -627,7 +627,8 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	if (reply->rc != RC_OK || retention_busy(retention))
 		return;
 	retention->letters_at_ms = tree->now_ms + PASS_MS;
-	retention->queue->failed_before = retention->queue->counts.failed + retention->queue->counts.dead;
+	retention->queue->rules->retention.failed_before =
+	    retention->queue->counts.failed + retention->queue->counts.dead;
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -648,17 +649,18 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 void
 retention_run(struct dispatcher *d, struct queue *queue)
 {
-	struct retention *retention = queue->retention;
+	struct retention *retention = queue->rules->retention.state;
 
 	assert(retention);
 	/* until enough have gone */
-	if (queue->letters_due || (d->now_ms >= retention->letters_at_ms && memory_budget_trims_dead(d, queue))) {
+	if (queue->rules->retention.letters_due ||
+	    (d->now_ms >= retention->letters_at_ms && memory_budget_trims_dead(d, queue))) {
 		retention->side = SIDE_DEAD;
 		retention->side_at_ms = d->now_ms;
 	}
-	if (queue->stamped && retention->pass_at_ms > d->now_ms + RETRY_PAUSE_MS)
+	if (queue->rules->retention.results_due && retention->pass_at_ms > d->now_ms + RETRY_PAUSE_MS)
 		retention->pass_at_ms = d->now_ms + RETRY_PAUSE_MS;
-	queue->letters_due = queue->stamped = false;
+	queue->rules->retention.letters_due = queue->rules->retention.results_due = false;
 	if (d->now_ms >= retention->pass_at_ms && !retention->passing && !retention_busy(retention)) {
 		retention->pass_at_ms = d->now_ms + PASS_MS;
 		retention->passing = true;
@@ -674,10 +676,28 @@ retention_run(struct dispatcher *d, struct queue *queue)
 		    retention->pass_at_ms < retention->side_at_ms ? retention->pass_at_ms : retention->side_at_ms);
 }
 
+void
+retention_letters_grew(struct queue *queue)
+{
+	queue->rules->retention.letters_due = true;
+}
+
+void
+retention_results_grew(struct queue *queue)
+{
+	queue->rules->retention.results_due = true;
+}
+
+void
+retention_ignore_letter(struct queue *queue)
+{
+	queue->rules->retention.failed_before++;
+}
+
 bool
 retention_idle(const struct queue *queue)
 {
-	return !queue->retention || !retention_busy(queue->retention);
+	return !queue->rules->retention.state || !retention_busy(queue->rules->retention.state);
 }
 
 void
@@ -687,8 +707,8 @@ retention_start(struct dispatcher *d, struct queue *queue)
 	static read_got *const got[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
 	struct retention *retention = xcalloc(1, sizeof *retention);
 
-	assert(!queue->retention);
-	queue->retention = retention;
+	assert(!queue->rules->retention.state);
+	queue->rules->retention.state = retention;
 	retention->queue = queue;
 	retention->done_list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_DONE_ALL, queue->name), REC_NONE, false,
 	    on_done_listed, retention);
@@ -702,7 +722,7 @@ retention_start(struct dispatcher *d, struct queue *queue)
 void
 retention_end(struct dispatcher *d, struct queue *queue)
 {
-	struct retention *retention = queue->retention;
+	struct retention *retention = queue->rules->retention.state;
 	struct old_results *past, *next;
 
 	if (!retention)
@@ -716,5 +736,5 @@ retention_end(struct dispatcher *d, struct queue *queue)
 	for (int i = 0; i < SIDES; i++)
 		read_free(d->tree, retention->side_lists[i]);
 	free(retention);
-	queue->retention = NULL;
+	queue->rules->retention.state = NULL;
 }

@@ -247,7 +247,7 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 static void
 revoke_later(struct dispatcher *d, struct worker *worker, const struct zk_reply *reply, const char *what)
 {
-	worker->revoke_at_ms = d->now_ms + RETRY_PAUSE_MS;
+	worker->rules->revoke.retry_ms = d->now_ms + RETRY_PAUSE_MS;
 	plan_note(d->plan, NOTE_WARNING, "worker %s: its claims cannot be revoked: %s: %s", worker->name, what,
 	    rc_word(reply->rc));
 }
@@ -287,7 +287,7 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
 
-	worker->revoking = false;
+	worker->rules->revoke.revoking = false;
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 
@@ -305,12 +305,10 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	} else if (multi_outcome(reply) == MULTI_UNKNOWN) {
 		worker_settle(d->tree, worker);
 	} else if (reply_refused(reply, OP_CHECK, NODE_FOLDER, RC_BADVERSION)) {
-		worker->sight_stale = true;
-		read_want(d->tree, worker->report);
+		worker_reread(d->tree, worker);
 	} else if (reply_refused(reply, OP_CHECK, NODE_FOLDER, RC_NONODE)) {
-		worker->sight_stale = true;
 		read_want(d->tree, d->tree->worker_list);
-		read_want(d->tree, worker->report);
+		worker_reread(d->tree, worker);
 	} else if (multi_outcome(reply) == MULTI_NOT_APPLIED && reply->rc != RC_NOTSENT) {
 		revoke_later(d, worker, reply, "the whole request");
 	}
@@ -356,7 +354,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	if (!count)
 		return;
 	struct txn *txn = txn_new(d, "revoke", on_revoked, worker);
-	worker->revoking = true;
+	worker->rules->revoke.revoking = true;
 	worker->refs++;
 	txn_check(txn, node_dir(worker->name, worker->inc), worker->lost_version);
 	size_t bytes = 0;
@@ -386,26 +384,25 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct worker *worker = txn->owner;
 	bool on_folder = reply->refused.node == NODE_FOLDER;
 
-	worker->deleting = worker->delete_asked = false;
+	worker->rules->revoke.deleting = worker->rules->revoke.listing = false;
 	if (reply->rc == RC_OK) {
 		plan_note(d->plan, NOTE_INFO, "worker %s: incarnation %s is over, its folder is deleted", worker->name,
 		    worker->inc);
 		worker->gone = true;
 	} else if (on_folder && reply->rc == RC_BADVERSION) {
-		worker->sight_stale = true;
-		read_want(d->tree, worker->report);
+		worker_reread(d->tree, worker);
 	} else if (on_folder && reply->rc == RC_NOTEMPTY) {
-		worker->revoke_at_ms = d->now_ms + STRANGER_PAUSE_MS;
-		if (!worker->delete_said)
+		worker->rules->revoke.retry_ms = d->now_ms + STRANGER_PAUSE_MS;
+		if (!worker->rules->revoke.warned)
 			plan_note(d->plan, NOTE_WARNING,
 			    "worker %s: the folder of its incarnation %s is not deleted, because it has something that "
 			    "is not "
 			    "zkq's",
 			    worker->name, worker->inc);
-		worker->delete_said = true;
+		worker->rules->revoke.warned = true;
 		read_want(d->tree, worker->report);
 	} else {
-		worker->revoke_at_ms = d->now_ms + RETRY_PAUSE_MS;
+		worker->rules->revoke.retry_ms = d->now_ms + RETRY_PAUSE_MS;
 		read_want(d->tree, d->tree->worker_list);
 	}
 	worker_release(d->tree, worker);
@@ -416,19 +413,19 @@ delete_dir(struct dispatcher *d, struct worker *worker)
 {
 	const struct read *list = worker->list;
 
-	if (!worker->delete_asked) {
-		worker->delete_asked = true;
-		worker->delete_mark = list->sent;
+	if (!worker->rules->revoke.listing) {
+		worker->rules->revoke.listing = true;
+		worker->rules->revoke.list_mark = list->sent;
 		read_want(d->tree, worker->list);
 		return;
 	}
-	if (list->sent <= worker->delete_mark || list->busy || list->dirty)
+	if (list->sent <= worker->rules->revoke.list_mark || list->busy || list->dirty)
 		return;
 	struct txn *txn = txn_new(d, "delete-worker", on_deleted, worker);
 	for (int i = 0; i < worker->stray_count && i < STRAYS_MAX; i++)
 		txn_delete(txn, worker->strays[i], ANY_VERSION);
 	txn_delete(txn, node_dir(worker->name, worker->inc), worker->lost_version);
-	worker->deleting = true;
+	worker->rules->revoke.deleting = true;
 	worker->refs++;
 }
 
@@ -440,7 +437,7 @@ on_closed_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	struct worker *worker = txn->owner;
 	const bool gone = reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_FOLDER, RC_NONODE);
 
-	worker->deleting = worker->closed = false;
+	worker->rules->revoke.deleting = worker->closed = false;
 	if ((gone || reply->refused.node == NODE_FOLDER) && !worker->bad_said) {
 		worker->bad_said = true;
 		plan_note(d->plan, NOTE_ERROR, "worker %s: not allowed to list the folder of its incarnation %s: %s",
@@ -463,7 +460,7 @@ delete_closed(struct dispatcher *d, struct worker *worker)
 	struct txn *txn = txn_new(d, "delete-worker", on_closed_deleted, worker);
 
 	txn_delete(txn, node_dir(worker->name, worker->inc), ANY_VERSION);
-	worker->deleting = true;
+	worker->rules->revoke.deleting = true;
 	worker->refs++;
 }
 
@@ -473,10 +470,11 @@ process_lost_worker(struct dispatcher *d, struct worker *worker)
 	int64_t due_ms = worker->lost_since_ms + worker->lost_after_ms;
 	bool due = d->now_ms >= due_ms;
 
-	if (worker->revoking || worker->deleting || worker->unsettled || worker->assign || worker->sight_stale)
+	if (worker->rules->revoke.revoking || worker->rules->revoke.deleting || worker->unsettled ||
+	    worker->assigning || worker->sight_stale)
 		return;
-	if (d->now_ms < worker->revoke_at_ms) {
-		plan_wake(d->plan, worker->revoke_at_ms);
+	if (d->now_ms < worker->rules->revoke.retry_ms) {
+		plan_wake(d->plan, worker->rules->revoke.retry_ms);
 		return;
 	}
 	if (!due)
@@ -493,7 +491,7 @@ revoke_run(struct dispatcher *d)
 	struct worker *worker, *next;
 
 	HASH_ITER (hh, d->tree->workers, worker, next)
-		if (worker->closed && !worker->deleting)
+		if (worker->closed && !worker->rules->revoke.deleting)
 			delete_closed(d, worker);
 	if (!d->tree->workers_ready)
 		return;
@@ -501,5 +499,5 @@ revoke_run(struct dispatcher *d)
 		if (worker->read_once && !worker->gone && worker->live == LIVE_MISSING && worker->loss_seen)
 			process_lost_worker(d, worker);
 		else
-			worker->delete_asked = false;
+			worker->rules->revoke.listing = false;
 }

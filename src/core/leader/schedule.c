@@ -16,7 +16,6 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "core/leader/create_task.h"
 #include "core/leader/txn.h"
 #include "core/time/schedule.h"
 #include "core/time/schedule_run.h"
@@ -98,7 +97,7 @@ compare_by_time(const struct schedule *a, const struct schedule *b)
 static void
 set_next_check(struct schedule *schedule, int64_t look_ms)
 {
-	struct schedules *schedules = schedule->queue->schedules;
+	struct schedules *schedules = schedule->queue->rules->schedule;
 
 	if (schedule->look == LOOK_WAITS)
 		DL_DELETE(schedules->due, schedule);
@@ -325,7 +324,7 @@ resolve_dependency(struct dispatcher *d, struct schedule *schedule, struct sched
 		instants->blocked = last && previous;
 		sure &= unfinished->phase != TASK_READING; /* runs is not known yet */
 	}
-	instants->queue_full = queue->full || (int64_t)queue->waiting >= queue->waiting_max;
+	instants->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting >= queue->waiting_max;
 	if (instants->queue_full)
 		instants->wrong = "the queue was full";
 	else if (create_prepare(d, queue, task->class_hash, task->class_text, &instants->wrong) == CREATE_LATER)
@@ -415,7 +414,7 @@ on_removed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_INFO, "queue %s: schedule %s was removed", schedule->queue->name,
 		    schedule->name);
-	read_want(d->tree, schedule->queue->schedules->list);
+	read_want(d->tree, schedule->queue->rules->schedule->list);
 	set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS); /* unless the listing shows it no more */
 }
 
@@ -466,7 +465,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	if (queue->gone || queue->deleting || queue->deleted) {
 		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
 	} else if (reply->rc == RC_NONODE) {
-		read_want(d->tree, queue->schedules->list);
+		read_want(d->tree, queue->rules->schedule->list);
 		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
 	} else if (reply->rc != RC_OK) {
 		suspend_schedule(d, schedule, d->now_ms + ROUND_MS, rc_word(reply->rc));
@@ -545,8 +544,8 @@ read_schedule(struct dispatcher *d, struct schedule *schedule)
 	}
 	if (schedule->paused)
 		inspect_pause(d, schedule);
-	DL_DELETE(schedule->queue->schedules->due, schedule);
-	schedule->queue->schedules->looks++;
+	DL_DELETE(schedule->queue->rules->schedule->due, schedule);
+	schedule->queue->rules->schedule->looks++;
 	schedule->look = LOOK_CURSOR;
 	read_want(d->tree, schedule->cursor);
 }
@@ -597,7 +596,7 @@ track_task(struct dispatcher *d, struct schedule *schedule)
 static void
 schedule_free(struct dispatcher *d, struct schedule *schedule)
 {
-	struct schedules *schedules = schedule->queue->schedules;
+	struct schedules *schedules = schedule->queue->rules->schedule;
 
 	if (schedule->look == LOOK_WAITS)
 		DL_DELETE(schedules->due, schedule);
@@ -616,7 +615,7 @@ schedule_free(struct dispatcher *d, struct schedule *schedule)
 static struct schedule *
 schedule_new(struct dispatcher *d, struct queue *queue, const char *name)
 {
-	struct schedules *schedules = queue->schedules;
+	struct schedules *schedules = queue->rules->schedule;
 	struct tree *tree = d->tree;
 	struct schedule *schedule = xcalloc(1, sizeof *schedule);
 
@@ -638,7 +637,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 {
 	struct dispatcher *d = tree->leader;
 	struct queue *queue = read->owner;
-	struct schedules *schedules = queue->schedules;
+	struct schedules *schedules = queue->rules->schedule;
 	struct schedule *schedule, *next;
 
 	if (reply->rc != RC_OK) {
@@ -678,7 +677,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 static void
 on_dir_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	struct schedules *schedules = ((struct queue *)read->owner)->schedules;
+	struct schedules *schedules = ((struct queue *)read->owner)->rules->schedule;
 
 	read->not_before_ms = tree->now_ms + CHANGES_MS;
 	if (reply->rc == RC_OK && schedules->folder_mzxid != reply->stat.mzxid)
@@ -689,10 +688,10 @@ on_dir_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 schedule_notify(struct dispatcher *d, struct queue *queue)
 {
-	if (!queue->schedules)
+	if (!queue->rules->schedule)
 		return;
-	read_want(d->tree, queue->schedules->list);
-	read_want(d->tree, queue->schedules->folder);
+	read_want(d->tree, queue->rules->schedule->list);
+	read_want(d->tree, queue->rules->schedule->folder);
 }
 
 /* When the clock was set, each must be looked at: what is due now was not to be for a while, or the other way round. */
@@ -712,7 +711,7 @@ follow_clock(struct dispatcher *d, struct schedules *schedules)
 void
 schedule_run(struct dispatcher *d, struct queue *queue)
 {
-	struct schedules *schedules = queue->schedules;
+	struct schedules *schedules = queue->rules->schedule;
 
 	if (!schedules->all)
 		return;
@@ -735,9 +734,9 @@ schedule_run(struct dispatcher *d, struct queue *queue)
 void
 schedule_each(const struct queue *queue, void (*each)(void *context, const struct schedule_view *view), void *context)
 {
-	if (!queue->schedules)
+	if (!queue->rules->schedule)
 		return;
-	for (const struct schedule *schedule = queue->schedules->all; schedule; schedule = schedule->hh.next) {
+	for (const struct schedule *schedule = queue->rules->schedule->all; schedule; schedule = schedule->hh.next) {
 		const struct schedule_view view = { queue->name, schedule->name,
 			schedule->done_ms ? schedule->done_ms : schedule->created_ms };
 
@@ -751,7 +750,7 @@ schedule_count_overdue(const struct queue *queue, int64_t wall_ms)
 {
 	uint64_t count = 0;
 
-	for (const struct schedule *schedule = queue->schedules ? queue->schedules->all : NULL; schedule;
+	for (const struct schedule *schedule = queue->rules->schedule ? queue->rules->schedule->all : NULL; schedule;
 	     schedule = schedule->hh.next)
 		count += !schedule->paused && schedule->overdue_ms <= wall_ms;
 	return count;
@@ -760,18 +759,18 @@ schedule_count_overdue(const struct queue *queue, int64_t wall_ms)
 bool
 schedule_idle(const struct queue *queue)
 {
-	return !queue->schedules || !queue->schedules->looks;
+	return !queue->rules->schedule || !queue->rules->schedule->looks;
 }
 
 void
 schedule_start(struct dispatcher *d, struct queue *queue)
 {
-	assert(!queue->schedules);
-	queue->schedules = xcalloc(1, sizeof *queue->schedules);
-	queue->schedules->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE, true,
-	    on_schedules_listed, queue);
-	queue->schedules->folder = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE,
-	    true, on_dir_read, queue);
+	assert(!queue->rules->schedule);
+	queue->rules->schedule = xcalloc(1, sizeof *queue->rules->schedule);
+	queue->rules->schedule->list = read_new(d->tree, REQ_LIST, node_of_queue(NODE_SCHEDULES, queue->name), REC_NONE,
+	    true, on_schedules_listed, queue);
+	queue->rules->schedule->folder = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_SCHEDULES, queue->name),
+	    REC_NONE, true, on_dir_read, queue);
 	schedule_notify(d, queue);
 }
 
@@ -780,12 +779,12 @@ schedule_end(struct dispatcher *d, struct queue *queue)
 {
 	struct schedule *schedule, *next;
 
-	if (!queue->schedules)
+	if (!queue->rules->schedule)
 		return;
-	HASH_ITER (hh, queue->schedules->all, schedule, next)
+	HASH_ITER (hh, queue->rules->schedule->all, schedule, next)
 		schedule_free(d, schedule);
-	read_free(d->tree, queue->schedules->list);
-	read_free(d->tree, queue->schedules->folder);
-	free(queue->schedules);
-	queue->schedules = NULL;
+	read_free(d->tree, queue->rules->schedule->list);
+	read_free(d->tree, queue->rules->schedule->folder);
+	free(queue->rules->schedule);
+	queue->rules->schedule = NULL;
 }

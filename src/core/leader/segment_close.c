@@ -121,8 +121,8 @@ clean_batches(struct dispatcher *d, struct segment *segment)
 		delete_batches(d, segment);
 	} else if (!*at_ms) {
 		*at_ms = d->now_ms + BATCHES_KEPT_MS;
-		if (!d->batches_at_ms)
-			d->batches_at_ms = *at_ms;
+		if (!d->rules.segment_close.batches_at_ms)
+			d->rules.segment_close.batches_at_ms = *at_ms;
 	}
 }
 
@@ -132,20 +132,22 @@ run_batches(struct dispatcher *d)
 {
 	struct segment *segment, *next;
 
-	if (d->batches_at_ms && d->now_ms >= d->batches_at_ms) {
-		d->batches_at_ms = 0;
+	if (d->rules.segment_close.batches_at_ms && d->now_ms >= d->rules.segment_close.batches_at_ms) {
+		d->rules.segment_close.batches_at_ms = 0;
 		for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 			HASH_ITER (hh, queue->segments, segment, next) {
 				int64_t at_ms = segment->closing.batches_at_ms;
 
 				if (at_ms && d->now_ms >= at_ms)
 					segment_changed(d->tree, segment);
-				else if (at_ms && (!d->batches_at_ms || at_ms < d->batches_at_ms))
-					d->batches_at_ms = at_ms;
+				else if (at_ms &&
+				    (!d->rules.segment_close.batches_at_ms ||
+					at_ms < d->rules.segment_close.batches_at_ms))
+					d->rules.segment_close.batches_at_ms = at_ms;
 			}
 	}
-	if (d->batches_at_ms)
-		plan_wake(d->plan, d->batches_at_ms);
+	if (d->rules.segment_close.batches_at_ms)
+		plan_wake(d->plan, d->rules.segment_close.batches_at_ms);
 }
 
 /* ---- later ---- */
@@ -256,7 +258,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results stay", queue->name, seg,
 		    (long long)segment->closing.result_count);
 		listing_vanished(d->tree, segment);
-		queue->stamped = true;
+		retention_results_grew(queue);
 	} else if (reply_refused(reply, OP_DELETE, NODE_SEGMENT, RC_NONODE)) {
 		listing_vanished(d->tree, segment);
 	} else {

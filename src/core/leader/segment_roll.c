@@ -12,7 +12,7 @@ on_rolled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
 
-	queue->rolling = false;
+	queue->rules->segment_roll.pending = false;
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: opened segment %u", queue->name, queue->tail_seg + 1);
 	read_want(d->tree, queue->tail); /* whoever rolled: read what is there now */
@@ -31,12 +31,13 @@ void
 segment_roll_queue(struct dispatcher *d, struct queue *queue)
 {
 	const uint32_t from = queue->tail_seg;
-	struct record tail = { .kind = REC_TAIL, .tail = { .tail = from + 1, .full = queue->full } };
-	struct txn *txn = queue->rolling ? NULL : txn_new(d, "roll", on_rolled, queue);
+	struct record tail = { .kind = REC_TAIL,
+		.tail = { .tail = from + 1, .full = queue->rules->memory_budget.full } };
+	struct txn *txn = queue->rules->segment_roll.pending ? NULL : txn_new(d, "roll", on_rolled, queue);
 
 	if (!txn)
 		return;
-	queue->rolling = true;
+	queue->rules->segment_roll.pending = true;
 	txn_set(txn, node_of_segment(NODE_SEGMENT, queue->name, from), 0, NULL);
 	txn_set(txn, node_of_queue(NODE_TASKS, queue->name), ANY_VERSION, &tail);
 	segment_roll_open(txn, queue->name, from + 1);
@@ -89,8 +90,8 @@ segment_roll_find_default(struct dispatcher *d)
 	if (!d->tree->no_queue)
 		return;
 	d->tree->no_queue = false;
-	if (!d->default_look)
-		d->default_look = read_new(d->tree, REQ_EXISTS, node_of_queue(NODE_RETIRED, "default"), REC_NONE, false,
-		    on_default_seen, NULL);
-	read_want(d->tree, d->default_look);
+	if (!d->rules.segment_roll.default_lookup)
+		d->rules.segment_roll.default_lookup = read_new(d->tree, REQ_EXISTS,
+		    node_of_queue(NODE_RETIRED, "default"), REC_NONE, false, on_default_seen, NULL);
+	read_want(d->tree, d->rules.segment_roll.default_lookup);
 }

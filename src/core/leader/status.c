@@ -40,7 +40,7 @@ dispatcher_view(const struct dispatcher *d, struct dispatcher_view *view)
 	memset(view, 0, sizeof *view);
 	view->role = role_of(d);
 	view->has_leader = d->standing == STAND_LEADING || d->standing == STAND_BEHIND;
-	view->epoch = d->number;
+	view->epoch = d->rules.fence.number;
 	view->waiting = d->tree->waiting + d->tree->bound;
 	view->claimed = d->tree->claimed;
 	view->delayed = d->tree->delayed.count;

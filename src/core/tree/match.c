@@ -30,7 +30,7 @@ match_worker(const struct tree *tree, const char *name)
 static bool
 takes_tasks(const struct tree *tree, const struct worker *worker)
 {
-	return worker->read_once && !worker->gone && worker->reported && worker->record_known && !worker->assign &&
+	return worker->read_once && !worker->gone && worker->reported && worker->record_known && !worker->assigning &&
 	    !worker->unsettled && tree->now_ms >= worker->not_before_ms;
 }
 

@@ -40,7 +40,8 @@ queue_of(struct tree *tree, const char *name)
 
 	if (queue)
 		return queue;
-	queue = xcalloc(1, sizeof *queue);
+	queue = xcalloc(1, sizeof *queue + tree->queue_rules_size);
+	queue->rules = (void *)(queue + 1);
 	memcpy(queue->name, name, strlen(name) + 1);
 	set_defaults(queue);
 	HASH_ADD_STR(tree->queues, name, queue);
@@ -55,7 +56,7 @@ forget_contents(struct tree *tree, struct queue *queue)
 {
 	struct class *class, *next_class;
 
-	assert(!queue->claimed && !queue->led && !queue->requests.all);
+	assert(!queue->claimed && !queue->requests.all);
 	while (queue->segments) /* from the end: who waits last leaves a heap at once */
 		listing_forget(tree, ELMT_FROM_HH(queue->segments->hh.tbl, queue->segments->hh.tbl->tail));
 	HASH_ITER (hh, queue->classes, class, next_class)

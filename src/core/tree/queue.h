@@ -11,12 +11,7 @@
 #include "core/tree/tree.h"
 
 struct class;
-struct deletion;
-struct inbox;
-struct queue_repair;
-struct retention;
-struct schedules;
-struct class_cleanup;
+struct queue_rules;
 
 struct queue {
 	char name[QUEUE_NAME_MAX + 1];
@@ -63,25 +58,9 @@ struct queue {
 	int64_t inbox_bytes; /* of so many of its inbox: */
 	uint32_t inbox_looked;
 	bool told_full; /* its tail says that it takes no more tasks */
-	/* the leader's */
-	bool led; /* it acts on the queue: inbox, retention, unused */
-	/* the transaction that makes it deleted is out, or its outcome is unknown: nothing else is begun */
+	/* The leader's transaction that marks it as deleted is pending, or its outcome is unknown: nothing else starts. */
 	bool burying;
-	bool full, telling; /* takes no more tasks; that is being written */
-	bool rolling;
-	int creating;                      /* classes: leader/create_task.c */
-	int64_t bytes;                     /* of tasks and dead letters */
-	int64_t letters_bytes;             /* of dead letters, when they were last looked at, */
-	uint64_t failed_before;            /* ... and so many tasks had failed */
-	bool letters_due;                  /* they are to be looked at soon */
-	bool stamped;                      /* one more segment is closed: its results may be too many */
-	int64_t results_bytes, task_bytes; /* task_bytes: of one */
-	struct inbox *inbox;
-	struct queue_repair *mending; /* NULL = it is whole */
-	struct deletion *deletion;
-	struct retention *retention;
-	struct schedules *schedules;
-	struct class_cleanup *unused;
+	struct queue_rules *rules; /* see tree.queue_rules_size */
 };
 
 struct queue *queue_find(const struct tree *tree, const char *name); /* NULL = not known */

@@ -74,6 +74,8 @@ tree_stop(struct tree *tree)
 		.connected = tree->connected,
 		.leader = tree->leader,
 		.call_back = tree->call_back,
+		.queue_rules_size = tree->queue_rules_size,
+		.worker_rules_size = tree->worker_rules_size,
 		.once = tree->once,
 		.reads_max = tree->reads_max,
 		.no_queues = tree->no_queues,

@@ -51,6 +51,11 @@ struct tree {
 	struct dispatcher *leader; /* who acts on it; the tree never looks into it; NULL = who only looks */
 	/* ... has another worker give it back; NULL = nobody does */
 	void (*call_back)(struct tree *tree, struct task *task);
+	/*
+	 * Each queue and each worker has so many zeroed bytes for the private state of the leader's rules. The tree
+	 * frees them with the object and never accesses them. 0 for an observer.
+	 */
+	size_t queue_rules_size, worker_rules_size;
 	struct clock clock;
 	/* reads: read.h */
 	struct read *reads;                /* hash by id */

@@ -135,6 +135,13 @@ worker_settle(struct tree *tree, struct worker *worker)
 	read_want(tree, worker->list);
 }
 
+void
+worker_reread(struct tree *tree, struct worker *worker)
+{
+	worker->sight_stale = true;
+	read_want(tree, worker->report);
+}
+
 /* ---- the listing ---- */
 
 static void
@@ -650,9 +657,10 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 static struct worker *
 new_worker(struct tree *tree, const struct node *node)
 {
-	struct worker *worker = xcalloc(1, sizeof *worker);
+	struct worker *worker = xcalloc(1, sizeof *worker + tree->worker_rules_size);
 	struct lost_numbers *lost;
 
+	worker->rules = (void *)(worker + 1);
 	strcpy(worker->name, node->worker);
 	strcpy(worker->inc, node->inc);
 	worker->place.load.name = worker->name;

@@ -12,7 +12,7 @@
 #include "core/tree/claim.h"
 #include "core/tree/tree.h"
 
-struct txn;
+struct worker_rules;
 
 enum live {
 	LIVE_UNREAD,
@@ -79,21 +79,14 @@ struct worker {
 	bool unsettled;                      /* an outcome is unknown: list, then read the report */
 	uint32_t settle_list, settle_report; /* sent counts that their answers must exceed */
 	bool settle_listed;
-	/* the leader's */
-	int refs;           /* transactions that are out and point here */
-	struct txn *assign; /* out */
-	bool revoking, deleting, ordering;
-	bool given;           /* this leader has given it something */
-	enum rc refused;      /* why it could not be given tasks, as the log knows; RC_OK = it can */
-	int promised;         /* scratch: of its free slots, those that tasks of other workers are to get */
-	bool delete_asked;    /* a listing is to tell whether it is empty ... */
-	uint32_t delete_mark; /* ... sent after this one */
-	bool delete_said;
-	int64_t not_before_ms;                 /* assignments */
-	bool bridged;                          /* it was given more than it wants: leader/prefetch.c */
-	bool gives_back;                       /* it is told to give that back */
-	int64_t bridge_at_ms;                  /* it is not given more before */
-	int64_t revoke_at_ms;                  /* revokes: pause after a refusal */
+	int refs; /* pending transactions that point here */
+
+	/* input of a placement round, which the leader sets; all zero for an observer */
+	bool assigning;             /* a transaction that assigns tasks to it is pending */
+	enum rc refused;            /* why ZooKeeper refused the last such transaction; RC_OK = it did not */
+	int64_t not_before_ms;      /* it gets no tasks before this time */
+	struct worker_rules *rules; /* see tree.worker_rules_size */
+
 	struct claim *picked[MULTI_TASKS_MAX]; /* by the round at hand */
 	int picked_count;
 	/* waiting.c: what will be free next; by priority, the least room that a task of it or a higher one waits for */
@@ -113,6 +106,8 @@ void worker_forget_numbers(struct tree *tree);
 void worker_notify(struct tree *tree, const struct node *node);
 /* An outcome in this folder is unknown: reads listing and report again, in this order. */
 void worker_settle(struct tree *tree, struct worker *worker);
+/* ZooKeeper has refused lost_version. Sets sight_stale until the report has been read again. */
+void worker_reread(struct tree *tree, struct worker *worker);
 /*
  * A transaction that points here is answered: ends the claims that were reported as resolved meanwhile. Frees the
  * worker when it is gone and this was the last.

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* assign.h: writes the claims that a placement round (core/tree/match.h) has chosen. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct assign_rule {
+	uint64_t fence_counter; /* of the last fencing token */
+	/* Rate limit: the thousandths of tasks that may be assigned, and when that was computed. */
+	int64_t allowance, allowance_ms;
+};
+
+struct assign_worker {
+	bool succeeded; /* this leader has assigned a task to the worker */
+};
+
+/* Runs a placement round if one is due. */
+void assign_run(struct dispatcher *d);

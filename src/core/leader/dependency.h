@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* dependency.h: releases or skips tasks when the tasks that they depend on have ended. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct dependency_rule {
+	int pending; /* transactions */
+};
+
+void dependency_run(struct dispatcher *d);

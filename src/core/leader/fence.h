@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* fence.h: gives this leader a number above those of all earlier leaders. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct fence_rule {
+	struct read *root;
+	int64_t proposed; /* the number that is being written */
+	uint64_t number;  /* the first half of every fencing token; nothing is assigned while it is 0 */
+};
+
+void fence_start(struct dispatcher *d);

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* memory_budget.h: estimates the memory that the tree takes on each ZooKeeper server, and marks queues as full. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct memory_budget_rule {
+	int64_t tasks_bytes; /* of the tasks and dead letters of all queues */
+	int64_t next_ms;     /* the estimate is not updated before this time */
+};
+
+struct memory_budget_queue {
+	bool full;          /* the queue accepts no more tasks */
+	bool publishing;    /* the transaction that writes full is pending */
+	int64_t bytes;      /* of its tasks and dead letters */
+	int64_t task_bytes; /* of one task, on average */
+};
+
+void memory_budget_run(struct dispatcher *d);
+/* Whether results, or dead letters, take too much memory and this queue has the most of them. */
+bool memory_budget_trims_results(const struct dispatcher *d, const struct queue *queue);
+bool memory_budget_trims_dead(const struct dispatcher *d, const struct queue *queue);
+/* Returns how many tasks in the inbox of a full queue exceed its share of the memory. */
+int64_t memory_budget_inbox(const struct dispatcher *d, const struct queue *queue);

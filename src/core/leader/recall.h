@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* recall.h: orders workers to return claims that have not started. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct recall_rule {
+	int64_t check_ms; /* late claims are not looked for before this time */
+};
+
+struct recall_worker {
+	bool pending; /* a transaction with orders is pending */
+	bool surplus; /* the worker is to return what it has prefetched */
+	int promised; /* during recall_run(): its free slots that are needed for tasks of other workers */
+};
+
+/* Call this after an assignment. If the worker has too many claims now, recalls those of lower priorities. */
+void recall_urgent(struct dispatcher *d, struct worker *worker);
+/* Makes recall_run() recall the claims that the worker has prefetched. */
+void recall_surplus(struct worker *worker);
+/* Recalls prefetched claims, and claims that wait on a busy worker while they could start elsewhere. */
+void recall_run(struct dispatcher *d);

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* repair_tree.h: recreates top-level znodes that were deleted by hand. */
+#pragma once
+
+#include "core/leader/rule.h"
+
+struct repair_tree_rule {
+	struct read *parts[TREE_PARTS]; /* watches their existence; NULL for the root and the election */
+};
+
+void repair_tree_start(struct dispatcher *d);
+void repair_tree_notify(struct dispatcher *d, const struct node *node);
+void repair_tree_run(struct dispatcher *d);
