@@ -31,12 +31,6 @@ struct class
 	/* waiting.c: why they do, in the round of this number */
 	uint32_t why_round;
 	uint8_t why[PRIORITY_MAX + 1][2]; /* enum reason + 1; 0 = not known yet */
-	/*
-	 * lib/task/position.c: the class that it was compared with last, and whether tasks of that one wait for those
-	 * of this one
-	 */
-	const struct class *met;
-	bool rival;
 };
 
 /* Creates the class if it is not known. It is read when a task names it. */

@@ -157,6 +157,16 @@ is_recalled(const struct task *task)
 	return task->phase == TASK_CLAIMED && task->aux.claim->orders & (1 << VERB_REQUEUE | 1 << VERB_RELEASE);
 }
 
+int
+match_order(const struct task *x, const struct task *y)
+{
+	if (x->segment->queue != y->segment->queue)
+		return strcmp(x->segment->queue->name, y->segment->queue->name);
+	if (x->segment->seg != y->segment->seg)
+		return x->segment->seg < y->segment->seg ? -1 : 1;
+	return x->seq < y->seq ? -1 : x->seq > y->seq;
+}
+
 /*
  * Who is on its way keeps its room; then in the order in which they were submitted. Who asked first does not stand in
  * the tree, and the next leader is to do the same.
@@ -168,11 +178,7 @@ compare_by_turn(const void *a, const void *b)
 
 	if (is_recalled(x) != is_recalled(y))
 		return is_recalled(x) ? -1 : 1;
-	if (x->segment->queue != y->segment->queue)
-		return strcmp(x->segment->queue->name, y->segment->queue->name);
-	if (x->segment->seg != y->segment->seg)
-		return x->segment->seg < y->segment->seg ? -1 : 1;
-	return x->seq < y->seq ? -1 : x->seq > y->seq;
+	return match_order(x, y);
 }
 
 /* Conditions name the worker: core/tree/condition.h. */

@@ -26,3 +26,8 @@ int match_run(struct tree *tree, struct rng *rng, int most);
 void match_inspect(struct tree *tree, struct worker *worker);
 /* The worker of that name that can be given tasks, or NULL. */
 struct worker *match_worker(const struct tree *tree, const char *name);
+/*
+ * Compares tasks by queue and then by arrival, like strcmp(). This is the order within a class and priority, and among
+ * the tasks that are to move to one worker.
+ */
+int match_order(const struct task *x, const struct task *y);

@@ -6,45 +6,39 @@
 
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
+#include "core/tree/match.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-/* The workers that count for who comes before whom: */
+/* The workers that tasks compete for. The first scope in which a worker could run the task applies. */
 enum worker_scope {
-	WHO_TAKES,    /* those that take tasks; if none of them could take the task that is asked about: */
-	WHO_IS_THERE, /* ... all that are there, as they may take tasks again; if none of these could: */
-	NOBODY,       /* ... nobody can tell more than the order in the queue */
-};
-
-struct line {
-	const struct tree *tree;
-	const struct task *task; /* the one that is asked about */
-	enum worker_scope who;
+	WORKERS_ACCEPTING,
+	WORKERS_REGISTERED, /* also those that are draining or unhealthy */
+	WORKERS_NONE,       /* only the order in the queue is known */
 };
 
 static bool
-worker_accepts(const struct worker *worker, const struct class *class, enum worker_scope who)
+worker_accepts(const struct worker *worker, const struct class *class, enum worker_scope scope)
 {
 	const struct place_worker *place = &worker->place;
 
-	return !place->lost && (who == WHO_IS_THERE || (!place->draining && !place->unfit)) &&
+	return !place->lost && (scope == WORKERS_REGISTERED || (!place->draining && !place->unfit)) &&
 	    place_match(&class->round.place, place, NULL) == REFUSAL_NONE;
 }
 
 bool
 position_eligible(const struct task *task, const struct worker *worker)
 {
-	return worker_accepts(worker, task->class, WHO_TAKES);
+	return worker_accepts(worker, task->class, WORKERS_ACCEPTING);
 }
 
-/* Whether a worker could take tasks of both classes. */
 static bool
-share_a_worker(const struct tree *tree, const struct class *class, const struct class *other, enum worker_scope who)
+share_a_worker(const struct tree *tree, const struct class *class, const struct class *other, enum worker_scope scope)
 {
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
-		if (worker_accepts(worker, class, who) && worker_accepts(worker, other, who))
+		if (worker_accepts(worker, class, scope) && worker_accepts(worker, other, scope))
 			return true;
 	return false;
 }
@@ -59,128 +53,84 @@ share_a_limit(const struct placing *one, const struct placing *other)
 	return false;
 }
 
-/*
- * Whether of two tasks, one of the class that is asked about and one of the other, the first one keeps the second
- * waiting.
- */
 static bool
-are_rivals(const struct line *line, const struct class *other)
+competes_for_workers(const struct tree *tree, const struct class *class, const struct class *other,
+    enum worker_scope scope)
 {
-	const struct class *class = line->task->class;
-
-	if (other == class || line->who == NOBODY)
-		return true;
-	if (!other->round.known || !share_a_worker(line->tree, other, other, line->who))
-		return false; /* it cannot run at all */
-	return share_a_limit(&class->round.place.placing, &other->round.place.placing) ||
-	    (round_within_limits(&line->tree->round, &other->round) &&
-		share_a_worker(line->tree, class, other, line->who));
+	return other->round.known && round_within_limits(&tree->round, &other->round) &&
+	    share_a_worker(tree, class, other, scope);
 }
 
-/*
- * Those of its own queue, task by task; each class is compared once. Of its priority only those of its group: groups
- * take turns.
- */
-static void
-count_own(const struct line *line, struct position *turn)
+static bool
+competes_in_queue(const struct tree *tree, const struct class *class, const struct class *other,
+    enum worker_scope scope)
 {
-	const struct task *task = line->task;
-	const struct task_name name = task_name_of(task);
-
-	for (const struct segment *segment = task->segment->queue->segments; segment; segment = segment->hh.next)
-		for (uint32_t i = 0; i < segment->task_count; i++) {
-			const struct task *other = segment->tasks[i];
-
-			if (other == task || other->phase != TASK_WAITING || other->priority > task->priority)
-				continue;
-			if (other->class->met != task->class)
-				other->class->rival = are_rivals(line, other->class);
-			other->class->met = task->class;
-			if (!other->class->rival ||
-			    (other->priority == task->priority &&
-				other->class->round.group != task->class->round.group))
-				continue;
-			const struct task_name its = task_name_of(other);
-			if (task_order(segment->seg, &its, task->segment->seg, &name) > 0)
-				turn->behind++;
-			else
-				turn->before++;
-		}
+	return other == class || scope == WORKERS_NONE || competes_for_workers(tree, class, other, scope) ||
+	    (other->round.known && share_a_limit(&class->round.place.placing, &other->round.place.placing) &&
+		share_a_worker(tree, other, other, scope));
 }
 
-/* Those of one queue that could take a worker from it, by class. */
 static void
-count_others(const struct line *line, const struct queue *queue, struct position *turn)
+count_in_order(const struct task *task, const struct task *other, struct position *position)
 {
-	const struct tree *tree = line->tree;
-	const struct task *task = line->task;
+	if (other == task)
+		return;
+	if (match_order(other, task) < 0)
+		position->before++;
+	else
+		position->behind++;
+}
+
+static void
+count_in_queue(const struct task *task, const struct class *other, struct position *position)
+{
+	for (int priority = PRIORITY_MIN; priority < task->priority; priority++)
+		position->behind += other->round.waiting[priority];
+	/* Groups take turns, so the order between them does not matter. */
+	for (int suspect = 0; suspect < 2 && other->round.group == task->class->round.group; suspect++)
+		for (uint32_t i = 0; i < other->ready[task->priority][suspect].count; i++)
+			count_in_order(task, other->ready[task->priority][suspect].items[i], position);
+}
+
+static void
+count_queue(const struct tree *tree, const struct task *task, const struct queue *queue, enum worker_scope scope,
+    struct position *position)
+{
 	const bool own = queue == task->segment->queue;
-	int64_t beside = 0;
+	const int64_t beside_before = position->beside;
 
-	for (const struct class *other = queue->round.open ? queue->classes : NULL; other; other = other->hh.next) {
-		int64_t higher = 0;
-
+	for (const struct class *other = queue->classes; other; other = other->hh.next) {
+		if (own && competes_in_queue(tree, task->class, other, scope))
+			count_in_queue(task, other, position);
+		if (!queue->round.open || !competes_for_workers(tree, task->class, other, scope))
+			continue;
 		for (int priority = task->priority + 1; priority <= PRIORITY_MAX; priority++)
-			higher += other->round.waiting[priority];
-		const int64_t equal = own ? 0 : other->round.waiting[task->priority];
-		if ((!higher && !equal) || !other->round.known || !round_within_limits(&tree->round, &other->round) ||
-		    !share_a_worker(tree, task->class, other, line->who))
-			continue;
-		turn->higher += higher;
-		beside += equal;
+			position->higher += other->round.waiting[priority];
+		if (!own)
+			position->beside += other->round.waiting[task->priority];
 	}
-	turn->beside += beside;
-	turn->weights += own || beside ? queue->round.weight : 0;
-}
-
-/* As core/tree/match.c sorts them. */
-static bool
-moves_first(const struct task *one, const struct task *other)
-{
-	const int order = strcmp(one->segment->queue->name, other->segment->queue->name);
-
-	return order                                   ? order < 0
-	    : one->segment->seg != other->segment->seg ? one->segment->seg < other->segment->seg
-						       : one->seq < other->seq;
-}
-
-/*
- * One that is to run on one worker goes before all others there, whatever their priority, but those that are to run
- * there, too.
- */
-static void
-count_moving(const struct line *line, struct position *turn)
-{
-	const char *to = condition_to(line->task);
-	const struct conditions *conditions;
-
-	DL_FOREACH (line->tree->moves, conditions) {
-		const struct task *other = conditions->task;
-
-		if (!other || other == line->task || other->phase != TASK_BOUND || strcmp(condition_to(other), to) != 0)
-			continue;
-		if (moves_first(other, line->task))
-			turn->before++;
-		else
-			turn->behind++;
-	}
+	if (own || position->beside > beside_before)
+		position->weights += queue->round.weight;
 }
 
 struct position
 position_of(const struct tree *tree, const struct task *task)
 {
-	struct line line = { tree, task, WHO_TAKES };
-	struct position turn = { .fits = false };
+	enum worker_scope scope = WORKERS_ACCEPTING;
+	struct position position = { 0 };
+	const struct conditions *move;
 
 	if (task->phase == TASK_BOUND) {
-		count_moving(&line, &turn);
-		return turn;
+		DL_FOREACH (tree->moves, move)
+			if (move->task && move->task->phase == TASK_BOUND &&
+			    strcmp(condition_to(move->task), condition_to(task)) == 0)
+				count_in_order(task, move->task, &position);
+		return position;
 	}
-	while (line.who != NOBODY && !share_a_worker(tree, task->class, task->class, line.who))
-		line.who++;
-	turn.fits = line.who == WHO_TAKES;
-	count_own(&line, &turn);
+	while (scope != WORKERS_NONE && !share_a_worker(tree, task->class, task->class, scope))
+		scope++;
+	position.fits = scope == WORKERS_ACCEPTING;
 	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		count_others(&line, queue, &turn);
-	return turn;
+		count_queue(tree, task, queue, scope, &position);
+	return position;
 }

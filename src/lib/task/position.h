@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * position.h: a waiting task's place among the others that wait: for people, who want to know how many come first.
- * Which of them gets which worker is decided by rounds (core/placement/round.h), not by this.
+ * position.h: counts the tasks that compete with a waiting task.
+ *
+ * A placement round (core/placement/round.h) cannot provide these numbers: it looks only at the first task of each
+ * class and priority, and it stops when the workers are full. The numbers are for information and decide nothing.
  */
 #pragma once
 
@@ -9,23 +11,20 @@
 
 struct task;
 
+/* Tasks compete if a worker could run either of them, or if they are in one queue and share a limit. */
 struct position {
-	/* tasks of a higher priority, of all queues, that could take a worker which could take this one */
-	int64_t higher;
-	/* of its priority, queue and group that come first and want what it wants: a worker, or a limit */
-	int64_t before;
-	int64_t behind; /* of its queue that come later and want that; of its priority only those of its group */
-	int64_t beside; /* of its priority in other queues that could take a worker which could take this one */
-	int weights;    /* sum of the weights of these queues and its own */
-	/* some worker could take it, whatever else that one has; false for one that is to run on one worker */
-	bool fits;
+	int64_t higher; /* competing tasks of a higher priority, in all queues */
+	int64_t before; /* earlier ones of the same queue, priority and group */
+	int64_t behind; /* later ones of the same queue: of the same priority and group, or of a lower priority */
+	int64_t beside; /* those of the same priority in other queues */
+	int weights;    /* the sum of the weights of those queues and of its own */
+	bool fits;      /* a worker that accepts tasks could run it if it were idle; false if it is to move */
 };
 
 /*
- * Looks at all tasks of its queue. Only what waits counts: not what is held or delayed, nor what no worker could take.
- * Of a task that is to run on one worker it counts only those that are to run there, too: it goes before all others
- * there.
+ * Tasks that are held or delayed, or that no worker can run, do not count. A task that is to move to a worker precedes
+ * all others there, so it competes only with tasks that are to move there too.
  */
 struct position position_of(const struct tree *tree, const struct task *task);
-/* Whether the worker could take tasks of that class, whatever else it has, and takes any. */
+/* Returns whether the worker accepts tasks, and could run this one if it were idle. */
 bool position_eligible(const struct task *task, const struct worker *worker);
