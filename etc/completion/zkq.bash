@@ -13,7 +13,8 @@ _zkq_own()
 	submit) echo "$task $start --file= --wait --follow --hold --dry-run" ;;
 	run) echo "$task $start --no-stdin" ;;
 	status) echo "$choice --all --failed --count= --watch" ;;
-	show) echo '--short' ;;
+	show) echo "$choice --short" ;;
+	explain) echo "$choice" ;;
 	wait) echo "$choice --any --progress" ;;
 	migrate) echo "$choice --to= --anywhere --wait" ;;
 	cancel) echo "$choice --user= --reason= --signal= --dry-run --yes" ;;

@@ -50,18 +50,17 @@ libclient_a_SOURCES = \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
-	%D%/output/fetch.c \
-	%D%/output/follow.c %D%/output/follow.h \
+	%D%/output/fetch.c %D%/output/fetch.h \
 	%D%/output/http.c %D%/output/http.h \
+	%D%/output/items.c %D%/output/items.h \
 	%D%/output/output.c \
-	%D%/output/tail.c \
 	%D%/schedule/schedule.c %D%/schedule/schedule.h \
 	%D%/schedule/schedule_edit.c \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/batch.c \
 	%D%/task/dependencies.c %D%/task/dependencies.h \
 	%D%/task/describe.c %D%/task/describe.h \
-	%D%/task/explain.c %D%/task/explain.h \
+	%D%/task/explain.c \
 	%D%/task/filter.c %D%/task/filter.h \
 	%D%/task/find.c \
 	%D%/task/get.c %D%/task/get.h \

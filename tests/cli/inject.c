@@ -56,6 +56,7 @@ injected(const char *name)
  * "METHOD=ERROR", as in "task.get=ETIMEOUT": the method fails without running.
  * "METHOD.after=ERROR": the method runs, and then fails.
  * "METHOD.each=ERROR from=N": the method runs, and its items from the Nth on get the member "error".
+ * "lose=N": the output of stream N is lost. "missed=N": task.output reports N attempts as missed.
  */
 struct intercepted {
 	int error, item_error;
@@ -98,6 +99,8 @@ intercept_item(void *context, json_t *item)
 	const struct intercepted *call = context;
 
 	alter_item(call, item);
+	if (injected("lose") && has_string(item, "stream", injected("lose") == 1 ? "stdout" : "stderr"))
+		return;
 	call->on_item(call->context, item);
 }
 
@@ -118,6 +121,8 @@ intercept_reply(void *context, int error, json_t *reply)
 		put_string(json_object_get(reply, "error"), "id",
 		    error == ZKQ_EUNKNOWN ? get_string(first, "id") : NULL);
 	}
+	if (injected("missed"))
+		put_int(reply, "missed_attempts", injected("missed"));
 	if (call->error) {
 		json_object_clear(reply);
 		put_string(reply, "schema", "zkq.error/1");
@@ -143,8 +148,6 @@ WRAP(int, zkq_call_json,
 FAIL("delete", zkq_queue_delete_sync, (HANDLE, const char *queue, int force, int ms), (handle, queue, force, ms))
 FAIL("doctor", zkq_doctor_sync, (HANDLE, int flags, int ms, zkq_finding_fn *fn, void *context),
     (handle, flags, ms, fn, context))
-FAIL("explain", zkq_explain_sync, (HANDLE, IDS, int ms, zkq_explain_fn *fn, void *context),
-    (handle, ids, count, ms, fn, context))
 FAIL("export", zkq_export_sync, (HANDLE, int ms, zkq_line_fn *fn, zkq_count_fn *counted, void *context, int *denied),
     (handle, ms, fn, counted, context, denied))
 FAIL("find", zkq_find_sync, (HANDLE, const char *text, int ms, zkq_match_fn *fn, void *context, int *total),
@@ -177,15 +180,6 @@ WRAP(int, zkq_workers_sync, (HANDLE, int ms, zkq_worker_fn *fn, void *context))
 	if (injected("patient") && ms < 10)
 		return ZKQ_ETIMEOUT;
 	return REAL(zkq_workers_sync)(handle, injected("patient") ? 60000 : ms, fn, context);
-}
-
-/* "wait=ERROR". "each=ERROR": the callback receives the error. */
-WRAP(int, zkq_wait_sync, (HANDLE, const char *id, int ms, INFO))
-{
-	if (!injected("each"))
-		return injected("wait") ? injected("wait") : REAL(zkq_wait_sync)(handle, id, ms, fn, context);
-	fn(context, 0, injected("each"), NULL);
-	return ZKQ_OK;
 }
 
 /* "list=ERROR" */
@@ -271,48 +265,6 @@ WRAP(int, zkq_schedule_run_sync, (HANDLE, const char *queue, const char *name, i
 	if (injected("run") && injected("run") != ZKQ_EUNKNOWN)
 		id[0] = '\0';
 	return injected("run") ? injected("run") : error;
-}
-
-static zkq_output_fn *real_output;
-
-static void
-on_output(void *context, int stream, const void *data, size_t size)
-{
-	size_t piece = (size_t)injected("pieces");
-
-	if (stream && stream == injected("lose") && size)
-		return;
-	for (; stream && piece && size > piece; size -= piece, data = (const char *)data + piece)
-		real_output(context, stream, data, piece);
-	real_output(context, stream, data, size);
-}
-
-/* "follow=ERROR". "lose=N": stream N is lost. "missed=N": the output of N attempts is reported as incomplete. */
-WRAP(int, zkq_follow_sync, (HANDLE, const char *id, int ms, zkq_output_fn *output, INFO, int *missed))
-{
-	int error = injected("follow");
-
-	real_output = output;
-	if (!error)
-		error = REAL(zkq_follow_sync)(handle, id, ms, on_output, fn, context, missed);
-	if (injected("missed"))
-		*missed = injected("missed");
-	return error;
-}
-
-/* "output=ERROR". "pieces=N": output arrives in pieces of N bytes. "source=N" replaces the reported source. */
-WRAP(int, zkq_output_sync,
-    (HANDLE, const char *id, const struct zkq_output_options *how, int ms, zkq_output_fn *output, INFO,
-	enum zkq_output_source *source))
-{
-	int error = injected("output");
-
-	real_output = output;
-	if (!error)
-		error = REAL(zkq_output_sync)(handle, id, how, ms, on_output, fn, context, source);
-	if (injected("source"))
-		*source = (enum zkq_output_source)injected("source");
-	return error;
 }
 
 /*

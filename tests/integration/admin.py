@@ -137,7 +137,7 @@ class Transfer(unittest.TestCase):
             self.assertEqual(sorted(line[0] for line in ledger.lines()), sorted(running + waiting[:-1]))
             self.assertEqual({line[1] for line in ledger.lines() if line[0] in running}, {"2"})
             self.assertEqual(new.submit("-p", "9", "--idempotency-key=k1", "true"), [waiting[-1]])
-            self.assertEqual(new.zkq("show", waiting_there[0], "-s").stdout.count("WAITING"), 1)
+            self.assertEqual(new.zkq("show", waiting_there[0], "--short").stdout.count("WAITING"), 1)
             new.zkq("queue", "resume", "paper")
             new.zkq("wait", "--timeout=100s", *waiting_there)
             more = new.submit("true")

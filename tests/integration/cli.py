@@ -159,7 +159,7 @@ def abbreviated_ids():
                    err_has="zkq-%s: %s: no such task, or its result was removed by retention" % (command, wrong),
                    **({"out_has": ["default.1.k3v9q7xa2m4t  already DONE", "default.12.k3w000000000  already DONE"]}
                       if command == "cancel" else {}))
-    expect("a whole id is not looked for", run(["show", "-s", "default.1.k3v9q7xa2m4t"], "find=ENOAUTH", tree=tree), 0,
+    expect("a whole id is not looked for", run(["show", "--short", "default.1.k3v9q7xa2m4t"], "find=ENOAUTH", tree=tree), 0,
            err="")
     done = run(["show", "--json", "k3v9"], tree=tree)
     if json.loads(done.stdout)["error"]["code"] != "Ambiguous":
@@ -409,8 +409,8 @@ def as_task():
         expect("wait " + token, done, code, out="", err_has=err)
         if not err and done.stderr:
             failures.append("wait %s: talks without need: %r" % (token, done.stderr))
-    for command, inject, safe in ((["submit", "-w"], "wait=ETIMEOUT", False), (["submit", "-w"], "wait=EUNREACHABLE",
-        False), (["run"], "follow=ETIMEOUT", False), (["submit", "-w", "--idempotency-key=k"], "wait=ETIMEOUT", True)):
+    for command, inject, safe in ((["submit", "-w"], "task.wait=ETIMEOUT", False), (["submit", "-w"], "task.wait=EUNREACHABLE",
+        False), (["run"], "task.output=ETIMEOUT", False), (["submit", "-w", "--idempotency-key=k"], "task.wait=ETIMEOUT", True)):
         done = run([*command, "--json", "x"], inject)
         error = json.loads(done.stdout.splitlines()[-1])["error"]
         if error["retry_safe"] != safe:
@@ -427,11 +427,10 @@ def as_task():
                 failures.append("%s: the reason for waiting is written to a pipe" % arguments)
         if text.count(reason % (token, token)) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
-    expect("submit -w: the task is gone", run(["submit", "-w", "x"], "each=ENOENT"), 125,
-           err_has="default.1.tok000000001: not found")
+    expect("submit -w: the task is gone", run(["submit", "-w", "x"], "task.wait=ENOENT"), 125, err_has="not found")
     expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")
-    expect("run: time is over", run(["run", "--timeout=1s", "x"], "follow=ETIMEOUT"), 124, err_has="the task goes on")
-    expect("submit -w: broken", run(["submit", "-w", "x"], "wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
+    expect("run: time is over", run(["run", "--timeout=1s", "x"], "task.output=ETIMEOUT"), 124, err_has="the task goes on")
+    expect("submit -w: broken", run(["submit", "-w", "x"], "task.wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
 
 
@@ -894,10 +893,12 @@ def showing():
            "Command   sh -c 'echo '\\''a b'\\''; x' '' '\u00e4\\x0a' '\U0001f600'\nVariables A=1, B=x,y\n")
     expect("show --short", run(["show", "--short", "default.1.bbbbbbbbbbbb"]), 0,
            out="default.1.bbbbbbbbbbbb  frame.sh  FAILED  exit 2  1.500 s on w1    \"no such table: users\"\n")
+    expect("show by state", run(["show", "--short", "-s", "running"]), 0, out_has="default.1.hhhhhhhhhhhh  run  RUNNING")
+    expect("show: no match", run(["show", "--name=nothing"]), 1, out="", err_has="no task matches")
     expect("show an inbox name", run(["show", "t-0000000007"],
                                      more={QUEUE + "/moved/0/t-0000000007": {"id": "default.1.mmmmmmmmmmmm"}}), 0,
            out_has="DONE")
-    expect("show, options last", run(["show", "default.1.aaaaaaaaaaaa", "--json"]), 0, out_has='"schema":"zkq.show/1"')
+    expect("show, options last", run(["show", "default.1.aaaaaaaaaaaa", "--json"]), 0, out_has='"schema":"zkq.task.get/1"')
     expect("show unknown", run(["show", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     answer = json.loads(run(["show", "--json", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]).stdout)
     found = {item["id"]: item for item in answer["items"]}
@@ -966,13 +967,13 @@ def explaining():
            out_has="If lost   another worker gets it at once; it may still run there\n")
     expect("explain --json: if lost", run(["explain", "--json", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}),
            0,
-           out_has='"lost_after_seconds":30.000,"if_lost":"waiting","lost_at_once":true')
+           out_has='"lost_after_seconds":30,"if_lost":"waiting","lost_at_once":true')
     expect("explain: ended", run(["explain", "default.1.bbbbbbbbbbbb"]), 0, err="",
            out='default.1.bbbbbbbbbbbb  frame.sh  FAILED  exit 2  1.500 s on w1    "no such table: users"\n'
            "More      zkq show default.1.bbbbbbbbbbbb; zkq logs default.1.bbbbbbbbbbbb\n"
            "In tree   /zkq/queues/default/done/1/bbbbbbbbbbbb\n")
     expect("explain: unknown", run(["explain", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
-    expect("explain: no answer", run(["explain", "default.1.iiiiiiiiiiii"], "explain=ETIMEOUT"), 69)
+    expect("explain: no answer", run(["explain", "default.1.iiiiiiiiiiii"], "task.explain=ETIMEOUT"), 69)
     done = run(["explain", "--json", "default.1.iiiiiiiiiiii", "default.1.zzzzzzzzzzzz"], **busy)
     items = json.loads(done.stdout)["items"]
     if items[0]["before"] != 2 or items[0]["workers"][1]["reason"] != "Draining" or len(items[0]["paths"]) != 2 or \
@@ -1363,25 +1364,6 @@ def crontabs():
     ])
 
 
-def json_pieces(tree):
-    """However output is cut into pieces: text comes as text, and only lines that are none as base64."""
-    good = "é漢😀 aß\nnext\n".encode()
-    for text, other in ((good * 3, b""), (good + b"l\xe9gende\n" + good, b"l\xe9gende\n"), (good + "é".encode()[:1],
-        b"\xc3")):
-        escaped = "".join("\\%03o" % byte for byte in text)
-        one = finished(tree, 'printf "$0"; printf "$0" >&2', escaped)
-        for size in (1, 2, 3, 4, 5, 7, 11, 1000):
-            done = run(["logs", "--json", one], "pieces=%d" % size, tree)
-            rows = [json.loads(line) for line in done.stdout.splitlines()]
-            for stream in ("stdout", "stderr"):
-                mine = [row for row in rows if row["stream"] == stream]
-                whole = b"".join(row["data"].encode() if "data" in row else base64.b64decode(row["data_base64"])
-                                 for row in mine)
-                coded = b"".join(base64.b64decode(row["data_base64"]) for row in mine if "data_base64" in row)
-                if whole != text or coded not in other or bool(coded) != bool(other):
-                    failures.append("logs --json in pieces of %d: %r as base64 of %r" % (size, coded, text))
-
-
 def with_worker():
     """Commands that follow a task or read its output, with a real dispatcher and a real worker."""
     tree = with_dispatcher(tasks="", workers=False)
@@ -1466,7 +1448,7 @@ def with_worker():
     retried = ID.search(err)[0].decode()
     expect("logs --attempt", run(["logs", "--attempt", "1", retried], tree=tree), 0, out="out 1\n")
     lines = [json.loads(text) for text in live(["run", "--json", *script]).stdout.splitlines()]
-    if lines[0]["schema"] != "zkq.task.submit/1" or {"schema": "zkq.output/1", "stream": "stdout",
+    if lines[0]["schema"] != "zkq.task.submit/1" or {"schema": "zkq.task.output/1", "stream": "stdout",
         "data": "out \u00e4\n"} not in lines or lines[-1]["exit"] != 2:
         failures.append("run --json: %s" % lines)
     for words, said in ((["--hold", "-w"], True), (["--hold", "-wq"], False), (["-w"], False)):
@@ -1522,10 +1504,15 @@ def with_worker():
     done = run(["logs", "--json", one], tree=tree)
     expect("logs --json", done, 0, err="")
     rows = [json.loads(line) for line in done.stdout.splitlines()]
-    if sorted((row["schema"], row["stream"], row["data"]) for row in rows) != [("zkq.output/1", "stderr", "err\n"),
-        ("zkq.output/1", "stdout", whole)]:
+    if sorted((row["schema"], row["stream"], row["data"]) for row in rows) != [("zkq.task.output/1", "stderr", "err\n"),
+        ("zkq.task.output/1", "stdout", whole)]:
         failures.append("logs --json: %r" % rows)
-    json_pieces(tree)
+    mixed = finished(tree, 'printf "$0"', "\\303\\251\\nl\\351gende\\n\\000")
+    if run(["logs", mixed], tree=tree).stdout != b"\xc3\xa9\nl\xe9gende\n\0":
+        failures.append("logs: binary output is changed")
+    rows = [json.loads(line) for line in run(["logs", "--json", mixed], tree=tree).stdout.splitlines()]
+    if [row.get("data") or base64.b64decode(row["data_base64"]) for row in rows] != ["\u00e9\n", b"l\xe9gende\n", "\0"]:
+        failures.append("logs --json of binary output: %r" % rows)
 
 
 def incomplete_logs():
@@ -1544,13 +1531,9 @@ def incomplete_logs():
     expect("logs, end, some dropped", run(["logs", one], result={"stdout_bytes": 60, "dropped_bytes": 6}), 1, out=whole,
            err_has="does not have its output any more; 6 bytes were not kept anyway; this is the end of it that was "
            "stored\n")
-    expect("logs, some dropped", run(["logs", one], "source=4", result={"stdout_bytes": 60, "dropped_bytes": 6}), 1,
-           out=whole,
-           err_has=["worker w1 dropped 6 bytes of the output", "; zkq show default.1.bbbbbbbbbbbb shows its end\n"])
     expect("logs, end", run(["logs", one], result={"stdout_bytes": 30}), 1, out=whole,
            err_has="worker w1 cannot be reached, or does not have its output any more; this is the end of it that was "
            "stored")
-    expect("logs, part", run(["logs", one], "source=2"), 1, err_has="some output could not be fetched")
     expect("logs, not started", run(["logs", "default.1.iiiiiiiiiiii"]), 1, out="",
            err_has="has not started yet; zkq logs -f")
     expect("logs, out of reach", run(["logs", "default.1.hhhhhhhhhhhh"]), 69, err_has="its worker w1 cannot be reached")
@@ -1559,7 +1542,7 @@ def incomplete_logs():
     expect("logs, no attempt any more", run(["logs", "--attempt=2", "default.1.aaaaaaaaaaaa"]), 1,
            err="zkq-logs: default.1.aaaaaaaaaaaa: there was no attempt 2: it ended with attempt 1\n")
     expect("logs, unknown", run(["logs", "default.1.zzzzzzzzzzzz"]), 1, err_has="default.1.zzzzzzzzzzzz: no such task")
-    expect("logs, time", run(["logs", "-f", "--timeout=1s", "default.1.hhhhhhhhhhhh"], "output=ETIMEOUT"), 75,
+    expect("logs, time", run(["logs", "-f", "--timeout=1s", "default.1.hhhhhhhhhhhh"], "task.output=ETIMEOUT"), 75,
            err_has="the task goes on")
     done = run(["logs", "--json", "default.1.iiiiiiiiiiii"])
     expect("logs --json, not started", done, 1)

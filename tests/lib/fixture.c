@@ -333,6 +333,13 @@ teardown(void)
 	agenda_free(&agenda);
 }
 
+void
+reset_fixture(void)
+{
+	teardown();
+	setup();
+}
+
 /* ---- calls ---- */
 
 struct zkq *

@@ -23,6 +23,9 @@
 	    sizeof((const TTest *const[]){ __VA_ARGS__ }) / sizeof(TTest *))
 int run_tests(const char *name, const TTest *const *tests, size_t count);
 
+/* Starts again with a new ensemble and handle, for the rows of a table. */
+void reset_fixture(void);
+
 /* ---- the library ---- */
 
 extern struct zkq *handle;

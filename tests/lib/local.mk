@@ -6,8 +6,10 @@ check_LIBRARIES += %D%/libfixture.a
 LIBRARY_TESTS = \
 	%D%/test_call \
 	%D%/test_cluster \
+	%D%/test_get \
 	%D%/test_limit \
 	%D%/test_list \
+	%D%/test_output \
 	%D%/test_request \
 	%D%/test_retry \
 	%D%/test_submit
@@ -15,8 +17,10 @@ check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_output_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)

@@ -19,6 +19,8 @@ volatile sig_atomic_t cli_signal;
 
 static struct zkq *volatile handle;
 static json_t *last_reply;
+static void (*timer)(void);
+static int64_t timer_ms; /* by cli_now() */
 
 /* ---- errors ---- */
 
@@ -104,11 +106,25 @@ cli_start(const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_js
 }
 
 void
+cli_set_timer(int64_t ms, void (*callback)(void))
+{
+	timer = callback;
+	timer_ms = cli_now() + ms;
+}
+
+void
 cli_poll(int64_t limit_ms, int also_fd)
 {
 	struct pollfd fds[] = { { .fd = zkq_fd(handle), .events = POLLIN }, { .fd = also_fd, .events = POLLIN } };
-	int wait_ms = zkq_timeout(handle);
+	const int64_t timer_left_ms = timer_ms - cli_now();
 
+	if (timer && timer_left_ms <= 0) {
+		timer();
+		timer = NULL;
+	} else if (timer && (limit_ms < 0 || limit_ms > timer_left_ms)) {
+		limit_ms = timer_left_ms;
+	}
+	int wait_ms = zkq_timeout(handle);
 	if (limit_ms >= 0 && (wait_ms < 0 || wait_ms > limit_ms))
 		wait_ms = limit_ms > INT_MAX ? INT_MAX : (int)limit_ms;
 	poll(fds, 2, wait_ms);
@@ -239,6 +255,17 @@ cli_print_json(const json_t *value)
 {
 	write_json(stdout, value);
 	putchar('\n');
+}
+
+void
+cli_print_item(const char *method, const json_t *item)
+{
+	json_t *line = json_object();
+
+	put_format(line, "schema", "zkq.%s/1", method);
+	json_object_update(line, (json_t *)item);
+	cli_print_json(line);
+	json_decref(line);
 }
 
 void

@@ -31,6 +31,8 @@ struct zkq_call *cli_start(const char *method, json_t *request, zkq_json_item_fn
     void *context);
 /* Runs callbacks. Waits for at most limit_ms (negative = no limit), or until also_fd (-1 = none) is readable. */
 void cli_poll(int64_t limit_ms, int also_fd);
+/* Makes cli_poll() call the function once, after ms milliseconds. There is only one timer. */
+void cli_set_timer(int64_t ms, void (*callback)(void));
 /* From now on, the first SIGINT, SIGTERM or SIGHUP cancels the running calls and is stored in cli_signal. */
 void cli_cancel_on_signal(void);
 extern volatile sig_atomic_t cli_signal;
@@ -39,6 +41,8 @@ void cli_close(void);
 
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const json_t *value);
+/* Prints a streamed item like that, with the member "schema" of its method. */
+void cli_print_item(const char *method, const json_t *item);
 
 /* Collects streamed items as text, which needs a tenth of the memory of JSON values. Initialize it with zeros. */
 struct json_stream {

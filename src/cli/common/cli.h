@@ -164,8 +164,6 @@ void cli_dispatch(struct zkq *handle, int64_t limit_ms, int also_fd);
 
 /* zkq show, and zkq dead show. */
 int show_tasks(int argc, char **argv);
-/* Lines about what a task is, by info->task_json alone. */
-void show_task(const struct zkq_info *info);
 
 /* ---- ids ---- */
 

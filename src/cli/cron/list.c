@@ -8,6 +8,7 @@
 
 #include "base/duration.h"
 #include "base/memory.h"
+#include "cli/common/task_detail.h"
 #include "cli/common/task_info.h"
 #include "cli/cron/cron.h"
 
@@ -265,7 +266,7 @@ print_text(const char *label, const char *text)
 static void
 show_one(const struct zkq_schedule_info *info)
 {
-	const struct zkq_info task = { .task_json = info->task_json };
+	json_t *task = info->task_json ? json_loads(info->task_json, 0, NULL) : NULL;
 	char text[DURATION_SIZE], time[CRON_TEXT];
 
 	print_text("Schedule", info->name);
@@ -281,7 +282,8 @@ show_one(const struct zkq_schedule_info *info)
 		putchar('\n');
 	}
 	print_state(info);
-	show_task(&task);
+	task_print_definition(task);
+	json_decref(task);
 	printf("%-10s%s%s", "Set", cron_clock_there(info, info->set_ms, time), info->by ? " by " : "\n");
 	if (info->by) {
 		terminal_print(info->by);

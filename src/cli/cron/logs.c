@@ -4,103 +4,105 @@
 
 #include "cli/task/logs.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
 
-#define RECENT_TASKS 200 /* how many results are searched for a task of zkq cron run */
+#define RECENT_TASKS 200 /* the results that are searched for a task of zkq cron run */
 
 struct latest_run {
-	const struct zkq_schedule_info *schedule;
+	const char *schedule, *task_name;
 	char id[ZKQ_ID_SIZE]; /* "" = none was found */
 	int64_t started_ms;   /* 0 = that task has not started */
 };
 
 static void
-on_task(void *context, int index, int error, const struct zkq_info *info)
+consider_run(void *context, json_t *task)
 {
 	struct latest_run *latest = context;
+	int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
 
-	if (error != ZKQ_OK || !selector_matches(info))
-		return;
-	int64_t started_ms = info->started_ms ? info->started_ms : info->claimed_ms;
-	if (!started_ms && info->attempt_count)
-		started_ms = info->submitted_ms; /* it waits for a retry */
-	if (started_ms < latest->started_ms)
+	if (!started_ms && json_object_get(task, "attempts"))
+		started_ms = get_time(task, "submitted"); /* it waits for a retry */
+	if (json_object_get(task, "error") || started_ms < latest->started_ms)
 		return;
 	latest->started_ms = started_ms;
-	snprintf(latest->id, sizeof latest->id, "%s", info->id);
-}
-
-/* Whether a member of a task is this string, which needs no escapes. */
-static bool
-has_member(const char *task_json, const char *member, const char *value)
-{
-	size_t len;
-	const char *text = jsontext_member(task_json, strlen(task_json), member, &len);
-
-	return text && value && len == strlen(value) + 2 && memcmp(text + 1, value, len - 2) == 0;
+	snprintf(latest->id, sizeof latest->id, "%s", get_string(task, "id"));
 }
 
 /* A result need not contain its task; then only the name connects it with the schedule. */
 static void
-on_recent_task(void *context, int index, int error, const struct zkq_info *info)
+consider_task(void *context, json_t *task)
 {
-	const struct zkq_schedule_info *schedule = ((struct latest_run *)context)->schedule;
+	const struct latest_run *latest = context;
+	const json_t *definition = json_object_get(task, "task");
 
-	if (error == ZKQ_OK &&
-	    (info->task_json ? has_member(info->task_json, "schedule", schedule->name)
-			     : schedule->task_json && has_member(schedule->task_json, "name", info->name)))
-		on_task(context, index, error, info);
+	if (definition ? has_string(definition, "schedule", latest->schedule)
+		       : latest->task_name && has_string(task, "name", latest->task_name))
+		consider_run(context, task);
 }
 
-/* The schedule records the tasks of its last times, but not those of zkq cron run. Returns an enum zkq_error. */
+/* Calls a method with a copy of the selector and further members, which it takes. Returns the exit code. */
 static int
-find_latest_run(struct zkq *handle, struct latest_run *latest)
+search(const char *method, json_t *selector, json_t *request, zkq_json_item_fn *consider, struct latest_run *latest)
 {
-	static const char *const started[] = { "running", "stopping", "done", "failed", "timeout", "cancelled", "lost",
-		"dead", NULL };
-	const struct zkq_schedule_info *schedule = latest->schedule;
-	const struct zkq_list_options recent = {
-		.size = sizeof recent, .queue = schedule->queue, .states = started, .ended = 1, .newest = RECENT_TASKS
-	};
-	const char **ids = memory_new(sizeof *ids * (size_t)schedule->last_count);
-	int count = 0;
+	json_t *reply;
 
-	for (int i = 0; i < schedule->last_count; i++)
-		if (schedule->last[i].id)
-			ids[count++] = schedule->last[i].id;
-	int error = count ? zkq_get_sync(handle, ids, count, cli_left(), on_task, latest) : ZKQ_OK;
-	free(ids);
-	return error != ZKQ_OK ? error : zkq_list_sync(handle, &recent, cli_left(), on_recent_task, latest, NULL);
+	json_object_update(request, selector);
+	return cli_try(method, request, consider, latest, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
+}
+
+/* The schedule records the tasks of its last times, but not those of zkq cron run. Returns the exit code. */
+static int
+find_latest_run(json_t *selector, json_t *ids, struct latest_run *latest)
+{
+	int code =
+	    search("task.get", selector, json_pack("{sO sb}", "ids", ids, "literal_ids", true), consider_run, latest);
+
+	if (code == EXIT_OK && !choice.states)
+		code = search("task.list", selector, json_pack("{s[ss]}", "states", "running", "stopping"),
+		    consider_task, latest);
+	if (code != EXIT_OK)
+		return code;
+	return search("task.list", selector,
+	    json_pack("{si s[ssssss]}", "count", RECENT_TASKS, "states", "done", "failed", "timeout", "cancelled",
+		"lost", "dead"),
+	    consider_task, latest);
 }
 
 static int
 cmd_cron_logs(int argc, char **argv)
 {
-	struct latest_run latest = { 0 };
+	struct latest_run latest = { .schedule = argv[0] };
+	const struct zkq_schedule_info *schedule;
 	struct zkq *handle;
-	int code = selector_check();
 
 	cron_queue = choice.queue;
-	if (code == 0)
-		code = cron_open(argv[0], &handle, &latest.schedule);
-	if (code)
+	int code = cron_open(argv[0], &handle, &schedule);
+	if (code != EXIT_OK)
 		return code;
-	const int error = find_latest_run(handle, &latest);
+	json_t *selector = json_object(), *ids = json_array();
+	json_t *task = schedule->task_json ? json_loads(schedule->task_json, 0, NULL) : NULL;
+	for (int i = 0; i < schedule->last_count; i++)
+		if (schedule->last[i].id)
+			add_string(ids, schedule->last[i].id);
+	choice.queue = schedule->queue;
+	latest.task_name = get_string(task, "name");
+	code = selector_request(NULL, selector);
+	if (code == EXIT_OK)
+		code = find_latest_run(selector, ids, &latest);
+	json_decref(selector);
+	json_decref(ids);
+	json_decref(task);
 	zkq_close(handle);
-	if (error != ZKQ_OK)
-		return cli_fail_error(error, argv[0], NULL);
+	if (code != EXIT_OK)
+		return code;
 	if (!*latest.id)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
 		    "%s: no recent run of this schedule was found; see 'zkq cron show %s'", argv[0], argv[0]);
 	if (!settings.quiet && !settings.json)
 		cli_message("%s: output of task %s", argv[0], latest.id);
-	return logs_show_tasks(1, (char *[]){ latest.id, NULL });
+	return logs_show(latest.id);
 }
 
 const struct command command_cron_logs = {

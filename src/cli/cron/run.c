@@ -67,7 +67,7 @@ cmd_cron_run(int argc, char **argv)
 		last_id_save(settings.zk, settings.root, id);
 		cli_accepted();
 		if (wait_for || follow)
-			code = follow_task(handle, id, follow, false, 0);
+			code = follow_task(id, follow, false, 0);
 	}
 	zkq_close(handle);
 	return code;

@@ -13,30 +13,27 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "base/output.h"
-#include "cli/common/cli.h"
 #include "cli/common/output_stream.h"
-#include "cli/common/task_info.h"
+#include "core/util/alloc.h"
 
-#define WAITING_MS 3000   /* who waits for longer wants to know why */
-#define WAITING_LOOKED 16 /* of many tasks, so many are looked at */
+#define REASON_DELAY_MS 3000 /* after this time, the user is told why a task has not started */
 
 static struct {
 	char id[ZKQ_ID_SIZE];
 	bool owner;
-	volatile sig_atomic_t interrupted; /* by this signal: the cancel is asked for */
+	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	unsigned cancel_s;                 /* how long a cancel may take */
-	int code;
-	bool ended;
-	uint64_t shown[2]; /* bytes of the last attempt's standard output and standard error that were passed on */
-	bool output;       /* the output is wanted */
-	bool mixed;        /* standard output also holds the output of an earlier attempt */
-	char *incomplete;  /* why the output of the last attempt is incomplete; NULL if it is complete */
+	bool mixed;                        /* standard output also holds the output of an earlier attempt */
+	json_t *awaited;                   /* the ids for follow_waiting() */
 } state;
 
-/* Another process asks for the cancel, so that this one can go on following until the task has ended. Safe in a signal
- * handler: only alarm, _Fork, execve and write. */
+/* ---- signals ---- */
+
+/*
+ * Cancels the task from another process, so that this one can follow it to its end. This is async-signal-safe: it uses
+ * only alarm(), _Fork() and execve().
+ */
 static void
 request_cancel(const char *reason)
 {
@@ -48,7 +45,7 @@ request_cancel(const char *reason)
 		argv[count++] = "--auth-file";
 		argv[count++] = (char *)settings.auth_file;
 	}
-	if (settings.config) { /* keys lie beside it */
+	if (settings.config) { /* the key files are found relative to it */
 		argv[count++] = "--config";
 		argv[count++] = (char *)settings.config;
 	}
@@ -63,7 +60,7 @@ request_cancel(const char *reason)
 	_exit(EXIT_SOFTWARE);
 }
 
-/* Nobody has fulfilled the cancel: its dispatchers or its worker are down. */
+/* The cancel has had no effect, because the dispatchers or the worker are down. */
 static void
 on_alarm(int signal_number)
 {
@@ -112,56 +109,109 @@ catch_signals(void)
 	sigaction(SIGALRM, &action, NULL);
 }
 
+/* ---- messages ---- */
+
 static uint64_t
 bytes_shown(void)
 {
-	return state.shown[0] + state.shown[1];
+	return output_stream_shown(0) + output_stream_shown(1);
 }
 
-/* Separates the output of a new attempt from that of the previous one. */
-static void
-begin_attempt(int attempt)
+void
+follow_warn_of_orphans(const json_t *task)
 {
-	output_stream_end();
-	state.mixed |= !output_stream_discard(state.shown[0], state.shown[1]);
-	cli_message("%s: started again, attempt %d%s", state.id, attempt,
-	    bytes_shown() ? "; the output so far is of an earlier one" : "");
-	state.shown[0] = state.shown[1] = 0;
-}
-
-/* Returns why the output that was passed on is not what the task wrote, or NULL. The caller frees the text. */
-static char *
-find_missing_output(const struct zkq_info *info)
-{
-	const uint64_t size = info->stdout_bytes + info->stderr_bytes;
-	const char *worker = info->worker ? info->worker : "?";
-	/* Each stream is compared separately, because the tail in a result mixes the two. */
-	const bool missing = state.shown[0] < info->stdout_bytes || state.shown[1] < info->stderr_bytes;
-
-	/* Even if the worker stored nothing, the tail in the result may hold all of a short output. */
-	if (info->dropped_bytes && (missing || size > info->tail_size))
-		return memory_print("%" PRIu64 " bytes were dropped because %s; write large output to a file",
-		    info->dropped_bytes, task_info_drop_cause(info));
-	if (!missing)
-		return NULL;
-	return memory_print("it could not be fetched from worker %s (%" PRIu64 " of %" PRIu64
-			    " bytes are shown%s); check the worker's output port with 'zkq doctor'",
-	    worker, bytes_shown(), size, state.shown[0] > info->stdout_bytes ? ", all on standard output" : "");
+	if (get_bool(task, "orphans_killed"))
+		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
+			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq(7))",
+		    get_string(task, "id"));
 }
 
 static void
-on_output(void *context, int stream, const void *data, size_t size)
+print_end(const json_t *task, const char *name, bool with_output)
 {
-	if (stream == 0) {
-		begin_attempt((int)size);
+	char title[32], outcome[TASK_TEXT_SIZE];
+	char *line = task_last_line(task);
+
+	task_outcome(task, outcome);
+	with_output = with_output && *line;
+	cli_message("%s%s%s%s: %s%s%s%s%.200s", get_string(task, "id"), name ? " (" : "", name ? name : "",
+	    name ? ")" : "", task_state_title(task, title), *outcome ? ": " : "", outcome, with_output ? ": " : "",
+	    with_output ? line : "");
+	free(line);
+}
+
+void
+follow_report_failure(const json_t *task)
+{
+	print_end(task, get_string(task, "name"), true);
+}
+
+void
+follow_report_end(const json_t *task)
+{
+	const int code = task_exit_code(task);
+	const bool has_reason = get_string(task, "reason") != NULL;
+	/* Without the message of the shell, a user would take this code for a problem on the local machine. */
+	const bool not_executed = (code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE) && !bytes_shown();
+	const bool unusual = code == EXIT_OURS || get_int(task, "signal", 0) || has_reason ||
+	    has_string(task, "state", "timeout") || not_executed;
+
+	if (!settings.quiet && (unusual || settings.verbose))
+		print_end(task, NULL, not_executed && !has_reason);
+}
+
+/* ---- waiting ---- */
+
+static void
+on_tasks_read(void *context, int error, json_t *reply)
+{
+	const json_t *task;
+	size_t index;
+
+	json_array_foreach (json_object_get(reply, "items"), index, task) {
+		const char *id = get_string(task, "id"), *reason = get_string(task, "reason");
+
+		if (!reason || task_has_ended(task) || get_string(task, "worker") || state.interrupted)
+			continue;
+		cli_message("%s waits: %s; zkq explain %s tells why", id, reason, id);
 		return;
 	}
-	state.shown[stream - 1] += size;
-	output_stream_show(stream, data, size);
-	/*
-	 * On this host it would die of SIGPIPE, as yes(1) before head(1) must; what prints nothing more goes on, there
-	 * as here.
-	 */
+}
+
+static void
+read_reasons(void)
+{
+	if (!bytes_shown())
+		cli_start("task.get", json_pack("{sO sb}", "ids", state.awaited, "literal_ids", true), NULL,
+		    on_tasks_read, NULL);
+}
+
+void
+follow_waiting(json_t *ids)
+{
+	json_decref(state.awaited);
+	state.awaited = json_incref(ids);
+	if (!settings.quiet && isatty(STDERR_FILENO))
+		cli_set_timer(REASON_DELAY_MS, read_reasons);
+}
+
+/* ---- one task ---- */
+
+static void
+on_output(void *context, json_t *item)
+{
+	const int attempt = (int)get_int(item, "attempt", 0);
+
+	if (attempt) {
+		const bool shown = bytes_shown() > 0;
+
+		output_stream_end();
+		state.mixed |= !output_stream_discard();
+		cli_message("%s: started again, attempt %d%s", state.id, attempt,
+		    shown ? "; the output so far is of an earlier one" : "");
+	}
+	output_stream_show(item);
+	/* A local command would die of SIGPIPE at this point, as yes(1) does before head(1). */
 	if (output_broken() && !state.interrupted) {
 		state.interrupted = SIGPIPE;
 		cli_message("%s: nobody reads its output any more: cancelling the task", state.id);
@@ -169,154 +219,111 @@ on_output(void *context, int stream, const void *data, size_t size)
 	}
 }
 
-void
-follow_warn_of_orphans(const struct zkq_info *info)
+/* Returns why the output that was shown is not what the task wrote, or NULL. The caller frees the text. */
+static char *
+find_missing_output(const json_t *task)
 {
-	if (info->orphans_killed)
-		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
-			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq(7))",
-		    info->id);
+	const uint64_t out = (uint64_t)get_int(task, "stdout_bytes", 0),
+		       err = (uint64_t)get_int(task, "stderr_bytes", 0);
+	const int64_t dropped = get_int(task, "dropped_bytes", 0);
+	const char *worker = get_string(task, "worker");
+	/* Each stream is compared separately, because the tail in a result mixes the two. */
+	const bool missing = output_stream_shown(0) < out || output_stream_shown(1) < err;
+	size_t tail_len;
+
+	/* Even if the worker stored nothing, the tail in the result may hold all of a short output. */
+	free(get_bytes(task, "tail", &tail_len));
+	if (dropped && (missing || out + err > tail_len))
+		return xasprintf("%" PRId64 " bytes were dropped because %s; write large output to a file", dropped,
+		    get_string(task, "dropped_reason"));
+	if (!missing)
+		return NULL;
+	return xasprintf("it could not be fetched from worker %s (%" PRIu64 " of %" PRIu64
+			 " bytes are shown%s); check the worker's output port with 'zkq doctor'",
+	    worker ? worker : "?", bytes_shown(), out + err,
+	    output_stream_shown(0) > out ? ", all on standard output" : "");
 }
 
-void
-follow_print_failure(const struct zkq_info *info)
+/* A script must not continue with a truncated file. After an interrupt, the exit code reports that instead. */
+static int
+check_output(const json_t *reply, int code)
 {
-	char word[32], outcome[TASK_INFO_TEXT];
-	char *line = task_info_last_line(info);
+	const char *id = state.id;
+	char *missing = find_missing_output(json_object_get(reply, "task"));
 
-	task_info_outcome(info, outcome);
-	cli_message("%s%s%s%s: %s%s%s%s%.200s", info->id, info->name ? " (" : "", info->name ? info->name : "",
-	    info->name ? ")" : "", task_info_state(info, word), *outcome ? ": " : "", outcome, *line ? ": " : "", line);
-	free(line);
-}
-
-void
-follow_message(const struct zkq_info *info)
-{
-	char word[32], outcome[TASK_INFO_TEXT];
-	const int code = task_info_exit(info);
-	/*
-	 * A program that was not found, perhaps by the shell: who has not seen what that said would look for it in his
-	 * own.
-	 */
-	const bool odd = (code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE) && !bytes_shown();
-	const bool plain =
-	    code != EXIT_OURS && info->signal == 0 && !info->reason && strcmp(info->state, "timeout") != 0 && !odd;
-
-	if (settings.quiet || (plain && !settings.verbose))
-		return;
-	char *line = info->reason ? NULL : task_info_last_line(info);
-	task_info_outcome(info, outcome);
-	cli_message("%s: %s%s%s%s%s", info->id, task_info_state(info, word), *outcome ? ": " : "", outcome,
-	    odd && line && *line ? ": " : "", odd && line ? line : "");
-	free(line);
-}
-
-static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
-{
-	struct jsonout json;
-
-	state.ended = true;
-	if (error != ZKQ_OK) {
-		state.code =
-		    cli_fail(EXIT_OURS, cli_error_word(error), state.id, true, "%s: %s", state.id, zkq_strerror(error));
-		return;
-	}
-	state.code = task_info_exit(info);
-	/*
-	 * It has no code of its own, or said 0 after being told to stop: as a command on this host that was
-	 * interrupted.
-	 */
-	if (state.interrupted && state.code == EXIT_OURS && strcmp(info->state, "cancelled") == 0)
-		state.code = EXIT_SIGNAL + state.interrupted;
-	if (state.output)
-		state.incomplete = find_missing_output(info);
-	if (settings.json) {
-		task_info_json_line(&json, "zkq.wait/1");
-		task_info_json(&json, info);
-		jsonout_end(&json);
-	}
-	follow_warn_of_orphans(info);
-	follow_message(info);
-}
-
-static struct {
-	struct zkq *handle;
-	const char *const *ids;
-	int count;
-	bool said;
-} waiting;
-
-static void
-on_waiting(void *context, int index, int error, const struct zkq_info *info)
-{
-	if (waiting.said || error != ZKQ_OK || info->ended || !info->reason || state.interrupted ||
-	    strcmp(info->state, "running") == 0 || strcmp(info->state, "stopping") == 0)
-		return;
-	waiting.said = true;
-	cli_message("%s waits: %s; zkq explain %s tells why", info->id, info->reason, info->id);
-}
-
-static void
-inspect_waiting(void *context)
-{
-	if (!bytes_shown())
-		zkq_get(waiting.handle, waiting.ids, waiting.count, on_waiting, NULL, NULL);
-}
-
-void
-follow_waiting(struct zkq *handle, const char *const *ids, int count)
-{
-	if (settings.quiet || !isatty(STDERR_FILENO))
-		return;
-	waiting.handle = handle;
-	waiting.ids = ids;
-	waiting.count = count < WAITING_LOOKED ? count : WAITING_LOOKED;
-	zkq_set_timer(handle, WAITING_MS, inspect_waiting, NULL);
-}
-
-int
-follow_task(struct zkq *handle, const char *id, bool output, bool owner, int64_t kill_grace_ms)
-{
-	int64_t cancel_s = (kill_grace_ms + settings.timeout_ms) / 1000 + 1;
-	int timeout_ms = settings.timeout_given ? cli_left() : -1, missed = 0;
-	int error;
-
-	snprintf(state.id, sizeof state.id, "%s", id);
-	state.owner = owner;
-	state.output = output;
-	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
-	output_stream_begin(false);
-	catch_signals();
-	follow_waiting(handle, &(const char *){ state.id }, 1);
-	if (output)
-		error = zkq_follow_sync(handle, id, timeout_ms, on_output, on_result, NULL, &missed);
-	else
-		error = zkq_wait_sync(handle, id, timeout_ms, on_result, NULL);
-	output_stream_end();
-	while (waitpid(-1, NULL, WNOHANG) > 0)
-		;
-	/* A script must not continue with a truncated file. After an interrupt, the exit code reports that instead. */
-	if (state.incomplete && state.interrupted)
-		cli_message("%s: the output is incomplete: %s", id, state.incomplete);
-	else if (state.incomplete)
-		state.code = cli_fail(EXIT_OURS, "OutputIncomplete", id, false,
-		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, state.code,
-		    state.incomplete);
+	if (missing && state.interrupted)
+		cli_message("%s: the output is incomplete: %s", id, missing);
+	else if (missing)
+		code = cli_fail(EXIT_OURS, "OutputIncomplete", id, false,
+		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, code, missing);
 	else if (state.mixed && !state.interrupted)
-		state.code = cli_fail(EXIT_OURS, "OutputMixed", id, false,
+		code = cli_fail(EXIT_OURS, "OutputMixed", id, false,
 		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
 		    "last attempt, and 'zkq wait %s' returns its exit status",
 		    id, id, id);
-	else if (missed > 0)
+	else if (get_int(reply, "missed_attempts", 0) > 0)
 		cli_message("%s: some output could not be fetched from the worker of an earlier attempt", id);
-	free(state.incomplete);
-	if (state.ended)
-		return state.code;
+	free(missing);
+	return code;
+}
+
+/* task may be an item with an error. Returns the exit code. */
+static int
+report_result(const json_t *task)
+{
+	const json_t *error = json_object_get(task, "error");
+
+	if (error)
+		return cli_fail(EXIT_OURS, get_string(error, "code"), state.id, true, "%s: %s", state.id,
+		    get_string(error, "message"));
+	if (settings.json)
+		cli_print_item("task.wait", task);
+	follow_warn_of_orphans(task);
+	follow_report_end(task);
+	/* A local command that is interrupted exits with the code of the signal, too. */
+	if (state.interrupted && task_exit_code(task) == EXIT_OURS && has_string(task, "state", "cancelled"))
+		return EXIT_SIGNAL + state.interrupted;
+	return task_exit_code(task);
+}
+
+static int
+call_method(bool output, json_t **reply)
+{
+	json_t *ids = json_pack("[s]", state.id);
+	json_t *request = output ? json_pack("{ss sb}", "id", state.id, "follow", true)
+				 : json_pack("{sO sb}", "ids", ids, "literal_ids", true);
+
+	if (settings.timeout_given)
+		put_ms(request, "timeout_seconds", cli_left());
+	follow_waiting(ids);
+	json_decref(ids);
+	return cli_try(output ? "task.output" : "task.wait", request, output ? on_output : NULL, NULL, reply);
+}
+
+int
+follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms)
+{
+	const int64_t cancel_s = (kill_grace_ms + settings.timeout_ms) / 1000 + 1;
+	json_t *reply;
+
+	snprintf(state.id, sizeof state.id, "%s", id);
+	state.owner = owner;
+	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
+	output_stream_begin(false);
+	catch_signals();
+	const int error = call_method(output, &reply);
+	output_stream_end();
+	while (waitpid(-1, NULL, WNOHANG) > 0)
+		continue;
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail_timeout(id, "%s: not ended in time; the task goes on", id);
-	cli_fail_error(error, id, NULL);
-	cli_message("the task goes on: zkq wait %s", id);
-	return EXIT_OURS;
+	if (error != ZKQ_OK) {
+		put_string(json_object_get(reply, "error"), "id", id);
+		cli_report(reply);
+		cli_message("the task goes on: zkq wait %s", id);
+		return EXIT_OURS;
+	}
+	if (!output)
+		return report_result(json_array_get(json_object_get(reply, "items"), 0));
+	return check_output(reply, report_result(json_object_get(reply, "task")));
 }

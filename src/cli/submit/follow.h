@@ -1,30 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * follow.h: waiting for one task that this process submitted, and showing its output.
+ * follow.h: waits for tasks, shows their output, and reports how they ended.
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-
-#include "zkq.h"
+#include "cli/common/task_view.h"
 
 /*
- * Waits for the task, with output shown as it comes, and returns its exit code or what zkq adds to those: 124, 125.
- * Incomplete output gives 125.
- * owner: the task is ours alone: SIGINT and SIGTERM cancel it, and so does a reader of stdout that goes away. Otherwise
- * they end this process, and the task goes on. kill_grace_ms: how long a cancel may take beside the time for an answer;
- * when it takes longer, this process ends.
+ * Waits for the task and, with output, shows its output as it arrives. Returns the exit code of the task, 124 after
+ * --timeout, or 125 if zkq fails or the output is incomplete.
+ *
+ * If owner is set, SIGINT and SIGTERM cancel the task, and so does a reader of standard output that goes away.
+ * Otherwise the signals end this process, and the task continues. If a cancel takes longer than kill_grace_ms plus the
+ * timeout for replies, the process exits.
  */
-int follow_task(struct zkq *handle, const char *id, bool output, bool owner, int64_t kill_grace_ms);
+int follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms);
 /*
- * On a terminal: says once why the first of these tasks that waits does, when this process has waited for them for some
- * seconds. They are to stay as they are until then.
+ * On a terminal, prints why the first of these tasks has not started, if the command still waits after a few seconds.
+ * ids is an array of a few complete ids; the function keeps a reference.
  */
-void follow_waiting(struct zkq *handle, const char *const *ids, int count);
-/* Prints the id, name, state, outcome and last line of output of an ended task on standard error. */
-void follow_print_failure(const struct zkq_info *info);
-/* Says why a task that ended has no exit code of its own, or was stopped. */
-void follow_message(const struct zkq_info *info);
-/* Prints a warning on standard error, even with --quiet, if processes of an ended task were killed as orphans. */
-void follow_warn_of_orphans(const struct zkq_info *info);
+void follow_waiting(json_t *ids);
+
+/* The following functions print messages about an ended task on standard error. */
+
+/* Prints its id, name, state, outcome and last line of output. */
+void follow_report_failure(const json_t *task);
+/* Prints why it has no exit code of its own or was stopped, and with --verbose any outcome. Respects --quiet. */
+void follow_report_end(const json_t *task);
+/* Warns, even with --quiet, if its processes were killed as orphans. */
+void follow_warn_of_orphans(const json_t *task);

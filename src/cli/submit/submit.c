@@ -281,13 +281,7 @@ submit_one(json_t *task, char **operands, enum submit_then then)
 		return EXIT_OK;
 	if (hold && !settings.quiet)
 		cli_message("it is held until it is released: zkq release %s", id);
-	struct zkq *handle;
-	int ended = cli_open(&handle, false);
-	if (ended == 0)
-		ended = follow_task(handle, id, then != SUBMIT_WAIT, then == SUBMIT_RUN,
-		    get_ms(task, "kill_grace", KILL_GRACE_MS));
-	zkq_close(handle);
-	return ended;
+	return follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, get_ms(task, "kill_grace", KILL_GRACE_MS));
 }
 
 /* ---- the command ---- */

@@ -8,5 +8,5 @@
 
 extern const struct option_row logs_options[];
 
-/* Prints the output of the tasks that argv (NULL-terminated) names, as logs_options say. Returns the exit code. */
-int logs_show_tasks(int argc, char **argv);
+/* Prints the output of the task with this complete id, as logs_options specify. Returns the exit code. */
+int logs_show(const char *id);

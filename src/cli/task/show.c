@@ -1,249 +1,223 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq show: all that is known of tasks. */
+/* zkq show: prints everything that is known about tasks. */
 #include "config.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "base/duration.h"
-#include "base/exit_codes.h"
 #include "base/size.h"
-#include "cli/common/cli.h"
-#include "cli/common/json_text.h"
-#include "cli/common/task_info.h"
+#include "cli/common/selector.h"
+#include "cli/common/task_detail.h"
 
 static bool brief;
 
 static const struct option_row options[] = {
-	{ .letter = 's', .name = "short", .kind = OPTION_FLAG, .into = &brief, .help = "print one line for each task" },
+	SELECTOR_ROWS,
+	{ .name = "short", .kind = OPTION_FLAG, .into = &brief, .help = "print one line for each task" },
 	{ 0 },
 };
 
-/* A member of the task's JSON, as it stands there; NULL when it is absent or empty. */
+/* Prints a line for a member that may be any bytes, if the task has it. */
+static void
+print_text(const char *label, const char *prefix, const json_t *task, const char *key)
+{
+	size_t len;
+	char *text = get_bytes(task, key, &len);
+
+	if (text) {
+		print_labelled(label, "%s%s", prefix, text);
+		putchar('\n');
+	}
+	free(text);
+}
+
+static void
+print_time(const char *label, const json_t *task, const char *key)
+{
+	char time[32];
+
+	if (get_time(task, key))
+		printf("%-*s%s\n", LABEL_WIDTH, label, cli_format_time(get_time(task, key), time));
+}
+
+static void
+print_number(const char *prefix, const json_t *object, const char *key)
+{
+	if (json_is_integer(json_object_get(object, key)))
+		printf("%s%lld", prefix, (long long)get_int(object, key, 0));
+}
+
+static void
+print_heading(const json_t *task)
+{
+	size_t len;
+	char *name = get_bytes(task, "name", &len);
+
+	print_labelled("Task", "%s  %s  queue %s", get_string(task, "id"), name ? name : "-",
+	    get_string(task, "queue"));
+	print_number("  priority ", task, "priority");
+	putchar('\n');
+	free(name);
+}
+
+/* A dead letter may contain something that is not a task. */
+static void
+print_payload(const json_t *task)
+{
+	const json_t *payload = json_object_get(task, "task");
+
+	if (!payload || json_is_string(payload)) {
+		print_text("Payload", "", task, "task");
+	} else if (!json_object_get(payload, "argv")) {
+		printf("%-*s", LABEL_WIDTH, "Payload");
+		cli_print_json(payload);
+	}
+}
+
+static void
+print_state(const json_t *task)
+{
+	const int color = terminal_color(stdout, settings.color) ? task_color(task) : 0;
+	char state[32], outcome[TASK_TEXT_SIZE];
+
+	task_state_title(task, state);
+	if (color)
+		printf("State     \x1b[%dm%s\x1b[0m", color, state);
+	else
+		printf("State     %s", state);
+	/* The reason "Held" would only repeat the state. */
+	if (*task_outcome(task, outcome) && strcasecmp(outcome, state) != 0)
+		print_optional("  ", outcome);
+	if (get_time(task, "started"))
+		printf("  after %.3f s", get_real(task, "run_seconds"));
+	print_optional("  on ", get_string(task, "worker"));
+	print_number("  attempt ", task, "attempt");
+	print_optional("  fence ", get_string(task, "fence"));
+	putchar('\n');
+}
+
+/* 2  failed  exit 2  on w1  1.200 s  ended 2026-11-20 08:31:04 */
+static void
+print_attempt(const json_t *attempt, const char *label)
+{
+	char time[32];
+
+	print_labelled(label, "%lld  %s", (long long)get_int(attempt, "attempt", 0), get_string(attempt, "state"));
+	print_number("  exit ", attempt, "exit");
+	print_number("  signal ", attempt, "signal");
+	print_optional("  ", get_string(attempt, "reason"));
+	print_optional("  on ", get_string(attempt, "worker"));
+	if (get_time(attempt, "started"))
+		printf("  %.3f s", get_real(attempt, "run_seconds"));
+	if (get_real(attempt, "paused_seconds") > 0)
+		printf("  paused %.3f s", get_real(attempt, "paused_seconds"));
+	if (get_bool(attempt, "orphans_killed"))
+		fputs("  orphaned processes killed", stdout);
+	if (get_time(attempt, "ended"))
+		printf("  ended %s", cli_format_time(get_time(attempt, "ended"), time));
+	putchar('\n');
+}
+
+static void
+print_attempts(const json_t *attempts)
+{
+	const json_t *attempt;
+	int64_t previous = 0;
+	size_t index;
+
+	json_array_foreach (attempts, index, attempt) {
+		const int64_t number = get_int(attempt, "attempt", 0);
+
+		if (index > 0 && number > previous + 1)
+			printf("%-*s%lld more, which are not kept\n", LABEL_WIDTH, "",
+			    (long long)(number - previous - 1));
+		print_attempt(attempt, index ? "" : "Attempts");
+		previous = number;
+	}
+}
+
 static const char *
-member_of(const struct zkq_info *info, const char *member, size_t *len)
+format_size(const json_t *task, const char *key, char buffer[SIZE_TEXT])
 {
-	const char *value =
-	    info->task_json ? jsontext_member(info->task_json, strlen(info->task_json), member, len) : NULL;
-
-	return !value || (*len == 4 && memcmp(value, "null", 4) == 0) || (*len == 2 && value[0] == '{') ? NULL : value;
+	return size_short((uint64_t)get_int(task, key, 0), buffer);
 }
 
 static void
-print_member(const char *label, const struct zkq_info *info, const char *member)
+print_usage(const json_t *task)
 {
+	const bool started = get_time(task, "started") != 0, complete = get_bool(task, "log_complete");
+	char size[3][SIZE_TEXT];
+
+	if (started)
+		printf("Used      %.3f s cpu, %s at most, %s stdout, %s stderr\n", get_real(task, "cpu_seconds"),
+		    format_size(task, "max_rss_bytes", size[0]), format_size(task, "stdout_bytes", size[1]),
+		    format_size(task, "stderr_bytes", size[2]));
+	if (get_int(task, "dropped_bytes", 0) > 0 || (started && !complete))
+		printf("Output    %s dropped%s\n", format_size(task, "dropped_bytes", size[0]),
+		    complete ? "" : ", incomplete");
+}
+
+static void
+print_tail(const json_t *task)
+{
+	struct terminal_stream out = { .out = stdout };
 	size_t len;
-	const char *value = member_of(info, member, &len);
+	char *tail = get_bytes(task, "tail", &len);
 
-	if (!value)
-		return;
-	printf("%-10s", label);
-	if (strcmp(member, "argv") == 0)
-		json_text_print_words(value, len);
-	else
-		json_text_print(value, len);
-	putchar('\n');
-}
-
-/* "3 s"; what is no number stands as it is: the task may be none. */
-static void
-print_seconds(const char *label, const struct zkq_info *info, const char *member)
-{
-	size_t len;
-	const char *value = member_of(info, member, &len);
-	double seconds;
-
-	if (value && sscanf(value, "%lf", &seconds) == 1)
-		printf("%-10s%.15g s\n", label, seconds);
-	else
-		print_member(label, info, member);
-}
-
-/* What was asked for; what was not is as zkq-task(5) says. */
-static void
-print_retry_options(const struct zkq_info *info)
-{
-	print_seconds("Limit", info, "time_limit");
-	print_member("Warning", info, "warn_signal");
-	print_seconds("Warned", info, "warn_before");
-	print_member("Retries", info, "retries");
-	print_member("Retry on", info, "retry_on");
-	print_member("Not on", info, "no_retry_on");
-	print_seconds("Delay", info, "retry_delay");
-	print_seconds("Max delay", info, "retry_max_delay");
-	print_member("Snooze on", info, "snooze_on");
-	print_member("Mode", info, "mode");
-	print_member("On loss", info, "on_lost");
-	print_seconds("Max pause", info, "pause_limit");
-	print_member("CPUs", info, "cpus");
-	print_member("Takes", info, "resources");
-	print_member("Where", info, "where");
-	print_member("Never on", info, "not_on");
-	print_member("Spread", info, "spread");
-	print_member("Group", info, "group");
-	print_member("Limits", info, "limits");
-	print_member("Policy", info, "policy");
-	print_member("Near", info, "near");
-	print_member("Affinity", info, "affinity");
-	print_member("Gives way", info, "preemptible");
-	print_member("Nice", info, "nice");
-	print_member("Umask", info, "umask");
-}
-
-void
-show_task(const struct zkq_info *info)
-{
-	print_member("Command", info, "argv");
-	print_member("In", info, "cwd");
-	print_member("Variables", info, "env");
-	print_member("By", info, "by");
-	print_member("Retry of", info, "retry_of");
-	print_member("Schedule", info, "schedule");
-	print_member("Instant", info, "instant");
-	print_retry_options(info);
-}
-
-static void
-print_state(const struct zkq_info *info, bool color)
-{
-	char state[32], outcome[TASK_INFO_TEXT], text[DURATION_SIZE];
-	int sgr = color ? task_info_color(info) : 0;
-
-	task_info_outcome(info, outcome);
-	if (info->state && strcasecmp(outcome, info->state) == 0) /* "HELD  Held" */
-		*outcome = '\0';
-	if (sgr)
-		printf("State     \x1b[%dm%s\x1b[0m", sgr, task_info_state(info, state));
-	else
-		printf("State     %s", task_info_state(info, state));
-	if (*outcome) {
-		fputs("  ", stdout);
-		terminal_print(outcome);
-	}
-	if (info->ended && info->started_ms > 0)
-		printf("  after %.3f s", info->run_seconds);
-	else if (!info->ended && info->started_ms > 0)
-		printf("  for %s", duration_short(cli_wall() - info->started_ms, text));
-	if (info->worker) {
-		fputs("  on ", stdout);
-		terminal_print(info->worker);
-	}
-	if (info->attempt > 0)
-		printf("  attempt %d", info->attempt);
-	if (info->fence) {
-		fputs("  fence ", stdout);
-		terminal_print(info->fence);
-	}
-	putchar('\n');
-}
-
-static void
-print_long(const struct zkq_info *info, bool first)
-{
-	char time[32], size[3][SIZE_TEXT];
-	size_t len;
-
-	if (!first)
-		putchar('\n');
-	printf("%-10s", "Task");
-	terminal_print(info->id);
-	fputs("  ", stdout);
-	terminal_print(info->name ? info->name : "-");
-	fputs("  queue ", stdout);
-	terminal_print(info->queue ? info->queue : "-");
-	if (info->priority >= 0)
-		printf("  priority %d", info->priority);
-	putchar('\n');
-	if (info->dead && info->task_json && !member_of(info, "argv", &len)) { /* what is no task is shown as it is */
-		printf("%-10s", "Payload");
-		terminal_print(info->task_json);
-		putchar('\n');
-	}
-	show_task(info);
-	print_state(info, terminal_color(stdout, settings.color));
-	if (info->cancelled_by) {
-		printf("%-10sby ", "Cancelled");
-		terminal_print(info->cancelled_by);
-		putchar('\n');
-	}
-	task_info_print_held(info);
-	task_info_print_move(info);
-	task_info_print_delayed(info);
-	task_info_print_after(info);
-	if (info->message) {
-		printf("%-10s", "Message");
-		terminal_print(info->message);
-		putchar('\n');
-	}
-	if (info->submitted_ms > 0)
-		printf("%-10s%s\n", "Submitted", task_info_time(info->submitted_ms, time));
-	if (info->started_ms > 0)
-		printf("%-10s%s\n", "Started", task_info_time(info->started_ms, time));
-	if (info->paused_seconds > 0)
-		printf("%-10s%.3f s, while its worker could not reach ZooKeeper\n", "Paused", info->paused_seconds);
-	if (info->orphans_killed)
-		printf("%-10s%s\n", "Orphans", "processes that outlived the main process were killed");
-	task_info_print_attempts(info);
-	if (!info->ended)
-		return;
-	if (info->ended_ms > 0)
-		printf("%-10s%s\n", "Ended", task_info_time(info->ended_ms, time));
-	if (info->started_ms > 0)
-		printf("%-10s%.3f s cpu, %s at most, %s stdout, %s stderr\n", "Used", info->cpu_seconds,
-		    size_short(info->max_rss_bytes, size[0]), size_short(info->stdout_bytes, size[1]),
-		    size_short(info->stderr_bytes, size[2]));
-	if (info->dropped_bytes > 0 || (info->started_ms > 0 && !info->log_complete))
-		printf("%-10s%s dropped%s\n", "Output", size_short(info->dropped_bytes, size[0]),
-		    info->log_complete ? "" : ", incomplete");
-	if (info->tail && info->tail_size > 0) {
-		struct terminal_stream out = { .out = stdout };
-
-		printf("%s\n", "End of output:");
-		terminal_stream_write(&out, info->tail, info->tail_size);
+	if (tail && len > 0) {
+		puts("End of output:");
+		terminal_stream_write(&out, tail, len);
 		terminal_stream_write(&out, NULL, 0);
-		if (info->tail[info->tail_size - 1] != '\n')
+		if (tail[len - 1] != '\n')
 			putchar('\n');
 	}
+	free(tail);
 }
 
 static void
-print_text(const void *answer, bool first)
+print_task(const json_t *task, bool first)
 {
-	if (brief)
-		task_info_print_line(answer);
-	else
-		print_long(answer, first);
-}
-
-static void
-add_json(struct jsonout *json, const void *answer)
-{
-	task_info_json(json, answer);
-}
-
-static void
-on_task(void *context, int index, int error, const struct zkq_info *info)
-{
-	cli_answered(index, error, info);
-}
-
-static int
-fetch_tasks(struct zkq *handle, const char *const *ids, int count)
-{
-	return zkq_get_sync(handle, ids, count, cli_left(), on_task, NULL);
+	if (brief) {
+		task_print_line(task);
+		return;
+	}
+	if (!first)
+		putchar('\n');
+	print_heading(task);
+	if (get_bool(task, "dead"))
+		print_payload(task);
+	task_print_definition(json_object_get(task, "task"));
+	print_state(task);
+	print_text("Cancelled", "by ", task, "cancelled_by");
+	task_print_conditions(task);
+	print_text("Message", "", task, "message");
+	print_time("Submitted", task, "submitted");
+	print_time("Started", task, "started");
+	if (get_real(task, "paused_seconds") > 0)
+		printf("Paused    %.3f s, while its worker could not reach ZooKeeper\n",
+		    get_real(task, "paused_seconds"));
+	if (get_bool(task, "orphans_killed"))
+		puts("Orphans   processes that outlived the main process were killed");
+	print_attempts(json_object_get(task, "attempts"));
+	print_time("Ended", task, "ended");
+	print_usage(task);
+	print_tail(task);
 }
 
 int
 show_tasks(int argc, char **argv)
 {
-	return cli_query(&(struct id_query){ "zkq.show/1", fetch_tasks, add_json, print_text }, argv);
+	if (choice.states && (strchr(choice.states, '.') || strcmp(choice.states, "last") == 0))
+		return cli_usage("-s selects tasks by state; use --short to print one line for each task");
+	return task_query("task.get", argv, print_task);
 }
 
 const struct command command_show = {
 	.name = "show",
 	.about = "show everything about tasks",
-	.usage = "zkq show [OPTIONS] ID...",
+	.usage = "zkq show [OPTIONS] ID...\n"
+		 "zkq show [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
 	.notes = "'-' reads ids from standard input. You can also give the name of a znode in an inbox, such as "
 		 "t-0000000007.",
 	.options = options,

@@ -9,11 +9,10 @@
 #include "base/exit_codes.h"
 #include "cli/common/number.h"
 #include "cli/common/selector.h"
-#include "cli/common/task_view.h"
+#include "cli/submit/follow.h"
 
 #define SHOW_MS 200       /* between two updates of the line on a terminal */
 #define FAILURES_SHOWN 20 /* without --verbose */
-#define WAITING_MS 3000   /* after this time, a user wants to know why a task waits */
 #define WORKERS_MS 2000   /* between two queries for the number of running tasks */
 
 static bool any, progress;
@@ -55,26 +54,13 @@ static struct {
 	int64_t began_ms, shown_ms, workers_ms;
 	int shown_tenth;
 	bool terminal;
-	json_t *first_ids; /* of the tasks, until explain_waiting() has used them */
-	json_t *reply;     /* NULL until the call has ended */
+	json_t *reply; /* NULL until the call has ended */
 } state = { .selected = -1, .running = -1 };
 
 static void
 count(const char *key)
 {
 	put_int(state.counts, key, get_int(state.counts, key, 0) + 1);
-}
-
-static void
-print_result(const json_t *task)
-{
-	char title[32], buffer[TASK_TEXT_SIZE];
-	const char *name = get_string(task, "name"), *outcome = task_outcome(task, buffer);
-	char *line = task_last_line(task);
-
-	cli_message("%s%s%s%s: %s%s%s%s%.200s", get_string(task, "id"), name ? " (" : "", name ? name : "",
-	    name ? ")" : "", task_state_title(task, title), *outcome ? ": " : "", outcome, *line ? ": " : "", line);
-	free(line);
 }
 
 static void
@@ -87,7 +73,7 @@ report_failure(const json_t *task)
 		return;
 	if (progress && state.terminal)
 		fputs("\r\x1b[K", stderr);
-	print_result(task);
+	follow_report_failure(task);
 }
 
 static void
@@ -96,14 +82,13 @@ on_item(void *context, json_t *item)
 	if (state.selected < 0) {
 		state.selected = (int)get_int(item, "selected", 0);
 		state.began_ms = cli_now();
-		if (!progress && state.terminal && !settings.quiet)
-			state.first_ids = json_incref(json_object_get(item, "first_ids"));
+		if (!progress)
+			follow_waiting(json_object_get(item, "first_ids"));
 		return;
 	}
 	state.ended++;
 	if (settings.json) {
-		put_string(item, "schema", "zkq.task.wait/1");
-		cli_print_json(item);
+		cli_print_item("task.wait", item);
 		fflush(stdout);
 	}
 	if (json_object_get(item, "error")) {
@@ -111,17 +96,14 @@ on_item(void *context, json_t *item)
 		selector_report_item(item);
 		return;
 	}
-	if (get_bool(item, "orphans_killed"))
-		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
-			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq(7))",
-		    get_string(item, "id"));
+	follow_warn_of_orphans(item);
 	count(get_bool(item, "dead") ? "dead" : get_string(item, "state"));
 	if (get_int(item, "attempt", 1) > 1)
 		count("again");
 	if (task_exit_code(item) != EXIT_OK)
 		report_failure(item);
 	else if (settings.verbose)
-		print_result(item);
+		follow_report_end(item);
 }
 
 static void
@@ -190,25 +172,6 @@ show_progress(bool last)
 	fprintf(stderr, "%s%s", state.terminal ? "\x1b[K" : "", last || !state.terminal ? "\n" : "");
 }
 
-static void
-explain_waiting(void)
-{
-	json_t *reply, *task;
-	size_t i;
-
-	cli_try("task.get", json_pack("{so sb}", "ids", state.first_ids, "literal_ids", true), NULL, NULL, &reply);
-	state.first_ids = NULL;
-	json_array_foreach (json_object_get(reply, "items"), i, task) {
-		const char *id = get_string(task, "id"), *reason = get_string(task, "reason");
-
-		if (reason && !task_has_ended(task) && !has_string(task, "state", "running") &&
-		    !has_string(task, "state", "stopping")) {
-			cli_message("%s waits: %s; zkq explain %s tells why", id, reason, id);
-			return;
-		}
-	}
-}
-
 /* ---- the command ---- */
 
 static int
@@ -250,16 +213,13 @@ cmd_wait(int argc, char **argv)
 	state.terminal = isatty(STDERR_FILENO);
 	cli_start("task.wait", request, on_item, on_reply, NULL);
 	while (!state.reply) {
-		cli_poll(state.first_ids || (progress && state.terminal) ? SHOW_MS : -1, -1);
-		if (state.first_ids && !state.reply && cli_now() - state.began_ms >= WAITING_MS)
-			explain_waiting();
+		cli_poll(progress && state.terminal ? SHOW_MS : -1, -1);
 		if (progress && state.selected > 0 && !state.reply)
 			show_progress(false);
 	}
 	code = report_end(argc > 0);
 	json_decref(state.reply);
 	json_decref(state.counts);
-	json_decref(state.first_ids);
 	return code;
 }
 

@@ -40,6 +40,8 @@
 	X(task_wait) \
 	\
 	/* reading tasks */ \
+	X(task_explain) \
+	X(task_get) \
 	\
 	/* listing tasks */ \
 	X(cluster_watch) \
@@ -47,6 +49,7 @@
 	X(task_select) \
 	\
 	/* task output */ \
+	X(task_output) \
 	\
 	/* changing tasks */ \
 	X(task_cancel) \

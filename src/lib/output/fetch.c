@@ -1,277 +1,197 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * fetch.c: the output of one attempt, from the log server of its worker (workerd/log_server.c).
- */
-#include "lib/output/follow.h"
+#include "config.h"
 
+#include "lib/output/fetch.h"
+
+#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-void
-fetch_forget(struct follow *follow)
-{
-	struct attempt *attempt = &follow->attempt;
-
-	http_close(&follow->http[0]);
-	http_close(&follow->http[1]);
-	if (attempt->number && !attempt->reached)
-		follow->missed++;
-	if (attempt->reached)
-		follow->lines = 0; /* what comes next is new */
-	free(attempt->address);
-	free(attempt->token);
-	memset(attempt, 0, sizeof *attempt);
-}
+/* The token is sent in a header, so it must not contain anything else. */
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._~+/=-"
 
 void
-fetch_select_attempt(struct follow *follow, const char *worker, int number)
-{
-	struct attempt *attempt = &follow->attempt;
-
-	if (attempt->number == number && !strcmp(attempt->worker, worker))
-		return;
-	fetch_forget(follow);
-	attempt->number = number;
-	if (follow->options.follow && !follow->options.attempt && number > 1 && number != follow->told)
-		follow->output(follow->context, 0, NULL, (size_t)number);
-	follow->told = number;
-	snprintf(attempt->worker, sizeof attempt->worker, "%s", worker);
-	fetch_expect_more(follow);
-}
-
-void
-fetch_expect_more(struct follow *follow)
+fetch_expect_more(struct fetch *fetch)
 {
 	for (int i = 0; i < 2; i++)
-		follow->attempt.ended[i] = follow->options.streams && !(follow->options.streams & 1 << i);
+		fetch->streams[i].complete = !fetch->options->wanted[i];
 }
 
-/* The token as it lies in logkeys: {"v":1,"token":"..."}. */
-static char *
-token_of(const char *json)
+bool
+fetch_is_complete(const struct fetch *fetch)
 {
-	const char *at = strstr(json, "\"token\"");
+	return fetch->streams[0].complete && fetch->streams[1].complete;
+}
 
-	at = at ? strchr(at + 7, ':') : NULL;
-	at = at ? strchr(at, '"') : NULL;
-	size_t len = at ? strspn(at + 1, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._~+/=-") : 0;
-	return len && at[1 + len] == '"' ? strndup(at + 1, len) : NULL;
+/* ---- the request ---- */
+
+static void
+keep_token(struct fetch *fetch, const char *json, size_t len)
+{
+	json_t *record = json_loadb(json, len, 0, NULL);
+	const char *token = get_string(record, "token");
+
+	if (token && strspn(token, TOKEN_CHARACTERS) == strlen(token))
+		snprintf(fetch->token, sizeof fetch->token, "%s", token);
+	json_decref(record);
 }
 
 static void
 on_address(void *context, const struct zk_reply *reply)
 {
-	struct follow *follow = context;
-	struct attempt *attempt = &follow->attempt;
+	struct fetch *fetch = context;
 
 	if (reply->rc != RC_OK || reply->bad)
 		return;
-	if (reply->node.kind == NODE_WORKER && reply->record.worker.log &&
-	    !(attempt->address = strdup(reply->record.worker.log)))
-		follow->error = ZKQ_ENOMEM;
-	else if (reply->node.kind == NODE_LOGKEY)
-		attempt->token = token_of(reply->record.bytes.data);
+	if (reply->node.kind == NODE_LOGKEY)
+		keep_token(fetch, reply->record.bytes.data, reply->record.bytes.len);
+	else if (reply->record.worker.log)
+		snprintf(fetch->address, sizeof fetch->address, "%s", reply->record.worker.log);
 }
 
-static bool
-read_address(struct follow *follow)
+static void
+send_request(struct fetch *fetch)
 {
-	struct attempt *attempt = &follow->attempt;
-	struct plan *plan = &follow->reads.plan;
+	const struct fetch_options *options = fetch->options;
+	const int first = fetch->streams[0].complete ? 1 : 0;
+	char path[256], start[48], second[48] = "";
 
-	free(attempt->token);
-	attempt->token = NULL;
-	plan_get(plan, 0, 0, node_of_worker(NODE_WORKER, attempt->worker), REC_WORKER, false);
-	plan_get(plan, 0, 0, node_of_worker(NODE_LOGKEY, attempt->worker), REC_BYTES, false);
-	int error = loop_read(follow->handle, &follow->reads, on_address, follow, follow->deadline);
-	if (error == ZKQ_ENOMEM)
-		follow->error = error; /* it would be wrong to say that nobody knows the address */
-	return error == ZKQ_OK && attempt->address;
+	if (options->lines && !fetch->streams[first].positioned)
+		snprintf(start, sizeof start, "lines=%d", options->lines);
+	else
+		snprintf(start, sizeof start, "from=%" PRIu64, fetch->streams[first].offset);
+	if (first == 0 && !fetch->streams[1].complete)
+		snprintf(second, sizeof second, "&stderr=%" PRIu64, fetch->streams[1].offset);
+	snprintf(path, sizeof path, "/log/%s/%d/%s?%s%s%s%s", options->id, fetch->attempt, output_stream_names[first],
+	    start, second, options->follow ? "&follow=1" : "", options->timestamps ? "&ts=1" : "");
+	fetch->stream = first;
+	fetch->streams[0].prefix_received = fetch->streams[1].prefix_received = 0;
+	fetch->header_len = 0;
+	fetch->frame_left = 0;
+	http_open(&fetch->http, fetch->address, path, fetch->token[0] ? fetch->token : NULL);
+}
+
+int
+fetch_open(struct zkq_call *call, struct fetch *fetch)
+{
+	if (!fetch->address[0]) {
+		fetch->token[0] = '\0';
+		plan_get(&call->plan, 0, 0, node_of_worker(NODE_WORKER, fetch->worker), REC_WORKER, false);
+		plan_get(&call->plan, 0, 0, node_of_worker(NODE_LOGKEY, fetch->worker), REC_BYTES, false);
+	}
+	const int error = call_read(call, on_address, fetch);
+	if (error == ZKQ_OK && fetch->address[0])
+		send_request(fetch);
+	return error;
 }
 
 void
-fetch_close(struct follow *follow)
+fetch_close(struct fetch *fetch)
 {
-	struct attempt *attempt = &follow->attempt;
-
-	for (int i = 0; i < 2; i++) {
-		if (follow->http[i].state == HTTP_BROKEN ||
-		    (follow->http[i].state == HTTP_REFUSED && follow->http[i].status != 404)) {
-			free(attempt->address);
-			attempt->address = NULL;
-		}
-		http_close(&follow->http[i]);
-	}
+	/* The worker may have restarted with another port or token. */
+	if (fetch->http.state == HTTP_BROKEN || (fetch->http.state == HTTP_REFUSED && fetch->http.status != 404))
+		fetch->address[0] = '\0';
+	http_close(&fetch->http);
 }
 
-static bool
-open_stream(struct follow *follow, int i, bool both)
-{
-	static const char *const names[2] = { "stdout", "stderr" };
-	const struct attempt *attempt = &follow->attempt;
-	char path[192], what[48], other[48] = "";
-
-	if (follow->lines && !attempt->placed[i])
-		snprintf(what, sizeof what, "lines=%d", follow->lines);
-	else
-		snprintf(what, sizeof what, "from=%llu", (unsigned long long)attempt->offset[i]);
-	if (both)
-		snprintf(other, sizeof other, "&stderr=%llu", (unsigned long long)attempt->offset[1]);
-	snprintf(path, sizeof path, "/log/%s/%d/%s?%s%s%s%s", follow->text, attempt->number, names[i], what, other,
-	    follow->options.follow ? "&follow=1" : "", follow->options.times ? "&ts=1" : "");
-	follow->in_prefix[i] = 0;
-	return http_open(&follow->http[i], attempt->address, path, attempt->token);
-}
-
-bool
-fetch_open(struct follow *follow)
-{
-	const struct attempt *attempt = &follow->attempt;
-	bool open = false;
-
-	if (!attempt->address && !read_address(follow))
-		return false;
-	follow->both = !attempt->ended[0] && !attempt->ended[1];
-	follow->in_prefix[1] = 0;
-	follow->frame = (struct frame){ .left = 0 };
-	if (follow->both)
-		open = open_stream(follow, 0, true);
-	else
-		for (int i = 0; i < 2; i++)
-			open |= !attempt->ended[i] && open_stream(follow, i, false);
-	follow->heard_ms = link_now_ms();
-	return open;
-}
-
-struct stream {
-	struct follow *follow;
-	int index;
-};
+/* ---- the response ---- */
 
 /*
- * Counts the output in an answer that has a prefix before each line. Returns how many bytes at its beginning to leave
- * out: the part of a prefix that was given before the last connection broke.
+ * Advances the offset over output that has a timestamp of prefix bytes before each line. Returns how many bytes at the
+ * start of data were already delivered, because the previous connection broke within or after a timestamp.
  */
 static size_t
-fetch_count_lines(struct follow *follow, int i, unsigned prefix, const char *data, size_t size)
+count_stamped(struct fetch_stream *stream, unsigned prefix, const char *data, size_t size)
 {
-	unsigned *come = &follow->in_prefix[i], *given = &follow->attempt.prefixed[i];
-	size_t skip = 0, at = 0;
+	size_t repeated = 0, at = 0;
 
 	while (at < size) {
-		if (*come < prefix) {
-			skip += *come < *given;
-			*given += *come == *given;
-			++*come;
+		if (stream->prefix_received < prefix) {
+			if (stream->prefix_received++ < stream->prefix_delivered)
+				repeated++;
+			else
+				stream->prefix_delivered++;
 			at++;
 			continue;
 		}
 		const char *end = memchr(data + at, '\n', size - at);
-		size_t part = end ? (size_t)(end + 1 - data) - at : size - at;
+		const size_t len = end ? (size_t)(end + 1 - data) - at : size - at;
 
-		follow->attempt.offset[i] += part;
+		stream->offset += len;
+		at += len;
 		if (end)
-			*come = *given = 0;
-		at += part;
+			stream->prefix_received = stream->prefix_delivered = 0;
 	}
-	return skip;
+	return repeated;
 }
 
 static void
-take_text(struct follow *follow, const struct http *http, int i, const char *data, size_t size)
+deliver(struct fetch *fetch, const char *data, size_t size)
 {
-	size_t skip = 0;
+	struct fetch_stream *stream = &fetch->streams[fetch->stream];
+	size_t repeated = 0;
 
-	if (http->prefix)
-		skip = fetch_count_lines(follow, i, http->prefix, data, size);
+	if (fetch->http.prefix)
+		repeated = count_stamped(stream, fetch->http.prefix, data, size);
 	else
-		follow->attempt.offset[i] += size;
-	if (size > skip)
-		follow->output(follow->context, i + 1, data + skip, size - skip);
+		stream->offset += size;
+	output_items_add(fetch->items, fetch->stream, data + repeated, size - repeated);
 }
 
+/* A frame has one byte for its stream (1 or 2), three bytes for its length, and then the data. */
 static void
-take_frames(struct follow *follow, const char *data, size_t size)
+read_frames(struct fetch *fetch, const char *data, size_t size)
 {
-	struct frame *frame = &follow->frame;
+	const unsigned char *header = fetch->header;
 
-	while (size) {
-		size_t now = frame->left < size ? frame->left : size;
-
-		if (now == 0) {
-			now = 1;
-			frame->head[frame->head_len++] = (unsigned char)*data;
-			if (frame->head_len == sizeof frame->head) {
-				frame->head_len = 0;
-				frame->stream = frame->head[0] == 2;
-				frame->left =
-				    (size_t)frame->head[1] << 16 | (size_t)frame->head[2] << 8 | frame->head[3];
-			}
-		} else {
-			frame->left -= now;
-			take_text(follow, &follow->http[0], frame->stream, data, now);
-		}
-		data += now;
-		size -= now;
-	}
-}
-
-static void
-on_output(void *context, const void *data, size_t size)
-{
-	struct stream *stream = context;
-	struct follow *follow = stream->follow;
-	const struct http *http = &follow->http[stream->index];
-
-	if (!size)
-		return;
-	for (int i = 0; i < 2; i++) {
-		if (i != stream->index && !http->frames)
+	for (size_t used; size > 0; data += used, size -= used) {
+		if (fetch->frame_left) {
+			used = fetch->frame_left < size ? fetch->frame_left : size;
+			fetch->frame_left -= used;
+			deliver(fetch, data, used);
 			continue;
-		if (!follow->attempt.placed[i] && http->from_known)
-			follow->attempt.offset[i] = http->from[http->frames ? i : 0];
-		follow->attempt.placed[i] = true;
+		}
+		used = 1;
+		fetch->header[fetch->header_len++] = (unsigned char)*data;
+		if (fetch->header_len == FRAME_HEADER_SIZE) {
+			fetch->header_len = 0;
+			fetch->stream = header[0] == 2 ? 1 : 0;
+			fetch->frame_left = (size_t)header[1] << 16 | (size_t)header[2] << 8 | header[3];
+		}
 	}
-	follow->attempt.given = true;
+}
+
+static bool
+response_has_stream(const struct fetch *fetch, int stream)
+{
+	return fetch->http.frames || stream == fetch->stream;
+}
+
+static void
+on_body(void *context, const void *data, size_t size)
+{
+	struct fetch *fetch = context;
+	const struct http *http = &fetch->http;
+
+	for (int i = 0; i < 2; i++) {
+		if (!response_has_stream(fetch, i) || fetch->streams[i].positioned)
+			continue;
+		if (http->from_known)
+			fetch->streams[i].offset = http->from[http->frames ? i : 0];
+		fetch->streams[i].positioned = true;
+	}
+	fetch->reached = fetch->delivered = true;
 	if (http->frames)
-		take_frames(follow, data, size);
+		read_frames(fetch, data, size);
 	else
-		take_text(follow, http, stream->index, data, size);
+		deliver(fetch, data, size);
 }
 
-bool
-fetch_work(struct follow *follow)
+void
+fetch_receive(struct fetch *fetch)
 {
-	bool open = false;
-
-	for (int i = 0; i < 2; i++) {
-		struct http *http = &follow->http[i];
-		struct stream stream = { follow, i };
-		uint64_t before = follow->attempt.offset[0] + follow->attempt.offset[1];
-
-		if (!http_open_now(http))
-			continue;
-		http_work(http, on_output, &stream);
-		if (http->state == HTTP_BODY || http->state == HTTP_END) {
-			follow->attempt.reached = true;
-			if (follow->both && !http->frames)
-				open_stream(follow, 1, false);
-			follow->both = false;
-		}
-		if (http->state == HTTP_END) {
-			follow->attempt.ended[i] = true;
-			follow->attempt.ended[1] |= http->frames;
-		}
-		if (follow->attempt.offset[0] + follow->attempt.offset[1] != before || !http_open_now(http))
-			follow->heard_ms = link_now_ms();
-		open |= http_open_now(http);
-	}
-	return open;
-}
-
-bool
-fetch_is_over(const struct attempt *attempt)
-{
-	return attempt->ended[0] && attempt->ended[1];
+	http_work(&fetch->http, on_body, fetch);
+	fetch->reached |= fetch->http.state == HTTP_BODY || fetch->http.state == HTTP_END;
+	for (int i = 0; i < 2; i++)
+		fetch->streams[i].complete |= fetch->http.state == HTTP_END && response_has_stream(fetch, i);
 }

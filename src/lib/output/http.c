@@ -13,7 +13,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* One call of http_work() takes no more, so that the handle gets its turn. */
+#include "core/util/alloc.h"
+
+/* The most that one call of http_work() reads, so that other calls of the handle are not delayed. */
 #define READ_SIZE 65536
 
 bool
@@ -63,7 +65,7 @@ split_address(const char *address, char *host, size_t host_size, const char **po
 static int
 connect_to(const char *address)
 {
-	/* Workers write literals; a name would make the caller wait for a name server. */
+	/* Workers publish numeric addresses, so no name lookup can block the event loop. */
 	struct addrinfo hints = { .ai_family = AF_UNSPEC,
 		.ai_socktype = SOCK_STREAM,
 		.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV },
@@ -83,23 +85,14 @@ connect_to(const char *address)
 	return fd;
 }
 
-bool
+void
 http_open(struct http *http, const char *address, const char *path, const char *bearer)
 {
-	memset(http, 0, sizeof *http);
-	http->fd = connect_to(address);
-	http->state = HTTP_SENDING;
-	int len = http->fd < 0
-	    ? -1
-	    : asprintf(&http->request, "GET %s HTTP/1.1\r\nHost: %s\r\n%s%s%sConnection: close\r\n\r\n", path, address,
-		  bearer ? "Authorization: Bearer " : "", bearer ? bearer : "", bearer ? "\r\n" : "");
-	if (len < 0) {
-		http->request = NULL;
+	*http = (struct http){ .fd = connect_to(address), .state = HTTP_SENDING };
+	http->request = xasprintf("GET %s HTTP/1.1\r\nHost: %s\r\n%s%s%sConnection: close\r\n\r\n", path, address,
+	    bearer ? "Authorization: Bearer " : "", bearer ? bearer : "", bearer ? "\r\n" : "");
+	if (http->fd < 0)
 		finish_request(http, HTTP_BROKEN);
-		return false;
-	}
-	http->request_len = (size_t)len;
-	return true;
 }
 
 short
@@ -113,8 +106,8 @@ http_events(const struct http *http)
 static void
 send_some(struct http *http)
 {
-	ssize_t sent =
-	    send(http->fd, http->request + http->request_sent, http->request_len - http->request_sent, MSG_NOSIGNAL);
+	const char *rest = http->request + http->request_sent;
+	const ssize_t sent = send(http->fd, rest, strlen(rest), MSG_NOSIGNAL);
 
 	if (sent < 0) {
 		/* ENOTCONN: still connecting. */
@@ -123,7 +116,7 @@ send_some(struct http *http)
 		return;
 	}
 	http->request_sent += (size_t)sent;
-	if (http->request_sent == http->request_len)
+	if (!rest[sent])
 		http->state = HTTP_HEADERS;
 }
 
@@ -140,7 +133,7 @@ find_header(const char *head, const char *name)
 	return NULL;
 }
 
-/* The head is complete: what does the body look like? */
+/* Evaluates the status line and the headers. */
 static void
 read_head(struct http *http)
 {
@@ -177,7 +170,7 @@ read_head(struct http *http)
 		finish_request(http, HTTP_END);
 }
 
-/* Takes one byte of a line; true when the line is complete (in head, without its end). */
+/* Adds a byte to the line in http->head. Returns true, and strips the line ending, if the line is complete. */
 static bool
 take_line(struct http *http, char byte)
 {
@@ -238,7 +231,7 @@ take_body(struct http *http, const char *data, size_t size, http_data_fn *give, 
 	}
 }
 
-/* Bytes of the head up to its empty line; returns how many were used. */
+/* Collects the status line and the headers. Returns how many bytes belong to them. */
 static size_t
 take_head(struct http *http, const char *data, size_t size)
 {

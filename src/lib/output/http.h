@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * http.h: one GET over HTTP/1.1 on a non-blocking socket, its body as it comes.
+ * http.h: one HTTP/1.1 GET request to a log server on a non-blocking socket. The body is delivered as it arrives.
  */
 #pragma once
 
@@ -9,13 +9,13 @@
 #include <stdint.h>
 
 enum http_state {
-	HTTP_CLOSED,  /* not open, or never was */
-	HTTP_SENDING, /* connecting, sending the request */
+	HTTP_CLOSED,
+	HTTP_SENDING, /* connecting, or sending the request */
 	HTTP_HEADERS,
 	HTTP_BODY,
 	HTTP_END,     /* the body is complete */
 	HTTP_REFUSED, /* the status is not 200 */
-	HTTP_BROKEN,  /* no connection, or it broke, or what came is not HTTP */
+	HTTP_BROKEN,  /* the connection failed, or the response is not HTTP */
 };
 
 enum http_framing {
@@ -29,26 +29,28 @@ struct http {
 	enum http_state state;
 	int status;
 	char *request;
-	size_t request_len, request_sent;
-	char head[4096]; /* status line and headers; later the line of a chunk's size */
+	size_t request_sent;
+	char head[4096]; /* the status line and the headers; later, the line with the size of a chunk */
 	size_t head_len;
 	enum http_framing framing;
-	bool from_known;  /* the answer told at which byte of each stream it begins: */
-	uint64_t from[2]; /* the second one is told when there are frames */
-	bool frames;      /* the body has both streams, in frames (workerd/log_server.c) */
-	unsigned prefix;  /* bytes that the answer puts before each line; 0 = none */
-	uint64_t left;    /* of the body or the chunk */
-	int chunk_part;   /* 0 size line, 1 data, 2 line end behind it, 3 trailer */
+	uint64_t left;  /* bytes of the body or of the chunk */
+	int chunk_part; /* 0 = size line, 1 = data, 2 = line ending after the data, 3 = trailer */
+	/* The headers of the log server; see workerd/log_server.c. */
+	bool from_known;
+	uint64_t from[2]; /* the offsets at which the body starts; the second is that of standard error in frames */
+	bool frames;      /* the body has both streams */
+	unsigned prefix;  /* the length of the timestamp before each line; 0 = none */
 };
 
 typedef void http_data_fn(void *context, const void *data, size_t size);
 
-/* Begins: address is "host:port" or "[v6]:port". False when that is not possible; state is HTTP_BROKEN then. */
-bool http_open(struct http *http, const char *address, const char *path, const char *bearer);
-/* What to poll for; 0 = nothing, it is over. */
+/* Starts a request to "IPV4:PORT" or "[IPV6]:PORT". bearer may be NULL. On failure, the state is HTTP_BROKEN. */
+void http_open(struct http *http, const char *address, const char *path, const char *bearer);
+/* Returns the events to poll for, or 0 if the request has ended. */
 short http_events(const struct http *http);
-/* Does what can be done without blocking; body bytes go to data. */
+/* Sends or receives once without blocking, and passes bytes of the body to data. */
 void http_work(struct http *http, http_data_fn *data, void *context);
+/* Returns whether the request is in progress. */
 bool http_open_now(const struct http *http);
-/* Harmless on one that is zeroed or closed. Keeps the state. */
+/* Aborts a request that is in progress. Does nothing otherwise, also for a zeroed struct. */
 void http_close(struct http *http);

@@ -1,225 +1,563 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * output.c: gets the output that a task has written so far. The calls for that, and for following a task (follow.c),
- * are here, too.
+ * output.c: the method task.output.
+ *
+ * An attempt writes its output to the disk of its worker, which serves it over HTTP. The result contains only the tail,
+ * which is used if the worker cannot be reached, or if it holds the whole output.
+ *
+ * The connection is read once per turn of the event loop, and the items are delivered before the next turn. A slow
+ * consumer therefore slows the download, and no more than one read is buffered.
  */
+#include "config.h"
+
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "lib/output/follow.h"
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
+#include "lib/handle/submission.h"
+#include "lib/output/fetch.h"
+#include "lib/task/describe.h"
+#include "lib/task/get.h"
 
-#define POLL_FIRST_MS 25
-#define POLL_MAX_MS 1000
+#define PAUSE_MIN_MS 25        /* most short tasks have ended by then, so their claim is never searched for */
+#define SEARCH_PAUSE_MS 2000   /* the longest pause between searches for the claim, which cost a listing per worker */
+#define GET_PAUSE_MS 1000      /* the longest pause between reads of the task */
+#define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
+#define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
+#define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
+#define NUMBER_MAX 1000000
 
-struct present {
-	struct follow *follow;
-	zkq_info_fn *done;
-	int attempt; /* the present or last one; 0 = none yet */
+enum source {
+	SOURCE_NONE,    /* no output was found */
+	SOURCE_WORKER,  /* all of the output, from the worker or the result */
+	SOURCE_PARTIAL, /* the download could not be completed */
+	SOURCE_TAIL,    /* only the tail in the result */
+	SOURCE_DROPPED, /* all that the worker has stored, but it dropped some */
+};
+
+struct claim_place {
 	char worker[WORKER_NAME_MAX + 1];
-	bool ended;
+	int attempt; /* 0 = no worker has the task */
 };
 
-static void
-keep_present(void *context, int index, int error, const struct zkq_info *info)
-{
-	struct present *present = context;
-	struct follow *follow = present->follow;
-	struct outcome *outcome = &follow->result.outcome;
-
-	follow->error = error;
-	if (present->done)
-		present->done(follow->context, index, error, info);
-	if (error != ZKQ_OK)
-		return;
-	present->attempt = info->attempt;
-	present->ended = info->ended;
-	snprintf(present->worker, sizeof present->worker, "%s", info->worker ? info->worker : "");
-	outcome->stdout_bytes = info->stdout_bytes;
-	outcome->stderr_bytes = info->stderr_bytes;
-	outcome->dropped_bytes = info->dropped_bytes;
-	outcome->tail = arena_copy(&follow->arena, info->tail, info->tail_size);
-	outcome->tail_len = info->tail_size;
-	if (follow->arena.failed)
-		follow->error = ZKQ_ENOMEM;
-}
-
-/* Reads all that is wanted of the attempt from this worker. */
-static bool
-fetch_from_worker(struct follow *follow, const char *worker, int number)
-{
-	fetch_select_attempt(follow, worker, number);
-	if (fetch_open(follow))
-		follow_read(follow);
-	fetch_close(follow);
-	return fetch_is_over(&follow->attempt);
-}
-
-struct worker_names {
-	struct arena arena;
-	char (*list)[WORKER_NAME_MAX + 1];
-	int count;
+struct output {
+	struct zkq_call *call;
+	struct task_id id;
+	struct fetch_options options;
+	int wanted_attempt; /* 0 = the last one, or with follow all of them */
+	struct fetch fetch;
+	struct output_items items;
+	struct claim_place claim;
+	json_t *task; /* owned; NULL until it has been read or has ended */
+	bool final;   /* no output is expected beyond what the worker has now */
+	int missed;   /* earlier attempts whose worker could not be reached */
+	int error;    /* ends the method */
 };
 
-static void
-on_worker_names(void *context, const struct zk_reply *reply)
-{
-	struct worker_names *names = context;
-
-	if (reply->rc != RC_OK)
-		return;
-	names->list = arena_alloc(&names->arena, (size_t)(reply->child_count + 1) * sizeof *names->list);
-	for (int i = 0; names->list && i < reply->child_count; i++)
-		if (reply->children[i].kind == NODE_WORKER)
-			memcpy(names->list[names->count++], reply->children[i].worker, WORKER_NAME_MAX + 1);
-}
-
-/* Asks every worker for the output of an earlier attempt, as it is not recorded which one had it. */
 static bool
-fetch_from_all_workers(struct follow *follow, int number)
+follows_all_attempts(const struct output *output)
 {
-	struct worker_names names = { .count = 0 };
-	bool found = false;
-
-	plan_list(&follow->reads.plan, 0, 0, node_plain(NODE_WORKERS), false);
-	follow->error = loop_read(follow->handle, &follow->reads, on_worker_names, &names, follow->deadline);
-	for (int i = 0; follow->error == ZKQ_OK && i < names.count && !found && !follow->attempt.given; i++)
-		found = fetch_from_worker(follow, names.list[i], number);
-	arena_free(&names.arena);
-	return found;
-}
-
-static void
-read_present(struct follow *follow, const struct present *present)
-{
-	int number = follow->options.attempt ? follow->options.attempt : present->attempt;
-	bool last = number == present->attempt && present->worker[0];
-
-	if (!present->attempt || number > present->attempt)
-		return;
-	/* The stored end has no times. */
-	if (last && present->ended && !follow->attempt.given && !follow->options.times &&
-	    tail_is_all(&follow->result.outcome)) {
-		tail_deliver(follow);
-		follow->source = ZKQ_OUTPUT_WORKER;
-		return;
-	}
-	const char *worker = follow->attempt.given ? follow->attempt.worker : last ? present->worker : NULL;
-	bool found = worker ? fetch_from_worker(follow, worker, number) : fetch_from_all_workers(follow, number);
-	if (found || (last && present->ended && follow->attempt.given && tail_deliver_rest(follow))) {
-		follow->source = ZKQ_OUTPUT_WORKER;
-		if (last && present->ended)
-			tail_make_up(follow);
-	} else if (follow->attempt.given) {
-		follow->source = ZKQ_OUTPUT_PART;
-	} else if (last && present->ended) {
-		tail_deliver_instead(follow);
-	}
+	return output->options.follow && !output->wanted_attempt;
 }
 
 static int
-get_present(struct present *present)
+last_attempt(const struct output *output)
 {
-	struct follow *follow = present->follow;
-	const char *id = follow->text;
-	int64_t left = follow->deadline - link_now_ms();
-	int timeout_ms = left > INT32_MAX ? -1 : left < 1 ? 1 : (int)left;
-	int error = zkq_get_sync(follow->handle, &id, 1, timeout_ms, keep_present, present);
-
-	return error == ZKQ_OK ? follow->error : error;
+	return (int)get_int(output->task, "attempt", 0);
 }
 
-/* Waits for the requested attempt to start, and passes on its output until it is over or the task has ended. */
-static int
-follow_one_attempt(struct follow *follow)
+static bool
+has_ended(const struct output *output)
 {
-	const int number = follow->options.attempt;
+	return json_object_get(output->task, "dead") != NULL;
+}
 
-	for (int64_t pause = POLL_FIRST_MS; link_now_ms() < follow->deadline; pause *= pause < POLL_MAX_MS ? 2 : 1) {
-		struct present present = { .follow = follow };
-		int error = get_present(&present);
+static uint64_t
+stream_size(const struct output *output, int stream)
+{
+	return (uint64_t)get_int(output->task, stream ? "stderr_bytes" : "stdout_bytes", 0);
+}
 
-		if (error != ZKQ_OK || present.ended || present.attempt > number ||
-		    (present.attempt == number && !present.worker[0]))
-			return error;
-		follow->answered = false;
-		if (present.attempt == number && fetch_from_worker(follow, present.worker, number))
-			pause = POLL_FIRST_MS;
-		/* A response can end before the attempt does; see read_rest() in follow.c. */
-		fetch_expect_more(follow);
-		const int64_t until = link_now_ms() + pause;
-		while (loop_turn(follow->handle, until < follow->deadline ? until : follow->deadline, NULL, 0))
+static int64_t
+dropped_bytes(const struct output *output)
+{
+	return get_int(output->task, "dropped_bytes", 0);
+}
+
+static void
+set_error(struct output *output, int error)
+{
+	if (output->error == ZKQ_OK)
+		output->error = error;
+}
+
+static void
+read_task(struct output *output)
+{
+	json_decref(output->task);
+	set_error(output, get_task(output->call, output->options.id, &output->task));
+}
+
+/* ---- one attempt, from its worker ---- */
+
+static void
+on_claims(void *context, const struct zk_reply *reply)
+{
+	struct output *output = context;
+	const struct task_id *id = &output->id;
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind == NODE_FOLDER)
+			plan_list(&output->call->plan, 0, 0, *child, false);
+		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
+			const struct node claim = claim_at(child, place);
+
+			/* A znode with many claims still names tasks that have left its worker, so the latest counts. */
+			if (claim.seg != id->seg || (int)claim.run <= output->claim.attempt ||
+			    strcmp(claim.task.token, id->token) != 0 || strcmp(claim.queue, id->queue) != 0)
+				continue;
+			memcpy(output->claim.worker, claim.worker, sizeof claim.worker);
+			output->claim.attempt = (int)claim.run;
+		}
+	}
+}
+
+/* Updates output->claim. Returns whether it is for another attempt than the one that is being read. */
+static bool
+find_new_claim(struct output *output)
+{
+	output->claim.attempt = 0;
+	plan_list(&output->call->plan, 0, 0, node_plain(NODE_ASSIGN), false);
+	set_error(output, call_read(output->call, on_claims, output));
+	return output->claim.attempt && output->claim.attempt != output->fetch.attempt;
+}
+
+static void
+select_attempt(struct output *output, const char *worker, int attempt)
+{
+	struct fetch *fetch = &output->fetch;
+
+	if (fetch->attempt == attempt && strcmp(fetch->worker, worker) == 0)
+		return;
+	output_items_flush(&output->items);
+	if (follows_all_attempts(output) && attempt > 1 && attempt != fetch->attempt)
+		call_emit(output->call, json_pack("{si}", "attempt", attempt));
+	/* The number of lines limits only what was written before the call. */
+	if (fetch->reached)
+		output->options.lines = 0;
+	else if (fetch->attempt)
+		output->missed++;
+	*fetch = (struct fetch){ .options = &output->options, .items = &output->items, .attempt = attempt };
+	snprintf(fetch->worker, sizeof fetch->worker, "%s", worker);
+	fetch_expect_more(fetch);
+}
+
+static bool
+is_superseded(const struct output *output)
+{
+	return follows_all_attempts(output) && output->final && last_attempt(output) != output->fetch.attempt;
+}
+
+/* Makes one request, and reads the response until it ends, breaks or is obsolete. Returns fetch_is_complete(). */
+static bool
+download(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+
+	set_error(output, fetch_open(output->call, fetch));
+	int64_t heard_ms = link_now_ms();
+	while (output->error == ZKQ_OK && http_open_now(&fetch->http) && !is_superseded(output)) {
+		struct pollfd ready = { .fd = fetch->http.fd, .events = http_events(&fetch->http) };
+		const int64_t until_ms = heard_ms + (output->final ? FINAL_SILENCE_MS : SILENCE_MS);
+
+		set_error(output, call_poll(output->call, &ready, 1, until_ms));
+		if (ready.revents)
+			fetch_receive(fetch);
+		else if (link_now_ms() < until_ms)
 			continue;
+		else if (output->final || find_new_claim(output))
+			break;
+		else if (output->wanted_attempt && !output->claim.attempt)
+			output->final = true; /* its worker may have died without closing the connection */
+		heard_ms = link_now_ms();
 	}
-	return loop_late(follow->handle);
+	fetch_close(fetch);
+	return fetch_is_complete(fetch);
+}
+
+static void
+on_workers(void *context, const struct zk_reply *reply)
+{
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_WORKER)
+			add_string(context, reply->children[i].worker);
+}
+
+/* The tree does not record every earlier attempt, so all workers are asked. */
+static bool
+download_from_any_worker(struct output *output, int attempt)
+{
+	json_t *names = json_array();
+	bool complete = false;
+
+	plan_list(&output->call->plan, 0, 0, node_plain(NODE_WORKERS), false);
+	set_error(output, call_read(output->call, on_workers, names));
+	for (size_t i = 0; i < json_array_size(names) && !output->error && !complete && !output->fetch.delivered; i++) {
+		select_attempt(output, json_string_value(json_array_get(names, i)), attempt);
+		complete = download(output);
+	}
+	json_decref(names);
+	return complete;
+}
+
+/* ---- the last attempt of a task that has ended ---- */
+
+/* Returns the offset of the last lines of text; 0 lines means all. */
+static size_t
+find_last_lines(const char *text, size_t len, int lines)
+{
+	for (size_t i = len; lines && i > 0; i--)
+		if (text[i - 1] == '\n' && i < len && --lines == 0)
+			return i;
+	return 0;
+}
+
+/* The tail does not separate the streams, so a mix of both counts as standard output. */
+static void
+deliver_tail(struct output *output, const char *tail, size_t len)
+{
+	const size_t start = find_last_lines(tail, len, output->options.lines);
+
+	for (int i = 0; i < 2; i++)
+		if (stream_size(output, i) && !output->options.wanted[i])
+			return;
+	if (len)
+		output_items_add(&output->items, stream_size(output, 0) ? 0 : 1, tail + start, len - start);
+}
+
+/* Completes a broken download from the tail, if that reaches back far enough and has only one stream. */
+static bool
+deliver_rest(struct output *output, const char *tail, size_t len)
+{
+	const int i = stream_size(output, 0) ? 0 : 1;
+	const struct fetch_stream *stream = &output->fetch.streams[i];
+	const uint64_t missing = stream_size(output, i) - stream->offset;
+
+	if (stream_size(output, 1 - i) || output->options.timestamps || dropped_bytes(output) || !tail ||
+	    !stream->positioned || stream->offset > stream_size(output, i) || missing > len)
+		return false;
+	if (!stream->complete)
+		output_items_add(&output->items, i, tail + len - missing, (size_t)missing);
+	return true;
+}
+
+static enum source
+deliver_last_attempt(struct output *output, const char *tail, size_t len)
+{
+	struct fetch *fetch = &output->fetch;
+	const uint64_t sizes[2] = { stream_size(output, 0), stream_size(output, 1) };
+	const bool *wanted = output->options.wanted;
+
+	/*
+	 * The sizes in the result decide whether a stream is complete. A response may have ended early: the log server
+	 * can find the files of an attempt before it learns that the attempt is running.
+	 */
+	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
+		fetch->streams[i].complete = !wanted[i] || fetch->streams[i].offset >= sizes[i];
+	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
+		deliver_tail(output, tail, len);
+		return SOURCE_WORKER;
+	}
+	const bool complete = fetch_is_complete(fetch) || download(output);
+	if (output->error != ZKQ_OK || (complete && !dropped_bytes(output)))
+		return SOURCE_WORKER;
+	if (fetch->delivered && complete)
+		return SOURCE_DROPPED;
+	if (fetch->delivered)
+		return deliver_rest(output, tail, len) ? SOURCE_WORKER : SOURCE_PARTIAL;
+	deliver_tail(output, tail, len);
+	return (wanted[0] && sizes[0]) || (wanted[1] && sizes[1]) ? SOURCE_TAIL : SOURCE_WORKER;
+}
+
+static enum source
+read_last_attempt(struct output *output)
+{
+	size_t len;
+	char *tail = get_bytes(output->task, "tail", &len);
+
+	select_attempt(output, get_string(output->task, "worker"), last_attempt(output));
+	const enum source source = deliver_last_attempt(output, tail, len);
+	free(tail);
+	return source;
+}
+
+/* ---- what has been written so far ---- */
+
+static enum source
+read_present(struct output *output)
+{
+	read_task(output);
+	const int attempt = output->wanted_attempt ? output->wanted_attempt : last_attempt(output);
+	const char *worker = attempt == last_attempt(output) ? get_string(output->task, "worker") : NULL;
+
+	output->final = true;
+	if (output->error != ZKQ_OK || attempt == 0 || attempt > last_attempt(output))
+		return SOURCE_NONE;
+	if (worker && has_ended(output))
+		return read_last_attempt(output);
+	if (worker)
+		select_attempt(output, worker, attempt);
+	if (worker || output->fetch.delivered ? download(output) : download_from_any_worker(output, attempt))
+		return SOURCE_WORKER;
+	return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* ---- following ---- */
+
+static int64_t
+back_off(int64_t pause_ms, int64_t max_ms)
+{
+	return pause_ms * 2 < max_ms ? pause_ms * 2 : max_ms;
+}
+
+/* Waits for the wanted attempt to start, and delivers its output until it is over. */
+static void
+follow_one_attempt(struct output *output)
+{
+	for (int64_t pause_ms = PAUSE_MIN_MS; output->error == ZKQ_OK; pause_ms = back_off(pause_ms, GET_PAUSE_MS)) {
+		read_task(output);
+		const char *worker = get_string(output->task, "worker");
+
+		if (output->error != ZKQ_OK || has_ended(output) || last_attempt(output) > output->wanted_attempt)
+			return;
+		if (last_attempt(output) == output->wanted_attempt) {
+			if (!worker)
+				return;
+			select_attempt(output, worker, output->wanted_attempt);
+			output->final = false;
+			if (download(output))
+				pause_ms = PAUSE_MIN_MS;
+			/* A response can end before the attempt does; see deliver_last_attempt(). */
+			fetch_expect_more(&output->fetch);
+		}
+		set_error(output, call_sleep(output->call, pause_ms));
+	}
+}
+
+static void
+on_result(void *context, const struct answer *answer)
+{
+	struct output *output = context;
+
+	output->final = true;
+	if (answer->kind == ANSWER_RESULT)
+		output->task = describe_result(&output->id, &answer->result, answer->dead);
+	else
+		set_error(output, answer->kind == ANSWER_REFUSED ? error_of_refusal(answer) : ZKQ_ENOENT);
+}
+
+/* Returns whether the task is still live after the pause. */
+static bool
+pause_while_live(struct output *output, int64_t pause_ms)
+{
+	const int64_t until_ms = link_now_ms() + pause_ms;
+
+	while (output->error == ZKQ_OK && !output->final && link_now_ms() < until_ms)
+		set_error(output, call_wait(output->call, until_ms));
+	return output->error == ZKQ_OK && !output->final;
+}
+
+static uint64_t
+bytes_fetched(const struct fetch *fetch)
+{
+	return fetch->streams[0].offset + fetch->streams[1].offset;
+}
+
+/* Delivers the output of one attempt after another, until the result arrives. */
+static void
+follow_claims(struct output *output)
+{
+	struct fetch *fetch = &output->fetch;
+	int64_t pause_ms = PAUSE_MIN_MS, search_ms = 0;
+
+	while (pause_while_live(output, pause_ms)) {
+		if (!output->claim.attempt || link_now_ms() >= search_ms) {
+			find_new_claim(output);
+			search_ms = link_now_ms() + SEARCH_PAUSE_MS;
+		}
+		if (output->error != ZKQ_OK || output->final)
+			return;
+		if (output->claim.attempt && output->claim.attempt != fetch->attempt) {
+			select_attempt(output, output->claim.worker, output->claim.attempt);
+			pause_ms = PAUSE_MIN_MS;
+		}
+		if (!output->claim.attempt || fetch_is_complete(fetch)) {
+			output->claim.attempt = 0;
+			pause_ms = back_off(pause_ms, SEARCH_PAUSE_MS);
+			continue;
+		}
+		const uint64_t before = bytes_fetched(fetch);
+		if (download(output) || bytes_fetched(fetch) != before)
+			pause_ms = PAUSE_MIN_MS;
+		else
+			pause_ms = back_off(pause_ms, fetch->address[0] ? RECONNECT_PAUSE_MS : SEARCH_PAUSE_MS);
+		/* A worker that cannot be reached may have lost the task. */
+		if (!fetch->address[0])
+			output->claim.attempt = 0;
+	}
+}
+
+static enum source
+follow_all_attempts(struct output *output)
+{
+	struct submission waiting;
+	enum source source = SOURCE_WORKER;
+
+	submission_start(output->call, &waiting,
+	    (struct call){ .kind = CALL_WAIT, .ids = { .ids = &output->id, .count = 1 } }, on_result, output);
+	follow_claims(output);
+	submission_stop(&waiting);
+	if (last_attempt(output) && get_string(output->task, "worker"))
+		source = read_last_attempt(output);
+	else if (output->fetch.attempt && !output->fetch.reached)
+		output->missed++;
+	put_int(output->call->reply, "missed_attempts", output->missed);
+	return source;
+}
+
+/* ---- the reply ---- */
+
+static void __attribute__((format(printf, 3, 4))) put_problem(json_t *reply, const char *code, const char *format, ...)
+{
+	json_t *problem = put_value(reply, "incomplete", json_object());
+	va_list list;
+
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	put_string(problem, "code", code);
+	put_format(problem, "message", "%s", message);
+	free(message);
+}
+
+/* Returns why the worker did not deliver everything. */
+static const char *
+describe_loss(const struct output *output, enum source source)
+{
+	struct arena *arena = &output->call->arena;
+	const char *worker = get_string(output->task, "worker");
+	const int64_t dropped = dropped_bytes(output);
+
+	if (source == SOURCE_DROPPED || (uint64_t)dropped >= stream_size(output, 0) + stream_size(output, 1))
+		return arena_printf(arena, "worker %s dropped %" PRId64 " bytes of the output because %s", worker,
+		    dropped, get_string(output->task, "dropped_reason"));
+	return arena_printf(arena, "worker %s cannot be reached, or does not have its output any more%s", worker,
+	    dropped ? arena_printf(arena, "; %" PRId64 " bytes were not kept anyway", dropped) : "");
+}
+
+static void
+explain_no_output(const struct output *output, json_t *reply)
+{
+	const int wanted = output->wanted_attempt, last = last_attempt(output);
+
+	if (wanted > last && has_ended(output) && last > 0)
+		put_problem(reply, "NotFound", "there was no attempt %d: it ended with attempt %d", wanted, last);
+	else if (wanted > last && !has_ended(output))
+		put_problem(reply, "NotFound", "there is no attempt %d yet", wanted);
+	else if (last == 0 && has_ended(output))
+		put_problem(reply, "NotFound", "it never started, so there is no output");
+	else if (last == 0)
+		put_problem(reply, "NotStarted", "it has not started yet; zkq logs -f %s waits for it",
+		    output->options.id);
+	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
+		put_problem(reply, "NotFound", "no worker that can be reached has the output of attempt %d",
+		    wanted ? wanted : last);
+	else
+		put_problem(reply, "WorkerUnreachable", "its worker %s cannot be reached from here",
+		    get_string(output->task, "worker"));
+}
+
+static void
+explain_source(const struct output *output, enum source source, json_t *reply)
+{
+	const bool mixed = stream_size(output, 0) && stream_size(output, 1);
+	const char *id = output->options.id;
+
+	if (source == SOURCE_NONE)
+		explain_no_output(output, reply);
+	else if (source == SOURCE_PARTIAL)
+		put_problem(reply, "OutputIncomplete", "some output could not be fetched from its worker");
+	else if (source == SOURCE_DROPPED)
+		put_problem(reply, "OutputIncomplete", "%s; zkq show %s shows its end", describe_loss(output, source),
+		    id);
+	else if (source == SOURCE_TAIL && mixed && output->options.wanted[0] != output->options.wanted[1])
+		put_problem(reply, "NotFound",
+		    "%s; the end of it that was stored is of both streams; zkq logs %s shows it",
+		    describe_loss(output, source), id);
+	else if (source == SOURCE_TAIL)
+		put_problem(reply, "OutputIncomplete", "%s; this is the end of it that was stored%s%s",
+		    describe_loss(output, source), mixed ? ", of both streams" : "",
+		    output->options.timestamps ? ", without times" : "");
 }
 
 static int
-read_once(struct follow *follow, zkq_info_fn *done)
+get_output(struct zkq_call *call, const json_t *request)
 {
-	struct present present = { .follow = follow, .done = done };
+	static const char *const source_words[] = { [SOURCE_NONE] = "none",
+		[SOURCE_WORKER] = "worker",
+		[SOURCE_PARTIAL] = "partial",
+		[SOURCE_TAIL] = "tail",
+		[SOURCE_DROPPED] = "dropped" };
+	struct output output = { .call = call,
+		.options = { .id = get_string(request, "id"),
+		    .wanted = { !has_string(request, "stream", "stderr"), !has_string(request, "stream", "stdout") },
+		    .follow = get_bool(request, "follow"),
+		    .timestamps = get_bool(request, "timestamps"),
+		    .lines = (int)get_int(request, "lines", 0) },
+		.wanted_attempt = (int)get_int(request, "attempt", 0),
+		.items.call = call };
+	enum source source = SOURCE_NONE;
 
-	follow->result.attempt = (uint32_t)follow->options.attempt;
-	int error = follow->options.follow ? follow_one_attempt(follow) : ZKQ_OK;
-	if (error == ZKQ_OK)
-		error = get_present(&present);
-	if (error != ZKQ_OK) {
-		fetch_forget(follow);
-		return error;
+	/* The timeout applies to the whole call. */
+	call->polling = true;
+	if (!id_parse(output.options.id, &output.id))
+		output.error = ZKQ_ENOENT;
+	else if (output.options.follow && output.wanted_attempt)
+		follow_one_attempt(&output);
+	if (output.error == ZKQ_OK)
+		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
+	output_items_flush(&output.items);
+	if (output.error == ZKQ_ENOENT)
+		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
+	if (output.error == ZKQ_OK) {
+		put_string(call->reply, "source", source_words[source]);
+		explain_source(&output, source, call->reply);
+		put_value(call->reply, "task", json_incref(output.task));
 	}
-	follow->answered = true; /* follow_read() need not wait for more output */
-	read_present(follow, &present);
-	fetch_forget(follow);
-	follow->output(follow->context, 1, NULL, 0);
-	follow->output(follow->context, 2, NULL, 0);
-	return follow->error;
+	put_string(call->error, "id", output.options.id);
+	json_decref(output.task);
+	return output.error;
 }
 
-/* ---- calls ---- */
-
-static int
-get_output(struct zkq *handle, const char *id, const struct zkq_output_options *given, int timeout_ms,
-    zkq_output_fn *output, zkq_info_fn *done, void *context, enum zkq_output_source *source, int *missed)
-{
-	struct follow follow = { .handle = handle,
-		.output = output,
-		.context = context,
-		.deadline = loop_deadline(timeout_ms),
-		.http = { { .fd = -1 }, { .fd = -1 } } };
-	struct zkq_output_options *options = &follow.options;
-
-	if (handle->inside || !output || !id || !id_parse(id, &follow.id) || !given || given->size < sizeof given->size)
-		return ZKQ_EINVAL;
-	memcpy(options, given, given->size < sizeof *options ? given->size : sizeof *options);
-	if (options->streams < 0 || options->streams > 3 || options->attempt < 0 || options->lines < 0)
-		return ZKQ_EINVAL;
-	follow.lines = options->lines;
-	id_write(&follow.id, follow.text);
-	int error = options->follow && !options->attempt ? follow_all(&follow, done) : read_once(&follow, done);
-	if (source)
-		*source = follow.source;
-	if (missed)
-		*missed = follow.missed;
-	reads_free(&follow.reads);
-	arena_free(&follow.arena);
-	return error;
-}
-
-int
-zkq_output_sync(struct zkq *handle, const char *id, const struct zkq_output_options *options, int timeout_ms,
-    zkq_output_fn *output, zkq_info_fn *done, void *context, enum zkq_output_source *source)
-{
-	if (source)
-		*source = ZKQ_OUTPUT_NONE;
-	return get_output(handle, id, options, timeout_ms, output, done, context, source, NULL);
-}
-
-int
-zkq_follow_sync(struct zkq *handle, const char *id, int timeout_ms, zkq_output_fn *output, zkq_info_fn *done,
-    void *context, int *missed)
-{
-	static const struct zkq_output_options options = { .size = sizeof options, .follow = 1 };
-
-	if (missed)
-		*missed = 0;
-	return get_output(handle, id, &options, timeout_ms, output, done, context, NULL, missed);
-}
+const struct method method_task_output = {
+	.name = "task.output",
+	.params =
+	    (const struct param[]){
+		{ "id", PARAM_STRING, .required = true },
+		{ "attempt", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "follow", .type = PARAM_BOOLEAN },
+		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "stream", PARAM_STRING, .words = "stdout stderr" },
+		{ "timestamps", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = get_output,
+	.reads = true,
+	.items = true,
+	.timeout_ms = -1,
+};

@@ -15,6 +15,9 @@
 #include "core/tree/waiting.h"
 #include "core/tree/worker.h"
 
+/* The most that a worker stores of one stream. */
+#define STORED_BYTES_MAX (UINT64_C(65) * 1024 * 1024)
+
 void
 put_id(json_t *object, const char *key, const struct task_id *id)
 {
@@ -53,6 +56,11 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 	put_int(task, "stdout_bytes", (int64_t)outcome->stdout_bytes);
 	put_int(task, "stderr_bytes", (int64_t)outcome->stderr_bytes);
 	put_int(task, "dropped_bytes", (int64_t)outcome->dropped_bytes);
+	if (outcome->dropped_bytes)
+		put_string(task, "dropped_reason",
+		    outcome->stdout_bytes > STORED_BYTES_MAX || outcome->stderr_bytes > STORED_BYTES_MAX
+			? "workers keep only the first 64 MiB and the last 1 MiB of a stream"
+			: "the worker's disk was full or failed");
 	put_bool(task, "log_complete", outcome->log_complete);
 	if (outcome->tail)
 		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
@@ -66,7 +74,8 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	char fence[33];
 
 	put_string(task, "name", result->name);
-	put_string(task, "reason", outcome->reason);
+	put_string(task, "reason", end_reason_text(outcome->reason_code, outcome->reason));
+	put_string(task, "reason_code", end_reason_code(outcome->reason_code));
 	put_string(task, "worker", result->worker);
 	if (result->attempt > 0)
 		put_int(task, "attempt", result->attempt);
@@ -94,6 +103,7 @@ describe_unreadable(const struct task_id *id, bool dead)
 	json_t *task = describe_task(id, dead ? "dead" : "unknown");
 
 	put_string(task, "reason", "unreadable");
+	put_string(task, "reason_code", reason_word(REASON_UNREADABLE));
 	put_bool(task, "dead", dead);
 	return task;
 }
@@ -119,6 +129,7 @@ describe_live(const struct task *task, enum reason reason)
 	char fence[33];
 
 	put_string(object, "reason", reason_word(reason));
+	put_string(object, "reason_code", reason_word(reason));
 	put_int(object, "priority", task->priority);
 	put_dependencies(object, "after", task, CONDITION_AFTER);
 	put_dependencies(object, "after_any", task, CONDITION_AFTER_ANY);
@@ -171,6 +182,7 @@ describe_attempt(const struct rec_attempt *attempt)
 	if (attempt->signal)
 		put_int(object, "signal", attempt->signal);
 	put_string(object, "reason", attempt->reason);
+	put_string(object, "reason_code", end_reason_code(attempt->reason_code));
 	put_string(object, "worker", attempt->worker);
 	put_time(object, "started", attempt->started_wall_ms);
 	put_time(object, "ended", attempt->ended_wall_ms);

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "lib/task/explain.h"
+/*
+ * explain.c: the method task.explain. The reason of a task comes from the leader's own placement round, which the
+ * snapshot runs. This file adds the details: the position in the queue, the limits, and the answer of each worker.
+ */
+#include "config.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/model/retry.h"
@@ -15,283 +20,162 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
+#include "lib/task/get.h"
 #include "lib/task/position.h"
 #include "lib/task/refusal_text.h"
 
 #define PATHS_MAX 8
-#define CHAIN_MAX 100000 /* by hand one can make tasks wait for each other in a circle */
+/* Dependencies that were written by hand can form a cycle. */
+#define CHAIN_MAX 100000
 
-struct explanation {
-	struct query *query;
-	struct arena *arena;
-	struct zkq_explanation all;
-	const char *paths[PATHS_MAX];
-};
-
-static void
-explain_begin(struct explanation *told, struct query *query, struct arena *arena, const struct zkq_info *info)
+static const struct tree *
+tree_of(const struct found_task *found)
 {
-	*told = (struct explanation){ .query = query,
-		.arena = arena,
-		.all = { .info = info, .paths = told->paths, .higher = -1, .before = -1, .behind = -1 } };
+	return tree_snapshot_tree(found->snapshot);
 }
 
+/* ---- znodes ---- */
+
 static void
-add_path(struct explanation *told, struct node node)
+add_path(json_t *paths, const char *root, struct node node)
 {
 	char path[PATH_BUFFER];
 
-	if (told->all.path_count < PATHS_MAX &&
-	    path_write(told->query->handle->root, &node, false, path, sizeof path) > 0)
-		told->paths[told->all.path_count++] = arena_string(told->arena, path);
+	if (json_array_size(paths) < PATHS_MAX && path_write(root, &node, false, path, sizeof path) > 0)
+		add_string(paths, path);
 }
 
 static void
-deliver_explanation(struct explanation *told, zkq_explain_fn *callback, int index)
+add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 {
-	if (told->arena->failed)
-		callback(told->query->context, index, ZKQ_ENOMEM, NULL);
-	else
-		callback(told->query->context, index, ZKQ_OK, &told->all);
-}
-
-void
-explain_plain(struct query *query, struct arena *arena, zkq_explain_fn *callback, int index,
-    const struct zkq_info *info, enum reason reason, const struct node *node)
-{
-	struct explanation told;
-
-	explain_begin(&told, query, arena, info);
-	add_path(&told, *node);
-	told.all.leads = !info->ended && reason != REASON_NO_LEADER;
-	told.all.remedy = reason_remedy(reason);
-	deliver_explanation(&told, callback, index);
-}
-
-static void
-add_paths(struct explanation *told, const struct explain_live *live)
-{
-	const struct task *task = live->task;
+	const struct task *task = found->task;
 	const char *queue = task->segment->queue->name;
-	const uint32_t seg = task->segment->seg;
 	char batch[TOKEN_LEN + 1];
 
-	add_path(told, task_node(task));
+	add_path(paths, root, task_node(task));
 	if (!task->whole && token_is_batch(task->token, batch, NULL))
-		add_path(told, node_batch(queue, seg, batch));
+		add_path(paths, root, node_batch(queue, task->segment->seg, batch));
 	if (task->phase == TASK_CLAIMED)
-		add_path(told, claim_node(task->aux.claim));
-	if (live->retry->runs > 0)
-		add_path(told, task_retry_node(task));
-	add_path(told, node_of_hash(NODE_CLASS, queue, task->class->hash));
+		add_path(paths, root, claim_node(task->aux.claim));
+	if (found->retry.runs > 0)
+		add_path(paths, root, task_retry_node(task));
+	add_path(paths, root, node_of_hash(NODE_CLASS, queue, task->class->hash));
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
-		add_path(told, condition_node(task->conditions, znode));
-	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (!asked->request->own)
-			add_path(told, request_node(asked->request));
+		add_path(paths, root, condition_node(task->conditions, znode));
+	for (const struct request_item *item = task->asked; item; item = item->later)
+		if (!item->request->own)
+			add_path(paths, root, request_node(item->request));
 }
 
 /* ---- workers ---- */
+
+struct worker_list {
+	const struct worker **items;
+	int count;
+};
+
+static int
+compare_workers(const void *a, const void *b)
+{
+	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
+}
+
+static struct worker_list
+sort_workers(struct arena *arena, const struct tree *tree)
+{
+	struct worker_list list = { .items = arena_alloc(arena, HASH_COUNT(tree->workers) * sizeof *list.items) };
+
+	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next)
+		list.items[list.count++] = worker;
+	qsort(list.items, (size_t)list.count, sizeof *list.items, compare_workers);
+	return list;
+}
 
 static const char *
 describe_drain(struct arena *arena, const struct rec_drain *drain)
 {
 	if (!drain->by)
 		return drain->reason;
-	return drain->reason ? arena_printf(arena, "%s, by %s", drain->reason, drain->by)
-			     : arena_printf(arena, "by %s", drain->by);
+	return arena_printf(arena, "%s%sby %s", drain->reason ? drain->reason : "", drain->reason ? ", " : "",
+	    drain->by);
 }
 
-static const char *
-describe_shortage(struct arena *arena, const struct tree_snapshot *look, const struct worker *worker,
-    const struct place_class *class, enum refusal refusal, const char *about)
-{
-	const struct snapshot_record *record = tree_snapshot_record(look, worker);
-
-	if (refusal == REFUSAL_DRAINING)
-		return record ? describe_drain(arena, &record->drain) : NULL;
-	if (refusal == REFUSAL_UNFIT)
-		return tree_snapshot_unhealthy(look, worker);
-	const char *words = refusal_text(arena, &worker->place, class, refusal, about);
-	return refusal == REFUSAL_QUEUE && record && record->record.unserved
-	    ? arena_printf(arena, "%s; not %s", words ? words : "queue", record->record.unserved)
-	    : words;
-}
-
-static int
-compare_by_name(const void *a, const void *b)
-{
-	return strcmp((*(const struct worker *const *)a)->key, (*(const struct worker *const *)b)->key);
-}
-
-static const struct worker **
-sorted_workers(struct arena *arena, const struct tree *tree, int *count)
-{
-	const struct worker **list = arena_alloc(arena, (HASH_COUNT(tree->workers) + 1) * sizeof *list);
-
-	*count = 0;
-	for (const struct worker *worker = tree->workers; list && worker; worker = worker->hh.next)
-		list[(*count)++] = worker;
-	if (*count)
-		qsort(list, (size_t)*count, sizeof *list, compare_by_name);
-	return list;
-}
-
-/* The same questions as a leader's, for this one task. */
+/* Adds "reason", and the details of the refusal. */
 static void
-add_workers(struct explanation *told, const struct explain_live *live)
+put_refusal(json_t *object, struct arena *arena, const struct found_task *found, const struct worker *worker,
+    enum refusal refusal, const char *resource)
 {
-	const struct task *task = live->task;
-	struct class *class = task->class;
-	const struct place_kind kind = { &class->round.place, task->priority, task->suspect };
-	const char *to = condition_to(task);
-	int count;
-	const struct worker **workers = sorted_workers(told->arena, tree_snapshot_tree(live->look), &count);
-	struct zkq_candidate *list = arena_alloc(told->arena, (size_t)(count + 1) * sizeof *list);
+	static const char *const mismatches[REFUSALS] = { [REFUSAL_QUEUE] = "queue",
+		[REFUSAL_NOT_ON] = "not_on",
+		[REFUSAL_WHERE] = "where",
+		[REFUSAL_TOO_SMALL] = "too_small" };
+	const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
+	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);
 
-	if (!workers || !list)
-		return;
-	round_survey(&tree_snapshot_tree(live->look)->round, &class->round);
-	for (int i = 0; i < count; i++) {
-		const struct worker *worker = workers[i];
-		const struct place_worker *place = &worker->place;
-		const struct snapshot_record *record = tree_snapshot_record(live->look, worker);
-		const char *about = NULL;
-		/* What a lost one said of itself is gone with its session. */
-		const enum refusal refusal = place->lost ? REFUSAL_LOST : place_refusal(&kind, place, false, &about);
-
-		if (place->lost && !worker->unresolved)
-			continue; /* a life that is over and left nothing */
-		/*
-		 * That it never can, or is lost, is told all the same: zkq_migrate() asks before it moves the task once
-		 * more.
-		 */
-		const bool elsewhere =
-		    to && strcmp(worker->name, to) && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
-		list[told->all.worker_count++] = (struct zkq_candidate){ .worker = worker->name,
-			.reason = elsewhere           ? "Moved"
-			    : refusal == REFUSAL_NONE ? NULL
-						      : refusal_word(refusal),
-			.slots = worker->slots,
-			.running = worker->in_use,
-			.claims = (int)worker->unresolved,
-			.next = refusal == REFUSAL_NONE && !elsewhere,
-			.lacks = elsewhere
-			    ? arena_printf(told->arena, "it is to run on %s", to)
-			    : describe_shortage(told->arena, live->look, worker, &class->round.place, refusal, about),
-			.since_ms = refusal == REFUSAL_DRAINING && record ? record->drain.at_wall_ms : 0 };
+	if (refusal == REFUSAL_DRAINING && record) {
+		text = describe_drain(arena, &record->drain);
+		put_time(object, "since", record->drain.at_wall_ms);
+	} else if (refusal == REFUSAL_UNFIT) {
+		text = tree_snapshot_unhealthy(found->snapshot, worker);
+	} else if (refusal == REFUSAL_QUEUE && record && record->record.unserved) {
+		text = arena_printf(arena, "%s; not %s", text ? text : "queue", record->record.unserved);
 	}
-	told->all.workers = list;
+	put_string_or_null(object, "reason", refusal == REFUSAL_NONE ? NULL : refusal_word(refusal));
+	put_string(object, "mismatch", mismatches[refusal]);
+	put_string(object, "lacks", text);
 }
+
+static json_t *
+describe_candidate(struct arena *arena, const struct found_task *found, const struct worker *worker)
+{
+	const struct task *task = found->task;
+	const struct place_kind kind = { &task->class->round.place, task->priority, task->suspect };
+	const char *to = condition_to(task), *resource = NULL;
+	/* The record of a lost worker disappeared with its session. */
+	const enum refusal refusal =
+	    worker->place.lost ? REFUSAL_LOST : place_refusal(&kind, &worker->place, false, &resource);
+	/* A mismatch or a loss is reported anyway, because it also prevents a move to this worker. */
+	const bool moved = to && strcmp(worker->name, to) != 0 && (refusal == REFUSAL_NONE || refusal > REFUSAL_LOST);
+	json_t *object = json_object();
+
+	put_string(object, "worker", worker->name);
+	if (moved) {
+		put_string(object, "reason", "Moved");
+		put_format(object, "lacks", "it is to run on %s", to);
+	} else {
+		put_refusal(object, arena, found, worker, refusal, resource);
+	}
+	put_int(object, "slots", worker->slots);
+	put_int(object, "running", worker->in_use);
+	put_int(object, "claims", worker->unresolved);
+	put_bool(object, "next", refusal == REFUSAL_NONE && !moved);
+	return object;
+}
+
+static void
+put_workers(struct arena *arena, const struct found_task *found)
+{
+	const struct worker_list workers = sort_workers(arena, tree_of(found));
+	json_t *array = put_value(found->object, "workers", json_array());
+
+	round_survey(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
+	/* A lost worker without claims is of no interest. */
+	for (int i = 0; i < workers.count; i++)
+		if (!workers.items[i]->place.lost || workers.items[i]->unresolved)
+			add_value(array, describe_candidate(arena, found, workers.items[i]));
+}
+
+/* ---- limits ---- */
 
 static int64_t
-limit_max(const struct tree *tree, const struct limit *limit)
+limit_max(const struct found_task *found, const struct limit *limit)
 {
-	for (int i = 0; i < tree->round.limit_count; i++)
-		if (!strcmp(tree->round.limits[i].name, limit->name))
-			return tree->round.limits[i].max;
-	return limit->max;
+	const struct snapshot_limit *set;
+
+	HASH_FIND_STR(found->snapshot->limits, limit->name, set);
+	return set ? set->max : limit->max;
 }
-
-/* One that is 0 stays in the way, whatever ends. */
-static const char *
-limit_remedy(struct explanation *told, const struct explain_live *live)
-{
-	const struct placing *placing = &live->task->class->round.place.placing;
-
-	for (int i = 0; i < placing->limit_count; i++)
-		if (!limit_max(tree_snapshot_tree(live->look), &placing->limits[i]))
-			return arena_printf(told->arena,
-			    "the limit %s is 0, so nothing under it runs: zkq limit set %s N", placing->limits[i].name,
-			    placing->limits[i].name);
-	return reason_remedy(REASON_LIMIT);
-}
-
-/* Of a task that is to run on one worker. */
-static const char *
-move_remedy(struct explanation *told, const struct explain_live *live, const char *to)
-{
-	const char *what = !match_worker(tree_snapshot_tree(live->look), to) ? "must start"
-	    : live->reason == REASON_DRAINING                                ? "must be resumed (zkq worker resume)"
-	    : live->reason == REASON_UNFIT ? "must take tasks again (zkq worker list tells what is wrong)"
-					   : "must have room";
-
-	return arena_printf(told->arena, "worker %s %s; or it may run elsewhere: zkq migrate --anywhere %s", to, what,
-	    told->all.info->id);
-}
-
-/* The first condition of a blocked task that names another one. */
-static const struct condition *
-first_wait(const struct task *task)
-{
-	const struct condition_znode *znode = task->conditions->znodes;
-
-	while (!condition_is_dependency(&znode->is))
-		znode = znode->next;
-	return &znode->is;
-}
-
-/* The first task that it waits for, and what that does; if it is blocked, too, the one with which that chain begins. */
-static const char *
-dependency_remedy(struct explanation *told, const struct explain_live *live)
-{
-	const struct condition *const first = first_wait(live->task), *last = first;
-	struct task_id id = awaited_task(first->text);
-	const struct task *other = tree_snapshot_task(live->look, &id);
-
-	for (int i = 0; i < CHAIN_MAX && other && waiting_state(other) == STATE_BLOCKED; i++) {
-		last = first_wait(other);
-		id = awaited_task(last->text);
-		other = tree_snapshot_task(live->look, &id);
-	}
-	return arena_printf(told->arena, "%s must %s; %s %s", first->text,
-	    first->kind == CONDITION_AFTER            ? "end as done"
-		: first->kind == CONDITION_AFTER_FAIL ? "end, and one after-fail task must fail"
-						      : "end",
-	    last == first ? "it" : arena_printf(told->arena, "it waits in turn, in the end for %s, which", last->text),
-	    other ? arena_printf(told->arena, "is %s", task_state_word(waiting_state(other)))
-		: tree_snapshot_tree(live->look)->leads.there ? "has ended, and the leader is about to read how"
-							      : "has ended, but nobody leads");
-}
-
-static const char *
-remedy_of(struct explanation *told, const struct explain_live *live)
-{
-	const struct tree *tree = tree_snapshot_tree(live->look);
-	const char *to = condition_to(live->task), *id = told->all.info->id;
-	int count = 0;
-
-	/* These end in a command that wants a name. */
-	if (live->reason == REASON_QUEUE_PAUSED)
-		return arena_printf(told->arena, "%s %s", reason_remedy(live->reason), told->all.info->queue);
-	if (live->reason == REASON_HELD && live->unknown)
-		return arena_printf(told->arena, "delete that znode, or let a newer dispatcher lead: %s",
-		    live->unknown);
-	if (live->reason == REASON_HELD)
-		return arena_printf(told->arena, "%s %s", reason_remedy(live->reason), id);
-	if (live->reason == REASON_DEPENDENCY)
-		return dependency_remedy(told, live);
-	if (live->reason == REASON_UNREADABLE && unreadable_of_task(tree, live->task))
-		return arena_printf(told->arena, "the leader must be able to read %s; its log tells more",
-		    unreadable_of_task(tree, live->task));
-	if (live->reason == REASON_UNKNOWN)
-		return tree->denied ? "not known: your keys do not open all of the tree; zkq doctor tells which part"
-				    : "not known: ZooKeeper has not answered all questions; try again";
-	if (live->reason == REASON_LIMIT)
-		return limit_remedy(told, live);
-	if (to && live->reason >= REASON_NO_WORKER && live->reason < REASON_READY)
-		return move_remedy(told, live, to);
-	if (live->reason != REASON_NO_MATCH)
-		return reason_remedy(live->reason);
-	const struct worker **workers = sorted_workers(told->arena, tree, &count);
-	struct place_worker *places = arena_alloc(told->arena, ((size_t)count + 1) * sizeof *places);
-	for (int i = 0; places && i < count; i++)
-		places[i] = workers[i]->place;
-	return places ? refusal_text_remedy(told->arena, places, count, &live->task->class->round.place) : NULL;
-}
-
-/* ---- one that waits ---- */
 
 static int64_t
 limit_claims(const struct tree *tree, const char *name)
@@ -301,59 +185,166 @@ limit_claims(const struct tree *tree, const char *name)
 	for (const struct queue *queue = tree->queues; queue; queue = queue->hh.next)
 		for (const struct class *class = queue->classes; class; class = class->hh.next)
 			for (int i = 0; i < class->round.place.placing.limit_count; i++)
-				claims +=
-				    strcmp(class->round.place.placing.limits[i].name, name) ? 0 : class->round.claims;
+				if (strcmp(class->round.place.placing.limits[i].name, name) == 0)
+					claims += class->round.claims;
 	return claims;
 }
 
-/* The queue's limit first, then those that the task names. */
 static void
-add_limits(struct explanation *told, const struct explain_live *live)
+add_limit(json_t *limits, const char *name, int64_t running, int64_t max)
 {
-	const struct tree *tree = tree_snapshot_tree(live->look);
-	const struct queue *queue = live->task->segment->queue;
-	const struct placing *placing = &live->task->class->round.place.placing;
-	struct zkq_limit_use *uses = arena_alloc(told->arena, (LIMITS_MAX + 1) * sizeof *uses);
+	json_t *limit = add_value(limits, json_object());
 
-	if (!uses)
-		return;
-	if (queue->round.limit > 0)
-		uses[told->all.limit_count++] =
-		    (struct zkq_limit_use){ .running = queue->round.claims, .max = queue->round.limit };
-	for (int i = 0; i < placing->limit_count; i++)
-		uses[told->all.limit_count++] = (struct zkq_limit_use){ .name = placing->limits[i].name,
-			.running = limit_claims(tree, placing->limits[i].name),
-			.max = limit_max(tree, &placing->limits[i]) };
-	told->all.limits = uses;
+	put_string_or_null(limit, "name", name);
+	put_int(limit, "running", running);
+	put_int(limit, "max", max);
 }
 
 static void
-add_position(struct explanation *told, const struct explain_live *live)
+put_limits(const struct found_task *found)
 {
-	const struct task *task = live->task;
-	const struct position turn = position_of(tree_snapshot_tree(live->look), task);
+	const struct round_queue *queue = &found->task->segment->queue->round;
+	const struct placing *placing = &found->task->class->round.place.placing;
+	json_t *limits = put_value(found->object, "limits", json_array());
+
+	if (queue->limit > 0)
+		add_limit(limits, NULL, queue->claims, queue->limit);
+	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
+		add_limit(limits, limit->name, limit_claims(tree_of(found), limit->name), limit_max(found, limit));
+}
+
+/* ---- remedies ---- */
+
+static const char *
+limit_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct placing *placing = &found->task->class->round.place.placing;
+
+	for (const struct limit *limit = placing->limits; limit < placing->limits + placing->limit_count; limit++)
+		if (limit_max(found, limit) == 0)
+			return arena_printf(arena, "the limit %s is 0, so nothing under it runs: zkq limit set %s N",
+			    limit->name, limit->name);
+	return reason_remedy(REASON_LIMIT);
+}
+
+static const char *
+move_remedy(struct arena *arena, const struct found_task *found, const char *to)
+{
+	const char *change = "must have room";
+
+	if (!match_worker(tree_of(found), to))
+		change = "must start";
+	else if (found->reason == REASON_DRAINING)
+		change = "must be resumed (zkq worker resume)";
+	else if (found->reason == REASON_UNFIT)
+		change = "must take tasks again (zkq worker list tells what is wrong)";
+	return arena_printf(arena, "worker %s %s; or it may run elsewhere: zkq migrate --anywhere %s", to, change,
+	    get_string(found->object, "id"));
+}
+
+static const struct condition *
+first_dependency(const struct task *blocked)
+{
+	const struct condition_znode *znode = blocked->conditions->znodes;
+
+	while (!condition_is_dependency(&znode->is))
+		znode = znode->next;
+	return &znode->is;
+}
+
+/* Names the first dependency and, if that is blocked too, the task at the end of the chain. */
+static const char *
+dependency_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct condition *const first = first_dependency(found->task), *last = first;
+	const struct task *other = found->task;
+	const char *needed = "end", *state = "has ended, but nobody leads";
+
+	for (int i = 0; i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED); i++) {
+		last = first_dependency(other);
+		const struct task_id id = awaited_task(last->text);
+		other = tree_snapshot_task(found->snapshot, &id);
+	}
+	if (first->kind != CONDITION_AFTER_ANY)
+		needed = first->kind == CONDITION_AFTER ? "end as done" : "end, and one after-fail task must fail";
+	if (other)
+		state = arena_printf(arena, "is %s", task_state_word(waiting_state(other)));
+	else if (tree_of(found)->leads.there)
+		state = "has ended, and the leader is about to read how";
+	return arena_printf(arena, "%s must %s; %s %s", first->text, needed,
+	    last == first ? "it" : arena_printf(arena, "it waits in turn, in the end for %s, which", last->text),
+	    state);
+}
+
+static const char *
+mismatch_remedy(struct arena *arena, const struct found_task *found)
+{
+	const struct worker_list workers = sort_workers(arena, tree_of(found));
+	struct place_worker *places = arena_alloc(arena, (size_t)workers.count * sizeof *places);
+
+	for (int i = 0; i < workers.count; i++)
+		places[i] = workers.items[i]->place;
+	return refusal_text_remedy(arena, places, workers.count, &found->task->class->round.place);
+}
+
+static const char *
+find_remedy(struct arena *arena, const struct found_task *found)
+{
+	const enum reason reason = found->reason;
+	const char *to = condition_to(found->task);
+
+	if (reason == REASON_HELD && found->invalid)
+		return arena_printf(arena, "delete that znode, or let a newer dispatcher lead: %s", found->invalid);
+	/* These two remedies end in a command that needs an argument. */
+	if (reason == REASON_HELD || reason == REASON_QUEUE_PAUSED)
+		return arena_printf(arena, "%s %s", reason_remedy(reason),
+		    get_string(found->object, reason == REASON_HELD ? "id" : "queue"));
+	if (reason == REASON_DEPENDENCY)
+		return dependency_remedy(arena, found);
+	if (reason == REASON_UNREADABLE && unreadable_of_task(tree_of(found), found->task))
+		return arena_printf(arena, "the leader must be able to read %s; its log tells more",
+		    unreadable_of_task(tree_of(found), found->task));
+	if (reason == REASON_UNKNOWN)
+		return tree_of(found)->denied
+		    ? "not known: your keys do not open all of the tree; zkq doctor tells which part"
+		    : "not known: ZooKeeper has not answered all questions; try again";
+	if (reason == REASON_LIMIT)
+		return limit_remedy(arena, found);
+	if (to && reason >= REASON_NO_WORKER && reason < REASON_READY)
+		return move_remedy(arena, found, to);
+	return reason == REASON_NO_MATCH ? mismatch_remedy(arena, found) : reason_remedy(reason);
+}
+
+/* ---- a waiting task ---- */
+
+static void
+put_position(const struct found_task *found)
+{
+	const struct task *task = found->task;
+	const struct position position = position_of(tree_of(found), task);
 	const bool may_starve = task->suspect || !place_may_wait(&task->class->round.place);
 
-	told->all.higher = turn.higher;
-	told->all.before = turn.before;
-	told->all.behind = turn.behind;
-	told->all.beside = turn.beside;
-	told->all.weights = turn.weights;
-	/* As core/placement/round.c decides it. */
-	if (turn.fits && may_starve && live->reason > REASON_LIMIT && live->reason != REASON_SPREAD)
-		told->all.reserve_ms = told->all.info->submitted_ms + (task->suspect ? 0 : RESERVE_AFTER_MS);
+	put_int(found->object, "higher", position.higher);
+	put_int(found->object, "before", position.before);
+	put_int(found->object, "behind", position.behind);
+	put_int(found->object, "beside", position.beside);
+	put_int(found->object, "weights", position.weights);
+	/* The conditions of a reservation in core/placement/round.c. */
+	if (position.fits && may_starve && found->reason > REASON_LIMIT && found->reason != REASON_SPREAD)
+		put_time(found->object, "reserve",
+		    get_time(found->object, "submitted") + (task->suspect ? 0 : RESERVE_AFTER_MS));
 }
 
 static void
-add_share(struct explanation *told, const struct explain_live *live)
+put_policy(const struct found_task *found)
 {
-	const struct queue *queue = live->task->segment->queue;
-	const struct placing *placing = &live->task->class->round.place.placing;
-	const enum policy policy = placing->policy != POLICY_UNSAID ? placing->policy : queue->round.policy;
+	const struct round_queue *queue = &found->task->segment->queue->round;
+	const struct placing *placing = &found->task->class->round.place.placing;
+	const enum policy policy = placing->policy != POLICY_UNSAID ? placing->policy : queue->policy;
 
-	told->all.policy = policy_word(policy != POLICY_UNSAID ? policy : POLICY_DEFAULT);
-	told->all.weight = queue->round.weight;
-	told->all.group = placing->group[0] ? placing->group : NULL;
+	put_string(found->object, "policy", policy_word(policy != POLICY_UNSAID ? policy : POLICY_DEFAULT));
+	put_int(found->object, "weight", queue->weight);
+	put_string(found->object, "group", placing->group[0] ? placing->group : NULL);
 }
 
 static bool
@@ -362,73 +353,103 @@ is_preemptible(const struct class *class)
 	return class->round.known && class_yields(&class->round.place.placing, class->mode);
 }
 
-/* Running tasks that core/leader/preempt.c may stop for it: one that waits for a worker, when none of them has room. */
+/* Counts the running tasks that core/leader/preempt.c may stop to make room for the task. */
 static void
-add_preemptible(struct explanation *told, const struct explain_live *live)
+put_preemptible(const struct found_task *found)
 {
-	const struct task *task = live->task;
+	const struct task *task = found->task;
+	const bool needs_room = found->reason > REASON_LIMIT && found->reason < REASON_READY && !task->suspect;
+	int count = 0;
 
-	if (live->reason <= REASON_LIMIT || live->reason >= REASON_READY || task->suspect)
-		return;
-	for (const struct worker *worker = tree_snapshot_tree(live->look)->workers; worker; worker = worker->hh.next)
+	for (const struct worker *worker = tree_of(found)->workers; needs_room && worker; worker = worker->hh.next)
 		for (const struct claim *claim = position_eligible(task, worker) ? worker->claims : NULL; claim;
 		     claim = claim->hh.next)
-			told->all.yielding +=
-			    is_preemptible(claim->task->class) && claim->task->priority < task->priority;
-	if (told->all.yielding)
-		told->all.yield_ms = told->all.info->submitted_ms + PREEMPT_AFTER_MS;
+			count += is_preemptible(claim->task->class) && claim->task->priority < task->priority;
+	put_int(found->object, "yielding", count);
+	if (count)
+		put_time(found->object, "yield", get_time(found->object, "submitted") + PREEMPT_AFTER_MS);
 }
 
-/* ---- one that runs ---- */
+/* ---- a running task ---- */
 
-/* The same call as a leader's; then what people have asked for, which it finds when nobody has the claim any more. */
-static const char *
-outcome_if_lost(const struct explain_live *live, bool held)
+/* The leader applies loss_outcome() first, and then the pending requests about the task. */
+static enum task_state
+state_if_lost(const struct found_task *found)
 {
-	const struct class *class = live->task->class;
-	const struct rec_class said = {
+	const struct class *class = found->task->class;
+	const struct rec_class rules = {
 		.mode = class->mode, .on_lost = class->on_lost, .crash_limit = class->crash_limit
 	};
 	const enum loss_action fate =
-	    loss_outcome(class->phase == CLASS_KNOWN ? &said : NULL, live->retry, live->started);
+	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 
 	if (fate == FATE_LOST || fate == FATE_DEAD)
-		return task_state_word(fate == FATE_LOST ? STATE_LOST : STATE_DEAD);
-	if (waiting_state(live->task) == STATE_STOPPING)
-		return task_state_word(STATE_CANCELLED);
-	return task_state_word(held || fate == FATE_HOLD ? STATE_HELD : STATE_WAITING);
+		return fate == FATE_LOST ? STATE_LOST : STATE_DEAD;
+	if (waiting_state(found->task) == STATE_STOPPING)
+		return STATE_CANCELLED;
+	return fate == FATE_HOLD || json_object_get(found->object, "held") ? STATE_HELD : STATE_WAITING;
 }
 
 static void
-add_loss(struct explanation *told, const struct explain_live *live)
+put_loss(const struct found_task *found)
 {
-	const struct class *class = live->task->class;
+	const struct class *class = found->task->class;
+	const int64_t lost_after_ms = found->task->aux.claim->worker->lost_after_ms;
 
-	told->all.yields = is_preemptible(class);
-	told->all.lost_after_ms = live->task->aux.claim->worker->lost_after_ms;
-	told->all.if_lost = outcome_if_lost(live, told->all.info->held);
-	told->all.lost_at_once = class->phase == CLASS_KNOWN && class->mode == MODE_OVERLAP;
+	if (lost_after_ms > 0)
+		put_ms(found->object, "lost_after_seconds", lost_after_ms);
+	put_string(found->object, "if_lost", task_state_word(state_if_lost(found)));
+	put_bool(found->object, "lost_at_once", class->phase == CLASS_KNOWN && class->mode == MODE_OVERLAP);
+	put_bool(found->object, "yields", is_preemptible(class));
 }
 
-void
-explain_live(struct query *query, struct arena *arena, zkq_explain_fn *callback, int index, const struct zkq_info *info,
-    const struct explain_live *live)
-{
-	const enum task_state state = waiting_state(live->task);
-	struct explanation told;
+/* ---- the method ---- */
 
-	explain_begin(&told, query, arena, info);
-	add_paths(&told, live);
-	told.all.leads = tree_snapshot_tree(live->look)->leads.there;
-	told.all.remedy = remedy_of(&told, live);
-	add_workers(&told, live);
-	if (live->task->phase == TASK_CLAIMED) {
-		add_loss(&told, live);
-	} else if (state == STATE_WAITING) {
-		add_position(&told, live);
-		add_limits(&told, live);
-		add_share(&told, live);
-		add_preemptible(&told, live);
+static void
+explain_live_task(const struct found_task *found)
+{
+	struct arena arena = { 0 };
+
+	put_string_or_null(found->object, "remedy", find_remedy(&arena, found));
+	put_workers(&arena, found);
+	if (found->task->phase == TASK_CLAIMED) {
+		put_loss(found);
+	} else if (waiting_state(found->task) == STATE_WAITING) {
+		put_position(found);
+		put_limits(found);
+		put_policy(found);
+		put_preemptible(found);
 	}
-	deliver_explanation(&told, callback, index);
+	arena_free(&arena);
 }
+
+static void
+explain_task(struct zkq_call *call, const struct found_task *found, void *context)
+{
+	json_t *paths = put_value(found->object, "paths", json_array());
+	const bool in_inbox = found->node.kind == NODE_INBOX_TASK;
+
+	if (found->task || in_inbox)
+		put_bool(found->object, "leads", tree_of(found)->leads.there);
+	if (found->task) {
+		add_live_paths(paths, call->handle->root, found);
+		explain_live_task(found);
+	} else {
+		add_path(paths, call->handle->root, found->node);
+		put_string_or_null(found->object, "remedy", in_inbox ? reason_remedy(found->reason) : NULL);
+	}
+}
+
+static int
+explain_selected(struct zkq_call *call, const json_t *request)
+{
+	return emit_selected_tasks(call, SELECT_LIVE, explain_task);
+}
+
+const struct method method_task_explain = {
+	.name = "task.explain",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.run = explain_selected,
+	.reads = true,
+	.items = true,
+};

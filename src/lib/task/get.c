@@ -18,9 +18,9 @@
 #include "core/tree/request.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
-#include "lib/handle/error.h"
 #include "lib/task/describe.h"
 #include "lib/task/retry_key.h"
+#include "lib/task/select.h"
 
 /* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
 #define CHUNK_SIZE 500
@@ -130,7 +130,7 @@ on_inbox(void *context, const struct zk_reply *reply)
 			.id = task_id_of(record->moved.queue, record->moved.seg, record->moved.token) };
 	} else if (reply->node.kind == NODE_INBOX_TASK && !lookup->id.token[0]) {
 		lookup->place = PLACE_INBOX;
-		lookup->found.node = reply->node;
+		lookup->found.node = node_of_text(NODE_INBOX_TASK, reply->node.queue, 0, lookup->text);
 		lookup->created_ms = reply->stat.ctime_ms;
 		keep_definition(chunk, lookup, record->bytes.data, record->bytes.len);
 	}
@@ -155,6 +155,7 @@ describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
 	put_string(object, "queue", lookup->found.node.queue);
 	put_string(object, "state", "waiting");
 	put_string(object, "reason", reason_word(lookup->found.reason));
+	put_string(object, "reason_code", reason_word(lookup->found.reason));
 	describe_definition(object, lookup->definition, lookup->definition_len, lookup->created_ms);
 }
 
@@ -594,3 +595,37 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 	const int error = get_tasks(call, &id, 1, keep_task, task);
 	return error == ZKQ_OK && !*task ? call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, id) : error;
 }
+
+/* ---- the method ---- */
+
+static void
+emit_indexed(void *context, int index, json_t *task)
+{
+	call_emit(context, json_incref(task));
+}
+
+int
+emit_selected_tasks(struct zkq_call *call, enum select_scope scope, inspect_fn *inspect)
+{
+	struct selection selection;
+	const int error = select_tasks(call, scope, &selection);
+	const char **ids = arena_alloc(&call->arena, (size_t)selection.count * sizeof *ids);
+
+	for (int i = 0; i < selection.count; i++)
+		ids[i] = selection.tasks[i].text;
+	return error == ZKQ_OK ? inspect_tasks(call, ids, selection.count, inspect, emit_indexed, call) : error;
+}
+
+static int
+get_selected(struct zkq_call *call, const json_t *request)
+{
+	return emit_selected_tasks(call, SELECT_ALL, NULL);
+}
+
+const struct method method_task_get = {
+	.name = "task.get",
+	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.run = get_selected,
+	.reads = true,
+	.items = true,
+};

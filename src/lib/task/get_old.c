@@ -17,7 +17,7 @@
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
 #include "lib/handle/loop.h"
-#include "lib/task/explain.h"
+#include "lib/handle/snapshot.h"
 #include "lib/task/live_task.h"
 
 /*
@@ -75,9 +75,8 @@ struct get {
 	char (*queues)[QUEUE_NAME_MAX + 1]; /* for names of inboxes */
 	int queue_count;
 	zkq_info_fn *callback; /* one of these two */
-	zkq_explain_fn *explain;
-	int tree_error; /* why nothing can be found at all */
-	bool last;      /* the second round */
+	int tree_error;        /* why nothing can be found at all */
+	bool last;             /* the second round */
 };
 
 static uint64_t
@@ -469,10 +468,7 @@ fetch_claims(struct query *query)
 static void
 report_not_live(struct get *get, int index, const struct zkq_info *info, enum reason reason, struct node node)
 {
-	if (get->explain)
-		explain_plain(&get->query, &get->arena, get->explain, index, info, reason, &node);
-	else
-		get->callback(get->query.context, index, ZKQ_OK, info);
+	get->callback(get->query.context, index, ZKQ_OK, info);
 }
 
 static void
@@ -554,7 +550,7 @@ report_live(struct get *get, int index)
 	struct zkq_info info;
 
 	live_task_fill(&info, &room, asked->task, asked->reason);
-	const char *unknown = report_wanted(get, asked, &info);
+	report_wanted(get, asked, &info);
 	info.delayed_until_ms = asked->task->phase == TASK_CLAIMED ? 0
 	    : asked->delayed_until_ms                              ? asked->delayed_until_ms
 				      : condition_start_ms(tree_snapshot_tree(&get->look), asked->task);
@@ -567,18 +563,7 @@ report_live(struct get *get, int index)
 	if (asked->task->phase != TASK_CLAIMED)
 		info.attempt = (int)asked->retry.runs;
 	info_of_task(&info, &get->arena, asked->json, asked->json_len);
-	if (get->explain) {
-		const struct explain_live live = { .look = &get->look,
-			.task = asked->task,
-			.reason = asked->reason,
-			.retry = &asked->retry,
-			.started = asked->started,
-			.unknown = unknown };
-
-		explain_live(&get->query, &get->arena, get->explain, index, &info, &live);
-	} else {
-		get->callback(get->query.context, index, ZKQ_OK, &info);
-	}
+	get->callback(get->query.context, index, ZKQ_OK, &info);
 }
 
 static void
@@ -603,10 +588,7 @@ static void
 report_error(struct get *get, int index, int error)
 {
 	get->asked[index].over = true;
-	if (get->explain)
-		get->explain(get->query.context, index, error, NULL);
-	else
-		get->callback(get->query.context, index, error, NULL);
+	get->callback(get->query.context, index, error, NULL);
 }
 
 /*
@@ -720,10 +702,9 @@ find_live(struct query *query)
 	if (!any_live(get) && !any_in_inbox(get))
 		query->at = GET_TELL;
 	/* Of what is in an inbox only who leads tells why it waits. */
-	get->look.conf = (struct observer_conf){ .no_queues = !any_live(get),
-		.segments_max = get->explain ? 0 : HEAD_SEGMENTS,
-		.wants = wants_segment,
-		.context = get };
+	get->look.conf = (struct observer_conf){
+		.no_queues = !any_live(get), .segments_max = HEAD_SEGMENTS, .wants = wants_segment, .context = get
+	};
 	return ZKQ_OK;
 }
 
@@ -796,10 +777,10 @@ free_get(struct query *query)
 }
 
 static int
-get_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *callback, zkq_explain_fn *explain,
-    zkq_done_fn *done, void *context)
+get_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *callback, zkq_done_fn *done,
+    void *context)
 {
-	if (!ids || count < 1 || (!callback && !explain))
+	if (!ids || count < 1 || !callback)
 		return ZKQ_EINVAL;
 	struct get *get = query_new(sizeof *get, handle, steps, context);
 	if (!get)
@@ -809,7 +790,6 @@ get_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *ca
 	get->query.free = free_get;
 	get->query.total = count;
 	get->callback = callback;
-	get->explain = explain;
 	get->count = count;
 	get->asked = arena_alloc(&get->arena, (size_t)count * sizeof *get->asked);
 	for (int i = 0; get->asked && i < count; i++)
@@ -825,7 +805,7 @@ get_begin(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *ca
 int
 zkq_get(struct zkq *handle, const char *const *ids, int count, zkq_info_fn *callback, zkq_done_fn *done, void *context)
 {
-	return get_begin(handle, ids, count, callback, NULL, done, context);
+	return get_begin(handle, ids, count, callback, done, context);
 }
 
 int
@@ -833,20 +813,5 @@ zkq_get_sync(struct zkq *handle, const char *const *ids, int count, int timeout_
     void *context)
 {
 	return loop_query(handle, zkq_get(handle, ids, count, callback, NULL, context), loop_deadline(timeout_ms),
-	    NULL);
-}
-
-int
-zkq_explain(struct zkq *handle, const char *const *ids, int count, zkq_explain_fn *callback, zkq_done_fn *done,
-    void *context)
-{
-	return get_begin(handle, ids, count, NULL, callback, done, context);
-}
-
-int
-zkq_explain_sync(struct zkq *handle, const char *const *ids, int count, int timeout_ms, zkq_explain_fn *callback,
-    void *context)
-{
-	return loop_query(handle, zkq_explain(handle, ids, count, callback, NULL, context), loop_deadline(timeout_ms),
 	    NULL);
 }

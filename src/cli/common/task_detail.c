@@ -1,0 +1,256 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/common/task_detail.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "cli/common/selector.h"
+#include "core/util/alloc.h"
+
+/* Characters that need no quotes in a shell. */
+#define UNQUOTED "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-./=:,@%+"
+
+void
+print_labelled(const char *label, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *text = xvasprintf(format, list);
+	va_end(list);
+	printf("%-*s", LABEL_WIDTH, label);
+	terminal_print(text);
+	free(text);
+}
+
+void
+print_optional(const char *prefix, const char *text)
+{
+	if (!text)
+		return;
+	fputs(prefix, stdout);
+	terminal_print(text);
+}
+
+/* ---- the definition ---- */
+
+void
+print_value(const json_t *value)
+{
+	const char *key, *separator = "";
+	const json_t *member;
+	size_t index;
+
+	if (json_is_string(value))
+		terminal_print(json_string_value(value));
+	else if (json_is_number(value))
+		printf("%.15g", json_number_value(value));
+	else if (!json_is_array(value) && !json_is_object(value))
+		json_dumpf(value, stdout, JSON_ENCODE_ANY);
+	json_array_foreach (value, index, member) {
+		fputs(index ? ", " : "", stdout);
+		print_value(member);
+	}
+	json_object_foreach ((json_t *)value, key, member) {
+		print_optional(separator, key);
+		putchar('=');
+		print_value(member);
+		separator = ", ";
+	}
+}
+
+static void
+print_shell_word(const char *word)
+{
+	if (*word && strspn(word, UNQUOTED) == strlen(word)) {
+		fputs(word, stdout);
+		return;
+	}
+	putchar('\'');
+	for (const char *quote; (quote = strchr(word, '\'')); word = quote + 1) {
+		terminal_write(stdout, word, (size_t)(quote - word), false);
+		fputs("'\\''", stdout);
+	}
+	terminal_print(word);
+	putchar('\'');
+}
+
+static void
+print_command(const json_t *argv)
+{
+	const json_t *word;
+	size_t index;
+
+	json_array_foreach (argv, index, word) {
+		fputs(index ? " " : "", stdout);
+		if (json_is_string(word))
+			print_shell_word(json_string_value(word));
+		else
+			print_value(word);
+	}
+}
+
+static const struct definition_row {
+	const char *label, *key;
+	const char *unit; /* follows a number */
+} definition_rows[] = {
+	{ "Command", "argv", "" },
+	{ "In", "cwd", "" },
+	{ "Variables", "env", "" },
+	{ "By", "by", "" },
+	{ "Retry of", "retry_of", "" },
+	{ "Schedule", "schedule", "" },
+	{ "Instant", "instant", "" },
+	{ "Limit", "time_limit", " s" },
+	{ "Warning", "warn_signal", "" },
+	{ "Warned", "warn_before", " s" },
+	{ "Retries", "retries", "" },
+	{ "Retry on", "retry_on", "" },
+	{ "Not on", "no_retry_on", "" },
+	{ "Delay", "retry_delay", " s" },
+	{ "Max delay", "retry_max_delay", " s" },
+	{ "Snooze on", "snooze_on", "" },
+	{ "Mode", "mode", "" },
+	{ "On loss", "on_lost", "" },
+	{ "Max pause", "pause_limit", " s" },
+	{ "CPUs", "cpus", "" },
+	{ "Takes", "resources", "" },
+	{ "Where", "where", "" },
+	{ "Never on", "not_on", "" },
+	{ "Spread", "spread", "" },
+	{ "Group", "group", "" },
+	{ "Limits", "limits", "" },
+	{ "Policy", "policy", "" },
+	{ "Near", "near", "" },
+	{ "Affinity", "affinity", "" },
+	{ "Gives way", "preemptible", "" },
+	{ "Nice", "nice", "" },
+	{ "Umask", "umask", "" },
+};
+
+void
+task_print_definition(const json_t *definition)
+{
+	for (size_t i = 0; i < sizeof definition_rows / sizeof *definition_rows; i++) {
+		const struct definition_row *row = &definition_rows[i];
+		const json_t *value = json_object_get(definition, row->key);
+
+		if (!value || json_is_null(value) || (json_is_object(value) && json_object_size(value) == 0))
+			continue;
+		printf("%-*s", LABEL_WIDTH, row->label);
+		if (strcmp(row->key, "argv") == 0 && json_is_array(value))
+			print_command(value);
+		else
+			print_value(value);
+		puts(json_is_number(value) ? row->unit : "");
+	}
+}
+
+/* ---- conditions ---- */
+
+static void
+print_hold(const json_t *hold, bool running)
+{
+	const int64_t since_ms = get_time(hold, "since");
+	char time[32];
+
+	print_labelled("Held", "since %s", since_ms ? cli_format_time(since_ms, time) : "an unknown time");
+	print_optional(" by ", get_string(hold, "by"));
+	print_optional(": ", get_string(hold, "reason"));
+	puts(running ? "; it runs, and is held if it waits again" : "");
+}
+
+static void
+print_start_times(const json_t *task)
+{
+	const int64_t now_ms = cli_wall(), until_ms = get_time(task, "delayed_until");
+	const int64_t deadline_ms = get_time(task, "start_by");
+	const bool delayed = has_string(task, "state", "delayed");
+	const bool waits = until_ms && (delayed || until_ms > now_ms);
+	char time[32], left[DURATION_SIZE];
+
+	if (waits && get_int(task, "attempt", 0))
+		printf("Delayed   until %s, %s from now\n", cli_format_time(until_ms, time),
+		    duration_age(until_ms - now_ms, left));
+	else if (waits)
+		printf("Starts    %s %s, in %s\n", delayed ? "at" : "not before", cli_format_time(until_ms, time),
+		    duration_age(until_ms - now_ms, left));
+	if (deadline_ms > now_ms)
+		printf("Start by  %s, in %s, or it expires\n", cli_format_time(deadline_ms, time),
+		    duration_age(deadline_ms - now_ms, left));
+	else if (deadline_ms)
+		printf("Start by  %s: that is over, so the leader ends it as expired\n",
+		    cli_format_time(deadline_ms, time));
+}
+
+static void
+print_dependencies(const char *ids, const char *condition)
+{
+	if (!ids)
+		return;
+	print_labelled("Starts", "when %s: %s", condition, ids);
+	putchar('\n');
+}
+
+void
+task_print_conditions(const json_t *task)
+{
+	const bool running = get_string(task, "worker") != NULL;
+
+	if (json_object_get(task, "held"))
+		print_hold(json_object_get(task, "held"), running);
+	if (get_string(task, "to")) {
+		print_labelled("Moves", "to %s", get_string(task, "to"));
+		puts(running ? ", when there is room for it" : " and nowhere else");
+	}
+	print_start_times(task);
+	print_dependencies(get_string(task, "after"), "this is done");
+	print_dependencies(get_string(task, "after_any"), "this is ended");
+	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");
+}
+
+/* ---- commands ---- */
+
+struct query {
+	void (*print)(const json_t *task, bool first);
+	struct json_stream json;
+	int items, printed, code;
+};
+
+static void
+on_task(void *context, json_t *task)
+{
+	struct query *query = context;
+	const int code = json_object_get(task, "error") ? selector_report_item(task) : EXIT_OK;
+
+	query->items++;
+	if (query->code == EXIT_OK)
+		query->code = code;
+	if (settings.json)
+		json_stream_add(&query->json, task);
+	else if (code == EXIT_OK)
+		query->print(task, query->printed++ == 0);
+}
+
+int
+task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first))
+{
+	struct query query = { .print = print };
+	json_t *request = json_object(), *reply;
+	const int code =
+	    operands[0] || selector_has_filter() ? selector_request(operands, request) : selector_missing();
+
+	if (code != EXIT_OK) {
+		json_decref(request);
+		return code;
+	}
+	const int error = cli_try(method, request, on_task, &query, &reply);
+	json_stream_print(&query.json, settings.json && error == ZKQ_OK && query.items ? reply : NULL);
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	return query.items ? query.code : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+}

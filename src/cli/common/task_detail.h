@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_detail.h: prints the details of a task on standard output, as lines that begin with a label.
+ */
+#pragma once
+
+#include "cli/common/task_view.h"
+
+#define LABEL_WIDTH 10
+
+/* Prints the label, padded, and the text without a newline. Characters that could affect a terminal are escaped. */
+void print_labelled(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Prints prefix and then text, escaped for a terminal. Does nothing if text is NULL. */
+void print_optional(const char *prefix, const char *text);
+/* Prints a JSON value for people, escaped for a terminal: "1-3, SIGKILL" or "db=3, api=1". */
+void print_value(const json_t *value);
+
+/* Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. */
+void task_print_definition(const json_t *definition);
+/* Prints the hold, move, start times and dependencies of a live task, as far as it has them. */
+void task_print_conditions(const json_t *task);
+
+/*
+ * A complete command: calls a method with the selector of the command line, and passes each task to print, or prints
+ * the reply with --json. Returns the exit code.
+ */
+int task_query(const char *method, char **operands, void (*print)(const json_t *task, bool first));

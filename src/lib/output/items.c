@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/output/items.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/terminal.h"
+#include "codec/utf8.h"
+#include "core/util/alloc.h"
+
+const char *const output_stream_names[2] = { "stdout", "stderr" };
+
+static void
+emit(struct output_items *items, int stream, const char *data, size_t size)
+{
+	if (size == 0)
+		return;
+	json_t *item = json_object();
+	put_string(item, "stream", output_stream_names[stream]);
+	put_bytes(item, "data", data, size);
+	call_emit(items->call, item);
+}
+
+/* Emits each run of lines that are UTF-8, and each run of lines that are not, as one item. */
+static void
+emit_runs(struct output_items *items, int stream, const char *data, size_t size)
+{
+	const char *run = data, *const end = data + size;
+	bool run_is_text = true;
+
+	for (const char *line = data, *next; line < end; line = next) {
+		const char *newline = memchr(line, '\n', (size_t)(end - line));
+
+		next = newline ? newline + 1 : end;
+		if (utf8_ok(line, (size_t)(next - line)) == run_is_text)
+			continue;
+		emit(items, stream, run, (size_t)(line - run));
+		run = line;
+		run_is_text = !run_is_text;
+	}
+	emit(items, stream, run, (size_t)(end - run));
+}
+
+/* Returns how many bytes at the end are the start of a character. */
+static size_t
+incomplete_length(const char *data, size_t size)
+{
+	unsigned character;
+	bool cut = false;
+
+	for (size_t len = 1; len < UTF8_SIZE_MAX && len <= size; len++)
+		if (terminal_decode(data + size - len, len, &character, &cut) == 0 && cut)
+			return len;
+	return 0;
+}
+
+void
+output_items_add(struct output_items *items, int stream, const char *data, size_t size)
+{
+	const size_t total = items->held_len[stream] + size;
+	char *text = xmalloc(total);
+
+	memcpy(text, items->held[stream], items->held_len[stream]);
+	memcpy(text + items->held_len[stream], data, size);
+	const size_t held = items->held_len[stream] = incomplete_length(text, total);
+	memcpy(items->held[stream], text + total - held, held);
+	emit_runs(items, stream, text, total - held);
+	free(text);
+}
+
+void
+output_items_flush(struct output_items *items)
+{
+	for (int i = 0; i < 2; i++) {
+		emit(items, i, items->held[i], items->held_len[i]);
+		items->held_len[i] = 0;
+	}
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * items.h: turns the output of a task into the items of task.output. An item never ends within a character, and only
+ * lines that are not UTF-8 are encoded in base64.
+ */
+#pragma once
+
+#include "lib/handle/call.h"
+
+#define UTF8_SIZE_MAX 4
+
+extern const char *const output_stream_names[2];
+
+struct output_items {
+	struct zkq_call *call;
+	/* For each stream, the start of a character whose rest has not arrived yet. */
+	char held[2][UTF8_SIZE_MAX];
+	size_t held_len[2];
+};
+
+/* stream is 0 for standard output and 1 for standard error. */
+void output_items_add(struct output_items *items, int stream, const char *data, size_t size);
+/* Emits the bytes that are held back. Call it when the output of an attempt ends. */
+void output_items_flush(struct output_items *items);

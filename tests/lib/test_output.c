@@ -1,0 +1,453 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The method task.output, with a log server that sends scripted responses. */
+#include "config.h"
+
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/fixture.h"
+
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+#define NOT_FOUND NULL
+#define FRAMES "Zkq-Frames: 1\r\n"
+#define STAMPED "Zkq-Prefix: 25\r\n"
+#define TIME1 "2026-11-20T08:31:02.114Z "
+#define TIME2 "2026-11-20T08:31:03.000Z "
+
+/* ---- the log server ---- */
+
+struct exchange {
+	const char *path;    /* expected, after the id */
+	const char *headers; /* NOT_FOUND = status 404 */
+	const char *body;
+	size_t len;
+	bool breaks;         /* the connection is closed before the announced end */
+	void (*after)(void); /* may be NULL */
+};
+#define BODY(text) .body = text, .len = sizeof text - 1
+
+static const struct exchange *script;
+static size_t script_left;
+static int listener = -1, peer = -1;
+static char request[512];
+static size_t request_len;
+static const char *unsent;
+static size_t unsent_len;
+static size_t piece_size = SIZE_MAX; /* sent per virtual millisecond */
+
+static int finish_in_ms;
+static const char *final_tail;
+static uint32_t final_attempt = 1;
+
+static void
+start_response(void)
+{
+	char expected[256], head[256];
+
+	ck_assert_msg(script_left > 0, "unexpected request: %s", request);
+	snprintf(expected, sizeof expected, "GET /log/%s%s HTTP/1.1\r\n", id, script->path);
+	ck_assert_msg(strncmp(request, expected, strlen(expected)) == 0, "expected %s, got %s", expected, request);
+	ck_assert_ptr_nonnull(strstr(request, "Authorization: Bearer s3cret\r\n"));
+	const int len = snprintf(head, sizeof head, "HTTP/1.1 %s\r\n%sContent-Length: %zu\r\n\r\n",
+	    script->headers ? "200 OK" : "404 Not Found", script->headers ? script->headers : "",
+	    script->len + script->breaks);
+	ck_assert_int_eq(send(peer, head, (size_t)len, MSG_NOSIGNAL), len);
+	unsent = script->len ? script->body : "";
+	unsent_len = script->len;
+}
+
+static void
+continue_response(void)
+{
+	const ssize_t sent = send(peer, unsent, unsent_len < piece_size ? unsent_len : piece_size, MSG_NOSIGNAL);
+
+	unsent += sent > 0 ? sent : 0;
+	unsent_len -= sent > 0 ? (size_t)sent : 0;
+	if (unsent_len > 0)
+		return;
+	close(peer);
+	peer = -1;
+	unsent = NULL;
+	request_len = 0;
+	if (script->after)
+		script->after();
+	script++;
+	script_left--;
+}
+
+static void
+serve(void)
+{
+	if (finish_in_ms && --finish_in_ms == 0)
+		finish(id, STATE_DONE, 0, final_tail, final_attempt, false);
+	if (peer < 0 && (peer = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) < 0)
+		return;
+	if (!unsent) {
+		const ssize_t got = recv(peer, request + request_len, sizeof request - 1 - request_len, 0);
+
+		request_len += got > 0 ? (size_t)got : 0;
+		request[request_len] = '\0';
+		if (!strstr(request, "\r\n\r\n"))
+			return;
+		start_response();
+	}
+	continue_response();
+}
+
+static void
+start_server(void)
+{
+	struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	socklen_t len = sizeof address;
+	char text[64];
+
+	listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
+	ck_assert_int_eq(listen(listener, 8), 0);
+	ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &len), 0);
+	snprintf(text, sizeof text, "127.0.0.1:%d", ntohs(address.sin_port));
+	make_worker(text);
+	make("/zkq/logkeys/w1", "{\"v\":1,\"token\":\"s3cret\"}");
+	world = serve;
+}
+
+/* The script lives until the end of the enclosing block. */
+#define EXPECT(...) \
+	(script = (const struct exchange[]){ __VA_ARGS__ }, \
+	    script_left = COUNT(((const struct exchange[]){ __VA_ARGS__ })))
+
+static void
+finish_soon(void)
+{
+	finish_in_ms = 100;
+}
+
+/* ---- the client ---- */
+
+/*
+ * Calls task.output with further members, and returns "SOURCE CODE: OUTPUT". In the output, "<1>" and "<2>" mark a
+ * change of the stream, and "<#N>" the start of an attempt.
+ */
+static const char *
+output(const char *members)
+{
+	static char text[4096];
+	FILE *out = fmemopen(text, sizeof text, "w");
+	int previous = 1;
+
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s','timeout_seconds':60%s%s}", id, *members ? "," : "",
+			     members),
+	    ZKQ_OK);
+	ck_assert_uint_eq(script_left, 0);
+	ck_assert_pstr_eq(get_string(json_object_get(reply, "task"), "id"), id);
+	const char *code = get_string(json_object_get(reply, "incomplete"), "code");
+	fprintf(out, "%s%s%s: ", get_string(reply, "source"), code ? " " : "", code ? code : "");
+	for (size_t i = 0; i < item_count(); i++) {
+		const int stream = has_string(item_at(i), "stream", "stderr") ? 2 : 1;
+		size_t len;
+		char *data = get_bytes(item_at(i), "data", &len);
+
+		if (data && stream != previous)
+			fprintf(out, "<%d>", previous = stream);
+		if (data)
+			fputs(data, out);
+		else
+			fprintf(out, "<#%d>", (int)get_int(item_at(i), "attempt", 0));
+		free(data);
+	}
+	fclose(out);
+	return text;
+}
+
+static const char *
+problem(void)
+{
+	return get_string(json_object_get(reply, "incomplete"), "message");
+}
+
+/* Submits a task and ends it. Beyond the tail, it wrote out bytes to standard output and both bytes to each stream. */
+static void
+make_ended(uint64_t out, uint64_t both, uint64_t dropped)
+{
+	submit_one();
+	more_out = out;
+	more_bytes = both;
+	dropped_bytes = dropped;
+	finish(id, STATE_FAILED, 1, "a\nb\n", 1, false);
+	more_out = more_bytes = dropped_bytes = 0;
+}
+
+/* ---- tests ---- */
+
+START_TEST(running_task)
+{
+	submit_one();
+	start_server();
+	ck_assert_str_eq(output(""), "none NotStarted: ");
+	claim(5);
+	EXPECT({ "/5/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4one\n\2\0\0\4err\n") });
+	ck_assert_str_eq(output(""), "worker: one\n<2>err\n");
+	EXPECT({ "/5/stderr?lines=1", "Zkq-From: 4\r\n", BODY("two\n") });
+	ck_assert_str_eq(output("'lines':1,'stream':'stderr'"), "worker: <2>two\n");
+	EXPECT({ "/1/stdout?from=0", "", BODY("earlier\n") });
+	ck_assert_str_eq(output("'attempt':1,'stream':'stdout'"), "worker: earlier\n");
+	EXPECT({ "/3/stdout?from=0&stderr=0", .headers = NOT_FOUND });
+	ck_assert_str_eq(output("'attempt':3"), "none NotFound: ");
+	ck_assert_str_eq(output("'attempt':7"), "none NotFound: ");
+	EXPECT({ "/5/stdout?from=0", "", BODY("half"), .breaks = true });
+	ck_assert_str_eq(output("'stream':'stdout'"), "partial OutputIncomplete: half");
+	close(listener);
+	ck_assert_str_eq(output(""), "none WorkerUnreachable: ");
+	ck_assert_int_eq(invoke("task.output", "{'id':'%s','follow':true,'timeout_seconds':5}", id), ZKQ_ETIMEOUT);
+}
+END_TEST
+
+START_TEST(unknown_task)
+{
+	ck_assert_int_eq(invoke("task.output", "{'id':'default.0.zzzzzzzzzzzz'}"), ZKQ_ENOENT);
+	ck_assert_int_eq(invoke("task.output", "{'id':'default.0.zzzzzzzzzzzz','follow':true}"), ZKQ_ENOENT);
+	ck_assert_int_eq(invoke("task.output", "{'id':'default.0.zzzzzzzzzzzz','follow':true,'attempt':1}"),
+	    ZKQ_ENOENT);
+	ck_assert_int_eq(invoke("task.output", "{'id':'no id'}"), ZKQ_ENOENT);
+	ck_assert_int_eq(invoke("task.output", "{'id':'x','stream':'stdin'}"), ZKQ_EREQUEST);
+}
+END_TEST
+
+/* The result holds all of the output, so no worker is needed. */
+START_TEST(short_output)
+{
+	submit_one();
+	final_tail = "a\nb\n";
+	finish_in_ms = 10;
+	world = serve;
+	ck_assert_str_eq(output("'follow':true"), "worker: a\nb\n");
+	ck_assert_int_eq(get_int(reply, "missed_attempts", -1), 0);
+	ck_assert_str_eq(output("'follow':true"), "worker: a\nb\n");
+	ck_assert_str_eq(output(""), "worker: a\nb\n");
+	ck_assert_str_eq(output("'lines':1"), "worker: b\n");
+	ck_assert_str_eq(output("'stream':'stderr'"), "worker: ");
+}
+END_TEST
+
+START_TEST(only_the_tail_is_left)
+{
+	start_server();
+	make_ended(0, 50, 0);
+	EXPECT({ "/1/stderr?lines=1", "Zkq-From: 46\r\n", BODY("two\n") });
+	ck_assert_str_eq(output("'lines':1,'stream':'stderr'"), "worker: <2>two\n");
+	EXPECT({ "/1/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4half"), .breaks = true });
+	ck_assert_str_eq(output(""), "partial OutputIncomplete: half");
+	EXPECT({ "/1/stdout?from=0&stderr=0", .headers = NOT_FOUND });
+	ck_assert_str_eq(output(""), "tail OutputIncomplete: a\nb\n");
+	close(listener);
+	/* The tail mixes both streams. */
+	ck_assert_str_eq(output("'stream':'stderr'"), "tail NotFound: ");
+	ck_assert_str_eq(output("'stream':'stdout'"), "tail NotFound: ");
+	make_ended(50, 0, 0);
+	ck_assert_str_eq(output("'stream':'stdout'"), "tail OutputIncomplete: a\nb\n");
+	ck_assert_str_eq(output("'stream':'stderr'"), "worker: ");
+}
+END_TEST
+
+/* The response breaks after four bytes. The tail starts before that point, at it, or after it. */
+START_TEST(tail_completes_a_download)
+{
+	static const char *const expected[] = { "worker: half\nb\n", "worker: halfa\nb\n",
+		"partial OutputIncomplete: half" };
+
+	start_server();
+	for (size_t i = 0; i < COUNT(expected); i++) {
+		make_ended(3 + i, 0, 0);
+		EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true });
+		ck_assert_str_eq(output(""), expected[i]);
+		EXPECT({ "/1/stdout?from=0&follow=1", "", BODY("half"), .breaks = true });
+		ck_assert_str_eq(output("'follow':true"), expected[i]);
+	}
+}
+END_TEST
+
+START_TEST(worker_dropped_output)
+{
+	start_server();
+	make_ended(0, 1, 4);
+	EXPECT({ "/1/stdout?from=0&stderr=0", .headers = FRAMES });
+	ck_assert_str_eq(output(""), "tail OutputIncomplete: a\nb\n");
+	EXPECT({ "/1/stdout?from=0&stderr=0&follow=1", .headers = FRAMES });
+	ck_assert_str_eq(output("'follow':true"), "tail OutputIncomplete: a\nb\n");
+	EXPECT({ "/1/stderr?from=0", .headers = "" });
+	ck_assert_str_eq(output("'stream':'stderr'"), "tail NotFound: ");
+	EXPECT({ "/1/stdout?from=0", "", BODY("a") });
+	ck_assert_str_eq(output("'stream':'stdout'"), "dropped OutputIncomplete: a");
+	ck_assert_ptr_nonnull(strstr(problem(), "worker w1 dropped 4 bytes of the output because the worker's disk"));
+	make_ended(0, 0, 4);
+	ck_assert_str_eq(output(""), "worker: a\nb\n");
+	EXPECT({ "/1/stdout?from=0&ts=1", .headers = "" });
+	ck_assert_str_eq(output("'stream':'stdout','timestamps':true"), "tail OutputIncomplete: a\nb\n");
+}
+END_TEST
+
+/* The znode of the first claim stays as long as other claims in it have not ended. */
+static void
+claim_again(void)
+{
+	claim(2);
+}
+
+START_TEST(follow_across_attempts)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	final_attempt = 2;
+	final_tail = "second\n";
+	EXPECT({ "/1/stdout?from=0&stderr=0&follow=1", FRAMES, BODY("\1\0\0\6first "), true, claim_again },
+	    { "/2/stdout?from=0&stderr=0&follow=1", FRAMES, BODY("\1\0\0\7second\n"), false, finish_soon });
+	ck_assert_str_eq(output("'follow':true"), "worker: first <#2>second\n");
+	ck_assert_int_eq(get_int(reply, "missed_attempts", -1), 0);
+	ck_assert_int_eq(get_int(json_object_get(reply, "task"), "attempt", 0), 2);
+	/* This result has no fencing token, like that of a task that ended while it waited. */
+	ck_assert_ptr_null(get_string(json_object_get(reply, "task"), "fence"));
+}
+END_TEST
+
+START_TEST(follow_misses_an_attempt)
+{
+	submit_one();
+	make_worker(NULL);
+	claim(1);
+	final_attempt = 2;
+	final_tail = "second\n";
+	finish_in_ms = 500;
+	world = serve;
+	ck_assert_str_eq(output("'follow':true"), "worker: <#2>second\n");
+	ck_assert_int_eq(get_int(reply, "missed_attempts", -1), 1);
+}
+END_TEST
+
+START_TEST(follow_one_attempt)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	EXPECT({ "/1/stdout?from=0&follow=1", "", BODY("one\n"), false, claim_again },
+	    { "/1/stdout?from=4&follow=1", "", BODY("two\n") });
+	ck_assert_str_eq(output("'follow':true,'attempt':1,'stream':'stdout'"), "worker: one\ntwo\n");
+}
+END_TEST
+
+/* The connection breaks within a frame, within the header of a frame, and after a frame. */
+START_TEST(frames_across_connections)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	final_tail = "one\ntwo\nend\n";
+	EXPECT({ "/1/stdout?from=0&stderr=0&follow=1", FRAMES, BODY("\1\0\0\4one\n\2\0\0\4er"), .breaks = true },
+	    { "/1/stdout?from=4&stderr=2&follow=1", FRAMES, BODY("\2\0\0\2r\n\1\0"), .breaks = true },
+	    { "/1/stdout?from=4&stderr=4&follow=1", FRAMES, BODY("\1\0\0\4two\n"), .breaks = true },
+	    { "/1/stdout?from=8&stderr=4&follow=1", FRAMES, BODY("\2\0\0\1!\1\0\0\4end\n"), .after = finish_soon });
+	ck_assert_str_eq(output("'follow':true"), "worker: one\n<2>err\n<1>two\n<2>!<1>end\n");
+}
+END_TEST
+
+/* The connection breaks within a timestamp, after it, within a line, and after a line. */
+START_TEST(timestamps_across_connections)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	final_tail = "one\ntwo\nthree\nend";
+	EXPECT({ "/1/stdout?from=0&follow=1&ts=1", STAMPED, BODY("2026-11-20T08"), .breaks = true },
+	    { "/1/stdout?from=0&follow=1&ts=1", STAMPED, BODY(TIME1), .breaks = true },
+	    { "/1/stdout?from=0&follow=1&ts=1", STAMPED, BODY(TIME1 "on"), .breaks = true },
+	    { "/1/stdout?from=2&follow=1&ts=1", STAMPED, BODY("2026-11-2"), .breaks = true },
+	    { "/1/stdout?from=2&follow=1&ts=1", STAMPED, BODY(TIME1), .breaks = true },
+	    { "/1/stdout?from=2&follow=1&ts=1", STAMPED, BODY(TIME1 "e\n"), .breaks = true },
+	    { "/1/stdout?from=4&follow=1&ts=1", STAMPED, BODY(TIME2 "two\n" TIME2 "t"), .breaks = true },
+	    { "/1/stdout?from=9&follow=1&ts=1", STAMPED, BODY(TIME2 "hree\n" TIME2 "end"), .after = finish_soon });
+	ck_assert_str_eq(output("'follow':true,'timestamps':true,'stream':'stdout'"),
+	    "worker: " TIME1 "one\n" TIME2 "two\n" TIME2 "three\n" TIME2 "end");
+}
+END_TEST
+
+/* However the output is cut into pieces, only parts of lines that are not UTF-8 are encoded in base64. */
+START_TEST(pieces_end_between_characters)
+{
+#define TEXT "\xc3\xa9\xe6\xbc\xa2\xf0\x9f\x98\x80 a\xc3\x9f\nnext\n"
+	static const struct {
+		const char *text, *binary;
+	} rows[] = { { TEXT TEXT TEXT, "" }, { TEXT "l\xe9gende\n" TEXT, "l\xe9gende\n" }, { TEXT "\xc3", "\xc3" } };
+	static const size_t sizes[] = { 1, 2, 3, 4, 5, 7, 11, 1000 };
+
+	submit_one();
+	start_server();
+	claim(1);
+	for (size_t i = 0; i < COUNT(rows) * COUNT(sizes); i++) {
+		const char *text = rows[i % COUNT(rows)].text, *binary = rows[i % COUNT(rows)].binary;
+		char encoded[64] = "";
+
+		piece_size = sizes[i / COUNT(rows)];
+		EXPECT({ "/1/stdout?from=0", "", text, .len = strlen(text) });
+		ck_assert_str_eq(output("'stream':'stdout'") + strlen("worker: "), text);
+		for (size_t k = 0, len; k < item_count(); k++) {
+			char *data = get_bytes(item_at(k), "data", &len);
+
+			if (!get_string(item_at(k), "data"))
+				strncat(encoded, data, sizeof encoded - 1 - strlen(encoded));
+			free(data);
+		}
+		ck_assert(strstr(binary, encoded) && !*encoded == !*binary);
+	}
+}
+END_TEST
+
+static size_t received;
+static bool replied;
+
+static void
+count_bytes(void *context, json_t *item)
+{
+	(void)context;
+	received += json_string_length(json_object_get(item, "data"));
+}
+
+static void
+note_reply(void *context, int error, json_t *value)
+{
+	(void)context, (void)value;
+	ck_assert_int_eq(error, ZKQ_OK);
+	replied = true;
+}
+
+/* Each dispatch delivers at most one read, so a consumer that is slow to dispatch slows the download. */
+START_TEST(large_output_is_not_buffered)
+{
+	static char body[8 << 20];
+
+	submit_one();
+	start_server();
+	claim(1);
+	memset(body, 'x', sizeof body);
+	EXPECT({ "/1/stdout?from=0", "", body, .len = sizeof body });
+	zkq_call_json(handle, "task.output", json_pack("{ss ss}", "id", id, "stream", "stdout"), count_bytes,
+	    note_reply, NULL, NULL);
+	while (!replied) {
+		const size_t before = received;
+
+		zkq_dispatch(handle);
+		ck_assert_uint_le(received - before, 128 * 1024);
+	}
+	ck_assert_uint_eq(received, sizeof body);
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("output", running_task, unknown_task, short_output, only_the_tail_is_left,
+	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
+	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
+	    large_output_is_not_buffered);
+}
