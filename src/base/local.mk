@@ -19,4 +19,4 @@ libbase_a_SOURCES = \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/trusted_path.c %D%/trusted_path.h
 # The zkq program does not link libcore.a.
-libbase_a_SOURCES += src/core/util/alloc.c
+libbase_a_SOURCES += src/core/util/alloc.c src/core/util/utf8.c

@@ -11,7 +11,9 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/members.h"
 #include "base/terminal.h"
+#include "core/util/alloc.h"
 
 void
 output_open(void)
@@ -101,4 +103,32 @@ output_csv(FILE *out, const char *text, size_t len)
 	}
 	if (quote)
 		putc('"', out);
+}
+
+void
+output_json(FILE *out, const json_t *value)
+{
+	/* 15 digits print a rounded decimal such as 0.1 as it was written. */
+	char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15)));
+	const size_t len = strlen(text);
+	size_t written = 0;
+
+	for (size_t at = 0; at < len;) {
+		unsigned c = (unsigned char)text[at];
+		bool cut;
+		const size_t size = c < 0x7f ? 1 : (size_t)terminal_decode(text + at, len - at, &c, &cut);
+
+		at += size;
+		if (c < 0x7f || terminal_printable(c))
+			continue;
+		fwrite(text + written, 1, at - size - written, out);
+		written = at;
+		if (c < 0x10000)
+			fprintf(out, "\\u%04x", c);
+		else
+			fprintf(out, "\\u%04x\\u%04x", 0xd800 + ((c - 0x10000) >> 10),
+			    0xdc00 + ((c - 0x10000) & 0x3ff));
+	}
+	fputs(text + written, out);
+	free(text);
 }

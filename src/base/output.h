@@ -9,6 +9,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+struct json_t;
+
 /*
  * Flushes and closes stdout. Returns code, or lost_code when something printed did not arrive; then "program: cannot
  * write standard output: ..." is said on stderr. A reader that went away (head -1) is no failure of ours: code,
@@ -28,3 +30,5 @@ bool output_unread(void);
 
 /* One field of CSV (RFC 4180): quoted when it must be. Bytes are as they are, on a terminal made harmless. */
 void output_csv(FILE *out, const char *text, size_t len);
+/* Prints a JSON value without a newline. Characters that could affect a terminal are escaped. */
+void output_json(FILE *out, const struct json_t *value);

@@ -10,6 +10,7 @@
 #include <wchar.h>
 
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 /* Of a longer message only the beginning and the end are shown: whose fault, and what to do. */
 #define MESSAGE_MAX 600
@@ -41,29 +42,10 @@ terminal_printable(unsigned character)
 int
 terminal_decode(const char *text, size_t len, unsigned *character, bool *cut)
 {
-	static const unsigned smallest[] = { 0, 0, 0x80, 0x800, 0x10000 };
-	const unsigned char *p = (const unsigned char *)text;
-	int size = p[0] < 0x80 ? 1 : p[0] < 0xc2 ? 0 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : p[0] < 0xf5 ? 4 : 0;
+	const size_t size = utf8_read(text, len, character);
 
-	*cut = false;
-	if (size < 2) {
-		*character = p[0];
-		return size;
-	}
-	unsigned c = p[0] & (0xffU >> (size + 1));
-	for (int i = 1; i < size; i++) {
-		if ((size_t)i == len) {
-			*cut = true;
-			return 0;
-		}
-		if ((p[i] & 0xc0) != 0x80)
-			return 0;
-		c = c << 6 | (p[i] & 0x3fU);
-	}
-	if (c < smallest[size] || c > 0x10ffff || (c >= 0xd800 && c <= 0xdfff))
-		return 0;
-	*character = c;
-	return size;
+	*cut = size == 0 && utf8_is_incomplete(text, len);
+	return (int)size;
 }
 
 /* One character of text as it is to be shown: at most 16 bytes to shown. Returns the bytes of text it took. */

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "codec/path.h"
-#include "codec/utf8.h"
 #include "core/limits.h"
+#include "core/util/utf8.h"
 
 /* A table, as the letters of random names would be guessed wrong again and again. */
 static const unsigned char byte_kinds[UCHAR_MAX + 1] = {

@@ -112,12 +112,16 @@ uint64_t read_class_hash(struct reader *reader);
 /* Decodes base64; the result is NUL-terminated. Returns NULL if text is not base64. */
 const char *base64_read(struct arena *arena, const char *text, size_t *len);
 
-/* ---- JSON text that has been parsed already ---- */
+/* ---- JSON text ---- */
 
-/* End of the value that begins at text (behind white space). */
-const char *value_end(const char *text);
-/* Finds the value of a field in the text of an object; NULL when its key is written with escapes. */
-const char *value_of(const char *object, const char *key, size_t *len);
+/* Returns the length of the JSON value that text begins with, or 0 if there is none. */
+size_t value_length(const char *text, size_t len);
+const char *skip_space(const char *text);
+/*
+ * Returns the original text of a field's value, and sets *len. object is a valid, NUL-terminated JSON object. Returns
+ * NULL if it does not contain the key, including its quotes, literally.
+ */
+const char *value_of(const char *object, size_t object_len, const char *quoted_key, size_t *len);
 /* Copies JSON text onto one line, without white space around it. */
 char *one_line(struct arena *arena, const char *text, size_t len);
 

@@ -9,9 +9,9 @@
 #include "codec/json_fields.h"
 #include "codec/placing.h"
 #include "codec/time.h"
-#include "codec/utf8.h"
 #include "core/placement/policy.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 #define CRASH_LIMIT_MAX 1000000
 

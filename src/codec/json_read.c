@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <jansson.h>
 #include <math.h>
+#include <nettle/base64.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,11 +28,26 @@ reader_fail(struct reader *reader, const char *key, const char *phrase)
  * reach the caller, which would quarantine a valid task. The daemons prevent it with jansson_use_xmalloc(). libzkq must
  * leave the allocator of its host program alone, and detects the failure by errno.
  */
+static json_t *
+load(const char *data, size_t len, size_t flags, json_error_t *error)
+{
+	/* A successful malloc() may set errno too, so one failure is not proof. */
+	for (int tries = 0; tries < PARSE_TRIES; tries++) {
+		errno = 0;
+		json_t *json = json_loadb(data, len, flags | JSON_REJECT_DUPLICATES, error);
+		const bool explained = json || (error->text[0] && json_error_code(error) != json_error_out_of_memory);
+
+		if (errno != ENOMEM && explained)
+			return json;
+		json_decref(json);
+	}
+	out_of_memory();
+}
+
 json_t *
 json_read_parse(struct arena *arena, const char *data, size_t len, const char **why)
 {
 	json_error_t error;
-	json_t *json;
 
 	/* jansson ignores a NUL behind a number. */
 	if (len && memchr(data, '\0', len)) {
@@ -39,16 +55,7 @@ json_read_parse(struct arena *arena, const char *data, size_t len, const char **
 			*why = "not JSON: a NUL byte";
 		return NULL;
 	}
-	/* A successful malloc() may set errno too, so one failure is not proof. */
-	for (int tries = 1;; tries++) {
-		errno = 0;
-		json = json_loadb(data, len, JSON_REJECT_DUPLICATES, &error);
-		if (errno != ENOMEM && (json || (error.text[0] && json_error_code(&error) != json_error_out_of_memory)))
-			break;
-		json_decref(json);
-		if (tries == PARSE_TRIES)
-			out_of_memory();
-	}
+	json_t *json = load(data, len, 0, &error);
 	if (json || !why)
 		return json;
 	if (json_error_code(&error) == json_error_null_character)
@@ -179,46 +186,20 @@ read_string(struct reader *reader, const char *key)
 	return arena_copy(reader->arena, json_string_value(field), json_string_length(field));
 }
 
-static int
-base64_digit(char letter)
-{
-	if (letter >= 'A' && letter <= 'Z')
-		return letter - 'A';
-	if (letter >= 'a' && letter <= 'z')
-		return letter - 'a' + 26;
-	if (letter >= '0' && letter <= '9')
-		return letter - '0' + 52;
-	return letter == '+' ? 62 : letter == '/' ? 63 : -1;
-}
-
 const char *
 base64_read(struct arena *arena, const char *text, size_t *len)
 {
-	size_t digits = strlen(text);
-	char *bytes = arena_alloc(arena, digits / 4 * 3 + 1);
+	const size_t digits = strlen(text);
+	char *bytes = arena_alloc(arena, BASE64_DECODE_LENGTH(digits) + 1);
+	struct base64_decode_ctx decoder;
 
 	*len = 0;
-	if (digits % 4 != 0)
+	/* nettle would skip white space. */
+	if (digits % 4 != 0 || strpbrk(text, " \t\n\v\f\r"))
 		return NULL;
-	for (size_t i = 0; i < digits; i += 4) {
-		bool last = i + 4 == digits;
-		int pad = last && text[i + 3] == '=' ? text[i + 2] == '=' ? 2 : 1 : 0;
-		uint32_t three = 0;
-
-		for (int k = 0; k < 4; k++) {
-			int digit = k >= 4 - pad ? 0 : base64_digit(text[i + (size_t)k]);
-
-			if (digit < 0)
-				return NULL;
-			three = three << 6 | (uint32_t)digit;
-		}
-		bytes[(*len)++] = (char)(three >> 16);
-		if (pad < 2)
-			bytes[(*len)++] = (char)(three >> 8);
-		if (pad < 1)
-			bytes[(*len)++] = (char)three;
-	}
-	bytes[*len] = '\0';
+	base64_decode_init(&decoder);
+	if (!base64_decode_update(&decoder, len, (uint8_t *)bytes, digits, text) || !base64_decode_final(&decoder))
+		return NULL;
 	return bytes;
 }
 
@@ -375,61 +356,38 @@ read_class_hash(struct reader *reader)
 	return 0;
 }
 
-/* ---- text that has been parsed already ---- */
+/* ---- JSON text ---- */
 
-static const char *
+size_t
+value_length(const char *text, size_t len)
+{
+	json_error_t error;
+	json_t *json = load(text, len, JSON_DISABLE_EOF_CHECK | JSON_DECODE_ANY, &error);
+	const size_t length = json ? (size_t)error.position : 0;
+
+	json_decref(json);
+	return length;
+}
+
+const char *
 skip_space(const char *text)
 {
 	return text + strspn(text, " \t\r\n");
 }
 
-static const char *
-string_end(const char *text)
-{
-	for (text++; *text && *text != '"'; text++)
-		if (*text == '\\' && text[1])
-			text++;
-	return *text ? text + 1 : text;
-}
-
 const char *
-value_end(const char *text)
+value_of(const char *object, size_t object_len, const char *quoted_key, size_t *len)
 {
-	int depth = 0;
-
-	do {
-		if (*text == '"') {
-			text = string_end(text);
-			continue;
-		}
-		if (*text == '{' || *text == '[')
-			depth++;
-		else if (*text == '}' || *text == ']')
-			depth--;
-		else if (depth == 0) /* number or word */
-			return text + strcspn(text, ",]} \t\r\n");
-		text++;
-	} while (depth > 0 && *text);
-	return text;
-}
-
-const char *
-value_of(const char *object, const char *key, size_t *len)
-{
-	size_t key_len = strlen(key);
+	const char *end = object + object_len;
 
 	for (const char *at = skip_space(object); *at == '{' || *at == ',';) {
-		const char *name = skip_space(at + 1);
-		if (*name != '"')
-			return NULL;
-		const char *name_end = string_end(name);
-		const char *value = skip_space(skip_space(name_end) + 1);
-		const char *end = value_end(value);
-		if ((size_t)(name_end - name) == key_len + 2 && memcmp(name + 1, key, key_len) == 0) {
-			*len = (size_t)(end - value);
+		const char *key = skip_space(at + 1);
+		const char *value = skip_space(skip_space(key + value_length(key, (size_t)(end - key))) + 1);
+
+		*len = value_length(value, (size_t)(end - value));
+		if (strncmp(key, quoted_key, strlen(quoted_key)) == 0)
 			return value;
-		}
-		at = skip_space(end);
+		at = skip_space(value + *len);
 	}
 	return NULL;
 }

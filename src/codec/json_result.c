@@ -180,7 +180,7 @@ read_task(struct reader *reader, void *record)
 	result->class_hash = read_class_hash(reader);
 	if (read_object(reader, "task", &task)) {
 		const char *at = json_string_value(read_field(&task, "at")); /* may be anything: a user wrote it */
-		const char *value = value_of(reader->data, "task", &len);
+		const char *value = value_of(reader->data, reader->len, "\"task\"", &len);
 
 		if (value)
 			result->task = arena_copy(reader->arena, value, len);

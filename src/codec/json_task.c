@@ -13,8 +13,8 @@
 #include "codec/path.h"
 #include "codec/signal.h"
 #include "codec/time.h"
-#include "codec/utf8.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 #define NAME_MAX_BYTES 128 /* a label for lists */
 #define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
@@ -684,36 +684,34 @@ task_text_again(struct arena *arena, const char *text, size_t len, const char *i
 
 /* ---- batches ---- */
 
-/* The number of values in the array, at most most + 1; -1 when it is no array. */
-static int
-count_values(struct arena *arena, const char *data, size_t len, int most)
-{
-	json_t *array = json_read_parse(arena, data, len, NULL);
-	int count =
-	    json_is_array(array) ? json_array_size(array) > (size_t)most ? most + 1 : (int)json_array_size(array) : -1;
-
-	json_decref(array);
-	return count;
-}
-
+/* The elements are parsed one by one, so that each task keeps its original text. */
 bool
 decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why)
 {
-	int count = count_values(arena, data, len, MULTI_TASKS_MAX);
+	const char *text = arena_copy(arena, data, len), *end = text + len, *at = skip_space(text);
+	bool more = *at == '[' && *skip_space(at + 1) != ']';
 
-	memset(batch, 0, sizeof *batch);
-	if (count < 0 || count > MULTI_TASKS_MAX) {
-		*why = count < 0 ? "not a JSON array" : "more than 250 tasks";
+	*batch = (struct rec_batch){ .tasks = arena_alloc(arena, MULTI_TASKS_MAX * sizeof *batch->tasks) };
+	*why = "not a JSON array";
+	if (*at != '[' || strlen(text) != len)
 		return false;
+	if (!more)
+		at = skip_space(at + 1);
+	for (; more; more = *at == ',') {
+		at = skip_space(at + 1);
+		const size_t length = value_length(at, (size_t)(end - at));
+
+		if (length == 0)
+			return false;
+		if (batch->count == MULTI_TASKS_MAX) {
+			*why = "more than 250 tasks";
+			return false;
+		}
+		decode_task(arena, at, length, &batch->tasks[batch->count++]);
+		at = skip_space(at + length);
 	}
-	const char *text = arena_copy(arena, data, len); /* for its NUL */
-	batch->tasks = arena_alloc(arena, (size_t)(count ? count : 1) * sizeof *batch->tasks);
-	const char *at = text + strspn(text, " \t\r\n");
-	for (batch->count = 0; batch->count < count; batch->count++) {
-		at += 1 + strspn(at + 1, " \t\r\n"); /* over '[' or ',' */
-		const char *end = value_end(at);
-		decode_task(arena, at, (size_t)(end - at), &batch->tasks[batch->count]);
-		at = end + strspn(end, " \t\r\n");
-	}
+	if (*at != ']' || *skip_space(at + 1))
+		return false;
+	*why = NULL;
 	return true;
 }

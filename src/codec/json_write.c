@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <inttypes.h>
+#include <nettle/base64.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "codec/json_fields.h"
 #include "codec/path.h"
 #include "codec/time.h"
-#include "codec/utf8.h"
+#include "core/util/utf8.h"
 
 /* Makes room for more bytes and a NUL. */
 static void
@@ -257,18 +258,9 @@ text_time(struct text *text, const char *key, int64_t wall_ms)
 void
 text_base64(struct text *text, const char *bytes, size_t len)
 {
-	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	const unsigned char *data = (const unsigned char *)bytes;
-
 	text_words(text, "\"");
-	for (size_t i = 0; i < len; i += 3) {
-		size_t left = len - i;
-		uint32_t three = (uint32_t)data[i] << 16 | (left > 1 ? (uint32_t)data[i + 1] << 8 : 0) |
-		    (left > 2 ? data[i + 2] : 0);
-		char four[4] = { letters[three >> 18], letters[three >> 12 & 63],
-			left > 1 ? letters[three >> 6 & 63] : '=', left > 2 ? letters[three & 63] : '=' };
-
-		text_raw(text, four, 4);
-	}
+	reserve(text, BASE64_ENCODE_RAW_LENGTH(len));
+	base64_encode_raw(text->data + text->len, len, (const uint8_t *)bytes);
+	text->len += BASE64_ENCODE_RAW_LENGTH(len);
 	text_words(text, "\"");
 }

@@ -24,6 +24,5 @@ libcodec_a_SOURCES = \
 	%D%/signal.c %D%/signal.h \
 	%D%/task_fields.h \
 	%D%/time.c %D%/time.h \
-	%D%/utf8.c %D%/utf8.h \
 	%D%/wire.c %D%/wire.h \
 	%D%/zone_file.c %D%/zone_file.h

@@ -7,10 +7,10 @@
 #include "codec/json.h"
 #include "codec/json_fields.h"
 #include "codec/path.h"
-#include "codec/utf8.h"
 #include "core/placement/location.h"
 #include "core/placement/policy.h"
 #include "core/placement/where.h"
+#include "core/util/utf8.h"
 
 #define AMOUNT_MAX 1000000 /* thousandths of it are exact in a double */
 #define BYTES_MAX (1LL << 50)

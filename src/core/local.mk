@@ -107,6 +107,7 @@ libcore_a_SOURCES = \
 	%D%/util/decimal.c %D%/util/decimal.h \
 	%D%/util/histogram.c %D%/util/histogram.h \
 	%D%/util/rng.c %D%/util/rng.h \
+	%D%/util/utf8.c %D%/util/utf8.h \
 	%D%/worker.h \
 	%D%/worker/capacity.c %D%/worker/capacity.h \
 	%D%/worker/claim.c %D%/worker/claim.h \

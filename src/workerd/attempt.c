@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "codec/utf8.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 #include "io/cgroup.h"
 #include "io/clock.h"
 #include "io/process.h"

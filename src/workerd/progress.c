@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "codec/utf8.h"
 #include "core/limits.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 #include "io/directory.h"
 
 #define NOWHERE "/dev/null"

@@ -10,6 +10,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/output.h"
 #include "core/util/alloc.h"
 
 #define COLUMNS_MAX 32
@@ -222,38 +223,10 @@ cli_close(void)
 
 /* ---- output ---- */
 
-static void
-write_json(FILE *out, const json_t *value)
-{
-	/* 15 digits print a rounded decimal such as 0.1 as it was written. */
-	char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15)));
-	const size_t len = strlen(text);
-	size_t written = 0;
-
-	for (size_t at = 0; at < len;) {
-		unsigned c = (unsigned char)text[at];
-		bool cut;
-		const size_t size = c < 0x7f ? 1 : (size_t)terminal_decode(text + at, len - at, &c, &cut);
-
-		at += size;
-		if (c < 0x7f || terminal_printable(c))
-			continue;
-		fwrite(text + written, 1, at - size - written, out);
-		written = at;
-		if (c < 0x10000)
-			fprintf(out, "\\u%04x", c);
-		else
-			fprintf(out, "\\u%04x\\u%04x", 0xd800 + ((c - 0x10000) >> 10),
-			    0xdc00 + ((c - 0x10000) & 0x3ff));
-	}
-	fputs(text + written, out);
-	free(text);
-}
-
 void
 cli_print_json(const json_t *value)
 {
-	write_json(stdout, value);
+	output_json(stdout, value);
 	putchar('\n');
 }
 
@@ -275,7 +248,7 @@ json_stream_add(struct json_stream *stream, const json_t *item)
 		putc(',', stream->out);
 	else
 		stream->out = xcheck(open_memstream(&stream->text, &stream->size));
-	write_json(stream->out, item);
+	output_json(stream->out, item);
 }
 
 void
@@ -290,7 +263,7 @@ json_stream_print(struct json_stream *stream, json_t *reply)
 		putchar('{');
 		json_object_foreach (reply, key, value) {
 			printf("\"%s\":", key);
-			write_json(stdout, value);
+			output_json(stdout, value);
 			putchar(',');
 		}
 		printf("\"items\":[%s]}\n", stream->text ? stream->text : "");

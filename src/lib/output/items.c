@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/terminal.h"
-#include "codec/utf8.h"
 #include "core/util/alloc.h"
+#include "core/util/utf8.h"
 
 const char *const output_stream_names[2] = { "stdout", "stderr" };
 

@@ -13,8 +13,8 @@
 #include <time.h>
 
 #include "base/exit_codes.h"
-#include "base/jsonout.h"
 #include "base/last_id.h"
+#include "base/members.h"
 #include "base/options.h"
 #include "base/output.h"
 #include "base/terminal.h"
@@ -80,11 +80,29 @@ static const struct option_row common_options[] = {
 	{ 0 },
 };
 
+/* id may be NULL or empty. */
+static void
+print_json_error(int code, const char *word, const char *id, bool retry_safe, const char *text)
+{
+	json_t *reply = json_object();
+
+	put_string(reply, "schema", "zkq.error/1");
+	json_t *error = put_value(reply, "error", json_object());
+	put_string(error, "code", word);
+	put_int(error, "exit", code);
+	put_format(error, "message", "%s", text);
+	put_string(error, "id", id && *id ? id : NULL);
+	put_bool(error, "retry_safe", retry_safe);
+	output_json(stdout, reply);
+	putchar('\n');
+	json_decref(reply);
+}
+
 static void
 usage_error(const char *message)
 {
 	if (settings.json)
-		jsonout_error(stdout, EXIT_USAGE, "Usage", NULL, true, message);
+		print_json_error(EXIT_USAGE, "Usage", NULL, true, message);
 }
 
 static const struct options options = {
@@ -112,7 +130,7 @@ audit_fail(int code, const char *word, const char *id, const char *format, ...)
 	va_end(list);
 	fprintf(stderr, "zkq-audit: %s\n", text);
 	if (settings.json)
-		jsonout_error(stdout, code, word, id, code != EXIT_DATA, text);
+		print_json_error(code, word, id, code != EXIT_DATA, text);
 	free(text);
 	return code;
 }
@@ -306,6 +324,8 @@ audit_run(int argc, char **argv)
 int
 main(int argc, char **argv)
 {
+	/* A record that cannot be parsed for lack of memory must not become a finding. */
+	json_set_alloc_funcs(xmalloc, free);
 	output_open();
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))
 		setlocale(LC_CTYPE, "");

@@ -4,23 +4,25 @@
 
 #include <stdio.h>
 
-#include "base/jsonout.h"
+#include "base/members.h"
+#include "base/output.h"
+#include "core/util/alloc.h"
 #include "tools/audit/report.h"
 #include "tools/audit/schedule.h"
 #include "tools/audit/session.h"
 #include "tools/audit/task.h"
 
 static void
-json_zxid(struct jsonout *json, const char *key, int64_t zxid)
+json_zxid(json_t *json, const char *key, int64_t zxid)
 {
 	char text[24];
 
 	snprintf(text, sizeof text, "0x%llx", (unsigned long long)zxid);
-	jsonout_string(json, key, zxid ? text : NULL);
+	put_string_or_null(json, key, zxid ? text : NULL);
 }
 
 static void
-json_totals(struct jsonout *json, const struct audit_totals *t)
+json_totals(json_t *json, const struct audit_totals *t)
 {
 	const struct {
 		const char *name;
@@ -78,165 +80,152 @@ json_totals(struct jsonout *json, const struct audit_totals *t)
 		{ "overlaps", t->overlaps },
 	};
 
-	jsonout_object(json, "totals");
+	json_t *totals = put_value(json, "totals", json_object());
 	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-		jsonout_number(json, numbers[i].name, numbers[i].value);
-	jsonout_string(json, "longest_folder", t->longest_folder);
-	jsonout_end(json);
+		put_int(totals, numbers[i].name, numbers[i].value);
+	put_string_or_null(totals, "longest_folder", t->longest_folder);
 }
 
 static void
-json_findings(struct jsonout *json, const struct audit *audit, bool judged)
+json_findings(json_t *json, const struct audit *audit, bool judged)
 {
 	static const char *const blames[] = {
 		[BLAME_ZKQ] = "fault", [BLAME_SERVER] = "server", [BLAME_HAND] = "by hand"
 	};
 
-	jsonout_array(json, "findings");
+	json_t *findings = put_value(json, "findings", json_array());
 	for (int i = 0; judged && i < audit->finding_count; i++) {
 		const struct finding *finding = &audit->findings[i];
+		json_t *item = add_value(findings, json_object());
 
-		jsonout_object(json, NULL);
-		jsonout_string(json, "blame", blames[finding->blame]);
-		jsonout_string(json, "rule", finding->rule);
-		json_zxid(json, "zxid", finding->zxid);
-		jsonout_time(json, "at", finding->wall_ms);
-		json_zxid(json, "session", finding->session);
-		jsonout_string(json, "text", finding->text);
-		jsonout_end(json);
+		put_string_or_null(item, "blame", blames[finding->blame]);
+		put_string_or_null(item, "rule", finding->rule);
+		json_zxid(item, "zxid", finding->zxid);
+		put_time(item, "at", finding->wall_ms);
+		json_zxid(item, "session", finding->session);
+		put_string_or_null(item, "text", finding->text);
 	}
-	jsonout_end(json);
 }
 
 static void
-json_schedules(struct jsonout *json, const struct audit *audit)
+json_schedules(json_t *json, const struct audit *audit)
 {
-	jsonout_array(json, "schedules");
+	json_t *schedules = put_value(json, "schedules", json_array());
+
 	for (const struct schedule *schedule = audit->schedules; schedule; schedule = schedule->hh.next) {
-		jsonout_object(json, NULL);
-		jsonout_string(json, "name", schedule->name);
-		jsonout_number(json, "made", schedule->made);
-		jsonout_number(json, "skipped", schedule->skipped);
-		jsonout_number(json, "missed", schedule->missed);
-		jsonout_number(json, "set_back", schedule->set_back);
-		jsonout_array(json, "reasons");
+		json_t *item = add_value(schedules, json_object());
+
+		put_string_or_null(item, "name", schedule->name);
+		put_int(item, "made", schedule->made);
+		put_int(item, "skipped", schedule->skipped);
+		put_int(item, "missed", schedule->missed);
+		put_int(item, "set_back", schedule->set_back);
+		json_t *reasons = put_value(item, "reasons", json_array());
 		for (const struct reason *reason = schedule->reasons; reason; reason = reason->next) {
-			jsonout_object(json, NULL);
-			jsonout_string(json, "why", reason->why);
-			jsonout_number(json, "count", reason->count);
-			jsonout_end(json);
+			json_t *entry = add_value(reasons, json_object());
+
+			put_string_or_null(entry, "why", reason->why);
+			put_int(entry, "count", reason->count);
 		}
-		jsonout_end(json);
-		jsonout_end(json);
 	}
-	jsonout_end(json);
 }
 
 static void
-json_sessions(struct jsonout *json, const struct audit *audit)
+json_sessions(json_t *json, const struct audit *audit)
 {
-	jsonout_array(json, "sessions");
+	json_t *sessions = put_value(json, "sessions", json_array());
+
 	for (const struct session *session = NULL; (session = session_next(audit, session));) {
-		jsonout_object(json, NULL);
-		json_zxid(json, "id", session->id);
-		jsonout_string(json, "role", session_role(session));
-		jsonout_string(json, "name", session->name);
-		if (session->opened_ms)
-			jsonout_time(json, "opened", session->opened_ms);
-		if (session->closed_ms)
-			jsonout_time(json, "closed", session->closed_ms);
-		if (session->leads_from_ms)
-			jsonout_time(json, "led_from", session->leads_from_ms);
-		jsonout_number(json, "submitted", session->submitted);
-		jsonout_number(json, "given_out", session->assigned);
-		jsonout_number(json, "ended", session->finished);
-		jsonout_number(json, "returned", session->returned);
-		jsonout_number(json, "revoked", session->revoked);
-		jsonout_number(json, "lost", session->lost);
-		jsonout_number(json, "requests", session->requests);
-		jsonout_number(json, "by_hand", session->hand);
-		jsonout_string(json, "by_hand_sample", session->hand_sample);
-		jsonout_end(json);
+		json_t *item = add_value(sessions, json_object());
+
+		json_zxid(item, "id", session->id);
+		put_string_or_null(item, "role", session_role(session));
+		put_string_or_null(item, "name", session->name);
+		put_time(item, "opened", session->opened_ms);
+		put_time(item, "closed", session->closed_ms);
+		put_time(item, "led_from", session->leads_from_ms);
+		put_int(item, "submitted", session->submitted);
+		put_int(item, "given_out", session->assigned);
+		put_int(item, "ended", session->finished);
+		put_int(item, "returned", session->returned);
+		put_int(item, "revoked", session->revoked);
+		put_int(item, "lost", session->lost);
+		put_int(item, "requests", session->requests);
+		put_int(item, "by_hand", session->hand);
+		put_string_or_null(item, "by_hand_sample", session->hand_sample);
 	}
-	jsonout_end(json);
 }
 
 static void
-json_task(struct jsonout *json, const struct task *task)
+json_task(json_t *json, const struct task *task)
 {
-	jsonout_object(json, NULL);
-	jsonout_string(json, "id", audit_task_words(task));
-	jsonout_string(json, "place", task_place(task));
-	jsonout_string(json, "state", *task->state ? task->state : NULL);
-	jsonout_number(json, "given_out", task->claims_ever);
-	jsonout_number(json, "revoked", task->revoked);
-	jsonout_number(json, "returned", task->returned);
-	jsonout_number(json, "created_ms", task->created_ms);
-	jsonout_number(json, "given_out_ms", task->claimed_ms);
-	jsonout_number(json, "ended_ms", task->ended_ms);
-	jsonout_end(json);
+	put_string_or_null(json, "id", audit_task_words(task));
+	put_string_or_null(json, "place", task_place(task));
+	put_string_or_null(json, "state", *task->state ? task->state : NULL);
+	put_int(json, "given_out", task->claims_ever);
+	put_int(json, "revoked", task->revoked);
+	put_int(json, "returned", task->returned);
+	put_int(json, "created_ms", task->created_ms);
+	put_int(json, "given_out_ms", task->claimed_ms);
+	put_int(json, "ended_ms", task->ended_ms);
 }
 
 static void
-json_server(struct jsonout *json, const struct server *server, bool judged, bool compared)
+json_server(json_t *json, const struct server *server, bool judged, bool compared)
 {
 	const struct audit_totals *totals = &server->audit->totals;
 
-	jsonout_object(json, NULL);
-	jsonout_array(json, "folders");
+	json_t *folders = put_value(json, "folders", json_array());
 	for (int i = 0; i < server->count; i++)
-		jsonout_string(json, NULL, server->folders[i]);
-	jsonout_end(json);
-	jsonout_string(json, "verdict", audit_verdict_word(judged ? audit_verdict(server->audit) : VERDICT_UNKNOWN));
-	jsonout_string(json, "why_unknown",
+		add_string(folders, server->folders[i]);
+	put_string_or_null(json, "verdict",
+	    audit_verdict_word(judged ? audit_verdict(server->audit) : VERDICT_UNKNOWN));
+	put_string_or_null(json, "why_unknown",
 	    judged ? audit_why_unknown(server->audit) : "it is judged by the log that is whole");
-	jsonout_number(json, "files", server->log.files);
-	jsonout_number(json, "bytes", server->log.bytes);
+	put_int(json, "files", server->log.files);
+	put_int(json, "bytes", server->log.bytes);
 	json_zxid(json, "first_zxid", server->log.first_zxid);
 	json_zxid(json, "last_zxid", server->log.last_zxid);
-	jsonout_bool(json, "whole", totals->whole);
+	put_bool(json, "whole", totals->whole);
 	json_zxid(json, "known_from_zxid", totals->known_from_zxid);
-	jsonout_string(json, "damage", server->damage);
-	jsonout_array(json, "gaps");
+	put_string_or_null(json, "damage", server->damage);
+	json_t *gaps = put_value(json, "gaps", json_array());
 	for (int i = 0; i < GAPS_SHOWN && server->gaps[i]; i++)
-		jsonout_string(json, NULL, server->gaps[i]);
-	jsonout_end(json);
-	jsonout_bool(json, "ends_early", server->ends_early);
+		add_string(gaps, server->gaps[i]);
+	put_bool(json, "ends_early", server->ends_early);
 	if (compared) {
-		jsonout_number(json, "missing", server->missing);
-		jsonout_number(json, "lost_by_servers", compare_lost(server) ? server->lost : 0);
+		put_int(json, "missing", server->missing);
+		put_int(json, "lost_by_servers", compare_lost(server) ? server->lost : 0);
 	}
 	json_totals(json, totals);
 	json_findings(json, server->audit, judged);
 	json_schedules(json, server->audit);
 	json_sessions(json, server->audit);
 	if (settings.verbose) {
-		jsonout_array(json, "tasks");
+		json_t *tasks = put_value(json, "tasks", json_array());
+
 		for (const struct task *task = server->audit->tasks; task; task = task->hh.next)
-			json_task(json, task);
-		jsonout_end(json);
+			json_task(add_value(tasks, json_object()), task);
 	}
-	jsonout_end(json);
 }
 
 void
 report_json(const struct server *servers, int count, const struct comparison *agreement, const struct timeline *story)
 {
-	struct jsonout json;
+	json_t *json = xcheck(json_object());
 
-	jsonout_start(&json, stdout);
-	jsonout_object(&json, NULL);
-	jsonout_string(&json, "schema", "zkq.audit/1");
-	jsonout_string(&json, "verdict", audit_verdict_word(agreement->verdict));
-	jsonout_string(&json, "root", settings.root);
-	jsonout_number(&json, "compared", agreement->compared);
-	jsonout_number(&json, "different", agreement->different);
-	jsonout_bool(&json, "different_ensembles", agreement->strangers);
+	put_string_or_null(json, "schema", "zkq.audit/1");
+	put_string_or_null(json, "verdict", audit_verdict_word(agreement->verdict));
+	put_string_or_null(json, "root", settings.root);
+	put_int(json, "compared", agreement->compared);
+	put_int(json, "different", agreement->different);
+	put_bool(json, "different_ensembles", agreement->strangers);
 	if (story)
-		timeline_json(story, &json);
-	jsonout_array(&json, "servers");
+		timeline_json(story, json);
+	json_t *list = put_value(json, "servers", json_array());
 	for (int i = 0; i < count; i++)
-		json_server(&json, &servers[i], compare_is_reference(agreement, i), count > 1);
-	jsonout_end(&json);
-	jsonout_end(&json);
+		json_server(add_value(list, json_object()), &servers[i], compare_is_reference(agreement, i), count > 1);
+	output_json(stdout, json);
+	putchar('\n');
+	json_decref(json);
 }

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/duration.h"
-#include "base/jsonout.h"
+#include "base/members.h"
 #include "base/terminal.h"
 #include "base/timestamp.h"
 #include "core/util/alloc.h"
@@ -228,25 +228,20 @@ timeline_print(const struct timeline *story, bool utc)
 }
 
 void
-timeline_json(const struct timeline *story, struct jsonout *json)
+timeline_json(const struct timeline *story, json_t *json)
 {
-	jsonout_string(json, "task", story->id);
-	jsonout_array(json, "story");
+	put_string_or_null(json, "task", story->id);
+	json_t *entries = put_value(json, "story", json_array());
 	for (int i = 0; i < story->count; i++) {
 		const struct timeline_entry *line = &story->lines[i];
-		char text[24];
 
 		if (!is_reported(story, line))
 			continue;
-		jsonout_object(json, NULL);
-		jsonout_time(json, "at", line->wall_ms);
-		snprintf(text, sizeof text, "0x%llx", (unsigned long long)line->zxid);
-		jsonout_string(json, "zxid", text);
-		snprintf(text, sizeof text, "0x%llx", (unsigned long long)line->session);
-		jsonout_string(json, "session", text);
-		jsonout_string(json, "who", line->who);
-		jsonout_string(json, "text", line->text);
-		jsonout_end(json);
+		json_t *item = add_value(entries, json_object());
+		put_time(item, "at", line->wall_ms);
+		put_format(item, "zxid", "0x%llx", (unsigned long long)line->zxid);
+		put_format(item, "session", "0x%llx", (unsigned long long)line->session);
+		put_string_or_null(item, "who", line->who);
+		put_string_or_null(item, "text", line->text);
 	}
-	jsonout_end(json);
 }

@@ -6,7 +6,7 @@
 
 #include "tools/audit/step.h"
 
-struct jsonout;
+struct json_t;
 
 struct timeline_entry {
 	char *id, *who, *text;
@@ -44,5 +44,5 @@ void timeline_discarded(struct step *step, const struct task *task, const struct
  */
 int timeline_choose(struct timeline *story, char names[TIMELINE_NAMES_MAX]);
 void timeline_print(const struct timeline *story, bool utc);
-void timeline_json(const struct timeline *story, struct jsonout *json);
+void timeline_json(const struct timeline *story, struct json_t *json);
 void timeline_free(struct timeline *story);

@@ -1,25 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "codec/utf8.h"
+#include "core/util/utf8.h"
 
 #include <string.h>
+
+/* Returns the length of a character that begins with this byte, or 0 if none does. */
+static size_t
+length_from(unsigned char first)
+{
+	if (first < 0x80)
+		return 1;
+	if (first < 0xc2 || first > 0xf4)
+		return 0;
+	return 2 + (first >= 0xe0) + (first >= 0xf0);
+}
 
 size_t
 utf8_read(const char *text, size_t left, uint32_t *code)
 {
 	static const uint32_t least[] = { 0, 0, 0x80, 0x800, 0x10000 };
 	const unsigned char *bytes = (const unsigned char *)text;
-	unsigned first = bytes[0];
-	size_t len = first < 0x80 ? 1 : first < 0xc2 || first > 0xf4 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+	const size_t len = length_from(bytes[0]);
 
 	if (len == 0 || len > left)
 		return 0;
-	*code = len == 1 ? first : first & (0x7fu >> len);
+	*code = len == 1 ? bytes[0] : bytes[0] & (0x7fu >> len);
 	for (size_t i = 1; i < len; i++) {
 		if ((bytes[i] & 0xc0) != 0x80)
 			return 0;
 		*code = *code << 6 | (bytes[i] & 0x3f);
 	}
 	return *code < least[len] || *code > 0x10ffff || (*code >= 0xd800 && *code <= 0xdfff) ? 0 : len;
+}
+
+bool
+utf8_is_incomplete(const char *text, size_t left)
+{
+	size_t len = 1;
+
+	while (len < left && len < 4 && (text[len] & 0xc0) == 0x80)
+		len++;
+	return len == left && left < length_from((unsigned char)text[0]);
 }
 
 bool

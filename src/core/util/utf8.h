@@ -13,6 +13,8 @@
  * number.
  */
 size_t utf8_read(const char *text, size_t left, uint32_t *code);
+/* Returns whether the left bytes (at least 1) at text are the beginning of a longer character. */
+bool utf8_is_incomplete(const char *text, size_t left);
 bool utf8_ok(const char *bytes, size_t len);
 /* Whether it is UTF-8 without control characters, so that it can be a label. */
 bool utf8_printable(const char *string);
