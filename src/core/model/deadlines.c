@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/deadlines.h"
 
+#include <assert.h>
+
 static int64_t
 earlier(int64_t a_ms, int64_t b_ms)
 {
@@ -29,6 +31,7 @@ freeze_at(const struct lease *lease)
 static int64_t
 pause_end(const struct deadlines *deadlines)
 {
+	assert(deadlines->state == RUN_FREEZING || deadlines->state == RUN_PAUSED);
 	if (deadlines->state == RUN_FREEZING)
 		return deadlines->frozen_by_ms;
 	return deadlines->paused_at_ms + deadlines->pause_limit_ms;
@@ -60,6 +63,7 @@ deadlines_stop(struct deadlines *deadlines, int64_t kill_at_ms)
 static enum deadline_action
 kill_attempt(struct deadlines *deadlines, int64_t now_ms, enum deadline_action action)
 {
+	assert(deadlines->state != RUN_KILLED);
 	if (deadlines->state != RUN_ACTIVE)
 		deadlines->paused_ms += now_ms - deadlines->paused_at_ms;
 	deadlines->state = RUN_KILLED;
@@ -69,6 +73,7 @@ kill_attempt(struct deadlines *deadlines, int64_t now_ms, enum deadline_action a
 static enum deadline_action
 next_while_active(struct deadlines *deadlines, const struct lease *lease, int64_t now_ms)
 {
+	assert(deadlines->state == RUN_ACTIVE);
 	if (now_ms >= deadlines->timeout_at_ms) {
 		deadlines_stop(deadlines, now_ms + deadlines->grace_ms);
 		return DEADLINE_TIMEOUT;

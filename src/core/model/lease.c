@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/lease.h"
 
+#include <assert.h>
+
 #define SLACK_MAX_MS 1000 /* for a runner that is scheduled late */
 
 int64_t
@@ -38,6 +40,7 @@ lease_smallest_lost_after(void)
 int64_t
 lease_kill_by(int64_t sent_ms, int64_t lost_after_ms)
 {
+	assert(lost_after_ms > 0);
 	return sent_ms + lost_after_ms - lease_margin(lost_after_ms);
 }
 

@@ -24,6 +24,7 @@ tree_part(int part)
 		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "all of them");
+	assert(part >= 0 && part < TREE_PARTS);
 	return node_plain(kinds[part]);
 }
 
@@ -34,6 +35,7 @@ queue_part(const char *queue, int part)
 		NODE_DEAD_ALL, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "all of them");
+	assert(part >= 0 && part < QUEUE_PARTS);
 	return node_of_queue(kinds[part], queue);
 }
 
@@ -129,6 +131,7 @@ claim_at(const struct node *claim, int place)
 	const int by = place - claim->place;
 	uint32_t index;
 
+	assert(place >= 0 && place <= UINT16_MAX);
 	if (!by || !token_is_batch(claim->task.token, NULL, &index))
 		return node;
 	node.place = (uint16_t)place;
@@ -145,6 +148,7 @@ claim_of_many(const struct node *first, int count)
 {
 	struct node node = *first;
 
+	assert(count > 0 && count <= UINT16_MAX);
 	node.together = (uint16_t)(count > 1 ? count : 0);
 	node.place = 0;
 	return node;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/plan.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -60,6 +61,7 @@ plan_wake(struct plan *plan, int64_t at_ms)
 struct effect *
 plan_effect(struct plan *plan, enum effect_kind kind)
 {
+	assert(plan->count >= 0 && plan->count <= plan->room);
 	if (plan->count == plan->room) {
 		plan->room = plan->room ? plan->room * 2 : 16;
 		plan->effects = xreallocarray(plan->effects, (size_t)plan->room, sizeof *plan->effects);
@@ -146,6 +148,7 @@ plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg)
 {
 	struct zk_request *multi = add_request(plan, REQ_MULTI, tag, arg, NULL);
 
+	assert(name);
 	multi->name = name;
 	multi->item = -1;
 	return multi;
@@ -157,6 +160,9 @@ add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const str
 {
 	int count = multi->op_count;
 
+	/* Appending an effect may move the multi. */
+	assert(plan->count > 0 && multi == &plan->effects[plan->count - 1].request);
+	assert(multi->kind == REQ_MULTI);
 	if (count == 0 || (count >= 8 && (count & (count - 1)) == 0)) {
 		size_t room = count ? (size_t)count * 2 : 8;
 		struct op *ops = arena_alloc(&plan->arena, room * sizeof *ops);
@@ -189,6 +195,7 @@ list_pause_ms(int names)
 {
 	int pause_ms = names / LIST_PAUSE_NAMES;
 
+	assert(names >= 0);
 	if (pause_ms > LIST_PAUSE_MAX_MS)
 		return LIST_PAUSE_MAX_MS;
 	return pause_ms > LIST_PAUSE_MIN_MS ? pause_ms : LIST_PAUSE_MIN_MS;
@@ -224,6 +231,7 @@ add_create(struct plan *plan, struct zk_request *multi, struct node node, int fl
 {
 	struct op *op = add_op(plan, multi, OP_CREATE, &node);
 
+	assert(!(flags & ~(CREATE_EPHEMERAL | CREATE_SEQUENCE)));
 	op->flags = flags;
 	op->record = copy_record(plan, record);
 	return multi->op_count - 1;

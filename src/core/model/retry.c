@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/retry.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -139,6 +140,7 @@ copy_attempts(struct arena *arena, const struct rec_attempt *from, int count)
 {
 	struct rec_attempt *attempts = arena_alloc(arena, (size_t)(count + 1) * sizeof *attempts);
 
+	assert(count >= 0);
 	for (int i = 0; i < count; i++) {
 		attempts[i] = from[i];
 		attempts[i].reason = arena_string(arena, from[i].reason);
@@ -210,6 +212,7 @@ retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt
 	attempts[to].reason = end_reason_text(attempt->reason_code, attempt->reason);
 	retry->attempts = attempts;
 	retry->attempt_count = to + 1;
+	assert(retry->attempt_count <= 2 * ATTEMPTS_KEPT);
 }
 
 struct rec_attempt

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/start_rule.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/time/date.h"
@@ -56,6 +57,7 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	add_ids(arena, list, &count, CONDITION_AFTER, when->after);
 	add_ids(arena, list, &count, CONDITION_AFTER_ANY, when->after_any);
 	add_ids(arena, list, &count, CONDITION_AFTER_FAIL, when->after_fail);
+	assert(count <= most);
 	return count;
 }
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/submitter/answer.h"
 
+#include <assert.h>
+
 #include "core/model/retry.h"
 
 void
@@ -8,6 +10,7 @@ answer_emit(struct plan *plan, const struct answer *answer)
 {
 	struct answer *copy = arena_alloc(&plan->arena, sizeof *copy);
 
+	assert(answer->index >= 0);
 	*copy = *answer;
 	plan_effect(plan, FX_ANSWER)->answer = copy;
 }
@@ -21,6 +24,7 @@ answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_
 		.task_id = *id,
 		.dead = reply->node.kind == NODE_DEAD };
 
+	assert(reply->rc == RC_OK && (reply->node.kind == NODE_RESULT || reply->node.kind == NODE_DEAD));
 	if (reply->bad) {
 		answer.kind = ANSWER_REFUSED;
 		answer.code = REFUSED_OTHER;
@@ -35,6 +39,7 @@ answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_
 enum refused_code
 answer_refusal(enum rc rc, const char **text)
 {
+	assert(rc != RC_OK);
 	if (rc != RC_NOAUTH && rc != RC_QUOTA)
 		return REFUSED_OTHER;
 	*text = NULL;

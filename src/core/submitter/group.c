@@ -18,6 +18,7 @@ void
 group_set_state(struct submitter *s, struct group *group, enum group_state state)
 {
 	s->in_flight += (state == GROUP_SENT) - (group->state == GROUP_SENT);
+	assert(s->in_flight >= 0 && s->in_flight <= SUBMITS_IN_FLIGHT_MAX);
 	group->state = state;
 	group->series = 0;
 }
@@ -26,6 +27,7 @@ group_set_state(struct submitter *s, struct group *group, enum group_state state
 static void
 group_begin(struct submitter *s, struct group *group, enum group_state state)
 {
+	assert(state == GROUP_SENT || state == GROUP_CLASS || state == GROUP_KEY);
 	group_set_state(s, group, state);
 	group->series = series_new(s);
 }
@@ -45,6 +47,8 @@ void
 group_answer(struct submitter *s, struct group *group, enum answer_kind kind, enum refused_code code, const char *text,
     struct plan *plan)
 {
+	assert(group->item_count > 0);
+	assert((kind == ANSWER_REFUSED) == (code != REFUSED_NONE));
 	unlink_group(s, group);
 	for (int i = 0; i < group->item_count; i++)
 		submission_answer(s, group->items[i], kind, group->seg, code, text, plan);
@@ -62,6 +66,8 @@ group_dissolve(struct submitter *s, struct group *group, struct plan *plan)
 {
 	struct submit_queue *queue = group->queue;
 
+	/* Its tasks get new tokens, which is safe only if none of them can be in the tree. */
+	assert(group->state < GROUP_SENT);
 	unlink_group(s, group);
 	for (int i = group->item_count - 1; i >= 0; i--) {
 		struct item *item = group->items[i];
@@ -107,10 +113,12 @@ take_items(struct submit_queue *queue, struct group *group)
 {
 	size_t bytes = 8 * OP_BYTES, data = 0; /* the checks, the key, the dead letter */
 
+	assert(group->item_count == 0 && group->class_count == 0);
 	while (queue->first && group->item_count < MULTI_TASKS_MAX) {
 		struct item *item = queue->first;
 		size_t more = item->len + OP_BYTES + (has_class(group, item) ? 0 : OP_BYTES) + condition_bytes(item);
 
+		assert(!item->forgotten);
 		if (group->item_count &&
 		    (is_alone(item) || is_alone(group->items[0]) || bytes + more > REQUEST_BYTES_MAX ||
 			data + item->len > MULTI_DATA_MAX))
@@ -143,6 +151,7 @@ make_batches(struct submitter *s, struct group *group)
 			i++;
 			continue;
 		}
+		assert(group->batch_count < MULTI_TASKS_MAX / 2);
 		struct batch *batch = &group->batches[group->batch_count++];
 		rng_token(&s->rng, batch->token, TOKEN_LEN);
 		batch->first = i;
@@ -163,6 +172,7 @@ group_form(struct submitter *s, struct submit_queue *queue)
 	assert(queue->first);
 	group->queue = queue;
 	take_items(queue, group);
+	assert(group->class_count > 0 && group->class_count <= group->item_count);
 	make_batches(s, group);
 	for (int i = 0; i < group->item_count; i++) {
 		struct item *item = group->items[i];
@@ -184,6 +194,7 @@ add_key(struct plan *plan, struct zk_request *multi, const struct group *group, 
 	struct record record = { .kind = REC_KEY,
 		.key = { .seg = group->seg, .key = item->key, .fingerprint = item->fingerprint } };
 
+	assert(group->item_count == 1 && item->key);
 	memcpy(record.key.token, item->token, sizeof record.key.token);
 	add_create(plan, multi, node_of_hash(NODE_KEY, group->queue->name, item->idempotency_hash), 0, &record);
 }
@@ -194,6 +205,7 @@ add_batch(struct plan *plan, struct zk_request *multi, const struct group *group
 	struct rec_task *tasks = arena_alloc(&plan->arena, (size_t)batch->count * sizeof *tasks);
 	struct record record = { .kind = REC_BATCH, .batch = { .tasks = tasks, .count = batch->count } };
 
+	assert(batch->count >= 2 && batch->first + batch->count <= group->item_count);
 	for (int i = 0; i < record.batch.count; i++) {
 		tasks[i].text = group->items[batch->first + i]->text;
 		tasks[i].len = group->items[batch->first + i]->len;
@@ -209,6 +221,7 @@ add_task(struct plan *plan, struct zk_request *multi, const struct group *group,
 	};
 	struct record record = { .kind = REC_BYTES, .bytes = { item->text, item->len } };
 
+	assert(item->token[0] && item->in_batch == token_is_batch(item->token, NULL, NULL));
 	memcpy(name.token, item->token, sizeof name.token);
 	add_create(plan, multi, node_task(group->queue->name, group->seg, &name), CREATE_SEQUENCE,
 	    item->in_batch ? NULL : &record);
@@ -233,6 +246,7 @@ add_retry(struct plan *plan, struct zk_request *multi, const struct group *group
 	const char *reason =
 	    arena_printf(&plan->arena, "retried as %s.%u.%s", group->queue->name, group->seg, item->token);
 
+	assert(group->item_count == 1 && item->dead_letter);
 	discard_add(plan, multi, item->dead_letter, !item->no_result, END_RETRIED, reason, item->owner->by,
 	    item->owner->at_wall_ms);
 }
@@ -265,6 +279,7 @@ void
 group_send(struct submitter *s, struct group *group, struct plan *plan)
 {
 	assert(group->state == GROUP_WAITING && group->queue->state == TAIL_KNOWN);
+	assert(s->connected && group->item_count > 0);
 	group_begin(s, group, GROUP_SENT);
 	group->seg = group->queue->tail;
 	group->session = s->session;
@@ -280,6 +295,7 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 static void
 check_class_room(struct submitter *s, struct group *group, int missing, struct plan *plan)
 {
+	assert(missing >= 0 && missing < group->class_count);
 	group_begin(s, group, GROUP_CLASS);
 	group->class_missing = missing;
 	plan_exists(plan, TAG_CLASS_ROOM, group->series, node_of_queue(NODE_CLASSES, group->queue->name), false);
@@ -296,6 +312,7 @@ make_class(struct submitter *s, struct group *group, struct plan *plan)
 		    .mode = MODE_EXCLUSIVE,
 		    .crash_limit = CRASH_LIMIT } };
 
+	assert(group->state == GROUP_CLASS);
 	group_begin(s, group, GROUP_CLASS);
 	add_create(plan, plan_multi(plan, "create-class", TAG_CLASS_CREATE, group->series),
 	    node_of_hash(NODE_CLASS, group->queue->name, item->class_hash), 0, &record);
@@ -304,6 +321,7 @@ make_class(struct submitter *s, struct group *group, struct plan *plan)
 static void
 make_key_dir(struct submitter *s, struct group *group, struct plan *plan)
 {
+	assert(group->items[0]->key);
 	group_begin(s, group, GROUP_KEY);
 	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series),
 	    node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash), 0, NULL);
@@ -312,6 +330,7 @@ make_key_dir(struct submitter *s, struct group *group, struct plan *plan)
 static void
 read_key(struct submitter *s, struct group *group, struct plan *plan)
 {
+	assert(group->items[0]->key);
 	group_begin(s, group, GROUP_KEY);
 	plan_get(plan, TAG_KEY_GET, group->series,
 	    node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), REC_KEY, false);
@@ -325,6 +344,7 @@ group_accepted(struct submitter *s, struct group *group, const struct zk_reply *
 	uint32_t seq = 0;
 	size_t bytes = 0;
 
+	assert(group->state == GROUP_SENT && reply->rc == RC_OK);
 	for (int i = 0; i < reply->result_count; i++)
 		if (reply->results[i].created.kind == NODE_TASK && reply->results[i].created.task.seq > seq)
 			seq = reply->results[i].created.task.seq;
@@ -361,6 +381,7 @@ group_refused(struct submitter *s, struct group *group, const struct core_event 
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(reply->rc != RC_OK && reply->rc != RC_UNKNOWN);
 	if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_BADVERSION)) {
 		group_set_state(s, group, GROUP_WAITING);
 		submit_queue_closed(group->queue, group->seg, event);
@@ -398,6 +419,7 @@ group_submitted(struct submitter *s, struct group *group, const struct core_even
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(group->state == GROUP_SENT);
 	if (reply->rc == RC_OK) {
 		group_accepted(s, group, reply, plan);
 	} else if (!series_unanswered(s, event)) {
@@ -435,6 +457,7 @@ group_class_reply(struct submitter *s, struct group *group, const struct core_ev
 	const struct zk_reply *reply = &event->reply;
 	const struct item *item = group->classes[group->class_missing];
 
+	assert(group->state == GROUP_CLASS);
 	if (reply->tag == TAG_CLASS_ROOM && reply->rc == RC_OK) {
 		if (class_has_room(item->class_text, reply->stat.children))
 			make_class(s, group, plan);
@@ -461,6 +484,7 @@ group_answer_key(struct submitter *s, struct group *group, const struct zk_reply
 	const char *conflict =
 	    key_conflict(&plan->arena, group->queue->name, reply->bad ? NULL : key, item->key, item->fingerprint);
 
+	assert(group->item_count == 1 && reply->rc == RC_OK);
 	if (conflict) {
 		group_refuse(s, group, REFUSED_KEY, conflict, plan);
 		return;
@@ -474,6 +498,7 @@ group_answer_key(struct submitter *s, struct group *group, const struct zk_reply
 static void
 key_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
+	assert(group->state == GROUP_KEY);
 	if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_OK)
 		group_answer_key(s, group, &event->reply, plan);
 	else if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_NONODE)
@@ -485,6 +510,7 @@ key_reply(struct submitter *s, struct group *group, const struct core_event *eve
 void
 group_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
+	assert(group->series != 0 && group->series == event->reply.arg);
 	if (event->reply.tag == TAG_SUBMIT)
 		group_submitted(s, group, event, plan);
 	else if (event->reply.tag <= TAG_CLASS_GET)

@@ -17,6 +17,7 @@
 static void
 close_segment(struct submitter *s, struct group *group, struct plan *plan)
 {
+	assert(group->session != s->session && !group->settled);
 	group->series = series_new(s);
 	submit_queue_add_roll(plan, plan_multi(plan, "roll", TAG_CLOSE, group->series), group->queue->name, group->seg,
 	    ANY_VERSION);
@@ -27,6 +28,7 @@ outcome_closed(struct submitter *s, struct group *group, const struct core_event
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(group->series == reply->arg);
 	group->series = 0;
 	if (series_unanswered(s, event))
 		return;
@@ -62,6 +64,7 @@ read_outcome(struct submitter *s, struct group *group, struct plan *plan)
 	const char *queue = group->queue->name;
 	const int before = plan->count;
 
+	assert(group->series == 0);
 	group->series = series_new(s);
 	group->look_found = group->look_again = group->look_folder_gone = false;
 	plan_sync(plan, TAG_LOOK_SYNC, group->series, node_of_queue(NODE_TASKS, queue));
@@ -90,6 +93,8 @@ handle_not_accepted(struct submitter *s, struct group *group, struct plan *plan)
 {
 	bool forgotten = false;
 
+	/* Sending the group again duplicates its tasks unless the lookup was complete and found nothing. */
+	assert(group->look_left == 0 && !group->look_found && !group->look_again && !group->look_folder_gone);
 	group_set_state(s, group, GROUP_WAITING);
 	for (int i = 0; i < group->item_count; i++)
 		forgotten |= group->items[i]->forgotten;
@@ -117,6 +122,7 @@ handle_lookup_reply(struct submitter *s, struct group *group, const struct core_
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(group->look_left > 0);
 	if (series_unanswered(s, event)) {
 		group->look_again = true;
 	} else if (reply->tag == TAG_LOOK_KEY && reply->rc == RC_OK) {

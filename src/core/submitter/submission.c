@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/submitter/submission.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/model/retry.h"
@@ -39,6 +40,7 @@ submission_new(struct submitter *s, const struct call *call)
 {
 	struct submission *owner = xcalloc(1, sizeof *owner);
 
+	assert(call->kind == CALL_SUBMIT && call->submit.count >= 0);
 	owner->call_id = call->id;
 	owner->queue = arena_string(&owner->arena, call->submit.queue);
 	owner->by = arena_string(&owner->arena, call->submit.by);
@@ -65,6 +67,8 @@ submission_answer(struct submitter *s, struct item *item, enum answer_kind kind,
 {
 	struct submission *owner = item->owner;
 
+	assert(owner->open > 0 && item == &owner->items[item->index]);
+	assert(kind == ANSWER_REFUSED || item->token[0]);
 	if (!item->forgotten) {
 		struct answer answer = {
 			.kind = kind, .call_id = owner->call_id, .index = item->index, .code = code, .text = text

@@ -5,6 +5,7 @@
  * Tasks keep their order: groups are sent one after the other, to one segment at a time. A group goes to the next
  * segment only when we know what became of every group that was sent to the old one.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/submitter/answer.h"
@@ -84,6 +85,7 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 {
 	struct group *group = queue->groups;
 
+	assert(queue->state == TAIL_KNOWN);
 	for (; s->in_flight < SUBMITS_IN_FLIGHT_MAX; group = group->next) {
 		if (!group) {
 			if (!queue->first || !submit_queue_has_room(s, queue, event, plan))
@@ -100,6 +102,7 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 void
 submit_pump(struct submitter *s, const struct core_event *event, struct plan *plan)
 {
+	assert(s->connected);
 	for (struct submit_queue *queue = s->queues; queue; queue = queue->next) {
 		bool waiting = queue->first;
 

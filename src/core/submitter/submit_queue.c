@@ -39,6 +39,7 @@ submit_queue_get(struct submitter *s, const char *name)
 void
 submit_queue_append(struct submit_queue *queue, struct item *item)
 {
+	assert(!*queue->last && !item->forgotten);
 	item->next = NULL;
 	*queue->last = item;
 	queue->last = &item->next;
@@ -47,6 +48,7 @@ submit_queue_append(struct submit_queue *queue, struct item *item)
 void
 submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const char *text)
 {
+	assert(code != REFUSED_NONE);
 	queue->refused = code;
 	queue->refused_text = text;
 }
@@ -55,6 +57,7 @@ submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const ch
 static void
 set_state(struct submit_queue *queue, enum tail_state state, uint64_t series)
 {
+	assert((series == 0) == (state == TAIL_UNKNOWN || state == TAIL_KNOWN));
 	queue->state = state;
 	queue->series = series;
 }
@@ -82,6 +85,7 @@ submit_queue_outdated(struct submit_queue *queue)
 static void
 next_tail(struct submit_queue *queue, bool supposed)
 {
+	assert(queue->state == TAIL_KNOWN);
 	queue->tail++;
 	queue->tail_version++;
 	queue->supposed = supposed;
@@ -107,6 +111,7 @@ submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_
 void
 submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_t bytes, uint32_t last_seq)
 {
+	assert(tasks > 0 && tasks <= MULTI_TASKS_MAX);
 	queue->fruitless = 0;
 	queue->accepted += tasks;
 	queue->sent_bytes += (int64_t)bytes;
@@ -143,6 +148,7 @@ read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 	const struct node tasks = node_of_queue(NODE_TASKS, queue->name);
 	const int before = plan->count;
 
+	assert(queue->state == TAIL_UNKNOWN || queue->state == TAIL_KNOWN);
 	set_state(queue, TAIL_READING, series_new(s));
 	queue->trouble = TROUBLE_NONE;
 	if (queue->sync)
@@ -181,6 +187,7 @@ refuse_for(struct submit_queue *queue, enum tail_trouble trouble)
 		[TROUBLE_NO_ROOT] = { REFUSED_NOTREE, NULL },
 	};
 
+	assert(trouble != TROUBLE_NONE && trouble != TROUBLE_NO_ANSWER);
 	submit_queue_refuse(queue, refusals[trouble].code, refusals[trouble].text);
 }
 
@@ -190,6 +197,7 @@ count_segments(struct submit_queue *queue, const struct zk_reply *reply, struct 
 {
 	int segments = 0;
 
+	assert(queue->state == TAIL_READING && queue->left > 0);
 	for (int i = 0; i < reply->child_count; i++)
 		segments += reply->children[i].kind == NODE_SEGMENT;
 	queue->count = (int64_t)segments * SEGMENT_SIZE;
@@ -227,6 +235,7 @@ reading_done(struct submitter *s, struct submit_queue *queue, const struct core_
 	const enum tail_trouble trouble = queue->trouble;
 	const bool asked_why = queue->state == TAIL_MISSING;
 
+	assert(queue->left == 0);
 	set_state(queue, TAIL_UNKNOWN, 0);
 	if (trouble == TROUBLE_NONE)
 		tail_known(queue, event);
@@ -247,6 +256,7 @@ roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(queue->state == TAIL_ROLLING);
 	set_state(queue, TAIL_KNOWN, 0);
 	queue->roll = false;
 	if (reply->rc == RC_OK) {
@@ -270,6 +280,7 @@ roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 static void
 leader_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event)
 {
+	assert(queue->state == TAIL_READING);
 	set_state(queue, TAIL_KNOWN, 0);
 	if (series_unanswered(s, event))
 		return;
@@ -321,6 +332,7 @@ read_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert((queue->state == TAIL_READING || queue->state == TAIL_MISSING) && queue->left > 0);
 	if (series_unanswered(s, event))
 		set_trouble(queue, TROUBLE_NO_ANSWER);
 	else if (reply->rc == RC_NOAUTH)
@@ -394,6 +406,7 @@ submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const str
 {
 	bool heavy = exceeds_memory_budget(queue), full = queue->full || live_estimate(queue) >= queue->waiting_max;
 
+	assert(queue->state == TAIL_KNOWN && queue->first);
 	if (!full && heavy && event->now_ms >= queue->led_until_ms) {
 		set_state(queue, TAIL_READING, series_new(s));
 		plan_list(plan, TAG_QUEUE_LEADER, queue->series, node_plain(NODE_CANDIDATES), false);

@@ -27,6 +27,7 @@
  *
  * A request is written with a check that the segment is there, so that none is left behind when the leader deletes it.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -133,6 +134,8 @@ task_request_answer(struct task_request *request, struct asked_task *task, const
 {
 	struct answer answer = *what;
 
+	/* Each task of a call gets exactly one answer. */
+	assert(!task->over && request->open > 0);
 	answer.call_id = request->call_id;
 	answer.index = task->index;
 	answer.task_id = task_id_of(request->queue, request->seg, task->name.token);
@@ -167,6 +170,7 @@ task_request_wait(struct submitter *s, struct task_request *request, const struc
 		ids[n] = task_id_of(request->queue, request->seg, task->name.token);
 		indexes[n++] = task->index;
 	}
+	assert(n == request->open);
 	wait_for(s, event, ids, indexes, n, request->call_id);
 	request->open = 0;
 }
@@ -273,6 +277,8 @@ task_request_new(const struct call *call, const struct asked_id *ids, int count)
 {
 	struct task_request *request = xcalloc(1, sizeof *request);
 
+	assert(count > 0 && (count == 1 || call->kind != CALL_DISCARD));
+	assert(strlen(ids->request) <= TOKEN_MAX);
 	request->call_id = call->id;
 	request->kind = call->kind;
 	memcpy(request->queue, ids->id->queue, sizeof request->queue);
@@ -371,6 +377,7 @@ request_write(struct submitter *s, struct task_request *request, const struct co
 		if (task->live && !task->over && (!n || strcmp(tokens[n - 1], task->name.token)))
 			tokens[n++] = task->name.token;
 	}
+	assert(n > 0 && !request_settles(request));
 	if (!request->name[0]) {
 		request->fresh = n > 1;
 		if (request->fresh)
@@ -411,6 +418,7 @@ read_tasks(struct task_request *request, struct plan *plan)
 	const char *queue = request->queue;
 	const uint64_t series = request->series;
 
+	assert(request->state == REQUEST_DATA || request->state == REQUEST_RESULT);
 	request->left = 0;
 	EACH_OPEN (request, task) {
 		if (request->state == REQUEST_DATA) {
@@ -426,11 +434,14 @@ read_tasks(struct task_request *request, struct plan *plan)
 			request->left++;
 		}
 	}
+	assert(request->left > 0);
 }
 
 static void
 send_requests(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
+	assert(s->connected && request->series == 0);
+	assert(request->open > 0 && request->state != REQUEST_WATCHING);
 	request->series = series_new(s);
 	request->left = 1;
 	request->again = false;
@@ -510,6 +521,7 @@ task_listed(struct task_request *request, struct asked_task *task, struct plan *
 {
 	const struct rec_request *wanted = &request->wanted;
 
+	assert(task->live && !task->over);
 	if (request->kind == CALL_HELD && (task->held || request->gone))
 		task_request_finish(request, task, task->held ? ANSWER_HELD : ANSWER_FREE, plan);
 	else if (request->kind == CALL_MOVED && !task->bound)
@@ -549,6 +561,7 @@ list_reply(struct submitter *s, struct task_request *request, const struct core_
 	const struct zk_reply *reply = &event->reply;
 	int live = 0;
 
+	assert(request->state == REQUEST_LIST);
 	if (!request->synced || (reply->rc != RC_OK && reply->rc != RC_NONODE)) {
 		series_pause(s, event);
 		next_state(request, REQUEST_LIST);
@@ -582,6 +595,7 @@ write_reply(struct submitter *s, struct task_request *request, const struct core
 	const struct zk_reply *reply = &event->reply;
 	struct answer answer = { .kind = ANSWER_REQUESTED };
 
+	assert(request->state == REQUEST_WRITE && request->name[0]);
 	if (series_unanswered(s, event)) {
 		request->doubted |= reply->rc != RC_NOTSENT;
 		next_state(request, REQUEST_WRITE); /* again; doing it twice is harmless */
@@ -619,6 +633,7 @@ discard_reply(struct submitter *s, struct task_request *request, const struct co
 	struct answer answer = { .kind = ANSWER_DISCARDED };
 	const char *text = "ZooKeeper refused to discard it: see zkq admin fsck";
 
+	assert(request->state == REQUEST_WRITE && request->kind == CALL_DISCARD);
 	if (series_unanswered(s, event)) {
 		request->doubted |= reply->rc != RC_NOTSENT;
 		next_state(request, REQUEST_RESULT);
@@ -646,6 +661,7 @@ handle_recheck_reply(struct submitter *s, struct task_request *request, const st
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(request->state == REQUEST_LOOK && request_settles(request));
 	if (reply->rc == RC_NONODE && request->kind == CALL_RELEASED) {
 		EACH_OPEN (request, task) /* they may have run and ended since */
 			task_request_finish(request, task, ANSWER_RELEASED, plan);
@@ -679,6 +695,7 @@ data_reply(struct submitter *s, struct task_request *request, const struct core_
 		.text = "not changed: its data is not a task; zkq explain shows where it is, zkq cancel ends the task",
 	};
 
+	assert(request->state == REQUEST_DATA && request->kind == CALL_SETTLE);
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
 		series_pause(s, event);
 	EACH_NAMED (request, reply->node.task.token, task) {
@@ -699,6 +716,7 @@ keep_dead_letter(struct task_request *request, const struct zk_reply *reply)
 {
 	struct rec_result *letter = &request->letter;
 
+	assert(request->count == 1);
 	*letter = (struct rec_result){ .priority = -1 };
 	if (!reply->bad)
 		result_copy(&request->arena, &reply->record.result, letter);
@@ -712,6 +730,7 @@ task_request_ended(struct task_request *request, struct asked_task *task, const 
 {
 	const struct task_id id = task_id_of(request->queue, request->seg, task->name.token);
 
+	assert(!task->over && request->open > 0);
 	if (request->kind == CALL_DISCARD && request->doubted && !reply->bad &&
 	    reply->record.result.outcome.state == STATE_DISCARDED) {
 		task_request_finish(request, task, ANSWER_DISCARDED, plan);
@@ -735,6 +754,7 @@ task_request_result_reply(struct submitter *s, struct task_request *request, con
 {
 	const struct zk_reply *reply = &event->reply;
 
+	assert(request->state == REQUEST_RESULT);
 	if (reply->rc == RC_OK && request->kind == CALL_DISCARD && reply->node.kind == NODE_DEAD) {
 		keep_dead_letter(request, reply);
 		next_state(request, REQUEST_WRITE);
@@ -795,6 +815,7 @@ take_reply(struct submitter *s, struct task_request *request, const struct core_
 		others_reply(request, reply);
 		return;
 	}
+	assert(request->left > 0);
 	request->left--;
 	if (reply->rc == RC_NOAUTH) {
 		const struct answer refused = { .kind = ANSWER_REFUSED, .code = REFUSED_NOAUTH };

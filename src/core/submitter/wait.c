@@ -7,6 +7,7 @@
  * which is listed once for all tasks of the segment. If it is not there either, it may have just ended: done and dead
  * are read once more. Then there is no such task.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -140,6 +141,7 @@ task_remove(struct submitter *s, struct wait_segment *segment, struct wait_task 
 {
 	struct wait_task **at = token_bucket(segment, task->token);
 
+	assert(segment->count > 0 && s->wait_task_count >= segment->count);
 	while (*at != task)
 		at = &(*at)->next;
 	*at = task->next;
@@ -154,6 +156,7 @@ wait_segment_free(struct submitter *s, struct wait_segment *segment)
 {
 	EACH_TASK (segment, task)
 		task_remove(s, segment, task);
+	assert(segment->count == 0);
 	free(segment);
 }
 
@@ -168,6 +171,7 @@ wait_free(struct submitter *s)
 			wait_segment_free(s, segment);
 		}
 	}
+	assert(s->wait_task_count == 0);
 }
 
 /* ---- calls ---- */
@@ -196,6 +200,7 @@ task_get(struct submitter *s, struct wait_segment *segment, const char *token)
 
 	if (task)
 		return task;
+	assert(strlen(token) <= TOKEN_MAX);
 	task = xcalloc(1, sizeof *task);
 	memcpy(task->token, token, strlen(token) + 1);
 	struct wait_task **at = token_bucket(segment, token);
@@ -272,6 +277,7 @@ wait_found(struct submitter *s, struct wait_segment *segment, struct wait_task *
 {
 	const struct task_id id = task_id_of(segment->queue, segment->seg, task->token);
 
+	assert(task->waiters);
 	for (struct waiter *waiter = task->waiters; waiter; waiter = waiter->next)
 		answer_result(plan, waiter->call_id, waiter->index, &id, reply);
 	task_remove(s, segment, task);
@@ -285,6 +291,7 @@ handle_not_found(struct submitter *s, struct wait_segment *segment, struct wait_
 		.kind = kind, .code = code, .task_id = task_id_of(segment->queue, segment->seg, task->token)
 	};
 
+	assert(task->waiters && (kind == ANSWER_REFUSED) == (code != REFUSED_NONE));
 	for (struct waiter *waiter = task->waiters; waiter; waiter = waiter->next) {
 		answer.call_id = waiter->call_id;
 		answer.index = waiter->index;
@@ -492,6 +499,7 @@ static void
 pump_dir(struct wait_segment *segment, struct watched_folder *folder, const struct core_event *event, struct plan *plan,
     int64_t *due)
 {
+	assert(folder == &segment->done || folder == &segment->dead);
 	if (folder->armed || folder->asked)
 		return;
 	if (event->now_ms < folder->not_before_ms) {
@@ -553,6 +561,7 @@ pump_segment(struct wait_segment *segment, const struct core_event *event, struc
 {
 	bool seen = pump_results(segment, plan);
 
+	assert(segment->count > 0);
 	segment->due_ms = NEVER;
 	if (segment->whole)
 		pump_dir(segment, &segment->done, event, plan, &segment->due_ms);
@@ -565,6 +574,7 @@ wait_pump(struct submitter *s, const struct core_event *event, struct plan *plan
 {
 	int64_t due = NEVER;
 
+	assert(s->connected);
 	if (s->wait_due_ms > event->now_ms) {
 		plan_wake(plan, s->wait_due_ms);
 		return;

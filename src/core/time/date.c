@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/time/date.h"
 
+#include <assert.h>
+
 #define ERA_DAYS 146097 /* 400 years, after which all repeats */
 #define ERA_1970 719468 /* days from 0000-03-01 to 1970-01-01 */
 
@@ -29,6 +31,7 @@ date_split(int64_t days, int64_t *year, int *month, int *day)
 	*day = (int)(of_year - (153 * from_march + 2) / 5 + 1);
 	*month = (int)(from_march < 10 ? from_march + 3 : from_march - 9);
 	*year = years + era * 400 + (*month <= 2);
+	assert(*month >= 1 && *month <= 12 && *day >= 1 && *day <= 31);
 }
 
 int
@@ -43,5 +46,6 @@ date_month_days(int64_t year, int month)
 	static const signed char days[] = { 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31 };
 	int leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
 
+	assert(month >= 1 && month <= 12);
 	return days[month - 1] + (month == 2 ? leap : 0);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/time/schedule_run.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/model/plan.h"
@@ -33,6 +34,7 @@ record_run(struct schedule_run_decision *decided, int64_t at_ms, const char *id,
 {
 	struct rec_instant *last = (struct rec_instant *)decided->cursor.last; /* that of begin_cursor() */
 
+	assert(decided->cursor.last_count >= 0 && decided->cursor.last_count <= INSTANTS_KEPT);
 	if (decided->cursor.last_count == INSTANTS_KEPT)
 		memmove(last, last + 1, (size_t)--decided->cursor.last_count * sizeof *last);
 	last[decided->cursor.last_count++] = (struct rec_instant){ at_ms, id, why };
@@ -74,6 +76,7 @@ count_late(const struct schedule_run_input *instants, const int64_t *due, int co
 {
 	int old = 0;
 
+	assert(count > 0 && (!more || count == DUE_MAX));
 	switch (instants->schedule->catch_up) {
 	case CATCH_UP_NONE:
 		*why = "it was more than a minute late";
@@ -164,6 +167,7 @@ waits_in_backlog(const struct schedule_run_input *instants, struct schedule_run_
 static bool
 may_follow(const struct schedule_run_input *instants, int64_t at_s)
 {
+	assert(instants->lives);
 	/* At most one task waits for its predecessor. */
 	if (instants->blocked)
 		return false;
@@ -184,8 +188,10 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 	const bool waits_for_room = instants->queue_full && instants->schedule->catch_up == CATCH_UP_ALL;
 	int at = 0, missed = 0;
 
+	assert(count > 0 && count <= DUE_MAX);
 	if (!paused)
 		missed = instants->wrong && !waits_for_room ? count : count_late(instants, due, count, more, &why);
+	assert(missed >= 0 && missed <= count);
 	for (; at < missed; at++)
 		record_run(decided, due[at] * 1000, NULL, why);
 	cursor->missed += missed;
@@ -214,6 +220,8 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 			record_run(decided, due[at] * 1000, NULL, why);
 		return at;
 	}
+	/* One decision creates at most one task. */
+	assert(at < count && decided->made_ms == 0);
 	const struct task_id *id = &instants->next;
 	record_run(decided, due[at] * 1000, arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token),
 	    NULL);
@@ -246,6 +254,7 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *instan
 	if (count) {
 		done = decide_due(arena, instants, decided, due, count,
 		    next_s <= now_s && was_paused(instants, &decided->cursor, next_s) == paused);
+		assert(done >= 0 && done <= count);
 		if (done)
 			decided->cursor.at_ms = due[done - 1] * 1000;
 		next_s = done < count ? due[done] : next_s;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/util/arena.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -37,6 +38,7 @@ arena_alloc(struct arena *arena, size_t size)
 		block->next = arena->blocks;
 		arena->blocks = block;
 	}
+	assert(block->used <= block->size && size <= block->size - block->used);
 	void *memory = (char *)block->data + block->used;
 	size_t aligned = (size + ALIGNMENT - 1) / ALIGNMENT * ALIGNMENT;
 	block->used = aligned < block->size - block->used ? block->used + aligned : block->size;
@@ -48,6 +50,7 @@ arena_copy(struct arena *arena, const void *data, size_t len)
 {
 	char *copy = arena_alloc(arena, len + 1);
 
+	assert(data || len == 0);
 	if (len)
 		memcpy(copy, data, len);
 	return copy;

@@ -27,6 +27,7 @@ array_add(void *list, int *count, int *room, size_t size)
 {
 	char *elements;
 
+	assert(*count >= 0 && size > 0);
 	array_reserve(list, (uint32_t)*count, (uint32_t *)room, size);
 	memcpy(&elements, list, sizeof elements);
 	return memset(elements + (size_t)(*count)++ * size, 0, size);

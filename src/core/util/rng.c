@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/util/rng.h"
 
+#include <assert.h>
+
 void
 rng_seed(struct rng *rng, uint64_t seed)
 {
@@ -20,6 +22,7 @@ rng_next(struct rng *rng)
 uint64_t
 rng_below(struct rng *rng, uint64_t bound)
 {
+	assert(bound > 0);
 	return rng_next(rng) % bound;
 }
 
@@ -28,6 +31,7 @@ rng_token(struct rng *rng, char *out, int len)
 {
 	static const char alphabet[] = "abcdefghijklmnopqrstuvwxyz0123456789";
 
+	assert(len > 0);
 	for (int i = 0; i < len; i++)
 		out[i] = alphabet[rng_below(rng, 36)];
 	out[len] = '\0';

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/util/utf8.h"
 
+#include <assert.h>
 #include <string.h>
 
 /* Returns the length of a character that begins with this byte, or 0 if none does. */
@@ -61,6 +62,7 @@ utf8_copy(const char *bytes, size_t len, char *out, size_t size)
 	size_t used = 0;
 	uint32_t code;
 
+	assert(size > 0);
 	for (size_t i = 0, step; i < len; i += step) {
 		size_t found = utf8_read(bytes + i, len - i, &code);
 		bool good = found && code;

@@ -4,6 +4,7 @@
  * the same from claims and classes; what is started is decided here, so nothing is promised twice whatever is on its
  * way.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,6 +26,7 @@ copy_units(struct stock *stock, const char *const *names)
 void
 capacity_init(struct worker *worker, const struct worker_conf *conf)
 {
+	assert(worker->capacity.stock_count == 0 && conf->resource_count <= RESOURCES_MAX);
 	for (int i = 0; i < conf->resource_count; i++) {
 		const struct resource *resource = &conf->resources[i];
 		struct stock *stock = &worker->capacity.stocks[worker->capacity.stock_count++];
@@ -123,6 +125,7 @@ take_units(struct stock *stock, int64_t amount)
 		strcpy(end, thing->name);
 		end += strlen(end);
 	}
+	assert(wanted == 0);
 	return names;
 }
 
@@ -187,6 +190,7 @@ capacity_scattered(const struct worker *worker, const struct need *need)
 static struct grant *
 grant_new(struct worker *worker, struct claim *claim, const struct need *need)
 {
+	assert(!claim->grant);
 	claim->grant = xcalloc(1, sizeof *claim->grant);
 	claim->grant->need = *need;
 	worker->capacity.taken.slots += need->slots;
@@ -201,6 +205,8 @@ capacity_take(struct worker *worker, struct claim *claim, const struct need *nee
 {
 	struct grant *grant = grant_new(worker, claim, need);
 
+	assert(claim->state == CLAIM_READY);
+	assert(worker->capacity.taken.slots <= (int64_t)worker->self.slots * UNIT);
 	for (int i = 0; i < grant->need.resources.count; i++) {
 		const struct amount *one = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, one->name);
@@ -216,6 +222,7 @@ capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *h
 	static const struct grant one = { .need.slots = UNIT };
 	struct grant *grant = grant_new(worker, claim, held ? &held->need : &one.need);
 
+	assert(claim->state == CLAIM_RUNNING && claim->adopted);
 	for (int i = 0; held && i < grant->need.resources.count; i++) {
 		const struct amount *amount = &grant->need.resources.list[i];
 		struct stock *stock = units_of(worker, amount->name);
@@ -234,6 +241,7 @@ capacity_release(struct worker *worker, struct claim *claim)
 	if (!grant)
 		return;
 	worker->capacity.taken.slots -= grant->need.slots;
+	assert(worker->capacity.taken.slots >= 0);
 	need_release(&grant->need, &worker->capacity.taken.resources);
 	for (int i = 0; i < grant->need.resources.count; i++) {
 		const struct amount *one = &grant->need.resources.list[i];

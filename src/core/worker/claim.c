@@ -41,6 +41,8 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	struct claims *claims = &worker->claims;
 	int place = claim_place(worker, node->n);
 
+	assert(state == CLAIM_SEEN || state == CLAIM_RUNNING);
+	assert(worker->runner.there);
 	if (claim_find(worker, node->n))
 		return NULL;
 	struct claim *claim = xcalloc(1, sizeof *claim);
@@ -56,6 +58,8 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	memmove(claims->list + place + 1, claims->list + place,
 	    (size_t)(claims->count - 1 - place) * sizeof(struct claim *));
 	claims->list[place] = claim;
+	assert(place == 0 || claims->list[place - 1]->node.n < node->n);
+	assert(place == claims->count - 1 || claims->list[place + 1]->node.n > node->n);
 	if (node->n > claims->highest_n)
 		claims->highest_n = node->n;
 	claims->in_state[state]++;
@@ -81,6 +85,10 @@ void
 claim_move(struct worker *worker, struct claim *claim, enum claim_state state)
 {
 	assert(ways[claim->state] & TO(state));
+	assert(worker->claims.in_state[claim->state] > 0);
+	assert(claim->grant || (state != CLAIM_MARKING && state != CLAIM_RUNNING && state != CLAIM_DOOMED));
+	assert(claim->in_runner || state != CLAIM_RUNNING);
+	assert(claim->killed || state != CLAIM_DOOMED);
 	worker->claims.in_state[claim->state]--;
 	claim->state = state;
 	worker->claims.in_state[state]++;
@@ -113,6 +121,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	int place = claim_place(worker, claim->node.n);
 
 	assert(claims->list[place] == claim);
+	assert(claims->in_state[claim->state] > 0);
 	if (claim->in_runner) {
 		struct effect *effect = plan_effect(worker->plan, FX_FORGET);
 
@@ -139,12 +148,15 @@ claim_remove(struct worker *worker, struct claim *claim)
 void
 claim_vanished(struct worker *worker, uint64_t from, uint64_t to)
 {
+	assert(from <= to);
 	resolved_return(&worker->resolved, from, to);
 }
 
 void
 claim_revoked(struct worker *worker, struct claim *claim)
 {
+	/* A running attempt must end first, and a transaction under way still points to its claims. */
+	assert(claim->state != CLAIM_RUNNING && claim->state != CLAIM_DOOMED && claim->state != CLAIM_LEAVING);
 	worker->total.revoked++;
 	claim_vanished(worker, claim->node.n, claim->node.n);
 	claim_remove(worker, claim);
@@ -176,6 +188,7 @@ claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 	char *reason = xstrdup(outcome->reason), *message = xstrdup(outcome->message);
 	char *tail = len ? xmemdup(outcome->tail + (outcome->tail_len - len), len) : NULL;
 
+	assert(claim->state != CLAIM_LEAVING && claim->state != CLAIM_DOOMED);
 	claim->outcome = *outcome;
 	free(claim->reason);
 	free(claim->message);
@@ -191,6 +204,7 @@ kill_effect(struct worker *worker, struct claim *claim, enum end_reason reason, 
 {
 	struct effect *effect = plan_effect(worker->plan, FX_KILL);
 
+	assert(claim->state == CLAIM_RUNNING && claim->in_runner);
 	effect->kill.n = claim->node.n;
 	effect->kill.reason = reason;
 	effect->kill.state = state;
@@ -221,6 +235,7 @@ claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_WARN);
 
+	assert(claim->state == CLAIM_RUNNING && claim->in_runner);
 	effect->warn.n = claim->node.n;
 	effect->warn.left_ms = left_ms;
 }

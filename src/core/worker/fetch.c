@@ -5,6 +5,7 @@
  */
 #include "core/worker/state.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -89,6 +90,7 @@ trim_classes(struct worker *worker)
 static void
 read_class(struct worker *worker, struct claim *claim)
 {
+	assert(claim->state == CLAIM_SEEN || claim->adopted);
 	if (!claim->class)
 		claim->class = fetch_class_of(worker, claim->node.queue, claim->node.task.class_hash);
 	if (claim->class->reading != READ_NOT)
@@ -108,6 +110,7 @@ fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->arg >= (uint64_t)worker->classes.count)
 		return;
 	struct class_known *class = worker->classes.list[reply->arg];
+	assert(class->reading == READ_ASKED);
 	if (is_inconclusive(worker, reply)) {
 		class->reading = READ_NOT;
 		worker->reading.wanted = true;
@@ -137,6 +140,7 @@ fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
 static void
 take_item(struct worker *worker, struct claim *claim)
 {
+	assert(claim->payload == READ_ASKED && claim->batch && claim->batch->reading == READ_HAVE);
 	if (payload_of(claim) == &claim->own) {
 		/* No such batch, or too short: perhaps the task carries its payload itself. */
 		payload_drop(worker, claim);
@@ -257,6 +261,7 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->reading.wanted = true;
 		return;
 	}
+	assert(!claim->past && claim->node.run > 1);
 	claim->retry = READ_HAVE;
 	claim->has_retry = reply->rc != RC_NONODE;
 	bool told = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
@@ -291,6 +296,7 @@ compare_by_start(const void *a, const void *b)
 void
 fetch_drive(struct worker *worker)
 {
+	assert(worker->connected && worker->reading.busy >= 0);
 	trim_classes(worker);
 	/* A batch that turns out to be cached may want the task itself after all: hence the loop. */
 	while (worker->reading.wanted && worker->reading.busy < READS_MAX && step_due(worker, worker->reading.at_ms)) {
@@ -319,6 +325,7 @@ fetch_drive(struct worker *worker)
 void
 fetch_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(worker->reading.busy > 0);
 	worker->reading.busy--;
 	switch (reply->tag) {
 	case TAG_TASK:

@@ -4,6 +4,7 @@
  * what ends meanwhile gathers for the next, so batches form by themselves. While others wait here for a slot they leave
  * at most every GATHER_MS; one task alone never waits.
  */
+#include <assert.h>
 #include <string.h>
 
 #include "core/model/task_end.h"
@@ -135,6 +136,7 @@ add_return(struct worker *worker, struct zk_request *multi, const struct claim *
 	const struct node retry = node_of_token(NODE_RETRY, node->queue, node->seg, node->task.token);
 	struct record record = { .kind = REC_RETRY };
 
+	assert(claim->leave == LEAVE_RETURN);
 	if (!outcome_record(worker, claim, &record.retry))
 		return;
 	if (claim->has_retry)
@@ -150,6 +152,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 	const struct node *node = &claim->node;
 	const bool ends = claim->leave != LEAVE_RETURN && claim->leave != LEAVE_TASKLESS;
 
+	assert(claim->state == CLAIM_OVER && can_leave(claim) && !claim->grant);
 	if (node->together <= 1) /* else range_leave() sees to its znode */
 		add_delete(plan, multi, *node, ANY_VERSION);
 	for (enum verb verb = 0; verb < VERBS; verb++)
@@ -201,6 +204,10 @@ finish_send(struct worker *worker, const struct record *report)
 	struct finish *finish = &worker->finish;
 	struct zk_request *multi = step_txn(worker, "report", TAG_FINISH, 0);
 
+	/* Only one transaction sets the report at a time, because each expects the version that the last one left. */
+	assert(!finish->busy && !finish->unknown);
+	assert(worker->reg.state == REG_DONE && worker->folder.there);
+	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
 	for (int i = 0; i < finish->count; i++) {
 		multi->item = i;
 		add_claim(worker, multi, finish->items[i]);
@@ -242,6 +249,8 @@ finish_gather(struct worker *worker)
 	    (size_t)worker->resolved.count * 24 + (finish->split_wanted ? (size_t)SPLITS_MAX * 4 * CLAIM_BYTES : 0),
 	       data = 0;
 
+	assert(finish->count == 0 && !finish->busy);
+	assert(finish->limit > 0 && finish->limit <= FINISH_TASKS_MAX);
 	finish->count = 0;
 	for (int i = 0;
 	     i < worker->claims.count && finish->count < finish->limit && worker->claims.in_state[CLAIM_OVER]; i++) {
@@ -301,6 +310,7 @@ finish_applied(struct worker *worker)
 {
 	struct finish *finish = &worker->finish;
 
+	assert(!finish->busy && worker->claims.in_state[CLAIM_LEAVING] == finish->count);
 	finish_resolve(finish, &worker->resolved);
 	for (int i = 0; i < finish->count; i++) {
 		struct claim *claim = finish->items[i];
@@ -311,6 +321,7 @@ finish_applied(struct worker *worker)
 			worker->total.finished++;
 		claim_remove(worker, claim);
 	}
+	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
 	range_left(worker, true);
 	finish->count = 0;
 	finish->unknown = false;
@@ -322,6 +333,7 @@ finish_not_applied(struct worker *worker)
 {
 	struct finish *finish = &worker->finish;
 
+	assert(worker->claims.in_state[CLAIM_LEAVING] == finish->count);
 	for (int i = 0; i < finish->count; i++)
 		claim_move(worker, finish->items[i], CLAIM_OVER);
 	range_left(worker, false);
@@ -337,6 +349,7 @@ finish_settle(struct worker *worker, const struct rec_report *report)
 
 	if (!finish->unknown)
 		return;
+	assert(!finish->busy);
 	for (int i = 0; i < finish->count && all; i++)
 		all = report_resolves(report, finish->items[i]->node.n);
 	if (all && finish->count)
@@ -366,6 +379,7 @@ repair_claim(struct worker *worker, struct claim *claim, const struct op_name *o
 {
 	const bool missing = rc == RC_NONODE, there = rc == RC_NODEEXISTS;
 
+	assert(claim->state == CLAIM_OVER);
 	switch (op->node) {
 	case NODE_CLAIM:
 		if (!missing)
@@ -449,6 +463,7 @@ repair_worker(struct worker *worker, const struct op_name *op, enum rc rc)
 static void
 handle_too_large(struct worker *worker, int count, struct claim *first)
 {
+	assert(count > 0 && first->state == CLAIM_OVER);
 	if (count > 1)
 		worker->finish.limit = count / 2;
 	else if (first->outcome.tail_len)
@@ -465,6 +480,8 @@ finish_refused(struct worker *worker, const struct zk_reply *reply)
 	struct claim *claim = op->item >= 0 ? finish->items[op->item] : NULL;
 	const int count = finish->count;
 
+	assert(reply->rc != RC_OK && !step_unanswered(reply));
+	assert(op->item < count);
 	finish_not_applied(worker);
 	if (reply->rc == RC_INVALID && op->node == NODE_STRANGER && count) {
 		handle_too_large(worker, count, finish->items[0]);
@@ -489,6 +506,7 @@ finish_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	struct finish *finish = &worker->finish;
 
+	assert(finish->busy && !finish->unknown);
 	finish->busy = false;
 	/*
 	 * Orders without a claim that were in it and are still there are seen again; so are more of them than it had

@@ -5,6 +5,7 @@
  */
 #include "core/worker/state.h"
 
+#include <assert.h>
 #include <string.h>
 
 void
@@ -16,6 +17,7 @@ listing_again(struct worker *worker)
 		if (claim->state == CLAIM_SEEN || claim->state == CLAIM_READY || claim->state == CLAIM_MARKING)
 			claim_remove(worker, claim);
 	}
+	assert(worker->claims.in_state[CLAIM_READY] == 0 && worker->claims.in_state[CLAIM_MARKING] == 0);
 	worker->orders.count = 0;
 	worker->listing.done = false;
 	worker->listing.lease = (struct lease){ 0 };
@@ -24,6 +26,7 @@ listing_again(struct worker *worker)
 void
 listing_drive(struct worker *worker)
 {
+	assert(worker->connected && worker->reg.state == REG_DONE);
 	if (!worker->listing.wanted || worker->listing.busy || !step_due(worker, worker->listing.at_ms))
 		return;
 	worker->listing.wanted = false;
@@ -118,6 +121,7 @@ process_znode(struct worker *worker, const struct node *znode)
 {
 	struct claim *left = is_finished(worker, znode) ? claim_add(worker, znode, CLAIM_SEEN) : NULL;
 
+	assert(znode->kind == NODE_CLAIM);
 	if (left) {
 		left->sight = worker->listing.sight;
 		claim_leave(worker, left, LEAVE_TASKLESS);
@@ -145,6 +149,7 @@ process_order(struct worker *worker, const struct node *order)
 {
 	struct claim *claim = claim_find(worker, order->n);
 
+	assert(order->kind == NODE_ORDER);
 	if (claim && claim->sight == worker->listing.sight)
 		claim->orders |= 1u << order->verb;
 	else
@@ -181,6 +186,7 @@ listing_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	uint64_t highest = 0;
 
+	assert(worker->listing.busy);
 	worker->listing.busy = false;
 	worker->listing.at_ms = worker->now_ms + list_pause_ms(reply->child_count);
 	if (!may_compare(worker, reply))

@@ -3,12 +3,15 @@
  * order.c: the leader orders a claim to be stopped, given back or signalled by a znode beside it. The worker deletes
  * that znode when it has obeyed: together with the claim or, when that stays or is gone already, with the next report.
  */
+#include <assert.h>
+
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
 void
 order_add(struct orders *orders, uint64_t n, enum verb verb)
 {
+	assert(orders->count <= ORDERS_MAX && verb < VERBS);
 	if (orders->count == ORDERS_MAX)
 		return;
 	orders->list[orders->count].n = n;
@@ -38,6 +41,7 @@ execute_unstarted(struct worker *worker, struct claim *claim)
 {
 	struct outcome outcome = { .state = STATE_CANCELLED, .reason_code = END_CANCELLED, .log_complete = true };
 
+	assert(!claim->in_runner && !claim->grant);
 	mark_done(worker, claim, VERB_SIGNAL); /* there is no process to receive it */
 	if (claim->orders & 1u << VERB_KILL) {
 		/* What the task is called is known when it has been read. */
@@ -55,6 +59,7 @@ execute_running(struct worker *worker, struct claim *claim)
 {
 	bool cancel = claim->orders & 1u << VERB_KILL;
 
+	assert(claim->in_runner);
 	mark_done(worker, claim, VERB_RELEASE); /* too late */
 	/* A cancel does not wait for a task that is still saving its work. */
 	if (claim->killed && !(cancel && claim->returning))
@@ -85,6 +90,7 @@ order_execute(struct worker *worker, struct claim *claim)
 static void
 read_order(struct worker *worker, struct claim *claim, enum verb verb)
 {
+	assert(verb == VERB_KILL || verb == VERB_SIGNAL);
 	if (!(claim->orders & ~claim->orders_reading & 1u << verb))
 		return;
 	claim->orders_reading |= 1u << verb;

@@ -4,6 +4,8 @@
  * and what its retry record says then. The task itself tells (core/model/retry.h); what we stopped ourselves counts for
  * nothing.
  */
+#include <assert.h>
+
 #include "core/worker/state.h"
 
 #define SPAWN_PAUSE_MS 1000 /* what cannot be started now cannot be a moment later: no task goes round and round */
@@ -65,6 +67,7 @@ record_dead(struct worker *worker, struct claim *claim)
 	const char *why = outcome->state == STATE_TIMEOUT ? "timeout" : reason_text(outcome);
 	struct outcome end = *outcome;
 
+	assert(claim->state == CLAIM_OVER);
 	end.state = STATE_DEAD;
 	end.reason_code = END_RETRIES_EXHAUSTED;
 	end.reason = why ? arena_printf(&worker->plan->arena, "retries used up: %s", why) : NULL;
@@ -120,6 +123,7 @@ decide_leave(struct worker *worker, struct claim *claim)
 void
 outcome_leave(struct worker *worker, struct claim *claim)
 {
+	assert(claim->state == CLAIM_OVER);
 	if (claim->judged)
 		return;
 	claim->judged = true;
@@ -140,6 +144,7 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	const char *error = describe_end(worker, outcome);
 	enum attempt_end end = outcome->state == STATE_TIMEOUT ? ATTEMPT_TIMEOUT : ATTEMPT_FAILED;
 
+	assert(claim->leave == LEAVE_RETURN);
 	*retry = *history_of(claim->past);
 	switch (claim->back) {
 	case BACK_UNUSED:

@@ -6,6 +6,8 @@
  * listing of the worker's own directory shows that a claim still exists. listing.c has already killed the attempts
  * whose claim is missing from that listing or has an order to stop.
  */
+#include <assert.h>
+
 #include "core/worker/state.h"
 
 void
@@ -39,6 +41,8 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_THAW);
 
+	assert(claim->state == CLAIM_RUNNING && !claim->killed);
+	assert(worker->connected && worker->reg.state == REG_DONE && !worker->draining);
 	effect->thaw.n = claim->node.n;
 	effect->thaw.lease = worker->listing.lease;
 	PLAN_DEBUG(worker->plan, "task %s: its claim is confirmed; resuming it", claim_id(worker, claim));
@@ -47,6 +51,7 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 static void
 drain_attempt(struct worker *worker, struct claim *claim)
 {
+	assert(worker->draining);
 	plan_note(worker->plan, NOTICE, "task %s: killing it because it is paused and the worker is draining",
 	    claim_id(worker, claim));
 	claim_kill(worker, claim, END_DRAINED, STATE_LOST, 0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/worker/payload.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,6 +27,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 {
 	struct payload *own = &claim->own;
 
+	assert(!own->text && !claim->batch);
 	own->len = task->text ? task->len : 0;
 	own->text = memcpy(xcalloc(own->len + 1, 1), task->text ? task->text : "", own->len);
 	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
@@ -43,6 +45,7 @@ free_batch(struct worker *worker, int index)
 {
 	struct batch *batch = worker->batches.list[index];
 
+	assert(index >= 0 && index < worker->batches.count);
 	worker->batches.count--;
 	memmove(worker->batches.list + index, worker->batches.list + index + 1,
 	    (size_t)(worker->batches.count - index) * sizeof(struct batch *));
@@ -68,6 +71,7 @@ new_batch(struct worker *worker, const struct node *claim, const char *token)
 {
 	struct batch *batch = xcalloc(1, sizeof *batch);
 
+	assert(strlen(token) == TOKEN_LEN);
 	step_add(&worker->batches.list, &worker->batches.count, &worker->batches.room, batch);
 	batch->id = ++worker->batches.ids;
 	strcpy(batch->queue, claim->queue);
@@ -107,6 +111,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 {
 	struct arena *arena = &batch->arena;
 
+	assert(batch->reading == READ_HAVE && !batch->items);
 	batch->items = arena_alloc(arena, (size_t)(record->count + 1) * sizeof *batch->items);
 	batch->count = record->count;
 	for (int i = 0; i < batch->count; i++) {
@@ -137,6 +142,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 	memset(&claim->own, 0, sizeof claim->own);
 	if (!claim->batch)
 		return;
+	assert(claim->batch->refs > 0);
 	claim->batch->refs--;
 	claim->batch = NULL;
 	payload_trim(worker);

@@ -5,6 +5,7 @@
  * for. A claim that carries a message is marked as started by that, which is true: only what runs can say something.
  * The time for which a running task has been paused is published in the same way.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +37,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 {
 	struct record record = { .kind = REC_STARTED, .started.paused_seconds = claim->paused_seconds };
 
+	assert(worker->progress.count < PROGRESS_MAX);
 	/* A copy: the task may say something else before this is sent. */
 	if (claim->message)
 		record.started.message = arena_string(&worker->plan->arena, claim->message);
@@ -90,6 +92,7 @@ resend_all(struct worker *worker)
 void
 progress_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(worker->progress.busy);
 	worker->progress.busy = false;
 	if (reply->rc == RC_OK)
 		return;

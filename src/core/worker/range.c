@@ -5,6 +5,8 @@
  * message, needs a znode of its own, or none: then the old one is deleted, and others are made for those that stay, in
  * the same multi.
  */
+#include <assert.h>
+
 #include "core/worker/state.h"
 
 bool
@@ -42,6 +44,7 @@ range_make(struct worker *worker, struct zk_request *multi, const struct node *z
 {
 	const struct node first = claim_at(znode, from), node = claim_of_many(&first, to - from);
 
+	assert(from >= 0 && from < to && to <= znode->together);
 	add_create(worker->plan, multi, node, 0, NULL);
 	for (int place = from; place < to; place++) {
 		struct claim *claim = claim_find(worker, znode->n + (uint64_t)place);
@@ -81,6 +84,7 @@ add_split(struct worker *worker, struct zk_request *multi, const struct node *zn
 {
 	bool anew = false, empty = true;
 
+	assert(znode->together > 1);
 	for (int place = 0; place < znode->together; place++) {
 		const enum claim_exit way = exit_of(worker, znode->n + (uint64_t)place);
 
@@ -101,6 +105,7 @@ range_leave(struct worker *worker, struct zk_request *multi)
 	struct node znode = { .together = 0 };
 	int splits = 0;
 
+	assert(multi->item == -1);
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
 

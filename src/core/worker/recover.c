@@ -5,6 +5,7 @@
  * does the leader take them for lost before.
  * Nothing is counted against a task unless it carried the "started" mark (zkq-znodes(7), "Lost workers and suspects").
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,6 +46,8 @@ read_dir(struct worker *worker)
 {
 	struct recovery *life = &worker->earlier;
 
+	/* The claims of the running incarnation must never be returned as orphans. */
+	assert(strcmp(life->inc, worker->inc) != 0);
 	drop_claims(life);
 	arena_reset(&life->arena);
 	life->epoch++;
@@ -91,6 +94,7 @@ sweep_processes(struct worker *worker)
 	struct recovery *life = &worker->earlier;
 	struct effect *effect = plan_effect(worker->plan, FX_SWEEP);
 
+	assert(life->state == RECOVER_PROBING && life->inc[0]);
 	memcpy(effect->sweep.inc, life->inc, sizeof effect->sweep.inc);
 	life->state = RECOVER_SWEEPING;
 	life->vouch_at_ms = worker->now_ms + life->report.lost_after_ms / VOUCH_PART;
@@ -107,6 +111,7 @@ vouch(struct worker *worker)
 	struct plan *plan = worker->plan;
 	struct record record = { .kind = REC_REPORT };
 
+	assert(life->state == RECOVER_SWEEPING && !life->swept);
 	life->vouch_at_ms = INT64_MAX;
 	life->state = RECOVER_VOUCHING;
 	life->report.r++;
@@ -137,6 +142,7 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 	struct recovery *life = &worker->earlier;
 	const struct rec_report *report = &reply->record.report;
 
+	assert(life->state == RECOVER_DIR);
 	if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_REPORT || !report->process.host ||
 	    !report->process.boot || strcmp(report->process.host, worker->self.process.host) != 0 ||
 	    strcmp(report->process.boot, worker->self.process.boot) != 0) {
@@ -248,6 +254,8 @@ send_returns(struct worker *worker)
 	struct plan *plan = worker->plan;
 	int from = life->sent_from + life->sent_count, count = 0, end = from;
 
+	assert(life->state == RECOVER_READING || life->state == RECOVER_RETURNING);
+	assert(life->waiting == 0 && from <= life->claim_count);
 	while (end < life->claim_count && (count < LIFE_CLAIMS_MAX || shares_znode(life, end))) {
 		const struct recover_claim *claim = &life->claims[end++];
 
@@ -303,6 +311,7 @@ on_vouched(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *life = &worker->earlier;
 
+	assert(life->state == RECOVER_VOUCHING);
 	if (!change_applied(worker, reply))
 		return;
 	life->state = RECOVER_SWEEPING;
@@ -315,6 +324,7 @@ on_returned(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *life = &worker->earlier;
 
+	assert(life->state == RECOVER_RETURNING);
 	if (!change_applied(worker, reply))
 		return;
 	life->live_count = life->orders.count = 0;
@@ -358,6 +368,7 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 	struct recovery *life = &worker->earlier;
 	struct plan *plan = worker->plan;
 
+	assert(life->state == RECOVER_LISTING && !life->claims);
 	if (reply->rc != RC_OK) {
 		finish_incarnation(worker);
 		return;
@@ -402,6 +413,8 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 	struct recovery *life = &worker->earlier;
 	struct recover_claim *claim = &life->claims[(uint32_t)reply->arg];
 
+	assert(life->state == RECOVER_READING && life->waiting > 0);
+	assert((uint32_t)reply->arg < (uint32_t)life->claim_count);
 	life->waiting--;
 	switch (reply->tag) {
 	case TAG_EARLIER_CLAIM:
@@ -442,6 +455,7 @@ on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *earlier = &worker->earlier;
 
+	assert(earlier->busy);
 	earlier->busy = false;
 	if (reply->rc != RC_OK) {
 		earlier->wanted = step_unanswered(reply);
@@ -471,6 +485,7 @@ recover_drive(struct worker *worker)
 {
 	struct recovery *life = &worker->earlier;
 
+	assert(worker->connected && worker->reg.state == REG_DONE);
 	if (life->state == RECOVER_SWEEPING && step_due(worker, life->vouch_at_ms))
 		vouch(worker);
 	if (worker->stop.wanted || !worker->listing.done || life->state != RECOVER_NONE || worker->earlier.busy)

@@ -54,6 +54,7 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	bool unchanged = self->queues && count == self->queue_count && register_same(self->unserved, unserved) &&
 	    register_same(self->users, users);
 
+	assert(count >= 0);
 	for (int i = 0; i < count && unchanged; i++)
 		unchanged = strcmp(self->queues[i], names[i]) == 0;
 	if (unchanged)
@@ -124,6 +125,7 @@ handle_contested(struct worker *worker, uint32_t r)
 static bool
 register_dir_read(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(reply->rc == RC_OK);
 	worker->folder.there = true;
 	worker->folder.version = reply->stat.version;
 	if (reply->bad || reply->record.kind != REC_REPORT) {
@@ -168,6 +170,10 @@ send_registration(struct worker *worker)
 	struct plan *plan = worker->plan;
 	struct effect *effect = plan_effect(plan, FX_REGISTERED);
 
+	assert(worker->reg.state == REG_READING || worker->reg.state == REG_PROBING);
+	/* This transaction sets the report, so no other one that does may be under way. */
+	assert(!worker->finish.busy);
+	assert(worker->runner.there && worker->self.queues);
 	worker->r++;
 	effect->lease.r = worker->r;
 	effect->lease.kill_by_ms = worker->lease.kill_by_ms;
@@ -212,6 +218,7 @@ take_over(struct worker *worker)
 {
 	const struct holder *holder = &worker->holder;
 
+	assert(holder->there);
 	worker->reg.del_holder = true;
 	worker->reg.del_live = !worker->holder.bad && holder->r > 0 && holder->inc[0] &&
 	    !(holder->r == worker->holder.no_live_r && strcmp(holder->inc, worker->holder.no_live_inc) == 0);
@@ -223,6 +230,7 @@ handle_blocked(struct worker *worker)
 {
 	bool here = !worker->holder.bad && is_of_this_boot(worker, &worker->holder.process);
 
+	assert(worker->holder.there);
 	worker->reg.state = REG_BLOCKED;
 	worker->reg.at_ms = worker->now_ms + (here ? BLOCKED_HERE_MS : BLOCKED_AWAY_MS);
 	if (worker->reg.told_blocked)
@@ -244,6 +252,8 @@ handle_blocked(struct worker *worker)
 static void
 handle_registered(struct worker *worker)
 {
+	assert(worker->reg.state == REG_SENT || worker->reg.state == REG_READING);
+	assert(worker->r > 0 && worker->folder.there && worker->folder.r == worker->r);
 	worker->reg.state = REG_DONE;
 	worker->reg.unknown = false;
 	worker->pause_ms = RETRY_MIN_MS;
@@ -270,6 +280,7 @@ register_decide(struct worker *worker)
 	const struct holder *holder = &worker->holder;
 	bool ours = worker->holder.there && !worker->holder.bad && strcmp(holder->inc, worker->inc) == 0;
 
+	assert(worker->reg.state == REG_READING && worker->reg.waiting == 0 && !worker->reg.broken);
 	worker->reg.del_holder = worker->reg.del_live = false;
 	if (!worker->holder.there) {
 		send_registration(worker);
@@ -295,6 +306,7 @@ register_decide(struct worker *worker)
 void
 register_probed(struct worker *worker, bool dead)
 {
+	assert(worker->reg.state == REG_PROBING);
 	if (!dead) {
 		handle_blocked(worker);
 		return;
@@ -347,6 +359,7 @@ keep_holder(struct worker *worker, const struct zk_reply *reply)
 static void
 handle_read(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(worker->reg.waiting > 0);
 	worker->reg.waiting--;
 	if (worker->reg.state != REG_READING)
 		return;
@@ -432,6 +445,7 @@ logkey_drive(struct worker *worker)
 {
 	struct plan *plan = worker->plan;
 
+	assert(worker->reg.state == REG_DONE);
 	if (!worker->reg.key_wanted || worker->reg.key_busy)
 		return;
 	struct record record = { .kind = REC_BYTES };
@@ -451,6 +465,7 @@ logkey_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	const bool changed = worker->reg.key_wanted; /* while the request was under way */
 
+	assert(worker->reg.key_busy);
 	worker->reg.key_busy = false;
 	worker->reg.key_wanted = true;
 	if (step_unanswered(reply))
@@ -489,6 +504,7 @@ name_drive(struct worker *worker)
 static void
 name_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(worker->reg.name_busy);
 	worker->reg.name_busy = false;
 	if (reply->rc == RC_OK) {
 		drain_time(worker, &reply->stat);
@@ -510,6 +526,7 @@ name_reply(struct worker *worker, const struct zk_reply *reply)
 void
 register_drive(struct worker *worker)
 {
+	assert(worker->connected);
 	switch (worker->reg.state) {
 	case REG_BLOCKED:
 		if (!step_due(worker, worker->reg.at_ms))
@@ -568,6 +585,7 @@ register_reply(struct worker *worker, const struct zk_reply *reply)
 		logkey_reply(worker, reply);
 		break;
 	default: /* TAG_VERIFY */
+		assert(worker->finish.verifying);
 		worker->finish.verifying = false;
 		if (reply->rc == RC_OK)
 			register_dir_read(worker, reply);

@@ -3,6 +3,8 @@
  * renew.c: keeps the lease of the attempts that must not run twice. A committed multi with a check of the
  * own live- znode is the only proof; when none goes out for other reasons, a check alone does.
  */
+#include <assert.h>
+
 #include "core/worker/state.h"
 
 bool
@@ -46,11 +48,15 @@ renew_proved(struct worker *worker, int64_t sent_ms)
 {
 	int64_t before_ms = worker->lease.kill_by_ms;
 
+	/* A lease counts from when its proof was sent. */
+	assert(sent_ms <= worker->now_ms);
+	assert(worker->r > 0);
 	if (sent_ms > worker->proof.sent_ms)
 		worker->proof.sent_ms = sent_ms;
 	lease_renew(&worker->lease, lease_kill_by(sent_ms, worker->lost_after_ms));
 	if (worker->lease.kill_by_ms == before_ms)
 		return;
+	assert(worker->lease.kill_by_ms > before_ms);
 	worker->lease.freeze_ms = lease_freeze_time(worker->lost_after_ms);
 	struct effect *effect = plan_effect(worker->plan, FX_LEASE);
 	effect->lease.r = worker->r;
@@ -102,6 +108,7 @@ renew_drive(struct worker *worker)
 		due_ms = worker->finish.sent_ms + interval;
 	if (!step_due(worker, due_ms) || !renew_runner_answers(worker))
 		return;
+	assert(worker->connected && worker->reg.state == REG_DONE);
 	step_txn(worker, "renew", TAG_RENEW, 0);
 	worker->proof.busy = true;
 }
@@ -109,6 +116,7 @@ renew_drive(struct worker *worker)
 void
 renew_reply(struct worker *worker, const struct zk_reply *reply)
 {
+	assert(worker->proof.busy);
 	worker->proof.busy = false;
 	if (reply->rc == RC_OK)
 		renew_proved(worker, reply->sent_ms);

@@ -98,6 +98,7 @@ resolved_add(struct resolved *resolved, uint64_t from, uint64_t to)
 		resolved->room = resolved->room ? resolved->room * 2 : 16;
 		resolved->ranges = xreallocarray(resolved->ranges, (size_t)resolved->room, sizeof *resolved->ranges);
 	}
+	assert(first <= last && resolved->count + 1 - (last - first) <= resolved->room);
 	memmove(resolved->ranges + first + 1, resolved->ranges + last,
 	    (size_t)(resolved->count - last) * sizeof *resolved->ranges);
 	resolved->ranges[first] = (struct range){ from, to };
@@ -119,6 +120,7 @@ resolved_return(struct resolved *resolved, uint64_t from, uint64_t to)
 	}
 	for (uint64_t n = to - kept + 1; n <= to; n++)
 		resolved->returned_last[resolved->returned_count++] = n;
+	assert(resolved->returned_count <= RETURNED_LAST_MAX);
 	resolved->returned_total += count;
 	resolved_add(resolved, from, to);
 }
@@ -150,6 +152,7 @@ resolved_count(struct resolved *resolved, const char *queue, bool done)
 void
 resolved_copy(struct resolved *copy, const struct resolved *resolved)
 {
+	assert(copy != resolved);
 	*copy = *resolved;
 	copy->room = resolved->count;
 	copy->ranges = xmemdup(resolved->ranges, (size_t)resolved->count * sizeof *copy->ranges);

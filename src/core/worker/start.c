@@ -2,6 +2,8 @@
 /*
  * start.c: which claim is started next, and when. What must not run twice is marked as started before.
  */
+#include <assert.h>
+
 #include "core/worker/state.h"
 
 #include "core/model/start_rule.h"
@@ -22,6 +24,7 @@ next_start(const struct worker *worker, int *from)
 	int left = worker->claims.in_state[CLAIM_READY];
 	struct claim *best = NULL;
 
+	assert(left > 0);
 	for (int i = *from; left && i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
 
@@ -48,6 +51,7 @@ must_yield(struct worker *worker, const struct claim *claim)
 {
 	int reading = PRIORITY_MIN, ready = PRIORITY_MAX;
 
+	assert(claim->state == CLAIM_READY);
 	if (!worker->claims.in_state[CLAIM_SEEN])
 		return false;
 	for (int i = 0; i < worker->claims.count; i++) {
@@ -86,6 +90,10 @@ start_claim(struct worker *worker, struct claim *claim)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_START);
 
+	/* A claim starts at most once, and only while the worker is registered and takes tasks. */
+	assert(claim->state == CLAIM_READY && !claim->in_runner && !claim->adopted);
+	assert(worker->reg.state == REG_DONE && worker->listing.done && !worker->draining);
+	assert(claim->payload == READ_HAVE && !claim->gone && !payload_of(claim)->invalid);
 	effect->start.claim = claim->node;
 	effect->start.exclusive = is_exclusive(claim);
 	effect->start.task = payload_of(claim)->text;
@@ -110,6 +118,7 @@ start_by_of(const struct claim *claim)
 void
 start_mind(struct worker *worker, const struct claim *claim)
 {
+	assert(claim->state == CLAIM_READY);
 	if (start_by_of(claim))
 		worker->starting.late_ms = worker->now_ms;
 }
@@ -129,6 +138,10 @@ start_mark(struct worker *worker, struct claim *claim)
 {
 	struct record record = { .kind = REC_STARTED };
 
+	assert(claim->state == CLAIM_READY && !claim->marked && !claim->in_runner);
+	/* The mark is the data of the znode, so the claim needs a znode of its own. */
+	assert(claim->node.together <= 1);
+	assert(worker->connected);
 	add_set(worker->plan, step_txn(worker, "start", TAG_MARK, claim->node.n), claim->node, 0, &record);
 	claim_move(worker, claim, CLAIM_MARKING);
 }
@@ -220,6 +233,7 @@ start_drive(struct worker *worker)
 	struct claim *claim;
 	int from = 0;
 
+	assert(worker->reg.state == REG_DONE);
 	start_expire(worker);
 	if (!worker->claims.in_state[CLAIM_SEEN])
 		worker->starting.urgent_until_ms = 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/worker/step.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +29,7 @@ step_pause(struct worker *worker)
 {
 	int64_t pause = worker->pause_ms;
 
+	assert(pause > 0 && pause <= RETRY_MAX_MS);
 	worker->pause_ms = pause * 2 > RETRY_MAX_MS ? RETRY_MAX_MS : pause * 2;
 	return pause;
 }
@@ -46,6 +48,7 @@ step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg)
 {
 	struct zk_request *multi = plan_multi(worker->plan, name, tag, arg);
 
+	assert(worker->runner.there);
 	add_check(worker->plan, multi, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
 	return multi;
 }
@@ -61,6 +64,7 @@ step_probe(struct worker *worker, const struct process_id *process)
 {
 	struct effect *effect = plan_effect(worker->plan, FX_PROBE);
 
+	assert(process->host && process->boot);
 	worker->probe.arg = ++worker->probe.count;
 	effect->probe.arg = worker->probe.arg;
 	effect->probe.process = *process;

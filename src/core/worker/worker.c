@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/worker.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -294,6 +295,16 @@ drive_all(struct worker *worker)
 	}
 }
 
+static bool
+counts_add_up(const struct claims *claims)
+{
+	int sum = 0;
+
+	for (int state = 0; state < CLAIM_STATES; state++)
+		sum += claims->in_state[state];
+	return sum == claims->count;
+}
+
 void
 worker_step(struct worker *worker, const struct core_event *event, struct plan *plan)
 {
@@ -374,4 +385,7 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 	register_repair(worker);
 	if (!worker->exited && !event->more)
 		drive_all(worker);
+	assert(counts_add_up(&worker->claims));
+	assert(worker->claims.in_state[CLAIM_LEAVING] == worker->finish.count);
+	assert(worker->finish.busy || worker->finish.unknown || worker->finish.count == 0);
 }
