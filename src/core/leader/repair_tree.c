@@ -8,12 +8,10 @@
 static void
 on_part_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	struct txn *txn = reply->rc == RC_NONODE ? txn_new(tree->leader, "repair", NULL, NULL) : NULL;
-
-	if (!txn)
+	if (reply->rc != RC_NONODE)
 		return;
 	plan_note(tree->plan, NOTE_WARNING, "tree: somebody has deleted a part of it; it is created again");
-	txn_create(txn, read->node, NULL);
+	txn_create(txn_new(tree->leader, "repair", NULL, NULL), read->node, NULL);
 	read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 }
 
