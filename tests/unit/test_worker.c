@@ -2493,6 +2493,7 @@ START_TEST(dead_life)
 		.r = 2,
 		.process = { "h1", "boot1", 89, 899 },
 		.unfit = "load 9 above 8",
+		.keys = "a:1",
 		.unstarted = &waiting,
 		.unstarted_count = 1 };
 	hello_of(NULL, 0, 0);
@@ -2546,7 +2547,7 @@ START_TEST(dead_life)
 	ck_assert_uint_eq(set->record->report.returned_total, 2);
 	ck_assert(set->record->report.draining);
 	/* these lay in an answer that is gone */
-	ck_assert(!set->record->report.unfit && !set->record->report.unstarted_count);
+	ck_assert(!set->record->report.unfit && !set->record->report.keys && !set->record->report.unstarted_count);
 }
 END_TEST
 

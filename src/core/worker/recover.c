@@ -153,7 +153,8 @@ on_dir_read(struct worker *worker, const struct zk_reply *reply)
 	life->version = reply->stat.version;
 	life->report = *report;
 	life->report.draining = true; /* it takes nothing any more: the leader may delete the empty folder at once */
-	life->report.unfit = NULL;    /* what does not matter any more is not kept: it lies in the reply */
+	/* These strings and lists belong to the reply, and no longer matter. */
+	life->report.unfit = life->report.keys = NULL;
 	life->report.unstarted_count = life->report.streak_count = 0;
 	life->report.process.host = arena_string(&life->arena, report->process.host);
 	life->report.process.boot = arena_string(&life->arena, report->process.boot);
