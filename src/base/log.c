@@ -366,14 +366,17 @@ write_line(enum log_level level, const char *text)
 }
 
 void
-log_write_list(enum log_level level, const char *format, va_list list)
+log_write(enum log_level level, const char *format, ...)
 {
 	char raw[LINE_SIZE / 2], text[LINE_SIZE];
 	int saved = errno;
+	va_list list;
 
 	if (level > state.max)
 		return;
+	va_start(list, format);
 	int len = vsnprintf(raw, sizeof raw, format, list);
+	va_end(list);
 	if (len < 0)
 		return;
 	if ((size_t)len >= sizeof raw)
@@ -384,14 +387,4 @@ log_write_list(enum log_level level, const char *format, va_list list)
 	else
 		write_line(level, text);
 	errno = saved;
-}
-
-void
-log_write(enum log_level level, const char *format, ...)
-{
-	va_list list;
-
-	va_start(list, format);
-	log_write_list(level, format, list);
-	va_end(list);
 }

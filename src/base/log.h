@@ -53,7 +53,6 @@ typedef void log_sink_fn(void *context, enum log_level level, const char *line);
 void log_set_sink(log_sink_fn *sink, void *context);
 
 void log_write(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void log_write_list(enum log_level level, const char *format, va_list list) __attribute__((format(printf, 2, 0)));
 
 #define log_error(...) log_write(LEVEL_ERROR, __VA_ARGS__)
 #define log_warning(...) log_write(LEVEL_WARNING, __VA_ARGS__)

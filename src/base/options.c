@@ -875,7 +875,7 @@ options_parse(const struct options *options, int argc, char **argv)
 			options_help(options, stdout);
 			return OPTIONS_DONE;
 		case OPTION_VERSION:
-			options_version(options, stdout);
+			printf("%s (zkq) %s\nLicence: Apache-2.0\n", options->program, options->version);
 			return OPTIONS_DONE;
 		default:
 			break;
@@ -950,10 +950,4 @@ options_help(const struct options *options, FILE *out)
 	if (options->notes)
 		fprintf(out, "\n%s\n", options->notes);
 	fprintf(out, "\nManual: %s\n", options->manual);
-}
-
-void
-options_version(const struct options *options, FILE *out)
-{
-	fprintf(out, "%s (zkq) %s\nLicence: Apache-2.0\n", options->program, options->version);
 }

@@ -139,11 +139,10 @@ void options_each_named(const char *kind, const char *key,
 /* Prints what is in effect, in the form of a configuration file, and where each value comes from. */
 void options_print_effective(const struct options *options, FILE *out);
 /* argv with what files said put in as options, for another process of this program. The list belongs to the caller; its
- * new strings, too, but they are never freed one by one: see options_free_arguments(). NULL when memory runs out. */
+ * new strings, too, but they are never freed one by one: see options_free_arguments(). */
 char **options_arguments(const struct options *options, int argc, char **argv, int *count);
 void options_free_arguments(char **list);
 void options_help(const struct options *options, FILE *out);
-void options_version(const struct options *options, FILE *out);
 /* Prints "program: message; where to find help"; returns OPTIONS_WRONG. */
 int options_error(const struct options *options, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

@@ -75,8 +75,6 @@ bool reader_open(struct reader *reader, struct arena *arena, const char *data, s
 bool reader_close(struct reader *reader);
 /* Sets why to "key: phrase", unless it is set already. */
 void reader_fail(struct reader *reader, const char *key, const char *phrase);
-/* With asked: the first field that was not read, or NULL. */
-const char *reader_unasked(const struct reader *reader);
 /* With asked: fails if there is a field that was not read. page: the manual page that lists the fields. */
 void reader_reject_unknown(struct reader *reader, const char *page);
 /*

@@ -131,7 +131,8 @@ reader_that_asks(const struct reader *reader)
 	};
 }
 
-const char *
+/* Returns the first field that was not read, or NULL. */
+static const char *
 reader_unasked(const struct reader *reader)
 {
 	const struct fields_read *asked = reader->asked;

@@ -227,12 +227,6 @@ capture_fd(const struct capture *capture, enum capture_stream stream)
 	return pipes_end(capture->pipes, (int)stream);
 }
 
-void
-capture_forked(struct capture *capture)
-{
-	pipes_close_ends(capture->pipes);
-}
-
 /* Puts the kept end behind the head, with a mark where something is missing. */
 static void
 finish_stream(struct stream *stream)
@@ -264,7 +258,7 @@ void
 capture_finish(struct capture *capture, struct capture_result *result)
 {
 	memset(result, 0, sizeof *result);
-	capture_forked(capture);
+	pipes_close_ends(capture->pipes);
 	result->complete = true;
 	pipes_drain(capture->pipes, REST_MAX);
 	pipes_free(capture->pipes);

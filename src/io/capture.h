@@ -54,7 +54,5 @@ struct capture *capture_new(struct event_base *base, const struct capture_conf *
 void capture_free(struct capture *capture);
 /* The end of the pipe that the child gets. */
 int capture_fd(const struct capture *capture, enum capture_stream stream);
-/* Closes the child's ends here: to be called when it has been forked. */
-void capture_forked(struct capture *capture);
 /* The task has ended: takes what is still in the pipes, waits for nobody, closes everything. */
 void capture_finish(struct capture *capture, struct capture_result *result);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * loop.h: the loop that a process waits in, and signals and descriptors that wake it. Code that knows the core's
- * events uses this, and timer.h, instead of libevent's headers.
+ * loop.h: the loop that a process waits in, and signals and descriptors that wake it.
  */
 #pragma once
 

@@ -96,8 +96,9 @@ on_delay_over(void *context)
 bool
 attempt_delay_end(struct attempt *attempt)
 {
-	if (!attempt->not_started || !(attempt->delay = timer_new(attempt->host->base, on_delay_over, attempt)))
+	if (!attempt->not_started)
 		return false;
+	attempt->delay = timer_new(attempt->host->base, on_delay_over, attempt);
 	timer_set(attempt->delay, NOT_STARTED_DELAY_MS);
 	return true;
 }

@@ -113,9 +113,9 @@ struct message {
 	};
 };
 
-/* Spells message in arena; *len is its length. NULL when memory runs out. */
+/* Encodes message in arena and sets *len. Returns NULL if the message is invalid. */
 const char *message_encode(struct arena *arena, const struct message *message, size_t *len);
-/* False when data is no message, has an invalid name or value, or memory runs out. */
+/* False when data is not a message, or has an invalid name or value. */
 bool message_decode(struct arena *arena, const char *data, size_t len, struct message *message);
-/* Encodes and queues. -1 when memory runs out. */
+/* Encodes and queues. Returns -1 if the message is invalid or cannot be queued. */
 int message_send(struct channel *channel, const struct message *message);

@@ -119,7 +119,7 @@ zk_now_ms(void)
 }
 
 /*
- * Memory has run out, or the server is overloaded, although there is a session. Callers try again when they hear that a
+ * The server is overloaded, although there is a session. Callers try again when they hear that a
  * request was not sent, so they hear it a little later.
  */
 static void

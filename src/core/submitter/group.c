@@ -285,9 +285,7 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 	group->session = s->session;
 	group->settled = false;
 	group->settled_ms = 0;
-	struct zk_request *multi = plan_multi(plan, "submit", TAG_SUBMIT, group->series);
-	if (multi)
-		add_submit(plan, multi, group);
+	add_submit(plan, plan_multi(plan, "submit", TAG_SUBMIT, group->series), group);
 }
 
 /* ---- what may be missing: a class, a folder of keys ---- */

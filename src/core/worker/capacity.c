@@ -113,7 +113,7 @@ take_units(struct stock *stock, int64_t amount)
 	for (int i = 0; i < stock->thing_count; i++)
 		size += strlen(stock->things[i].name) + 1;
 	char *names = xcalloc(1, size), *end = names;
-	for (int i = 0; names && i < stock->thing_count && wanted > 0; i++) {
+	for (int i = 0; i < stock->thing_count && wanted > 0; i++) {
 		struct thing *thing = &stock->things[i];
 
 		if (shared ? thing != shared : thing->used > 0)

@@ -378,7 +378,7 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 
 	for (int i = 0; i < reply->child_count; i++)
 		room += (size_t)claim_count(&reply->children[i]);
-	life->claims = xcalloc(1, room * sizeof *life->claims);
+	life->claims = xcalloc(room, sizeof *life->claims);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *node = &reply->children[i];
 
@@ -465,7 +465,7 @@ on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 	free(earlier->incs);
 	earlier->count = 0;
 	earlier->incs = xcalloc(1, (size_t)reply->child_count * sizeof *earlier->incs);
-	for (int i = 0; i < reply->child_count && earlier->incs; i++) {
+	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *node = &reply->children[i];
 
 		if (node->kind == NODE_FOLDER && strcmp(node->worker, worker->name) == 0 &&

@@ -23,7 +23,7 @@
  *	claim.c		the list of claims, and the ways of each through its states
  *	capacity.c	what the worker has, and what of it is taken
  *	payload.c	tasks and batches, as read
- *	step.c		memory, time, the beginning of a transaction
+ *	step.c		time, the beginning of a transaction
  *
  * After each event every file looks at the state and asks for what is wanted and not under way; a reply only clears
  * what was under way. So a lost reply costs a repetition and nothing else.
