@@ -24,11 +24,11 @@ _zkq_own()
 	discard) echo "$choice --all --reason-contains= --yes" ;;
 	update) echo "$choice --priority= --time-limit= --start-at= --no-deps" ;;
 	'cron set') echo "$task --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
-	'cron next') echo '--limit= --queue=' ;;
+	'cron show') echo '--count= --queue=' ;;
 	'cron pause') echo '--reason= --queue=' ;;
 	'cron run') echo '--wait --follow --queue=' ;;
 	'cron import') echo "$task --system --dry-run --replace --keep-both --tz= --overlap= --catch-up=" ;;
-	'cron list' | 'cron show' | 'cron resume' | 'cron remove') echo '--queue=' ;;
+	'cron list' | 'cron resume' | 'cron remove') echo '--queue=' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;
 	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
@@ -63,7 +63,7 @@ _zkq_common()
 	*) echo '--zk= --root= --auth-file= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
-	status | results | simulate | 'cron list' | 'cron next' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
+	status | results | simulate | 'cron list' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
 	esac
 	echo '--quiet --verbose --help --version'
 }
@@ -157,7 +157,7 @@ _zkq()
 	worker | queue | limit | admin | cron)
 		local words=list
 		[[ $command == admin ]] && words='init secure key export import fsck'
-		[[ $command == cron ]] && words='set list show logs next run pause resume remove import'
+		[[ $command == cron ]] && words='set list show logs run pause resume remove import'
 		[[ $command == limit ]] && words='list set remove'
 		[[ $command == worker ]] && words='list show drain resume'
 		[[ $command == queue ]] && words='list show create pause resume set delete'

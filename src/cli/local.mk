@@ -31,7 +31,6 @@ libcli_a_SOURCES = \
 	%D%/cron/import.c \
 	%D%/cron/list.c \
 	%D%/cron/logs.c \
-	%D%/cron/next.c \
 	%D%/cron/pause.c \
 	%D%/cron/run.c \
 	%D%/cron/set.c \

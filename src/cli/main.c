@@ -18,7 +18,7 @@
 #define EACH_COMMAND(X) \
 	X(submit) X(run) X(status) X(show) X(explain) X(logs) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
-	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_next) X(cron_run) X(cron_pause) \
+	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_import) \
 	X(retry) X(discard) \
 	X(results) \
@@ -154,7 +154,7 @@ static const struct {
 	{ "version", "--version" },
 	{ "config", "--check-config" },
 	{ " ls ps status", " list" },
-	{ " get describe info", " show" },
+	{ " get describe info next", " show" },
 	{ " log output tail", " logs" },
 	{ " add new make", " create" },
 	{ " rm remove del", " delete" },

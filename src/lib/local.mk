@@ -54,8 +54,9 @@ libclient_a_SOURCES = \
 	%D%/output/http.c %D%/output/http.h \
 	%D%/output/items.c %D%/output/items.h \
 	%D%/output/output.c \
-	%D%/schedule/schedule.c %D%/schedule/schedule.h \
-	%D%/schedule/schedule_edit.c \
+	%D%/schedule/edit.c \
+	%D%/schedule/list.c %D%/schedule/list.h \
+	%D%/schedule/record.c %D%/schedule/record.h \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
 	%D%/task/batch.c \
 	%D%/task/dependencies.c %D%/task/dependencies.h \

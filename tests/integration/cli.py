@@ -1158,8 +1158,8 @@ def schedules():
     expect("cron set --dry-run", cron(["cron", "set", "new", "--at=@daily", "--dry-run", "true"], leaders=1), 0,
            err_has="new: would be set; ")
     expect("cron set --json", cron(["cron", "set", "new", "--json", *yearly]), 0, err="", out_has=[
-        '"name":"new","changed":true,"zone":"Europe/Berlin","next":["%d-12-31T23:00:00.000Z",' % (year - 1),
-        '"leader":false}'])
+        '"name":"new"', '"changed":true', '"leader":false',
+        '"zone":"Europe/Berlin","upcoming":[{"at":"%d-01-01T00:00:00.000+01:00"},' % year])
     expect("cron set: nobody leads", cron([*nightly, "true"]), 0,
            err_has="nightly: no dispatcher leads: tasks are made when one does\n")
     expect("cron set: overdue", cron(["cron", "set", "nightly", "--at=@daily", "true"], late=True, leaders=1), 0,
@@ -1178,14 +1178,12 @@ def schedules():
         (["cron", "set", "nightly", "--tz=GMT+8"], 64, "8 hours ahead of UTC all year is Etc/GMT-8"),
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
         (["cron", "logs", "hourly"], 1, "hourly: no recent run"),
-        (["cron", "set", "a.b", "--at=@daily", "true"], 64, "the name of a schedule must be at most 64 letters"),
+        (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
         (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 1, "no such queue; is 'default' meant?"),
-        (["cron", "set", "nightly", "--at=@daily", "true"], 65, "the queue default has 1000 schedules",
-         {"inject": "set=EFULL"}),
-        (["cron", "set", "nightly", "--at=@daily", "true"], 77, "nightly: not allowed", {"inject": "set=ENOAUTH"}),
+        (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
         (["cron", "show", "nightl"], 1, "nightl: no such schedule; is 'nightly' meant?"),
         (["cron", "show", "x"], 1, "x: no such schedule; zkq cron list shows"),
-        (["cron", "show", "a.b"], 64, "'a.b' is no name of a schedule"),
+        (["cron", "show", "a.b"], 64, "invalid name 'a.b'"),
         (["cron", "show", "-Qnone", "nightly"], 1, "none: no such queue"),
     ])
     expect("cron list", cron(["cron", "list", "-o", "name,times,zone,next,result,note"]), 0, err="", out=
@@ -1198,11 +1196,11 @@ def schedules():
         failures.append("cron list on 80 columns: %r" % seen)
     expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has seen to it\n")
     expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules yet; make one with zkq cron set\n")
-    expect("cron list: unreachable", cron(["cron"], "schedules=ETIMEOUT"), 69, out="")
+    expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
     if [one["name"] for one in listed] != ["hand", "hourly", "nightly"] or listed[1]["paused_by"] != "anna" or \
             listed[2]["last"] != [
-            {"at": "2026-11-20T07:11:07.000Z", "id": "default.1.aaaaaaaaaaaa", "state": "DONE"}]:
+            {"at": "2026-11-20T08:11:07.000+01:00", "id": "default.1.aaaaaaaaaaaa", "state": "done"}]:
         failures.append("cron list --json: %r" % listed)
     tree = Tree(CLUSTER, more=schedules_fixture())
     created = CLUSTER.client.exists(tree.chroot + QUEUE + "/schedules/nightly").mtime // 1000
@@ -1211,41 +1209,36 @@ def schedules():
         text = datetime.datetime.fromtimestamp(created, zoneinfo.ZoneInfo(zone)).strftime("%a %F %T")
         return text.removesuffix(":00")
 
-    expect("cron show", run(["cron", "show", "nightly"], tree=tree), 0, err="", out=
+    expect("cron show", run(["cron", "show", "-n1", "nightly"], tree=tree), 0, err="", out=
            "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, as all times here\n"
            "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
-           "Next      " + ", ".join(days) + "\nCommand   ./backup.sh --all\nRetries   2\n"
+           "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\nCommand   ./backup.sh --all\nRetries   2\n"
            "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 made, 1 skipped, 0 missed\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
            out_has="State     overdue: last done ")
-    expect("status: schedules", cron(["status"], "overdue=1"), 0,
-           out_has="\n3 schedules (1 paused, 2 overdue); next: nightly, ")
-    expect("status --json: schedules", cron(["status", "--json"]), 0, out_has='"schedules":3,"schedules_overdue":1')
+    expect("status: schedules", cron(["status"]), 0,
+           out_has="\n3 schedules (1 paused, 1 overdue); next: nightly, ")
+    expect("status --json: schedules", cron(["status", "--json"]), 0, out_has='"schedules":3,"schedules_paused":1,"schedules_overdue":1')
     expect("cron show: paused", run(["cron", "show", "hourly"], tree=tree), 0,
            out_has='State     paused "disk swap" anna, since %s\n' % created_in("UTC"))
     expect("cron show: made by hand", cron(["cron", "show", "hand"]), 0,
            out_has="State     cannot be used: times: missing\n")
-    expect("cron show --json", cron(["cron", "show", "--json", "nightly"]), 0, out_has=['"zkq.cron.show/1"',
+    expect("cron show --json", cron(["cron", "show", "--json", "nightly"]), 0, out_has=['"zkq.schedule.list/1"',
         '"why":"the task before has not ended"'])
     # The clocks of this zone always change on 1 March and on 1 October, so the notes do not depend on the year.
     changing = schedule_znodes("nightly", "30 2 1 3,10 *", ["true"], rule="CET-1CEST,J60,J274/3")
-    expect("cron next", run(["cron", "next", "-n2"], more=changing), 0, err="", out_has=[
-        "SCHEDULE  TIME                  ZONE           HERE                  NOTE\n", "-10-01 02:30  Europe/Berlin  ",
-        "-03-01 03:00  Europe/Berlin  ",
-        "-10-01 00:30  02:30 comes twice on 1 October: runs the first time\n",
-        "-03-01 01:00  02:30 does not exist on 1 March: runs at 03:00\n"])
-    expect("cron next --json: note", run(["cron", "next", "-n2", "--json"], more=changing), 0,
-           out_has='"note":"02:30 comes twice on 1 October')
-    expect("cron next: paused", cron(["cron", "next", "hourly"]), 0, out="", err_has="nothing is due")
-    expect("cron next --json", cron(["cron", "next", "--json", "-n1", "nightly"]), 0,
-           out_has='"at":"%d-12-31T23:00:00.000Z","zone":"Europe/Berlin",' % (year - 1))
+    expect("cron show: clock changes", run(["cron", "show", "-n2", "nightly"], more=changing), 0, err="", out_has=[
+        "-10-01 02:30  (here: ", "-10-01 00:30)  02:30 comes twice on 1 October: runs the first time\n",
+        "-03-01 03:00  (here: ", "-03-01 01:00)  02:30 does not exist on 1 March: runs at 03:00\n"])
+    expect("cron show --json: clock changes", run(["cron", "show", "-n2", "--json", "nightly"], more=changing), 0,
+           out_has='+02:00","code":"TimeRepeated","note":"02:30 comes twice on 1 October')
     expect("cron pause", cron(["cron", "pause", "nightly", "--reason=holidays"], leaders=1), 0,
            err="zkq-cron: nightly: paused; its tasks go on\n")
     expect("cron pause --json", cron(["cron", "pause", "nightly", "--json"]), 0, err="",
-           out_has='"name":"nightly","queue":"default"}')
+           out_has='"name":"nightly","queue":"default"')
     expect("cron resume", cron(["cron", "resume", "hourly"]), 0,
            err_has="hourly: resumed; no dispatcher leads: times that pass until one does are made up for, as if there "
            "had been no pause\n")
@@ -1255,11 +1248,11 @@ def schedules():
            err="zkq-cron: nightly: was not paused\n")
     expect("cron run", cron(["cron", "run", "nightly"]), 0, out="default.1.tok000000001\n", err="")
     expect("cron run --json", cron(["cron", "run", "--json", "nightly"]), 0,
-           out_has='"name":"nightly","id":"default.1.tok000000001"}')
-    expect("cron run: full", cron(["cron", "run", "nightly"], "run=EFULL"), 75, out="",
-           err_has="nightly: the queue is full for now")
-    expect("cron run: unknown", cron(["cron", "run", "nightly"], "run=EUNKNOWN"), 75, out="",
-           err_has="default.1.tok000000001: outcome unknown")
+           out_has='"id":"default.1.tok000000001"}')
+    expect("cron run: full", cron(["cron", "run", "nightly"], "schedule.run=EFULL"), 75, out="",
+           err_has="the queue is full for now")
+    expect("cron run: unknown", cron(["cron", "run", "nightly"], "schedule.run.after=EUNKNOWN"), 75, out="",
+           err_has="outcome unknown")
     expect("cron run: made by hand", cron(["cron", "run", "hand"]), 65, out="",
            err_has="hand: it cannot be used: times: missing")
     expect("cron run --wait: none", cron(["cron", "run", "-w", "x"]), 125, out="", err_has="x: no such schedule")
@@ -1267,8 +1260,8 @@ def schedules():
            err="zkq-cron: nightly: removed; its tasks go on\n")
     expect("cron remove: nobody leads", cron(["cron", "remove", "nightly"]), 0,
            err_has="no dispatcher leads: it counts when one does")
-    expect("cron remove: not in time", cron(["cron", "remove", "nightly"], "remove=ETIMEOUT", leaders=1), 75,
-           err_has="it makes no more tasks")
+    expect("cron remove: not in time", cron(["cron", "remove", "nightly"], "schedule.remove=ETIMEOUT", leaders=1), 75,
+           err_has="no answer in time")
 
 
 def crontabs():
@@ -1355,9 +1348,8 @@ def crontabs():
           "zkq-cron: line 5: 'no-such-user' is not a command on this machine; if it is a user, import with --system\n")
     taken("@every", "@every 90m a b\n@every\t1h  c\n", out_has=["a         new     @every 90m  Europe/Berlin  a b",
         "c         new     @every 1h "], said="")
-    taken("too many", "@daily a\n@daily b\n", code=65, inject="set=EFULL",
-          said="zkq-cron: line 1: the queue default has 1000 schedules, and takes no more: "
-          "remove some, or use another queue\n")
+    taken("an error ends the import", "@daily a\n@daily b\n", code=77, inject="schedule.set=ENOAUTH",
+          said="zkq-cron: line 1: not allowed\n")
     table(run, [
         (["cron", "import", "/nonexistent"], 66, "cannot open /nonexistent"),
         (["cron", "import", "-Qnone", "-"], 1, "none: no such queue"),

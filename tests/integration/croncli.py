@@ -36,7 +36,7 @@ class Cron(unittest.TestCase):
             task = zkq("run", "--wait", "nightly").stdout.strip()
             self.assertEqual(cluster.result(task)["state"], "done")
             self.assertEqual(zkq("logs", "nightly").stdout, "hello\n")
-            self.assertEqual(len(zkq("next", "nightly", "-n5", "--no-header").stdout.splitlines()), 5)
+            self.assertEqual(len(json.loads(zkq("show", "nightly", "-n5", "--json").stdout)["items"][0]["upcoming"]), 5)
             self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
             zkq("set", "o", "-Q", "other", "--at=@yearly", "true")
             done = cluster.zkq("queue", "delete", "other")

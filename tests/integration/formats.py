@@ -24,7 +24,7 @@ class Format(unittest.TestCase):
             "explain " + task, "logs " + task, "wait " + task, "cancel " + task, "update --priority=9 " + task,
             "hold " + task, "release " + task, "migrate --to=w1 " + task, "retry " + task,
             "results " + task,
-            "cron set nightly --at=@daily true", "cron list", "cron show nightly", "cron next nightly",
+            "cron set nightly --at=@daily true", "cron list", "cron show nightly",
             "cron run nightly", "cron logs nightly",
             "cron pause nightly", "cron resume nightly", "cron remove nightly", "cron import " + folder + "/crontab",
             "discard " + task,

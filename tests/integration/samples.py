@@ -51,7 +51,6 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("README.md", "sudo tar"): ETC,
     ("zkq-admin.1", "$ sudo zkq admin init"): ETC,
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
-    ("zkq-cron.1", "$ zkq cron next"): "which schedule comes first depends on the time of day",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
     ("zkq-worker.8", "zkq-worker   "): DRAWING,
     ("zkq-znodes.7", '"keys":'): NOTATION,

@@ -12,6 +12,7 @@ LIBRARY_TESTS = \
 	%D%/test_output \
 	%D%/test_request \
 	%D%/test_retry \
+	%D%/test_schedule \
 	%D%/test_submit
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
@@ -23,5 +24,6 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 endif

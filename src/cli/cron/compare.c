@@ -7,16 +7,9 @@
 #include <string.h>
 
 #include "base/conf.h"
-#include "base/jsonout.h"
 #include "base/options.h"
 
 #define KEY_SIZE 256
-
-/* JSON text. libzkq writes equal values in the same way, so they can be compared as text. len 0 = absent. */
-struct value {
-	const char *text;
-	size_t len;
-};
 
 struct comparison {
 	bool lost;    /* the existing schedule has a setting that the wanted one lacks or contradicts */
@@ -24,55 +17,33 @@ struct comparison {
 	char *differences;
 };
 
-static struct value
-member(struct value object, const char *key)
+static bool
+is_equal(const json_t *a, const json_t *b)
 {
-	struct value value = { 0 };
-
-	value.text = object.len ? jsontext_member(object.text, object.len, key, &value.len) : NULL;
-	return value.text ? value : (struct value){ "", 0 };
+	return a == b || json_equal(a, b);
 }
 
 static bool
-is_equal(struct value a, struct value b)
+is_same_member(const json_t *a, const json_t *b, const char *key)
 {
-	return a.len == b.len && memcmp(a.text, b.text, a.len) == 0;
+	return is_equal(json_object_get(a, key), json_object_get(b, key));
 }
 
+/* Returns whether the member is absent, or has a value that is stored even if the user has not asked for it. */
 static bool
-is_same_member(struct value a, struct value b, const char *key)
+is_default(const json_t *object, const char *key)
 {
-	return is_equal(member(a, key), member(b, key));
-}
-
-/* Advances *rest, which starts as an object, past its next member. False at the end. */
-static bool
-next_key(struct value *rest, char key[KEY_SIZE])
-{
-	const char *start = memchr(rest->text, '"', rest->len), *end = rest->text + rest->len;
-	const size_t len = start ? jsontext_value(start, (size_t)(end - start)) : 0;
-	const char *colon = len ? memchr(start + len, ':', (size_t)(end - start) - len) : NULL;
-
-	if (!colon)
-		return false;
-	snprintf(key, KEY_SIZE, "%.*s", (int)len - 2, start + 1);
-	rest->text = colon + 1 + jsontext_value(colon + 1, (size_t)(end - colon - 1));
-	rest->len = (size_t)(end - rest->text);
-	return true;
-}
-
-/* Whether the value is absent, or one that is stored even if the user has not asked for it. */
-static bool
-is_default(const char *key, struct value value)
-{
-	static const char *const defaults[][2] = { { "overlap", "\"skip\"" }, { "catch_up", "\"last\"" },
-		{ "priority", "5" }, { "kill_grace", "30.0" }, { "SHELL", "\"/bin/sh\"" } };
-
-	for (size_t i = 0; i < sizeof defaults / sizeof *defaults; i++)
-		if (strcmp(key, defaults[i][0]) == 0 &&
-		    is_equal(value, (struct value){ defaults[i][1], strlen(defaults[i][1]) }))
-			return true;
-	return value.len == 0;
+	if (strcmp(key, "overlap") == 0 && has_string(object, key, "skip"))
+		return true;
+	if (strcmp(key, "catch_up") == 0 && has_string(object, key, "last"))
+		return true;
+	if (strcmp(key, "SHELL") == 0 && has_string(object, key, "/bin/sh"))
+		return true;
+	if (strcmp(key, "priority") == 0)
+		return get_int(object, key, 5) == 5;
+	if (strcmp(key, "kill_grace") == 0)
+		return get_ms(object, key, 30000) == 30000;
+	return !json_object_get(object, key);
 }
 
 static bool
@@ -87,50 +58,45 @@ is_option_given(const char *key)
 }
 
 static void
-compare_member(struct comparison *result, const char *key, struct value existing, struct value wanted)
+compare_member(struct comparison *result, const char *key, const json_t *existing, const json_t *wanted)
 {
 	const size_t used = strlen(result->differences);
 
-	if (is_equal(existing, wanted) || (is_default(key, existing) && is_default(key, wanted)))
+	if (is_same_member(existing, wanted, key) || (is_default(existing, key) && is_default(wanted, key)))
 		return;
-	result->lost |= !is_default(key, existing);
-	result->missing |= !is_default(key, wanted) || is_option_given(key);
+	result->lost |= !is_default(existing, key);
+	result->missing |= !is_default(wanted, key) || is_option_given(key);
 	snprintf(result->differences + used, COMPARE_TEXT - used, "%s%s", used ? ", " : "", key);
 }
 
 /* ignored: keys, separated by spaces. */
 static void
-compare_objects(struct comparison *result, struct value existing, struct value wanted, const char *ignored)
+compare_objects(struct comparison *result, json_t *existing, json_t *wanted, const char *ignored)
 {
-	char key[KEY_SIZE];
+	const char *key;
+	const json_t *value;
 
-	for (struct value rest = existing; next_key(&rest, key);)
+	json_object_foreach (existing, key, value)
 		if (!has_word(ignored, key))
-			compare_member(result, key, member(existing, key), member(wanted, key));
-	for (struct value rest = wanted; next_key(&rest, key);)
-		if (!has_word(ignored, key) && !member(existing, key).len)
-			compare_member(result, key, member(existing, key), member(wanted, key));
+			compare_member(result, key, existing, wanted);
+	json_object_foreach (wanted, key, value)
+		if (!has_word(ignored, key) && !json_object_get(existing, key))
+			compare_member(result, key, existing, wanted);
 }
 
 /* The last element of argv: the shell before it does not make a line another job. */
-static struct value
-command_of(struct value task)
+static const json_t *
+command_of(const json_t *task)
 {
-	struct value argv = member(task, "argv"), word = { "", 0 };
+	const json_t *argv = json_object_get(task, json_object_get(task, "argv") ? "argv" : "argv_base64");
 
-	if (!argv.len)
-		argv = member(task, "argv_base64");
-	for (size_t at = 1, len; at < argv.len && (len = jsontext_value(argv.text + at, argv.len - at)); at += len + 1)
-		word = (struct value){ argv.text + at, len };
-	return word;
+	return json_array_get(argv, json_array_size(argv) - 1);
 }
 
 enum schedule_match
-compare_records(const char *existing_json, const char *wanted_json, char differences[COMPARE_TEXT])
+compare_records(json_t *existing, json_t *wanted, char differences[COMPARE_TEXT])
 {
-	const struct value existing = { existing_json, strlen(existing_json) };
-	const struct value wanted = { wanted_json, strlen(wanted_json) };
-	const struct value old_task = member(existing, "task"), new_task = member(wanted, "task");
+	json_t *old_task = json_object_get(existing, "task"), *new_task = json_object_get(wanted, "task");
 	struct comparison options = { .differences = differences }, variables = options;
 
 	*differences = '\0';
@@ -139,8 +105,8 @@ compare_records(const char *existing_json, const char *wanted_json, char differe
 		return MATCH_NONE;
 	compare_objects(&options, existing, wanted, "v by at task rule exceptions");
 	compare_objects(&options, old_task, new_task, options_given("name") ? "v env" : "v env name");
-	compare_objects(&variables, member(old_task, "env"), member(new_task, "env"), "");
-	if (member(old_task, "where").len && member(new_task, "where").len &&
+	compare_objects(&variables, json_object_get(old_task, "env"), json_object_get(new_task, "env"), "");
+	if (json_object_get(old_task, "where") && json_object_get(new_task, "where") &&
 	    !is_same_member(old_task, new_task, "where"))
 		return MATCH_OTHER_WORKERS;
 	if (!is_same_member(existing, wanted, "times") || !is_same_member(existing, wanted, "zone"))

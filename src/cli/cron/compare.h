@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include "base/members.h"
+
 /* From the closest match to none. All but the last have the same command and standard input. */
 enum schedule_match {
 	MATCH_IDENTICAL,
@@ -21,4 +23,4 @@ enum schedule_match {
  * Compares two schedule records. A default value in wanted counts as no setting, unless the command line has given its
  * option. differences is set to the names of the fields and variables that differ: "times, retries, PATH".
  */
-enum schedule_match compare_records(const char *existing, const char *wanted, char differences[COMPARE_TEXT]);
+enum schedule_match compare_records(json_t *existing, json_t *wanted, char differences[COMPARE_TEXT]);

@@ -11,13 +11,13 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "cli/common/line_reader.h"
 #include "cli/cron/compare.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/crontab.h"
 #include "cli/cron/shell_line.h"
 #include "cli/submit/task_options.h"
+#include "core/util/alloc.h"
 
 #define CRONTAB_LINE (64 * 1024)
 #define USER_SIZE 64
@@ -27,10 +27,12 @@
  */
 #define WAIT_FOR_DESCENDANTS "exec 6>&1; exit $(\"$0\" \"$@\" 7>&1 >&6 6>&-; echo $?)"
 
-static struct zkq_schedule schedule = { .size = sizeof schedule };
-static const char *queue;
+static const char *queue, *zone, *overlap, *catch_up;
 static bool dry, replace, keep_both;
 static json_t *common_task; /* from the task options */
+static json_t *schedules;   /* the existing ones, as schedule.list returns them */
+static json_t *results;     /* the items of the output */
+static bool has_leader = true;
 static struct crontab crontab;
 
 static const struct option_row options[] = {
@@ -50,17 +52,17 @@ static const struct option_row options[] = {
 	{ .name = "tz",
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.zone,
+	    .into = &zone,
 	    .help = "time zone of lines without CRON_TZ\n(that of this machine)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.overlap,
+	    .into = &overlap,
 	    .help = "as in zkq cron set; cron(8) does: allow (skip)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.catch_up,
+	    .into = &catch_up,
 	    .help = "as in zkq cron set; cron(8) does: none (last)" },
 	{ 0 },
 };
@@ -76,7 +78,6 @@ static const struct table_column columns[] = {
 
 #define COLUMNS ((int)(sizeof columns / sizeof columns[0]))
 
-static struct listing listing;
 static int rejected_lines;
 static bool has_user_fields; /* a line was rejected because its command begins with a user */
 
@@ -84,12 +85,11 @@ static bool has_user_fields; /* a line was rejected because its command begins w
 struct cron_line {
 	int number;
 	struct crontab_entry entry;
-	const char *shell, *home, *zone; /* in effect at this line */
-	struct option_list env;          /* NULL-terminated */
-	char *record;
-	char name[CRONTAB_NAME];                  /* of its schedule; "" = not chosen yet */
-	const struct zkq_schedule_info *existing; /* that schedule; NULL = it is new */
-	enum schedule_match match;                /* of existing */
+	json_t *request;           /* for schedule.check and schedule.set */
+	json_t *record;            /* as it would be stored */
+	char name[CRONTAB_NAME];   /* of its schedule; "" = not chosen yet */
+	json_t *existing;          /* the record of that schedule; NULL = it is new */
+	enum schedule_match match; /* of existing */
 	bool written;
 };
 
@@ -101,7 +101,7 @@ static void __attribute__((format(printf, 3, 4))) report_line(int number, bool r
 	va_list list;
 
 	va_start(list, format);
-	char *text = memory_vprint(format, list);
+	char *text = xvasprintf(format, list);
 	va_end(list);
 	rejected_lines += rejected;
 	if (rejected || !settings.quiet)
@@ -111,77 +111,76 @@ static void __attribute__((format(printf, 3, 4))) report_line(int number, bool r
 
 /* ---- reading the crontab ---- */
 
-/* Sets line->record. Returns an error of enum zkq_error; then the record may be the reason. */
-static int
-encode_schedule(struct zkq *handle, struct cron_line *line, const char *name)
+/* The task options take precedence over the variables of the crontab. */
+static json_t *
+make_task(const struct crontab_entry *entry)
 {
-	const char *argv[] = { "/bin/sh", "-c", WAIT_FOR_DESCENDANTS, line->shell, "-c", line->entry.command, NULL };
-	struct zkq_schedule one = schedule;
-	json_t *own = json_deep_copy(common_task), *env = json_object();
+	const char *shell = crontab.shell ? crontab.shell : "/bin/sh";
+	const char *argv[] = { "/bin/sh", "-c", WAIT_FOR_DESCENDANTS, shell, "-c", entry->command, NULL };
+	json_t *task = json_deep_copy(common_task), *env = json_object();
 
-	task_set_command(own, line->entry.background ? argv : argv + 3);
-	if (!get_string(own, "cwd"))
-		put_string(own, "cwd", line->home);
-	if (line->entry.input)
-		task_set_input(own, line->entry.input, strlen(line->entry.input));
-	for (const char *const *item = line->env.items; *item; item++)
-		json_object_setn_new(env, *item, strcspn(*item, "="), json_string(strchr(*item, '=') + 1));
-	json_object_update(env, json_object_get(own, "env"));
-	put_value(own, "env", env);
-	if (!get_string(own, "name"))
-		put_string(own, "name", name);
-	char *text = json_dumps(own, JSON_COMPACT | JSON_REAL_PRECISION(15));
-	const struct zkq_task task = { .size = sizeof task, .json = text, .priority = -1 };
-	json_decref(own);
-	one.times = line->entry.times;
-	one.zone = line->zone;
-	one.task = &task;
-	zkq_free(line->record);
-	line->record = NULL;
-	const int error = zkq_schedule_json(handle, name, &one, &line->record);
-	free(text);
-	return error;
+	task_set_command(task, entry->background ? argv : argv + 3);
+	if (entry->input)
+		task_set_input(task, entry->input, strlen(entry->input));
+	if (!json_object_get(task, "cwd"))
+		put_string(task, "cwd", crontab.home);
+	if (!crontab.shell)
+		put_string(env, "SHELL", shell);
+	for (int i = 0; i < crontab.env.count; i++) {
+		const char *pair = crontab.env.items[i], *equals = strchr(pair, '=');
+		json_t *value = json_string(equals + 1);
+
+		/* The library rejects null, so a line is not imported with a damaged variable. */
+		json_object_setn_new_nocheck(env, pair, (size_t)(equals - pair), value ? value : json_null());
+	}
+	json_object_update(env, json_object_get(task, "env"));
+	put_value(task, "env", env);
+	return task;
 }
 
-/* Of two variables with the same name the later one counts, so --env overrides the crontab. */
-static void
-collect_variables(struct option_list *env)
+/* Runs a method for the line. The methods name the task after the schedule, so each gets its own copy. */
+static int
+call_for_line(const char *method, struct cron_line *line, const char *name, json_t **reply)
 {
-	if (!crontab.shell)
-		option_list_add(env, "SHELL=/bin/sh");
-	for (int i = 0; i < crontab.env.count; i++)
-		option_list_add(env, crontab.env.items[i]);
-	option_list_add(env, NULL);
+	json_t *request = json_deep_copy(line->request);
+
+	put_string(request, "name", name);
+	const int error = cli_try(method, request, NULL, NULL, reply);
+	if (error == ZKQ_OK) {
+		json_decref(line->record);
+		line->record = json_incref(json_object_get(*reply, "schedule"));
+	}
+	return error;
 }
 
 /* Validates a line and keeps it until all are read. Returns 0, or the exit code of an error that ends the import. */
 static int
-keep_line(struct zkq *handle, int number, const struct crontab_entry *entry)
+keep_line(int number, const struct crontab_entry *entry)
 {
-	if ((line_count & (line_count - 1)) == 0)
-		lines = memory_resize(lines, line_count ? (size_t)line_count * 2 : 1, sizeof *lines);
-	struct cron_line *line = &lines[line_count];
+	struct cron_line line = { .number = number, .entry = *entry, .request = json_object() };
+	json_t *reply;
 
-	*line = (struct cron_line){ .number = number,
-		.entry = *entry,
-		.shell = crontab.shell ? crontab.shell : "/bin/sh",
-		.home = crontab.home,
-		.zone = crontab.zone ? crontab.zone : schedule.zone };
-	collect_variables(&line->env);
-	const int error = encode_schedule(handle, line, entry->name);
+	put_string(line.request, "times", entry->times);
+	put_string(line.request, "zone", crontab.zone ? crontab.zone : zone);
+	put_string(line.request, "overlap", overlap);
+	put_string(line.request, "catch_up", catch_up);
+	put_value(line.request, "task", make_task(entry));
+	const int error = call_for_line("schedule.check", &line, entry->name, &reply);
 	if (error == ZKQ_OK) {
-		line_count++;
+		if ((line_count & (line_count - 1)) == 0)
+			lines = xreallocarray(lines, line_count ? (size_t)line_count * 2 : 1, sizeof *lines);
+		lines[line_count++] = line;
 		return 0;
 	}
-	if (error != ZKQ_EINVAL && error != ZKQ_ESIZE)
-		return cron_fail(handle, error, queue, entry->name);
+	json_decref(line.request);
+	const char *message = get_string(json_object_get(reply, "error"), "message");
+	if (error != ZKQ_EINVAL && error != ZKQ_ESIZE && error != ZKQ_EREQUEST)
+		return cli_report(reply);
 	/* 31 February is the usual way to disable a line. */
-	if (line->record && strstr(line->record, "there is no such day"))
+	if (strstr(message, "there is no such day"))
 		report_line(number, false, "'%s' never matches a date, so the line needs no schedule", entry->times);
 	else
-		report_line(number, true, "%s", line->record ? line->record : zkq_strerror(error));
-	zkq_free(line->record);
-	option_list_free(&line->env);
+		report_line(number, true, "%s", message);
 	return 0;
 }
 
@@ -205,7 +204,7 @@ split_possible_user(const struct crontab_entry *entry, char user[USER_SIZE])
 
 /* Returns 0, or the exit code of an error that ends the import. */
 static int
-read_crontab(struct zkq *handle, FILE *in, const char *name)
+read_crontab(FILE *in, const char *name)
 {
 	static char text[CRONTAB_LINE];
 	struct line_input line = { .in = in, .name = name, .text = text, .size = sizeof text };
@@ -226,7 +225,7 @@ read_crontab(struct zkq *handle, FILE *in, const char *name)
 			    "'%s' is a user; use --system for a crontab with users, or give the command's full path",
 			    user);
 		} else {
-			code = keep_line(handle, line.number, &entry);
+			code = keep_line(line.number, &entry);
 		}
 	}
 	return code;
@@ -277,27 +276,31 @@ is_claimed(const char *name)
 static bool
 schedule_exists(const char *name)
 {
-	for (int i = 0; i < crons.count; i++)
-		if (!crons.items[i].removed && strcmp(crons.items[i].name, name) == 0)
-			return true;
+	for (size_t i = 0; i < json_array_size(schedules); i++)
+		if (has_string(json_array_get(schedules, i), "name", name))
+			return !get_bool(json_array_get(schedules, i), "removed");
 	return false;
 }
 
 /* Finds the closest schedule that belongs to no other line. Returns NULL if none runs the same command. */
-static const struct zkq_schedule_info *
+static const json_t *
 find_closest(const struct cron_line *line, enum schedule_match *best)
 {
-	const struct zkq_schedule_info *closest = NULL;
+	const json_t *closest = NULL;
 	char differences[COMPARE_TEXT];
 
 	*best = MATCH_NONE;
-	for (const struct zkq_schedule_info *info = crons.items; info < crons.items + crons.count; info++) {
-		if (info->removed || (line->entry.named && !is_name_variant(info->name, line->entry.name)))
+	for (size_t i = 0; i < json_array_size(schedules); i++) {
+		const json_t *schedule = json_array_get(schedules, i);
+		const char *name = get_string(schedule, "name");
+
+		if (get_bool(schedule, "removed") || (line->entry.named && !is_name_variant(name, line->entry.name)))
 			continue;
-		const enum schedule_match match = compare_records(info->json, line->record, differences);
-		if (match < *best && !is_claimed(info->name)) {
+		const enum schedule_match match =
+		    compare_records(json_object_get(schedule, "schedule"), line->record, differences);
+		if (match < *best && !is_claimed(name)) {
 			*best = match;
-			closest = info;
+			closest = schedule;
 		}
 	}
 	return closest;
@@ -309,17 +312,17 @@ choose_new_name(struct cron_line *line)
 	const char *wanted = line->entry.name;
 	char name[CRONTAB_NAME + 12], differences[COMPARE_TEXT];
 	enum schedule_match match;
-	const struct zkq_schedule_info *similar = find_closest(line, &match);
+	const json_t *similar = find_closest(line, &match);
 
 	snprintf(name, sizeof name, "%s", wanted);
 	for (int n = 2; schedule_exists(name) || is_claimed(name); n++)
 		snprintf(name, sizeof name, "%s-%d", wanted, n);
 	if (similar) {
-		compare_records(similar->json, line->record, differences);
+		compare_records(json_object_get(similar, "schedule"), line->record, differences);
 		report_line(line->number, false,
 		    "schedule %s runs the same command but differs in %s; it is kept, and this line becomes %s; "
 		    "if the line supersedes it, run 'zkq cron remove %s'",
-		    similar->name, differences, name, similar->name);
+		    get_string(similar, "name"), differences, name, get_string(similar, "name"));
 	} else if (schedule_exists(wanted) && !is_claimed(wanted)) {
 		report_line(line->number, false,
 		    "schedule %s runs another command; it is kept, and this line becomes %s", wanted, name);
@@ -338,11 +341,11 @@ match_lines(void)
 			/* line->match is a lower bound: other lines only take schedules away. */
 			if (line->existing || line->match > level)
 				continue;
-			const struct zkq_schedule_info *closest = find_closest(line, &line->match);
+			const json_t *closest = find_closest(line, &line->match);
 			if (line->match != level)
 				continue;
-			line->existing = closest;
-			snprintf(line->name, sizeof line->name, "%s", closest->name);
+			line->existing = json_object_get(closest, "schedule");
+			snprintf(line->name, sizeof line->name, "%s", get_string(closest, "name"));
 		}
 	for (struct cron_line *line = lines; line < lines + line_count; line++)
 		if (!line->existing)
@@ -352,36 +355,29 @@ match_lines(void)
 /* ---- writing ---- */
 
 static void
-print_result(const struct cron_line *line)
+add_result(const struct cron_line *line)
 {
-	const char *change = !line->written ? "unchanged" : line->existing ? "changed" : "new";
-	const char *record = line->written || !line->existing ? line->record : line->existing->json;
-	char number[16], zone[CRON_ZONE];
+	json_t *record = line->written || !line->existing ? line->record : line->existing;
+	json_t *item = add_value(results, json_object());
 
-	snprintf(number, sizeof number, "%d", line->number);
-	cron_zone(record, zone);
-	if (!settings.json) {
-		table_row(listing.table,
-		    (const char *[COLUMNS]){
-			number, line->name, change, line->entry.times, zone, line->entry.command });
-		return;
-	}
-	jsonout_object(&listing.json, NULL);
-	jsonout_number(&listing.json, "line", line->number);
-	jsonout_string(&listing.json, "name", line->name);
-	jsonout_string(&listing.json, "change", change);
-	jsonout_text(&listing.json, "schedule", record, strlen(record));
-	jsonout_end(&listing.json);
+	put_int(item, "line", line->number);
+	put_string(item, "name", line->name);
+	put_string(item, "change", !line->written ? "unchanged" : line->existing ? "changed" : "new");
+	put_format(item, "times", "%s", line->entry.times);
+	put_string(item, "zone", get_string(record, "zone") ? get_string(record, "zone") : "UTC");
+	put_format(item, "command", "%s", line->entry.command);
+	put_value(item, "schedule", json_incref(record));
 }
 
 /* Returns 0, or the exit code of an error that ends the import. */
 static int
-store_schedule(struct zkq *handle, struct cron_line *line)
+store_schedule(struct cron_line *line)
 {
 	char differences[COMPARE_TEXT];
+	json_t *reply;
 
 	if (line->existing)
-		compare_records(line->existing->json, line->record, differences);
+		compare_records(line->existing, line->record, differences);
 	if (line->existing && line->match == MATCH_CONFLICT && !replace) {
 		report_line(line->number, true,
 		    "schedule %s runs the same command at the same times but differs in %s; "
@@ -392,25 +388,23 @@ store_schedule(struct zkq *handle, struct cron_line *line)
 	if (line->existing && line->match <= MATCH_HAS_MORE) {
 		if (line->match == MATCH_HAS_MORE)
 			report_line(line->number, false, "schedule %s keeps its own %s", line->name, differences);
-		print_result(line);
+		add_result(line);
 		return 0;
 	}
-	int error = encode_schedule(handle, line, line->name);
-	if (error == ZKQ_OK)
-		error = zkq_schedule_set_sync(handle, queue, line->name, line->record, dry, cli_reply_timeout());
-	if (error == ZKQ_EFULL)
-		return cli_fail(EXIT_DATA, "TooMany", NULL, true, "line %d: " CRON_FULL, line->number, queue);
-	if (error == ZKQ_EINVAL || error == ZKQ_ESIZE) {
-		report_line(line->number, true, "%s", zkq_strerror(error));
-		return 0;
+	put_string(line->request, "queue", queue);
+	put_bool(line->request, "dry_run", dry);
+	if (call_for_line("schedule.set", line, line->name, &reply) != ZKQ_OK) {
+		json_t *error = json_object_get(reply, "error");
+
+		put_format(error, "message", "line %d: %s", line->number, get_string(error, "message"));
+		return cli_report(reply);
 	}
-	if (error != ZKQ_OK && error != ZKQ_EEXIST)
-		return cron_fail(handle, error, queue, line->name);
-	line->written = error == ZKQ_OK;
+	has_leader = get_bool(reply, "leader");
+	line->written = get_bool(reply, "changed");
 	if (line->written && line->existing)
 		report_line(line->number, false, "%s schedule %s: %s", dry ? "would change" : "changed", line->name,
 		    differences);
-	print_result(line);
+	add_result(line);
 	return 0;
 }
 
@@ -424,29 +418,34 @@ report_general_differences(void)
 		any_new |= lines[i].written && !lines[i].existing;
 	if (!any_new || settings.quiet)
 		return;
-	if (!get_string(common_task, "where"))
+	if (!json_object_get(common_task, "where"))
 		cli_message("these jobs may run on any worker of the queue %s, not only on the crontab's machine; "
 			    "to choose one, import with --where=worker==NAME",
 		    queue);
 	cli_message("they run as the queue's user, by default with the worker's PATH, and send no mail; "
 		    "remove them from the crontab, or they run twice");
-	if (!schedule.overlap)
+	if (!overlap)
 		cli_message("unlike cron, a run is skipped while the previous one is unfinished (see --overlap)");
-	if (!schedule.catch_up)
+	if (!catch_up)
 		cli_message("unlike cron, the last run missed in an outage starts late (see --catch-up)");
 }
 
 static int
-import_crontab(struct zkq *handle, FILE *in, const char *name)
+import_crontab(FILE *in, const char *name)
 {
-	int code = read_crontab(handle, in, name);
+	json_t *request = cron_request(NULL), *reply;
 
+	put_int(request, "history", 0);
+	int code = cli_call("schedule.list", request, &reply);
+	schedules = json_incref(json_object_get(reply, "items"));
+	if (code == 0)
+		code = read_crontab(in, name);
 	if (code)
 		return code;
 	report_users();
 	match_lines();
 	for (int i = 0; code == 0 && i < line_count; i++)
-		code = store_schedule(handle, &lines[i]);
+		code = store_schedule(&lines[i]);
 	report_general_differences();
 	return code;
 }
@@ -466,14 +465,31 @@ read_options(void)
 			    per_line[i]);
 	cron_queue = queue = task_options_queue();
 	common_task = json_object();
-	return task_options_make(command, common_task);
+	const int code = task_options_make(command, common_task);
+	return code ? code : task_options_check(common_task);
+}
+
+/* Even after an error, the table shows what was imported before it. */
+static void
+print_results(struct table *table, bool succeeded)
+{
+	static const struct item_table layout = { columns, COLUMNS, NULL, NULL };
+	json_t *reply = json_pack("{ss sO}", "schema", "zkq.cron.import/1", "items", results);
+
+	put_time(reply, "time", cli_wall());
+	if (settings.json && succeeded)
+		cli_print_json(reply);
+	for (size_t i = 0; !settings.json && i < json_array_size(results); i++)
+		cli_table_add(table, &layout, json_array_get(results, i));
+	cli_table_print(table);
+	json_decref(reply);
 }
 
 static int
 cmd_cron_import(int argc, char **argv)
 {
 	const bool own = argc == 0 || strcmp(argv[0], "-") == 0;
-	struct zkq *handle = NULL;
+	struct table *table;
 
 	if (argc > 1)
 		return cli_usage("one table at a time");
@@ -481,28 +497,18 @@ cmd_cron_import(int argc, char **argv)
 		return cli_usage("name a file, or: crontab -l | zkq cron import");
 	int code = read_options();
 	if (code == 0)
-		code = listing_begin(&listing, "zkq.cron.import/1", columns, COLUMNS);
+		code = cli_table_new(columns, COLUMNS, &table);
 	if (code)
 		return code;
 	FILE *in = own ? stdin : fopen(argv[0], "re");
-	if (!in)
-		code = cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
-	if (code == 0)
-		code = cli_open(&handle, true);
-	if (code == 0)
-		code = task_options_check(common_task);
-	int error = code ? ZKQ_OK : cron_read(handle, NULL);
-	if (error != ZKQ_OK)
-		code = cron_fail(handle, error, queue, NULL);
-	if (code == 0)
-		code = import_crontab(handle, in, own ? "standard input" : argv[0]);
+	results = json_array();
+	code =
+	    in ? import_crontab(in, own ? "standard input" : argv[0]) : cli_fail_file(EXIT_NO_INPUT, "open", argv[0]);
 	if (in && !own)
 		fclose(in);
-	listing_rows(&listing, true);
-	listing_end(&listing, code == 0);
-	if (code == 0 && !settings.quiet && !cron_has_leader(handle))
+	print_results(table, code == 0);
+	if (!has_leader && !settings.quiet)
 		cli_message("no dispatcher leads: tasks are made when one does");
-	zkq_close(handle);
 	return code ? code : rejected_lines ? EXIT_NO : EXIT_OK;
 }
 
@@ -515,10 +521,10 @@ const struct command command_cron_import = {
 	    "  crontab -l | zkq cron import --where=worker==node01 --dry-run\n"
 	    "\n"
 	    "Without FILE, or with '-', it reads standard input. The task options apply to every line;\n"
-	    "--shell, --stdin and --idempotency-key cannot be used. Only --replace overwrites settings of a schedule.",
+	    "--shell, --stdin and --idempotency-key cannot be used.\nOnly --replace overwrites settings of a schedule.",
 	.options = options,
 	.task_options = task_options,
-	.hints = task_hints + TASK_START_HINTS,
+	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */
 	.more_hints = cron_hints,
 	.lists = true,
 	.run = cmd_cron_import,

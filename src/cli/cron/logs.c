@@ -71,30 +71,41 @@ find_latest_run(json_t *selector, json_t *ids, struct latest_run *latest)
 }
 
 static int
+search_schedule(const json_t *schedule, struct latest_run *latest)
+{
+	const json_t *runs = json_object_get(schedule, "last");
+	json_t *selector = json_object(), *ids = json_array();
+
+	for (size_t i = 0; i < json_array_size(runs); i++)
+		json_array_append(ids, json_object_get(json_array_get(runs, i), "id"));
+	latest->task_name = get_string(json_object_get(json_object_get(schedule, "schedule"), "task"), "name");
+	int code = selector_request(NULL, selector);
+	put_string(selector, "queue", get_string(schedule, "queue"));
+	if (code == EXIT_OK)
+		code = find_latest_run(selector, ids, latest);
+	json_decref(selector);
+	json_decref(ids);
+	return code;
+}
+
+static int
 cmd_cron_logs(int argc, char **argv)
 {
 	struct latest_run latest = { .schedule = argv[0] };
-	const struct zkq_schedule_info *schedule;
-	struct zkq *handle;
+	json_t *reply;
 
 	cron_queue = choice.queue;
-	int code = cron_open(argv[0], &handle, &schedule);
+	json_t *request = cron_request(argv[0]);
+	put_int(request, "history", CRON_HISTORY);
+	int code = cli_call("schedule.list", request, &reply);
 	if (code != EXIT_OK)
 		return code;
-	json_t *selector = json_object(), *ids = json_array();
-	json_t *task = schedule->task_json ? json_loads(schedule->task_json, 0, NULL) : NULL;
-	for (int i = 0; i < schedule->last_count; i++)
-		if (schedule->last[i].id)
-			add_string(ids, schedule->last[i].id);
-	choice.queue = schedule->queue;
-	latest.task_name = get_string(task, "name");
-	code = selector_request(NULL, selector);
-	if (code == EXIT_OK)
-		code = find_latest_run(selector, ids, &latest);
-	json_decref(selector);
-	json_decref(ids);
-	json_decref(task);
-	zkq_close(handle);
+	json_t *schedules = json_incref(json_object_get(reply, "items"));
+	if (json_array_size(schedules) > 1)
+		code = cli_usage("%s: several queues have a schedule with this name; choose one with --queue", argv[0]);
+	else
+		code = search_schedule(json_array_get(schedules, 0), &latest);
+	json_decref(schedules);
 	if (code != EXIT_OK)
 		return code;
 	if (!*latest.id)

@@ -3,7 +3,6 @@
 #include "config.h"
 
 #include "base/exit_codes.h"
-#include "cli/common/task_info.h"
 #include "cli/cron/cron.h"
 
 static const char *reason;
@@ -16,57 +15,38 @@ static const struct option_row pause_options[] = {
 
 static const struct option_row options[] = { CRON_QUEUE_ROW, { 0 } };
 
-#define UNLED "; no dispatcher leads: it counts when one does"
+#define NO_LEADER "; no dispatcher leads: it counts when one does"
 
-/* Says what was done, or what is wrong; ends the command. unled: what is said when no dispatcher leads. */
+/* Runs the method, and prints one of the messages, depending on whether a dispatcher leads. */
 static int
-report_and_finish(struct zkq *handle, const struct zkq_schedule_info *info, int error, const char *schema,
-    const char *said, const char *unled)
+change_schedule(const char *method, const char *name, const char *with_leader, const char *without_leader)
 {
-	struct jsonout json;
-	int code = 0;
+	json_t *request = cron_request(name), *reply;
 
-	if (error == ZKQ_OK && settings.json) {
-		task_info_json_done(&json, schema, info->name);
-		jsonout_string(&json, "queue", info->queue);
-		jsonout_end(&json);
-	} else if (error == ZKQ_OK && !settings.quiet) {
-		cli_message("%s: %s", info->name, cron_has_leader(handle) ? said : unled);
-	} else if (error != ZKQ_OK) {
-		code = cron_fail(handle, error, info->queue, info->name);
-	}
-	zkq_close(handle);
-	return code;
+	put_string(request, "reason", reason);
+	const int code = cli_call(method, request, &reply);
+	if (code != EXIT_OK || (settings.quiet && !settings.json))
+		return code;
+	if (settings.json)
+		cli_print_json(reply);
+	else if (json_is_false(json_object_get(reply, "changed")))
+		cli_message("%s: was not paused", name);
+	else
+		cli_message("%s: %s", name, get_bool(reply, "leader") ? with_leader : without_leader);
+	return EXIT_OK;
 }
 
 static int
 cmd_cron_pause(int argc, char **argv)
 {
-	const struct zkq_schedule_info *info;
-	struct zkq *handle;
-	int code = cron_open(argv[0], &handle, &info);
-
-	if (code)
-		return code;
-	return report_and_finish(handle, info,
-	    zkq_schedule_pause_sync(handle, info->queue, info->name, 1, reason, cli_left()), "zkq.cron.pause/1",
-	    "paused; its tasks go on", "paused; its tasks go on" UNLED);
+	return change_schedule("schedule.pause", argv[0], "paused; its tasks go on",
+	    "paused; its tasks go on" NO_LEADER);
 }
 
 static int
 cmd_cron_resume(int argc, char **argv)
 {
-	const struct zkq_schedule_info *info;
-	struct zkq *handle;
-	int code = cron_open(argv[0], &handle, &info);
-
-	if (code)
-		return code;
-	int error = zkq_schedule_pause_sync(handle, info->queue, info->name, 0, NULL, cli_left());
-	if (error == ZKQ_EEXIST)
-		return report_and_finish(handle, info, ZKQ_OK, "zkq.cron.resume/1", "was not paused", "was not paused");
-	return report_and_finish(handle, info, error, "zkq.cron.resume/1",
-	    "resumed; times that passed meanwhile are not made up for",
+	return change_schedule("schedule.resume", argv[0], "resumed; times that passed meanwhile are not made up for",
 	    "resumed; no dispatcher leads: times that pass until one does are made up for, as if there had been no "
 	    "pause");
 }
@@ -74,23 +54,8 @@ cmd_cron_resume(int argc, char **argv)
 static int
 cmd_cron_remove(int argc, char **argv)
 {
-	const struct zkq_schedule_info *info;
-	struct zkq *handle;
-	int code = cron_open(argv[0], &handle, &info);
-
-	if (code)
-		return code;
-	int error = zkq_schedule_remove_sync(handle, info->queue, info->name, cron_has_leader(handle), cli_left());
-	if (error == ZKQ_ETIMEOUT)
-		code = cli_fail(EXIT_TEMPORARY, "NoAnswer", NULL, true,
-		    "%s: it makes no more tasks, but no dispatcher has removed it in time; "
-		    "zkq cron list shows whether it is gone",
-		    info->name);
-	if (code == 0)
-		return report_and_finish(handle, info, error, "zkq.cron.remove/1", "removed; its tasks go on",
-		    "removed; its tasks go on" UNLED);
-	zkq_close(handle);
-	return code;
+	return change_schedule("schedule.remove", argv[0], "removed; its tasks go on",
+	    "removed; its tasks go on" NO_LEADER);
 }
 
 const struct command command_cron_pause = {

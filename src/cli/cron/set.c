@@ -5,27 +5,22 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/memory.h"
-#include "cli/common/task_info.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/dialect.h"
 #include "cli/submit/task_options.h"
+#include "core/util/alloc.h"
 
-#define NEXT_SHOWN 3 /* times that the answer names */
-
-static struct zkq_schedule schedule = { .size = sizeof schedule };
-static int64_t every_ms;
-static char *translated_times;
+static const char *times, *zone, *overlap, *catch_up;
+static int64_t every_ms, start_within_ms;
 static bool dry;
 
 static const struct option_row options[] = {
 	{ .name = "at",
 	    .argument = "TIMES",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.times,
+	    .into = &times,
 	    .help = "when, as in crontab(5): '30 2 * * *', @daily;\nor 02:30, 'mon..fri 08:00'" },
 	{ .name = "every",
 	    .argument = "TIME",
@@ -37,22 +32,22 @@ static const struct option_row options[] = {
 	{ .name = "tz",
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.zone,
+	    .into = &zone,
 	    .help = "time zone: Europe/Berlin (that of this machine)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.overlap,
+	    .into = &overlap,
 	    .help = "if the task before has not ended: skip this time,\nallow both, queue or replace (skip)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .kind = OPTION_TEXT,
-	    .into = &schedule.catch_up,
+	    .into = &catch_up,
 	    .help = "make up for times that passed while no dispatcher\nran: last, all or none (last)" },
 	{ .name = "start-within",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
-	    .into = &schedule.start_within_ms,
+	    .into = &start_within_ms,
 	    .min = 1,
 	    .max = 1000000000000,
 	    .help = "do not start a task more than TIME late" },
@@ -63,224 +58,132 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* What is wrong, by the option that has said it. */
+/* Reports invalid times or an invalid zone as a mistake in their option. */
 static int
-report_invalid_option(const char *why)
+report_error(json_t *reply)
 {
-	static const char *const named[][2] = { { "times", "at" }, { "zone", "tz" }, { "overlap", "overlap" },
-		{ "catch_up", "catch-up" }, { "key", "idempotency-key" } };
-	const bool torn = schedule.times[0] != '@' && !strchr(schedule.times, ' ');
+	const json_t *error = json_object_get(reply, "error");
+	const char *problem = strchrnul(get_string(error, "message"), ':');
+	const bool unquoted = times && times[0] != '@' && !strchr(times, ' ');
 
-	for (size_t i = 0; i < sizeof named / sizeof named[0]; i++)
-		if (strncmp(why, named[i][0], strlen(named[i][0])) == 0 && why[strlen(named[i][0])] == ':')
-			return cli_usage("option '--%s'%s%s", named[i][1], why + strlen(named[i][0]),
-			    i == 0 && torn ? "; all in quotes" : "");
-	return strncmp(why, "name: ", 6) == 0
-	    ? cli_usage("the name of a schedule %s", why + 6)
-	    : cli_fail(EXIT_DATA, "Invalid", NULL, false, "invalid schedule: %s", why);
+	if (has_string(error, "field", "times"))
+		return cli_usage("option '--at'%s%s", problem, unquoted ? "; all in quotes" : "");
+	if (has_string(error, "field", "zone"))
+		return cli_usage("option '--tz'%s", problem);
+	return task_options_report(reply);
+}
+
+/* "nightly: changed: times, task; next in Europe/Berlin: Thu 2026-12-24 02:30, ..." */
+static void
+print_outcome(const char *name, const json_t *reply)
+{
+	const json_t *changes = json_object_get(reply, "changes"), *runs = json_object_get(reply, "upcoming");
+	char time[CRON_TEXT], *text;
+	size_t size;
+	FILE *out = xcheck(open_memstream(&text, &size));
+
+	if (get_bool(reply, "changed"))
+		fprintf(out, "%s%s", dry ? "would be " : "", get_bool(reply, "existed") ? "changed" : "set");
+	else
+		fputs("unchanged", out);
+	for (size_t i = 0; i < json_array_size(changes); i++)
+		fprintf(out, "%s%s", i ? ", " : ": ", json_string_value(json_array_get(changes, i)));
+	fprintf(out, "; next in %s", get_string(reply, "zone"));
+	for (size_t i = 0; i < json_array_size(runs); i++)
+		fprintf(out, "%s%s", i ? ", " : ": ", cron_clock(get_string(json_array_get(runs, i), "at"), time));
+	fclose(out);
+	cli_message("%s: %s", name, text);
+	free(text);
 }
 
 static void
-add_next(struct jsonout *json, const char *name, const char *record)
+print_warnings(const char *name, const json_t *reply)
 {
-	struct zkq_instant instant = { .at_ms = cli_wall() };
-
-	jsonout_array(json, "next");
-	for (int i = 0; i < NEXT_SHOWN && zkq_schedule_next(name, record, instant.at_ms, &instant) == ZKQ_OK; i++)
-		jsonout_time(json, NULL, instant.at_ms);
-	jsonout_end(json);
-}
-
-/* What is dropped as times or zone are others: what was due, and nobody has seen to. */
-static void
-print_dropped(const struct zkq_schedule_info *before, const char *zone)
-{
+	const char *used = get_string(reply, "zone");
 	char time[CRON_TEXT];
 
-	if (before->next_ms && before->next_ms <= cli_wall() &&
-	    (strcmp(before->times, schedule.times) != 0 || strcmp(before->zone, zone) != 0))
-		cli_message("%s: the old times from %s (%s) until now %s made up for: no dispatcher led then",
-		    before->name, cron_clock_there(before, before->next_ms, time), before->zone,
-		    dry ? "would not be" : "are not");
-}
-
-static void
-print_set(struct zkq *handle, const char *name, const char *record, bool same, const struct zkq_schedule_info *before)
-{
-	const char *word = same ? "unchanged"
-	    : before            ? (dry ? "would be changed" : "changed")
-	    : dry               ? "would be set"
-				: "set";
-	const bool leads = cron_has_leader(handle);
-	char next[CRON_NEXT_TEXT], zone[CRON_ZONE], parts[CRON_CHANGED];
-	struct jsonout json;
-
-	cron_zone(record, zone);
-	if (settings.json) {
-		task_info_json_done(&json, "zkq.cron.set/1", name);
-		jsonout_bool(&json, "changed", !same);
-		jsonout_string(&json, "zone", zone);
-		add_next(&json, name, record);
-		jsonout_bool(&json, "leader", leads);
-		jsonout_end(&json);
-		return;
-	}
-	if (settings.quiet)
-		return;
-	cli_message("%s: %s%s; next in %s: %s", name, word,
-	    before && !same ? cron_changed(before->json, record, parts) : "", zone,
-	    cron_next_text(name, record, cli_wall(), NEXT_SHOWN, next));
-	if (strncmp(zone, "Etc/GMT", 7) == 0 && (zone[7] == '+' || zone[7] == '-') && zone[8] != '0')
-		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, zone, zone + 8,
-		    zone[7] == '+' ? "behind" : "ahead of");
-	if (before && !same)
-		print_dropped(before, zone);
-	if (before && before->paused)
+	if (strncmp(used, "Etc/GMT", 7) == 0 && (used[7] == '+' || used[7] == '-') && used[8] != '0')
+		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
+		    used[7] == '+' ? "behind" : "ahead of");
+	if (cron_clock(get_string(reply, "dropped_since"), time))
+		cli_message("%s: the old times from %s (%s) until now %s made up for: no dispatcher led then", name,
+		    time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
+	if (get_bool(reply, "paused"))
 		cli_message("%s: it is paused: zkq cron resume %s", name, name);
-	if (!leads)
+	if (!get_bool(reply, "leader"))
 		cli_message("%s: no dispatcher leads: tasks are made when one does", name);
 }
 
-/* Reads the schedule of that name in cron_queue; *existing NULL = there is none. Returns 0 or the exit code. */
+/* Without a command, the given options of an existing schedule change, and its task stays. */
 static int
-read_existing(struct zkq *handle, const char *name, const struct zkq_schedule_info **existing)
+check_partial_change(const char *name)
 {
-	const int error = cron_read(handle, name);
-
-	*existing = error == ZKQ_OK && crons.count && !crons.items[0].removed ? crons.items : NULL;
-	if (error == ZKQ_EINVAL)
-		return 0; /* zkq_schedule_json() explains an invalid name */
-	return error == ZKQ_OK ? cron_check_unique(name) : cron_fail(handle, error, cron_queue, name);
-}
-
-static int
-store_schedule(struct zkq *handle, const char *queue, const char *name, const struct zkq_task *task,
-    const struct zkq_schedule_info *existing)
-{
-	struct zkq_schedule wanted = schedule;
-	char *record = NULL;
-	int code = 0;
-
-	wanted.task = task;
-	int error = zkq_schedule_json(handle, name, &wanted, &record);
-	if (error != ZKQ_OK) {
-		code =
-		    error == ZKQ_EINVAL && record ? report_invalid_option(record) : cli_fail_error(error, name, record);
-		zkq_free(record);
-		return code;
-	}
-	error = zkq_schedule_set_sync(handle, queue, name, record, dry, cli_left());
-	if (error == ZKQ_EFULL)
-		code = cli_fail(EXIT_DATA, "TooMany", NULL, true, CRON_FULL, queue);
-	else if (error != ZKQ_OK && error != ZKQ_EEXIST)
-		code = cron_fail(handle, error, queue, name);
-	else
-		print_set(handle, name, record, error == ZKQ_EEXIST, existing);
-	zkq_free(record);
-	return code;
-}
-
-static int
-store_with_old_task(struct zkq *handle, const char *name, const struct zkq_schedule_info *old)
-{
-	if (!old)
-		return cli_usage("a command is missing: there is no schedule %s whose times could be changed", name);
-	if (!old->task_json)
-		return cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s: invalid schedule (%s); set it with a command",
-		    name, old->wrong);
-	const struct zkq_task task = { .size = sizeof task, .json = old->task_json, .priority = -1 };
-
-	schedule.times = schedule.times ? schedule.times : old->times;
-	schedule.zone = schedule.zone ? schedule.zone : old->zone;
-	schedule.overlap = schedule.overlap ? schedule.overlap : old->overlap;
-	schedule.catch_up = schedule.catch_up ? schedule.catch_up : old->catch_up;
-	schedule.start_within_ms = schedule.start_within_ms ? schedule.start_within_ms : old->start_within_ms;
-	return store_schedule(handle, old->queue, name, &task, old);
-}
-
-/* Changes the given options of an existing schedule, and keeps its task and its other options. */
-static int
-change_schedule(const char *name)
-{
-	const struct zkq_schedule_info *existing;
-	struct zkq *handle;
-
-	for (const struct option_row *row = task_options; row->name; row++)
-		if (options_given(row->name) && strcmp(row->name, "queue") != 0)
-			return cli_usage("option '--%s' changes the task, which is replaced as a whole: repeat the "
-					 "command and its other options, which 'zkq cron show %s' prints",
-			    row->name, name);
-	if (!schedule.times && !schedule.zone && !schedule.overlap && !schedule.catch_up && !schedule.start_within_ms)
+	if (task_options_used())
+		return cli_usage(
+		    "option '--%s' changes the task, which is replaced as a whole: repeat the command and its "
+		    "other options, which 'zkq cron show %s' prints",
+		    task_options_used(), name);
+	if (!times && !every_ms && !zone && !overlap && !catch_up && !start_within_ms)
 		return cli_usage(
 		    "--at and a command are missing, as in zkq cron set %s --at '30 2 * * *' -- ./backup.sh", name);
-	cron_queue = options_given("queue") ? task_options_queue() : NULL;
-	int code = cli_check_queue(cron_queue);
-	if (code == 0)
-		code = cli_open(&handle, true);
-	if (code)
-		return code;
-	code = read_existing(handle, name, &existing);
-	if (code == 0)
-		code = store_with_old_task(handle, name, existing);
-	zkq_close(handle);
-	return code;
+	return EXIT_OK;
 }
 
 static int
-replace_schedule(const char *name, char **command)
+add_task(json_t *request, const char *name, char **command)
 {
-	const struct zkq_schedule_info *existing;
 	char path[PATH_MAX];
-	struct zkq *handle;
 
-	if (!schedule.times)
+	if (!times && !every_ms)
 		return cli_usage("--at is missing: it says when, such as --at='30 2 * * *' or --at=@daily");
 	if (command[0] && !options_name_is_certain() && (strchr(name, '/') || cli_in_path(name, path)))
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
 		    name, name);
-	json_t *task = json_object();
-	int code = task_options_make(command, task);
-	if (!get_string(task, "name"))
-		put_string(task, "name", name);
-	if (code == 0)
-		code = task_options_check(task);
-	if (code == 0)
-		code = cli_open(&handle, true);
-	char *text = json_dumps(task, JSON_COMPACT | JSON_REAL_PRECISION(15));
-	json_decref(task);
-	if (code) {
-		free(text);
-		return code;
-	}
-	cron_queue = task_options_queue();
-	code = read_existing(handle, name, &existing);
-	if (code == 0)
-		code = store_schedule(handle, cron_queue, name,
-		    &(struct zkq_task){ .size = sizeof(struct zkq_task), .json = text, .priority = -1 }, existing);
-	free(text);
-	zkq_close(handle);
-	return code;
+	json_t *task = put_value(request, "task", json_object());
+	const int code = task_options_make(command, task);
+	return code == EXIT_OK ? task_options_check(task) : code;
 }
 
-/* Sets schedule.times from --at or --every, if given. Returns 0, or the exit code after printing an error. */
 static int
-read_times(void)
+add_times(json_t *request)
 {
 	char interval[DURATION_SIZE], *advice = NULL;
 
-	if (every_ms && schedule.times)
+	if (every_ms && times)
 		return cli_usage("--at and --every both give the times: leave out one of the two");
 	if (every_ms % 1000)
 		return cli_usage("option '--every': must be a whole number of seconds");
 	if (every_ms)
-		translated_times = memory_print("@every %s", duration_exact(every_ms, interval));
-	else if (schedule.times)
-		translated_times = dialect_translate(schedule.times, &advice);
-	const int code = advice ? cli_usage("option '--at': %s", advice) : 0;
+		put_format(request, "times", "@every %s", duration_exact(every_ms, interval));
+	char *translated = times ? dialect_translate(times, &advice) : NULL;
+	const int code = advice ? cli_usage("option '--at': %s", advice) : EXIT_OK;
+	put_string(request, "times", translated);
+	free(translated);
 	free(advice);
-	schedule.times = translated_times;
 	return code;
+}
+
+static int
+store(const char *name, json_t *request)
+{
+	json_t *reply;
+
+	put_string(request, "zone", zone);
+	put_string(request, "overlap", overlap);
+	put_string(request, "catch_up", catch_up);
+	if (start_within_ms)
+		put_ms(request, "start_within_seconds", start_within_ms);
+	put_bool(request, "dry_run", dry);
+	if (cli_try("schedule.set", json_incref(request), NULL, NULL, &reply) != ZKQ_OK)
+		return report_error(reply);
+	if (settings.json) {
+		cli_print_json(reply);
+	} else if (!settings.quiet) {
+		print_outcome(name, reply);
+		print_warnings(name, reply);
+	}
+	return EXIT_OK;
 }
 
 static int
@@ -290,10 +193,17 @@ cmd_cron_set(int argc, char **argv)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
 	char **command = argv[1] && strcmp(argv[1], "--") == 0 ? argv + 2 : argv + 1;
-	const int code = read_times();
-	if (code)
-		return code;
-	return command[0] || options_given("shell") ? replace_schedule(argv[0], command) : change_schedule(argv[0]);
+	cron_queue = options_given("queue") ? task_options_queue() : NULL;
+	json_t *request = cron_request(argv[0]);
+	int code = add_times(request);
+	if (code == EXIT_OK && (command[0] || options_given("shell")))
+		code = add_task(request, argv[0], command);
+	else if (code == EXIT_OK)
+		code = check_partial_change(argv[0]);
+	if (code == EXIT_OK)
+		code = store(argv[0], request);
+	json_decref(request);
+	return code;
 }
 
 const struct command command_cron_set = {
@@ -310,7 +220,7 @@ const struct command command_cron_set = {
 		 "Its tasks are named NAME, unless --name says otherwise. --idempotency-key cannot be used.",
 	.options = options,
 	.task_options = task_options,
-	.hints = task_hints + TASK_START_HINTS,
+	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */
 	.more_hints = cron_hints,
 	.runs = true,
 	.named = true,

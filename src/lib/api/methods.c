@@ -34,6 +34,13 @@
 	X(worker_resume) \
 	\
 	/* schedules */ \
+	X(schedule_check) \
+	X(schedule_list) \
+	X(schedule_pause) \
+	X(schedule_remove) \
+	X(schedule_resume) \
+	X(schedule_run) \
+	X(schedule_set) \
 	\
 	/* creating tasks */ \
 	X(task_submit) \

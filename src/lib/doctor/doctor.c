@@ -19,7 +19,7 @@
 #include "lib/doctor/finding.h"
 #include "lib/handle/connect.h"
 #include "lib/handle/loop.h"
-#include "lib/schedule/schedule.h"
+#include "lib/schedule/list.h"
 #include "lib/schedule/zones.h"
 #include "zk/four_letter.h"
 
@@ -180,7 +180,7 @@ has_other_rules(const json_t *schedule)
 static int
 read_schedules(struct doctor *doctor)
 {
-	const int error = describe_schedules(doctor->call, NULL, -1, &doctor->facts.schedules);
+	const int error = describe_schedules(doctor->call, (struct schedule_query){ 0 }, &doctor->facts.schedules);
 
 	EACH_ITEM (schedule, doctor->facts.schedules)
 		put_bool(schedule, "other_rules", has_other_rules(schedule));

@@ -5,6 +5,7 @@
 
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
+#include "lib/schedule/list.h"
 #include "lib/task/select.h"
 
 /* The scope "recent" adds the failures of this period to the live tasks, */
@@ -95,11 +96,14 @@ static int
 summarize(struct task_list *list, const struct overview *overview)
 {
 	json_t *workers = describe_workers(&list->snapshot), *queues = NULL, *dispatchers = NULL, *schedules = NULL;
+	const struct schedule_query query = { .queue = list->filter.queue, .most = SCHEDULES_READ };
 	int error = describe_queues(list->call, &list->snapshot, &queues);
 
 	if (error == ZKQ_OK)
 		error = describe_dispatchers(list->call, &dispatchers);
-	if (error == ZKQ_OK && list->sample && !list->filter.worker)
+	/* A user who may not read the schedules still gets the rest. */
+	if (error == ZKQ_OK && list->sample && !list->filter.worker &&
+	    describe_schedules(list->call, query, &schedules) == ZKQ_OK)
 		summarize_schedules(overview->summary, schedules);
 	summarize_dispatchers(overview->summary, dispatchers);
 	summarize_workers(overview->summary, workers, list->filter.worker);

@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/schedule/list.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "core/util/array.h"
+#include "lib/schedule/record.h"
+#include "lib/task/get.h"
+
+#define UPCOMING_MAX 10000
+/* The cursor keeps no more runs than this. */
+#define HISTORY_MAX 20
+
+struct schedule_znodes {
+	struct node node;
+	bool paused;
+	const char *text; /* the record; NULL = not read, or gone */
+	size_t len;
+	const char *problem; /* why it cannot be used, or NULL */
+	int64_t set_ms, paused_ms;
+	struct rec_remark pause;
+	bool has_cursor;
+	struct rec_cursor cursor;
+};
+
+struct reading {
+	struct zkq_call *call;
+	struct arena arena;
+	struct schedule_query query;
+	struct schedule_znodes *schedules;
+	int count, room;
+	enum rc queues_rc;
+	bool queue_found, denied;
+};
+
+static int
+compare_schedules(const void *a, const void *b)
+{
+	const struct node *one = &((const struct schedule_znodes *)a)->node;
+	const struct node *other = &((const struct schedule_znodes *)b)->node;
+	const int order = strcmp(one->queue, other->queue);
+
+	return order ? order : strcmp(one->schedule, other->schedule);
+}
+
+static void
+take_names(struct reading *reading, const struct zk_reply *reply)
+{
+	const char *only = reading->query.name;
+
+	for (int i = 0; i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind != NODE_SCHEDULE || (only && strcmp(child->schedule, only) != 0))
+			continue;
+		struct schedule_znodes *added =
+		    array_add(&reading->schedules, &reading->count, &reading->room, sizeof *added);
+		added->node = *child;
+	}
+	if (reading->count == 0)
+		return;
+	qsort(reading->schedules, (size_t)reading->count, sizeof *reading->schedules, compare_schedules);
+	for (int i = 0; i < reply->child_count; i++) {
+		if (reply->children[i].kind != NODE_SCHEDULE_PAUSE)
+			continue;
+		const struct schedule_znodes key = { .node = reply->children[i] };
+		struct schedule_znodes *paused =
+		    bsearch(&key, reading->schedules, (size_t)reading->count, sizeof key, compare_schedules);
+		if (paused)
+			paused->paused = true;
+	}
+}
+
+/* Descends from the list of queues to their schedules. */
+static void
+on_listing(void *context, const struct zk_reply *reply)
+{
+	struct reading *reading = context;
+	const char *only = reading->query.queue;
+
+	reading->denied |= reply->rc == RC_NOAUTH;
+	if (reply->node.kind == NODE_QUEUES)
+		reading->queues_rc = reply->rc;
+	else if (reply->rc == RC_OK)
+		take_names(reading, reply);
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		if (child->kind != NODE_QUEUE || (only && strcmp(child->queue, only) != 0))
+			continue;
+		reading->queue_found = true;
+		plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, child->queue), false);
+	}
+}
+
+/*
+ * The leader records a successful task in the cursor minutes later. Where that delay could make a schedule look
+ * overdue, as after an outage, the results of the newer tasks decide.
+ */
+static void
+plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cursor)
+{
+	struct task_id id;
+
+	for (int i = 0; cursor->done_ms + SCHEDULE_GRACE_MS <= link_wall_ms() && i < cursor->last_count; i++) {
+		const struct rec_instant *run = &cursor->last[i];
+
+		if (run->id && run->at_ms > cursor->done_ms && id_parse(run->id, &id))
+			plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT,
+			    false);
+	}
+}
+
+static void
+on_znode(void *context, const struct zk_reply *reply)
+{
+	struct reading *reading = context;
+	struct schedule_znodes *schedule = &reading->schedules[reply->arg];
+	const enum node_kind kind = reply->node.kind;
+	struct record record;
+	const char *why;
+
+	reading->denied |= reply->rc == RC_NOAUTH;
+	if (reply->rc == RC_UNTRUSTED && kind == NODE_SCHEDULE) {
+		schedule->text = "";
+		schedule->problem = "ignored, because a client without the access key may have changed it";
+	}
+	if (reply->rc != RC_OK)
+		return;
+	if (kind == NODE_RESULT) {
+		if (!reply->bad && reply->record.result.outcome.state == STATE_DONE &&
+		    reply->stat.ctime_ms > schedule->cursor.done_ms)
+			schedule->cursor.done_ms = reply->stat.ctime_ms;
+		return;
+	}
+	const size_t len = reply->record.bytes.len;
+	const char *text = arena_copy(&reading->arena, reply->record.bytes.data, len);
+	if (kind == NODE_SCHEDULE) {
+		schedule->text = text;
+		schedule->len = len;
+		schedule->set_ms = reply->stat.mtime_ms;
+	} else if (kind == NODE_SCHEDULE_PAUSE) {
+		schedule->paused_ms = reply->stat.ctime_ms;
+		if (record_decode(&reading->arena, REC_REMARK, text, len, &record, &why))
+			schedule->pause = record.remark;
+	} else if (record_decode(&reading->arena, REC_CURSOR, text, len, &record, &why)) {
+		schedule->has_cursor = true;
+		schedule->cursor = record.cursor;
+		plan_recent_results(&reading->call->plan, reply->arg, &schedule->cursor);
+	}
+}
+
+static int
+read_znodes(struct reading *reading)
+{
+	struct plan *plan = &reading->call->plan;
+
+	for (int i = 0; i < reading->count; i++) {
+		const struct node *node = &reading->schedules[i].node;
+
+		plan_get(plan, 0, (uint64_t)i, *node, REC_BYTES, false);
+		plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_CURSOR, node->queue, node->schedule), REC_BYTES,
+		    false);
+		if (reading->schedules[i].paused)
+			plan_get(plan, 0, (uint64_t)i, node_schedule(NODE_SCHEDULE_PAUSE, node->queue, node->schedule),
+			    REC_BYTES, false);
+	}
+	return call_read(reading->call, on_znode, reading);
+}
+
+/* ---- items ---- */
+
+static void
+describe_settings(json_t *item, const struct rec_schedule *record)
+{
+	put_string(item, "times", record->times);
+	put_string(item, "zone", record->zone ? record->zone : "UTC");
+	put_string(item, "overlap", overlap_word(record->overlap));
+	put_string(item, "catch_up", catch_up_word(record->catch_up));
+	if (record->start_within_ms)
+		put_ms(item, "start_within_seconds", record->start_within_ms);
+	put_string(item, "by", record->by);
+	if (record->removed)
+		put_bool(item, "removed", true);
+}
+
+static void
+describe_history(json_t *item, const struct rec_cursor *cursor, int count, const struct zone *zone)
+{
+	put_zoned_time(item, "last_done", cursor->done_ms, zone);
+	put_int(item, "made", cursor->made);
+	put_int(item, "skipped", cursor->skipped);
+	put_int(item, "missed", cursor->missed);
+	json_t *runs = put_value(item, "last", json_array());
+	for (int i = cursor->last_count - 1; i >= 0 && count-- > 0; i--) {
+		json_t *run = add_value(runs, json_object());
+
+		put_zoned_time(run, "at", cursor->last[i].at_ms, zone);
+		put_string(run, "id", cursor->last[i].id);
+		put_string(run, "why", cursor->last[i].why);
+	}
+}
+
+static void
+describe_future(json_t *item, const struct schedule_znodes *schedule, const struct rec_schedule *record,
+    const struct calendar *calendar)
+{
+	const struct rec_cursor *cursor = schedule->has_cursor ? &schedule->cursor : NULL;
+	const int64_t since_ms = cursor && schedule_continues(record, cursor) ? cursor->at_ms : schedule->set_ms;
+	const int64_t next_s = calendar_next(&calendar->times, &calendar->zone, since_ms / 1000);
+
+	put_bool(item, "overdue",
+	    schedule_overdue_ms(&calendar->times, &calendar->zone, cursor, schedule->set_ms) <= link_wall_ms());
+	if (next_s == CALENDAR_NEVER)
+		return;
+	put_zoned_time(item, "next", next_s * 1000, &calendar->zone);
+	if (cursor && next_s * 1000 <= cursor->late_ms)
+		put_bool(item, "catching_up", true);
+}
+
+static void
+describe_schedule(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
+{
+	char why[CRON_EXPR_WHY_SIZE];
+	struct calendar calendar;
+	struct record record;
+	const char *problem = schedule->problem;
+
+	if (!problem &&
+	    record_decode(&reading->arena, REC_SCHEDULE, schedule->text, schedule->len, &record, &problem)) {
+		describe_settings(item, &record.schedule);
+		problem =
+		    schedule_calendar(&record.schedule, schedule->node.schedule, &calendar.times, &calendar.zone, why)
+		    ? NULL
+		    : why;
+	}
+	const struct zone *zone = problem ? NULL : &calendar.zone;
+	put_string(item, "wrong", problem);
+	put_zoned_time(item, "set", schedule->set_ms, zone);
+	put_string(item, "paused_by", schedule->pause.by);
+	put_string(item, "paused_reason", schedule->pause.reason);
+	put_zoned_time(item, "paused_at", schedule->paused_ms, zone);
+	put_bool(item, "overdue", false);
+	if (!problem && !schedule->paused && !record.schedule.removed) {
+		describe_future(item, schedule, &record.schedule, &calendar);
+		if (reading->query.upcoming)
+			put_upcoming(item, &calendar, link_wall_ms(), reading->query.upcoming);
+	}
+	describe_history(item, &schedule->cursor, reading->query.history, zone);
+	put_json(item, "schedule", schedule->text, schedule->len);
+}
+
+static void
+take_state(void *context, int index, json_t *task)
+{
+	put_string(json_array_get(context, (size_t)index), "state", get_string(task, "state"));
+}
+
+/* Adds the state of its task to each past run. If the tasks cannot be read, the states are omitted. */
+static void
+read_states(struct zkq_call *call, const json_t *items)
+{
+	const char **ids = xcalloc(json_array_size(items) * HISTORY_MAX, sizeof *ids);
+	json_t *runs = json_array(), *item, *run;
+	size_t i, k;
+
+	json_array_foreach (items, i, item)
+		json_array_foreach (json_object_get(item, "last"), k, run) {
+			if (!get_string(run, "id"))
+				continue;
+			ids[json_array_size(runs)] = get_string(run, "id");
+			add_value(runs, json_incref(run));
+		}
+	if (json_array_size(runs))
+		get_tasks(call, ids, (int)json_array_size(runs), take_state, runs);
+	json_decref(runs);
+	free(ids);
+}
+
+static int
+read_names(struct reading *reading)
+{
+	plan_list(&reading->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	const int error = call_read(reading->call, on_listing, reading);
+	if (error != ZKQ_OK)
+		return error;
+	if (reading->queues_rc != RC_OK)
+		return reading->denied ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
+	return reading->query.queue && !reading->queue_found ? ZKQ_ENOQUEUE : ZKQ_OK;
+}
+
+int
+describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **array)
+{
+	struct reading reading = { .call = call, .query = query };
+	int error = read_names(&reading);
+	const bool complete = !query.most || reading.count <= query.most;
+
+	*array = json_array();
+	if (error == ZKQ_OK && complete)
+		error = read_znodes(&reading);
+	for (int i = 0; error == ZKQ_OK && i < reading.count; i++) {
+		const struct schedule_znodes *schedule = &reading.schedules[i];
+
+		if (complete && !schedule->text)
+			continue;
+		json_t *item = add_value(*array, json_object());
+		put_string(item, "name", schedule->node.schedule);
+		put_string(item, "queue", schedule->node.queue);
+		put_bool(item, "paused", schedule->paused);
+		if (complete)
+			describe_schedule(&reading, item, schedule);
+	}
+	read_states(call, *array);
+	free(reading.schedules);
+	arena_free(&reading.arena);
+	return error == ZKQ_OK && reading.denied && json_array_size(*array) == 0 ? ZKQ_ENOAUTH : error;
+}
+
+int
+fail_no_schedule(struct zkq_call *call, const char *name)
+{
+	struct reading reading = { .call = call, .query.queue = get_string(call->request, "queue") };
+	struct nearest nearest = { .wanted = name };
+
+	read_names(&reading);
+	for (int i = 0; i < reading.count; i++)
+		if (strcmp(reading.schedules[i].node.schedule, name) != 0)
+			nearest_consider(&nearest, reading.schedules[i].node.schedule);
+	free(reading.schedules);
+	if (nearest.name[0])
+		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+	else
+		put_string(call->error, "hint", "zkq cron list shows those there are");
+	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);
+}
+
+static int
+run_list(struct zkq_call *call, const json_t *request)
+{
+	const struct schedule_query query = {
+		.queue = get_string(request, "queue"),
+		.name = get_string(request, "name"),
+		.upcoming = (int)get_int(request, "upcoming", 0),
+		.history = (int)get_int(request, "history", 1),
+	};
+	json_t *items;
+	int error = describe_schedules(call, query, &items);
+
+	if (error == ZKQ_OK && query.name && json_array_size(items) == 0)
+		error = fail_no_schedule(call, query.name);
+	for (size_t i = 0; i < json_array_size(items); i++)
+		call_emit(call, json_incref(json_array_get(items, i)));
+	json_decref(items);
+	return error;
+}
+
+const struct method method_schedule_list = {
+	.name = "schedule.list",
+	.params =
+	    (const struct param[]){
+		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
+		{ "name", PARAM_STRING, .check = check_worker_name },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
+		{ 0 },
+	    },
+	.run = run_list,
+	.reads = true,
+	.items = true,
+};

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/schedule/record.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+
+#include "lib/schedule/zones.h"
+#include "lib/task/submit.h"
+
+#define UPCOMING_SHOWN 3
+
+/* ---- times ---- */
+
+/* Formats what clocks show at a local time, which is counted as if it were UTC. */
+static const char *
+format_local(int64_t local_s, const char *format, char text[64])
+{
+	const time_t seconds = (time_t)local_s;
+	struct tm tm = { 0 };
+
+	gmtime_r(&seconds, &tm);
+	strftime(text, 64, format, &tm);
+	return text;
+}
+
+static int64_t
+local_seconds(const struct zone *zone, int64_t at_s)
+{
+	return at_s + zone_at(zone, at_s).offset_s;
+}
+
+void
+put_zoned_time(json_t *object, const char *key, int64_t wall_ms, const struct zone *zone)
+{
+	const int minutes = zone && wall_ms > 0 ? zone_at(zone, wall_ms / 1000).offset_s / 60 : 0;
+	char text[64];
+
+	if (minutes == 0)
+		put_time(object, key, wall_ms);
+	else
+		put_format(object, key, "%s.%03d%c%02d:%02d",
+		    format_local(wall_ms / 1000 + minutes * 60, "%FT%T", text), (int)(wall_ms % 1000),
+		    minutes < 0 ? '-' : '+', abs(minutes) / 60, abs(minutes) % 60);
+}
+
+/* Returns the first local time after after_s and up to at_s that matches but is skipped by a clock change, or 0. */
+static int64_t
+find_skipped_time(const struct calendar *calendar, int64_t after_s, int64_t at_s)
+{
+	const struct zone *zone = &calendar->zone;
+
+	for (int64_t change_s = zone_at(zone, after_s).until_s; change_s <= at_s;
+	     change_s = zone_at(zone, change_s).until_s) {
+		const int64_t meant_s = cron_expr_next(&calendar->times, local_seconds(zone, change_s - 1) + 1);
+
+		if (meant_s < local_seconds(zone, change_s))
+			return meant_s;
+	}
+	return 0;
+}
+
+static bool
+occurs_twice(const struct zone *zone, int64_t at_s)
+{
+	const struct zone_period period = zone_at(zone, at_s);
+	const int64_t shown_s = local_seconds(zone, at_s);
+
+	return (period.until_s != INT64_MAX && local_seconds(zone, period.until_s) <= shown_s) ||
+	    (period.from_s != INT64_MIN && local_seconds(zone, period.from_s - 1) >= shown_s);
+}
+
+/* Explains what daylight saving time does to the run at at_s, or to the times between after_s and it. */
+static void
+put_clock_change(json_t *run, const struct calendar *calendar, int64_t after_s, int64_t at_s)
+{
+	const int64_t skipped_s = find_skipped_time(calendar, after_s, at_s);
+	const int64_t shown_s = local_seconds(&calendar->zone, at_s);
+	const bool each = calendar->times.each;
+	char minute[64], day[64], instead[64];
+
+	format_local(skipped_s ? skipped_s : shown_s, "%H:%M", minute);
+	format_local(skipped_s ? skipped_s : shown_s, "%-d %B", day);
+	if (skipped_s) {
+		put_string(run, "code", each ? "TimeSkipped" : "TimeMoved");
+		put_format(run, "note", "%s does not exist on %s: %s", minute, day,
+		    each ? "left out" : format_local(shown_s, "runs at %H:%M", instead));
+	} else if (occurs_twice(&calendar->zone, at_s)) {
+		put_string(run, "code", "TimeRepeated");
+		put_format(run, "note", "%s comes twice on %s: runs %s", minute, day,
+		    each ? "both times" : "the first time");
+	}
+}
+
+void
+put_upcoming(json_t *object, const struct calendar *calendar, int64_t after_ms, int count)
+{
+	json_t *runs = put_value(object, "upcoming", json_array());
+
+	for (int64_t after_s = after_ms / 1000; count > 0; count--) {
+		const int64_t at_s = calendar_next(&calendar->times, &calendar->zone, after_s);
+
+		if (at_s == CALENDAR_NEVER)
+			return;
+		json_t *run = add_value(runs, json_object());
+		put_zoned_time(run, "at", at_s * 1000, &calendar->zone);
+		if (!calendar->times.every_s)
+			put_clock_change(run, calendar, after_s, at_s);
+		after_s = at_s;
+	}
+}
+
+/* ---- the record ---- */
+
+static int
+reject(struct zkq_call *call, const char *field, const char *problem)
+{
+	put_string(call->error, "field", field);
+	return call_fail(call, ZKQ_EINVAL, "%s: %s", field, problem);
+}
+
+/* Returns what the user probably means by an unknown time zone: a phrase that starts with "; ", or "". */
+static const char *
+suggest_zone(struct arena *arena, const char *name)
+{
+	const bool prefixed = strncasecmp(name, "GMT", 3) == 0 || strncasecmp(name, "UTC", 3) == 0;
+	const char *offset = prefixed ? name + 3 : name;
+	char *end;
+	const long hours = strtol(offset, &end, 10);
+
+	if ((*offset == '+' || *offset == '-') && hours && hours >= -12 && hours <= 14 &&
+	    (!*end || strcmp(end, ":00") == 0))
+		return arena_printf(arena, "; %ld hours %s UTC all year is Etc/GMT%+ld, with the sign inverted",
+		    labs(hours), hours > 0 ? "ahead of" : "behind", -hours);
+	if (strstr(name, "Beijing") || strstr(name, "Peking"))
+		return "; the zone of Beijing is Asia/Shanghai";
+	if (strcmp(name, "CST") == 0)
+		return "; CST can mean Asia/Shanghai or America/Chicago";
+	return "";
+}
+
+/* Copies the rules of the zone into the record. A NULL name means the zone of this machine. */
+static int
+encode_zone(struct zkq_call *call, const char *name, struct rec_schedule *record)
+{
+	struct arena *arena = &call->arena;
+	char local[ZONE_NAME_MAX + 1];
+	struct zone zone;
+
+	if (!name && !zones_local(local))
+		return reject(call, "zone",
+		    "required, because /etc/localtime is a copy and does not name this machine's zone");
+	record->zone = arena_string(arena, name ? name : local);
+	const char *problem = zones_read(record->zone, &zone);
+	if (problem)
+		return reject(call, "zone",
+		    arena_printf(arena, "'%s' %s%s", record->zone, problem, suggest_zone(arena, record->zone)));
+	struct rec_exception *exceptions = arena_alloc(arena, sizeof *exceptions * (size_t)zone.exception_count);
+	for (int i = 0; i < zone.exception_count; i++) {
+		const struct zone_exception *one = &zone.exceptions[i];
+
+		exceptions[i] = (struct rec_exception){ one->from_s * 1000, one->until_s * 1000, one->offset_s };
+	}
+	record->rule = arena_string(arena, zone.rule);
+	record->exceptions = exceptions;
+	record->exception_count = zone.exception_count;
+	return ZKQ_OK;
+}
+
+static int
+encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *record, struct calendar *calendar)
+{
+	char why[CRON_EXPR_WHY_SIZE];
+
+	record->times = get_string(request, "times");
+	if (!record->times)
+		return reject(call, "times", "missing");
+	const int error = encode_zone(call, get_string(request, "zone"), record);
+	if (error != ZKQ_OK)
+		return error;
+	if (!schedule_calendar(record, get_string(request, "name"), &calendar->times, &calendar->zone, why))
+		return reject(call, "times", why);
+	if (calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000) == CALENDAR_NEVER)
+		return reject(call, "times", "they never come");
+	return ZKQ_OK;
+}
+
+static int
+encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	json_t *task = json_object_get(request, "task");
+	struct submit_task prepared;
+
+	if (!task)
+		return reject(call, "task", "missing");
+	if (json_is_object(task) && !json_object_get(task, "name"))
+		put_string(task, "name", get_string(request, "name"));
+	/* A string is the stored task of an existing schedule. */
+	const int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
+	if (error != ZKQ_OK)
+		return error;
+	if (prepared.key)
+		return reject(call, "idempotency_key",
+		    "not possible for a schedule, which creates a task for each run");
+	if (prepared.condition_count)
+		return reject(call, "task",
+		    "the schedule decides when its tasks start (see start_within): omit hold, start_at, start_in, start_by and after");
+	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
+	return ZKQ_OK;
+}
+
+int
+schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
+{
+	struct record record = { .kind = REC_SCHEDULE,
+		.schedule = { .start_within_ms = get_ms(request, "start_within_seconds", 0),
+		    .by = call->handle->by,
+		    .at_wall_ms = link_wall_ms() } };
+	struct calendar calendar;
+	size_t len;
+
+	for (int i = 0; i < OVERLAPS; i++)
+		if (has_string(request, "overlap", overlap_word((enum overlap)i)))
+			record.schedule.overlap = (enum overlap)i;
+	for (int i = 0; i < CATCH_UPS; i++)
+		if (has_string(request, "catch_up", catch_up_word((enum catch_up)i)))
+			record.schedule.catch_up = (enum catch_up)i;
+	int error = encode_times(call, request, &record.schedule, &calendar);
+	if (error == ZKQ_OK)
+		error = encode_task(call, request, &record.schedule);
+	if (error != ZKQ_OK)
+		return error;
+	*text = record_encode(&call->arena, &record, &len);
+	put_string(call->reply, "name", get_string(request, "name"));
+	put_string(call->reply, "zone", record.schedule.zone);
+	put_upcoming(call->reply, &calendar, link_wall_ms(), UPCOMING_SHOWN);
+	put_json(call->reply, "schedule", *text, len);
+	return ZKQ_OK;
+}
+
+static int
+run_check(struct zkq_call *call, const json_t *request)
+{
+	const char *text;
+
+	return schedule_encode(call, request, &text);
+}
+
+const struct method method_schedule_check = {
+	.name = "schedule.check",
+	.params = (const struct param[]){ SCHEDULE_PARAMS, { 0 } },
+	.run = run_check,
+	.reads = true,
+	.offline = true,
+};

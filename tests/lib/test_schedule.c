@@ -1,0 +1,271 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "codec/time.h"
+#include "lib/schedule/record.h"
+#include "tests/lib/fixture.h"
+
+#define SCHEDULES "/zkq/queues/default/schedules"
+#define TASK "'task':{'argv':['true']}"
+#define HOUR_MS INT64_C(3600000)
+
+static int
+set_schedule(const char *name, const char *times)
+{
+	return invoke("schedule.set", "{'name':'%s','times':'%s','zone':'UTC'," TASK ",'timeout_seconds':600}", name,
+	    times);
+}
+
+static int
+change(const char *method)
+{
+	return invoke(method, "{'name':'nightly','timeout_seconds':600}");
+}
+
+static const char *
+list_schedules(const char *members)
+{
+	ck_assert_int_eq(invoke("schedule.list", "{'history':20}"), ZKQ_OK);
+	return items_as(members);
+}
+
+static int32_t
+parent_version(void)
+{
+	return tree_find(ensemble_tree(ensemble), SCHEDULES)->stat.version;
+}
+
+START_TEST(invalid_schedules)
+{
+	static const char *const cases[][2] = {
+		{ "'zone':'UTC'," TASK, "times: missing" },
+		{ "'times':'30 2','zone':'UTC'," TASK, "times: 2 fields instead of five" },
+		{ "'times':'@daily','zone':'../UTC'," TASK, "zone: '../UTC' is no time zone" },
+		{ "'times':'@daily','zone':'UTC'", "task: missing" },
+		{ "'times':'@daily','zone':'UTC','task':{}", "argv: missing" },
+		{ "'times':'@daily','zone':'UTC','task':{'argv':['true'],'idempotency_key':'k'}", "idempotency_key: " },
+		{ "'times':'@daily','zone':'UTC','task':{'argv':['true'],'start_in':1}", "start_within" },
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		ck_assert_int_eq(invoke("schedule.check", "{'name':'nightly',%s}", cases[i][0]), ZKQ_EINVAL);
+		ck_assert_msg(strstr(zkq_last_error(), cases[i][1]), "%s", zkq_last_error());
+	}
+	ck_assert_int_eq(set_schedule("not.ly", "@daily"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("schedule.check",
+			     "{'name':'a','times':'@daily','zone':'UTC','task':{'argv':['true'],'priority':7}}"),
+	    ZKQ_OK);
+	/* The task has its priority, but no submitter and no time. */
+	const json_t *task = json_object_get(json_object_get(reply, "schedule"), "task");
+	ck_assert_int_eq(get_int(task, "priority", 0), 7);
+	ck_assert(!json_object_get(task, "by") && !json_object_get(task, "at"));
+	ck_assert_int_eq(reads_sent + writes_sent, 0);
+}
+END_TEST
+
+static const char *
+runs_in_berlin(const char *times, int64_t after_ms, int count)
+{
+	const struct rec_schedule record = {
+		.times = times, .zone = "Europe/Berlin", .rule = "CET-1CEST,M3.5.0,M10.5.0/3"
+	};
+	char why[CRON_EXPR_WHY_SIZE];
+	struct calendar calendar;
+	json_t *object = json_object();
+
+	ck_assert(schedule_calendar(&record, "x", &calendar.times, &calendar.zone, why));
+	put_upcoming(object, &calendar, after_ms, count);
+	const char *text = members_of(json_object_get(object, "upcoming"), "at code");
+	json_decref(object);
+	return text;
+}
+
+START_TEST(daylight_saving_time)
+{
+	const int64_t march_ms = 1806111000000, october_ms = march_ms + 217 * 24 * HOUR_MS; /* 2027-03-27 01:30 UTC */
+
+	ck_assert_str_eq(runs_in_berlin("30 2 * * *", march_ms - 1, 3),
+	    "2027-03-27T02:30:00.000+01:00:- 2027-03-28T03:00:00.000+02:00:TimeMoved 2027-03-29T02:30:00.000+02:00:-");
+	ck_assert_str_eq(runs_in_berlin("30 2 * * *", october_ms, 2),
+	    "2027-10-31T02:30:00.000+02:00:TimeRepeated 2027-11-01T02:30:00.000+01:00:-");
+	/* With a wildcard, every half hour that clocks show counts: none in the gap, and each twice in autumn. */
+	ck_assert_str_eq(runs_in_berlin("*/30 2 28,31 3,10 *", march_ms, 1),
+	    "2027-03-31T02:00:00.000+02:00:TimeSkipped");
+	ck_assert_str_eq(runs_in_berlin("*/30 2 28,31 3,10 *", october_ms, 4),
+	    "2027-10-31T02:00:00.000+02:00:TimeRepeated 2027-10-31T02:30:00.000+02:00:TimeRepeated "
+	    "2027-10-31T02:00:00.000+01:00:TimeRepeated 2027-10-31T02:30:00.000+01:00:TimeRepeated");
+}
+END_TEST
+
+START_TEST(set_and_pause)
+{
+	ck_assert_int_eq(invoke("schedule.set",
+			     "{'name':'nightly','times':'@yearly','zone':'UTC'," TASK ",'dry_run':true}"),
+	    ZKQ_OK);
+	ck_assert_str_eq(list_schedules("name"), "");
+	ck_assert_int_eq(set_schedule("nightly", "@yearly"), ZKQ_OK);
+	ck_assert(get_bool(reply, "changed") && !get_bool(reply, "existed"));
+	ck_assert_int_eq(parent_version(), 1); /* the leader watches it */
+	ck_assert_int_eq(set_schedule("nightly", "@yearly"), ZKQ_OK);
+	ck_assert(!get_bool(reply, "changed"));
+	ck_assert_int_eq(parent_version(), 1);
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'nightly','times':'@every 10h'}"), ZKQ_OK);
+	ck_assert_uint_eq(json_array_size(json_object_get(reply, "changes")), 1);
+	ck_assert_int_eq(set_schedule("b", "@daily"), ZKQ_OK);
+	ck_assert_int_eq(invoke("schedule.pause", "{'name':'nightly','reason':'disk'}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("schedule.pause", "{'name':'nightly','reason':'swap'}"), ZKQ_OK);
+	ck_assert_str_eq(list_schedules("name times paused paused_reason"),
+	    "b:@daily:false:- nightly:@every 10h:true:swap");
+	ck_assert_ptr_null(get_string(item_at(1), "next"));
+	ck_assert_int_eq(change("schedule.resume"), ZKQ_OK);
+	ck_assert(get_bool(reply, "changed"));
+	ck_assert_int_eq(change("schedule.resume"), ZKQ_OK);
+	ck_assert(!get_bool(reply, "changed"));
+	ck_assert_int_eq(parent_version(), 6);
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'a','queue':'nosuch','times':'@daily'," TASK "}"),
+	    ZKQ_ENOQUEUE);
+	ck_assert_int_eq(invoke("schedule.list", "{'queue':'nosuch'}"), ZKQ_ENOQUEUE);
+}
+END_TEST
+
+START_TEST(name_in_two_queues)
+{
+	make_queue("render", "{\"v\":1}");
+	ck_assert_int_eq(invoke("schedule.set",
+			     "{'name':'nightly','queue':'render','times':'@daily','zone':'UTC'," TASK "}"),
+	    ZKQ_OK);
+	ck_assert_int_eq(change("schedule.pause"), ZKQ_OK);
+	ck_assert_str_eq(get_string(reply, "queue"), "render");
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+	ck_assert_int_eq(change("schedule.remove"), ZKQ_EREQUEST);
+	ck_assert_str_eq(list_schedules("queue removed"), "default:- render:-");
+}
+END_TEST
+
+/* A leader that only removes schedules. */
+static void
+delete_when_removed(void)
+{
+	const struct znode *schedule = tree_find(ensemble_tree(ensemble), SCHEDULES "/nightly");
+
+	if (schedule && strstr(schedule->blob->data, "\"removed\":true"))
+		do_op(OP_DELETE, SCHEDULES "/nightly", NULL, 0);
+}
+
+START_TEST(removal)
+{
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+	ck_assert_int_eq(change("schedule.remove"), ZKQ_OK); /* without a leader, it does not wait */
+	ck_assert_str_eq(list_schedules("name removed next"), "nightly:true:-");
+	ck_assert_int_eq(invoke("queue.delete", "{'queue':'default'}"), ZKQ_EBUSY);
+	/* Setting it again before the leader has acted keeps it. */
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+	ck_assert_str_eq(list_schedules("removed"), "-");
+	make("/zkq/candidates/f123456789abcdef0123456789abcdef-n_0000000003",
+	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}");
+	ck_assert_int_eq(invoke("schedule.remove", "{'name':'nightly','timeout_seconds':0.5}"), ZKQ_ETIMEOUT);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "it makes no more tasks"));
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+	world = delete_when_removed;
+	ck_assert_int_eq(change("schedule.remove"), ZKQ_OK);
+	ck_assert_int_eq(change("schedule.remove"), ZKQ_ENOENT);
+	ck_assert_int_eq(change("schedule.pause"), ZKQ_ENOENT);
+}
+END_TEST
+
+START_TEST(manual_run)
+{
+	ck_assert_int_eq(change("schedule.run"), ZKQ_ENOENT);
+	ck_assert_int_eq(set_schedule("nightly", "@yearly"), ZKQ_OK);
+	ck_assert_int_eq(change("schedule.run"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.list", "{'ids':['%s']}", get_string(reply, "id")), ZKQ_OK);
+	ck_assert_str_eq(items_as("task.argv task.schedule"), "[\"true\"]:nightly");
+	ck_assert_ptr_nonnull(get_string(json_object_get(item_at(0), "task"), "instant"));
+	ck_assert_int_eq(parent_version(), 1);
+	make(SCHEDULES "/hand", "{}");
+	ck_assert_int_eq(invoke("schedule.run", "{'name':'hand'}"), ZKQ_EINVAL);
+}
+END_TEST
+
+START_TEST(cursor_of_the_leader)
+{
+	char cursor[300], at[25];
+
+	time_write(link_wall_ms() - 25 * HOUR_MS, at);
+	ck_assert_int_eq(set_schedule("nightly", "@every 10h"), ZKQ_OK);
+	snprintf(cursor, sizeof cursor,
+	    "{\"at\":\"%s\",\"times\":\"@every 10h\",\"zone\":\"UTC\",\"made\":7,\"skipped\":2,\"missed\":1,\"last\":["
+	    "{\"at\":\"%s\",\"why\":\"full\"},{\"at\":\"%s\",\"id\":\"default.0.k3v9q7xa2m4t\"}]}",
+	    at, at, at);
+	make(SCHEDULES "/nightly.cursor", cursor);
+	ck_assert_str_eq(list_schedules("made skipped missed"), "7:2:1");
+	ck_assert_str_eq(members_of(json_object_get(item_at(0), "last"), "id why"), "default.0.k3v9q7xa2m4t:- -:full");
+	ck_assert_int_lt(get_time(item_at(0), "next"), link_wall_ms());
+	/* Other times count from the change, and the reply says what is dropped. */
+	ck_assert_int_eq(set_schedule("nightly", "@every 11h"), ZKQ_OK);
+	ck_assert_ptr_nonnull(get_string(reply, "dropped_since"));
+	list_schedules("name");
+	ck_assert_int_gt(get_time(item_at(0), "next"), link_wall_ms());
+	make(SCHEDULES "/hand", "{\"times\":\"@daily\"}");
+	ck_assert_str_eq(list_schedules("times wrong"), "-:task: missing @every 11h:-");
+	ck_assert_int_eq(invoke("schedule.remove", "{'name':'hand'}"), ZKQ_OK);
+	ck_assert_str_eq(list_schedules("times removed"), "@yearly:true @every 11h:-");
+}
+END_TEST
+
+static int64_t
+summary_count(const char *key)
+{
+	ck_assert_int_eq(invoke("task.list", "{'scope':'recent','summary':true}"), ZKQ_OK);
+	return get_int(reply, key, -1);
+}
+
+START_TEST(overdue_schedule)
+{
+	ck_assert_int_eq(set_schedule("nightly", "@every 1m"), ZKQ_OK);
+	ck_assert_int_eq(summary_count("schedules_overdue"), 0);
+	agenda_run(&agenda, agenda.now_us + 1000 * HOUR_MS);
+	ck_assert_str_eq(list_schedules("overdue"), "true");
+	ck_assert_int_eq(summary_count("schedules_overdue"), 1);
+}
+END_TEST
+
+START_TEST(full_queue)
+{
+	for (int i = 0; i < 1000; i++)
+		make(SCHEDULES "/s%d", "{}", i);
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_ESIZE);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "the queue default has 1000 schedules"));
+	ck_assert_int_eq(set_schedule("s7", "@daily"), ZKQ_OK);
+	/* So many are only counted. */
+	reads_sent = 0;
+	ck_assert_int_eq(summary_count("schedules"), 1000);
+	ck_assert_int_lt(reads_sent, 100);
+}
+END_TEST
+
+START_TEST(lost_replies)
+{
+	ensemble_conf(ensemble)->lose_reply_ppm = 300000;
+	for (int i = 0; i < 10; i++) {
+		char times[32];
+
+		snprintf(times, sizeof times, "@every %dh", i + 1);
+		ck_assert_int_eq(set_schedule("nightly", times), ZKQ_OK);
+		ck_assert(get_bool(reply, "changed"));
+		ck_assert_int_eq(change("schedule.pause"), ZKQ_OK);
+		ck_assert_int_eq(change("schedule.resume"), ZKQ_OK);
+		ck_assert(get_bool(reply, "changed"));
+	}
+	ck_assert_int_eq(change("schedule.remove"), ZKQ_OK);
+	ensemble_conf(ensemble)->lose_reply_ppm = 0;
+	ck_assert_str_eq(list_schedules("times removed paused"), "@every 10h:true:false");
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, name_in_two_queues,
+	    removal, manual_run, cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
+}
