@@ -39,7 +39,7 @@ _zkq_own()
 	'admin secure') echo '--dry-run --force' ;;
 	'admin key') echo '--new --revoke-old --force' ;;
 	'admin export') echo '--file=' ;;
-	'admin import') echo '--file= --merge' ;;
+	'admin import') echo '--file=' ;;
 	'admin fsck') echo '--repair --delete=' ;;
 	audit) echo '--root= --since= --until= --task= --ledger= --history= --strict --drained' ;;
 	bench) echo '--force' ;;

@@ -702,8 +702,6 @@ static const struct {
 	[NODE_DRAIN_WORKER] = { NODE_DRAIN, NULL, write_worker, read_worker },
 	[NODE_LIMITS] = { NODE_ROOT, "limits", NULL, NULL },
 	[NODE_LIMIT] = { NODE_LIMITS, NULL, write_queue, read_queue },
-	[NODE_MERGED_ALL] = { NODE_ROOT, "merged", NULL, NULL },
-	[NODE_MERGED] = { NODE_MERGED_ALL, NULL, write_queue, read_queue },
 };
 
 /* Writes the names from the first below the root to that of kind. */

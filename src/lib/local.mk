@@ -9,7 +9,6 @@ libclient_a_SOURCES = \
 	%D%/admin/inspect_znode.c \
 	%D%/admin/invariants.c %D%/admin/invariants.h \
 	%D%/admin/keys.c %D%/admin/keys.h \
-	%D%/admin/merge.c %D%/admin/merge.h \
 	%D%/admin/refs.c %D%/admin/refs.h \
 	%D%/admin/restore.c %D%/admin/restore.h \
 	%D%/admin/tree.c %D%/admin/tree.h \

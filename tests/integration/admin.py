@@ -53,7 +53,7 @@ class Transfer(unittest.TestCase):
             cluster.client.delete(ROOT, recursive=True)
         with open(path, encoding="utf-8") as file, open(path + "2", "w", encoding="utf-8") as other:
             other.write(file.read().replace('"by":"', '"by":"x', 1))
-        out = cluster.zkq("admin", "import", "--merge", "--file=" + path + "2")
+        out = cluster.zkq("admin", "import", "--file=" + path + "2")
         self.assertEqual(out.returncode, 1, out.stderr)
         self.assertIn("the import of another file was interrupted there", out.stderr)
         waits = cluster.dispatcher("early")
@@ -118,8 +118,6 @@ class Transfer(unittest.TestCase):
             out = new.zkq("admin", "import", "--file=" + path)
             self.assertEqual(out.returncode, 1)
             self.assertIn("there is a tree already", out.stderr)
-            out = new.zkq("admin", "import", "--merge", "--json", "--file=" + path)
-            self.assertEqual((out.returncode, json.loads(out.stdout)["created"]), (0, 0), out.stderr)
             self.clean(new)
             with open(ledger.path + ".go", "w", encoding="ascii"):
                 pass
@@ -127,9 +125,6 @@ class Transfer(unittest.TestCase):
             new.dispatcher("d1")
             new.worker("w1", 4, queues="default,paper")
             new.ready(1)
-            out = new.zkq("admin", "import", "--merge", "--file=" + path)
-            self.assertEqual(out.returncode, 1)
-            self.assertIn("dispatchers run on that tree", out.stderr)
             new.wait_ended(521 + 64, 90)
             for one in done[:3] + running + waiting:
                 self.assertEqual(new.state(one), "done", one)
@@ -145,120 +140,18 @@ class Transfer(unittest.TestCase):
             self.assertEqual(new.state(more[0]), "done")
             self.clean(new)
 
-    def merge(self, cluster, path, *arguments):
-        """Merges; the counts. Daemons must not run."""
-        out = cluster.zkq("admin", "import", "--merge", "--json", "--file=" + path, *arguments)
-        self.assertEqual(out.returncode, 0, out.stderr)
-        self.assertEqual(fsck(cluster, *arguments), (0, []))
-        return json.loads(out.stdout)
-
-    def test_merge_of_many_keys(self):
-        """An export whose idempotency keys the tree knows all."""
+    def test_repair_under_running_daemons(self):
+        """A queue with a stray segment beyond the open one can open further segments after a repair."""
         with Cluster() as cluster:
-            leader = cluster.dispatcher("d1")
-            cluster.ready(0)
-            cluster.submit_many([{"noop": True, "idempotency_key": "k%d" % i} for i in range(300)])
-            path = os.path.join(cluster.folder, "export")
-            leader.terminate()
-            self.assertEqual(cluster.zkq("admin", "export", "--file=" + path).returncode, 0)
-            self.assertEqual(self.merge(cluster, path)["created"], 0)
-
-    def test_merge(self):
-        """An old export is merged into the tree that went on: what has ended since, in whatever way, never runs again, not even
-        when its result is gone. Into another cluster's tree it brings its tasks, once."""
-        with Cluster(own_server=True) as cluster:
-            ledger = Ledger(cluster.folder)
-            runs = ["sh", "-c", 'echo "$ZKQ_ID" >> "$0"; exit $1', ledger.path]
-            first = cluster.dispatcher("d1")
-            cluster.wait(lambda: cluster.leader_pid() and cluster.client.exists(QUEUE + "/inbox"), 30, "a leader")
-            plain = cluster.submit_many([{"argv": runs + ["0"]}] * 5)
-            once = cluster.submit("--at-most-once", *runs, "0")
-            fails = cluster.submit("--retries=1", "--retry-delay=100ms", *runs, "1")
-            keyed = cluster.submit("--idempotency-key=k1", *runs, "0")
-            cancelled, held = cluster.submit(*runs, "0"), cluster.submit("--hold", *runs, "0")
-            everything = plain + once + fails + keyed + cancelled + held
-            path = cluster.folder + "/export"
-            self.assertEqual(cluster.zkq("admin", "export", "--file=" + path).returncode, 0)
-            cluster.zkq("cancel", *cancelled)
-            worker = cluster.worker("w1", 4)
-            cluster.wait_ended(len(everything) - 1, 40)
-            ran = sorted(line[0] for line in ledger.lines())
-            self.assertEqual(ran, sorted(plain + once + fails * 2 + keyed))
-
-            def stop():
-                for daemon in (worker, first):
-                    daemon.terminate()
-                cluster.wait(lambda: not cluster.candidates(), 20, "no candidate")
-            stop()
-            before = cluster.client.get(QUEUE + "/tasks")
-            for _ in range(2):
-                counts = self.merge(cluster, path)
-                self.assertEqual((counts["created"], counts["known"], counts["past"]), (0, len(everything), 0))
-            self.assertEqual(cluster.client.get(QUEUE + "/tasks"), before)
-            # The queue works on, also from one segment to the next; not even one that an old import has left beyond the open one keeps it
-            # from that, when it has been mended under running daemons. Then the results of the first go, as retention removes them.
-            cluster.zkq("release", *held)
-            first, worker = cluster.dispatcher("d1"), cluster.worker("w1", 4)
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 4)
             cluster.ready(1)
             for place in ("tasks", "retry", "done", "dead"):
                 cluster.client.create("%s/%s/1" % (QUEUE, place))
             self.assertEqual(len(advised(cluster)), 1)
-            self.assertEqual(fsck(cluster), (0, []))
+            self.clean(cluster)
             cluster.submit_many([{"noop": True}] * 600)
-            cluster.wait(lambda: "0" not in cluster.children(QUEUE + "/tasks"), 40, "the first segment is over")
-            stop()
-            cluster.client.delete(QUEUE + "/done/0", recursive=True)
-            counts = self.merge(cluster, path)
-            self.assertEqual((counts["created"], counts["known"], counts["past"]), (0, 2, len(everything) - 2))     # known: a dead letter, and a key
-            # Another cluster, with tasks of its own in segments of the same numbers.
-            other = Cluster(ensemble=cluster.ensemble, root="/other", folder=cluster.folder + "/other")
-            with other:
-                leader, hand = other.dispatcher("d2"), other.worker("w2", 4)
-                other.ready(1)
-                mine = other.submit("true")
-                other.submit_many([{"noop": True}] * 501)
-                other.wait(lambda: "0" not in other.children("/other/queues/default/tasks"), 30, "its first segment is over")
-                for daemon in (hand, leader):
-                    daemon.terminate()
-                os.truncate(ledger.path, 0)
-                counts = self.merge(other, path)
-                self.assertEqual((counts["tasks"], counts["known"], counts["past"]), (len(everything), 0, 0))
-                self.assertEqual(self.merge(other, path)["created"], 0)
-                other.dispatcher("d2")
-                other.worker("w2", 4)
-                other.ready(1)
-                other.wait_ended(502 + len(everything) - 1, 40)
-                self.assertEqual(sorted(line[0] for line in ledger.lines()), sorted(plain + once + fails * 2 + keyed + cancelled))
-                self.assertEqual(other.state(mine[0]), "done")
-                self.assertEqual(other.submit("--idempotency-key=k1", *runs, "0"), keyed)
-                other.zkq("release", *held)
-                other.wait(lambda: "0" not in other.children("/other/queues/default/tasks"), 30, "it is over once more")
-                self.assertEqual(fsck(other), (0, []))
-                # Nobody is accused of it.
-                said = other.zkq("audit", "--json", cluster.ensemble.servers[0].data)
-                self.assertEqual((said.returncode, json.loads(said.stdout)["servers"][0]["totals"]["changes_by_hand"]), (0, 0), said.stdout)
-                self.merge_into_younger(other)
-
-    def merge_into_younger(self, old):
-        """What comes lies behind the open segment of the tree that is there; and a folder that somebody has left lies behind that."""
-        late = old.submit("true")
-        path = old.folder + "/export"
-        self.assertEqual(old.zkq("admin", "export", "--file=" + path).returncode, 0)
-        with Cluster(ensemble=old.ensemble, root="/young", folder=old.folder + "/young") as young:
-            first, tasks = young.dispatcher("d3"), "/young/queues/default/tasks"
-            young.wait(lambda: young.children(tasks) == ["0"], 20, "its first segment")
-            first.terminate()
-            for place in ("tasks", "retry", "done", "dead"):
-                young.client.create("/young/queues/default/%s/7" % place)
-            self.assertEqual(young.zkq("admin", "import", "--merge", "--file=" + path).returncode, 0)
-            self.assertIn("8", young.children(tasks))
-            self.assertEqual(len(advised(young, "/young")), 1)
-            self.assertEqual(fsck(young), (0, []))
-            young.dispatcher("d3")
-            young.worker("w3")
-            young.ready(1)
-            young.zkq("wait", "--timeout=100s", *late, *young.submit("true"))
-            self.assertEqual(young.state(late[0]), "done")
+            cluster.wait(lambda: "0" not in cluster.children(QUEUE + "/tasks"), 40, "the first segment is removed")
 
     @stories.slow
     def test_at_work(self):

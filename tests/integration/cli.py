@@ -1675,10 +1675,8 @@ def administering():
                err_has="cannot write "
                "%s/z: %s/z.part is in the way: " % (folder, folder))
         empty = {"more": {"/zkq": None}}
-        expect("import", run(["admin", "import", "--file", path], **empty), 0, out_has=" znodes created", err="")
-        expect("import --merge", run(["admin", "import", "--merge", "--file", path], tasks="",
-                                     more={"/zkq": {"format": 2, "cluster": "b" * 12}}), 0,
-               out_has="1 of the tasks had been given to a worker")
+        expect("import", run(["admin", "import", "--file", path], **empty), 0, out_has=[" znodes created",
+            "1 of the tasks had been given to a worker"], err="")
         with open(path, "wb") as file:
             file.writelines(export.splitlines(True)[:6] + [b"nonsense\n"] + export.splitlines(True)[6:])
         expect("import of nonsense", run(["admin", "import", "--file", path], **empty), 65, err_has=path + ": line 7: ")

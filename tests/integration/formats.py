@@ -33,7 +33,7 @@ class Format(unittest.TestCase):
             "queue set default --weight=2", "queue delete default", "limit list", "limit set db 1", "limit remove db",
             "ping", "bench", "doctor", "admin init" + keys, "admin secure" + keys, "admin key" + keys,
             "admin export", "admin fsck",
-            "admin fsck --repair", "admin import --merge --file=" + folder + "/export")]
+            "admin fsck --repair", "admin import --file=" + folder + "/export")]
 
     def snapshot(self, cluster, path):
         """Data and metadata of every znode at and below path."""

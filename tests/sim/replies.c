@@ -171,8 +171,6 @@ node_word(enum node_kind kind)
 		[NODE_SCHEDULE] = "schedule",
 		[NODE_CURSOR] = "cursor",
 		[NODE_SCHEDULE_PAUSE] = "schedule-pause",
-		[NODE_MERGED_ALL] = "mergeds",
-		[NODE_MERGED] = "merged",
 	};
 
 	return words[kind] ? words[kind] : "?";

@@ -90,8 +90,6 @@ static const struct {
 	{ "/zkq/queues/render/schedules/nightly.paused" },
 	{ "/zkq/limits" },
 	{ "/zkq/limits/db" },
-	{ "/zkq/merged" },
-	{ "/zkq/merged/k3v9q7xa2m4t" },
 };
 
 START_TEST(every_kind_round_trips)

@@ -57,7 +57,7 @@ make(void)
 {
 	restore_free(&restore);
 	memset(&info, 0, sizeof info);
-	ck_assert_int_eq(restore_make(&restore, znodes, count, NULL, "me", 1700000000000, &info), ZKQ_OK);
+	ck_assert_int_eq(restore_make(&restore, znodes, count, "me", 1700000000000, &info), ZKQ_OK);
 	for (int i = 1; i < restore.count; i++) {
 		ck_assert_int_le(restore.list[i - 1].turn, restore.list[i].turn);
 		ck_assert_str_ne(restore.list[i - 1].path, restore.list[i].path);
@@ -340,9 +340,9 @@ START_TEST(no_root)
 	restore_free(&restore);
 	znodes[0].data = "{\"v\":1,\"format\":0,\"cluster\":\"0123456789abcdef\"}";
 	znodes[0].len = strlen(znodes[0].data);
-	ck_assert_int_eq(restore_make(&restore, znodes, count, NULL, "me", 0, &info), ZKQ_EINVAL);
+	ck_assert_int_eq(restore_make(&restore, znodes, count, "me", 0, &info), ZKQ_EINVAL);
 	restore_free(&restore);
-	ck_assert_int_eq(restore_make(&restore, znodes + 1, count - 1, NULL, "me", 0, &info), ZKQ_EINVAL);
+	ck_assert_int_eq(restore_make(&restore, znodes + 1, count - 1, "me", 0, &info), ZKQ_EINVAL);
 }
 END_TEST
 

@@ -11,7 +11,6 @@
 #include "cli/common/task_info.h"
 
 static const char *file;
-static bool merge;
 
 static const struct option_row options[] = {
 	{ .name = "file",
@@ -19,10 +18,6 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &file,
 	    .help = "read from FILE; default: standard input" },
-	{ .name = "merge",
-	    .kind = OPTION_FLAG,
-	    .into = &merge,
-	    .help = "add the tasks that are missing in an existing tree" },
 	{ 0 },
 };
 
@@ -62,8 +57,6 @@ print_import(const struct zkq_import_info *info)
 		jsonout_number(&json, "ended", info->ended);
 		jsonout_number(&json, "ephemerals", info->ephemerals);
 		jsonout_number(&json, "strangers", info->strangers);
-		jsonout_number(&json, "known", info->known);
-		jsonout_number(&json, "past", info->past);
 		jsonout_end(&json);
 		return;
 	}
@@ -79,12 +72,6 @@ print_import(const struct zkq_import_info *info)
 		    (long long)info->claimed);
 	if (info->lost)
 		printf("%lld had started and may start only once: they are lost\n", (long long)info->lost);
-	if (info->known)
-		printf("%lld task%s of the file %s there already and not changed\n", (long long)info->known,
-		    info->known == 1 ? "" : "s", info->known == 1 ? "is" : "are");
-	if (info->past)
-		printf("%lld are left out: nobody can tell whether they ran, because old results were removed there\n",
-		    (long long)info->past);
 	if (info->strangers)
 		printf("%lld znodes were not zkq's and are left out\n", (long long)info->strangers);
 }
@@ -115,8 +102,7 @@ import_from(struct source *source)
 
 	if (code)
 		return code;
-	int error =
-	    zkq_import_sync(handle, merge ? ZKQ_IMPORT_MERGE : 0, cli_reply_timeout(), next_line, source, &info);
+	int error = zkq_import_sync(handle, 0, cli_reply_timeout(), next_line, source, &info);
 	if (ferror(source->in))
 		code = cli_fail_file(EXIT_IO, "read", file ? file : "standard input");
 	else if (error != ZKQ_OK)
@@ -149,7 +135,7 @@ const struct command command_admin_import = {
 	.name = "admin import",
 	.program = "zkq admin import",
 	.about = "make a tree from an export",
-	.usage = "zkq admin import [--file=FILE] [--merge] [OPTIONS]",
+	.usage = "zkq admin import [--file=FILE] [OPTIONS]",
 	.options = options,
 	.run = cmd_admin_import,
 };

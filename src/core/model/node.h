@@ -65,8 +65,6 @@ enum node_kind {
 	NODE_DRAIN_WORKER,   /* R/drain/<worker> */
 	NODE_LIMITS,         /* R/limits */
 	NODE_LIMIT,          /* R/limits/<queue>: the limit of that name */
-	NODE_MERGED_ALL,     /* R/merged */
-	NODE_MERGED,         /* R/merged/<queue>: an export of the cluster of that name was merged into this tree */
 	NODE_KINDS
 };
 
@@ -182,7 +180,7 @@ struct node claim_of_many(const struct node *first, int count);
 int claim_count(const struct node *claim);
 /* Whether both are in one znode; they are of one folder. */
 bool claim_same_znode(const struct node *a, const struct node *b);
-/* QUEUE and the folders right below it, RETIRED LIMIT MERGED */
+/* QUEUE and the folders right below it, RETIRED LIMIT */
 struct node node_of_queue(enum node_kind kind, const char *queue);
 struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg); /* *_SEG SEGMENT SHARD */
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * import.c: makes a tree of the lines of an export, or adds them to a tree.
+ * import.c: makes a tree of the lines of an export.
  *
  * Meanwhile no dispatcher may lead. So an import stands for election like a dispatcher, in front of all others, and
  * each of its writes checks that it still does: one that was cut off writes nothing more. Until the tree is complete,
@@ -20,11 +20,11 @@
 #include "lib/admin/restore.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
+#include "lib/handle/pipeline.h"
 
 #define UNITS_MAX 200       /* znodes of one multi */
 #define UNITS_BYTES 400000  /* several are on their way, and must not keep a server busy for long */
 #define LINES_MAX 100000000 /* an index fits in half of a pipeline's arg */
-#define LEAVING_MS 3000     /* a dispatcher that was just stopped may be there for a moment */
 
 enum target_state {
 	FOUND_NOTHING,
@@ -43,7 +43,6 @@ struct import {
 	const char *source_root; /* root of the exported tree; NULL = the export does not name it */
 	uint64_t hash;           /* of the lines */
 	enum target_state found;
-	struct tree tree; /* what is there, to merge into */
 	struct restore restore;
 	struct pipeline pipeline;
 	const char *candidate; /* its own */
@@ -214,7 +213,7 @@ evaluate_root(struct import *import)
 }
 
 static int
-read_target(struct import *import, bool merge)
+read_target(struct import *import)
 {
 	int error = fetch_one(import, REQ_LIST, "");
 
@@ -229,9 +228,8 @@ read_target(struct import *import, bool merge)
 	if (error != ZKQ_OK || import->rc != RC_OK)
 		return error == ZKQ_OK ? error_of_rc(import->rc) : error;
 	error = evaluate_root(import);
-	if (error == ZKQ_OK && import->found == FOUND_TREE && !merge)
-		return import_wrong(import, ZKQ_EEXIST,
-		    "there is a tree already: choose another root, or use --merge to add the missing tasks");
+	if (error == ZKQ_OK && import->found == FOUND_TREE)
+		return import_wrong(import, ZKQ_EEXIST, "there is a tree already: choose another root");
 	return error;
 }
 
@@ -310,23 +308,6 @@ inspect_candidates(struct import *import, bool finished)
 }
 
 static int
-wait_until_alone(struct import *import)
-{
-	const int64_t until_ms = link_now_ms() + LEAVING_MS;
-	int error = inspect_candidates(import, false);
-
-	while (error == ZKQ_EEXIST && link_now_ms() < until_ms) {
-		const int64_t again_ms = link_now_ms() + READ_AGAIN_MS;
-
-		while (loop_turn(import->handle, again_ms, NULL, 0))
-			;
-		import->info->why[0] = '\0';
-		error = inspect_candidates(import, false);
-	}
-	return error;
-}
-
-static int
 register_candidate(struct import *import)
 {
 	struct raw_op folder = { .kind = OP_CREATE, .path = full_path(import, "candidates"), .acl = NODE_CANDIDATES };
@@ -339,7 +320,7 @@ register_candidate(struct import *import)
 	if (error == ZKQ_OK && import->rc == RC_OK)
 		import->info->existed--; /* it is made once more with the others */
 	if (error == ZKQ_OK)
-		error = wait_until_alone(import);
+		error = inspect_candidates(import, false);
 	if (error != ZKQ_OK)
 		return error;
 	/* Its name begins with the session, by which zkq audit knows it. */
@@ -398,7 +379,7 @@ send_units(struct import *import, int from, int count)
 		pipeline_send(&import->pipeline, &request, (uint64_t)from << 32 | (uint32_t)count);
 }
 
-/* A znode that exists was made before an interruption, or belongs to the tree into which we merge. */
+/* A znode that exists was made before an interruption. */
 static void
 on_units(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
@@ -457,115 +438,41 @@ write_units(struct import *import)
 	return error;
 }
 
-/*
- * Closes the open segment of a queue, and opens one above all segments of the export. Their folders of results are made
- * with it: from then on these tell that no results of theirs have been removed.
- */
-static int
-roll_segment(struct import *import, const struct roll *roll)
-{
-	static const enum node_kind firsts[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
-	const char *root = import->handle->root, *queue = roll->tasks->node.queue;
-	struct record tail = { .kind = REC_TAIL, .tail.tail = roll->to };
-	struct raw_op *ops = arena_alloc(&import->arena, (size_t)(3 * import->restore.count + 8) * sizeof *ops);
-	int n = 0;
-
-	if (!ops)
-		return ZKQ_ENOMEM;
-	ops[n++] = own_check(import);
-	ops[n] = (struct raw_op){ .kind = OP_SET, .path = roll->tasks->path, .version = roll->tasks->stat.version };
-	ops[n].data = record_encode(&import->arena, &tail, &ops[n].len);
-	n++;
-	if (roll->open)
-		ops[n++] = (struct raw_op){ .kind = OP_SET, .path = roll->open->path, .version = 0 };
-	for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++) {
-		struct node first = node_of_segment(firsts[i], queue, roll->to);
-		char path[PATH_BUFFER];
-		int len = path_write(root, &first, false, path, sizeof path);
-
-		ops[n++] = (struct raw_op){ .kind = OP_CREATE,
-			.path = arena_copy(&import->arena, path, (size_t)(len < 0 ? 0 : len)),
-			.acl = firsts[i] };
-		import->info->created++;
-	}
-	for (int i = 0; i < import->restore.count; i++) {
-		const struct restored *unit = &import->restore.list[i];
-		const char *path = unit->kind == NODE_DONE_SEG ? full_path(import, unit->path) : NULL;
-		struct node node;
-
-		if (!path || !path_parse(root, path, &node) || strcmp(node.queue, queue) != 0 || node.seg <= roll->from)
-			continue;
-		n = add_unit(ops, n, path, unit);
-		import->info->existed--; /* it is made once more with the others */
-	}
-	int error = import_change(import, ops, n);
-
-	if (error != ZKQ_OK || import->rc == RC_OK || import->repeated)
-		return error;
-	if (import->failed_op == 0)
-		return report_interrupted(import);
-	return import_wrong(import, ZKQ_EBUSY, "queue %s has changed in the meantime: run the same import again",
-	    queue);
-}
-
-/*
- * The record of the root. A new tree gets that of the export, but the keys of this handle. An existing
- * tree keeps its own; only its number for fences is raised above those of the imported tasks, so that later fences are
- * higher.
- */
-static bool
+/* The root gets the record of the export, but the access keys of this handle. */
+static void
 write_root(struct import *import, struct raw_op *op)
 {
-	const struct tree_node *root = NULL;
-	struct record here, there;
+	struct record record;
 	const char *why;
 
-	*op = (struct raw_op){ .kind = OP_SET,
-		.path = import->handle->root,
-		.version = ANY_VERSION,
-		.data = import->restore.root_data,
-		.len = import->restore.root_len };
-	bool good = record_decode(&import->arena, REC_ROOT, op->data, op->len, &there, &why);
-	if (import->found != FOUND_TREE) {
-		there.root.key_count = 0;
-		there.root.closing = false;
-		op->data = good ? record_encode(&import->arena, &there, &op->len) : NULL;
-		return true;
-	}
-	for (int i = 0; i < import->tree.count; i++)
-		if (import->tree.list[i].known && import->tree.list[i].node.kind == NODE_ROOT)
-			root = &import->tree.list[i];
-	if (!good || !root || !record_decode(&import->arena, REC_ROOT, root->data, root->len, &here, &why) ||
-	    there.root.fence <= here.root.fence)
-		return false;
-	here.root.fence = there.root.fence;
-	op->data = record_encode(&import->arena, &here, &op->len);
-	return true;
+	record_decode(&import->arena, REC_ROOT, import->restore.root_data, import->restore.root_len, &record, &why);
+	record.root.key_count = 0;
+	record.root.closing = false;
+	*op = (struct raw_op){ .kind = OP_SET, .path = import->handle->root, .version = ANY_VERSION };
+	op->data = record_encode(&import->arena, &record, &op->len);
 }
 
 static int
 import_finish(struct import *import)
 {
 	struct raw_op ops[2] = { own_check(import) };
-	bool changes = write_root(import, &ops[1]);
-	int error = changes ? import_change(import, ops, 2) : ZKQ_OK;
 
-	if (error == ZKQ_OK && changes && import->rc != RC_OK)
+	write_root(import, &ops[1]);
+	int error = import_change(import, ops, 2);
+	if (error == ZKQ_OK && import->rc != RC_OK)
 		return import->failed_op == 0 ? report_interrupted(import) : error_of_rc(import->rc);
 	return error == ZKQ_OK ? inspect_candidates(import, true) : error;
 }
 
 static int
-write_all(struct import *import, const struct tree *into)
+write_all(struct import *import)
 {
-	int error = restore_make(&import->restore, import->znodes, import->count, into, import->handle->by,
-	    link_wall_ms(), import->info);
+	int error = restore_make(&import->restore, import->znodes, import->count, import->handle->by, link_wall_ms(),
+	    import->info);
 
 	if (error == ZKQ_EINVAL)
 		return import_wrong(import, error,
 		    "it comes from an incomplete tree: its root is unreadable, or an import had not finished");
-	for (int i = 0; i < import->restore.merge.roll_count && error == ZKQ_OK; i++)
-		error = roll_segment(import, &import->restore.merge.rolls[i]);
 	if (error == ZKQ_OK)
 		error = write_units(import);
 	return error == ZKQ_OK ? import_finish(import) : error;
@@ -583,21 +490,17 @@ zkq_import_sync(struct zkq *handle, int flags, int timeout_ms, zkq_source_fn *so
 	int error = read_lines(&import, source, context);
 	loop_accept_any_tree(handle, true);
 	if (error == ZKQ_OK)
-		error = read_target(&import, flags & ZKQ_IMPORT_MERGE);
+		error = read_target(&import);
 	if (error == ZKQ_OK)
 		error = mark_root(&import);
-	if (error == ZKQ_OK && import.found != FOUND_TREE && *handle->auth)
+	if (error == ZKQ_OK && *handle->auth)
 		error = keys_seal_root(handle, timeout_ms);
 	loop_accept_any_tree(handle, false);
 	if (error == ZKQ_OK)
 		error = register_candidate(&import);
-	bool merge = import.found == FOUND_TREE;
-	if (error == ZKQ_OK && merge)
-		error = tree_read(&import.tree, handle, false, timeout_ms, NULL, NULL);
 	if (error == ZKQ_OK)
-		error = write_all(&import, merge ? &import.tree : NULL);
+		error = write_all(&import);
 	restore_free(&import.restore);
-	tree_free(&import.tree);
 	free(import.znodes);
 	arena_free(&import.arena);
 	return error;

@@ -44,7 +44,7 @@ restore_parse(struct restore *restore)
 static void
 emit(struct restore *restore, const char *path, enum node_kind kind, const char *data, size_t len, int sets)
 {
-	int turn = kind == NODE_MERGED ? TURN_LAST : kind == NODE_TASK || kind == NODE_INBOX_TASK ? TURN_TASKS : 1;
+	int turn = kind == NODE_TASK || kind == NODE_INBOX_TASK ? TURN_TASKS : 1;
 	struct restored *restored = array_add(&restore->list, &restore->count, &restore->room, sizeof *restored);
 
 	if (!restored) {
@@ -139,8 +139,6 @@ emit_queue(struct restore *restore, const char *queue, int index)
 		if (restore->nodes[i].kind == NODE_TASKS && strcmp(restore->nodes[i].queue, queue) == 0)
 			tasks = i;
 	tail.tail.tail = new_tail(restore, queue, tasks);
-	if (restore->into && merge_first(&restore->merge, queue) > tail.tail.tail)
-		tail.tail.tail = merge_first(&restore->merge, queue);
 	emit_node(restore, node_of_queue(NODE_TASKS, queue), &tail);
 	for (int i = 0; i < QUEUE_PARTS; i++)
 		emit_node(restore, queue_part(queue, i), NULL);
@@ -348,16 +346,6 @@ merge_request(struct rec_request *all, const struct rec_request *next)
 		all->worker = next->worker;
 }
 
-/* Whether the request is about a task that the new tree gets. */
-static bool
-task_is_made(const struct restore *restore, const struct node *request)
-{
-	const struct ref *task =
-	    refs_find(&restore->refs, request->queue, request->seg, request->task.token, NODE_TASK);
-
-	return is_waiting(restore, request) && (!restore->into || restore->merge.fates[task->index] == FATE_NEW);
-}
-
 static void
 emit_requests(struct restore *restore)
 {
@@ -373,7 +361,7 @@ emit_requests(struct restore *restore)
 			if (restore->wishes[i].request.wrong)
 				strange = &restore->wishes[i];
 		}
-		if (!task_is_made(restore, &node))
+		if (!is_waiting(restore, &node))
 			continue;
 		if (strange && !record.request.cancel) /* an end counts before all else */
 			emit(restore, path_of(restore, &node), NODE_REQUEST, strange->znode->data, strange->znode->len,
@@ -424,16 +412,7 @@ emit_inbox(struct restore *restore, int index)
 		return;
 	}
 	restore->info->inbox++;
-	if (!restore->into) {
-		emit_same(restore, index, 0);
-		return;
-	}
-	const char *name = merge_inbox_name(&restore->merge, &restore->arena, node->text);
-	if (!name)
-		return;
-	const struct node renamed = node_of_text(NODE_INBOX_TASK, node->queue, 0, name);
-	emit(restore, path_of(restore, &renamed), NODE_INBOX_TASK, restore->znodes[index].data,
-	    restore->znodes[index].len, 0);
+	emit_same(restore, index, 0);
 }
 
 /*
@@ -468,22 +447,6 @@ emit_foreign_znode(struct restore *restore, int index)
 	restore->info->strangers++;
 }
 
-/* Whether it is to be added to the existing tree. Counts tasks that are left out. */
-static bool
-is_new(struct restore *restore, int index)
-{
-	const struct node *node = &restore->nodes[index];
-	enum merge_action fate = restore->merge.fates[index];
-
-	if (fate > FATE_NEW &&
-	    (node->kind == NODE_RESULT || node->kind == NODE_DEAD || node->kind == NODE_INBOX_TASK ||
-		(node->kind == NODE_TASK && is_waiting(restore, node)))) {
-		restore->info->known += fate == FATE_KNOWN;
-		restore->info->past += fate == FATE_PAST;
-	}
-	return fate == FATE_NEW;
-}
-
 static void
 emit_one(struct restore *restore, int index)
 {
@@ -493,8 +456,6 @@ emit_one(struct restore *restore, int index)
 		restore->info->ephemerals++;
 		return;
 	}
-	if (restore->into && !is_new(restore, index))
-		return;
 	switch (node->kind) {
 	case NODE_STRANGER:
 		emit_foreign_znode(restore, index);
@@ -598,17 +559,6 @@ drop_duplicates(struct restore *restore)
 	restore->count = count;
 }
 
-static void
-emit_parts(struct restore *restore)
-{
-	for (int i = 1; !restore->into && i < TREE_PARTS; i++) /* the root is written last */
-		emit_node(restore, tree_part(i), NULL);
-	if (!restore->into || !restore->merge.cluster)
-		return;
-	emit_node(restore, node_plain(NODE_MERGED_ALL), NULL);
-	emit_node(restore, node_of_queue(NODE_MERGED, restore->merge.cluster), NULL);
-}
-
 /* Whether the exported tree was complete. If it was itself being imported, parts of it are missing. */
 static bool
 is_complete(struct restore *restore)
@@ -622,20 +572,18 @@ is_complete(struct restore *restore)
 }
 
 int
-restore_make(struct restore *restore, const struct dump *znodes, int count, const struct tree *into, const char *by,
-    int64_t wall_ms, struct zkq_import_info *info)
+restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms,
+    struct zkq_import_info *info)
 {
-	*restore = (struct restore){
-		.znodes = znodes, .znode_count = count, .into = into, .by = by, .wall_ms = wall_ms, .info = info
-	};
+	*restore =
+	    (struct restore){ .znodes = znodes, .znode_count = count, .by = by, .wall_ms = wall_ms, .info = info };
 	int error = restore_parse(restore);
 	if (error == ZKQ_OK && !is_complete(restore))
 		error = restore->arena.failed ? ZKQ_ENOMEM : ZKQ_EINVAL;
-	if (error == ZKQ_OK && into)
-		error = merge_make(&restore->merge, restore, into);
 	if (error != ZKQ_OK)
 		return error;
-	emit_parts(restore);
+	for (int i = 1; i < TREE_PARTS; i++) /* the root is written last */
+		emit_node(restore, tree_part(i), NULL);
 	for (int i = 0; i < count; i++) {
 		emit_one(restore, i);
 		if (restore->nodes[i].kind == NODE_REQUEST)
@@ -656,7 +604,6 @@ restore_free(struct restore *restore)
 	free(restore->list);
 	free(restore->wishes);
 	refs_free(&restore->refs);
-	merge_free(&restore->merge);
 	arena_free(&restore->arena);
 	*restore = (struct restore){ .count = 0 };
 }

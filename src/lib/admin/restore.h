@@ -12,12 +12,11 @@
 
 #include "codec/dump.h"
 #include "core/model/node.h"
-#include "lib/admin/merge.h"
+#include "lib/admin/refs.h"
 #include "zkq.h"
 
 /* Znodes are made folder by folder, but tasks come after everything that is about them. */
 #define TURN_TASKS 100
-#define TURN_LAST 101
 
 struct restored {
 	const char *path; /* below the root */
@@ -50,17 +49,14 @@ struct restore {
 	int znode_count;
 	struct restored_request *wishes;
 	int wish_count, wish_room;
-	const struct tree *into; /* the tree that it is merged into; NULL = nothing is there */
-	struct merge merge;
 	const char *by;
 	int64_t wall_ms;
 };
 
 /*
- * znodes: the export, which must live as long as restore, and so must into: the existing tree, of which only the
- * missing part is made, or NULL. ZKQ_OK, ZKQ_EINVAL (the export has no complete tree) or ZKQ_ENOMEM. Call
- * restore_free() in any case.
+ * Plans the import of an export, whose znodes must live as long as restore. Returns ZKQ_OK, or ZKQ_EINVAL if the export
+ * has no complete tree. Call restore_free() in any case.
  */
-int restore_make(struct restore *restore, const struct dump *znodes, int count, const struct tree *into, const char *by,
-    int64_t wall_ms, struct zkq_import_info *info);
+int restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms,
+    struct zkq_import_info *info);
 void restore_free(struct restore *restore);
