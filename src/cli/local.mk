@@ -7,6 +7,7 @@ libcli_a_SOURCES = \
 	%D%/admin/import.c \
 	%D%/admin/key.c \
 	%D%/admin/key_file.c %D%/admin/key_file.h \
+	%D%/admin/progress.c %D%/admin/progress.h \
 	%D%/cluster/doctor.c \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \

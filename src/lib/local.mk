@@ -11,6 +11,7 @@ libclient_a_SOURCES = \
 	%D%/admin/keys.c %D%/admin/keys.h \
 	%D%/admin/refs.c %D%/admin/refs.h \
 	%D%/admin/restore.c %D%/admin/restore.h \
+	%D%/admin/single.c %D%/admin/single.h \
 	%D%/admin/tree.c %D%/admin/tree.h \
 	%D%/admin/violation.c %D%/admin/violation.h \
 	%D%/api/invoke.c \

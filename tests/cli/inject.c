@@ -55,6 +55,8 @@ injected(const char *name)
 /*
  * "METHOD=ERROR", as in "task.get=ETIMEOUT": the method fails without running.
  * "METHOD.after=ERROR": the method runs, and then fails.
+ * "figures=1": cluster.bench does not run, and returns fixed figures.
+ * "METHOD.signal=N": the process receives the signal when the method starts.
  * "METHOD.each=ERROR from=N": the method runs, and its items from the Nth on get the member "error".
  * "lose=N": the output of stream N is lost. "missed=N": task.output reports N attempts as missed.
  */
@@ -123,6 +125,13 @@ intercept_reply(void *context, int error, json_t *reply)
 	}
 	if (injected("missed"))
 		put_int(reply, "missed_attempts", injected("missed"));
+	if (injected("figures")) {
+		json_object_clear(reply);
+		json_object_update_new(reply,
+		    json_pack("{sf sf si si si si}", "write_ms", 0.75, "write_p99_ms", 2.5, "creates_per_second", 12000,
+			"operations_per_second", 150000, "tasks_per_second", 24390, "single_tasks_per_second", 4444));
+		error = ZKQ_OK;
+	}
 	if (call->error) {
 		json_object_clear(reply);
 		put_string(reply, "schema", "zkq.error/1");
@@ -140,8 +149,10 @@ WRAP(int, zkq_call_json,
 
 	*call = (struct intercepted){ injected(method) ? injected(method) : injected_for(method, ".after"),
 		get_bool(request, "dry_run") ? 0 : injected_for(method, ".each"), on_item, on_reply, context };
-	return REAL(zkq_call_json)(handle, injected(method) ? "" : method, request, on_item ? intercept_item : NULL,
-	    intercept_reply, call, started);
+	if (injected_for(method, ".signal"))
+		raise(injected_for(method, ".signal"));
+	return REAL(zkq_call_json)(handle, injected(method) || injected("figures") ? "" : method, request,
+	    on_item ? intercept_item : NULL, intercept_reply, call, started);
 }
 
 /* clang-format off */

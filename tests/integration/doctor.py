@@ -191,6 +191,8 @@ class Doctor(unittest.TestCase):
             self.assertEqual((done.returncode, done.stderr), (0, ""))
             speed = json.loads(done.stdout)
             print(done.stdout.strip())
+            self.assertEqual(speed["schema"], "zkq.cluster.bench/1")
+            self.assertEqual(speed["tasks_per_second"] > 0, speed["operations_per_second"] > speed["creates_per_second"])
             for figure in ("write_ms", "creates_per_second", "operations_per_second"):
                 self.assertGreater(speed[figure], 0, figure)
             if stories.OPTIONS.all:

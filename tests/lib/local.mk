@@ -4,6 +4,7 @@ check_LIBRARIES += %D%/libfixture.a
 %C%_libfixture_a_SOURCES = %D%/fixture.c %D%/fixture.h %D%/link.c
 
 LIBRARY_TESTS = \
+	%D%/test_admin \
 	%D%/test_call \
 	%D%/test_cluster \
 	%D%/test_get \
@@ -13,9 +14,11 @@ LIBRARY_TESTS = \
 	%D%/test_request \
 	%D%/test_retry \
 	%D%/test_schedule \
-	%D%/test_submit
+	%D%/test_submit \
+	%D%/test_tools
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
+%C%_test_admin_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
@@ -26,4 +29,5 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_tools_LDADD = %D%/libfixture.a $(LDADD)
 endif

@@ -59,12 +59,11 @@ check(void)
 
 	seen[0] = '\0';
 	invariants_check(&tree, &broken);
-	ck_assert(!broken.failed);
 	for (int i = 0; i < broken.count; i++) {
+		const struct violation_type *type = &violation_types[broken.list[i].code];
 		size_t len = strlen(seen);
 
-		snprintf(seen + len, sizeof seen - len, "%s %s %s %s\n",
-		    broken.list[i].level == ZKQ_LEVEL_ERROR ? "error" : "note", broken.list[i].check,
+		snprintf(seen + len, sizeof seen - len, "%s %s %s %s\n", type->note ? "note" : "error", type->check,
 		    broken.list[i].path, broken.list[i].text);
 	}
 	invariants_free(&broken);
@@ -161,12 +160,11 @@ check_claims(void)
 
 	seen[0] = '\0';
 	invariants_check(&tree, &broken);
-	ck_assert(!broken.failed);
 	for (int i = 0; i < broken.count; i++) {
 		const struct violation *one = &broken.list[i];
 		size_t len = strlen(seen);
 
-		if (strcmp(one->check, "claim") == 0)
+		if (strcmp(violation_types[one->code].check, "claim") == 0)
 			snprintf(seen + len, sizeof seen - len, "%s %s%s%s\n", one->path, one->text,
 			    one->op_count ? ": delete " : "", one->op_count ? one->ops[0].path : "");
 	}

@@ -15,7 +15,6 @@
 static struct dump znodes[64];
 static int count;
 static struct restore restore;
-static struct zkq_import_info info;
 
 static struct dump *
 add(const char *path, const char *data, int version)
@@ -56,8 +55,7 @@ static void
 make(void)
 {
 	restore_free(&restore);
-	memset(&info, 0, sizeof info);
-	ck_assert_int_eq(restore_make(&restore, znodes, count, "me", 1700000000000, &info), ZKQ_OK);
+	ck_assert(restore_make(&restore, znodes, count, "me", 1700000000000));
 	for (int i = 1; i < restore.count; i++) {
 		ck_assert_int_le(restore.list[i - 1].turn, restore.list[i].turn);
 		ck_assert_str_ne(restore.list[i - 1].path, restore.list[i].path);
@@ -108,7 +106,7 @@ START_TEST(segments)
 	ck_assert_ptr_nonnull(made("queues/default/inbox"));
 	ck_assert_ptr_nonnull(made("candidates"));
 	ck_assert_ptr_null(made(""));
-	ck_assert_ptr_nonnull(strstr(restore.root_data, "cluster"));
+	ck_assert_str_eq(restore.root.root.cluster, "x");
 }
 END_TEST
 
@@ -120,7 +118,7 @@ START_TEST(segment_that_was_stamped_meanwhile)
 	ck_assert_ptr_null(made("queues/default/tasks/2"));
 	ck_assert_ptr_null(made("queues/default/tasks/2/" NAME_A));
 	ck_assert_int_eq(made("queues/default/done/2")->sets, 1);
-	ck_assert_int_eq(info.ended, 1);
+	ck_assert_int_eq(restore.counts.ended, 1);
 }
 END_TEST
 
@@ -140,7 +138,7 @@ START_TEST(task_in_two_places)
 {
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
 	make();
-	ck_assert_int_eq(info.tasks, 1);
+	ck_assert_int_eq(restore.counts.tasks, 1);
 	ck_assert_ptr_nonnull(made("queues/default/tasks/2/" NAME_A));
 	add("queues/default/retry/2/aaaaaaaaaaaa", "{\"v\":1,\"runs\":1}", 0);
 	add("queues/default/requests/2.aaaaaaaaaaaa", "{\"v\":1,\"end\":\"cancelled\"}", 0);
@@ -151,8 +149,8 @@ START_TEST(task_in_two_places)
 	expect_data("queues/default/tasks/2/c.aaaaaaaaaaaa.hold", "anna");
 	add("queues/default/dead/2/aaaaaaaaaaaa", "{}", 0);
 	make();
-	ck_assert_int_eq(info.ended, 1);
-	ck_assert_int_eq(info.dead, 1);
+	ck_assert_int_eq(restore.counts.ended, 1);
+	ck_assert_int_eq(restore.counts.dead, 1);
 	ck_assert_ptr_null(made("queues/default/tasks/2/" NAME_A));
 	ck_assert_ptr_null(made("queues/default/retry/2/aaaaaaaaaaaa"));
 	ck_assert_ptr_null(made("queues/default/requests/2.aaaaaaaaaaaa"));
@@ -209,7 +207,7 @@ START_TEST(claims)
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
 	add(CLAIM_A, NULL, 0);
 	make();
-	ck_assert_int_eq(info.claimed, 1);
+	ck_assert_int_eq(restore.counts.claimed, 1);
 	ck_assert_ptr_null(made(CLAIM_A));
 	expect_data("queues/default/retry/2/aaaaaaaaaaaa", "\"runs\":3");
 	add("queues/default/retry/2/aaaaaaaaaaaa", "{\"v\":1,\"runs\":2,\"crashes\":1,\"suspect\":true}", 0);
@@ -232,8 +230,8 @@ START_TEST(claims_of_many)
 	add(many, NULL, 0);
 	make();
 	ck_assert_ptr_null(made(many));
-	ck_assert_int_eq(info.tasks, 3);
-	ck_assert_int_eq(info.claimed, 2);
+	ck_assert_int_eq(restore.counts.tasks, 3);
+	ck_assert_int_eq(restore.counts.claimed, 2);
 	ck_assert_ptr_null(made("queues/default/retry/2/bbbbbbbbbbbbx8"));
 	expect_data("queues/default/retry/2/bbbbbbbbbbbbx9", "\"runs\":1");
 	ck_assert_ptr_null(made("queues/default/retry/2/bbbbbbbbbbbbx10"));
@@ -249,12 +247,12 @@ START_TEST(at_most_once)
 	struct dump *claim = add(CLAIM_A, NULL, 0);
 	add("queues/default/classes/00000000deadbeef", once, 0);
 	make();
-	ck_assert_int_eq(info.tasks, 1);
+	ck_assert_int_eq(restore.counts.tasks, 1);
 	claim->data = "{\"v\":1}";
 	claim->len = 7;
 	make();
-	ck_assert_int_eq(info.tasks, 0);
-	ck_assert_int_eq(info.lost, 1);
+	ck_assert_int_eq(restore.counts.tasks, 0);
+	ck_assert_int_eq(restore.counts.lost, 1);
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"state\":\"lost\"");
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"name\":\"n\"");
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"attempt\":3");
@@ -268,20 +266,20 @@ START_TEST(inbox)
 	add("queues/default/moved/x", NULL, 0);
 	struct dump *moved = add("queues/default/moved/x/mine", "{\"v\":1,\"id\":\"default.2.aaaaaaaaaaaa\"}", 0);
 	make();
-	ck_assert_int_eq(info.inbox, 1);
+	ck_assert_int_eq(restore.counts.inbox, 1);
 	ck_assert_ptr_nonnull(made("queues/default/inbox/mine"));
 	ck_assert_ptr_null(made("queues/default/moved/x/mine"));
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
 	make();
-	ck_assert_int_eq(info.inbox, 0);
-	ck_assert_int_eq(info.tasks, 1);
+	ck_assert_int_eq(restore.counts.inbox, 0);
+	ck_assert_int_eq(restore.counts.tasks, 1);
 	ck_assert_ptr_null(made("queues/default/inbox/mine"));
 	ck_assert_ptr_nonnull(made("queues/default/moved/x/mine"));
 	/* A name that was used before. */
 	moved->stat.mzxid = 1;
 	make();
-	ck_assert_int_eq(info.inbox, 1);
-	ck_assert_int_eq(info.tasks, 1);
+	ck_assert_int_eq(restore.counts.inbox, 1);
+	ck_assert_int_eq(restore.counts.tasks, 1);
 }
 END_TEST
 
@@ -315,8 +313,8 @@ START_TEST(left_out)
 	add("limits/x", NULL, 0);
 	add("queues/default/tasks/2/junk", NULL, 0);
 	make();
-	ck_assert_int_eq(info.ephemerals, 2);
-	ck_assert_int_eq(info.strangers, 2);
+	ck_assert_int_eq(restore.counts.ephemerals, 2);
+	ck_assert_int_eq(restore.counts.strangers, 2);
 	ck_assert_ptr_null(made("assign/w1.aaaaaaaa"));
 	ck_assert_ptr_null(made("junk"));
 	ck_assert_ptr_nonnull(made("limits/x"));
@@ -340,9 +338,9 @@ START_TEST(no_root)
 	restore_free(&restore);
 	znodes[0].data = "{\"v\":1,\"format\":0,\"cluster\":\"0123456789abcdef\"}";
 	znodes[0].len = strlen(znodes[0].data);
-	ck_assert_int_eq(restore_make(&restore, znodes, count, "me", 0, &info), ZKQ_EINVAL);
+	ck_assert(!restore_make(&restore, znodes, count, "me", 0));
 	restore_free(&restore);
-	ck_assert_int_eq(restore_make(&restore, znodes + 1, count - 1, "me", 0, &info), ZKQ_EINVAL);
+	ck_assert(!restore_make(&restore, znodes + 1, count - 1, "me", 0));
 }
 END_TEST
 

@@ -13,8 +13,8 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "cli/common/cli.h"
+#include "core/util/alloc.h"
 
 #define ROOT "/zkq" /* when nothing is said */
 #define SECTION "[zookeeper]\n"
@@ -30,11 +30,11 @@ read_text(const char *path)
 	FILE *in = fopen(path, "re");
 
 	if (!in)
-		return errno == ENOENT ? memory_string("") : NULL;
+		return errno == ENOENT ? xstrdup("") : NULL;
 	errno = 0;
 	if (getdelim(&text, &size, '\0', in) < 0) {
 		free(text);
-		text = errno ? NULL : memory_string("");
+		text = errno ? NULL : xstrdup("");
 	}
 	fclose(in);
 	return text;
@@ -77,7 +77,7 @@ replace_file(const char *path, const char *text)
 {
 	struct stat old;
 	mode_t mode = stat(path, &old) == 0 ? old.st_mode & 0777 : 0644;
-	char *part = memory_print("%s.XXXXXX", path);
+	char *part = xasprintf("%s.XXXXXX", path);
 	int fd = mkostemp(part, O_CLOEXEC), code = 0;
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
 

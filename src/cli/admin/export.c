@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
-#include "cli/common/cli.h"
+#include "cli/admin/progress.h"
+#include "core/util/alloc.h"
 
 static const char *file;
 
@@ -27,42 +27,45 @@ static const struct option_row options[] = {
 
 struct sink {
 	FILE *out;
-	int64_t lines;
+	int error; /* the errno of the first write that failed */
 };
 
-static int
-put_line(void *context, const char *line, size_t len)
+static void
+write_line(void *context, json_t *item)
 {
 	struct sink *sink = context;
+	size_t len;
 
-	sink->lines++;
-	return fwrite(line, 1, len, sink->out) != len || putc('\n', sink->out) == EOF;
+	if (progress_show(item) || sink->error)
+		return;
+	char *line = get_bytes(item, "line", &len);
+	if (fwrite(line, 1, len, sink->out) != len || putc('\n', sink->out) == EOF)
+		sink->error = errno;
+	free(line);
 }
 
 static int
-export_to(FILE *out, const char *name)
+export_to(FILE *out)
 {
-	struct zkq *handle;
 	struct sink sink = { .out = out };
-	int denied = 0, code = cli_open_long(&handle);
+	json_t *reply;
 
-	if (code)
-		return code;
-	int error = zkq_export_sync(handle, cli_reply_timeout(), put_line, cli_show_read, &sink, &denied);
-	if (error == ZKQ_ECANCELLED || (error == ZKQ_OK && fflush(out)))
-		code = out == stdout ? EXIT_OK : cli_fail_file(EXIT_IO, "write", name); /* of stdout main() tells */
-	else if (error != ZKQ_OK)
-		code = cli_fail_error(error, NULL, NULL);
-	else if (!settings.quiet)
-		cli_message("%lld znodes", (long long)sink.lines - 2);
-	if (code == 0 && denied) {
-		cli_message("%d could not be read and are missing: they need another key (--auth-file), or are not "
-			    "trusted (zkq admin fsck)",
-		    denied);
-		code = EXIT_NO;
-	}
-	zkq_close(handle);
-	return code;
+	settings.session_ms = LONG_SESSION_MS;
+	const int error = cli_try("admin.export", progress_request(), write_line, &sink, &reply);
+	progress_show(NULL);
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	errno = sink.error;
+	if (sink.error || fflush(out) != 0) /* main() reports an error of standard output */
+		return out == stdout ? EXIT_OK : cli_fail_file(EXIT_IO, "write", file);
+	if (!settings.quiet)
+		cli_message("%lld znodes", (long long)get_int(reply, "znodes", 0));
+	if (!get_int(reply, "omitted", 0))
+		return EXIT_OK;
+	cli_message("%lld could not be read and are missing: they need another key (--auth-file), or are not "
+		    "trusted (zkq admin fsck)",
+	    (long long)get_int(reply, "omitted", 0));
+	return EXIT_NO;
 }
 
 /* A directory cannot be replaced, and a device, a socket or a FIFO must not be. 0, or the exit code. */
@@ -79,7 +82,7 @@ check_target(void)
 	    file, S_ISDIR(found.st_mode) ? "a directory" : "no ordinary file");
 }
 
-/* What is complete takes the name. It holds everything that the tree holds: nobody else may read it. */
+/* The file gets its name only when it is complete. It is as secret as the tree, so only its owner may read it. */
 static int
 export_to_file(void)
 {
@@ -87,8 +90,7 @@ export_to_file(void)
 
 	if (code)
 		return code;
-	char *part = memory_new(strlen(file) + 6);
-	sprintf(part, "%s.part", file);
+	char *part = xasprintf("%s.part", file);
 	/* An existing file would keep its owner, its mode and its readers. */
 	unlink(part);
 	int fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -101,7 +103,7 @@ export_to_file(void)
 		free(part);
 		return code;
 	}
-	code = export_to(out, file);
+	code = export_to(out);
 	bool bad = fsync(fd) != 0;
 	bad = fclose(out) != 0 || bad;
 	if ((code == 0 || code == EXIT_NO) && (bad || rename(part, file)))
@@ -115,7 +117,7 @@ export_to_file(void)
 static int
 cmd_admin_export(int argc, char **argv)
 {
-	return file && strcmp(file, "-") ? export_to_file() : export_to(stdout, "standard output");
+	return file && strcmp(file, "-") ? export_to_file() : export_to(stdout);
 }
 
 const struct command command_admin_export = {

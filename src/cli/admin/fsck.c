@@ -6,13 +6,10 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/cli.h"
-#include "cli/common/task_info.h"
+#include "cli/admin/progress.h"
 
 static const char *unwanted;
 static bool repair;
-static struct jsonout json;
-static const char *const words[] = { "repaired", "note", "error", "error" }; /* by enum zkq_level */
 
 static const struct option_row options[] = {
 	{ .name = "repair", .kind = OPTION_FLAG, .into = &repair, .help = "repair what can be repaired safely" },
@@ -42,84 +39,62 @@ print_remedy(const char *next)
 }
 
 static void
-print_finding(const struct zkq_finding *finding)
+print_finding(void *context, json_t *item)
 {
-	printf("%-9s", words[finding->level]);
-	terminal_print(finding->what);
+	if (progress_show(item) || (settings.quiet && !has_string(item, "level", "error")))
+		return;
+	printf("%-9s", get_string(item, "level"));
+	terminal_print(get_string(item, "path"));
 	fputs(": ", stdout);
-	terminal_print(finding->value);
-	fputs(finding->level == ZKQ_LEVEL_OK ? ": " : "\n         -> ", stdout);
-	print_remedy(finding->next);
+	terminal_print(get_string(item, "value"));
+	fputs(has_string(item, "level", "repaired") ? ": " : "\n         -> ", stdout);
+	print_remedy(get_string(item, "next"));
 	putchar('\n');
 }
 
-static void
-on_finding(void *context, const struct zkq_finding *finding)
+static long long
+count(const json_t *reply, const char *key)
 {
-	if (!settings.json) {
-		if (!settings.quiet || finding->level == ZKQ_LEVEL_ERROR)
-			print_finding(finding);
-		return;
-	}
-	jsonout_object(&json, NULL);
-	jsonout_string(&json, "level", words[finding->level]);
-	jsonout_string(&json, "check", finding->check);
-	jsonout_string(&json, "path", finding->what);
-	jsonout_string(&json, "value", finding->value);
-	jsonout_string(&json, "next", finding->next);
-	jsonout_end(&json);
+	return get_int(reply, key, 0);
 }
 
 static void
-print_summary(const struct zkq_fsck_info *info)
+print_summary(const json_t *reply)
 {
-	if (settings.quiet)
-		return;
-	printf("%lld znodes, %lld live tasks, %lld claims, %lld results, %lld dead letters: ", (long long)info->znodes,
-	    (long long)info->tasks, (long long)info->claims, (long long)info->results, (long long)info->dead);
-	if (info->repaired)
-		printf("%lld repaired, ", (long long)info->repaired);
-	printf("%lld error%s, %lld note%s\n", (long long)info->errors, info->errors == 1 ? "" : "s",
-	    (long long)info->notes, info->notes == 1 ? "" : "s");
-}
+	const long long errors = count(reply, "errors"), notes = count(reply, "notes");
 
-/* Returns the exit code. */
-static int
-check_result(const struct zkq_fsck_info *info)
-{
-	if (info->unrepaired)
-		cli_message(
-		    "%lld of the requested repairs failed; check the ACLs of the znodes that are still reported",
-		    (long long)info->unrepaired);
-	else if (unwanted && !info->deleted)
-		cli_message("%s: nothing was deleted: no finding at or below this path calls for --delete", unwanted);
-	else
-		return info->errors ? EXIT_NO : EXIT_OK;
-	return EXIT_NO;
+	printf("%lld znodes, %lld live tasks, %lld claims, %lld results, %lld dead letters: ", count(reply, "znodes"),
+	    count(reply, "tasks"), count(reply, "claims"), count(reply, "results"), count(reply, "dead"));
+	if (count(reply, "repaired"))
+		printf("%lld repaired, ", count(reply, "repaired"));
+	printf("%lld error%s, %lld note%s\n", errors, errors == 1 ? "" : "s", notes, notes == 1 ? "" : "s");
 }
 
 static int
 cmd_admin_fsck(int argc, char **argv)
 {
-	struct zkq *handle;
-	struct zkq_fsck_info info;
-	int code = cli_open_long(&handle);
+	json_t *request = progress_request(), *reply;
 
-	if (code)
-		return code;
+	put_bool(request, "repair", repair);
+	put_string(request, "delete", unwanted);
+	settings.session_ms = LONG_SESSION_MS;
+	const int error = cli_try("admin.fsck", request, settings.json ? NULL : print_finding, NULL, &reply);
+	progress_show(NULL);
+	if (error != ZKQ_OK)
+		return cli_report(reply);
 	if (settings.json)
-		task_info_json_begin(&json, "zkq.admin.fsck/1");
-	int error = zkq_fsck_sync(handle, repair ? ZKQ_FSCK_REPAIR : 0, unwanted, cli_reply_timeout(), on_finding,
-	    cli_show_read, NULL, &info);
-	if (settings.json) {
-		jsonout_end(&json);
-		task_info_json_finish(&json, error == ZKQ_OK);
-	} else if (error == ZKQ_OK) {
-		print_summary(&info);
-	}
-	code = error != ZKQ_OK ? cli_fail_error(error, NULL, NULL) : check_result(&info);
-	zkq_close(handle);
-	return code;
+		cli_print_json(reply);
+	else if (!settings.quiet)
+		print_summary(reply);
+	if (count(reply, "unrepaired"))
+		cli_message(
+		    "%lld of the requested repairs failed; check the ACLs of the znodes that are still reported",
+		    count(reply, "unrepaired"));
+	else if (unwanted && !count(reply, "deleted"))
+		cli_message("%s: nothing was deleted: no finding at or below this path calls for --delete", unwanted);
+	else if (!count(reply, "errors"))
+		return EXIT_OK;
+	return EXIT_NO;
 }
 
 const struct command command_admin_fsck = {

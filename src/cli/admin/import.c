@@ -7,8 +7,7 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/cli.h"
-#include "cli/common/task_info.h"
+#include "cli/common/call.h"
 
 static const char *file;
 
@@ -21,114 +20,89 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-struct source {
-	FILE *in;
-	char *line;
-	size_t room;
+static const struct option_hint hints[] = {
+	{ "merge", "merging was removed; import into an empty root (--root)" },
+	{ 0 },
 };
 
-static const char *
-next_line(void *context, size_t *len)
+/* Returns 0, or the exit code after printing an error. */
+static int
+read_lines(FILE *in, const char *name, json_t *lines)
 {
-	struct source *source = context;
-	ssize_t got = getline(&source->line, &source->room, source->in);
+	char *line = NULL;
+	size_t room = 0;
+	ssize_t len;
+	int code = EXIT_OK;
 
-	if (got < 0)
-		return NULL;
-	*len = (size_t)got - (source->line[got - 1] == '\n');
-	return source->line;
+	while (code == EXIT_OK && (len = getline(&line, &room, in)) > 0) {
+		const size_t text_len = (size_t)len - (line[len - 1] == '\n');
+		json_t *text = memchr(line, '\0', text_len) ? NULL : json_stringn(line, text_len);
+
+		if (text)
+			add_value(lines, text);
+		else
+			code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %zu: not text in UTF-8", name,
+			    json_array_size(lines) + 1);
+	}
+	if (code == EXIT_OK && !feof(in))
+		code = cli_fail_file(EXIT_IO, "read", name);
+	free(line);
+	return code;
 }
 
 static void
-print_import(const struct zkq_import_info *info)
+print_count(const json_t *reply, const char *key, const char *text)
 {
-	struct jsonout json;
-
-	if (settings.json) {
-		task_info_json_line(&json, "zkq.admin.import/1");
-		jsonout_number(&json, "created", info->created - info->existed);
-		jsonout_number(&json, "existed", info->existed);
-		jsonout_number(&json, "tasks", info->tasks);
-		jsonout_number(&json, "claimed", info->claimed);
-		jsonout_number(&json, "inbox", info->inbox);
-		jsonout_number(&json, "results", info->results);
-		jsonout_number(&json, "dead", info->dead);
-		jsonout_number(&json, "lost", info->lost);
-		jsonout_number(&json, "ended", info->ended);
-		jsonout_number(&json, "ephemerals", info->ephemerals);
-		jsonout_number(&json, "strangers", info->strangers);
-		jsonout_end(&json);
-		return;
-	}
-	if (settings.quiet)
-		return;
-	printf("%lld znodes created: %lld task%s wait%s, %lld in inboxes, %lld results, %lld dead letters\n",
-	    (long long)(info->created - info->existed), (long long)info->tasks, info->tasks == 1 ? "" : "s",
-	    info->tasks == 1 ? "s" : "", (long long)info->inbox, (long long)info->results, (long long)info->dead);
-	if (info->existed)
-		printf("%lld were there already\n", (long long)info->existed);
-	if (info->claimed)
-		printf("%lld of the tasks had been given to a worker; they will run again from the start\n",
-		    (long long)info->claimed);
-	if (info->lost)
-		printf("%lld had started and may start only once: they are lost\n", (long long)info->lost);
-	if (info->strangers)
-		printf("%lld znodes were not zkq's and are left out\n", (long long)info->strangers);
+	if (get_int(reply, key, 0))
+		printf("%lld %s\n", (long long)get_int(reply, key, 0), text);
 }
 
-static int
-fail_import(int error, const struct zkq_import_info *info)
+static void
+print_summary(const json_t *reply)
 {
-	const char *name = file ? file : "standard input";
+	const long long tasks = get_int(reply, "tasks", 0);
 
-	if (error == ZKQ_EINVAL && info->line)
-		return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %lld: %s", name, (long long)info->line,
-		    info->why);
-	if (error == ZKQ_EINVAL && info->why[0])
-		return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: %s", name, info->why);
-	if (error == ZKQ_EEXIST)
-		return cli_fail(EXIT_NO, "Exists", NULL, true, "%s: %s", settings.root, info->why);
-	if (error == ZKQ_ENOENT)
-		return cli_fail(EXIT_NO, "NotFound", NULL, true, "cannot make %s: %s", settings.root, info->why);
-	return cli_fail_error(error, NULL, info->why[0] ? info->why : NULL);
-}
-
-static int
-import_from(struct source *source)
-{
-	struct zkq_import_info info;
-	struct zkq *handle;
-	int code = cli_open(&handle, true); /* one that is killed keeps dispatchers waiting until its session is over */
-
-	if (code)
-		return code;
-	int error = zkq_import_sync(handle, 0, cli_reply_timeout(), next_line, source, &info);
-	if (ferror(source->in))
-		code = cli_fail_file(EXIT_IO, "read", file ? file : "standard input");
-	else if (error != ZKQ_OK)
-		code = fail_import(error, &info);
-	else
-		print_import(&info);
-	zkq_close(handle);
-	return code;
+	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results, %lld dead letters\n",
+	    (long long)get_int(reply, "created", 0), tasks, tasks == 1 ? "task waits" : "tasks wait",
+	    (long long)get_int(reply, "inbox", 0), (long long)get_int(reply, "results", 0),
+	    (long long)get_int(reply, "dead", 0));
+	print_count(reply, "existed", "were there already");
+	print_count(reply, "claimed", "of the tasks had been given to a worker; they will run again from the start");
+	print_count(reply, "lost", "had started and may start only once: they are lost");
+	print_count(reply, "strangers", "znodes were not zkq's and are left out");
 }
 
 static int
 cmd_admin_import(int argc, char **argv)
 {
-	struct source source = { .in = stdin };
+	const char *name = file && strcmp(file, "-") ? file : "standard input";
+	json_t *reply;
 
 	if (argc > 0)
 		return cli_usage("'%s': this command takes no arguments; name the file with --file", argv[0]);
-	if (file && strcmp(file, "-"))
-		source.in = fopen(file, "re");
-	if (!source.in)
+	FILE *in = name == file ? fopen(file, "re") : stdin;
+	if (!in)
 		return cli_fail_file(EXIT_NO_INPUT, "open", file);
-	int code = import_from(&source);
-	if (source.in != stdin)
-		fclose(source.in);
-	free(source.line);
-	return code;
+	json_t *request = json_object();
+	const int code = read_lines(in, name, put_value(request, "lines", json_array()));
+	if (in != stdin)
+		fclose(in);
+	if (code != EXIT_OK) {
+		json_decref(request);
+		return code;
+	}
+	/* The session is not a long one, because a killed import keeps dispatchers waiting until it has expired. */
+	const int error = cli_try("admin.import", request, NULL, NULL, &reply);
+	if (error == ZKQ_EINVAL)
+		return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: %s", name,
+		    get_string(json_object_get(reply, "error"), "message"));
+	if (error != ZKQ_OK)
+		return cli_report(reply);
+	if (settings.json)
+		cli_print_json(reply);
+	else if (!settings.quiet)
+		print_summary(reply);
+	return EXIT_OK;
 }
 
 const struct command command_admin_import = {
@@ -137,5 +111,6 @@ const struct command command_admin_import = {
 	.about = "make a tree from an export",
 	.usage = "zkq admin import [--file=FILE] [OPTIONS]",
 	.options = options,
+	.hints = hints,
 	.run = cmd_admin_import,
 };

@@ -23,13 +23,12 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "cli/admin/conf_file.h"
 #include "cli/admin/key_file.h"
-#include "cli/common/cli.h"
-#include "cli/common/task_info.h"
+#include "cli/admin/progress.h"
+#include "core/util/alloc.h"
 
-#define NAMED_MAX 10 /* znodes that are told one by one */
+#define NAMED_MAX 10 /* findings about znodes that are printed */
 
 static bool keep_tree, dry_run, force, new_key, revoke_old;
 static bool made; /* the key is of this run, and opens nothing yet */
@@ -77,200 +76,69 @@ static void __attribute__((format(printf, 1, 2))) admin_key_print(const char *fo
 	if (settings.quiet || settings.json)
 		return;
 	va_start(list, format);
-	char *text = memory_vprint(format, list);
+	char *text = xvasprintf(format, list);
 	va_end(list);
 	terminal_write(stdout, text, strlen(text), true); /* key marks and daemon names come from znodes */
 	free(text);
 }
 
-/* ---- the sweep ---- */
-
-struct sweep {
-	struct zkq_secure_info last;
-	int64_t began_ms;
-	char *named[NAMED_MAX]; /* paths that were reported */
-	int named_count;
-	bool drawn;
-};
-
 static void
-end_progress(struct sweep *sweep)
+print_finding(void *context, json_t *item)
 {
-	if (sweep->drawn)
-		fputs("\r\033[K", stderr);
-	sweep->drawn = false;
+	int *named = context;
+
+	if (progress_show(item) || (settings.quiet && has_string(item, "code", "WaitingForDaemons")))
+		return;
+	if (!get_string(item, "path") || ++*named <= NAMED_MAX)
+		cli_message("%s", get_string(item, "message"));
 }
 
-static bool
-is_first_mention(struct sweep *sweep, const char *path)
-{
-	for (int i = 0; i < sweep->named_count; i++)
-		if (strcmp(sweep->named[i], path) == 0)
-			return false;
-	if (sweep->named_count == NAMED_MAX)
-		return false;
-	sweep->named[sweep->named_count++] = memory_string(path);
-	return true;
-}
-
+/* Runs admin.secure, and returns its error. */
 static int
-on_progress(void *context, const struct zkq_secure_info *now)
+secure_tree(const char *mode, const char *keys, json_t **reply)
 {
-	struct sweep *sweep = context;
+	json_t *request = progress_request();
+	int named = 0;
 
-	sweep->last = *now;
-	if (!now->path) {
-		if (!settings.quiet && !settings.json && isatty(STDERR_FILENO)) {
-			fprintf(stderr, "\r%lld znodes looked at, %lld changed \033[K", (long long)now->looked,
-			    (long long)now->changed);
-			sweep->drawn = true;
-		}
-		return 0;
-	}
-	if ((now->passes && now->error == ZKQ_OK) || !is_first_mention(sweep, now->path))
-		return 0;
-	end_progress(sweep);
-	if (now->error == ZKQ_OK)
-		cli_message("%s: not zkq's; it is not changed", now->path);
-	else if (now->error == ZKQ_EBUSY)
-		cli_message("%s: this worker still accepts its old output token: restart it", now->path);
-	else if (now->error == ZKQ_ENOAUTH)
-		cli_message("%s: not allowed to close it; its owner can still change it, and may be able to run "
-			    "commands: delete it",
-		    now->path);
-	else
-		cli_message("%s: %s", now->path, zkq_strerror(now->error));
-	return 0;
-}
-
-static int
-secure_tree(struct zkq *handle, int flags, const char *keys, struct sweep *sweep)
-{
-	*sweep = (struct sweep){ .began_ms = cli_now() };
-	int error = zkq_secure_sync(handle, flags, keys, cli_reply_timeout(), on_progress, sweep);
-	end_progress(sweep);
-	while (sweep->named_count)
-		free(sweep->named[--sweep->named_count]);
+	put_string(request, "mode", mode);
+	put_string(request, "keys", keys);
+	put_bool(request, "dry_run", dry_run);
+	put_bool(request, "force", force || new_key); /* with --new, the old key stays valid */
+	const int error = cli_try("admin.secure", request, print_finding, &named, reply);
+	progress_show(NULL);
 	return error;
 }
 
-/* ---- keys of the tree, and of daemons ---- */
-
-#define KEYS_MAX 4
-#define WITHOUT_SIZE 400
-
-struct found_keys {
-	int keys, ours;
-	char marks[KEYS_MAX][ZKQ_MARK_SIZE];
-};
-
-static void
-note_key(void *context, const struct zkq_key_info *info)
+/* Runs admin.keys, and returns its error. */
+static int
+fetch_keys(const struct key_file *file, bool daemons, json_t **reply)
 {
-	struct found_keys *found = context;
+	json_t *request = json_object();
 
-	if (found->keys < KEYS_MAX)
-		snprintf(found->marks[found->keys++], ZKQ_MARK_SIZE, "%s", info->mark);
-	found->ours += info->presented != 0;
+	put_string(request, "keys", file->credential.keys);
+	put_bool(request, "daemons", daemons);
+	return cli_try("admin.keys", request, NULL, NULL, reply);
 }
 
-/* Who shows one of some keys, and who none of them. */
-struct daemon_keys {
-	const char *keys; /* a line each */
-	int with, without;
-	char names[WITHOUT_SIZE]; /* of those without */
-};
-
 static bool
-presents_key(const char *marks, const char *keys)
+any_key_is(const json_t *keys, const char *member)
 {
-	char mark[ZKQ_MARK_SIZE];
-
-	for (; marks && *keys; keys += strcspn(keys, "\n"), keys += *keys == '\n') {
-		zkq_key_mark(keys, mark);
-		if (mark[0] && strstr(marks, mark))
+	for (size_t i = 0; i < json_array_size(keys); i++)
+		if (get_bool(json_array_get(keys, i), member))
 			return true;
-	}
 	return false;
 }
 
-static void
-note_daemon(struct daemon_keys *shown, const char *kind, const char *name, const char *marks)
-{
-	size_t used = strlen(shown->names);
-
-	if (presents_key(marks, shown->keys)) {
-		shown->with++;
-		return;
-	}
-	if (used + 8 < sizeof shown->names)
-		snprintf(shown->names + used, sizeof shown->names - used, "%s%s %s", shown->without ? ", " : "", kind,
-		    name);
-	shown->without++;
-}
-
-static void
-on_dispatcher(void *context, const struct zkq_dispatcher_info *info)
-{
-	note_daemon(context, "dispatcher", info->name, info->keys);
-}
-
-static void
-on_worker(void *context, const struct zkq_worker_info *info)
-{
-	if (strcmp(info->state, "lost") != 0)
-		note_daemon(context, "worker", info->name, info->keys);
-}
-
 static int
-fetch_daemons(struct zkq *handle, const char *keys, struct daemon_keys *shown)
+read_existing_key(struct key_file *file)
 {
-	*shown = (struct daemon_keys){ .keys = keys };
-	int error = zkq_dispatchers_sync(handle, cli_reply_timeout(), on_dispatcher, shown);
-	if (error == ZKQ_OK)
-		error = zkq_workers_sync(handle, cli_reply_timeout(), on_worker, shown);
-	return error == ZKQ_OK ? 0 : cli_fail_error(error, NULL, NULL);
-}
+	const int code = key_file_read(file);
 
-/*
- * Unless all daemons show one of the keys: those others could do nothing any more. Waits for them so long. 0, or the
- * exit code.
- */
-static int
-check_daemons(struct zkq *handle, const char *keys, int patience_ms)
-{
-	int64_t until = cli_now() + patience_ms;
-	struct daemon_keys shown;
-	bool said = false;
-
-	for (;;) {
-		int code = fetch_daemons(handle, keys, &shown);
-
-		if (code || !shown.without)
-			return code;
-		if (cli_now() >= until)
-			break;
-		if (!said && !settings.quiet)
-			cli_message("waits for %s: copy the key file there, and reload", shown.names);
-		said = true;
-		cli_dispatch(handle, 200, -1);
-	}
-	return cli_fail(EXIT_TEMPORARY, "NotShown", NULL, true,
-	    "nothing was changed: this would lock out %s. Copy the key file there and reload "
-	    "these (systemctl reload); or --force",
-	    shown.names);
-}
-
-static int
-open_with_key(struct key_file *file, struct zkq **handle)
-{
-	int code = key_file_read(file);
-
-	if (!code && !file->credential.count)
-		code = cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-		    "there is no key%s%s yet: zkq admin init --keep-tree makes it", file->path ? " in " : "",
-		    file->path ? file->path : "");
-	return code ? code : cli_open(handle, true);
+	if (code || file->credential.count)
+		return code;
+	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
+	    "there is no key%s%s yet: zkq admin init --keep-tree makes it", file->path ? " in " : "",
+	    file->path ? file->path : "");
 }
 
 /* ---- init ---- */
@@ -295,23 +163,20 @@ make_key(struct key_file *file)
 	return code;
 }
 
-/* What is there stays; what to do about it depends on whose it is. */
+/* An existing tree is not changed. The advice depends on which keys open it. */
 static int
-print_existing_tree(struct zkq *handle, const struct key_file *file)
+print_existing_tree(const struct key_file *file)
 {
-	struct found_keys found = { 0 };
-	int error = zkq_keys_sync(handle, cli_reply_timeout(), note_key, &found);
+	json_t *reply;
+	const int error = fetch_keys(file, false, &reply);
+	const json_t *keys = json_object_get(reply, "items");
 
-	bool named = false;
-
-	for (int i = 0; i < found.keys && !named; i++)
-		named = presents_key(found.marks[i], file->credential.keys);
-	if (error == ZKQ_OK && found.ours && !named)
+	if (any_key_is(keys, "presented") && !any_key_is(keys, "known"))
 		return cli_fail(EXIT_NO, "Exists", NULL, true,
 		    "there is a tree at %s, which another key of yours opens. To make %s its only key, copy "
 		    "that to the machines of all daemons, reload these, then: zkq admin secure",
 		    settings.root, file_name(file));
-	if (error == ZKQ_ENOAUTH || (error == ZKQ_OK && found.keys && !found.ours)) {
+	if (error == ZKQ_ENOAUTH || (json_array_size(keys) && !any_key_is(keys, "presented"))) {
 		/* Else it would stand where the right one belongs. */
 		bool removed = made && unlink(file->path) == 0;
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
@@ -320,8 +185,8 @@ print_existing_tree(struct zkq *handle, const struct key_file *file)
 		    settings.root, file_name(file), removed ? "; the new key was removed" : "");
 	}
 	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
-	if (!found.keys)
+		return cli_report(reply);
+	if (json_array_size(keys) == 0)
 		return cli_fail(EXIT_NO, "Exists", NULL, true,
 		    "there is an open tree at %s: if it is yours, set open = yes for all daemons in zkq.conf, copy %s "
 		    "to their machines, reload them, then: zkq admin secure",
@@ -333,22 +198,16 @@ print_existing_tree(struct zkq *handle, const struct key_file *file)
 static int
 init_tree(const struct key_file *file)
 {
-	struct sweep sweep;
-	struct zkq *handle;
-	int code = cli_open(&handle, true);
+	json_t *reply;
+	const int error = secure_tree("create", file->credential.keys, &reply);
 
-	if (code) {
-		cli_message("the key is there, but the tree is not: run the same command again when ZooKeeper answers");
-		return code;
-	}
-	int error = secure_tree(handle, ZKQ_SECURE_NEW, file->credential.keys, &sweep);
 	if (error == ZKQ_EEXIST)
-		code = print_existing_tree(handle, file);
-	else if (error != ZKQ_OK)
-		code = cli_fail_error(error, NULL, NULL);
-	else
+		return print_existing_tree(file);
+	const int code = error == ZKQ_OK ? EXIT_OK : cli_report(reply);
+	if (error == ZKQ_OK)
 		admin_key_print("Tree  %s, new; only this key opens it. It has the queue \"default\"\n", settings.root);
-	zkq_close(handle);
+	else if (error == ZKQ_EUNREACHABLE)
+		cli_message("the key is there, but the tree is not: run the same command again when ZooKeeper answers");
 	return code;
 }
 
@@ -357,8 +216,8 @@ static int
 save_servers(const struct key_file *file)
 {
 	char *path = settings.config
-	    ? memory_string(settings.config)
-	    : memory_print("%.*s/zkq.conf", (int)(strlen(file->path) - strlen("/keys/admin")), file->path);
+	    ? xstrdup(settings.config)
+	    : xasprintf("%.*s/zkq.conf", (int)(strlen(file->path) - strlen("/keys/admin")), file->path);
 	int code = conf_file_set_servers(path);
 
 	free(path);
@@ -411,68 +270,53 @@ const struct command command_admin_init = {
 /* ---- secure ---- */
 
 static void
-print_sweep(const struct sweep *sweep)
+print_sweep(const json_t *reply, double seconds)
 {
-	const struct zkq_secure_info *last = &sweep->last;
-	double seconds = (double)(cli_now() - sweep->began_ms) / 1000;
-	struct jsonout json;
+	const long long znodes = get_int(reply, "znodes", 0), changed = get_int(reply, "changed", 0);
 
-	if (settings.json) {
-		task_info_json_line(&json, "zkq.admin.secure/1");
-		jsonout_bool(&json, "dry_run", dry_run);
-		jsonout_number(&json, "znodes", last->looked);
-		jsonout_number(&json, "changed", last->changed);
-		jsonout_number(&json, "strangers", last->strangers);
-		jsonout_number(&json, "refused", last->refused);
-		jsonout_end(&json);
-		return;
-	}
-	admin_key_print("%lld znodes, %lld %s in %.1f s", (long long)last->looked, (long long)last->changed,
-	    dry_run ? "to be closed" : "closed", seconds);
-	if (last->looked > 1000)
-		admin_key_print(", %.0f/s", (double)(last->changed ? last->changed : last->looked) / seconds);
-	if (last->strangers)
-		admin_key_print(", %lld not zkq's", (long long)last->strangers);
-	if (last->refused)
-		admin_key_print(", %lld refused", (long long)last->refused);
+	if (settings.json)
+		cli_print_json(reply);
+	admin_key_print("%lld znodes, %lld %s in %.1f s", znodes, changed, dry_run ? "to be closed" : "closed",
+	    seconds);
+	if (znodes > 1000)
+		admin_key_print(", %.0f/s", (double)(changed ? changed : znodes) / seconds);
+	if (get_int(reply, "strangers", 0))
+		admin_key_print(", %lld not zkq's", (long long)get_int(reply, "strangers", 0));
+	if (get_int(reply, "refused", 0))
+		admin_key_print(", %lld refused", (long long)get_int(reply, "refused", 0));
 	admin_key_print("\n");
 }
 
-/* Sweeps, and says what came of it. */
+/* Runs admin.secure and prints the result. Returns 0 only if the tree is completely closed. */
 static int
-secure_and_report(struct zkq *handle, int flags, const char *keys)
+secure_and_report(const char *mode, const char *keys)
 {
-	struct sweep sweep;
-	int error = secure_tree(handle, flags, keys, &sweep);
+	const int64_t began_ms = cli_now();
+	json_t *reply;
 
-	if (error == ZKQ_EBUSY)
-		return cli_fail(EXIT_TEMPORARY, "Contested", NULL, true,
-		    "the tree at %s is not closed: another client keeps changing its ACLs or its root; stop that "
-		    "client, and run this command again",
+	if (secure_tree(mode, keys, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
+	if (get_int(reply, "refused", 0)) {
+		cli_message("the tree at %s is not completely closed: correct the above, and run this command again",
 		    settings.root);
-	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
-	print_sweep(&sweep);
-	if (!sweep.last.refused)
+		return EXIT_NO;
+	}
+	if (!get_int(reply, "lost_workers", 0) || force)
 		return EXIT_OK;
-	cli_message("the tree at %s is not completely closed: correct the above, and run this command again",
-	    settings.root);
-	return EXIT_NO;
+	return cli_fail(EXIT_TEMPORARY, "WorkerLost", NULL, true,
+	    "the old key is not completely revoked: reconnect or stop these workers, and run this command again; or "
+	    "use --force");
 }
 
 static int
 cmd_admin_secure(int argc, char **argv)
 {
 	struct key_file file = { 0 };
-	struct zkq *handle = NULL;
+	int code = read_existing_key(&file);
 
-	settings.any_tree = true;
-	int code = open_with_key(&file, &handle);
-	if (!code && !dry_run && !force)
-		code = check_daemons(handle, file.credential.keys, 0);
 	if (!code)
-		code = secure_and_report(handle, dry_run ? ZKQ_SECURE_DRY_RUN : 0, file.credential.keys);
-	zkq_close(handle);
+		code = secure_and_report("close", file.credential.keys);
 	key_file_free(&file);
 	return code;
 }
@@ -489,66 +333,39 @@ const struct command command_admin_secure = {
 
 /* ---- key ---- */
 
-static int
-list_keys(struct zkq *handle, const struct found_keys *found, const struct key_file *file)
+static void
+list_keys(const json_t *keys, const struct key_file *file)
 {
-	struct jsonout json;
-	int code = 0;
+	for (size_t i = 0; i < json_array_size(keys); i++) {
+		const json_t *key = json_array_get(keys, i);
+		const long long shown = get_int(key, "shown", 0);
 
-	if (settings.json)
-		task_info_json_begin(&json, "zkq.admin.key/1");
-	for (int i = 0; i < found->keys && !code; i++) {
-		const char *key = file->credential.keys;
-		char mark[ZKQ_MARK_SIZE] = "";
-		struct daemon_keys shown;
-
-		for (; *key; key += strcspn(key, "\n"), key += *key == '\n') {
-			zkq_key_mark(key, mark);
-			if (strcmp(mark, found->marks[i]) == 0)
-				break;
-		}
-		code = fetch_daemons(handle, *key ? key : "", &shown);
-		if (settings.json) {
-			jsonout_object(&json, NULL);
-			jsonout_string(&json, "key", found->marks[i]);
-			jsonout_bool(&json, "known", *key != '\0');
-			jsonout_number(&json, "shown", shown.with);
-			jsonout_number(&json, "not_shown", shown.without);
-			jsonout_end(&json);
-		} else if (!*key) {
-			admin_key_print("%s  not in %s\n", found->marks[i], file_name(file));
-		} else {
-			admin_key_print("%s  shown by %d daemon%s%s%s\n", found->marks[i], shown.with,
-			    shown.with == 1 ? "" : "s", shown.without ? ", not by " : "", shown.names);
-		}
+		if (get_bool(key, "known"))
+			admin_key_print("%s  shown by %lld daemon%s%s%s\n", get_string(key, "key"), shown,
+			    shown == 1 ? "" : "s", get_int(key, "not_shown", 0) ? ", not by " : "",
+			    get_string(key, "not_shown_by"));
+		else
+			admin_key_print("%s  not in %s\n", get_string(key, "key"), file_name(file));
 	}
-	if (settings.json) {
-		jsonout_end(&json);
-		task_info_json_finish(&json, !code);
-	}
-	return code;
 }
 
 /*
- * The file first: what it holds more harms nobody, and what only the tree knew would be lost with us. So done again it
- * goes on with the key that was made.
+ * The file is written first: an unused key in it is harmless, but a key that only the tree knows would be lost in a
+ * crash. If the first key of the file is not the only key of the tree, an earlier run has created the new key already.
  */
 static int
-make_new_key(struct zkq *handle, const struct found_keys *found, struct key_file *file)
+make_new_key(const json_t *keys, struct key_file *file)
 {
-	char mark[ZKQ_MARK_SIZE];
 	int code = 0;
 
-	zkq_key_mark(file->credential.keys, mark);
 	if (!file->path)
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
 		    "ZKQ_AUTH is set: name the key file with --auth-file");
-	if (found->keys == 1 && strcmp(found->marks[0], mark) == 0)
+	if (json_array_size(keys) == 1 && any_key_is(keys, "first"))
 		code = key_file_write(file, true, 1);
-	if (!code && (code = cli_open(&handle, true)) == 0) { /* presents it */
-		code = secure_and_report(handle, ZKQ_SECURE_ROTATE, file->credential.keys);
-		zkq_close(handle);
-	}
+	cli_close(); /* the next session presents the new key */
+	if (!code)
+		code = secure_and_report("rotate", file->credential.keys);
 	if (!code)
 		admin_key_print("Both keys of %s open the tree.\nNext: copy it to the other machines, reload all "
 				"daemons, here too (systemctl reload), then:\n"
@@ -557,39 +374,12 @@ make_new_key(struct zkq *handle, const struct found_keys *found, struct key_file
 	return code;
 }
 
-static void
-on_lost_worker(void *context, const struct zkq_worker_info *info)
-{
-	if (strcmp(info->state, "lost") != 0)
-		return;
-	++*(int *)context;
-	cli_message("worker %s: not connected, so it may still accept its old output token", info->name);
-}
-
 static int
-check_lost_workers(struct zkq *handle)
+revoke_other_keys(struct key_file *file)
 {
-	int lost = 0, error = zkq_workers_sync(handle, cli_reply_timeout(), on_lost_worker, &lost);
+	char *newest = xstrndup(file->credential.keys, strcspn(file->credential.keys, "\n"));
+	int code = secure_and_report("revoke", newest);
 
-	if (error != ZKQ_OK)
-		return cli_fail_error(error, NULL, NULL);
-	if (!lost || force)
-		return 0;
-	return cli_fail(EXIT_TEMPORARY, "WorkerLost", NULL, true,
-	    "the old key is not completely revoked: reconnect or stop these workers, and run this command again; or "
-	    "use --force");
-}
-
-static int
-revoke_other_keys(struct zkq *handle, struct key_file *file)
-{
-	char *newest = memory_print("%.*s", (int)strcspn(file->credential.keys, "\n"), file->credential.keys);
-	int code = force ? 0 : check_daemons(handle, newest, cli_reply_timeout());
-
-	if (!code)
-		code = secure_and_report(handle, ZKQ_SECURE_ROTATE | ZKQ_SECURE_SETTLE, newest);
-	if (!code)
-		code = check_lost_workers(handle);
 	if (!code && file->path && file->credential.count > 1)
 		code = key_file_write(file, false, 1);
 	if (!code)
@@ -601,26 +391,36 @@ revoke_other_keys(struct zkq *handle, struct key_file *file)
 }
 
 static int
+manage_keys(struct key_file *file)
+{
+	json_t *reply;
+
+	if (fetch_keys(file, !new_key && !revoke_old, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	const json_t *keys = json_object_get(reply, "items");
+	if (json_array_size(keys) == 0)
+		return cli_fail(EXIT_NO, "NoKey", NULL, true, "the tree at %s names no key: zkq admin secure closes it",
+		    settings.root);
+	if (new_key)
+		return make_new_key(keys, file);
+	if (revoke_old)
+		return revoke_other_keys(file);
+	if (settings.json)
+		cli_print_json(reply);
+	list_keys(keys, file);
+	return EXIT_OK;
+}
+
+static int
 cmd_admin_key(int argc, char **argv)
 {
 	struct key_file file = { 0 };
-	struct zkq *handle = NULL;
-	struct found_keys found = { 0 };
 
 	if (new_key && revoke_old)
 		return cli_usage("--new and --revoke-old are two steps: copy the key to all machines between them");
-	int code = open_with_key(&file, &handle);
-	int error = code ? ZKQ_OK : zkq_keys_sync(handle, cli_reply_timeout(), note_key, &found);
-	if (error != ZKQ_OK)
-		code = cli_fail_error(error, NULL, NULL);
-	else if (!code && !found.keys)
-		code = cli_fail(EXIT_NO, "NoKey", NULL, true, "the tree at %s names no key: zkq admin secure closes it",
-		    settings.root);
-	else if (!code)
-		code = new_key   ? make_new_key(handle, &found, &file)
-		    : revoke_old ? revoke_other_keys(handle, &file)
-				 : list_keys(handle, &found, &file);
-	zkq_close(handle);
+	int code = read_existing_key(&file);
+	if (!code)
+		code = manage_keys(&file);
 	key_file_free(&file);
 	return code;
 }

@@ -14,10 +14,10 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "base/memory.h"
 #include "base/options.h"
 #include "base/trusted_path.h"
 #include "cli/common/cli.h"
+#include "core/util/alloc.h"
 
 #define GROUP "zkq" /* dispatchers are in it, and people who may use the cluster */
 #define SECRET_BYTES 16
@@ -28,12 +28,12 @@ key_file_find(void)
 	const char *const *folders = options_directories(), *given = getenv("ZKQ_AUTH");
 
 	if (settings.auth_file)
-		return memory_string(settings.auth_file);
+		return xstrdup(settings.auth_file);
 	if ((given && *given) || !folders[0])
 		return NULL;
 	while (geteuid() == 0 && folders[1])
 		folders++;
-	return memory_print("%s/keys/admin", *folders);
+	return xasprintf("%s/keys/admin", *folders);
 }
 
 static int
@@ -63,7 +63,7 @@ key_file_read(struct key_file *file)
 static int
 make_directory(const char *path, const struct group *group)
 {
-	char *folder = memory_string(path), why[1024];
+	char *folder = xstrdup(path), why[1024];
 	int code = 0;
 
 	for (char *slash = strchr(folder + 1, '/'); slash && !code; slash = strchr(slash + 1, '/')) {
@@ -135,7 +135,7 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 	if (code)
 		return code;
 	/* Its name has a dot, so nobody takes it for a key file. */
-	char *part = memory_print("%s.XXXXXX", file->path);
+	char *part = xasprintf("%s.XXXXXX", file->path);
 	int fd = mkostemp(part, O_CLOEXEC);
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!out) {

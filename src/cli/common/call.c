@@ -37,7 +37,7 @@ static const struct {
 	{ "Unreachable", EXIT_UNAVAILABLE },
 	{ "NoMemory System", EXIT_SYSTEM },
 	{ "IO", EXIT_IO },
-	{ "Deleting NoAnswer OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
+	{ "Contested Deleting NoAnswer NotShown OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
 	{ "NotAllowed Untrusted", EXIT_NOT_ALLOWED },
 	{ "Config ForeignTree NoTree OtherFormat SaslRequired", EXIT_CONFIG },
 };

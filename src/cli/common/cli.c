@@ -25,10 +25,9 @@
 #include "base/timestamp.h"
 #include "cli/common/call.h"
 
-#define CONNECT_MS 600        /* who is not connected by then asks why */
-#define LONG_SESSION_MS 40000 /* within two thirds of it such a listing must come */
-#define PATIENCE_MS 60000     /* one answer may be a listing of hundreds of megabytes */
-#define HINT_MS 2000          /* a hint is not waited for longer */
+#define CONNECT_MS 600    /* who is not connected by then asks why */
+#define PATIENCE_MS 60000 /* one answer may be a listing of hundreds of megabytes */
+#define HINT_MS 2000      /* a hint is not waited for longer */
 
 struct settings settings;
 
@@ -736,11 +735,12 @@ cli_open_handle(struct zkq **handle)
 		.session_timeout_ms = settings.session_ms,
 		.timeout_ms = (int)settings.timeout_ms,
 		/* A user who gives a timeout may be waiting for a server to start. */
-		.flags = (settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST) |
-		    (settings.any_tree ? ZKQ_ANY_TREE : 0),
+		.flags = settings.timeout_given ? ZKQ_PROBE_SERVERS : ZKQ_FAIL_FAST,
 		.on_open_tree = strncmp(running->name, "admin", 5) != 0 && !running->reads ? on_open_tree : NULL };
+	/* An offline command needs neither servers nor valid keys, but a handle always connects. Port 1 is unused. */
+	const struct zkq_options local = { .hosts = "127.0.0.1:1", .root = "/zkq", .auth = "" };
 
-	return zkq_open(&options, handle);
+	return zkq_open(running->local && running->reads ? &local : &options, handle);
 }
 
 int
@@ -759,21 +759,6 @@ cli_open(struct zkq **handle, bool connect)
 		*handle = NULL;
 	}
 	return code;
-}
-
-int
-cli_open_long(struct zkq **handle)
-{
-	settings.session_ms = LONG_SESSION_MS;
-	return cli_open(handle, true);
-}
-
-int
-cli_show_read(void *context, int64_t znodes)
-{
-	if (!settings.quiet && !settings.json && isatty(STDERR_FILENO))
-		fprintf(stderr, "\r%lld znodes read \r", (long long)znodes);
-	return 0;
 }
 
 const char *

@@ -43,7 +43,6 @@ struct command {
 /* The common options. */
 struct settings {
 	const char *zk, *root, *auth_file, *config;
-	bool any_tree;      /* see struct zkq_options; set by a command before cli_open() */
 	int64_t timeout_ms; /* for an answer */
 	bool timeout_given; /* on the command line: then wait, run and submit -w wait no longer for the task */
 	int session_ms;     /* session time-out to ask for; 0 = the library's; no option: commands set it */
@@ -137,12 +136,6 @@ int cli_check_worker(const char *name);
 int cli_open_handle(struct zkq **handle);
 /* Opens a handle and, with connect, waits for the session. Returns 0, or the exit code after having said why. */
 int cli_open(struct zkq **handle, bool connect);
-/*
- * The same with a session that outlives long answers, for a run through the whole tree; and how far that is, on a
- * terminal.
- */
-int cli_open_long(struct zkq **handle);
-int cli_show_read(void *context, int64_t znodes);
 /* Waits for the session. Returns 0, or the exit code after having said why; then nothing was sent. */
 int cli_connect(struct zkq *handle);
 /* Milliseconds of settings.timeout_ms left since the command began; at least 1. */

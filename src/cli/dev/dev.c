@@ -355,16 +355,13 @@ start_zookeeper(int64_t deadline)
 static int
 make_tree(int64_t deadline)
 {
-	struct zkq *handle;
-
 	if (open_to_all || dispatcher_count == 0)
 		return 0;
-	int error = cli_open_handle(&handle);
-	if (error == ZKQ_OK)
-		error = zkq_secure_sync(handle, ZKQ_SECURE_NEW, getenv("ZKQ_AUTH"), (int)(deadline - cli_now()), NULL,
-		    NULL);
-	zkq_close(handle);
-	return error == ZKQ_OK ? 0 : cli_fail_error(error, NULL, NULL);
+	json_t *request = json_pack("{ss}", "mode", "create");
+	put_ms(request, "timeout_seconds", deadline > cli_now() ? deadline - cli_now() : 1);
+	const int code = cli_call("admin.secure", request, NULL);
+	cli_close(); /* the daemons must not inherit the connection */
+	return code;
 }
 
 /* ---- dispatchers and workers ---- */

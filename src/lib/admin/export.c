@@ -1,20 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * export.c: the whole tree as lines.
+ * export.c: admin.export, which returns the whole tree as lines of JSON.
  */
-#include "codec/dump.h"
-#include "lib/admin/tree.h"
+#include "config.h"
 
-static int
-deliver_line(const struct dump *dump, zkq_line_fn *line, void *context)
+#include "codec/dump.h"
+#include "lib/admin/single.h"
+#include "lib/admin/tree.h"
+#include "lib/api/method.h"
+
+/* The line is passed as text, because an import identifies its file by a hash of the exact bytes. */
+static void
+emit_line(struct zkq_call *call, const struct dump *dump)
 {
 	struct arena arena = { 0 };
 	size_t len;
 	const char *text = dump_encode(&arena, dump, &len);
-	int error = !text ? ZKQ_ENOMEM : line(context, text, len) ? ZKQ_ECANCELLED : ZKQ_OK;
+	json_t *item = json_object();
 
+	put_bytes(item, "line", text, len);
 	arena_free(&arena);
-	return error;
+	call_emit(call, item);
 }
 
 /* An import creates each znode anew, which would make an untrusted record valid. */
@@ -25,15 +31,15 @@ is_omitted(const struct tree_node *node)
 }
 
 static int
-deliver_tree(const struct tree *tree, zkq_line_fn *line, void *context)
+emit_tree(struct zkq_call *call, const struct tree *tree)
 {
-	struct dump head = {
-		.kind = DUMP_HEAD, .root = tree->handle->root, .by = tree->handle->by, .at_wall_ms = link_wall_ms()
+	const struct dump head = {
+		.kind = DUMP_HEAD, .root = call->handle->root, .by = call->handle->by, .at_wall_ms = link_wall_ms()
 	};
 	struct dump end = { .kind = DUMP_END };
-	int error = deliver_line(&head, line, context);
 
-	for (int i = 0; i < tree->count && error == ZKQ_OK; i++) {
+	emit_line(call, &head);
+	for (int i = 0; i < tree->count; i++) {
 		const struct tree_node *node = &tree->list[i];
 		struct dump dump = { .kind = DUMP_ZNODE,
 			.path = tree_below(tree, node),
@@ -43,31 +49,38 @@ deliver_tree(const struct tree *tree, zkq_line_fn *line, void *context)
 			.acl = node->acl,
 			.acl_count = node->acl_count };
 
+		if (call->cancelled)
+			return ZKQ_ECANCELLED;
 		if (is_omitted(node))
 			continue;
 		if (node->known && node->node.kind == NODE_LOGKEY)
-			dump.len = 0; /* a secret, of no use later */
-		error = deliver_line(&dump, line, context);
+			dump.len = 0; /* an output token is a secret, and is useless after an import */
+		emit_line(call, &dump);
 		end.count++;
 	}
-	return error == ZKQ_OK ? deliver_line(&end, line, context) : error;
+	emit_line(call, &end);
+	put_int(call->reply, "znodes", end.count);
+	put_int(call->reply, "omitted", tree->count - end.count);
+	return ZKQ_OK;
 }
 
-int
-zkq_export_sync(struct zkq *handle, int timeout_ms, zkq_line_fn *line, zkq_count_fn *counted, void *context,
-    int *denied)
+static int
+export_tree(struct zkq_call *call, const json_t *request)
 {
 	struct tree tree;
+	int error = tree_read(&tree, call, true);
 
-	if (handle->inside || !line)
-		return ZKQ_EINVAL;
-	int error = tree_read(&tree, handle, true, timeout_ms, counted, context);
-	if (denied)
-		*denied = 0;
-	for (int i = 0; denied && i < tree.count; i++)
-		*denied += is_omitted(&tree.list[i]);
 	if (error == ZKQ_OK)
-		error = deliver_tree(&tree, line, context);
+		error = emit_tree(call, &tree);
 	tree_free(&tree);
 	return error;
 }
+
+const struct method method_admin_export = {
+	.name = "admin.export",
+	.params = (const struct param[]){ { .name = "progress", .type = PARAM_BOOLEAN }, { 0 } },
+	.run = export_tree,
+	.reads = true,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};

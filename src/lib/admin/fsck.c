@@ -1,42 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fsck.c: checks the tree. As the cluster goes on meanwhile, the tree is read twice, and only what both readings find
- * wrong is reported. Names of tasks and claims are never used again, so what was only on its way is not found twice.
+ * fsck.c: admin.fsck. The cluster keeps running during the check, so the tree is read twice, and only what both readings
+ * find is reported. Names of tasks and claims are never reused, so a transient state is not found twice.
  */
+#include "config.h"
+
+#include "lib/admin/fsck.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/admin/fsck.h"
 #include "lib/admin/invariants.h"
+#include "lib/admin/single.h"
+#include "lib/api/method.h"
+
+#define PASSES_MAX 10 /* a repair may uncover further damage */
 
 struct fsck {
-	struct zkq *handle;
+	struct zkq_call *call;
 	bool frame;
-	int stall_ms;
-	zkq_finding_fn *found;
-	zkq_count_fn *counted;
-	void *context;
-	struct zkq_fsck_info *info;
 	bool repair;
-	const char *path; /* drastic repairs are only done here and below; NULL = nowhere */
-	enum rc rc;       /* of a repair */
+	const char *delete_path; /* drastic repairs are made only at and below this path; NULL = nowhere */
+	int64_t repaired, deleted;
+	/* The second reading, and the violations that the first one also had. Their paths point into the tree. */
+	struct tree tree;
+	struct violation_list broken;
 };
 
-#define PASSES_MAX 10 /* one repair may show the next thing */
-
 static int
-read_once(struct fsck *fsck, struct tree *tree, struct violation_list *broken)
+read_once(const struct fsck *fsck, struct tree *tree, struct violation_list *broken)
 {
-	int error = fsck->frame
-	    ? tree_read_frame(tree, fsck->handle, fsck->stall_ms)
-	    : tree_read(tree, fsck->handle, *fsck->handle->auth != '\0', fsck->stall_ms, fsck->counted, fsck->context);
+	struct zkq_call *call = fsck->call;
+	const int error =
+	    fsck->frame ? tree_read_frame(tree, call) : tree_read(tree, call, *call->handle->auth != '\0');
 
-	*broken = (struct violation_list){ .count = 0 };
-	if (error != ZKQ_OK)
-		return error;
-	fsck->info->znodes = tree->count;
-	invariants_check(tree, broken);
-	return broken->failed ? ZKQ_ENOMEM : ZKQ_OK;
+	if (error == ZKQ_OK)
+		invariants_check(tree, broken);
+	return error;
 }
 
 static int
@@ -46,7 +46,7 @@ compare_violations(const void *a, const void *b)
 	int order = strcmp(one->path, other->path);
 
 	if (!order)
-		order = strcmp(one->check, other->check);
+		order = (int)one->code - (int)other->code;
 	return order ? order : strcmp(one->text, other->text);
 }
 
@@ -65,100 +65,45 @@ intersect(struct violation_list *list, struct violation_list *other)
 	list->count = count;
 }
 
-/* Gives the tree of the second reading, because the paths of the findings point into it. */
+static void
+forget_reading(struct fsck *fsck)
+{
+	invariants_free(&fsck->broken);
+	tree_free(&fsck->tree);
+	fsck->broken = (struct violation_list){ 0 };
+	fsck->tree = (struct tree){ 0 };
+}
+
 static int
-fsck_examine(struct fsck *fsck, struct tree *tree, struct violation_list *broken)
+examine(struct fsck *fsck)
 {
 	struct tree before;
-	struct violation_list first;
-	int error = read_once(fsck, &before, &first);
+	struct violation_list first = { 0 };
 
-	*tree = (struct tree){ .count = 0 };
-	*broken = (struct violation_list){ .count = 0 };
+	forget_reading(fsck);
+	int error = read_once(fsck, &before, &first);
 	if (error == ZKQ_OK && (first.count || !fsck->frame))
-		error = read_once(fsck, tree, broken);
-	if (error == ZKQ_OK)
-		intersect(broken, &first);
+		error = read_once(fsck, &fsck->tree, &fsck->broken);
+	intersect(&fsck->broken, &first);
 	invariants_free(&first);
 	tree_free(&before);
 	return error;
 }
 
+/* ---- findings ---- */
+
 static const char *
-printable_path(const struct fsck *fsck, const char *path)
+printable_path(const struct fsck *fsck, const struct violation *one)
 {
-	return path + strlen(fsck->handle->chroot);
+	return one->path + strlen(fsck->call->handle->chroot);
 }
 
-static void
-on_repair(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
-{
-	struct fsck *fsck = context;
-
-	(void)arg, (void)request, (void)repeated;
-	fsck->rc = reply->rc;
-}
-
-static int
-repair_one(struct fsck *fsck, struct violation *one)
-{
-	struct raw_request request = { .kind = REQ_MULTI, .ops = one->ops, .op_count = one->op_count };
-	int error = pipeline_one(fsck->handle, &request, fsck->stall_ms, on_repair, fsck);
-
-	if (error != ZKQ_OK)
-		return error;
-	struct zkq_finding finding = { .level = ZKQ_LEVEL_OK,
-		.check = one->check,
-		.what = printable_path(fsck, one->path),
-		.value = one->text,
-		.next = one->advice };
-	if (fsck->rc == RC_OK) {
-		fsck->info->repaired++;
-		fsck->info->deleted += one->drastic;
-		fsck->found(fsck->context, &finding);
-	}
-	return ZKQ_OK;
-}
-
-/*
- * Whether the caller wants this repair. One that deletes something a person might need must be asked for by its path,
- * or that of a folder above it.
- */
-static bool
-is_wanted(const struct fsck *fsck, const struct violation *one)
-{
-	size_t len = fsck->path ? strlen(fsck->path) : 0;
-	const char *path = printable_path(fsck, one->path);
-
-	if (!one->drastic)
-		return fsck->repair && one->op_count;
-	return fsck->path && strncmp(path, fsck->path, len) == 0 && (path[len] == '/' || !path[len]);
-}
-
-/* Folders are made before what lies in them, and deleted after it. */
-static int
-repair_all(struct fsck *fsck, struct violation_list *broken)
-{
-	int error = ZKQ_OK;
-
-	for (int i = 0; i < broken->count && error == ZKQ_OK; i++)
-		if (!broken->list[i].drastic && is_wanted(fsck, &broken->list[i]))
-			error = repair_one(fsck, &broken->list[i]);
-	for (int i = broken->count; i-- > 0 && error == ZKQ_OK;)
-		if (broken->list[i].drastic && is_wanted(fsck, &broken->list[i]))
-			error = repair_one(fsck, &broken->list[i]);
-	return error;
-}
-
-/* Quotes text for a shell. */
 static const char *
 shell_quote(struct arena *arena, const char *path)
 {
-	const char *safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:=+,";
-	char *text = path[strspn(path, safe)] ? arena_alloc(arena, 4 * strlen(path) + 3) : NULL, *to = text;
-
-	if (!text)
+	if (!path[strspn(path, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:=+,")])
 		return path;
+	char *text = arena_alloc(arena, 4 * strlen(path) + 3), *to = text;
 	*to++ = '\'';
 	for (; *path; path++) {
 		if (*path == '\'')
@@ -169,124 +114,148 @@ shell_quote(struct arena *arena, const char *path)
 	return text;
 }
 
-/* The advice, as a command if there is one. */
-static const char *
-remedy_of(const struct fsck *fsck, struct arena *arena, const struct violation *one)
+static json_t *
+describe(struct fsck *fsck, const struct violation *one, bool repaired)
 {
-	const char *next = one->advice;
+	const struct violation_type *type = &violation_types[one->code];
+	const char *path = printable_path(fsck, one), *level = type->note ? "note" : "error";
+	json_t *item = json_object();
 
-	if (one->op_count && one->drastic)
-		next = arena_printf(arena, "zkq admin fsck --delete=%s: %s",
-		    shell_quote(arena, printable_path(fsck, one->path)), one->advice);
-	else if (one->op_count)
-		next = arena_printf(arena, "zkq admin fsck --repair: %s", one->advice);
-	return next ? next : one->advice;
-}
-
-static void
-report_violations(const struct fsck *fsck, struct violation_list *broken)
-{
-	for (int i = 0; i < broken->count; i++) {
-		const struct violation *one = &broken->list[i];
-		struct zkq_finding finding = { .level = one->level,
-			.check = one->check,
-			.what = printable_path(fsck, one->path),
-			.value = one->text,
-			.next = remedy_of(fsck, &broken->arena, one) };
-
-		fsck->info->errors += one->level == ZKQ_LEVEL_ERROR;
-		fsck->info->unrepaired += is_wanted(fsck, one);
-		fsck->info->notes += one->level != ZKQ_LEVEL_ERROR;
-		fsck->found(fsck->context, &finding);
-	}
-	fsck->info->tasks = broken->tasks;
-	fsck->info->claims = broken->claims;
-	fsck->info->results = broken->results;
-	fsck->info->dead = broken->dead;
-}
-
-/* Repairs, looks again, as one repair may uncover the next damage, and reports what is left. */
-static int
-fsck_check(struct fsck *fsck)
-{
-	for (int pass = 0;; pass++) {
-		struct tree tree;
-		struct violation_list broken;
-		int64_t before = fsck->info->repaired;
-		int error = fsck_examine(fsck, &tree, &broken);
-		if (error == ZKQ_OK && pass < PASSES_MAX)
-			error = repair_all(fsck, &broken);
-		bool more = error == ZKQ_OK && fsck->info->repaired > before;
-		if (error == ZKQ_OK && !more)
-			report_violations(fsck, &broken);
-		invariants_free(&broken);
-		tree_free(&tree);
-		if (!more)
-			return error;
-	}
-}
-
-int
-zkq_fsck_sync(struct zkq *handle, int flags, const char *path, int timeout_ms, zkq_finding_fn *found,
-    zkq_count_fn *counted, void *context, struct zkq_fsck_info *info)
-{
-	struct fsck fsck = { .handle = handle,
-		.repair = flags & ZKQ_FSCK_REPAIR,
-		.path = path,
-		.stall_ms = timeout_ms,
-		.found = found,
-		.counted = counted,
-		.context = context,
-		.info = info };
-
-	if (handle->inside || !found || !info)
-		return ZKQ_EINVAL;
-	memset(info, 0, sizeof *info);
-	return fsck_check(&fsck);
-}
-
-static void
-add_finding(void *context, const struct zkq_finding *finding)
-{
-	json_t *item = add_value(context, json_object());
-
-	put_string(item, "level", finding->level == ZKQ_LEVEL_ERROR ? "error" : "note");
-	put_format(item, "path", "%s", finding->what);
-	put_format(item, "value", "%s", finding->value);
-	put_format(item, "next", "%s", finding->next);
-}
-
-struct frame_check {
-	struct zkq_options options;
-	struct fsck fsck;
-	int error;
-};
-
-/* The check blocks, so it needs a handle of its own. */
-static void
-check_frame(void *context)
-{
-	struct frame_check *check = context;
-
-	check->error = zkq_open(&check->options, &check->fsck.handle);
-	if (check->error == ZKQ_OK)
-		check->error = fsck_check(&check->fsck);
-	zkq_close(check->fsck.handle);
+	put_string(item, "level", repaired ? "repaired" : level);
+	put_string(item, "code", type->name);
+	put_string(item, "check", type->check);
+	put_format(item, "path", "%s", path);
+	put_format(item, "value", "%s", one->text);
+	if (repaired || !one->op_count)
+		put_format(item, "next", "%s", one->advice);
+	else if (one->drastic)
+		put_format(item, "next", "zkq admin fsck --delete=%s: %s", shell_quote(&fsck->broken.arena, path),
+		    one->advice);
+	else
+		put_format(item, "next", "zkq admin fsck --repair: %s", one->advice);
+	if (one->op_count)
+		put_string(item, "remedy", one->drastic ? "delete" : "repair");
+	return item;
 }
 
 int
 fsck_frame(struct zkq_call *call, json_t *findings)
 {
-	const struct zkq *handle = call->handle;
-	struct zkq_fsck_info info = { 0 };
-	struct frame_check check = { .options = { .hosts = handle->connect_string,
-					 .root = handle->relative_root,
-					 .auth = handle->auth,
-					 .flags = ZKQ_ANY_TREE },
-		.fsck = {
-		    .frame = true, .stall_ms = 10000, .found = add_finding, .context = findings, .info = &info } };
+	struct fsck fsck = { .call = call, .frame = true };
+	const int error = examine(&fsck);
 
-	call_blocking(call, check_frame, &check);
-	call_progress(call);
-	return check.error;
+	for (int i = 0; i < fsck.broken.count; i++)
+		add_value(findings, describe(&fsck, &fsck.broken.list[i], false));
+	forget_reading(&fsck);
+	return error;
 }
+
+/* ---- repairs ---- */
+
+/* A repair that deletes something that a user might need must be requested by its path, or by that of an ancestor. */
+static bool
+is_requested(const struct fsck *fsck, const struct violation *one)
+{
+	const size_t len = fsck->delete_path ? strlen(fsck->delete_path) : 0;
+	const char *path = printable_path(fsck, one);
+
+	if (!one->drastic)
+		return fsck->repair && one->op_count;
+	return fsck->delete_path && strncmp(path, fsck->delete_path, len) == 0 && (path[len] == '/' || !path[len]);
+}
+
+static int
+repair_one(struct fsck *fsck, struct violation *one)
+{
+	const struct raw_request request = { .kind = REQ_MULTI, .ops = one->ops, .op_count = one->op_count };
+	struct raw_reply reply;
+	const int error = send_single(fsck->call, &request, &reply, NULL);
+
+	if (error == ZKQ_OK && reply.rc == RC_OK) {
+		fsck->repaired++;
+		fsck->deleted += one->drastic;
+		call_emit(fsck->call, describe(fsck, one, true));
+	}
+	return error;
+}
+
+/* Parents are created before their children, and deleted after them. */
+static int
+repair_all(struct fsck *fsck)
+{
+	struct violation *list = fsck->broken.list;
+	int error = ZKQ_OK;
+
+	for (int i = 0; i < fsck->broken.count && error == ZKQ_OK; i++)
+		if (!list[i].drastic && is_requested(fsck, &list[i]))
+			error = repair_one(fsck, &list[i]);
+	for (int i = fsck->broken.count; i-- > 0 && error == ZKQ_OK;)
+		if (list[i].drastic && is_requested(fsck, &list[i]))
+			error = repair_one(fsck, &list[i]);
+	return error;
+}
+
+static void
+report(struct fsck *fsck)
+{
+	const struct violation_list *broken = &fsck->broken;
+	json_t *reply = fsck->call->reply;
+	int64_t notes = 0, unrepaired = 0;
+
+	for (int i = 0; i < broken->count; i++) {
+		notes += violation_types[broken->list[i].code].note;
+		unrepaired += is_requested(fsck, &broken->list[i]);
+		call_emit(fsck->call, describe(fsck, &broken->list[i], false));
+	}
+	if (!fsck->frame)
+		json_object_update_new(reply,
+		    json_pack("{si sI sI sI sI}", "znodes", fsck->tree.count, "tasks", (json_int_t)broken->tasks,
+			"claims", (json_int_t)broken->claims, "results", (json_int_t)broken->results, "dead",
+			(json_int_t)broken->dead));
+	put_int(reply, "errors", broken->count - notes);
+	put_int(reply, "notes", notes);
+	put_int(reply, "repaired", fsck->repaired);
+	put_int(reply, "deleted", fsck->deleted);
+	put_int(reply, "unrepaired", unrepaired);
+}
+
+static int
+check_tree(struct zkq_call *call, const json_t *request)
+{
+	struct fsck fsck = { .call = call,
+		.frame = get_bool(request, "quick"),
+		.repair = get_bool(request, "repair"),
+		.delete_path = get_string(request, "delete") };
+
+	/* A repair relies on the absence of znodes, which a partial reading cannot establish. */
+	if (fsck.frame && (fsck.repair || fsck.delete_path))
+		return call_fail(call, ZKQ_EREQUEST, "'quick' cannot be combined with 'repair' or 'delete'");
+	int error = examine(&fsck);
+	for (int pass = 0; error == ZKQ_OK && pass < PASSES_MAX; pass++) {
+		const int64_t before = fsck.repaired;
+
+		error = repair_all(&fsck);
+		if (error != ZKQ_OK || fsck.repaired == before)
+			break;
+		error = examine(&fsck);
+	}
+	if (error == ZKQ_OK)
+		report(&fsck);
+	forget_reading(&fsck);
+	return error;
+}
+
+const struct method method_admin_fsck = {
+	.name = "admin.fsck",
+	.params =
+	    (const struct param[]){
+		{ .name = "repair", .type = PARAM_BOOLEAN },
+		{ .name = "delete", .type = PARAM_STRING },
+		{ .name = "quick", .type = PARAM_BOOLEAN },
+		{ .name = "progress", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = check_tree,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};

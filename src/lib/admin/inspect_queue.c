@@ -17,7 +17,7 @@ check_parts(const struct inspection *state, const struct tree_node *segment)
 			continue;
 		struct node missing = node_of_segment(kinds[i], node->queue, node->seg);
 		const char *path = violation_path(state, missing);
-		struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "folder", path ? path : segment->path,
+		struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path,
 		    "is missing: tasks of the segment cannot end", "make it");
 		violation_create(state, one, missing, NULL);
 	}
@@ -71,7 +71,7 @@ open_next(const struct inspection *state, struct violation *one, const struct tr
 	struct record tail = { .kind = REC_TAIL, .tail.tail = first_free(state, queue) };
 	const char *data = violation_encode(state, &tail);
 
-	violation_set(one, tasks, data, data ? strlen(data) : 0);
+	violation_set(one, tasks, data, strlen(data));
 	if (open && open->stat.version == 0)
 		violation_set(one, open, open->data, open->len);
 	add_segment(state, one, queue, tail.tail.tail);
@@ -89,17 +89,17 @@ check_tail_segment(const struct inspection *state, const struct tree_node *tasks
 		    !strcmp(state->refs.list[i].queue, queue))
 			last = &state->tree->list[state->refs.list[i].index];
 	if (last) {
-		one = violation_add(state, ZKQ_LEVEL_ERROR, "segment", last->path,
+		one = violation_add(state, VIOLATION_SEGMENT_BEYOND_TAIL, last->path,
 		    "lies beyond the open segment: its tasks may not run, and the queue can open no other",
 		    "open one above it");
 		open_next(state, one, tasks, segment);
 	} else if (!segment) {
-		one = violation_add(state, ZKQ_LEVEL_ERROR, "tail", tasks->path,
+		one = violation_add(state, VIOLATION_OPEN_SEGMENT_MISSING, tasks->path,
 		    "the open segment is missing: nobody can submit", "make it");
 		violation_check(one, tasks);
 		add_segment(state, one, queue, tail);
 	} else if (segment->stat.version > 0 && violation_ending(state, queue) == LASTING) {
-		one = violation_add(state, ZKQ_LEVEL_ERROR, "tail", segment->path,
+		one = violation_add(state, VIOLATION_OPEN_SEGMENT_CLOSED, segment->path,
 		    "is the open segment, but closed: nobody can submit", "open the next one");
 		open_next(state, one, tasks, NULL);
 	}
@@ -110,7 +110,7 @@ check_segment(const struct inspection *state, const struct tree_node *segment, u
 {
 	check_parts(state, segment);
 	if (segment->node.seg < tail && segment->stat.version == 0) {
-		struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "segment", segment->path,
+		struct violation *one = violation_add(state, VIOLATION_SEGMENT_NOT_CLOSED, segment->path,
 		    "is not closed: tasks may be put where nobody looks", "close it");
 		violation_set(one, segment, segment->data, segment->len);
 	}
@@ -127,10 +127,10 @@ check_stamp(const struct inspection *state, const struct tree_node *done)
 			stamp.stamp.count++;
 			stamp.stamp.bytes += state->tree->list[state->refs.list[i].index].stat.length;
 		}
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "stamp", done->path,
+	struct violation *one = violation_add(state, VIOLATION_MISSING_STAMP, done->path,
 	    "has no stamp, though its segment is gone: its results would never be removed", "stamp it");
 	const char *data = violation_encode(state, &stamp);
-	violation_set(one, done, data, data ? strlen(data) : 0);
+	violation_set(one, done, data, strlen(data));
 }
 
 /*
@@ -146,7 +146,7 @@ check_lost_tail(const struct inspection *state, const struct tree_node *tasks, c
 		if (state->refs.list[i].kind == NODE_SEGMENT && !strcmp(state->refs.list[i].queue, tasks->node.queue))
 			last = &state->tree->list[state->refs.list[i].index];
 	bool open = last && last->stat.version == 0;
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "tail", tasks->path,
+	struct violation *one = violation_add(state, VIOLATION_INVALID_TAIL, tasks->path,
 	    arena_printf(&state->broken->arena, "cannot be read: %s: nobody can submit", why),
 	    open ? "write which segment is open" : "open the next one");
 	if (!open) {
@@ -156,7 +156,7 @@ check_lost_tail(const struct inspection *state, const struct tree_node *tasks, c
 	struct record tail = { .kind = REC_TAIL, .tail.tail = last->node.seg };
 	const char *data = violation_encode(state, &tail);
 	violation_check(one, last);
-	violation_set(one, tasks, data, data ? strlen(data) : 0);
+	violation_set(one, tasks, data, strlen(data));
 }
 
 void

@@ -28,11 +28,11 @@ check_owner(const struct inspection *state, const struct tree_node *node)
 	bool must = kind == NODE_CANDIDATE || kind == NODE_WORKER || kind == NODE_LOGKEY || kind == NODE_LIVE;
 
 	if (must && !node->stat.owner) {
-		struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "ephemeral", node->path,
+		struct violation *one = violation_add(state, VIOLATION_NOT_EPHEMERAL, node->path,
 		    "stays though nobody's session holds it: it keeps others waiting for ever", "delete it");
 		violation_delete(one, node);
 	} else if (!must && node->stat.owner && kind != NODE_INBOX_TASK) {
-		struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "ephemeral", node->path,
+		struct violation *one = violation_add(state, VIOLATION_EPHEMERAL, node->path,
 		    "will vanish with the session that made it", "make it stay");
 		violation_delete(one, node);
 		one->ops[one->op_count++] = (struct raw_op){
@@ -45,14 +45,14 @@ static void
 check_trust(const struct inspection *state, const struct tree_node *node)
 {
 	if (node->trust == ZNODE_AS_CREATED)
-		violation_add_drastic(state, ZKQ_LEVEL_NOTE, "acl", node,
+		violation_add_drastic(state, VIOLATION_OPEN_RECORD, node,
 		    "a client without the access key can change it; it is then ignored",
 		    "delete it, unless you created it");
 	else if (node->trust == ZNODE_UNTRUSTED && trust_is_user_record(node->node.kind))
-		violation_add_drastic(state, ZKQ_LEVEL_ERROR, "acl", node,
+		violation_add_drastic(state, VIOLATION_UNTRUSTED_RECORD, node,
 		    "is ignored, because a client without the access key may have changed it", "delete it");
 	else if (node->trust == ZNODE_UNTRUSTED)
-		violation_add(state, ZKQ_LEVEL_ERROR, "acl", node->path,
+		violation_add(state, VIOLATION_OPEN_ZNODE, node->path,
 		    "a client without the access key can change it, or may have done so",
 		    "check its contents, then run zkq admin secure");
 }
@@ -174,7 +174,7 @@ is_being_imported(const struct tree_node *node, const struct record *record)
 static void
 add_unknown(const struct inspection *state, const struct tree_node *node, const char *why)
 {
-	violation_add_drastic(state, ZKQ_LEVEL_NOTE, "unknown", node,
+	violation_add_drastic(state, VIOLATION_UNKNOWN_CONDITION, node,
 	    arena_printf(&state->broken->arena, "keeps its task from starting: %s", why),
 	    "nothing, if newer dispatchers run; else delete it");
 }
@@ -191,23 +191,23 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		return; /* inspect_queue() checks tails */
 	if (!violation_decode(&arena, node, kind, &record, &why))
 		repair_record(state,
-		    violation_add(state, ZKQ_LEVEL_ERROR, "record", node->path,
+		    violation_add(state, VIOLATION_INVALID_RECORD, node->path,
 			arena_printf(&state->broken->arena, "cannot be read: %s", why), ""),
 		    node);
 	else if (is_being_imported(node, &record))
-		violation_add(state, ZKQ_LEVEL_ERROR, "import", node->path,
+		violation_add(state, VIOLATION_UNFINISHED_IMPORT, node->path,
 		    "an import has not finished: dispatchers wait", "run the same import again: it goes on");
 	else if (kind == REC_RESULT &&
 	    (strcmp(record.result.queue, node->node.queue) || record.result.seg != node->node.seg ||
 		strcmp(record.result.token, node->node.task.token)))
 		repair_record(state,
-		    violation_add(state, ZKQ_LEVEL_ERROR, "record", node->path, "is the result of another task", ""),
+		    violation_add(state, VIOLATION_WRONG_RESULT, node->path, "is the result of another task", ""),
 		    node);
 	else if (kind == REC_REQUEST && record.request.wrong)
 		add_unknown(state, node, record.request.wrong);
 	else if (kind == REC_CLASS && record.class.hash != node->node.hash)
 		repair_class(state,
-		    violation_add(state, ZKQ_LEVEL_ERROR, "class", node->path,
+		    violation_add(state, VIOLATION_WRONG_CLASS_HASH, node->path,
 			"its name is not the hash of its text: its tasks are treated wrongly", ""),
 		    node);
 	arena_free(&arena);
@@ -253,7 +253,7 @@ check_payload(const struct inspection *state, const struct tree_node *task)
 	else if (!of_batch && violation_decode(&arena, task, REC_TASK, &record, &why))
 		why = record.task.invalid;
 	if (why)
-		violation_add(state, ZKQ_LEVEL_ERROR, "task", task->path,
+		violation_add(state, VIOLATION_INVALID_TASK, task->path,
 		    arena_printf(&state->broken->arena, "cannot be run: %s", why),
 		    "nothing: it becomes a dead letter when its turn comes");
 	arena_free(&arena);
@@ -271,7 +271,7 @@ cancel_command(const struct inspection *state, const struct tree_node *task)
 	const char *text = "zkq cancel";
 	int count = 0;
 
-	for (int i = 0; i < state->refs.count && text && count < NAMED_MAX; i++) {
+	for (int i = 0; i < state->refs.count && count < NAMED_MAX; i++) {
 		const struct ref *ref = &state->refs.list[i];
 
 		if (ref->kind != NODE_TASK || strcmp(ref->queue, task->node.queue) ||
@@ -280,7 +280,7 @@ cancel_command(const struct inspection *state, const struct tree_node *task)
 		text = arena_printf(&state->broken->arena, "%s %s.%u.%s", text, ref->queue, ref->seg, ref->token);
 		count++;
 	}
-	return text ? text : "";
+	return text;
 }
 
 static void
@@ -293,10 +293,10 @@ check_class_of(const struct inspection *state, const struct tree_node *task)
 		return;
 	const char *path = violation_path(state, class);
 	for (int i = 0; i < state->broken->count; i++)
-		if (path && !strcmp(state->broken->list[i].path, path))
+		if (!strcmp(state->broken->list[i].path, path))
 			return; /* said once */
 	bool plain = class.hash == class_default_hash();
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "class", path ? path : task->path, text,
+	struct violation *one = violation_add(state, VIOLATION_MISSING_CLASS, path, text,
 	    plain ? "make it: it is the ordinary one" : cancel_command(state, task));
 	if (plain)
 		violation_create(state, one, class, class_default_text);
@@ -310,7 +310,7 @@ check_inbox(const struct inspection *state, const struct tree_node *node)
 
 	if (!moved || moved->stat.mzxid <= node->stat.czxid)
 		return; /* that speaks of an earlier task of the same name */
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "place", node->path,
+	struct violation *one = violation_add(state, VIOLATION_STILL_IN_INBOX, node->path,
 	    "has its id already, and is still in the inbox: it would run twice", "delete it from the inbox");
 	violation_check(one, moved);
 	violation_delete(one, node);
@@ -333,7 +333,7 @@ void
 inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text)
 {
 	bool lives = inspect_lives(state, &claim->node);
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "claim", claim->path, text,
+	struct violation *one = violation_add(state, VIOLATION_CLAIM_WITHOUT_TASK, claim->path, text,
 	    lives ? "nothing: its worker drops it when its turn comes" : "delete it");
 
 	if (!lives)
@@ -358,12 +358,12 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 {
 	if (!node->known) {
 		if (!is_reserved(state, node))
-			violation_add_drastic(state, ZKQ_LEVEL_NOTE, "name", node, "is not of this tree",
+			violation_add_drastic(state, VIOLATION_FOREIGN_ZNODE, node, "is not of this tree",
 			    "delete it, when nobody needs it");
 		return;
 	}
 	if (node->denied)
-		violation_add(state, ZKQ_LEVEL_NOTE, "denied", node->path, "may not be read",
+		violation_add(state, VIOLATION_PERMISSION_DENIED, node->path, "may not be read",
 		    "nothing, or fsck again with --auth-file and the key of who made it");
 	check_trust(state, node);
 	check_owner(state, node);
@@ -374,7 +374,7 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 	} else if (node->node.kind == NODE_CONDITION && node->node.condition.kind == CONDITION_UNKNOWN) {
 		add_unknown(state, node, "this version does not know that condition");
 	} else if (node->node.kind == NODE_TASK_CHILD) {
-		violation_add_drastic(state, ZKQ_LEVEL_NOTE, "children", node,
+		violation_add_drastic(state, VIOLATION_CHILD_OF_TASK, node,
 		    "lies in a task: its worker has to remove it first", "delete it");
 	} else if (node->node.kind == NODE_INBOX_TASK) {
 		check_inbox(state, node);

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/util/alloc.h"
+
 /*
  * Whether this is part of a deleted queue. Its parts are being removed in any order, so nothing can be wrong with them.
  * Claims are no part of it: by then no worker has one.
@@ -88,18 +90,16 @@ group_of(const struct inspection *state, int first, int *next)
 static const char *
 return_claims_advice(const struct inspection *state, const struct tree_node *claim)
 {
-	const char *command = inspect_lives(state, &claim->node)
-	    ? arena_printf(&state->broken->arena, "zkq worker drain --wait --mode=requeue %s", claim->node.worker)
-	    : "nothing: the leader takes back what a lost worker had";
-
-	return command ? command : "";
+	if (!inspect_lives(state, &claim->node))
+		return "nothing: the leader takes back what a lost worker had";
+	return arena_printf(&state->broken->arena, "zkq worker drain --wait --mode=requeue %s", claim->node.worker);
 }
 
 static void
 check_claims(const struct inspection *state, const struct group *group)
 {
 	if (group->second)
-		violation_add(state, ZKQ_LEVEL_ERROR, "claim", group->second->path,
+		violation_add(state, VIOLATION_TWO_CLAIMS, group->second->path,
 		    arena_printf(&state->broken->arena, "task %s.%u.%s has two claims: it may run twice",
 			group->of->queue, group->of->seg, group->of->token),
 		    return_claims_advice(state, group->second));
@@ -113,11 +113,11 @@ check_places(const struct inspection *state, const struct group *group)
 	const struct tree_node *end = group->result ? group->result : group->dead;
 
 	if (group->result && group->dead)
-		violation_add_drastic(state, ZKQ_LEVEL_ERROR, "place", group->dead, "there is a result, too",
+		violation_add_drastic(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead, "there is a result, too",
 		    "delete the dead letter, and keep the result");
 	if (!group->task || !end)
 		return;
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "place", group->task->path,
+	struct violation *one = violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path,
 	    arena_printf(&state->broken->arena, "is live, and in %s", group->result ? "done" : "dead"),
 	    group->claim ? return_claims_advice(state, group->claim) : "delete it from tasks: it has ended");
 	if (group->claim)
@@ -136,13 +136,13 @@ check_task(const struct inspection *state, const struct group *group)
 	check_claims(state, group);
 	check_places(state, group);
 	if (group->retry && !group->task) {
-		struct violation *one = violation_add(state, ZKQ_LEVEL_NOTE, "orphan", group->retry->path,
+		struct violation *one = violation_add(state, VIOLATION_ORPHANED_RETRY, group->retry->path,
 		    "is of a task that is not live", "delete it");
 
 		violation_delete(one, group->retry);
 	}
 	if (group->about && !group->task)
-		violation_add(state, ZKQ_LEVEL_NOTE, "orphan", group->about->path, "is about a task that is not live",
+		violation_add(state, VIOLATION_ORPHANED_REQUEST, group->about->path, "is about a task that is not live",
 		    "nothing: the leader removes it");
 }
 
@@ -165,9 +165,9 @@ check_dir(const struct inspection *state, struct node node)
 {
 	const char *path = violation_path(state, node);
 
-	if (znode_exists(state, &node) || !path)
+	if (znode_exists(state, &node))
 		return;
-	struct violation *one = violation_add(state, ZKQ_LEVEL_ERROR, "folder", path, "is missing",
+	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path, "is missing",
 	    node.kind == NODE_TASKS ? "start a dispatcher: it makes it again within seconds" : "make it");
 	if (node.kind != NODE_TASKS)
 		violation_create(state, one, node, NULL);
@@ -251,12 +251,9 @@ invariants_check(const struct tree *tree, struct violation_list *broken)
 	struct inspection state = { .tree = tree, .broken = broken };
 
 	*broken = (struct violation_list){ .count = 0 };
-	state.items = calloc((size_t)tree->count + 1, sizeof *state.items);
-	state.endings = calloc((size_t)tree->count + 1, sizeof *state.endings);
-	broken->failed = !state.items || !state.endings;
-	if (!broken->failed)
-		check_all(&state);
-	broken->failed = broken->failed || broken->arena.failed || state.refs.failed;
+	state.items = xcalloc((size_t)tree->count + 1, sizeof *state.items);
+	state.endings = xcalloc((size_t)tree->count + 1, sizeof *state.endings);
+	check_all(&state);
 	refs_free(&state.refs);
 	free(state.items);
 	free(state.endings);

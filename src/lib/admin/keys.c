@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * keys.c: closes the tree to all but the holders of some keys.
+ * keys.c: admin.secure, which closes the tree to all but the holders of some access keys, and admin.keys.
  *
  * First the root is closed and sealed (zk/trust.h). Only then is its record written, which no former client can undo:
  * from then on all programs create znodes with ACLs for these keys. Then the ACL of every znode is changed, parents
@@ -17,67 +17,82 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "core/util/rng.h"
-#include "lib/handle/error.h"
-#include "lib/handle/loop.h"
-#include "lib/handle/pipeline.h"
+#include "lib/admin/single.h"
+#include "lib/api/method.h"
+#include "lib/cluster/queue.h"
+#include "lib/cluster/worker.h"
+#include "lib/handle/connect.h"
 
 #define PASSES_MAX 20        /* another client might keep changing ACLs or the root; then the sweep fails */
 #define TOKENS_WAIT_MS 15000 /* for workers to replace their output tokens */
-#define TELL_MS 100
-#define REQUESTS 400 /* on their way at once: they are small, and a handle may have more */
-#define CREDENTIAL_LINE_MAX 4096
+#define POLL_MS 200
+#define PROGRESS_MS 100
+#define OUTSTANDING_MAX 400
+#define MARK_SIZE 128
 
 struct sweep {
+	struct zkq_call *call;
 	struct zkq *handle;
-	struct pipeline pipeline;
 	struct keys keys;    /* that are to open the tree */
 	const char *secrets; /* the same keys, one per line */
 	bool dry_run, rotate;
 	bool adopt;     /* the tree was not closed, so the caller vouches for all that it contains */
 	bool last_look; /* old output tokens are reported as refused */
-	int old_tokens; /* found in this pass */
-	zkq_secure_fn *callback;
-	void *context;
-	struct zkq_secure_info info;
-	char **paths; /* to be looked at; each allocated */
-	int count, at, room;
-	int64_t told_ms;
-	bool failed; /* memory ran out */
-	int error;
-	/* The answer to a single request. */
-	struct arena arena;
-	enum rc rc;
-	const char *data;
-	size_t len;
-	struct znode_stat stat;
-	bool closed; /* ACL: sealed, and only holders of an access key may change the znode */
+	/* Counts of this pass: */
+	int64_t znodes;
+	int64_t strangers; /* znodes that are not zkq's; they and their descendants are not changed */
+	int64_t refused;   /* znodes that we may not change, and output tokens that were not replaced */
+	int old_tokens;
+	int64_t changed;  /* ACLs, in all passes */
+	json_t *reported; /* has a member for the path of each finding */
+	char **paths;     /* to be processed; each is allocated */
+	int count, room;
+	int64_t progress_ms;    /* when the next progress item is due */
+	struct raw_reply reply; /* to the last single request */
 };
-
-/* ---- one request ---- */
-
-static void
-on_one(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
-{
-	struct sweep *sweep = context;
-
-	(void)arg, (void)repeated;
-	sweep->rc = reply->rc;
-	sweep->len = reply->rc == RC_OK ? reply->len : 0;
-	sweep->data = arena_copy(&sweep->arena, reply->data, sweep->len);
-	sweep->stat = reply->stat;
-	sweep->closed = request->kind == REQ_ACL && reply->rc == RC_OK &&
-	    trust_is_sealed(NULL, sweep->handle->auth, reply) &&
-	    !trust_admits_others(&sweep->keys, sweep->handle->auth, reply);
-}
 
 static int
 send_request(struct sweep *sweep, const struct raw_request *request)
 {
-	int error = pipeline_one(sweep->handle, request, sweep->pipeline.stall_ms, on_one, sweep);
+	return send_single(sweep->call, request, &sweep->reply, NULL);
+}
 
-	return error == ZKQ_OK && sweep->arena.failed ? ZKQ_ENOMEM : error;
+/* Unlike call_sleep(), this does not count toward the timeout of the call. */
+static int
+pause_until(struct zkq_call *call, int64_t until_ms)
+{
+	const int64_t timeout_ms = call->timeout_ms;
+	int error = ZKQ_OK;
+
+	call_set_timeout(call, -1);
+	while (error == ZKQ_OK && link_now_ms() < until_ms)
+		error = call_wait(call, until_ms);
+	call_set_timeout(call, timeout_ms);
+	return error;
+}
+
+static void
+emit_finding(struct zkq_call *call, const char *code, const char *path, const char *message)
+{
+	json_t *item = json_object();
+
+	put_string(item, "code", code);
+	put_string(item, "path", path);
+	put_format(item, "message", "%s", message);
+	call_emit(call, item);
+}
+
+static int
+report_contested(struct sweep *sweep)
+{
+	put_string(sweep->call->error, "code", "Contested");
+	return call_fail(sweep->call, ZKQ_EBUSY,
+	    "the tree at %s is not closed: another client keeps changing its ACLs or its root; stop that client, and "
+	    "try again",
+	    sweep->handle->relative_root);
 }
 
 /* ---- the root's record ---- */
@@ -104,12 +119,13 @@ read_root(struct sweep *sweep, struct record *record)
 	const char *why;
 	int error = send_request(sweep, &request);
 
-	if (error != ZKQ_OK || sweep->rc == RC_NONODE)
-		return error == ZKQ_OK ? ZKQ_ENOTREE : error;
-	if (sweep->rc != RC_OK)
-		return error_of_rc(sweep->rc);
-	bool good = record_decode(&sweep->arena, REC_ROOT, sweep->data, sweep->len, record, &why);
-	return sweep->arena.failed ? ZKQ_ENOMEM : good && record->root.format ? ZKQ_OK : ZKQ_ENOTREE;
+	if (error != ZKQ_OK)
+		return error;
+	if (sweep->reply.rc != RC_OK)
+		return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
+	const bool good =
+	    record_decode(&sweep->call->arena, REC_ROOT, sweep->reply.data, sweep->reply.len, record, &why);
+	return good && record->root.format ? ZKQ_OK : ZKQ_ENOTREE;
 }
 
 static void
@@ -147,12 +163,12 @@ write_root(struct sweep *sweep, bool closing)
 			return error;
 		name_keys(sweep, &record.root);
 		record.root.closing = closing;
-		op.version = sweep->stat.version;
-		op.data = record_encode(&sweep->arena, &record, &op.len);
-		if (!op.data || (error = send_request(sweep, &request)) != ZKQ_OK)
-			return op.data ? error : ZKQ_ENOMEM;
-		if (sweep->rc != RC_BADVERSION)
-			return error_of_rc(sweep->rc);
+		op.version = sweep->reply.stat.version;
+		op.data = record_encode(&sweep->call->arena, &record, &op.len);
+		if ((error = send_request(sweep, &request)) != ZKQ_OK)
+			return error;
+		if (sweep->reply.rc != RC_BADVERSION)
+			return error_of_rc(sweep->reply.rc);
 	}
 	return ZKQ_EBUSY;
 }
@@ -177,7 +193,7 @@ send_to_root(struct sweep *sweep, enum zk_request_kind kind, const struct sealed
 		.acl_count = acl ? acl->count : 0 };
 	int error = send_request(sweep, &request);
 
-	return error != ZKQ_OK ? error : sweep->rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->rc);
+	return error != ZKQ_OK ? error : sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
 }
 
 static int
@@ -186,20 +202,17 @@ seal_root(struct sweep *sweep)
 	struct sealed_acl acl;
 	int error = send_to_root(sweep, REQ_EXISTS, NULL);
 
-	make_acl(sweep, NODE_ROOT, &sweep->stat, &acl);
+	make_acl(sweep, NODE_ROOT, &sweep->reply.stat, &acl);
 	return error == ZKQ_OK ? send_to_root(sweep, REQ_SET_ACL, &acl) : error;
 }
 
 int
-keys_seal_root(struct zkq *handle, int stall_ms)
+keys_seal_root(struct zkq_call *call)
 {
-	struct sweep sweep = { .handle = handle, .secrets = handle->auth, .pipeline.stall_ms = stall_ms };
-	int error = keys_of(handle->auth, true, &sweep.keys);
+	struct sweep sweep = { .call = call, .handle = call->handle, .secrets = call->handle->auth };
+	const int error = keys_of(sweep.secrets, true, &sweep.keys);
 
-	if (error == ZKQ_OK)
-		error = seal_root(&sweep);
-	arena_free(&sweep.arena);
-	return error;
+	return error == ZKQ_OK ? seal_root(&sweep) : error;
 }
 
 static int
@@ -210,7 +223,9 @@ close_root(struct sweep *sweep)
 
 	if (error != ZKQ_OK || (error = send_to_root(sweep, REQ_ACL, NULL)) != ZKQ_OK)
 		return error;
-	sweep->adopt = record.root.closing || (!sweep->closed && !sweep->rotate);
+	const bool closed = trust_is_sealed(NULL, sweep->handle->auth, &sweep->reply) &&
+	    !trust_admits_others(&sweep->keys, sweep->handle->auth, &sweep->reply);
+	sweep->adopt = record.root.closing || (!closed && !sweep->rotate);
 	if (sweep->dry_run)
 		return ZKQ_OK;
 	/* Without this first write the tree would count as closed too early. Other clients can still undo it. */
@@ -226,11 +241,10 @@ close_root(struct sweep *sweep)
 static int
 make_parents(struct sweep *sweep)
 {
-	char *path = arena_copy(&sweep->arena, sweep->handle->root, strlen(sweep->handle->root));
-	int error = path ? ZKQ_OK : ZKQ_ENOMEM;
+	char *path = arena_string(&sweep->call->arena, sweep->handle->root);
+	int error = ZKQ_OK;
 
-	for (char *slash = path ? strchr(path + 1, '/') : NULL; slash && error == ZKQ_OK;
-	     slash = strchr(slash + 1, '/')) {
+	for (char *slash = strchr(path + 1, '/'); slash && error == ZKQ_OK; slash = strchr(slash + 1, '/')) {
 		struct raw_op op = { .kind = OP_CREATE, .path = path, .acl = NODE_ROOT };
 		struct raw_request request = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
 
@@ -266,44 +280,41 @@ make_tree(struct sweep *sweep)
 
 		ops[i] = (struct raw_op){ .kind = OP_CREATE,
 			.acl = node.kind,
-			.path = len < 0 ? NULL : arena_copy(&sweep->arena, path, (size_t)len) };
+			.path = len < 0 ? NULL : arena_copy(&sweep->call->arena, path, (size_t)len) };
 	}
-	ops[0].data = record_encode(&sweep->arena, &record, &ops[0].len);
-	if (sweep->arena.failed)
-		return ZKQ_ENOMEM;
+	ops[0].data = record_encode(&sweep->call->arena, &record, &ops[0].len);
 	error = send_request(sweep, &request);
-	if (error != ZKQ_OK || sweep->rc != RC_OK)
-		return error != ZKQ_OK ? error : sweep->rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->rc);
+	if (error != ZKQ_OK || sweep->reply.rc != RC_OK)
+		return error != ZKQ_OK                 ? error
+		    : sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST
+						       : error_of_rc(sweep->reply.rc);
 	if ((error = seal_root(sweep)) != ZKQ_OK || (error = write_root(sweep, false)) != ZKQ_OK)
 		return error;
-	error = zkq_queue_create_sync(sweep->handle, "default", sweep->pipeline.stall_ms);
-	return error == ZKQ_EEXIST ? ZKQ_OK : error; /* by a dispatcher that was waiting for the tree */
+	error = queue_create(sweep->call, "default");
+	return error == ZKQ_EEXIST ? ZKQ_OK : error; /* created by a dispatcher that was waiting for the tree */
 }
 
 /* ---- znodes ---- */
 
-/* Adds a path to those that are to be looked at, and takes ownership of it. */
-static void
-keys_add(struct sweep *sweep, char *path)
-{
-	char **added = path ? array_add(&sweep->paths, &sweep->count, &sweep->room, sizeof *added) : NULL;
+static raw_reply_fn on_reply;
 
-	if (added) {
-		*added = path;
-	} else {
-		free(path);
-		sweep->failed = true;
-	}
+/* Takes ownership of path. */
+static void
+add_path(struct sweep *sweep, char *path)
+{
+	*(char **)array_add(&sweep->paths, &sweep->count, &sweep->room, sizeof path) = path;
 }
 
+/* Reports each znode only once, although every pass finds it. */
 static void
-report_progress(struct sweep *sweep, const char *path, int error)
+report_znode(struct sweep *sweep, const char *code, const char *path, const char *problem)
 {
-	sweep->info.path = path ? path + strlen(sweep->handle->chroot) : NULL;
-	sweep->info.error = error;
-	if (sweep->callback && sweep->callback(sweep->context, &sweep->info) && sweep->error == ZKQ_OK)
-		sweep->error = ZKQ_ECANCELLED;
-	sweep->told_ms = link_now_ms();
+	if (strlen(path) > strlen(sweep->handle->chroot))
+		path += strlen(sweep->handle->chroot);
+	if (json_object_get(sweep->reported, path))
+		return;
+	put_bool(sweep->reported, path, true);
+	emit_finding(sweep->call, code, path, arena_printf(&sweep->call->arena, "%s: %s", path, problem));
 }
 
 static bool
@@ -348,14 +359,14 @@ set_acl(struct sweep *sweep, const char *path, const struct sealed_acl *acl, boo
 {
 	struct raw_request set = { .kind = REQ_SET_ACL, .path = path, .acl = acl->entries, .acl_count = acl->count };
 
-	pipeline_send(&sweep->pipeline, &set, has_children);
+	call_send(sweep->call, &set, on_reply, sweep, has_children);
 }
 
 static void
 list_children(struct sweep *sweep, const char *path, bool has_children)
 {
 	if (has_children)
-		pipeline_request(&sweep->pipeline, REQ_LIST, path, 0);
+		call_send(sweep->call, &(struct raw_request){ .kind = REQ_LIST, .path = path }, on_reply, sweep, 0);
 }
 
 static void
@@ -365,26 +376,27 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	struct sealed_acl acl;
 	struct node node;
 
-	sweep->info.looked++;
+	sweep->znodes++;
 	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_STRANGER) {
-		sweep->info.strangers++;
-		report_progress(sweep, path, ZKQ_OK);
+		sweep->strangers++;
+		report_znode(sweep, "ForeignZnode", path, "not zkq's; it is not changed");
 		return;
 	}
 	make_acl(sweep, node.kind, NULL, &acl);
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
 	if (node.kind == NODE_LOGKEY && !created_closed) { /* former clients could read it */
 		sweep->old_tokens++;
-		sweep->info.refused += sweep->last_look;
+		sweep->refused += sweep->last_look;
 		if (sweep->last_look)
-			report_progress(sweep, path, ZKQ_EBUSY);
+			report_znode(sweep, "OldOutputToken", path,
+			    "this worker still accepts its old output token: restart it");
 	}
 	if ((!created_closed || node.kind == NODE_ROOT) && deserves_seal(sweep, node.kind, reply))
 		make_acl(sweep, node.kind, &reply->stat, &acl);
 	if (has_acl(&acl, reply)) {
 		list_children(sweep, path, has_children);
 	} else if (sweep->dry_run) {
-		sweep->info.changed++;
+		sweep->changed++;
 		list_children(sweep, path, has_children);
 	} else {
 		set_acl(sweep, path, &acl, has_children);
@@ -410,25 +422,9 @@ handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *r
 	if (!ours || has_acl(&acl, reply))
 		return;
 	if (sweep->dry_run)
-		sweep->info.changed++;
+		sweep->changed++;
 	else
 		set_acl(sweep, path, &acl, false);
-}
-
-static void
-take_list(struct sweep *sweep, const char *folder, const struct raw_reply *reply)
-{
-	for (int i = 0; i < reply->child_count; i++) {
-		size_t len = strlen(folder), more = strlen(reply->children[i]) + 1;
-		char *path = malloc(len + 1 + more);
-
-		if (path) {
-			memcpy(path, folder, len);
-			path[len] = '/';
-			memcpy(path + len + 1, reply->children[i], more);
-		}
-		keys_add(sweep, path);
-	}
 }
 
 static void
@@ -436,70 +432,71 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 {
 	struct sweep *sweep = context;
 
-	(void)repeated;
 	if (reply->rc == RC_NONODE)
 		return; /* it has been deleted or moved meanwhile */
 	if (request->kind == REQ_ACL && is_above(sweep, request->path)) {
 		handle_ancestor(sweep, request->path, reply);
 	} else if (reply->rc != RC_OK) {
-		sweep->info.refused++;
-		report_progress(sweep, request->path, error_of_rc(reply->rc));
+		sweep->refused++;
+		report_znode(sweep, "NotClosed", request->path,
+		    reply->rc == RC_NOAUTH
+			? "not allowed to close it; its owner can still change it, and may be able to run "
+			  "commands: delete it"
+			: zkq_strerror(error_of_rc(reply->rc)));
 	} else if (request->kind == REQ_ACL) {
 		take_acl(sweep, request->path, reply);
 	} else if (request->kind == REQ_LIST) {
-		take_list(sweep, request->path, reply);
+		for (int i = 0; i < reply->child_count; i++)
+			add_path(sweep, xasprintf("%s/%s", request->path, reply->children[i]));
 	} else {
-		sweep->info.changed++;
+		sweep->changed++;
 		list_children(sweep, request->path, arg);
 	}
 }
 
-static int
-wait_for(struct sweep *sweep, int most)
+static void
+emit_progress(struct sweep *sweep)
 {
-	int error = pipeline_wait(&sweep->pipeline, most);
-
-	if (link_now_ms() - sweep->told_ms >= TELL_MS)
-		report_progress(sweep, NULL, ZKQ_OK);
-	return error != ZKQ_OK ? error : sweep->failed ? ZKQ_ENOMEM : sweep->error;
+	if (link_now_ms() < sweep->progress_ms || !get_bool(sweep->call->request, "progress"))
+		return;
+	sweep->progress_ms = link_now_ms() + PROGRESS_MS;
+	call_emit(sweep->call,
+	    json_pack("{s{sI sI}}", "progress", "znodes", (json_int_t)sweep->znodes, "changed",
+		(json_int_t)sweep->changed));
 }
 
 /* Processes the paths that were added, and all znodes below them. */
 static int
 process_paths(struct sweep *sweep)
 {
-	int error = sweep->failed ? ZKQ_ENOMEM : ZKQ_OK;
+	struct zkq_call *call = sweep->call;
+	int error = ZKQ_OK, next = 0;
 
 	sweep->old_tokens = 0;
-	pipeline_begin(&sweep->pipeline, sweep->handle, sweep->pipeline.stall_ms, on_reply, sweep);
-	while (error == ZKQ_OK && sweep->at < sweep->count) {
-		char *path = sweep->paths[sweep->at++];
+	while (error == ZKQ_OK && next < sweep->count) {
+		char *path = sweep->paths[next++];
 
-		pipeline_request(&sweep->pipeline, REQ_ACL, path, 0);
+		call_send(call, &(struct raw_request){ .kind = REQ_ACL, .path = path }, on_reply, sweep, 0);
 		free(path);
-		/*
-		 * Waits for half of them at a time. A turn of the loop for each answer would take longer than the
-		 * answers.
-		 */
-		if (sweep->at == sweep->count)
-			error = wait_for(sweep, 0);
-		else if (sweep->pipeline.count >= REQUESTS)
-			error = wait_for(sweep, REQUESTS / 2);
+		if (next == sweep->count)
+			error = call_drain(call, 0);
+		else if (call->outstanding >= OUTSTANDING_MAX)
+			error = call_drain(call, OUTSTANDING_MAX / 2);
+		emit_progress(sweep);
 	}
-	pipeline_end(&sweep->pipeline);
-	while (sweep->at < sweep->count)
-		free(sweep->paths[sweep->at++]);
-	sweep->count = sweep->at = 0;
+	while (next < sweep->count)
+		free(sweep->paths[next++]);
+	sweep->count = 0;
 	return error;
 }
 
 static int
 run_pass(struct sweep *sweep)
 {
-	sweep->info.looked = sweep->info.strangers = sweep->info.refused = 0;
+	sweep->znodes = sweep->strangers = sweep->refused = 0;
 	for (const char *root = sweep->handle->root, *slash = root; slash;) {
 		slash = strchr(slash + 1, '/');
-		keys_add(sweep, slash ? strndup(root, (size_t)(slash - root)) : strdup(root));
+		add_path(sweep, slash ? xstrndup(root, (size_t)(slash - root)) : xstrdup(root));
 	}
 	return process_paths(sweep);
 }
@@ -508,11 +505,11 @@ run_pass(struct sweep *sweep)
 static int
 secure_all(struct sweep *sweep)
 {
-	for (int i = 0; i < PASSES_MAX; i++, sweep->info.passes++) {
-		const int64_t before = sweep->info.changed;
+	for (int i = 0; i < PASSES_MAX; i++) {
+		const int64_t before = sweep->changed;
 		int error = run_pass(sweep);
 
-		if (error != ZKQ_OK || sweep->dry_run || sweep->info.changed == before)
+		if (error != ZKQ_OK || sweep->dry_run || sweep->changed == before)
 			return error;
 	}
 	return ZKQ_EBUSY;
@@ -522,19 +519,18 @@ secure_all(struct sweep *sweep)
 static int
 wait_for_tokens(struct sweep *sweep)
 {
-	const int64_t deadline_ms = loop_deadline(TOKENS_WAIT_MS);
+	const int64_t deadline_ms = link_now_ms() + TOKENS_WAIT_MS, znodes = sweep->znodes,
+		      strangers = sweep->strangers;
 	int error = ZKQ_OK;
 
 	while (error == ZKQ_OK && sweep->old_tokens && !sweep->last_look) {
-		const struct zkq_secure_info before = sweep->info;
-		char *path;
-
-		loop_wait_briefly(sweep->handle, deadline_ms);
-		sweep->last_look = link_now_ms() >= deadline_ms || sweep->handle->interrupted;
-		keys_add(sweep, asprintf(&path, "%s/logkeys", sweep->handle->root) < 0 ? NULL : path);
+		if ((error = pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
+			return error;
+		sweep->last_look = link_now_ms() >= deadline_ms;
+		add_path(sweep, xasprintf("%s/logkeys", sweep->handle->root));
 		error = process_paths(sweep);
-		sweep->info.looked = before.looked;
-		sweep->info.strangers = before.strangers;
+		sweep->znodes = znodes;
+		sweep->strangers = strangers;
 	}
 	return error;
 }
@@ -553,78 +549,270 @@ finish_sweep(struct sweep *sweep)
 }
 
 static int
-keys_run(struct sweep *sweep, int flags)
+run_sweep(struct sweep *sweep, bool create, bool revoke)
 {
-	int error = flags & ZKQ_SECURE_NEW && !sweep->dry_run ? make_tree(sweep) : close_root(sweep);
-	int64_t settled_ms = link_now_ms() + sweep->handle->session_timeout_ms;
+	int error = create ? make_tree(sweep) : close_root(sweep);
+	/* Until then, a program that was suspended may still create znodes with the old keys. */
+	const int64_t settled_ms = link_now_ms() + sweep->handle->session_timeout_ms;
 
 	if (error == ZKQ_OK)
 		error = secure_all(sweep);
-	if (error == ZKQ_OK && flags & ZKQ_SECURE_SETTLE) {
-		report_progress(sweep, NULL, ZKQ_OK);
-		while (loop_turn(sweep->handle, settled_ms, NULL, 0))
-			;
+	if (error == ZKQ_OK && revoke && !sweep->dry_run && (error = pause_until(sweep->call, settled_ms)) == ZKQ_OK)
 		error = secure_all(sweep);
-	}
 	if (error == ZKQ_OK && !sweep->dry_run)
 		error = finish_sweep(sweep);
-	if (error == ZKQ_OK)
-		report_progress(sweep, NULL, ZKQ_OK);
-	return error;
+	return error == ZKQ_EBUSY ? report_contested(sweep) : error;
 }
 
-int
-zkq_secure_sync(struct zkq *handle, int flags, const char *keys, int timeout_ms, zkq_secure_fn *callback, void *context)
-{
-	struct sweep sweep = { .handle = handle,
-		.secrets = keys,
-		.callback = callback,
-		.context = context,
-		.pipeline.stall_ms = timeout_ms,
-		.dry_run = flags & ZKQ_SECURE_DRY_RUN,
-		.rotate = flags & ZKQ_SECURE_ROTATE };
+/* ---- the keys of daemons ---- */
 
-	if (handle->inside || !keys)
-		return ZKQ_EINVAL;
-	int error = keys_of(keys, false, &sweep.keys);
-	loop_accept_any_tree(handle, true);
-	if (error == ZKQ_OK)
-		error = keys_run(&sweep, flags);
-	loop_accept_any_tree(handle, false);
-	free(sweep.paths);
-	arena_free(&sweep.arena);
-	return error;
+struct daemons {
+	json_t *dispatchers, *workers;
+};
+
+/* Call free_daemons() in any case. */
+static int
+read_daemons(struct zkq_call *call, struct daemons *daemons)
+{
+	const int error = describe_dispatchers(call, &daemons->dispatchers);
+
+	daemons->workers = NULL;
+	return error == ZKQ_OK ? worker_read_all(call, &daemons->workers) : error;
 }
 
-/* ---- who has them ---- */
-
-void
-zkq_key_mark(const char *keys, char mark[ZKQ_MARK_SIZE])
+static void
+free_daemons(struct daemons *daemons)
 {
-	char first[CREDENTIAL_LINE_MAX];
-
-	snprintf(first, sizeof first, "%.*s", (int)strcspn(keys, "\r\n"), keys);
-	acl_key_marks(first, mark, ZKQ_MARK_SIZE);
+	json_decref(daemons->dispatchers);
+	json_decref(daemons->workers);
 }
 
-int
-zkq_keys_sync(struct zkq *handle, int timeout_ms, zkq_key_fn *callback, void *context)
+static bool
+presents_key(const json_t *daemon, const struct keys *keys)
 {
-	struct sweep sweep = { .handle = handle, .pipeline.stall_ms = timeout_ms };
-	struct record record;
+	const json_t *marks = json_object_get(daemon, "keys");
+	char mark[MARK_SIZE];
 
-	if (handle->inside || !callback)
-		return ZKQ_EINVAL;
-	int error = read_root(&sweep, &record);
-	for (int i = 0; error == ZKQ_OK && i < record.root.key_count; i++) {
-		char mark[ZKQ_MARK_SIZE];
-		struct zkq_key_info info = { .id = record.root.keys[i],
-			.mark = mark,
-			.presented = acl_key_presented(handle->auth, record.root.keys[i]) };
-
-		acl_key_mark(info.id, mark, sizeof mark);
-		callback(context, &info);
+	for (int i = 0; i < keys->count; i++) {
+		acl_key_mark(keys->ids[i], mark, sizeof mark);
+		/* Daemons separate their marks by spaces, so only the last word of a name with spaces is compared. */
+		const char *word = strrchr(mark, ' ') ? strrchr(mark, ' ') + 1 : mark;
+		for (size_t k = 0; k < json_array_size(marks); k++)
+			if (strcmp(json_string_value(json_array_get(marks, k)), word) == 0)
+				return true;
 	}
-	arena_free(&sweep.arena);
+	return false;
+}
+
+/* Which connected daemons present one of some keys. */
+struct census {
+	int with, without;
+	char names[400]; /* of those without: "dispatcher d1, worker w1"; truncated */
+};
+
+static void
+count_daemons(struct census *census, const char *kind, const json_t *daemons, const struct keys *keys)
+{
+	for (size_t i = 0; i < json_array_size(daemons); i++) {
+		const json_t *daemon = json_array_get(daemons, i);
+		const size_t used = strlen(census->names);
+
+		if (has_string(daemon, "state", "lost"))
+			continue;
+		if (presents_key(daemon, keys))
+			census->with++;
+		else
+			snprintf(census->names + used, sizeof census->names - used, "%s%s %s",
+			    census->without++ ? ", " : "", kind, get_string(daemon, "name"));
+	}
+}
+
+static struct census
+take_census(const struct daemons *daemons, const struct keys *keys)
+{
+	struct census census = { 0 };
+
+	count_daemons(&census, "dispatcher", daemons->dispatchers, keys);
+	count_daemons(&census, "worker", daemons->workers, keys);
+	return census;
+}
+
+/* Fails unless all daemons present one of the new keys. If wait is true, they have until the timeout to do so. */
+static int
+check_daemons(struct sweep *sweep, bool wait)
+{
+	struct zkq_call *call = sweep->call;
+	const int64_t began_ms = link_now_ms();
+
+	for (bool first = true;; first = false) {
+		struct daemons daemons;
+		int error = read_daemons(call, &daemons);
+		const struct census census = take_census(&daemons, &sweep->keys);
+
+		free_daemons(&daemons);
+		if (error != ZKQ_OK || !census.without)
+			return error;
+		if (!wait || link_now_ms() - began_ms >= call->timeout_ms) {
+			put_string(call->error, "code", "NotShown");
+			put_string(call->error, "hint",
+			    "copy the key file there and reload these daemons (systemctl reload), or use --force");
+			return call_fail(call, ZKQ_EBUSY, "nothing was changed: this would lock out %s", census.names);
+		}
+		if (first)
+			emit_finding(call, "WaitingForDaemons", NULL,
+			    arena_printf(&call->arena, "waits for %s: copy the key file there, and reload",
+				census.names));
+		if ((error = pause_until(call, link_now_ms() + POLL_MS)) != ZKQ_OK)
+			return error;
+	}
+}
+
+/* A worker without a session has not seen the new keys, so it has not replaced its output token. */
+static int
+report_lost_workers(struct zkq_call *call)
+{
+	json_t *workers;
+	const int error = worker_read_all(call, &workers);
+	int lost = 0;
+
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *worker = json_array_get(workers, i);
+
+		if (!has_string(worker, "state", "lost"))
+			continue;
+		lost++;
+		emit_finding(call, "WorkerLost", NULL,
+		    arena_printf(&call->arena, "worker %s: not connected, so it may still accept its old output token",
+			get_string(worker, "name")));
+	}
+	put_int(call->reply, "lost_workers", lost);
+	json_decref(workers);
 	return error;
 }
+
+/* ---- methods ---- */
+
+/* Returns the member "keys" in the arena of the call, or the keys of the handle. A secret need not be UTF-8. */
+static const char *
+requested_keys(struct zkq_call *call)
+{
+	size_t len;
+	char *bytes = get_bytes(call->request, "keys", &len);
+	const char *keys = bytes ? arena_copy(&call->arena, bytes, len) : NULL;
+
+	free(bytes);
+	if (keys)
+		return keys;
+	return get_string(call->request, "keys_base64") ? "" : call->handle->auth;
+}
+
+static int
+secure_tree(struct zkq_call *call, const json_t *request)
+{
+	const bool create = has_string(request, "mode", "create"), revoke = has_string(request, "mode", "revoke");
+	struct sweep sweep = { .call = call,
+		.handle = call->handle,
+		.secrets = requested_keys(call),
+		.dry_run = get_bool(request, "dry_run"),
+		.rotate = revoke || has_string(request, "mode", "rotate") };
+	bool presented = false;
+
+	if (create && sweep.dry_run)
+		return call_fail(call, ZKQ_EREQUEST, "'dry_run' cannot be combined with the mode 'create'");
+	if (keys_of(sweep.secrets, false, &sweep.keys) != ZKQ_OK)
+		return call_fail(call, ZKQ_ECONFIG, "a tree needs 1 to %d access keys of the form digest:NAME:SECRET",
+		    KEYS_MAX);
+	for (int i = 0; i < sweep.keys.count; i++)
+		presented |= acl_key_presented(call->handle->auth, sweep.keys.ids[i]);
+	if (!presented)
+		return call_fail(call, ZKQ_ECONFIG,
+		    "nothing was changed: this client presents none of the new access keys");
+	sweep.reported = json_object();
+	int error = call_accept_any_tree(call);
+	if (error == ZKQ_OK && !create && !sweep.dry_run && !get_bool(request, "force"))
+		error = check_daemons(&sweep, revoke);
+	if (error == ZKQ_OK)
+		error = run_sweep(&sweep, create, revoke);
+	call_restore_tree_check(call);
+	put_bool(call->reply, "dry_run", sweep.dry_run);
+	put_int(call->reply, "znodes", sweep.znodes);
+	put_int(call->reply, "changed", sweep.changed);
+	put_int(call->reply, "strangers", sweep.strangers);
+	put_int(call->reply, "refused", sweep.refused);
+	json_decref(sweep.reported);
+	free(sweep.paths);
+	return error == ZKQ_OK && revoke && !sweep.refused ? report_lost_workers(call) : error;
+}
+
+/* daemons may be NULL. */
+static json_t *
+describe_key(struct zkq_call *call, const char *id, const struct daemons *daemons)
+{
+	const char *secrets = requested_keys(call);
+	const char *first = arena_copy(&call->arena, secrets, strcspn(secrets, "\r\n"));
+	struct keys keys = { .count = 1 };
+	char mark[MARK_SIZE];
+	json_t *item = json_object();
+
+	acl_key_mark(id, mark, sizeof mark);
+	put_format(item, "key", "%s", mark);
+	put_bool(item, "known", acl_key_presented(secrets, id));
+	if (daemons) {
+		snprintf(keys.ids[0], sizeof keys.ids[0], "%s", id);
+		const struct census census = take_census(daemons, &keys);
+		put_int(item, "shown", census.with);
+		put_int(item, "not_shown", census.without);
+		put_format(item, "not_shown_by", "%s", census.names);
+	}
+	put_bool(item, "first", acl_key_presented(first, id));
+	put_bool(item, "presented", acl_key_presented(call->handle->auth, id));
+	return item;
+}
+
+static int
+list_keys(struct zkq_call *call, const json_t *request)
+{
+	struct sweep sweep = { .call = call, .handle = call->handle };
+	struct daemons daemons = { 0 };
+	struct record record;
+	int error = read_root(&sweep, &record);
+
+	if (error == ZKQ_OK && record.root.key_count && get_bool(request, "daemons"))
+		error = read_daemons(call, &daemons);
+	for (int i = 0; error == ZKQ_OK && i < record.root.key_count; i++)
+		call_emit(call, describe_key(call, record.root.keys[i], daemons.workers ? &daemons : NULL));
+	free_daemons(&daemons);
+	return error;
+}
+
+const struct method method_admin_keys = {
+	.name = "admin.keys",
+	.params =
+	    (const struct param[]){
+		{ .name = "keys", .type = PARAM_STRING },
+		{ .name = "keys_base64", .type = PARAM_STRING },
+		{ .name = "daemons", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = list_keys,
+	.reads = true,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};
+
+const struct method method_admin_secure = {
+	.name = "admin.secure",
+	.params =
+	    (const struct param[]){
+		{ "mode", PARAM_STRING, .words = "close create rotate revoke" },
+		{ .name = "keys", .type = PARAM_STRING },
+		{ .name = "keys_base64", .type = PARAM_STRING },
+		{ .name = "dry_run", .type = PARAM_BOOLEAN },
+		{ .name = "force", .type = PARAM_BOOLEAN },
+		{ .name = "progress", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
+	.run = secure_tree,
+	.items = true,
+	.timeout_ms = TREE_TIMEOUT_MS,
+};

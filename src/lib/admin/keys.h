@@ -4,10 +4,7 @@
  */
 #pragma once
 
-#include "lib/handle/handle.h"
+#include "lib/handle/call.h"
 
-/*
- * Restricts the existing root to the first KEYS_MAX access keys of the handle, which must have one, and seals it.
- * Returns ZKQ_OK or an error; gives up after stall_ms without a reply.
- */
-int keys_seal_root(struct zkq *handle, int stall_ms);
+/* Restricts the existing root to the first KEYS_MAX access keys of the handle, which must have one, and seals it. */
+int keys_seal_root(struct zkq_call *call);

@@ -24,12 +24,7 @@ compare_refs(const void *a, const void *b)
 static void
 refs_put(struct refs *refs, struct ref ref)
 {
-	struct ref *added = ref.token ? array_add(&refs->list, &refs->count, &refs->room, sizeof *added) : NULL;
-
-	if (added)
-		*added = ref;
-	else
-		refs->failed = true;
+	*(struct ref *)array_add(&refs->list, &refs->count, &refs->room, sizeof ref) = ref;
 }
 
 static void

@@ -25,7 +25,6 @@ struct refs {
 	struct arena arena;
 	struct ref *list;
 	int count, room;
-	bool failed; /* memory ran out */
 };
 
 /*

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/admin/restore.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,30 +14,22 @@
 
 /* ---- what is in the export ---- */
 
-static int
+static void
 restore_parse(struct restore *restore)
 {
-	size_t count = (size_t)restore->znode_count + 1;
-
-	restore->nodes = arena_alloc(&restore->arena, count * sizeof *restore->nodes);
-	if (restore->arena.failed)
-		return ZKQ_ENOMEM;
+	restore->nodes = arena_alloc(&restore->arena, ((size_t)restore->znode_count + 1) * sizeof *restore->nodes);
 	for (int i = 0; i < restore->znode_count; i++) {
 		const char *path = restore->znodes[i].path;
 		const char *whole = *path ? arena_printf(&restore->arena, ROOT "/%s", path) : ROOT;
 
-		if (!whole)
-			return ZKQ_ENOMEM;
 		if (!path_parse(ROOT, whole, &restore->nodes[i]))
 			restore->nodes[i] = (struct node){ .kind = NODE_STRANGER };
-		if (restore->nodes[i].kind == NODE_ROOT) {
-			restore->root_data = restore->znodes[i].data;
-			restore->root_len = restore->znodes[i].len;
-		}
+		if (restore->nodes[i].kind == NODE_ROOT &&
+		    !dump_record(&restore->arena, &restore->znodes[i], REC_ROOT, &restore->root))
+			restore->root.root.format = 0;
 		refs_add(&restore->refs, &restore->nodes[i], i);
 	}
 	refs_sort(&restore->refs);
-	return restore->refs.failed ? ZKQ_ENOMEM : ZKQ_OK;
 }
 
 /* ---- what is to be made ---- */
@@ -47,16 +40,11 @@ emit(struct restore *restore, const char *path, enum node_kind kind, const char 
 	int turn = kind == NODE_TASK || kind == NODE_INBOX_TASK ? TURN_TASKS : 1;
 	struct restored *restored = array_add(&restore->list, &restore->count, &restore->room, sizeof *restored);
 
-	if (!restored) {
-		restore->arena.failed = true;
-		return;
-	}
-	for (const char *p = path; turn < TURN_TASKS && p && *p; p++)
+	for (const char *p = path; turn < TURN_TASKS && *p; p++)
 		turn += *p == '/';
 	/* one that is older than its schedule, or than its pause, would count from now on */
 	turn += kind == NODE_CURSOR;
 	*restored = (struct restored){ path, data, len, sets, turn, kind };
-	restore->info->created++;
 }
 
 static const char *
@@ -65,10 +53,7 @@ path_of(struct restore *restore, const struct node *node)
 	char buffer[PATH_BUFFER];
 	int len = path_write(ROOT, node, false, buffer, sizeof buffer);
 
-	if (len < 0) {
-		restore->arena.failed = true;
-		return NULL;
-	}
+	assert(len >= (int)sizeof ROOT); /* the parts of the node come from a path that was parsed */
 	return arena_copy(&restore->arena, buffer + sizeof ROOT, (size_t)len - sizeof ROOT);
 }
 
@@ -218,7 +203,6 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 	add_task_end(&plan, &creates, &(struct task_ending){ .result = &result });
 	for (int i = 0; i < creates.op_count; i++)
 		emit_node(restore, creates.ops[i].node, creates.ops[i].record);
-	restore->arena.failed |= plan.failed;
 	plan_free(&plan);
 }
 
@@ -258,19 +242,19 @@ emit_task(struct restore *restore, int index)
 	const struct ref *claim = refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_CLAIM);
 
 	if (!is_waiting(restore, node)) {
-		restore->info->ended++;
+		restore->counts.ended++;
 		return;
 	}
 	if (claim && restore->znodes[claim->index].len && at_most_once(restore, node)) {
 		emit_lost(restore, index, &restore->nodes[claim->index]);
-		restore->info->lost++;
+		restore->counts.lost++;
 		return;
 	}
 	emit_same(restore, index, 0);
-	restore->info->tasks++;
+	restore->counts.tasks++;
 	if (!claim)
 		return;
-	restore->info->claimed++;
+	restore->counts.claimed++;
 	emit_retry(restore, node, restore->nodes[claim->index].run,
 	    refs_find(&restore->refs, node->queue, node->seg, node->task.token, NODE_RETRY));
 }
@@ -293,10 +277,6 @@ add_requests(struct restore *restore, int index)
 		struct restored_request *wish =
 		    array_add(&restore->wishes, &restore->wish_count, &restore->wish_room, sizeof *wish);
 
-		if (!wish) {
-			restore->arena.failed = true;
-			return;
-		}
 		*wish = (struct restored_request){ node->queue, token, node->seg, znode, record.request };
 	}
 }
@@ -408,10 +388,10 @@ emit_inbox(struct restore *restore, int index)
 	const struct ref *moved = refs_find(&restore->refs, node->queue, SEG_MOVED, node->text, NODE_MOVED_TASK);
 
 	if (moved && was_moved(restore, moved->index, index)) {
-		restore->info->ended++;
+		restore->counts.ended++;
 		return;
 	}
-	restore->info->inbox++;
+	restore->counts.inbox++;
 	emit_same(restore, index, 0);
 }
 
@@ -444,7 +424,7 @@ emit_foreign_znode(struct restore *restore, int index)
 			return;
 		}
 	}
-	restore->info->strangers++;
+	restore->counts.strangers++;
 }
 
 static void
@@ -453,7 +433,7 @@ emit_one(struct restore *restore, int index)
 	const struct node *node = &restore->nodes[index];
 
 	if (restore->znodes[index].stat.owner) {
-		restore->info->ephemerals++;
+		restore->counts.ephemerals++;
 		return;
 	}
 	switch (node->kind) {
@@ -500,11 +480,11 @@ emit_one(struct restore *restore, int index)
 		emit_moved(restore, index);
 		break;
 	case NODE_RESULT:
-		restore->info->results++;
+		restore->counts.results++;
 		emit_same(restore, index, 0);
 		break;
 	case NODE_DEAD:
-		restore->info->dead++;
+		restore->counts.dead++;
 		emit_same(restore, index, 0);
 		break;
 	case NODE_SHARD:
@@ -555,33 +535,16 @@ drop_duplicates(struct restore *restore)
 		else if (restore->list[i].len > last->len)
 			*last = restore->list[i];
 	}
-	restore->info->created -= restore->count - count;
 	restore->count = count;
 }
 
-/* Whether the exported tree was complete. If it was itself being imported, parts of it are missing. */
-static bool
-is_complete(struct restore *restore)
+bool
+restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms)
 {
-	struct record record;
-	const char *why;
-
-	return restore->root_len &&
-	    record_decode(&restore->arena, REC_ROOT, restore->root_data, restore->root_len, &record, &why) &&
-	    record.root.format > 0;
-}
-
-int
-restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms,
-    struct zkq_import_info *info)
-{
-	*restore =
-	    (struct restore){ .znodes = znodes, .znode_count = count, .by = by, .wall_ms = wall_ms, .info = info };
-	int error = restore_parse(restore);
-	if (error == ZKQ_OK && !is_complete(restore))
-		error = restore->arena.failed ? ZKQ_ENOMEM : ZKQ_EINVAL;
-	if (error != ZKQ_OK)
-		return error;
+	*restore = (struct restore){ .znodes = znodes, .znode_count = count, .by = by, .wall_ms = wall_ms };
+	restore_parse(restore);
+	if (restore->root.root.format <= 0)
+		return false;
 	for (int i = 1; i < TREE_PARTS; i++) /* the root is written last */
 		emit_node(restore, tree_part(i), NULL);
 	for (int i = 0; i < count; i++) {
@@ -590,12 +553,9 @@ restore_make(struct restore *restore, const struct dump *znodes, int count, cons
 			add_requests(restore, i);
 	}
 	emit_requests(restore);
-	if (restore->arena.failed)
-		return ZKQ_ENOMEM;
-	if (restore->count)
-		qsort(restore->list, (size_t)restore->count, sizeof *restore->list, compare_restored);
+	qsort(restore->list, (size_t)restore->count, sizeof *restore->list, compare_restored);
 	drop_duplicates(restore);
-	return ZKQ_OK;
+	return true;
 }
 
 void

@@ -11,9 +11,8 @@
 #pragma once
 
 #include "codec/dump.h"
-#include "core/model/node.h"
+#include "core/model/record.h"
 #include "lib/admin/refs.h"
-#include "zkq.h"
 
 /* Znodes are made folder by folder, but tasks come after everything that is about them. */
 #define TURN_TASKS 100
@@ -35,13 +34,21 @@ struct restored_request {
 	struct rec_request request;
 };
 
+struct restore_counts {
+	int64_t tasks;   /* that wait in the new tree */
+	int64_t claimed; /* of those, the ones that had been assigned to a worker */
+	int64_t inbox, results, dead;
+	int64_t lost;                  /* tasks that had started and must not run twice */
+	int64_t ended;                 /* tasks found in two places, of which the later one counts */
+	int64_t ephemerals, strangers; /* omitted */
+};
+
 struct restore {
 	struct arena arena;
 	struct restored *list; /* by turn, in which parents come before their children */
 	int count, room;
-	const char *root_data;
-	size_t root_len;
-	struct zkq_import_info *info; /* counts go there */
+	struct record root; /* of the export */
+	struct restore_counts counts;
 	/* of the export */
 	const struct dump *znodes;
 	struct node *nodes; /* [znode_count]; NODE_STRANGER = not of the tree */
@@ -54,9 +61,8 @@ struct restore {
 };
 
 /*
- * Plans the import of an export, whose znodes must live as long as restore. Returns ZKQ_OK, or ZKQ_EINVAL if the export
- * has no complete tree. Call restore_free() in any case.
+ * Plans the import of an export, whose znodes must live as long as restore. Returns false if the exported tree was not
+ * complete. Call restore_free() in any case.
  */
-int restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms,
-    struct zkq_import_info *info);
+bool restore_make(struct restore *restore, const struct dump *znodes, int count, const char *by, int64_t wall_ms);
 void restore_free(struct restore *restore);

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "lib/admin/tree.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/util/array.h"
+#include "lib/admin/single.h"
 #include "lib/handle/error.h"
 
-#define TELL_EVERY 1000
+#define READS_MAX 400       /* outstanding */
+#define PROGRESS_EVERY 1000 /* znodes */
 
 /* The order in which the parts are read, see tree.h. */
 enum {
@@ -18,22 +22,20 @@ enum {
 	WAVES
 };
 
-static const char *
-is_below(struct arena *arena, const char *folder, const char *name)
+static raw_reply_fn on_reply;
+
+static void
+send_read(struct tree *tree, enum zk_request_kind kind, const char *path, uint64_t at)
 {
-	return arena_printf(arena, "%s/%s", folder, name);
+	call_send(tree->call, &(struct raw_request){ .kind = kind, .path = path }, on_reply, tree, at);
 }
 
+/* path must live as long as the tree. */
 static void
 visit(struct tree *tree, const char *path)
 {
-	struct tree_node *node =
-	    path ? array_add(&tree->asked, &tree->asked_count, &tree->asked_room, sizeof *node) : NULL;
+	struct tree_node *node = array_add(&tree->asked, &tree->asked_count, &tree->asked_room, sizeof *node);
 
-	if (!node) {
-		tree->failed = true;
-		return;
-	}
 	node->path = path;
 	node->known = path_parse(tree->handle->root, path, &node->node);
 }
@@ -49,17 +51,6 @@ tree_wanted(const struct tree *tree, const struct node *child)
 	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_TASKS;
 }
 
-static const struct raw_acl *
-copy_acl(struct tree *tree, const struct raw_reply *reply)
-{
-	struct raw_acl *acl = arena_alloc(&tree->arena, (size_t)(reply->acl_count + 1) * sizeof *acl);
-
-	for (int i = 0; acl && i < reply->acl_count; i++)
-		acl[i] = (struct raw_acl){ reply->acl[i].perms, arena_string(&tree->arena, reply->acl[i].scheme),
-			arena_string(&tree->arena, reply->acl[i].id) };
-	return acl;
-}
-
 static void
 visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 {
@@ -70,7 +61,8 @@ visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 		char path[PATH_BUFFER];
 		int len = path_write(tree->handle->root, &node, false, path, sizeof path);
 
-		visit(tree, len < 0 ? NULL : arena_copy(&tree->arena, path, (size_t)len));
+		if (len >= 0)
+			visit(tree, arena_copy(&tree->arena, path, (size_t)len));
 	}
 }
 
@@ -103,7 +95,7 @@ take_children(struct tree *tree, const struct tree_node *folder, const struct ra
 		if (folder->known)
 			name_parse(&folder->node, reply->children[i], &child);
 		if (tree_wanted(tree, &child))
-			visit(tree, is_below(&tree->arena, folder->path, reply->children[i]));
+			visit(tree, arena_printf(&tree->arena, "%s/%s", folder->path, reply->children[i]));
 	}
 }
 
@@ -119,7 +111,7 @@ follow_frame(struct tree *tree, const struct tree_node *part, const char *path, 
 		visit_segment(tree, node.queue, record.tail.tail);
 	else if (node.kind == NODE_ROOT || node.kind == NODE_QUEUES || node.kind == NODE_QUEUE ||
 	    node.kind == NODE_TASKS)
-		pipeline_request(&tree->pipeline, REQ_LIST, path, arg);
+		send_read(tree, REQ_LIST, path, arg);
 	else if (node.kind == NODE_SEGMENT && part->stat.version > 0)
 		visit_segment(tree, node.queue, node.seg + 1); /* it is closed: there is a next one */
 }
@@ -147,7 +139,7 @@ take_data(struct tree *tree, int at, const char *path, const struct raw_reply *r
 	if (reply->rc == RC_OK && tree->frame)
 		follow_frame(tree, node, path, (uint64_t)at);
 	else if (reply->rc == RC_OK && reply->stat.children)
-		pipeline_request(&tree->pipeline, REQ_LIST, path, (uint64_t)at);
+		send_read(tree, REQ_LIST, path, (uint64_t)at);
 }
 
 static void
@@ -156,14 +148,13 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 	struct tree *tree = context;
 	int at = (int)arg;
 
-	(void)repeated;
 	switch (request->kind) {
 	case REQ_GET:
 		take_data(tree, at, request->path, reply);
 		break;
 	case REQ_ACL:
 		if (reply->rc == RC_OK) {
-			tree->asked[at].acl = copy_acl(tree, reply);
+			tree->asked[at].acl = copy_acl(&tree->arena, reply);
 			tree->asked[at].acl_count = reply->acl_count;
 			if (tree->asked[at].known)
 				tree->asked[at].trust =
@@ -197,104 +188,77 @@ send_request(struct tree *tree, int at)
 
 	if (!is_read(tree, tree->asked[at].node.kind))
 		return;
-	pipeline_request(&tree->pipeline, REQ_GET, path, (uint64_t)at);
+	send_read(tree, REQ_GET, path, (uint64_t)at);
 	if (tree->want_acl)
-		pipeline_request(&tree->pipeline, REQ_ACL, path, (uint64_t)at);
+		send_read(tree, REQ_ACL, path, (uint64_t)at);
 }
 
-static int
-tree_keep(struct tree *tree)
+static void
+emit_progress(struct tree *tree, int count)
 {
-	for (int i = 0; i < tree->asked_count; i++) {
-		if (!tree->asked[i].path)
-			continue;
-		struct tree_node *node = array_add(&tree->list, &tree->count, &tree->room, sizeof *node);
-		if (!node)
-			return ZKQ_ENOMEM;
-		*node = tree->asked[i];
-	}
-	return ZKQ_OK;
+	if (count % PROGRESS_EVERY == 0 && get_bool(tree->call->request, "progress"))
+		call_emit(tree->call, json_pack("{s{si}}", "progress", "znodes", count));
 }
 
-/* Reads what was asked for and everything below it. */
+/* Reads the znodes that were visited, and everything below them. */
 static int
 run_wave(struct tree *tree)
 {
-	int error = ZKQ_OK;
+	struct zkq_call *call = tree->call;
+	int error = ZKQ_OK, next = 0;
 
-	for (tree->asked_at = 0; error == ZKQ_OK;) {
-		if (tree->asked_at < tree->asked_count) {
-			send_request(tree, tree->asked_at++);
-			error = pipeline_wait(&tree->pipeline, PIPELINE_READS);
-		} else if (tree->pipeline.count) {
-			error = pipeline_wait(&tree->pipeline, tree->pipeline.count - 1);
+	call_progress(call); /* the time spent on an earlier reading does not count */
+	while (error == ZKQ_OK && (next < tree->asked_count || call->outstanding)) {
+		if (next < tree->asked_count && call->outstanding < READS_MAX) {
+			send_request(tree, next++);
+			emit_progress(tree, tree->count + next);
 		} else {
-			break;
+			error = call_drain(call, call->outstanding / 2);
 		}
-		if (tree->failed || tree->arena.failed)
-			error = ZKQ_ENOMEM;
-		else if (error == ZKQ_OK && tree->counted && tree->asked_at % TELL_EVERY == 0 &&
-		    tree->counted(tree->context, tree->count + tree->asked_at))
-			error = ZKQ_ECANCELLED;
 	}
-	if (error == ZKQ_OK)
-		error = tree_keep(tree);
+	for (int i = 0; error == ZKQ_OK && i < tree->asked_count; i++)
+		if (tree->asked[i].path)
+			*(struct tree_node *)array_add(&tree->list, &tree->count, &tree->room, sizeof *tree->list) =
+			    tree->asked[i];
 	tree->asked_count = 0;
 	return error;
 }
 
-struct names {
-	struct tree *tree;
-	const char *part; /* "/inbox" */
-};
-
-static void
-on_queues(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
-{
-	struct names *names = context;
-
-	(void)arg, (void)repeated;
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
-		visit(names->tree,
-		    arena_printf(&names->tree->arena, "%s/%s%s", request->path, reply->children[i], names->part));
-}
-
-/* Begins a wave with this part of each queue. */
+/* Visits one part, such as "inbox", of every queue. */
 static int
-fetch_queues(struct tree *tree, const char *part, int stall_ms)
+visit_queues(struct tree *tree, const char *part)
 {
-	struct names names = { tree, part };
-	struct raw_request request = { .kind = REQ_LIST,
+	const struct raw_request request = { .kind = REQ_LIST,
 		.path = arena_printf(&tree->arena, "%s/queues", tree->handle->root) };
+	struct raw_reply reply;
+	const int error = send_single(tree->call, &request, &reply, NULL);
 
-	return request.path ? pipeline_one(tree->handle, &request, stall_ms, on_queues, &names) : ZKQ_ENOMEM;
-}
-
-static int
-end_reading(struct tree *tree, int error)
-{
-	pipeline_end(&tree->pipeline);
-	if (error == ZKQ_OK && tree->failed)
-		error = ZKQ_ENOMEM; /* before anything was asked */
-	if (error == ZKQ_OK && tree->root_rc != RC_OK)
-		error = tree->root_rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(tree->root_rc);
+	for (int i = 0; i < reply.child_count; i++)
+		visit(tree, arena_printf(&tree->arena, "%s/%s/%s", request.path, reply.children[i], part));
 	return error;
 }
 
+static int
+end_reading(const struct tree *tree, int error)
+{
+	if (error != ZKQ_OK || tree->handle->broken)
+		return error != ZKQ_OK ? error : tree->handle->broken;
+	return tree->root_rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(tree->root_rc);
+}
+
 int
-tree_read(struct tree *tree, struct zkq *handle, bool want_acl, int stall_ms, zkq_count_fn *counted, void *context)
+tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 {
 	int error = ZKQ_OK;
 
-	*tree = (struct tree){ .handle = handle, .want_acl = want_acl, .counted = counted, .context = context };
-	pipeline_begin(&tree->pipeline, handle, stall_ms, on_reply, tree);
+	*tree = (struct tree){ .call = call, .handle = call->handle, .want_acl = want_acl };
 	for (tree->wave = 0; tree->wave < WAVES && error == ZKQ_OK; tree->wave++) {
 		if (tree->wave == WAVE_ASSIGN)
-			visit(tree, arena_printf(&tree->arena, "%s/assign", handle->root));
+			visit(tree, arena_printf(&tree->arena, "%s/assign", call->handle->root));
 		else if (tree->wave == WAVE_REST)
-			visit(tree, handle->root);
+			visit(tree, call->handle->root);
 		else
-			error = fetch_queues(tree, tree->wave == WAVE_INBOX ? "/inbox" : "/tasks", stall_ms);
+			error = visit_queues(tree, tree->wave == WAVE_INBOX ? "inbox" : "tasks");
 		if (error == ZKQ_OK)
 			error = run_wave(tree);
 	}
@@ -302,11 +266,10 @@ tree_read(struct tree *tree, struct zkq *handle, bool want_acl, int stall_ms, zk
 }
 
 int
-tree_read_frame(struct tree *tree, struct zkq *handle, int stall_ms)
+tree_read_frame(struct tree *tree, struct zkq_call *call)
 {
-	*tree = (struct tree){ .handle = handle, .frame = true, .wave = WAVE_REST };
-	pipeline_begin(&tree->pipeline, handle, stall_ms, on_reply, tree);
-	visit(tree, arena_string(&tree->arena, handle->root));
+	*tree = (struct tree){ .call = call, .handle = call->handle, .frame = true, .wave = WAVE_REST };
+	visit(tree, call->handle->root);
 	return end_reading(tree, run_wave(tree));
 }
 

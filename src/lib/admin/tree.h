@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "lib/handle/pipeline.h"
+#include "lib/handle/requests.h"
 
 struct tree_node {
 	const char *path; /* whole; NUL-terminated like data */
@@ -29,28 +29,26 @@ struct tree {
 	struct tree_node *list; /* in the order of reading; parents before their children */
 	int count, room;
 	/* while it is read */
-	struct pipeline pipeline;
+	struct zkq_call *call;
 	struct tree_node *asked; /* to be visited */
-	int asked_count, asked_at, asked_room;
+	int asked_count, asked_room;
 	int wave;
-	bool want_acl, failed;
+	bool want_acl;
 	bool frame; /* of tree_read_frame() */
 	enum rc root_rc;
-	zkq_count_fn *counted;
-	void *context;
 };
 
 /*
- * Reads everything below the handle's root. ZKQ_OK, ZKQ_ENOTREE, ZKQ_ENOAUTH (we may not read the root), or why it gave
- * up. counted, which may be NULL, is called now and then with the number of znodes read; not 0 = stop. Call tree_free()
- * in any case.
+ * Reads everything below the root of the handle. If the request of the call has "progress", emits progress items.
+ * Returns ZKQ_OK, ZKQ_ENOTREE, ZKQ_ENOAUTH if the root is unreadable, or an error of call_drain(). Call tree_free() in
+ * any case.
  */
-int tree_read(struct tree *tree, struct zkq *handle, bool want_acl, int stall_ms, zkq_count_fn *counted, void *context);
+int tree_read(struct tree *tree, struct zkq_call *call, bool want_acl);
 /*
  * Reads only the frame: the folders of the tree and of each queue, the records of the queues, and their open segments.
  * Costs 7 requests for each queue, however large it is.
  */
-int tree_read_frame(struct tree *tree, struct zkq *handle, int stall_ms);
+int tree_read_frame(struct tree *tree, struct zkq_call *call);
 void tree_free(struct tree *tree);
 /* The path below the root, "" for itself. */
 const char *tree_below(const struct tree *tree, const struct tree_node *node);

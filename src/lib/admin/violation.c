@@ -1,9 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "lib/admin/violation.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/util/array.h"
+
+const struct violation_type violation_types[] = {
+	[VIOLATION_CHILD_OF_TASK] = { "ChildOfTask", "children", true },
+	[VIOLATION_CLAIM_WITHOUT_TASK] = { "ClaimWithoutTask", "claim", false },
+	[VIOLATION_EPHEMERAL] = { "Ephemeral", "ephemeral", false },
+	[VIOLATION_FOREIGN_ZNODE] = { "ForeignZnode", "name", true },
+	[VIOLATION_INVALID_RECORD] = { "InvalidRecord", "record", false },
+	[VIOLATION_INVALID_TAIL] = { "InvalidTail", "tail", false },
+	[VIOLATION_INVALID_TASK] = { "InvalidTask", "task", false },
+	[VIOLATION_LIVE_AND_ENDED] = { "LiveAndEnded", "place", false },
+	[VIOLATION_MISSING_CLASS] = { "MissingClass", "class", false },
+	[VIOLATION_MISSING_STAMP] = { "MissingStamp", "stamp", false },
+	[VIOLATION_MISSING_ZNODE] = { "MissingZnode", "folder", false },
+	[VIOLATION_NOT_EPHEMERAL] = { "NotEphemeral", "ephemeral", false },
+	[VIOLATION_OPEN_RECORD] = { "OpenRecord", "acl", true },
+	[VIOLATION_OPEN_SEGMENT_CLOSED] = { "OpenSegmentClosed", "tail", false },
+	[VIOLATION_OPEN_SEGMENT_MISSING] = { "OpenSegmentMissing", "tail", false },
+	[VIOLATION_OPEN_ZNODE] = { "OpenZnode", "acl", false },
+	[VIOLATION_ORPHANED_REQUEST] = { "OrphanedRequest", "orphan", true },
+	[VIOLATION_ORPHANED_RETRY] = { "OrphanedRetry", "orphan", true },
+	[VIOLATION_PERMISSION_DENIED] = { "PermissionDenied", "denied", true },
+	[VIOLATION_RESULT_AND_DEAD_LETTER] = { "ResultAndDeadLetter", "place", false },
+	[VIOLATION_SEGMENT_BEYOND_TAIL] = { "SegmentBeyondTail", "segment", false },
+	[VIOLATION_SEGMENT_NOT_CLOSED] = { "SegmentNotClosed", "segment", false },
+	[VIOLATION_STILL_IN_INBOX] = { "StillInInbox", "place", false },
+	[VIOLATION_TWO_CLAIMS] = { "TwoClaims", "claim", false },
+	[VIOLATION_UNFINISHED_IMPORT] = { "UnfinishedImport", "import", false },
+	[VIOLATION_UNKNOWN_CONDITION] = { "UnknownCondition", "unknown", true },
+	[VIOLATION_UNTRUSTED_RECORD] = { "UntrustedRecord", "acl", false },
+	[VIOLATION_WRONG_CLASS_HASH] = { "WrongClassHash", "class", false },
+	[VIOLATION_WRONG_RESULT] = { "WrongResult", "record", false },
+};
 
 const struct tree_node *
 violation_find(const struct inspection *state, const char *queue, uint32_t seg, const char *token, enum node_kind kind)
@@ -29,24 +62,14 @@ violation_decode(struct arena *arena, const struct tree_node *node, enum record_
 	return record_decode(arena, kind, node->data, node->len, record, why);
 }
 
-static struct violation spare; /* written to when memory runs out, and never read */
-
 struct violation *
-violation_add(const struct inspection *state, enum zkq_level level, const char *check, const char *path,
-    const char *text, const char *advice)
+violation_add(const struct inspection *state, enum violation_code code, const char *path, const char *text,
+    const char *advice)
 {
 	struct violation_list *broken = state->broken;
-
 	struct violation *one = array_add(&broken->list, &broken->count, &broken->room, sizeof *one);
 
-	if (!one) {
-		broken->failed = true;
-		spare.op_count = 0;
-		return &spare;
-	}
-	*one = (struct violation){
-		.level = level, .check = check, .path = path, .text = text ? text : "", .advice = advice
-	};
+	*one = (struct violation){ .code = code, .path = path, .text = text, .advice = advice };
 	return one;
 }
 
@@ -73,10 +96,10 @@ violation_set(struct violation *broken, const struct tree_node *node, const char
 }
 
 void
-violation_add_drastic(const struct inspection *state, enum zkq_level level, const char *check,
-    const struct tree_node *node, const char *text, const char *advice)
+violation_add_drastic(const struct inspection *state, enum violation_code code, const struct tree_node *node,
+    const char *text, const char *advice)
 {
-	struct violation *one = violation_add(state, level, check, node->path, text, advice);
+	struct violation *one = violation_add(state, code, node->path, text, advice);
 
 	one->drastic = true;
 	violation_delete(one, node);
@@ -88,18 +111,18 @@ violation_path(const struct inspection *state, struct node node)
 	char buffer[PATH_BUFFER];
 	int len = path_write(state->tree->handle->root, &node, false, buffer, sizeof buffer);
 
-	return len < 0 ? NULL : arena_copy(&state->broken->arena, buffer, (size_t)len);
+	assert(len >= 0); /* the parts of the node come from paths that were parsed */
+	return arena_copy(&state->broken->arena, buffer, (size_t)len);
 }
 
 void
 violation_create(const struct inspection *state, struct violation *broken, struct node node, const char *data)
 {
-	const char *path = violation_path(state, node);
-
-	if (path)
-		broken->ops[broken->op_count++] = (struct raw_op){
-			.kind = OP_CREATE, .path = path, .data = data, .len = data ? strlen(data) : 0, .acl = node.kind
-		};
+	broken->ops[broken->op_count++] = (struct raw_op){ .kind = OP_CREATE,
+		.path = violation_path(state, node),
+		.data = data,
+		.len = data ? strlen(data) : 0,
+		.acl = node.kind };
 }
 
 const char *

@@ -9,9 +9,47 @@
 
 #define REPAIR_OPS_MAX 16
 
+enum violation_code {
+	VIOLATION_CHILD_OF_TASK,
+	VIOLATION_CLAIM_WITHOUT_TASK,
+	VIOLATION_EPHEMERAL,
+	VIOLATION_FOREIGN_ZNODE,
+	VIOLATION_INVALID_RECORD,
+	VIOLATION_INVALID_TAIL,
+	VIOLATION_INVALID_TASK,
+	VIOLATION_LIVE_AND_ENDED,
+	VIOLATION_MISSING_CLASS,
+	VIOLATION_MISSING_STAMP,
+	VIOLATION_MISSING_ZNODE,
+	VIOLATION_NOT_EPHEMERAL,
+	VIOLATION_OPEN_RECORD,
+	VIOLATION_OPEN_SEGMENT_CLOSED,
+	VIOLATION_OPEN_SEGMENT_MISSING,
+	VIOLATION_OPEN_ZNODE,
+	VIOLATION_ORPHANED_REQUEST,
+	VIOLATION_ORPHANED_RETRY,
+	VIOLATION_PERMISSION_DENIED,
+	VIOLATION_RESULT_AND_DEAD_LETTER,
+	VIOLATION_SEGMENT_BEYOND_TAIL,
+	VIOLATION_SEGMENT_NOT_CLOSED,
+	VIOLATION_STILL_IN_INBOX,
+	VIOLATION_TWO_CLAIMS,
+	VIOLATION_UNFINISHED_IMPORT,
+	VIOLATION_UNKNOWN_CONDITION,
+	VIOLATION_UNTRUSTED_RECORD,
+	VIOLATION_WRONG_CLASS_HASH,
+	VIOLATION_WRONG_RESULT,
+};
+
+struct violation_type {
+	const char *name;  /* the stable code */
+	const char *check; /* the group of related codes */
+	bool note;         /* harmless, or removed by the leader; otherwise an error */
+};
+extern const struct violation_type violation_types[]; /* by code */
+
 struct violation {
-	enum zkq_level level; /* ZKQ_LEVEL_NOTE: the leader removes it, or it does no harm */
-	const char *check;
+	enum violation_code code;
 	const char *path;                  /* whole */
 	const char *text;                  /* what is wrong */
 	const char *advice;                /* what to do, or what a repair does when there are ops */
@@ -26,7 +64,6 @@ struct violation_list {
 	struct violation *list;
 	int count, room;
 	int64_t tasks, results, dead, claims;
-	bool failed; /* memory ran out */
 };
 
 /* Whether a queue stays, or how far its deletion is. */
@@ -57,16 +94,15 @@ const struct tree_node *violation_find(const struct inspection *state, const cha
 enum deletion_state violation_ending(const struct inspection *state, const char *queue);
 bool violation_decode(struct arena *arena, const struct tree_node *node, enum record_kind kind, struct record *record,
     const char **why);
-/* NULL when memory runs out. */
 const char *violation_path(const struct inspection *state, struct node node);
 const char *violation_encode(const struct inspection *state, const struct record *record);
 
-/* Adds a finding. It is never NULL, and gets the operations that repair it. */
-struct violation *violation_add(const struct inspection *state, enum zkq_level level, const char *check,
-    const char *path, const char *text, const char *advice);
+/* Adds a finding and returns it, so that the caller can add the operations that repair it. */
+struct violation *violation_add(const struct inspection *state, enum violation_code code, const char *path,
+    const char *text, const char *advice);
 /* Reports something that can only be deleted, if a person knows that nobody needs it. */
-void violation_add_drastic(const struct inspection *state, enum zkq_level level, const char *check,
-    const struct tree_node *node, const char *text, const char *advice);
+void violation_add_drastic(const struct inspection *state, enum violation_code code, const struct tree_node *node,
+    const char *text, const char *advice);
 /* Operations of the repair. Each fails if the znode has changed. */
 void violation_delete(struct violation *broken, const struct tree_node *node);
 void violation_check(struct violation *broken, const struct tree_node *node);

@@ -84,6 +84,7 @@ run_call(struct zkq_call *call)
 	if (error == ZKQ_EUNREACHABLE && call->wrote && !call->reads)
 		error = ZKQ_EUNKNOWN;
 	call_discard(call);
+	call_restore_tree_check(call);
 	if (error != ZKQ_OK)
 		make_error_reply(call, error);
 	/* After an error, the items show what was done before it. */

@@ -11,6 +11,11 @@
 /* clang-format off */
 #define EACH_METHOD(X) \
 	/* admin */ \
+	X(admin_export) \
+	X(admin_fsck) \
+	X(admin_import) \
+	X(admin_keys) \
+	X(admin_secure) \
 	\
 	/* cluster */ \
 	X(cluster_doctor) \
@@ -68,7 +73,9 @@
 	X(task_signal) \
 	X(task_update) \
 	\
-	/* tools */
+	/* tools */ \
+	X(cluster_bench) \
+	X(cluster_simulate)
 /* clang-format on */
 
 #define DECLARE(name) extern const struct method method_##name;

@@ -286,13 +286,3 @@ zkq_queues_sync(struct zkq *handle, int timeout_ms, zkq_queue_fn *callback, void
 {
 	return loop_query(handle, zkq_queues(handle, callback, NULL, context), loop_deadline(timeout_ms), NULL);
 }
-
-int
-zkq_queue_create_sync(struct zkq *handle, const char *name, int timeout_ms)
-{
-	json_t *reply;
-	const int error = call_sync(handle, "queue.create", json_pack("{ss}", "queue", name), timeout_ms, &reply);
-
-	json_decref(reply);
-	return error;
-}

@@ -18,7 +18,6 @@
 #include "lib/cluster/worker.h"
 #include "lib/doctor/finding.h"
 #include "lib/handle/connect.h"
-#include "lib/handle/loop.h"
 #include "lib/schedule/list.h"
 #include "lib/schedule/zones.h"
 #include "zk/four_letter.h"
@@ -292,9 +291,11 @@ run_doctor(struct zkq_call *call, const json_t *request)
 
 	gethostname(host, sizeof host - 1);
 	query_servers(call, &doctor.facts);
-	loop_accept_any_tree(handle, true);
+	if (call_accept_any_tree(call) != ZKQ_OK)
+		json_object_clear(
+		    call->error); /* beside other calls, only a tree that the handle accepts is examined */
 	const int error = examine_cluster(&doctor);
-	loop_accept_any_tree(handle, false);
+	call_restore_tree_check(call);
 	if (error == ZKQ_OK)
 		probe_quorum_ports(&doctor);
 	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(doctor.facts.workers); i += PORTS_AT_ONCE)

@@ -45,12 +45,20 @@ probe_servers(struct zkq_call *call, int timeout_ms)
 	return count && refused == count;
 }
 
+static bool
+may_start(const struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+
+	return handle->ever_connected && (!handle->any_tree_call || handle->any_tree_call == call);
+}
+
 static int
 wait_for_session(struct zkq_call *call, int64_t until_ms)
 {
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && !call->handle->ever_connected && link_now_ms() < until_ms)
+	while (error == ZKQ_OK && !may_start(call) && link_now_ms() < until_ms)
 		error = call_wait(call, until_ms);
 	return error;
 }
@@ -76,4 +84,33 @@ call_connect(struct zkq_call *call)
 	return call_fail(call, error, "cannot reach ZooKeeper at %s%s%s%s%s%s", handle->connect_string,
 	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), handle->trouble,
 	    why ? ": " : "", why ? why : "");
+}
+
+int
+call_accept_any_tree(struct zkq_call *call)
+{
+	struct zkq *handle = call->handle;
+
+	if (!*handle->auth || handle->flags & ZKQ_ANY_TREE)
+		return ZKQ_OK; /* such a handle does not check the tree */
+	if (handle->running != call || call->next)
+		return call_fail(call, ZKQ_EBUSY, "this method must be the only running call of its handle");
+	handle->any_tree_call = call;
+	zk_set_accept(link_zk(handle->link), ZK_ACCEPT_ANY);
+	if (handle->broken == ZKQ_EFOREIGN || handle->broken == ZKQ_ENOAUTH)
+		handle->broken = 0;
+	return ZKQ_OK;
+}
+
+void
+call_restore_tree_check(struct zkq_call *call)
+{
+	struct zkq *handle = call->handle;
+
+	if (handle->any_tree_call != call)
+		return;
+	handle->any_tree_call = NULL;
+	zk_set_accept(link_zk(handle->link), ZK_ACCEPT_OPEN);
+	for (struct zkq_call *other = handle->running; other; other = other->next)
+		call_wake(other);
 }

@@ -1,10 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * connect.h: waits for the first ZooKeeper session of a handle.
+ * connect.h: waits for the first ZooKeeper session of a handle, and decides which trees the session accepts.
  */
 #pragma once
 
 #include "lib/handle/call.h"
 
-/* Blocks until the handle has had a session. After ZKQ_EUNREACHABLE, the call's error says why there is none. */
+/* Blocks until the handle has had a session, and no other call accepts any tree. After ZKQ_EUNREACHABLE, the call's error says why there is none. */
 int call_connect(struct zkq_call *call);
+
+/*
+ * Lets the call work on a tree that the handle would refuse, in order to create, close or examine it. The call must not
+ * trust the tree, or write secrets to it, before it has closed it.
+ *
+ * The check of the tree belongs to the session, so no other call may run while it is suspended. Returns ZKQ_EBUSY, and
+ * changes nothing but the error message, if another call is running. Calls that start later wait in call_connect().
+ */
+int call_accept_any_tree(struct zkq_call *call);
+/* Undoes call_accept_any_tree(), if that had an effect. The end of the call does so too. */
+void call_restore_tree_check(struct zkq_call *call);

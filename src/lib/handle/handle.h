@@ -52,6 +52,7 @@ struct zkq {
 	int epoll_fd;                    /* the link's descriptor, and the sockets of call_poll() */
 	int polling_calls;               /* calls in call_poll() */
 	atomic_bool cancel_requested;    /* by zkq_interrupt() */
+	struct zkq_call *any_tree_call;  /* see call_accept_any_tree() */
 	struct zkq_call *running;        /* in the order of their start */
 	struct outstanding *outstanding; /* requests without a reply, in the order of sending */
 	int64_t resend_ms;               /* when requests_resend() is due */

@@ -57,14 +57,6 @@ loop_event(void *context, const struct core_event *event)
 		reads_send(handle);
 }
 
-void
-loop_accept_any_tree(struct zkq *handle, bool any)
-{
-	zk_set_accept(link_zk(handle->link), any || handle->flags & ZKQ_ANY_TREE ? ZK_ACCEPT_ANY : ZK_ACCEPT_OPEN);
-	if (any && (handle->broken == ZKQ_EFOREIGN || handle->broken == ZKQ_ENOAUTH))
-		handle->broken = 0;
-}
-
 static void
 check_tree(struct zkq *handle)
 {

@@ -38,8 +38,3 @@ int loop_query(struct zkq *handle, int begun, int64_t deadline_ms, int *total);
 
 /* For open.c: what the link tells. */
 void loop_event(void *context, const struct core_event *event);
-/*
- * Overrides zkq_options.any_tree (any = true) or restores it, for calls that create or examine a tree. Such calls must
- * not believe the tree or write secrets to it before they have closed it.
- */
-void loop_accept_any_tree(struct zkq *handle, bool any);

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * library.c: measures how fast the ensemble writes: one znode at a time, many at once, and in large transactions.
+ * library.c: cluster.bench, which measures how fast the ensemble writes: one znode at a time, many at once, and in
+ * large transactions.
  *
- * All of it happens in a folder of its own beside the tree. Everything in there is ephemeral, and the lock is made
- * first. So if we die, the servers remove all of it with our session; whoever gets the lock next finds at most the
- * empty folder, and removes it.
+ * All znodes are ephemeral children of ROOT-bench, and the first of them is a lock. If the process dies, the servers
+ * remove them with its session. The next run then finds at most the empty parent, and removes it.
  */
-#include <stdlib.h>
-#include <string.h>
+#include "config.h"
 
-#include "lib/handle/error.h"
+#include <stdlib.h>
+
+#include "lib/api/method.h"
 #include "lib/handle/loop.h"
-#include "lib/handle/pipeline.h"
 
 #define BYTES 300          /* in each znode, as in a small task */
 #define ALONE_MAX 1000     /* writes one at a time, for the first ... */
@@ -19,8 +19,9 @@
 #define CREATES 20000      /* many on their way */
 #define CREATES_FLIGHT 900 /* more only wait: a server takes 1,000 requests of everybody together */
 #define MULTIS 2000
-#define MULTI_PAIRS 50 /* each a create and a delete: 100 operations */
-#define PART_MS 2000   /* for each of the other two parts */
+#define MULTI_PAIRS 50  /* each a create and a delete: 100 operations */
+#define MULTIS_FLIGHT 6 /* more would only wait in the queue of the ZooKeeper leader */
+#define PART_MS 2000    /* for each of the other two parts */
 /*
  * At most so many znodes exist at a time. When a session ends, one transaction names all its ephemeral znodes, and one
  * above 1 MB (jute.maxbuffer) keeps the servers from starting (ZOOKEEPER-4306).
@@ -28,60 +29,64 @@
 #define ROUND 2000
 #define QUIET 20 /* transactions of others per second; if there are more, somebody would notice us */
 #define TRIES 10
+/* What a task costs the ensemble under load, from its submission to its result, as tests/bench/run counts it. */
+#define REQUESTS_BATCH 0.1 /* submitted in batches of 100 */
+#define REQUESTS_ALONE 2.5
+#define OPERATIONS 5
 
 struct bench {
-	struct zkq *handle;
-	struct pipeline pipeline;
-	struct arena arena;
+	struct zkq_call *call;
 	char *folder, *lock;
 	char *paths[ROUND];
-	zkq_count_fn *written;
-	void *context;
 	int64_t count;         /* znodes created */
-	struct raw_reply last; /* rc, stat and failed_op only */
-	int error;             /* that ends it */
+	struct raw_reply last; /* only rc and stat */
+	double last_ms;        /* when that reply arrived */
+	int error;             /* ends the measurement */
+	/* Results; rates are per second: */
+	double write_ms, write_p99_ms, others, creates, operations;
 };
 
 static const char payload[BYTES];
-
-/* Tells the caller, who may want to stop. */
-static bool
-should_continue(struct bench *bench)
-{
-	if (bench->error == ZKQ_OK && bench->written && bench->written(bench->context, bench->count))
-		bench->error = ZKQ_ECANCELLED;
-	return bench->error == ZKQ_OK;
-}
 
 static void
 on_reply(void *context, uint64_t arg, const struct raw_request *request, const struct raw_reply *reply, bool repeated)
 {
 	struct bench *bench = context;
 
-	(void)request;
-	bench->last = (struct raw_reply){ .rc = reply->rc, .stat = reply->stat, .failed_op = reply->failed_op };
+	bench->last = (struct raw_reply){ .rc = reply->rc, .stat = reply->stat };
+	bench->last_ms = loop_precise_ms();
 	if (repeated && bench->error == ZKQ_OK)
-		bench->error = ZKQ_EUNREACHABLE; /* an outage was measured */
+		bench->error = call_fail(bench->call, ZKQ_EUNREACHABLE,
+		    "the connection to ZooKeeper was lost during the measurement; try again");
 	else if (arg && reply->rc != RC_OK && bench->error == ZKQ_OK)
 		bench->error = error_of_rc(reply->rc);
 	bench->count += reply->rc == RC_OK ? (int64_t)arg : 0;
+	call_wake(bench->call);
 }
 
-/* creates: how many znodes this makes. If it makes any, a refusal ends the measurement. */
+/* creates is the number of znodes that the transaction creates. If it is not 0, a refusal ends the measurement. */
 static void
 bench_send(struct bench *bench, struct raw_op *ops, int count, int creates)
 {
-	struct raw_request request = { .kind = REQ_MULTI, .ops = ops, .op_count = count };
+	const struct raw_request request = { .kind = REQ_MULTI, .ops = ops, .op_count = count };
 
-	pipeline_send(&bench->pipeline, &request, (uint64_t)creates);
+	call_send(bench->call, &request, on_reply, bench, (uint64_t)creates);
 }
 
-/* Waits until at most this many requests are on their way. */
+/* Unlike call_drain(), this continues after a cancellation, which ends the measurement but not the cleanup. */
 static bool
 wait_for(struct bench *bench, int most)
 {
-	int error = pipeline_wait(&bench->pipeline, most);
+	struct zkq_call *call = bench->call;
+	int error = ZKQ_OK;
 
+	while (error == ZKQ_OK && (call->cancelled || call->outstanding > most)) {
+		if (call->cancelled && bench->error == ZKQ_OK)
+			bench->error = ZKQ_ECANCELLED;
+		call->cancelled = false;
+		if (call->outstanding > most)
+			error = call_wait(call, NEVER);
+	}
 	if (error != ZKQ_OK)
 		bench->error = error;
 	return error == ZKQ_OK;
@@ -106,8 +111,8 @@ bench_delete(const char *path)
 
 /* ---- the folder ---- */
 
-/* Makes the folder and the lock, or only the lock where an earlier one has left the folder. */
-static void
+/* Creates the parent, unless an earlier run has left it, and the lock. Returns whether we hold the lock. */
+static bool
 bench_begin(struct bench *bench)
 {
 	struct raw_op ops[] = { { .kind = OP_CREATE, .path = bench->folder, .acl = NODE_STRANGER },
@@ -120,11 +125,22 @@ bench_begin(struct bench *bench)
 		left = i % 2;
 		bench_send(bench, ops + left, 2 - left, 0);
 		if (!wait_for(bench, 0))
-			return;
+			return false;
 		rc = bench->last.rc;
 	}
-	if (bench->error == ZKQ_OK && rc != RC_OK)
-		bench->error = rc == RC_NODEEXISTS ? ZKQ_EBUSY : error_of_rc(rc);
+	if (bench->error != ZKQ_OK || rc == RC_OK)
+		return rc == RC_OK;
+	if (rc == RC_NODEEXISTS) {
+		put_string(bench->call->error, "code", "Contested");
+		bench->error = call_fail(bench->call, ZKQ_EBUSY,
+		    "another zkq bench is running, or was killed within the last seconds");
+	} else if (rc == RC_NONODE) {
+		bench->error = call_fail(bench->call, ZKQ_ECONFIG, "cannot make %s-bench: there is no znode above it",
+		    bench->call->handle->relative_root);
+	} else {
+		bench->error = error_of_rc(rc);
+	}
+	return false;
 }
 
 /* Leaves a folder that is not empty, or that somebody has written something into. */
@@ -154,7 +170,7 @@ bench_compare(const void *a, const void *b)
 static int64_t
 last_zxid(struct bench *bench)
 {
-	pipeline_request(&bench->pipeline, REQ_EXISTS, bench->folder, 0);
+	call_send(bench->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = bench->folder }, on_reply, bench, 0);
 	return wait_for(bench, 0) && bench->last.rc == RC_OK ? bench->last.stat.pzxid : 0;
 }
 
@@ -163,19 +179,19 @@ last_zxid(struct bench *bench)
  * others have written.
  */
 static void
-measure_latency(struct bench *bench, struct zkq_bench_info *info)
+measure_latency(struct bench *bench)
 {
 	double took[ALONE_MAX];
 	int count = 0;
 	int64_t zxid = last_zxid(bench), begin_ms = link_now_ms(), ms = 0;
 	struct raw_op made = bench_create(bench->paths[0]), gone = bench_delete(bench->paths[0]);
 
-	while (count < ALONE_MAX && ms < ALONE_MS && should_continue(bench)) {
+	while (count < ALONE_MAX && ms < ALONE_MS && bench->error == ZKQ_OK) {
 		double sent_ms = loop_precise_ms();
 		bench_send(bench, &made, 1, 1);
-		if (!wait_for(bench, 0) || bench->error != ZKQ_OK)
+		if (!wait_for(bench, 0))
 			return;
-		took[count++] = loop_precise_ms() - sent_ms;
+		took[count++] = bench->last_ms - sent_ms;
 		bench_send(bench, &gone, 1, 0);
 		if (!wait_for(bench, 0))
 			return;
@@ -183,10 +199,10 @@ measure_latency(struct bench *bench, struct zkq_bench_info *info)
 	}
 	if (bench->error != ZKQ_OK)
 		return;
-	info->others = (double)(last_zxid(bench) - zxid - 2 * count) * 1000 / (double)(ms > 0 ? ms : 1);
+	bench->others = (double)(last_zxid(bench) - zxid - 2 * count) * 1000 / (double)(ms > 0 ? ms : 1);
 	qsort(took, (size_t)count, sizeof *took, bench_compare);
-	info->write_ms = took[count / 2];
-	info->write_p99_ms = took[count * 99 / 100];
+	bench->write_ms = took[count / 2];
+	bench->write_p99_ms = took[count * 99 / 100];
 }
 
 /* Deletes the first count of the paths. */
@@ -201,7 +217,7 @@ bench_sweep(struct bench *bench, int count)
 		if (filled < 2 * MULTI_PAIRS && i < count - 1)
 			continue;
 		bench_send(bench, ops, filled, 0);
-		if (!wait_for(bench, PIPELINE_MULTIS - 1))
+		if (!wait_for(bench, MULTIS_FLIGHT - 1))
 			return;
 		filled = 0;
 	}
@@ -210,15 +226,15 @@ bench_sweep(struct bench *bench, int count)
 
 /* Creates in rounds. The time for deleting between them does not count. */
 static void
-measure_creates(struct bench *bench, struct zkq_bench_info *info)
+measure_creates(struct bench *bench)
 {
 	int64_t ms = 0, before = bench->count;
 
-	while (bench->count - before < CREATES && ms < PART_MS && should_continue(bench)) {
+	while (bench->count - before < CREATES && ms < PART_MS && bench->error == ZKQ_OK) {
 		int64_t begin_ms = link_now_ms();
 		int sent = 0;
 
-		while (sent < ROUND && ms + link_now_ms() - begin_ms < PART_MS && should_continue(bench)) {
+		while (sent < ROUND && ms + link_now_ms() - begin_ms < PART_MS && bench->error == ZKQ_OK) {
 			struct raw_op made = bench_create(bench->paths[sent++]);
 
 			bench_send(bench, &made, 1, 1);
@@ -230,12 +246,12 @@ measure_creates(struct bench *bench, struct zkq_bench_info *info)
 		ms += link_now_ms() - begin_ms;
 		bench_sweep(bench, sent);
 	}
-	info->creates = (double)(bench->count - before) * 1000 / (double)(ms > 0 ? ms : 1);
+	bench->creates = (double)(bench->count - before) * 1000 / (double)(ms > 0 ? ms : 1);
 }
 
 /* Nobody ever sees these znodes: the transaction that creates them deletes them, too. */
 static void
-measure_multis(struct bench *bench, struct zkq_bench_info *info)
+measure_multis(struct bench *bench)
 {
 	struct raw_op ops[2 * MULTI_PAIRS];
 	int64_t begin_ms = link_now_ms(), before = bench->count, ms = 0;
@@ -244,58 +260,75 @@ measure_multis(struct bench *bench, struct zkq_bench_info *info)
 		ops[i] = bench_create(bench->paths[i]);
 		ops[MULTI_PAIRS + i] = bench_delete(bench->paths[i]);
 	}
-	for (int i = 0; i < MULTIS && ms < PART_MS && should_continue(bench); i++) {
+	for (int i = 0; i < MULTIS && ms < PART_MS && bench->error == ZKQ_OK; i++) {
 		bench_send(bench, ops, 2 * MULTI_PAIRS, MULTI_PAIRS);
-		if (!wait_for(bench, PIPELINE_MULTIS - 1))
+		if (!wait_for(bench, MULTIS_FLIGHT - 1))
 			return;
 		ms = link_now_ms() - begin_ms;
 	}
 	if (!wait_for(bench, 0))
 		return;
 	ms = link_now_ms() - begin_ms;
-	info->operations = (double)(bench->count - before) * 2000 / (double)(ms > 0 ? ms : 1);
+	bench->operations = (double)(bench->count - before) * 2000 / (double)(ms > 0 ? ms : 1);
 }
 
 /* ---- the whole ---- */
 
-static void
-name_all(struct bench *bench)
+/* Returns tasks per second, if each takes this many requests. A single create is one request and one operation. */
+static double
+task_rate(const struct bench *bench, double requests)
 {
-	bench->folder = arena_printf(&bench->arena, "%s-bench", bench->handle->root);
-	bench->lock = arena_printf(&bench->arena, "%s-bench/lock", bench->handle->root);
+	if (bench->creates <= 0 || bench->operations <= bench->creates)
+		return 0;
+	const double operation = 1 / bench->operations, request = 1 / bench->creates - operation;
+	return 1 / (requests * request + OPERATIONS * operation);
+}
+
+static void
+measure(struct bench *bench, bool force)
+{
+	measure_latency(bench);
+	if (bench->error == ZKQ_OK && bench->others > QUIET && !force) {
+		put_string(bench->call->error, "code", "Contested");
+		bench->error = call_fail(bench->call, ZKQ_EBUSY,
+		    "others write %.0f transactions a second here, and would be slowed down; one write at a time takes "
+		    "%.1f ms; --force measures anyway",
+		    bench->others, bench->write_ms);
+	}
+	if (bench->error == ZKQ_OK)
+		measure_creates(bench);
+	if (bench->error == ZKQ_OK)
+		measure_multis(bench);
+}
+
+static int
+run_bench(struct zkq_call *call, const json_t *request)
+{
+	struct bench bench = { .call = call };
+
+	call->reads = true; /* nothing that it writes is permanent, so the outcome is never unknown */
+	bench.folder = arena_printf(&call->arena, "%s-bench", call->handle->root);
+	bench.lock = arena_printf(&call->arena, "%s/lock", bench.folder);
 	for (int i = 0; i < ROUND; i++)
-		bench->paths[i] = arena_printf(&bench->arena, "%s-bench/%d", bench->handle->root, i);
-}
-
-static void
-bench_measure(struct bench *bench, int flags, struct zkq_bench_info *info)
-{
-	bench_begin(bench);
-	if (bench->error != ZKQ_OK)
-		return;
-	measure_latency(bench, info);
-	if (bench->error == ZKQ_OK && info->others > QUIET && !(flags & ZKQ_BENCH_FORCE))
-		bench->error = ZKQ_EBUSY;
-	if (bench->error == ZKQ_OK)
-		measure_creates(bench, info);
-	if (bench->error == ZKQ_OK)
-		measure_multis(bench, info);
-	bench_end(bench);
-}
-
-int
-zkq_bench_sync(struct zkq *handle, int flags, int timeout_ms, zkq_count_fn *written, void *context,
-    struct zkq_bench_info *info)
-{
-	struct bench bench = { .handle = handle, .written = written, .context = context };
-
-	if (handle->inside || !info)
-		return ZKQ_EINVAL;
-	memset(info, 0, sizeof *info);
-	name_all(&bench);
-	pipeline_begin(&bench.pipeline, handle, timeout_ms, on_reply, &bench);
-	bench_measure(&bench, flags, info);
-	pipeline_end(&bench.pipeline);
-	arena_free(&bench.arena);
+		bench.paths[i] = arena_printf(&call->arena, "%s/%d", bench.folder, i);
+	if (call->cancelled)
+		return ZKQ_ECANCELLED;
+	if (!bench_begin(&bench))
+		return bench.error;
+	measure(&bench, get_bool(request, "force"));
+	bench_end(&bench);
+	put_real(call->reply, "write_ms", bench.write_ms);
+	put_real(call->reply, "write_p99_ms", bench.write_p99_ms);
+	put_real(call->reply, "others_per_second", bench.others);
+	put_real(call->reply, "creates_per_second", bench.creates);
+	put_real(call->reply, "operations_per_second", bench.operations);
+	put_real(call->reply, "tasks_per_second", task_rate(&bench, REQUESTS_BATCH));
+	put_real(call->reply, "single_tasks_per_second", task_rate(&bench, REQUESTS_ALONE));
 	return bench.error;
 }
+
+const struct method method_cluster_bench = {
+	.name = "cluster.bench",
+	.params = (const struct param[]){ { .name = "force", .type = PARAM_BOOLEAN }, { 0 } },
+	.run = run_bench,
+};

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * library.c: finds out what would become of a workload. Runs the leader's own rules in virtual time, without ZooKeeper.
+ * library.c: cluster.simulate, which runs the placement code of the leader on a workload in virtual time.
  */
+#include "config.h"
+
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "codec/hash.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
+#include "lib/api/method.h"
 #include "lib/task/refusal_text.h"
 #include "tools/simulate/json.h"
-#include "zkq.h"
 
 #define PAUSE_MS 10 /* between two rounds: a report and a multi take about that long */
 
@@ -26,11 +29,12 @@ struct task_read {
 };
 
 struct simulation_state {
-	const struct zkq_simulate_options *options;
-	zkq_simulated_fn *simulated;
-	zkq_misfit_fn *misfit;
-	void *context;
-	struct arena arena; /* what lives as long as this */
+	char *workers_text, *tasks_text;
+	const char *reading; /* "workers" or "tasks" */
+	json_t *misfits;
+	struct simulate_result result; /* of the last policy */
+	bool valid;                    /* whether there is a result */
+	struct arena arena;            /* what lives as long as this */
 	struct simulate_input input;
 	struct simulate_queue *queues;
 	struct simulate_worker *workers;
@@ -158,18 +162,30 @@ compare_by_time(const void *a, const void *b)
 	return one->order - other->order;
 }
 
+/* For call_blocking(). Sets wrong if a line is invalid. */
 static void
-sort_tasks(struct simulation_state *all)
+read_input(void *context)
 {
-	int count = all->input.task_count;
+	struct simulation_state *all = context;
+	struct simulate_input *input = &all->input;
 
-	all->sorted = xmalloc(((size_t)count + 1) * sizeof *all->sorted);
-	if (count)
-		qsort(all->tasks, (size_t)count, sizeof *all->tasks, compare_by_time);
-	for (int i = 0; i < count; i++)
+	all->reading = "workers";
+	if (!each_line(all, all->workers_text, take_worker))
+		return;
+	all->reading = "tasks";
+	if (!each_line(all, all->tasks_text, take_task))
+		return;
+	all->sorted = xcalloc((size_t)input->task_count, sizeof *all->sorted);
+	if (input->task_count)
+		qsort(all->tasks, (size_t)input->task_count, sizeof *all->tasks, compare_by_time);
+	for (int i = 0; i < input->task_count; i++)
 		all->sorted[i] = all->tasks[i].task;
 	free(all->tasks);
 	all->tasks = NULL;
+	input->queues = all->queues;
+	input->workers = all->workers;
+	input->classes = all->classes;
+	input->tasks = all->sorted;
 }
 
 /* ---- running ---- */
@@ -179,82 +195,95 @@ report_misfit(void *context, int class, int tasks, const struct place_class *pla
     enum refusal refusal, const char *what)
 {
 	struct simulation_state *all = context;
-	const struct zkq_misfit misfit = { .line = all->read[class].line,
-		.tasks = tasks,
-		.worker = worker ? worker->load.name : NULL,
-		.reason = worker ? refusal_word(refusal) : "NoWorker",
-		.lacks = worker ? refusal_text(&all->arena, worker, place, refusal, what) : NULL };
+	json_t *misfit = add_value(all->misfits, json_object());
 
-	all->misfit(all->context, &misfit);
+	put_int(misfit, "line", all->read[class].line);
+	put_int(misfit, "tasks", tasks);
+	put_string(misfit, "worker", worker ? worker->load.name : NULL);
+	put_string(misfit, "reason", worker ? refusal_word(refusal) : "NoWorker");
+	put_string(misfit, "lacks", worker ? refusal_text(&all->arena, worker, place, refusal, what) : NULL);
 }
 
-static bool
-run_simulation(struct simulation_state *all, enum policy policy)
+/* For call_blocking(). */
+static void
+run_engine(void *context)
 {
-	struct simulate_result result;
+	struct simulation_state *all = context;
 
-	for (int i = 0; i < all->input.queue_count; i++)
-		all->queues[i].policy = policy;
-	if (!simulate(&all->input, &result))
-		return false;
-	const struct zkq_simulated told = { .policy = policy_word(policy),
-		.makespan_ms = result.makespan_ms,
-		.bound_ms = (int64_t)(result.bound_ms + 0.5),
-		.wait_median_ms = result.wait_median_ms,
-		.wait_p95_ms = result.wait_p95_ms,
-		.wait_max_ms = result.wait_max_ms,
-		.utilisation = result.utilisation,
-		.imbalance = result.imbalance,
-		.started = result.started,
-		.never = result.never };
-	all->simulated(all->context, &told);
-	all->input.never = NULL; /* the same for all policies */
-	return true;
+	all->valid = simulate(&all->input, &all->result);
+}
+
+/* Unlike put_real(), this does not round, because a table would then round a second time. */
+static void
+put_ratio(json_t *object, const char *key, double value)
+{
+	put_value(object, key, json_real(isfinite(value) ? value : 0));
 }
 
 static int
-run_all(struct simulation_state *all, enum policy only)
+run_policy(struct zkq_call *call, struct simulation_state *all, enum policy policy)
 {
-	struct simulate_input *input = &all->input;
+	const struct simulate_result *result = &all->result;
 
-	input->queues = all->queues;
-	input->workers = all->workers;
-	input->classes = all->classes;
-	input->tasks = all->sorted;
-	input->seed = all->options->seed;
-	input->pause_ms = PAUSE_MS;
-	input->never = all->misfit ? report_misfit : NULL;
-	input->context = all;
-	for (int policy = POLICY_UNSAID + 1; policy < POLICIES; policy++)
-		if ((only == POLICY_UNSAID || only == (enum policy)policy) && !run_simulation(all, (enum policy)policy))
-			return ZKQ_EINVAL;
+	if (call->cancelled || call->handle->closing)
+		return ZKQ_ECANCELLED;
+	for (int i = 0; i < all->input.queue_count; i++)
+		all->queues[i].policy = policy;
+	call_blocking(call, run_engine, all);
+	if (!all->valid)
+		return call_fail(call, ZKQ_EINVAL, "the requirements of a task are invalid");
+	all->input.never = NULL; /* the misfits are the same for all policies */
+	json_t *item = json_object();
+	put_string(item, "policy", policy_word(policy));
+	put_ms(item, "makespan_seconds", result->makespan_ms);
+	put_ms(item, "bound_seconds", (int64_t)(result->bound_ms + 0.5));
+	put_ms(item, "wait_median_seconds", result->wait_median_ms);
+	put_ms(item, "wait_p95_seconds", result->wait_p95_ms);
+	put_ms(item, "wait_max_seconds", result->wait_max_ms);
+	put_ratio(item, "utilisation", result->utilisation);
+	put_ratio(item, "imbalance", result->imbalance);
+	put_int(item, "started", result->started);
+	put_int(item, "never", result->never);
+	call_emit(call, item);
 	return ZKQ_OK;
 }
 
-int
-zkq_simulate(const struct zkq_simulate_options *options, zkq_simulated_fn *simulated, zkq_misfit_fn *misfit,
-    void *context, int *line, char **wrong)
+static int
+run_all(struct zkq_call *call, struct simulation_state *all)
 {
-	struct simulation_state all = {
-		.options = options, .simulated = simulated, .misfit = misfit, .context = context
-	};
-	enum policy policy;
-	int error = ZKQ_EINVAL;
+	enum policy only;
+	int error = ZKQ_OK;
 
-	*line = 0;
-	*wrong = NULL;
-	if (!options || options->size != sizeof *options || !options->workers || !options->tasks || !simulated ||
-	    !policy_parse(options->policy, &policy))
-		return ZKQ_EINVAL;
-	if (!each_line(&all, options->workers, take_worker)) {
-		*line = -all.line;
-	} else if (!each_line(&all, options->tasks, take_task)) {
-		*line = all.line;
-	} else {
-		sort_tasks(&all);
-		error = run_all(&all, policy);
+	call_blocking(call, read_input, all);
+	if (all->wrong) {
+		put_string(call->error, "input", all->reading);
+		put_int(call->error, "line", all->line);
+		return call_fail(call, ZKQ_EINVAL, "%s:%d: %s", all->reading, all->line, all->wrong);
 	}
-	*wrong = xstrdup(all.wrong);
+	policy_parse(get_string(call->request, "policy"), &only);
+	for (int policy = POLICY_UNSAID + 1; error == ZKQ_OK && policy < POLICIES; policy++)
+		if (only == POLICY_UNSAID || only == (enum policy)policy)
+			error = run_policy(call, all, (enum policy)policy);
+	return error;
+}
+
+static int
+simulate_workload(struct zkq_call *call, const json_t *request)
+{
+	size_t len;
+	struct simulation_state all = { .workers_text = get_bytes(request, "workers", &len),
+		.misfits = put_value(call->reply, "never", json_array()),
+		.input = { .seed = (uint64_t)get_int(request, "seed", 1),
+		    .pause_ms = PAUSE_MS,
+		    .never = report_misfit,
+		    .context = &all } };
+
+	all.tasks_text = get_bytes(request, "tasks", &len);
+	const int error = all.workers_text && all.tasks_text
+	    ? run_all(call, &all)
+	    : call_fail(call, ZKQ_EREQUEST, "cluster.simulate requires 'workers' and 'tasks'");
+	free(all.workers_text);
+	free(all.tasks_text);
 	free(all.queues);
 	free(all.workers);
 	free(all.classes);
@@ -264,3 +293,30 @@ zkq_simulate(const struct zkq_simulate_options *options, zkq_simulated_fn *simul
 	arena_free(&all.arena);
 	return error;
 }
+
+static const char *
+check_policy(const char *text)
+{
+	enum policy policy;
+
+	return policy_parse(text, &policy) ? NULL : "one of the policies in zkq-queue(1)";
+}
+
+const struct method method_cluster_simulate = {
+	.name = "cluster.simulate",
+	.params =
+	    (const struct param[]){
+		{ .name = "workers", .type = PARAM_STRING },
+		{ .name = "workers_base64", .type = PARAM_STRING },
+		{ .name = "tasks", .type = PARAM_STRING },
+		{ .name = "tasks_base64", .type = PARAM_STRING },
+		{ "policy", PARAM_STRING, .check = check_policy },
+		{ "seed", PARAM_INTEGER, .max = INT64_MAX },
+		{ 0 },
+	    },
+	.run = simulate_workload,
+	.reads = true,
+	.items = true,
+	.offline = true,
+	.timeout_ms = -1,
+};
