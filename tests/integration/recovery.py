@@ -362,8 +362,9 @@ class Recovery(unittest.TestCase):
             self.assertEqual(cluster.result(one)["attempt"], 1)
             ids += self.works(cluster)
             self.assertEqual(cluster.leader_pid(), leads)
-            found = cluster.judge(ids + [one], {"done"})
-            self.assertEqual((found.summary()["assigned twice"], found.summary()["revoked"]), (0, 0))
+            # A prefetched task may move to a free slot before it starts, so attempts count, not assignments.
+            self.assertEqual({cluster.result(task)["attempt"] for task in ids}, {1})
+            self.assertEqual(cluster.judge(ids + [one], {"done"}).summary()["revoked"], 0)
 
     # ---- clocks ----
 
