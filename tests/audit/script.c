@@ -11,7 +11,7 @@
 #include <uthash.h>
 #include <zlib.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 #define NAMES_MAX 64
 #define FIRST_MS 1763600000000LL
@@ -50,7 +50,7 @@ static void __attribute__((noreturn, format(printf, 2, 3))) wrong(const struct r
 static char *
 replaced(const struct reader *reader, const char *line)
 {
-	char *text = memory_new(strlen(line) + 16384);
+	char *text = xcalloc(1, strlen(line) + 16384);
 	size_t at = 0;
 
 	while (*line) {
@@ -80,8 +80,8 @@ version_of(struct reader *reader, const char *path)
 
 	HASH_FIND_STR(reader->versions, path, version);
 	if (!version) {
-		version = memory_new(sizeof *version);
-		version->path = memory_string(path);
+		version = xcalloc(1, sizeof *version);
+		version->path = xstrdup(path);
 		HASH_ADD_KEYPTR(hh, reader->versions, version->path, strlen(version->path), version);
 	}
 	return version;
@@ -98,12 +98,12 @@ last(struct reader *reader)
 static struct script_change *
 add_change(struct script_txn *txn, enum change_kind kind, const char *path)
 {
-	txn->changes = memory_resize(txn->changes, (size_t)txn->count + 1, sizeof *txn->changes);
+	txn->changes = xreallocarray(txn->changes, (size_t)txn->count + 1, sizeof *txn->changes);
 	struct script_change *change = &txn->changes[txn->count++];
 
 	memset(change, 0, sizeof *change);
 	change->kind = kind;
-	change->path = memory_string(path);
+	change->path = xstrdup(path);
 	change->version = -1;
 	return change;
 }
@@ -131,14 +131,14 @@ read_change(struct reader *reader, char *text)
 		wrong(reader, "a path is missing");
 	} else if (strcmp(word, "create") == 0 || strcmp(word, "ephemeral") == 0) {
 		change = add_change(txn, CHANGE_CREATE, path);
-		change->data = memory_string(data);
+		change->data = xstrdup(data);
 		change->ephemeral = *word == 'e';
 		version_of(reader, path)->version = 0;
 	} else if (strcmp(word, "delete") == 0) {
 		add_change(txn, CHANGE_DELETE, path);
 	} else if (strcmp(word, "set") == 0) {
 		change = add_change(txn, CHANGE_SET, path);
-		change->data = memory_string(data);
+		change->data = xstrdup(data);
 		change->version = ++version_of(reader, path)->version;
 	} else if (strcmp(word, "check") == 0) {
 		add_change(txn, CHANGE_CHECK, path)->version = data ? atoi(data) : version_of(reader, path)->version;
@@ -155,7 +155,7 @@ begin(struct reader *reader, char *text)
 
 	if (script->count == script->room) {
 		script->room = script->room ? script->room * 2 : 64;
-		script->txns = memory_resize(script->txns, (size_t)script->room, sizeof *script->txns);
+		script->txns = xreallocarray(script->txns, (size_t)script->room, sizeof *script->txns);
 	}
 	struct script_txn *txn = &script->txns[script->count];
 	const struct script_txn *before = script->count ? txn - 1 : NULL;
@@ -179,7 +179,7 @@ begin(struct reader *reader, char *text)
 static void
 append(char **text, const char *line)
 {
-	char *longer = memory_print("%s%s\n", *text ? *text : "", line);
+	char *longer = xasprintf("%s%s\n", *text ? *text : "", line);
 
 	free(*text);
 	*text = longer;
@@ -191,7 +191,7 @@ static void
 include(struct reader *reader, const char *name)
 {
 	const char *slash = strrchr(reader->path, '/'), *outer = reader->path;
-	char *path = memory_print("%.*s/%s", (int)(slash - outer), outer, name);
+	char *path = xasprintf("%.*s/%s", (int)(slash - outer), outer, name);
 	int line = reader->line;
 
 	read_file(reader, path);
@@ -291,7 +291,7 @@ read_file(struct reader *reader, const char *path)
 struct script *
 script_read(const char *path)
 {
-	struct reader reader = { .script = memory_new(sizeof(struct script)) };
+	struct reader reader = { .script = xcalloc(1, sizeof(struct script)) };
 	struct version *version, *next;
 
 	read_file(&reader, path);
@@ -311,11 +311,11 @@ static void
 copy_txn(struct script_txn *to, const struct script_txn *from)
 {
 	*to = *from;
-	to->changes = memory_resize(NULL, (size_t)from->count + 1, sizeof *to->changes);
+	to->changes = xreallocarray(NULL, (size_t)from->count + 1, sizeof *to->changes);
 	for (int i = 0; i < from->count; i++) {
 		to->changes[i] = from->changes[i];
-		to->changes[i].path = memory_string(from->changes[i].path);
-		to->changes[i].data = memory_string(from->changes[i].data);
+		to->changes[i].path = xstrdup(from->changes[i].path);
+		to->changes[i].data = xstrdup(from->changes[i].data);
 	}
 }
 
@@ -332,15 +332,15 @@ free_txn(struct script_txn *txn)
 struct script *
 script_copy(const struct script *script)
 {
-	struct script *copy = memory_new(sizeof *copy);
+	struct script *copy = xcalloc(1, sizeof *copy);
 
 	*copy = *script;
 	copy->room = script->count + 1;
-	copy->txns = memory_resize(NULL, (size_t)copy->room, sizeof *copy->txns);
+	copy->txns = xreallocarray(NULL, (size_t)copy->room, sizeof *copy->txns);
 	for (int i = 0; i < script->count; i++)
 		copy_txn(&copy->txns[i], &script->txns[i]);
-	copy->ledger = memory_string(script->ledger);
-	copy->history = memory_string(script->history);
+	copy->ledger = xstrdup(script->ledger);
+	copy->history = xstrdup(script->history);
 	return copy;
 }
 
@@ -371,7 +371,7 @@ script_insert(struct script *script, int at, const struct script_txn *txn)
 	copy_txn(&copy, txn);
 	if (script->count == script->room) {
 		script->room++;
-		script->txns = memory_resize(script->txns, (size_t)script->room, sizeof *script->txns);
+		script->txns = xreallocarray(script->txns, (size_t)script->room, sizeof *script->txns);
 	}
 	memmove(&script->txns[at + 1], &script->txns[at], (size_t)(script->count - at) * sizeof *script->txns);
 	script->txns[at] = copy;
@@ -397,7 +397,7 @@ put(struct bytes *bytes, const void *data, size_t len)
 {
 	if (bytes->len + len > bytes->room) {
 		bytes->room = (bytes->len + len) * 2 + 256;
-		bytes->data = memory_resize(bytes->data, bytes->room, 1);
+		bytes->data = xreallocarray(bytes->data, bytes->room, 1);
 	}
 	memcpy(bytes->data + bytes->len, data, len);
 	bytes->len += len;

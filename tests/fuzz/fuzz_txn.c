@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "fuzz.h"
 #include "tools/audit/audit.h"
 #include "tools/audit/finding.h"
@@ -35,7 +35,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		size -= 2;
 		if (len > size)
 			len = size;
-		void *body = memory_new(len);
+		void *body = xcalloc(1, len);
 
 		memcpy(body, data, len);
 		if (txn_decode(body, len, &txn, &why)) {

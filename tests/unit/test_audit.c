@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tests/audit/mutants.h"
 #include "tests/audit/script.h"
 #include "tools/audit/compare.h"
@@ -24,7 +24,7 @@ folder(const char *name)
 {
 	const char *top = getenv("top_srcdir");
 
-	return memory_print("%s/tests/audit/%s", top ? top : ".", name);
+	return xasprintf("%s/tests/audit/%s", top ? top : ".", name);
 }
 
 static int
@@ -45,7 +45,7 @@ files_of(const char *name, char **paths)
 	ck_assert_msg(dir, "%s is missing", path);
 	while ((entry = readdir(dir)) && count < FILES_MAX)
 		if (entry->d_name[0] != '.')
-			paths[count++] = memory_print("%s/%s", path, entry->d_name);
+			paths[count++] = xasprintf("%s/%s", path, entry->d_name);
 	closedir(dir);
 	free(path);
 	qsort(paths, (size_t)count, sizeof *paths, by_name);
@@ -136,7 +136,7 @@ accused_without(const struct script *script, int from, int to, const char *path)
 {
 	struct script part = *script;
 
-	part.txns = memory_new((size_t)script->count * sizeof *part.txns);
+	part.txns = xcalloc(1, (size_t)script->count * sizeof *part.txns);
 	memcpy(part.txns, script->txns, (size_t)from * sizeof *part.txns);
 	memcpy(part.txns + from, script->txns + to, (size_t)(script->count - to) * sizeof *part.txns);
 	part.count = script->count - (to - from);
@@ -201,15 +201,15 @@ static char *
 write_epochs(const struct script *script, unsigned int away)
 {
 	struct script part = *script;
-	char *dir = memory_string("/tmp/zkq-test-audit-XXXXXX");
+	char *dir = xstrdup("/tmp/zkq-test-audit-XXXXXX");
 
 	ck_assert(mkdtemp(dir) != NULL);
-	part.txns = memory_new((size_t)script->count * sizeof *part.txns);
+	part.txns = xcalloc(1, (size_t)script->count * sizeof *part.txns);
 	part.count = 0;
 	for (int i = 0; i < script->count; i++)
 		if (!(away >> (script->txns[i].zxid >> 32) & 1))
 			part.txns[part.count++] = script->txns[i];
-	char *log = memory_print("%s/log.1", dir);
+	char *log = xasprintf("%s/log.1", dir);
 	script_write(&part, log);
 	free(log);
 	free(part.txns);
@@ -219,7 +219,7 @@ write_epochs(const struct script *script, unsigned int away)
 static void
 remove_log(char *dir)
 {
-	char *log = memory_print("%s/log.1", dir);
+	char *log = xasprintf("%s/log.1", dir);
 
 	unlink(log);
 	rmdir(dir);
@@ -343,7 +343,7 @@ run_script(const char *name, struct audit_options options)
 	struct failure failure = { 0 };
 
 	ck_assert(mkdtemp(dir) != NULL);
-	char *log = memory_print("%s/log.1", dir);
+	char *log = xasprintf("%s/log.1", dir);
 	script_write(script, log);
 	ck_assert(server_check(&server, &options, &failure));
 	unlink(log);

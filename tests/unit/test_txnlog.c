@@ -10,7 +10,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/server.h"
 #include "tools/audit/txnlog.h"
@@ -40,11 +40,11 @@ static void
 setup(void)
 {
 	const char *top = getenv("top_srcdir");
-	char *name = memory_print("%s/tests/audit/first.log", top ? top : ".");
+	char *name = xasprintf("%s/tests/audit/first.log", top ? top : ".");
 	FILE *file = fopen(name, "r");
 
 	ck_assert_msg(file, "%s is missing", name);
-	good = memory_new(1 << 20);
+	good = xcalloc(1, 1 << 20);
 	good_len = fread(good, 1, 1 << 20, file);
 	fclose(file);
 	free(name);
@@ -146,7 +146,7 @@ END_TEST
 START_TEST(test_zeros)
 {
 	size_t len = good_len + 65536;
-	unsigned char *padded = memory_new(len);
+	unsigned char *padded = xcalloc(1, len);
 
 	memcpy(padded, good, good_len);
 	put("log.1", padded, len);
@@ -275,7 +275,7 @@ END_TEST
 /* The server cut its log back and began a new file: what the old one holds beyond that never was. */
 START_TEST(test_superseded)
 {
-	unsigned char *other = memory_new(good_len);
+	unsigned char *other = xcalloc(1, good_len);
 	const size_t from = record_at(2);
 
 	memcpy(other, good, 16);
@@ -294,7 +294,7 @@ END_TEST
 START_TEST(test_repeated)
 {
 	const size_t from = record_at(20), to = record_at(40), len = good_len + (to - from);
-	unsigned char *other = memory_new(len);
+	unsigned char *other = xcalloc(1, len);
 
 	memcpy(other, good, to);
 	memcpy(other + to, good + from, good_len - from);
@@ -321,7 +321,7 @@ END_TEST
 /* Files were purged: what was there before is not known. */
 START_TEST(test_began_before)
 {
-	unsigned char *other = memory_new(good_len);
+	unsigned char *other = xcalloc(1, good_len);
 	const size_t from = record_at(30);
 
 	memcpy(other, good, 16);
@@ -471,7 +471,7 @@ START_TEST(test_short_bodies)
 		const size_t at = record_at(n), len = size_at(at);
 
 		for (size_t cut = 0; cut <= len; cut++) {
-			unsigned char *copy = memory_new(cut);
+			unsigned char *copy = xcalloc(1, cut);
 
 			memcpy(copy, good + at + 12, cut);
 			if (!txn_decode(copy, cut, &txn, &why))
