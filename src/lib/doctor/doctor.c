@@ -291,9 +291,9 @@ run_doctor(struct zkq_call *call, const json_t *request)
 
 	gethostname(host, sizeof host - 1);
 	query_servers(call, &doctor.facts);
+	/* While other calls are running, only a tree that the handle accepts can be examined. */
 	if (call_accept_any_tree(call) != ZKQ_OK)
-		json_object_clear(
-		    call->error); /* beside other calls, only a tree that the handle accepts is examined */
+		json_object_clear(call->error);
 	const int error = examine_cluster(&doctor);
 	call_restore_tree_check(call);
 	if (error == ZKQ_OK)
