@@ -22,6 +22,7 @@ DAEMON_LIBS = libdaemon.a libzk.a libio.a libbase.a libcodec.a libcore.a
 bin_PROGRAMS =
 check_LIBRARIES =
 check_PROGRAMS =
+dist_doc_DATA =
 noinst_LIBRARIES =
 sbin_PROGRAMS =
 CLEANFILES =

@@ -9,7 +9,7 @@ EXTRA_DIST += \
 	%D%/systemd/zkq-worker.service.in \
 	%D%/systemd/zkq.sysusers
 
-dist_doc_DATA = %D%/monitoring/zkq-alerts.yml
+dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/zkq.conf
 

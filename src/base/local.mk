@@ -9,7 +9,6 @@ libbase_a_SOURCES = \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
 	%D%/members.c %D%/members.h \
-	%D%/memory.h \
 	%D%/notify.c %D%/notify.h \
 	%D%/options.c %D%/options.h \
 	%D%/output.c %D%/output.h \

@@ -15,15 +15,12 @@ libcli_a_SOURCES = \
 	%D%/cluster/worker_list.c \
 	%D%/common/call.c %D%/common/call.h \
 	%D%/common/cli.c %D%/common/cli.h \
-	%D%/common/ids.c \
 	%D%/common/line_reader.c %D%/common/line_reader.h \
-	%D%/common/listing.c %D%/common/listing.h \
 	%D%/common/number.c %D%/common/number.h \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/request.c %D%/common/request.h \
 	%D%/common/selector.c %D%/common/selector.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
-	%D%/common/task_info.c %D%/common/task_info.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
 	%D%/cron/compare.c %D%/cron/compare.h \
 	%D%/cron/cron.c %D%/cron/cron.h \

@@ -18,15 +18,14 @@ libclient_a_SOURCES = \
 	%D%/api/method.h \
 	%D%/api/methods.c \
 	%D%/api/params.c \
+	%D%/api/typed.c \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \
 	%D%/cluster/queue.c %D%/cluster/queue.h \
 	%D%/cluster/queue_edit.c \
-	%D%/cluster/queue_old.c \
 	%D%/cluster/setting.c %D%/cluster/setting.h \
 	%D%/cluster/watch.c \
 	%D%/cluster/worker.c %D%/cluster/worker.h \
-	%D%/cluster/worker_old.c \
 	%D%/doctor/check_access.c \
 	%D%/doctor/check_output.c \
 	%D%/doctor/check_servers.c \
@@ -37,16 +36,12 @@ libclient_a_SOURCES = \
 	%D%/doctor/finding.c %D%/doctor/finding.h \
 	%D%/doctor/tasks.c \
 	%D%/doctor/znodes.c \
-	%D%/handle/call.c %D%/handle/pending.h \
+	%D%/handle/call.c \
 	%D%/handle/connect.c %D%/handle/connect.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \
 	%D%/handle/open.c \
-	%D%/handle/pending.c %D%/handle/pending.h \
-	%D%/handle/pipeline.c %D%/handle/pipeline.h \
-	%D%/handle/query.c %D%/handle/query.h \
-	%D%/handle/reads.c %D%/handle/reads.h \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
@@ -58,22 +53,14 @@ libclient_a_SOURCES = \
 	%D%/schedule/list.c %D%/schedule/list.h \
 	%D%/schedule/record.c %D%/schedule/record.h \
 	%D%/schedule/zones.c %D%/schedule/zones.h \
-	%D%/task/batch.c \
 	%D%/task/dependencies.c %D%/task/dependencies.h \
 	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c \
 	%D%/task/filter.c %D%/task/filter.h \
-	%D%/task/find.c \
 	%D%/task/get.c %D%/task/get.h \
-	%D%/task/get_old.c \
-	%D%/task/info.c %D%/task/info.h \
 	%D%/task/list.c %D%/task/list.h \
 	%D%/task/list_ended.c \
 	%D%/task/list_live.c \
-	%D%/task/list_old.c %D%/task/list_old.h \
-	%D%/task/list_filter.c \
-	%D%/task/list_results.c \
-	%D%/task/live_task.c %D%/task/live_task.h \
 	%D%/task/overview.c %D%/task/overview.h \
 	%D%/task/position.c %D%/task/position.h \
 	%D%/task/prepare.c \
@@ -86,10 +73,9 @@ libclient_a_SOURCES = \
 	%D%/task/retry_set.h \
 	%D%/task/select.c %D%/task/select.h \
 	%D%/task/submit.c %D%/task/submit.h \
-	%D%/task/submit_old.c %D%/task/submit_old.h \
-	%D%/task/wait.c \
-	%D%/task/wait_old.c
+	%D%/task/wait.c
 
+dist_doc_DATA += %D%/api/openapi.json
 include_HEADERS = include/zkq.h
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = %D%/zkq.pc

@@ -2,6 +2,7 @@
 /* tasks.c: tasks in the queue "default", submitted by libzkq. */
 #include "load.h"
 
+#include <jansson.h>
 #include <poll.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -28,7 +29,7 @@ static struct connection {
 static struct pollfd fds[CONNECTIONS_MAX];
 static int connection_count, open_tasks;
 
-static struct zkq_task batch[BATCH_MAX];
+static json_t *task;          /* a string with the JSON of every task */
 static int batch_size, ahead; /* ahead: tasks under way on each connection */
 
 /* Tasks end about in the order of their segments, so results are counted in the first that lacks some. */
@@ -100,15 +101,16 @@ count_ended(void)
 /* ---- submitting ---- */
 
 static void
-on_submitted(void *context, int index, int error, const char *id, int existed, const char *text)
+on_submitted(void *context, json_t *item)
 {
 	struct connection *connection = context;
+	const char *id = json_string_value(json_object_get(item, "id"));
+
+	if (json_object_get(item, "error"))
+		fail("a task was not accepted", json_dumps(item, 0));
 	const char *dot = strchr(id, '.');
 	unsigned segment = dot ? (unsigned)strtoul(dot + 1, NULL, 10) : 0;
 
-	(void)index, (void)existed;
-	if (error != ZKQ_OK)
-		fail(zkq_strerror(error), text ? text : "a task was not accepted");
 	if (segment >= SEGMENTS_MAX)
 		fail(id, "more segments than expected");
 	accepted[segment]++;
@@ -119,24 +121,28 @@ on_submitted(void *context, int index, int error, const char *id, int existed, c
 }
 
 static void
+on_batch_ended(void *context, int error, json_t *reply)
+{
+	(void)context;
+	if (error != ZKQ_OK)
+		fail("submit", json_dumps(reply, 0));
+}
+
+static void
 open_connections(int number, int size, int under_way, const char *json)
 {
-	struct zkq_options options = {
-		.hosts = getenv("ZKQ_ZK"), .root = getenv("ZKQ_ROOT"), .session_timeout_ms = 30000
-	};
+	const struct zkq_options options = { .session_timeout_ms = 30000, .timeout_ms = 10 * ANSWER_MS, .auth = "" };
 
 	if (number < 1 || number > CONNECTIONS_MAX || size < 1 || size > BATCH_MAX || under_way < size)
 		fail("tasks", "numbers out of range");
 	connection_count = number;
 	batch_size = size;
 	ahead = under_way;
-	for (int i = 0; i < size; i++)
-		batch[i] =
-		    (struct zkq_task){ .size = sizeof batch[i], .json = json, .priority = -1, .kill_grace_ms = -1 };
+	task = json_string(json ? json : "");
 	for (int i = 0; i < number; i++) {
 		int error = zkq_open(&options, &connections[i].zkq);
 		if (error == ZKQ_OK)
-			error = zkq_connect_sync(connections[i].zkq, ANSWER_MS);
+			error = zkq_call_sync(connections[i].zkq, "cluster.ping", NULL, ANSWER_MS, NULL);
 		if (error != ZKQ_OK)
 			fail("connecting", zkq_strerror(error));
 		fds[i] = (struct pollfd){ .fd = zkq_fd(connections[i].zkq), .events = POLLIN };
@@ -161,8 +167,12 @@ submit(long most)
 
 		while (sent < most && connection->open + batch_size <= ahead) {
 			int size = most - sent < batch_size ? (int)(most - sent) : batch_size;
-			int error = zkq_submit(connection->zkq, NULL, batch, size, on_submitted, connection, NULL);
+			json_t *tasks = json_array();
 
+			for (int k = 0; k < size; k++)
+				json_array_append(tasks, task);
+			int error = zkq_call_json(connection->zkq, "task.submit", json_pack("{so}", "tasks", tasks),
+			    on_submitted, on_batch_ended, connection, NULL);
 			if (error != ZKQ_OK)
 				fail("submit", zkq_strerror(error));
 			connection->open += size;
@@ -280,18 +290,6 @@ time_process(char *program)
 	return atof(text) - start;
 }
 
-static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
-{
-	char text[64] = "";
-
-	(void)index, (void)error;
-	if (!info || strcmp(info->state, "done") != 0 || info->tail_size >= sizeof text)
-		fail("task", info ? info->state : "no result");
-	memcpy(text, info->tail, info->tail_size);
-	*(double *)context = atof(text);
-}
-
 void
 tasks_latency(int total, char **arguments)
 {
@@ -302,24 +300,26 @@ tasks_latency(int total, char **arguments)
 	char id[ZKQ_ID_SIZE], path[PATH_SIZE];
 
 	open_connections(1, 1, 1, NULL);
-	batch[0] = (struct zkq_task){ .size = sizeof batch[0], .argv = argv, .priority = -1, .kill_grace_ms = -1 };
+	const struct zkq_task one = { .argv = argv };
 	const char *folder = raw_start();
 	double begun = now();
 	for (int i = 0; i < total; i++) {
-		double start = now(), stamp;
+		double start = now();
+		struct zkq_info *info;
 
 		snprintf(path, sizeof path, "%s/%d", folder, i);
 		must(zoo_create(zk, path, "", 0, &ZOO_OPEN_ACL_UNSAFE, 0, NULL, 0), path);
 		creates[i] = now() - start;
 		processes[i] = time_process(arguments[0]);
 		start = now();
-		int error = zkq_submit_sync(connections[0].zkq, NULL, batch, ANSWER_MS, id);
-		if (error == ZKQ_OK)
-			error = zkq_wait_sync(connections[0].zkq, id, ANSWER_MS, on_result, &stamp);
-		if (error != ZKQ_OK)
-			fail("task", zkq_strerror(error));
+		if (zkq_submit(connections[0].zkq, &one, id) != ZKQ_OK ||
+		    zkq_wait(connections[0].zkq, id, ANSWER_MS, &info) != ZKQ_OK)
+			fail("task", zkq_last_error());
 		results[i] = now() - start;
-		starts[i] = stamp - start;
+		if (strcmp(info->state, "done") != 0)
+			fail("task", info->state);
+		starts[i] = atof(info->tail) - start;
+		zkq_free(info);
 	}
 	printf("{\"count\": %d, \"seconds\": %.6f", total, now() - begun);
 	print_times("create", creates, total);

@@ -9,6 +9,8 @@ import re
 import subprocess
 import sys
 
+import schema
+
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 with open(SOURCE + "/include/zkq.h", encoding="utf-8") as header:
     ERRORS = dict(re.findall(r"\bZKQ_(E[A-Z]+) = (-\d+)", header.read()))
@@ -89,6 +91,7 @@ def expect(title, done, code=0, out=None, err=None, out_has=(), err_has=()):
             wrong.append("%s is not %r" % (name, whole[:2000]))
         wrong += ["%s has no %r" % (name, part) for part in ([parts] if isinstance(parts, str) else parts)
                   if part not in text]
+    wrong += schema.output_problems(stdout)
     if "Sanitizer" in stderr or "runtime error:" in stderr:
         wrong.append("a sanitizer reported an error")
     if wrong:

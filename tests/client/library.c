@@ -9,12 +9,14 @@
 #include <string.h>
 
 #include "base/members.h"
-#include "lib/handle/loop.h"
+#include "lib/api/method.h"
+#include "lib/handle/submission.h"
 #include "server.h"
 
 #define TICK_MS 200
 #define SESSION_MS (20 * TICK_MS) /* the longest that the server grants */
 #define MANY 5000
+#define CALLS_IN_FLIGHT 100
 
 #define CHECK(condition) ((condition) ? (void)0 : fail(__FILE__, __LINE__, #condition))
 
@@ -32,7 +34,12 @@ static void __attribute__((noreturn)) fail(const char *file, int line, const cha
 static struct zkq *
 open_handle(const char *root)
 {
-	struct zkq_options options = { .hosts = server_hosts(server), .root = root, .session_timeout_ms = SESSION_MS };
+	struct zkq_options options = { .hosts = server_hosts(server),
+		.root = root ? root : "/zkq",
+		.auth = "",
+		.config = "/dev/null",
+		.session_timeout_ms = SESSION_MS,
+		.timeout_ms = 60000 };
 	struct zkq *opened;
 
 	CHECK(zkq_open(&options, &opened) == ZKQ_OK);
@@ -41,20 +48,64 @@ open_handle(const char *root)
 
 /* ---- what a dispatcher would do ---- */
 
-static enum rc written;
+static void
+turn(void)
+{
+	struct pollfd fd = { .fd = zkq_fd(handle), .events = POLLIN };
+	const int timeout_ms = zkq_timeout(handle);
+
+	poll(&fd, 1, timeout_ms < 0 || timeout_ms > 20 ? 20 : timeout_ms);
+	zkq_dispatch(handle);
+}
+
+/* The test's own requests go through a link of their own. */
+static struct link *own_link;
+static struct plan plan;
+static void (*on_own_reply)(const struct zk_reply *reply);
+static int replies_due;
+static bool own_connected;
 
 static void
-take_written(void *context, const struct zk_reply *reply)
+on_own_event(void *context, const struct core_event *event)
 {
 	(void)context;
-	written = reply->rc;
+	if (event->kind == EV_CONNECTED)
+		own_connected = true;
+	if (event->kind == EV_REPLY) {
+		replies_due--;
+		on_own_reply(&event->reply);
+	}
 }
 
 static void
-write_all(struct reads *reads)
+expect_success(const struct zk_reply *reply)
 {
-	CHECK(loop_read(handle, reads, take_written, NULL, link_now_ms() + 30000) == ZKQ_OK);
-	CHECK(written == RC_OK);
+	CHECK(reply->rc == RC_OK);
+}
+
+/* Sends the plan on a new session, because the server may have been restarted, and waits for the replies. */
+static void
+send_plan(void (*on_reply)(const struct zk_reply *reply))
+{
+	const struct zk_conf conf = {
+		.hosts = server_hosts(server), .session_timeout_ms = SESSION_MS, .accept = ZK_ACCEPT_ANY
+	};
+	const int64_t deadline_ms = link_now_ms() + 60000;
+	int sent = 0;
+
+	own_connected = false;
+	on_own_reply = on_reply;
+	own_link = link_new(&conf, "/zkq", on_own_event, NULL);
+	for (replies_due = plan.count; replies_due > 0; link_dispatch(own_link)) {
+		struct pollfd fd = { .fd = link_fd(own_link), .events = POLLIN };
+
+		CHECK(link_now_ms() < deadline_ms);
+		while (own_connected && sent < plan.count)
+			link_request(own_link, &plan.effects[sent++].request);
+		poll(&fd, 1, 20);
+	}
+	link_free(own_link);
+	plan_reset(&plan);
 }
 
 static void
@@ -62,19 +113,17 @@ make_tree(void)
 {
 	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
 	struct record tail = { .kind = REC_TAIL };
-	struct reads reads = { .left = 0 };
-	struct zk_request *multi = plan_multi(&reads.plan, "test", 0, 0);
+	struct zk_request *multi = plan_multi(&plan, "test", 0, 0);
 
 	for (int i = 0; i < TREE_PARTS; i++)
-		add_create(&reads.plan, multi, tree_part(i), 0, NULL);
-	add_create(&reads.plan, multi, node_of_queue(NODE_QUEUE, "default"), 0, NULL);
+		add_create(&plan, multi, tree_part(i), 0, NULL);
+	add_create(&plan, multi, node_of_queue(NODE_QUEUE, "default"), 0, NULL);
 	for (int i = 0; i < QUEUE_PARTS; i++)
-		add_create(&reads.plan, multi, queue_part("default", i), 0, NULL);
-	add_create(&reads.plan, multi, node_of_queue(NODE_TASKS, "default"), 0, &tail);
+		add_create(&plan, multi, queue_part("default", i), 0, NULL);
+	add_create(&plan, multi, node_of_queue(NODE_TASKS, "default"), 0, &tail);
 	for (size_t i = 0; i < sizeof segments / sizeof *segments; i++)
-		add_create(&reads.plan, multi, node_of_segment(segments[i], "default", 0), 0, NULL);
-	write_all(&reads);
-	reads_free(&reads);
+		add_create(&plan, multi, node_of_segment(segments[i], "default", 0), 0, NULL);
+	send_plan(expect_success);
 }
 
 /* Every live task of the queue. */
@@ -82,9 +131,8 @@ static struct node *live;
 static int live_count, live_room;
 
 static void
-take_segment(void *context, const struct zk_reply *reply)
+take_segment(const struct zk_reply *reply)
 {
-	(void)context;
 	CHECK(reply->rc == RC_OK || reply->rc == RC_NONODE);
 	for (int i = 0; i < reply->child_count; i++) {
 		if (reply->children[i].kind != NODE_TASK)
@@ -101,24 +149,17 @@ take_segment(void *context, const struct zk_reply *reply)
 static void
 read_live(void)
 {
-	struct reads reads = { .left = 0 };
-
 	live_count = 0;
-	plan_sync(&reads.plan, 0, 0, node_plain(NODE_ROOT));
-	CHECK(loop_read(handle, &reads, take_written, NULL, link_now_ms() + 30000) == ZKQ_OK);
 	for (uint32_t seg = 0; seg < 40; seg++)
-		plan_list(&reads.plan, 0, 0, node_of_segment(NODE_SEGMENT, "default", seg), false);
-	CHECK(loop_read(handle, &reads, take_segment, NULL, link_now_ms() + 30000) == ZKQ_OK);
-	reads_free(&reads);
+		plan_list(&plan, 0, 0, node_of_segment(NODE_SEGMENT, "default", seg), false);
+	send_plan(take_segment);
 }
 
 static void
 finish_all(void)
 {
-	struct reads reads = { .left = 0 };
-
 	for (int i = 0; i < live_count; i += 100) {
-		struct zk_request *multi = plan_multi(&reads.plan, "test", 0, 0);
+		struct zk_request *multi = plan_multi(&plan, "test", 0, 0);
 
 		for (int k = i; k < i + 100 && k < live_count; k++) {
 			struct record result = { .kind = REC_RESULT,
@@ -128,13 +169,12 @@ finish_all(void)
 
 			memcpy(result.result.queue, live[k].queue, sizeof result.result.queue);
 			memcpy(result.result.token, live[k].task.token, sizeof result.result.token);
-			add_delete(&reads.plan, multi, live[k], ANY_VERSION);
-			add_create(&reads.plan, multi,
+			add_delete(&plan, multi, live[k], ANY_VERSION);
+			add_create(&plan, multi,
 			    node_of_token(NODE_RESULT, live[k].queue, live[k].seg, live[k].task.token), 0, &result);
 		}
-		write_all(&reads);
 	}
-	reads_free(&reads);
+	send_plan(expect_success);
 }
 
 /* ---- submitting ---- */
@@ -142,23 +182,37 @@ finish_all(void)
 static char ids[MANY][ZKQ_ID_SIZE];
 static int errors[MANY], answered, accepted;
 
-static void
-on_submit(void *context, int index, int error, const char *id, int existed, const char *text)
-{
-	int at = context ? *(int *)context : index;
+static int indexes[MANY];
 
-	(void)existed;
-	(void)text;
+static void
+on_submitted(void *context, json_t *item)
+{
+	const int at = context ? *(int *)context : (int)get_int(item, "index", -1);
+
 	CHECK(errors[at] == 1);
-	errors[at] = error;
-	snprintf(ids[at], sizeof ids[at], "%s", id);
+	errors[at] = json_object_get(item, "error") ? ZKQ_EUNKNOWN : ZKQ_OK;
+	snprintf(ids[at], sizeof ids[at], "%s", get_string(item, "id") ? get_string(item, "id") : "");
 	answered++;
-	accepted += error == ZKQ_OK;
+	accepted += errors[at] == ZKQ_OK;
 }
 
-static const char *const argv[] = { "true", NULL };
-static const struct zkq_task one = { .size = sizeof one, .argv = argv, .priority = -1, .kill_grace_ms = -1 };
-static int indexes[MANY];
+static void
+start_submit(int count, int *index)
+{
+	json_t *tasks = json_array();
+
+	for (int i = 0; i < count; i++)
+		add_value(tasks, json_pack("{s[s]}", "argv", "true"));
+	CHECK(zkq_call_json(handle, "task.submit", json_pack("{so}", "tasks", tasks), on_submitted, NULL, index,
+		  NULL) == ZKQ_OK);
+}
+
+/* A batch delivers its items at the end, so its progress is taken from the submitter. */
+static int
+count_created(void)
+{
+	return MANY - handle->submissions->unanswered;
+}
 
 /* MANY tasks, as one batch or each by itself; at the given share of answers something happens to the server. */
 static void
@@ -170,23 +224,16 @@ submit_many(bool batch, void (*fault)(struct server *), void (*repair)(struct se
 	answered = accepted = 0;
 	for (int i = 0; i < MANY; i++)
 		errors[i] = 1;
-	if (batch) {
-		struct zkq_task *tasks = calloc(MANY, sizeof *tasks);
-
-		CHECK(tasks != NULL);
-		for (int i = 0; i < MANY; i++)
-			tasks[i] = one;
-		CHECK(zkq_submit(handle, NULL, tasks, MANY, on_submit, NULL, NULL) == ZKQ_OK);
-		free(tasks);
-	}
-	for (int i = 0; i < MANY && !batch; i++) {
-		indexes[i] = i;
-		CHECK(zkq_submit(handle, NULL, &one, 1, on_submit, &indexes[i], NULL) == ZKQ_OK);
-	}
-	while (answered < MANY) {
+	if (batch)
+		start_submit(MANY, NULL);
+	for (int started = 0; answered < MANY;) {
 		CHECK(link_now_ms() < deadline);
-		loop_turn(handle, link_now_ms() + 20, NULL, 0);
-		if (fault && !faulted && answered > MANY / 3) {
+		for (; !batch && started < MANY && started - answered < CALLS_IN_FLIGHT; started++) {
+			indexes[started] = started;
+			start_submit(1, &indexes[started]);
+		}
+		turn();
+		if (fault && !faulted && handle->submissions && (batch ? count_created() : answered) > MANY / 3) {
 			fault(server);
 			faulted = true;
 			repair_ms = link_now_ms() + 500;
@@ -230,95 +277,71 @@ check_live(int before)
 static int results;
 
 static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
+on_result(void *context, json_t *task)
 {
 	(void)context;
-	(void)index;
-	CHECK(error == ZKQ_OK);
-	CHECK(!strcmp(info->state, "failed"));
+	CHECK(has_string(task, "state", "failed"));
 	results++;
 }
 
 static void
 wait_for_all(void)
 {
-	static const char *list[MANY];
-	int64_t deadline = link_now_ms() + 60000;
+	const int64_t deadline = link_now_ms() + 60000;
+	json_t *list = json_array();
 
 	for (int i = 0; i < MANY; i++)
-		list[i] = ids[i];
+		add_string(list, ids[i]);
 	results = 0;
-	CHECK(zkq_wait(handle, list, MANY, on_result, NULL) == ZKQ_OK);
+	CHECK(zkq_call_json(handle, "task.wait", json_pack("{so sb}", "ids", list, "literal_ids", true), on_result,
+		  NULL, NULL, NULL) == ZKQ_OK);
 	zkq_dispatch(handle);
 	finish_all();
 	while (results < MANY) {
 		CHECK(link_now_ms() < deadline);
-		loop_turn(handle, deadline, NULL, 0);
+		turn();
 	}
 }
 
 /* ---- stories ---- */
 
-/* Returns whether the reply of task.cancel contains the text. */
-static bool
-cancel_says(const char *id, const char *text)
+static void
+check_ping(bool tree)
 {
-	char request[128], *reply;
+	json_t *reply;
 
-	snprintf(request, sizeof request, "{\"ids\":[\"%s\"],\"reason\":\"no more\"}", id);
-	CHECK(zkq_call_sync(handle, "task.cancel", request, 10000, &reply) == ZKQ_OK);
-	const bool found = strstr(reply, text) != NULL;
-	zkq_free(reply);
-	return found;
+	CHECK(call_sync(handle, "cluster.ping", json_object(), 0, &reply) == ZKQ_OK);
+	CHECK(strchr(get_string(reply, "server"), ':') && get_real(reply, "round_trip_ms") > 0);
+	CHECK(get_bool(reply, "tree") == tree && !get_string(reply, "leader"));
+	json_decref(reply);
 }
 
-/* ---- how the cluster is ---- */
-
-static json_t *pinged;
-static int pings;
-
-static void
-on_ping(void *context, int error, json_t *reply)
+/* Submits one task with a short timeout. */
+static int
+submit_briefly(struct zkq *through, const struct zkq_task *task, char *id)
 {
-	(void)context;
-	pings++;
-	json_decref(pinged);
-	pinged = json_incref(reply);
-	CHECK(error == ZKQ_OK && strstr(get_string(reply, "server"), ":"));
-	/* A callback must not make a synchronous call. */
-	CHECK(zkq_call_sync(handle, "cluster.ping", NULL, 1000, NULL) == ZKQ_EREQUEST);
-}
-
-/* Two calls at once, as in a program with its own event loop. */
-static void
-ping_twice(void)
-{
-	pings = 0;
-	CHECK(zkq_call_json(handle, "cluster.ping", NULL, NULL, on_ping, NULL, NULL) == ZKQ_OK);
-	CHECK(zkq_call_json(handle, "cluster.ping", NULL, NULL, on_ping, NULL, NULL) == ZKQ_OK);
-	while (pings < 2) {
-		poll(&(struct pollfd){ .fd = zkq_fd(handle), .events = POLLIN }, 1, zkq_timeout(handle));
-		zkq_dispatch(handle);
-	}
-	CHECK(get_ms(pinged, "session_timeout_seconds", 0) == SESSION_MS && get_real(pinged, "round_trip_ms") > 0);
-	CHECK(!get_string(pinged, "leader"));
+	through->timeout_ms = 300;
+	const int error = zkq_submit(through, task, id);
+	through->timeout_ms = 60000;
+	return error;
 }
 
 int
 main(void)
 {
 	char id[ZKQ_ID_SIZE];
+	const struct zkq_task one = { .argv = (const char *[]){ "true", NULL } };
+	struct zkq_info *info;
 
 	server = server_start(TICK_MS);
 	handle = open_handle(NULL);
 	story = "no tree";
-	CHECK(zkq_submit_sync(handle, NULL, &one, 10000, id) == ZKQ_ENOTREE);
-	ping_twice();
-	CHECK(!get_bool(pinged, "tree"));
+	CHECK(zkq_submit(handle, &one, id) == ZKQ_ENOTREE);
+	check_ping(false);
 	story = "one task";
 	make_tree();
-	CHECK(zkq_submit_sync(handle, NULL, &one, 10000, id) == ZKQ_OK);
-	CHECK(zkq_submit_sync(handle, "nosuch", &one, 10000, id) == ZKQ_ENOQUEUE);
+	CHECK(zkq_submit(handle, &one, id) == ZKQ_OK);
+	CHECK(zkq_submit(handle, &(struct zkq_task){ .argv = one.argv, .queue = "nosuch" }, id) == ZKQ_ENOQUEUE);
 	read_live();
 	CHECK(live_count == 1);
 	story = "a batch";
@@ -333,15 +356,16 @@ main(void)
 	printf("%d tasks one by one: %lld ms\n", MANY, (long long)(link_now_ms() - begun));
 	check_live(0);
 	story = "cancel without a dispatcher";
-	CHECK(cancel_says(ids[0], "\"pending\":true"));
+	CHECK(zkq_cancel(handle, ids[0], "no more") == ZKQ_ETIMEOUT);
 	story = "wait for all";
 	begun = link_now_ms();
 	wait_for_all();
 	printf("%d results: %lld ms\n", MANY, (long long)(link_now_ms() - begun));
-	CHECK(cancel_says(ids[0], "\"Ended\""));
+	CHECK(zkq_cancel(handle, ids[0], NULL) == ZKQ_EENDED);
+	CHECK(zkq_get(handle, ids[0], &info) == ZKQ_OK && info->ended && strcmp(info->state, "failed") == 0);
+	zkq_free(info);
 	story = "ping";
-	ping_twice();
-	CHECK(get_bool(pinged, "tree"));
+	check_ping(true);
 	story = "the server is killed and comes back";
 	submit_many(false, server_kill, server_restart);
 	CHECK(accepted == MANY);
@@ -355,17 +379,17 @@ main(void)
 	finish_all();
 	story = "the server hangs";
 	server_pause(server);
-	CHECK(zkq_submit_sync(handle, NULL, &one, 300, id) == ZKQ_EUNKNOWN);
+	CHECK(submit_briefly(handle, &one, id) == ZKQ_EUNKNOWN);
 	CHECK(!strncmp(id, "default.", 8));
 	struct zkq *late = open_handle(NULL);
-	CHECK(zkq_submit_sync(late, NULL, &one, 300, id) == ZKQ_EUNREACHABLE);
+	CHECK(submit_briefly(late, &one, id) == ZKQ_EUNREACHABLE);
 	server_resume(server);
 	zkq_close(late);
 	story = "afterwards";
-	CHECK(zkq_connect_sync(handle, 30000) == ZKQ_OK);
-	CHECK(zkq_submit_sync(handle, NULL, &one, 30000, id) == ZKQ_OK);
+	CHECK(zkq_submit(handle, &one, id) == ZKQ_OK);
 	zkq_close(handle);
 	server_free(server);
 	free(live);
+	plan_free(&plan);
 	return 0;
 }

@@ -69,10 +69,10 @@ def header_in_cxx(folder):
 
 
 def exported():
-    """Every function of the header is exported, and the manual names every asynchronous one."""
+    """Every function of the header is exported, and the interface stays small."""
     with open(SOURCE + "/include/zkq.h", encoding="utf-8") as file:
         header = re.sub(r"/\*.*?\*/", "", file.read(), flags=re.DOTALL)
-    declared = set(re.findall(r"^\w[\w *]*?\b(zkq_\w+)\(", header, re.MULTILINE)) - {"zkq_submit_fn"}
+    declared = set(re.findall(r"^\w[\w *]*?\b(zkq_\w+)\(", header, re.MULTILINE))
     declared = {name for name in declared if not name.endswith("_fn")}
     with open(SOURCE + "/src/lib/libzkq.sym", encoding="ascii") as file:
         listed = set(file.read().split())
@@ -80,8 +80,8 @@ def exported():
     with open(SOURCE + "/man/zkq.3", encoding="utf-8") as file:
         page = set(re.findall(r"\.Fn (zkq_\w+)", file.read()))
     expect("manual", page <= listed, sorted(page - listed))
-    missing = {name for name in listed if name + "_sync" in listed} - page
-    expect("manual has", not missing, sorted(missing))
+    expect("at most 25 functions", len(listed) <= 25, len(listed))
+    expect("at most 6 structs", len(set(re.findall(r"struct (zkq\w*)", header))) <= 6, header)
 
 
 def manual(folder):
@@ -96,6 +96,8 @@ def manual(folder):
 def on_a_cluster(folder):
     environment = dict(os.environ, PATH="%s:%s:%s" % (folder, BUILD, os.environ["PATH"]), LD_LIBRARY_PATH=BUILD + "/.libs",
                        TMPDIR=folder, JDK_JAVA_OPTIONS="-XX:TieredStopAtLevel=1")  # the server uses less CPU time
+    # Python cannot load a library that was built with sanitizers.
+    environment["PYTHON_CLIENT"] = "true" if flags() else SOURCE + "/tests/examples/client.py"
     for name in ("ZKQ_ZK", "ZKQ_ROOT", "ZKQ_AUTH"):
         environment.pop(name, None)
 
@@ -107,6 +109,8 @@ def on_a_cluster(folder):
         seq %d | sed 's/^/echo /' | load > ids; echo $? > three
         zkq wait --timeout 300s - < ids; echo $? >> three
         zkq results - < ids > results
+        manual > four
+        zkq cron set -q yearly --at=@yearly --tz=UTC true && $PYTHON_CLIENT echo hello > five
     """.replace(" > ", " > %s/" % folder).replace(" >> ", " >> %s/" % folder).replace(" < ", " < %s/" % folder) % LINES)
 
     def text(name):
@@ -117,13 +121,16 @@ def on_a_cluster(folder):
     expect("loop, failing", re.fullmatch(r"default\.\d+\.[a-z0-9]{12} failed exit 3\nno\n1\n", text("two")),
            text("two") + done.stderr)
     expect("load", text("three") == "0\n0\n", text("three") + done.stderr)
+    expect("manual", text("four").endswith(" done exit 0\n"), text("four") + done.stderr)
+    expect("client.py", flags() or re.fullmatch(r"hello\ndefault\.\S+ done\nschedules: yearly\n", text("five")),
+           text("five") + done.stderr)
     ids = text("ids").split()
     expect("ids", len(set(ids)) == LINES, len(ids))
     # The ids are in the order of the lines: the n-th task printed n.
     rows = re.findall(r'^(\S+?),sh,done,0,[0-9.]*,"?(\d+)$', text("results"), re.MULTILINE)
     expect("results", rows == [(ids[i], str(i + 1)) for i in range(len(ids))], text("results")[:300])
     done = run(folder + "/load", env=dict(environment, ZKQ_ZK="two words"), stdin=subprocess.DEVNULL)
-    expect("load, no server", done.returncode == 69 and done.stderr.startswith("load: two words: "), done.stderr)
+    expect("load, no server", done.returncode == 1 and done.stderr.startswith("load: cannot use servers 'two words'"), done.stderr)
 
 
 def main():
@@ -136,8 +143,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="zkq-examples-") as folder:
         package()
         exported()
-        build(SOURCE + "/tests/examples/loop.c", folder, "libevent_core")
-        build(SOURCE + "/tests/examples/load.c", folder)
+        build(SOURCE + "/tests/examples/loop.c", folder, "jansson", "libevent_core")
+        build(SOURCE + "/tests/examples/load.c", folder, "jansson")
         manual(folder)
         header_in_cxx(folder)
         if "--run" in sys.argv[1:] and not failures:

@@ -2,4 +2,4 @@
 if !SANITIZERS
 TESTS += %D%/examples.py
 endif
-EXTRA_DIST += %D%/examples.py %D%/load.c %D%/loop.c
+EXTRA_DIST += %D%/client.py %D%/examples.py %D%/load.c %D%/loop.c

@@ -2,14 +2,14 @@
 /*
  * loop.c: submits a task and reads its result inside a program that has an event loop of its own, here libevent's.
  *
- *     cc loop.c $(pkg-config --cflags --libs zkq libevent_core) -o loop
+ *     cc loop.c $(pkg-config --cflags --libs zkq jansson libevent_core) -o loop
  *     ZKQ_ZK=127.0.0.1:2181 ./loop uname -a
  *
  * Nothing in it blocks: a timer of the program goes on while the task runs. Exits 0 when the task is done, else 1.
  */
 #include <event2/event.h>
+#include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <zkq.h>
 
@@ -55,59 +55,62 @@ on_tick(evutil_socket_t fd, short what, void *context)
 	program->ticks++;
 }
 
+/* Returns the only item of a reply. After an error, prints it, ends the loop and returns NULL. */
+static json_t *
+only_item(struct program *program, json_t *reply)
+{
+	json_t *item = json_array_get(json_object_get(reply, "items"), 0);
+	const char *message;
+
+	if (json_unpack(item ? item : reply, "{s{ss}}", "error", "message", &message) != 0)
+		return item;
+	fprintf(stderr, "loop: %s\n", message);
+	event_base_loopbreak(program->base);
+	return NULL;
+}
+
 static void
-on_result(void *context, int index, int error, const struct zkq_info *info)
+on_result(void *context, int error, json_t *reply)
 {
 	struct program *program = context;
+	json_t *task = only_item(program, reply);
+	const char *id, *state, *tail = "";
 
-	(void)index;
-	if (error != ZKQ_OK) {
-		fprintf(stderr, "loop: %s\n", zkq_strerror(error));
-	} else {
-		printf("%s %s exit %d\n", info->id, info->state, info->exit_code);
-		fwrite(info->tail, 1, info->tail_size, stdout);
-		program->failed = strcmp(info->state, "done") != 0;
+	(void)error;
+	if (json_unpack(task, "{ss ss s?s}", "id", &id, "state", &state, "tail", &tail) == 0) {
+		printf("%s %s exit %d\n%s", id, state, (int)json_integer_value(json_object_get(task, "exit")), tail);
+		program->failed = strcmp(state, "done") != 0;
 	}
 	event_base_loopbreak(program->base);
 }
 
 static void
-on_submitted(void *context, int index, int error, const char *id, int existed, const char *text)
+on_submitted(void *context, int error, json_t *reply)
 {
 	struct program *program = context;
+	json_t *item = only_item(program, reply);
 
-	(void)index;
-	(void)existed;
-	if (error == ZKQ_OK)
-		error = zkq_wait(program->zkq, &id, 1, on_result, program);
-	if (error == ZKQ_OK)
-		return;
-	fprintf(stderr, "loop: %s%s%s\n", zkq_strerror(error), text ? ": " : "", text ? text : "");
-	event_base_loopbreak(program->base);
+	(void)error;
+	if (item &&
+	    zkq_call_json(program->zkq, "task.wait", json_pack("{s[O]}", "ids", json_object_get(item, "id")), NULL,
+		on_result, program, NULL) != ZKQ_OK)
+		event_base_loopbreak(program->base);
 }
 
 int
 main(int argc, char **argv)
 {
 	struct program program = { .failed = 1 };
-	struct zkq_options options = {
-		.hosts = getenv("ZKQ_ZK"), .root = getenv("ZKQ_ROOT"), .auth = getenv("ZKQ_AUTH")
-	};
-	struct zkq_task task = {
-		.size = sizeof task, .argv = (const char *const *)argv + 1, .priority = -1, .kill_grace_ms = -1
-	};
 	struct timeval second = { 1, 0 };
 
 	if (argc < 2) {
 		fputs("usage: loop COMMAND...\n", stderr);
 		return 64;
 	}
-	if (!options.hosts)
-		options.hosts = "127.0.0.1:2181";
-	int error = zkq_open(&options, &program.zkq);
+	int error = zkq_open(NULL, &program.zkq);
 	program.base = event_base_new();
 	if (error != ZKQ_OK || !program.base) {
-		fprintf(stderr, "loop: %s\n", zkq_strerror(error));
+		fprintf(stderr, "loop: %s\n", zkq_last_error());
 		return 1;
 	}
 	program.readable = event_new(program.base, zkq_fd(program.zkq), EV_READ | EV_PERSIST, on_event, &program);
@@ -115,7 +118,11 @@ main(int argc, char **argv)
 	struct event *tick = event_new(program.base, -1, EV_PERSIST, on_tick, &program);
 	event_add(program.readable, NULL);
 	event_add(tick, &second);
-	error = zkq_submit(program.zkq, NULL, &task, 1, on_submitted, &program, NULL);
+	json_t *command = json_array();
+	for (int i = 1; i < argc; i++)
+		json_array_append_new(command, json_string(argv[i]));
+	error = zkq_call_json(program.zkq, "task.submit", json_pack("{s[{so}]}", "tasks", "argv", command), NULL,
+	    on_submitted, &program, NULL);
 	if (error == ZKQ_OK) {
 		schedule(&program);
 		event_base_dispatch(program.base);

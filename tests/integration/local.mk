@@ -7,6 +7,7 @@ EXTRA_DIST += \
 	%D%/README \
 	%D%/RESULTS.md \
 	%D%/admin.py \
+	%D%/api.py \
 	%D%/bad.py \
 	%D%/blocked.py \
 	%D%/cancel.py \

@@ -11,6 +11,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -22,6 +23,9 @@ import txnlog
 import verdict
 import zkserver
 from zkserver import TICK_MS, wait_until
+
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cli"))
+import schema
 
 try:
     from kazoo.client import KazooClient
@@ -441,9 +445,12 @@ class Cluster:
     # ---- our own commands ----
 
     def zkq(self, *arguments, text=None, seconds=120):
-        return subprocess.run(self.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
+        done = subprocess.run(self.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
                               stdin=subprocess.DEVNULL if text is None else None,
                               timeout=seconds, env=self.environment, cwd=self.folder, check=False)
+        if problems := schema.output_problems(done.stdout):
+            raise AssertionError("zkq %s: %s" % (" ".join(arguments), "; ".join(problems)))
+        return done
 
     def submit(self, *arguments, text=None):
         """zkq submit; the ids."""

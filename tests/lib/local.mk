@@ -15,8 +15,10 @@ LIBRARY_TESTS = \
 	%D%/test_request \
 	%D%/test_retry \
 	%D%/test_schedule \
+	%D%/test_spec \
 	%D%/test_submit \
-	%D%/test_tools
+	%D%/test_tools \
+	%D%/test_typed
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_admin_LDADD = %D%/libfixture.a $(LDADD)
@@ -30,6 +32,8 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_request_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_retry_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_schedule_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_spec_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_tools_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
 endif

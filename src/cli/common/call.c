@@ -35,7 +35,7 @@ static const struct {
 	{ "Ambiguous Invalid KeyReused TooLarge", EXIT_DATA },
 	{ "NoInput", EXIT_NO_INPUT },
 	{ "Unreachable", EXIT_UNAVAILABLE },
-	{ "NoMemory System", EXIT_SYSTEM },
+	{ "System", EXIT_SYSTEM },
 	{ "IO", EXIT_IO },
 	{ "Contested Deleting NoAnswer NotShown OutcomeUnknown QueueFull Quota", EXIT_TEMPORARY },
 	{ "NotAllowed Untrusted", EXIT_NOT_ALLOWED },

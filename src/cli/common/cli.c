@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -17,17 +16,10 @@
 
 #include "base/conf.h"
 #include "base/credential.h"
-#include "base/duration.h"
 #include "base/exit_codes.h"
-#include "base/jsonout.h"
-#include "base/memory.h"
 #include "base/terminal.h"
-#include "base/timestamp.h"
 #include "cli/common/call.h"
-
-#define CONNECT_MS 600    /* who is not connected by then asks why */
-#define PATIENCE_MS 60000 /* one answer may be a listing of hundreds of megabytes */
-#define HINT_MS 2000      /* a hint is not waited for longer */
+#include "core/util/alloc.h"
 
 struct settings settings;
 
@@ -35,7 +27,6 @@ static const struct command *running;
 static struct options parsed;
 static int64_t began_ms;
 static bool as_task;
-static struct credential credential;
 static bool accepted; /* what would be done twice if the command were repeated */
 
 const struct option_row connection_options[] = {
@@ -140,38 +131,11 @@ cli_wall(void)
 }
 
 int
-cli_since(const char *text, int64_t *wall_ms)
-{
-	*wall_ms = 0;
-	const char *wrong =
-	    text && strcmp(text, "0") != 0 ? timestamp_parse(text, settings.utc, cli_wall(), wall_ms) : NULL;
-	return wrong ? cli_usage("option '--since': '%s': %s", text, wrong) : 0;
-}
-
-int
 cli_left(void)
 {
 	int64_t left = began_ms + settings.timeout_ms - cli_now();
 
 	return left < 1 ? 1 : left > INT_MAX ? INT_MAX : (int)left;
-}
-
-int
-cli_reply_timeout(void)
-{
-	return settings.timeout_given ? (int)settings.timeout_ms : PATIENCE_MS;
-}
-
-void
-cli_restart(void)
-{
-	began_ms = cli_now();
-}
-
-bool
-cli_timed_out(void)
-{
-	return cli_now() >= began_ms + settings.timeout_ms;
 }
 
 void
@@ -186,67 +150,6 @@ cli_catch_signals(void (*on_signal)(int number))
 }
 
 /* ---- errors ---- */
-
-static const struct {
-	int error, exit;
-	const char *word;
-	bool retry_safe;
-} errors[] = {
-	{ ZKQ_EUNREACHABLE, EXIT_UNAVAILABLE, "Unreachable", true },
-	{ ZKQ_EUNKNOWN, EXIT_TEMPORARY, "OutcomeUnknown", false },
-	{ ZKQ_ETIMEOUT, EXIT_TEMPORARY, "NoAnswer", false },
-	{ ZKQ_EINVAL, EXIT_DATA, "Invalid", false },
-	{ ZKQ_ENOQUEUE, EXIT_NO, "NoQueue", true },
-	{ ZKQ_EFULL, EXIT_TEMPORARY, "QueueFull", true },
-	{ ZKQ_EQUOTA, EXIT_TEMPORARY, "Quota", true },
-	{ ZKQ_ENOAUTH, EXIT_NOT_ALLOWED, "NotAllowed", true },
-	{ ZKQ_ENOTREE, EXIT_CONFIG, "NoTree", true },
-	{ ZKQ_EFORMAT, EXIT_CONFIG, "OtherFormat", true },
-	{ ZKQ_EFOREIGN, EXIT_CONFIG, "ForeignTree", true },
-	{ ZKQ_EUNTRUSTED, EXIT_NOT_ALLOWED, "Untrusted", true },
-	{ ZKQ_ESASL, EXIT_CONFIG, "SaslRequired", true },
-	{ ZKQ_ENOENT, EXIT_NO, "NotFound", true },
-	{ ZKQ_ESIZE, EXIT_DATA, "TooLarge", false },
-	{ ZKQ_EREMARK, EXIT_DATA, "TooLarge", false },
-	{ ZKQ_EKEYREUSED, EXIT_DATA, "KeyReused", false },
-	{ ZKQ_ENOMEM, EXIT_SYSTEM, "NoMemory", true },
-	{ ZKQ_EENDED, EXIT_NO, "Ended", true },
-	{ ZKQ_ESYSTEM, EXIT_SYSTEM, "System", true },
-	{ ZKQ_EEXIST, EXIT_NO, "Exists", true },
-	{ ZKQ_EBUSY, EXIT_NO, "NotWaiting", true },
-	{ ZKQ_ECONFIG, EXIT_CONFIG, "Config", true },
-	{ ZKQ_ENOFILE, EXIT_NO_INPUT, "NoInput", true },
-	{ ZKQ_EIO, EXIT_IO, "IO", true },
-	{ ZKQ_ECANCELLED, EXIT_SOFTWARE, "Internal", false },
-};
-
-#define ERRORS ((int)(sizeof errors / sizeof errors[0]))
-
-static int
-error_row(int error)
-{
-	int row = 0;
-
-	while (row < ERRORS - 1 && errors[row].error != error)
-		row++;
-	return row;
-}
-
-int
-cli_error_exit(int error)
-{
-	if (error == ZKQ_OK)
-		return EXIT_OK;
-	if (running->reads && (error == ZKQ_ETIMEOUT || error == ZKQ_EUNKNOWN))
-		return EXIT_UNAVAILABLE;
-	return errors[error_row(error)].exit;
-}
-
-const char *
-cli_error_word(int error)
-{
-	return errors[error_row(error)].word;
-}
 
 int
 cli_own(int code)
@@ -291,7 +194,6 @@ cli_confirm(const char *format, ...)
 	fprintf(stderr, "%s [y/N] ", question);
 	free(question);
 	const bool answered = fgets(answer, sizeof answer, stdin) != NULL;
-	cli_restart(); /* the user's time does not count towards --timeout */
 	return answered && (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
 }
 
@@ -372,59 +274,6 @@ cli_fail_timeout(const char *id, const char *format, ...)
 }
 
 const char *
-cli_error_advice(int error, char buffer[CLI_ADVICE])
-{
-	char daemon[CLI_DAEMON_OPTIONS];
-
-	if (error == ZKQ_ENOAUTH)
-		return credential_advice(&credential, buffer, CLI_ADVICE);
-	if (error != ZKQ_ENOTREE || !settings.zk)
-		return NULL;
-	snprintf(buffer, CLI_ADVICE, "make it with zkq admin init %.400s", cli_daemon_options(daemon));
-	return buffer;
-}
-
-int
-cli_fail_error(int error, const char *id, const char *detail)
-{
-	int row = error_row(error);
-	const char *colon = id && *id ? ": " : "";
-	char advice[CLI_ADVICE];
-
-	if (!detail)
-		detail = cli_error_advice(error, advice);
-	return cli_fail(cli_error_exit(error), errors[row].word, id, errors[row].retry_safe || running->reads,
-	    "%s%s%s%s%s", id ? id : "", colon, zkq_strerror(error), detail ? ": " : "", detail ? detail : "");
-}
-
-static void
-on_queue(void *context, const struct zkq_queue_info *info)
-{
-	nearest_consider(context, info->name);
-}
-
-const char *
-cli_queue_hint(struct zkq *handle, const char *queue, char buffer[CLI_HINT])
-{
-	struct nearest nearest = { .wanted = queue };
-	int left = cli_left();
-
-	if (zkq_queues_sync(handle, left < HINT_MS ? left : HINT_MS, on_queue, &nearest) == ZKQ_OK && nearest.name[0])
-		snprintf(buffer, CLI_HINT, "; is '%s' meant?", nearest.name);
-	else
-		snprintf(buffer, CLI_HINT, "; zkq queue list shows those there are");
-	return buffer;
-}
-
-int
-cli_fail_queue(struct zkq *handle, int code, const char *name)
-{
-	char hint[CLI_HINT];
-
-	return cli_fail(code, "NoQueue", NULL, true, "%s: no such queue%s", name, cli_queue_hint(handle, name, hint));
-}
-
-const char *
 cli_name_hint(const char *text)
 {
 	static char hint[192];
@@ -440,17 +289,6 @@ cli_name_hint(const char *text)
 		    : "; if this is the name of a task, find its id with 'zkq status --all --name=%s'",
 	    text);
 	return hint;
-}
-
-void
-cli_message_id(const char *id, int error)
-{
-	if (error == ZKQ_ENOENT)
-		cli_message("%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
-	else if (error == ZKQ_EINVAL)
-		cli_message("no task id: '%s' (ids look like default.4.k3v9q7xa2m4t)", id);
-	else if (error == ZKQ_EENDED)
-		cli_message("%s: %s", id, zkq_strerror(error));
 }
 
 static void
@@ -471,7 +309,7 @@ cli_usage(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
-	char *text = memory_vprint(format, list);
+	char *text = xvasprintf(format, list);
 	va_end(list);
 	options_error(&parsed, "%s", text);
 	free(text);
@@ -489,17 +327,6 @@ cli_check_queue(const char *name)
 		return 0;
 	return cli_usage(
 	    "'%s' is no name of a queue: at most 32 of a-z, 0-9, - and _, beginning with a letter or digit", name);
-}
-
-int
-cli_check_worker(const char *name)
-{
-	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-";
-
-	if (name[0] && name[0] != '_' && name[0] != '-' && strspn(name, letters) == strlen(name) && strlen(name) <= 64)
-		return 0;
-	return cli_usage(
-	    "'%s' is no name of a worker: at most 64 letters, digits, - and _, beginning with a letter or digit", name);
 }
 
 /* ---- running a command ---- */
@@ -587,7 +414,7 @@ static int
 exec_external_command(const struct command *command, char **argv)
 {
 	char folder[PATH_MAX];
-	char *path = cli_directory(folder) ? memory_print("%s/%s", folder, command->program) : memory_string("");
+	char *path = cli_directory(folder) ? xasprintf("%s/%s", folder, command->program) : xstrdup("");
 
 	argv[0] = (char *)command->program;
 	execv(path, argv);
@@ -743,24 +570,6 @@ cli_open_handle(struct zkq **handle)
 	return zkq_open(running->local && running->reads ? &local : &options, handle);
 }
 
-int
-cli_open(struct zkq **handle, bool connect)
-{
-	char why[1024];
-	const int error = cli_open_handle(handle);
-	int code;
-
-	if (error != ZKQ_OK)
-		return cli_fail(cli_error_exit(error), zkq_error_code(error), NULL, true, "%s", zkq_last_error());
-	credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why);
-	code = connect ? cli_connect(*handle) : 0;
-	if (code) {
-		zkq_close(*handle);
-		*handle = NULL;
-	}
-	return code;
-}
-
 const char *
 cli_daemon_options(char *text)
 {
@@ -773,40 +582,4 @@ cli_daemon_options(char *text)
 	if (other)
 		terminal_safe(settings.root, strlen(settings.root), text + len, CLI_DAEMON_OPTIONS - len);
 	return text;
-}
-
-int
-cli_connect(struct zkq *handle)
-{
-	char text[DURATION_SIZE];
-	int half = cli_left() / 2, error = zkq_connect_sync(handle, half < CONNECT_MS ? half : CONNECT_MS);
-	const bool refused =
-	    error != ZKQ_OK && zkq_probe_servers(handle, cli_left() < CONNECT_MS ? cli_left() : CONNECT_MS);
-	/* Who says how long to wait may know that somebody starts a server. */
-	const bool soon = refused && !settings.timeout_given;
-
-	if (error != ZKQ_OK && !soon)
-		error = zkq_connect_sync(handle, cli_left());
-	if (error == ZKQ_OK)
-		return 0;
-	if (error != ZKQ_EUNREACHABLE && error != ZKQ_ETIMEOUT)
-		return cli_fail_error(error, NULL, NULL);
-	const char *state = zkq_state_text(handle), *why = strstr(state, ": ");
-	return cli_fail(EXIT_UNAVAILABLE, "Unreachable", NULL, true,
-	    "cannot reach ZooKeeper at %s%s%s%s; %stry again, or name other "
-	    "servers (--zk, ZKQ_ZK)",
-	    settings.zk, soon ? "" : " in ", soon ? "" : duration_exact(settings.timeout_ms, text), why ? why : "",
-	    running->reads ? "" : "nothing was sent: ");
-}
-
-void
-cli_dispatch(struct zkq *handle, int64_t limit_ms, int also_fd)
-{
-	int wait_ms = zkq_timeout(handle);
-	struct pollfd fds[2] = { { .fd = zkq_fd(handle), .events = POLLIN }, { .fd = also_fd, .events = POLLIN } };
-
-	if (limit_ms >= 0 && (wait_ms < 0 || wait_ms > limit_ms))
-		wait_ms = limit_ms > INT_MAX ? INT_MAX : (int)limit_ms;
-	poll(fds, also_fd < 0 ? 1 : 2, wait_ms);
-	zkq_dispatch(handle);
 }

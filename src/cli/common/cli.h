@@ -8,12 +8,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/jsonout.h"
 #include "base/options.h"
 #include "base/terminal.h"
 #include "zkq.h"
-
-#define CLI_HINT 96
 
 struct command {
 	const char *name;                 /* "submit", "queue pause" */
@@ -96,30 +93,9 @@ int cli_fail_timeout(const char *id, const char *format, ...) __attribute__((for
  * EXIT_IO.
  */
 int cli_fail_file(int code, const char *what, const char *name);
-/*
- * What to do about an error of the library that concerns the cluster or its key, not one task; NULL = nothing is known.
- */
-#define CLI_ADVICE 1024
-const char *cli_error_advice(int error, char buffer[CLI_ADVICE]);
-/* cli_fail() for an error of the library; detail NULL = cli_error_advice(). */
-int cli_fail_error(int error, const char *id, const char *detail);
 #define CLI_NO_TASK "no such task, or its result was removed by retention"
 /* Advice to append to an error about an unknown id, if the text may be a task name; else "". Static. */
 const char *cli_name_hint(const char *text);
-/*
- * What is wrong with an id that a command was told of error: the beginning of one, which the library knows whole only,
- * and what is no id, are those of no task.
- */
-int cli_id_error(const char *id, int error);
-/* About one of many ids; what concerns them all is left to cli_fail_error(). */
-void cli_message_id(const char *id, int error);
-/* "; is 'render' meant?" when there is a queue with nearly that name, else where to look. Asks the cluster. */
-const char *cli_queue_hint(struct zkq *handle, const char *queue, char buffer[CLI_HINT]);
-/* cli_fail() for a queue that is not there. */
-int cli_fail_queue(struct zkq *handle, int code, const char *name);
-/* Exit code and word of an error of the library. */
-int cli_error_exit(int error);
-const char *cli_error_word(int error);
 /* How a code of our own leaves the process: EXIT_OURS for commands that exit as a task does. */
 int cli_own(int code);
 /* From here on the command exits as a task does (submit --wait). */
@@ -127,83 +103,14 @@ void cli_set_as_task(void);
 
 /* Returns 0, or the exit code after having said that name can be no queue's. NULL is fine. */
 int cli_check_queue(const char *name);
-/* The same of a worker's name, which is there. */
-int cli_check_worker(const char *name);
 
 /* ---- handle ---- */
 
 /* Calls zkq_open() with the connection options, and returns its error. */
 int cli_open_handle(struct zkq **handle);
-/* Opens a handle and, with connect, waits for the session. Returns 0, or the exit code after having said why. */
-int cli_open(struct zkq **handle, bool connect);
-/* Waits for the session. Returns 0, or the exit code after having said why; then nothing was sent. */
-int cli_connect(struct zkq *handle);
 /* Milliseconds of settings.timeout_ms left since the command began; at least 1. */
 int cli_left(void);
-int cli_reply_timeout(void); /* for each answer of a long run through the whole tree */
-void cli_restart(void);      /* as if it began now */
-bool cli_timed_out(void);    /* whether that time is over */
 /* The first SIGINT, SIGTERM or SIGHUP lets the command finish what it says and does; the next one ends it at once. */
 void cli_catch_signals(void (*on_signal)(int number));
 int64_t cli_now(void);  /* monotonic milliseconds */
 int64_t cli_wall(void); /* milliseconds since 1970 */
-/*
- * Reads the value of --since into *wall_ms, in milliseconds since 1970; 0 when text is NULL or "0". Returns 0, or the
- * exit code after having said what is wrong.
- */
-int cli_since(const char *text, int64_t *wall_ms);
-/* Runs the handle for at most limit_ms (< 0: until something happens), or until also_fd (-1 = none) is readable. */
-void cli_dispatch(struct zkq *handle, int64_t limit_ms, int also_fd);
-
-/* zkq show, and zkq dead show. */
-int show_tasks(int argc, char **argv);
-
-/* ---- ids ---- */
-
-struct ids {
-	char **items;
-	int count;
-	bool given;  /* there were operands */
-	bool stream; /* some came from stdin */
-	bool inbox;  /* names of an inbox will do, too */
-	/* What cli_find_ids() does about a whole id of no task: nothing, it says so and goes on, it refuses. */
-	enum {
-		IDS_UNSEEN,
-		IDS_MAY_BE_GONE,
-		IDS_MUST_BE
-	} whole;
-};
-/*
- * Takes ids from operands, or beginnings of them, or of their tokens, or "last"; "-" reads them from stdin, one a line.
- * inbox: names of an inbox will do, too. What can be no id stays among those that can: the command does the rest, and
- * says so of it. Returns 0, or the exit code after having said what is wrong.
- */
-int cli_ids(char **operands, bool inbox, struct ids *ids);
-/*
- * The same of one. Of a command that makes no connection, "last" is what was submitted last to any cluster with that
- * root.
- */
-int cli_ids_take(struct ids *ids, const char *text, bool inbox);
-/*
- * Makes ids whole, and puts the tasks of a batch in the place of its id. Returns 0, or the exit code after having said
- * why not.
- */
-int cli_find_ids(struct zkq *handle, struct ids *ids);
-/* Whether it is one; else nothing was found that begins so. */
-bool cli_id_is_complete(const char *id);
-/* The same, but opens a handle before, and waits for the session. If it fails, the ids are freed. */
-int cli_open_ids(struct zkq **handle, struct ids *ids);
-/*
- * A command that says something of each id: ask asks the library of so many at once, whose callback hands each answer
- * on to cli_answered(). That lets json or text print it, or says what is wrong with the id. Returns the exit code.
- */
-struct id_query {
-	const char *schema; /* of --json */
-	int (*ask)(struct zkq *handle, const char *const *ids, int count);
-	void (*json)(struct jsonout *json, const void *answer);
-	void (*text)(const void *answer, bool first);
-};
-int cli_query(const struct id_query *about, char **operands);
-void cli_answered(int index, int error, const void *answer);
-void cli_ids_add(struct ids *ids, const char *id); /* copied */
-void cli_ids_free(struct ids *ids);

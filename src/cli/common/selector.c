@@ -3,17 +3,20 @@
 
 #include "cli/common/selector.h"
 
-#include <fnmatch.h>
-#include <search.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/exit_codes.h"
+#include "base/last_id.h"
 #include "base/timestamp.h"
+#include "cli/common/line_reader.h"
 #include "core/util/alloc.h"
 
-#define CHUNK 1000 /* ids asked for at once */
+#define ID_LINE_MAX 256
+/* The lengths of a token, or of a prefix of one that can stand for an id. */
+#define TOKEN_LEAST 4
+#define TOKEN_MOST 16
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789"
 
 struct choice choice;
 
@@ -39,17 +42,90 @@ add_time(json_t *request, const char *option, const char *text)
 	return EXIT_OK;
 }
 
+/* Accepts "QUEUE.SEGMENT.TOKEN" and "TOKEN", whose token may be incomplete, and optionally the name of an inbox znode. */
+static bool
+is_plausible_id(const char *text, bool inbox)
+{
+	const size_t len = strlen(text), queue_len = strspn(text, TOKEN_CHARACTERS "_-");
+
+	if (!strchr(text, '.') && inbox)
+		return len > 0 && len <= 2 * ZKQ_ID_SIZE && !strchr(text, '/');
+	if (!strchr(text, '.'))
+		return len >= TOKEN_LEAST && len <= TOKEN_MOST && strspn(text, TOKEN_CHARACTERS) == len;
+	const char *segment = text + queue_len + 1;
+	const size_t digits = strspn(segment, "0123456789");
+	if (queue_len == 0 || text[queue_len] != '.' || digits == 0 || segment[digits] != '.' || len >= ZKQ_ID_SIZE)
+		return false;
+	if ((segment[0] == '0' && digits > 1) || strtoull(segment, NULL, 10) > UINT32_MAX)
+		return false;
+	const char *token = segment + digits + 1;
+	return *token && token[strspn(token, TOKEN_CHARACTERS "_-")] == '\0';
+}
+
+static int
+reject_id(const char *text)
+{
+	if (strcmp(text, "last") == 0)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true,
+		    "last: this user has submitted nothing to %s with root %s from this host: give the id", settings.zk,
+		    settings.root);
+	if (strncmp(text, "t-", 2) == 0 && !strchr(text, '.'))
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "no task id: '%s' is a name in an inbox: zkq show tells the id that its task got", text);
+	return cli_fail(EXIT_DATA, "Invalid", NULL, false, "no task id: '%s' (ids look like default.4.k3v9q7xa2m4t)%s",
+	    text, cli_name_hint(text));
+}
+
+/* Appends the id. Returns whether it can name a task. */
+static bool
+add_id(json_t *ids, const char *text)
+{
+	/* Commands that only show tasks also take those that are still in an inbox. */
+	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO;
+	char last[ZKQ_ID_SIZE];
+	const bool is_last = strcmp(text, "last") == 0;
+	const bool found = is_last && last_id_read(settings.zk, settings.root, last, sizeof last);
+
+	add_string(ids, found ? last : text);
+	return is_last ? found : is_plausible_id(text, inbox);
+}
+
+static int
+read_ids(json_t *ids, bool *plausible)
+{
+	char text[ID_LINE_MAX];
+	struct line_input line = { .in = stdin, .name = "standard input", .text = text, .size = sizeof text };
+	const size_t before = json_array_size(ids);
+	int code = EXIT_OK;
+
+	if (feof(stdin))
+		return EXIT_OK; /* "-" was given twice */
+	while (code == EXIT_OK && line_reader_next(&line, &code) > 0) {
+		text[strcspn(text, " \t")] = '\0';
+		if (*text)
+			*plausible |= add_id(ids, text);
+	}
+	/* The exit status of a pipeline would otherwise hide that the command before this one has failed. */
+	if (code == EXIT_OK && json_array_size(ids) == before)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true,
+		    "standard input contains no task id; check the command or file that provides the ids");
+	return code;
+}
+
+/* A word that cannot be an id is an error only if no other one can be. Otherwise, it is reported as an unknown task. */
 static int
 add_ids(json_t *request, char **operands)
 {
-	struct ids ids;
-	const int code = cli_ids(operands, cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO, &ids);
-	json_t *array = put_value(request, "ids", json_array());
+	json_t *ids = put_value(request, "ids", json_array());
+	bool plausible = false;
+	int code = EXIT_OK;
 
-	for (int i = 0; i < ids.count; i++)
-		add_string(array, ids.items[i]);
-	cli_ids_free(&ids);
-	return code;
+	for (; code == EXIT_OK && *operands; operands++)
+		if (strcmp(*operands, "-") == 0)
+			code = read_ids(ids, &plausible);
+		else
+			plausible |= add_id(ids, *operands);
+	return code == EXIT_OK && !plausible ? reject_id(json_string_value(json_array_get(ids, 0))) : code;
 }
 
 int
@@ -90,272 +166,4 @@ selector_report_item(const json_t *item)
 	else
 		cli_message("%s: %s", id, get_string(error, "message"));
 	return cli_exit_code(error);
-}
-
-const char *const choice_live[] = { "waiting", "held", "blocked", "delayed", "running", "stopping", NULL };
-const char *const choice_waiting[] = { "waiting", "held", "blocked", "delayed", NULL };
-static const char *const ended[] = { "done", "failed", "timeout", "cancelled", "expired", "skipped", "lost", "dead",
-	"discarded", NULL };
-
-/* Whether word is in the list "a,b,c", in any case; the letters of tables (R, W ...) are not taken: they collide. */
-static bool
-selector_listed(const char *list, const char *word)
-{
-	size_t len = strlen(word);
-
-	for (const char *p = list; *p;) {
-		size_t n = strcspn(p, ",");
-
-		if (n == len && strncasecmp(p, word, n) == 0)
-			return true;
-		p += n + (p[n] == ',');
-	}
-	return false;
-}
-
-static bool
-is_listed(const char *list, const char *const *words)
-{
-	for (; *words; words++)
-		if (selector_listed(list, *words))
-			return true;
-	return false;
-}
-
-bool
-selector_names(const char *const *states)
-{
-	return choice.states && is_listed(choice.states, states);
-}
-
-/* What other schedulers call these states. */
-static const struct {
-	const char *names, *states;
-} aliases[] = {
-	{ "pending,queued", "waiting,held,blocked,delayed" },
-	{ "completed,succeeded", "done" },
-	{ "canceled", "cancelled" },
-};
-
-/* Returns the comma-separated states that one word of --state stands for, or NULL. */
-static const char *
-resolve_state(const char *word)
-{
-	for (size_t i = 0; i < sizeof aliases / sizeof *aliases; i++)
-		if (selector_listed(aliases[i].names, word))
-			return aliases[i].states;
-	return is_listed(word, choice_live) || is_listed(word, ended) ? word : NULL;
-}
-
-/* Appends those of the states that are in wanted and not yet in text. */
-static void
-add_states(char text[SELECTOR_TEXT], const char *wanted, const char *const *states)
-{
-	for (; *states; states++)
-		if (selector_listed(wanted, *states) && !selector_listed(text, *states))
-			snprintf(text + strlen(text), SELECTOR_TEXT - strlen(text), "%s%s", *text ? "," : "", *states);
-}
-
-int
-selector_check(void)
-{
-	static char canonical[SELECTOR_TEXT];
-	char word[64], states[SELECTOR_TEXT] = "";
-
-	for (const char *p = choice.states; p; p = *p ? p + 1 : NULL) {
-		size_t n = strcspn(p, ",");
-
-		snprintf(word, sizeof word, "%.*s", (int)(n < sizeof word ? n : sizeof word - 1), p);
-		const char *wanted = resolve_state(word);
-		if (!wanted)
-			return cli_usage("option '--state': '%s': must be waiting, held, blocked, delayed, running, "
-					 "stopping, done, failed, timeout, cancelled, expired, skipped, lost, dead or "
-					 "discarded",
-			    word);
-		add_states(states, wanted, choice_live);
-		add_states(states, wanted, ended);
-		p += n;
-	}
-	if (choice.states)
-		choice.states = strcpy(canonical, states);
-	return cli_check_queue(choice.queue);
-}
-
-void
-selector_fill(struct zkq_list_options *options, char text[SELECTOR_TEXT], const char *words[SELECTOR_STATES + 1])
-{
-	char *rest = text;
-	int count = 0;
-
-	options->queue = choice.queue;
-	options->name = choice.name;
-	if (!choice.states)
-		return;
-	snprintf(text, SELECTOR_TEXT, "%s", choice.states);
-	while (rest && count < SELECTOR_STATES)
-		words[count++] = strsep(&rest, ",");
-	words[count] = NULL;
-	options->states = words;
-	options->ended = !is_listed(choice.states, ended) ? 0 : is_listed(choice.states, choice_live) ? 1 : 2;
-}
-
-static bool
-matches_user(const struct zkq_info *info)
-{
-	size_t len;
-
-	if (!choice.user)
-		return true;
-	/* The value includes its quotes. */
-	const char *by = info->task_json ? jsontext_member(info->task_json, strlen(info->task_json), "by", &len) : NULL;
-	const size_t wanted = strlen(choice.user);
-	return by && len >= wanted + 2 && memcmp(by + 1, choice.user, wanted) == 0 &&
-	    (len == wanted + 2 || by[wanted + 1] == '@');
-}
-
-bool
-selector_matches(const struct zkq_info *info)
-{
-	if (choice.states && !(info->state && selector_listed(choice.states, info->state)))
-		return false;
-	if (choice.name && fnmatch(choice.name, info->name ? info->name : "", 0) != 0)
-		return false;
-	return matches_user(info) && (!choice.queue || strcmp(info->queue, choice.queue) == 0);
-}
-
-/* ---- those that are named ---- */
-
-static bool left_out[CHUNK];
-
-/* What is unknown stays: the command says so. */
-static void
-on_named(void *context, int index, int error, const struct zkq_info *info)
-{
-	left_out[index] = error == ZKQ_OK && !selector_matches(info);
-}
-
-static int
-exclude(struct zkq *handle, struct ids *ids)
-{
-	int kept = 0, error = ZKQ_OK;
-
-	for (int first = 0; first < ids->count && error == ZKQ_OK; first += CHUNK) {
-		int count = ids->count - first < CHUNK ? ids->count - first : CHUNK;
-
-		memset(left_out, 0, sizeof left_out);
-		cli_restart(); /* each chunk has its time */
-		error =
-		    zkq_get_sync(handle, (const char *const *)ids->items + first, count, cli_left(), on_named, NULL);
-		for (int i = 0; i < count; i++) {
-			char *id = ids->items[first + i];
-
-			ids->items[first + i] = NULL;
-			if (left_out[i])
-				free(id);
-			else
-				ids->items[kept++] = id;
-		}
-	}
-	ids->count = error == ZKQ_OK ? kept : ids->count;
-	return error;
-}
-
-/* ---- those that are not ---- */
-
-static int running;
-
-int
-selector_running(void)
-{
-	return running;
-}
-
-struct selection {
-	struct ids *ids;
-	void *live; /* tsearch(3) tree of the ids of live tasks, which are borrowed from ids */
-};
-
-static int
-compare_ids(const void *a, const void *b)
-{
-	return strcmp(a, b);
-}
-
-static void
-keep_id(void *id)
-{
-}
-
-/* Live tasks are listed before results, so a task that ends in between is reported twice. */
-static void
-on_task(void *context, int index, int error, const struct zkq_info *info)
-{
-	struct selection *selection = context;
-	struct ids *ids = selection->ids;
-
-	if (error != ZKQ_OK || !matches_user(info) || (choice.skip_retried && info->retried_as) ||
-	    tfind(info->id, &selection->live, compare_ids))
-		return;
-	cli_ids_add(ids, info->id);
-	running += !info->ended && info->worker;
-	if (!info->ended)
-		tsearch(ids->items[ids->count - 1], &selection->live, compare_ids);
-}
-
-static int
-list_tasks(struct zkq *handle, const struct zkq_list_options *usual, struct ids *ids)
-{
-	struct zkq_list_options options = *usual;
-	const char *words[SELECTOR_STATES + 1];
-	char text[SELECTOR_TEXT];
-	struct selection selection = { .ids = ids };
-
-	options.size = sizeof options;
-	options.brief = !choice.user;
-	options.failed = usual->failed && !choice.states;
-	selector_fill(&options, text, words);
-	int error = zkq_list_sync(handle, &options, cli_left(), on_task, &selection, NULL);
-	tdestroy(selection.live, keep_id);
-	return error;
-}
-
-int
-selector_fail(struct zkq *handle, int error)
-{
-	if (error == ZKQ_ENOQUEUE && choice.queue)
-		return cli_fail_queue(handle, EXIT_DATA, choice.queue);
-	return cli_fail_error(error, NULL, NULL);
-}
-
-int
-selector_open(char **operands, const struct zkq_list_options *usual, struct zkq **handle, struct ids *ids)
-{
-	bool chosen = choice.queue || choice.name || choice.states || choice.user || !operands;
-	int code = selector_check();
-
-	memset(ids, 0, sizeof *ids);
-	if (code == 0 && !chosen && !operands[0])
-		code = cli_usage(
-		    "an id is missing ('-' reads ids from standard input); or choose tasks with -Q, --name or -s");
-	else if (code == 0 && operands && operands[0])
-		code = cli_ids(operands, false, ids);
-	if (code == 0)
-		code = cli_open_ids(handle, ids);
-	if (code || !chosen)
-		return code;
-	int error = ids->given ? exclude(*handle, ids) : list_tasks(*handle, usual, ids);
-	cli_restart(); /* the time is for what is done with them */
-	if (error == ZKQ_OK && ids->count)
-		return 0;
-	if (error == ZKQ_OK && !choice.name && (!operands || choice.may_be_empty)) {
-		if (!settings.quiet)
-			cli_message("no task matches");
-		return 0;
-	}
-	code = error == ZKQ_OK ? cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches")
-			       : selector_fail(*handle, error);
-	zkq_close(*handle);
-	*handle = NULL;
-	cli_ids_free(ids);
-	return code;
 }

@@ -11,9 +11,9 @@
 #include <strings.h>
 
 #include "base/conf.h"
-#include "base/memory.h"
 #include "cli/cron/dialect.h"
 #include "cli/cron/shell_line.h"
+#include "core/util/alloc.h"
 
 #define BLANK " \t"
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
@@ -30,7 +30,7 @@ static void __attribute__((format(printf, 2, 3))) add_note(struct crontab *table
 	va_list list;
 
 	va_start(list, format);
-	option_list_add(&table->notes, crontab_keep(table, memory_vprint(format, list)));
+	option_list_add(&table->notes, crontab_keep(table, xvasprintf(format, list)));
 	va_end(list);
 }
 
@@ -103,7 +103,7 @@ static void
 set_variable(struct crontab *table, const char *name, const char *value)
 {
 	const size_t len = strlen(name);
-	const char *item = crontab_keep(table, memory_print("%s=%s", name, value));
+	const char *item = crontab_keep(table, xasprintf("%s=%s", name, value));
 	int at = 0;
 
 	value = item + len + 1;
@@ -227,7 +227,7 @@ split_input(struct crontab *table, char *command, struct crontab_entry *entry)
 	}
 	*to = '\0';
 	if (input && *input)
-		entry->input = crontab_keep(table, memory_print("%s%s", input, to[-1] == '\n' ? "" : "\n"));
+		entry->input = crontab_keep(table, xasprintf("%s%s", input, to[-1] == '\n' ? "" : "\n"));
 }
 
 /* Returns one element of a time field in a form that libzkq accepts, and notes where cron would surprise. */
@@ -247,14 +247,14 @@ adapt_range(struct crontab *table, const char *range, int field)
 		return range;
 	add_note(table, "'%s' matches only the first value of its range, as under cron; for an interval, use @every",
 	    range);
-	return crontab_keep(table, memory_print("%.*s/%ld", (int)(slash - range), range, size));
+	return crontab_keep(table, xasprintf("%.*s/%ld", (int)(slash - range), range, size));
 }
 
 /* times: five fields with single spaces between them. Changes it. */
 static const char *
 adapt_times(struct crontab *table, char *times)
 {
-	char *adapted = crontab_keep(table, memory_new(strlen(times) + 1)), *to = adapted;
+	char *adapted = crontab_keep(table, xcalloc(1, strlen(times) + 1)), *to = adapted;
 
 	for (int field = 0; field < 5;) {
 		const size_t len = strcspn(times, ", ");
@@ -285,7 +285,7 @@ check_field_count(struct crontab *table, const char *times, const char *rest)
 	}
 	if (dialect_is_time_field(end, strcspn(end, BLANK)))
 		end = skip_word(end);
-	free(dialect_translate(crontab_keep(table, memory_print("%s %.*s", times, (int)(end - rest), rest)), &advice));
+	free(dialect_translate(crontab_keep(table, xasprintf("%s %.*s", times, (int)(end - rest), rest)), &advice));
 	add_note(table, "more than five time fields%s%s", advice ? "; " : "", advice ? advice : "");
 	free(advice);
 	return false;
@@ -359,7 +359,7 @@ crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry
 	table->notes.count = 0;
 	if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
 		text += strlen(BYTE_ORDER_MARK);
-	char *line = crontab_keep(table, memory_string(text + strspn(text, BLANK)));
+	char *line = crontab_keep(table, xstrdup(text + strspn(text, BLANK)));
 	if (*line == '#' || !*line) {
 		parse_name_comment(table, line);
 		return CRONTAB_NOTHING;

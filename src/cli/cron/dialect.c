@@ -9,7 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/memory.h"
+#include "core/util/alloc.h"
 
 #define BLANK " \t"
 #define DIGITS "0123456789"
@@ -71,28 +71,28 @@ advise_five_fields(char **fields, const char *year, const char *problem, bool ma
 	char names[3 * TEXT_MAX + 1], first[TEXT_MAX + 1];
 
 	if (year && !is_any(year))
-		return memory_print("%s, and a year cannot be expressed; to run a task once, use zkq submit --start-at",
+		return xasprintf("%s, and a year cannot be expressed; to run a task once, use zkq submit --start-at",
 		    problem);
 	if (strchr(fields[2], 'W') || strstr(fields[2], "L-") || strpbrk(fields[4], "L#"))
-		return memory_print("%s, and '%s %s %s' cannot be expressed; let the command check the date, "
-				    "as in \"Other dialects\" in zkq-cron(1)",
+		return xasprintf("%s, and '%s %s %s' cannot be expressed; let the command check the date, "
+				 "as in \"Other dialects\" in zkq-cron(1)",
 		    problem, fields[2], fields[3], fields[4]);
 	for (int i = 0; i < 5; i++)
 		if (is_any(fields[i]) || (i < 2 && strncmp(fields[i], "0/", 2) == 0))
 			fields[i][0] = '*';
 	snprintf(first, sizeof first, "%s %s %s %s", fields[0], fields[1], fields[2], fields[3]);
 	if (*fields[2] != '*' && *fields[4] != '*')
-		return memory_print("%s, and both day fields must match there but only one here: write '%s *' and let "
-				    "the command check the weekday, as in \"Other dialects\" in zkq-cron(1)",
+		return xasprintf("%s, and both day fields must match there but only one here: write '%s *' and let "
+				 "the command check the weekday, as in \"Other dialects\" in zkq-cron(1)",
 		    problem, first);
 	name_weekdays(fields[4], names);
 	if (strcmp(names, fields[4]) == 0 || strchr(fields[4], '0'))
-		return memory_print("%s: write '%s %s'", problem, first, fields[4]);
+		return xasprintf("%s: write '%s %s'", problem, first, fields[4]);
 	if (!may_be_spring)
-		return memory_print("%s, and weekday 1 is Sunday there but Monday here: write '%s %s'", problem, first,
+		return xasprintf("%s, and weekday 1 is Sunday there but Monday here: write '%s %s'", problem, first,
 		    names);
-	return memory_print("%s, and weekday 1 is Sunday in Quartz but Monday in Spring and here: "
-			    "write '%s %s' for Quartz, '%s %s' for Spring",
+	return xasprintf("%s, and weekday 1 is Sunday in Quartz but Monday in Spring and here: "
+			 "write '%s %s' for Quartz, '%s %s' for Spring",
 	    problem, first, names, first, fields[4]);
 }
 
@@ -102,14 +102,14 @@ advise_long_expression(char **words, int count, bool aws)
 	bool each_minute = true;
 
 	if (!dialect_is_time_field(words[5], strlen(words[5])))
-		return memory_string("takes only the five time fields of a crontab line; put the command after '--'");
+		return xstrdup("takes only the five time fields of a crontab line; put the command after '--'");
 	/* AWS has no seconds, so its "?" is one field earlier than in Quartz. */
 	if (count == 6 && (aws || *words[2] == '?' || *words[4] == '?' || strspn(words[5], DIGITS) == 4))
 		return advise_five_fields(words, words[5], "the last of these fields is the year, as in AWS", false);
 	for (int i = 1; i < count; i++)
 		each_minute &= is_any(words[i]);
 	if (each_minute && (is_any(words[0]) || strncmp(words[0], "*/", 2) == 0 || strncmp(words[0], "0/", 2) == 0))
-		return memory_print("the first of these fields is seconds, as in Quartz and Spring: write '@every %ss'",
+		return xasprintf("the first of these fields is seconds, as in Quartz and Spring: write '@every %ss'",
 		    words[0][1] ? words[0] + 2 : "1");
 	return advise_five_fields(words + 1, count > 6 ? words[6] : NULL,
 	    strspn(words[0], "0") == strlen(words[0])
@@ -230,7 +230,7 @@ translate_calendar_event(char **words, int count, char **advice)
 		&event))
 		at++;
 	if (event.hour && at == count - 1 && isupper((unsigned char)*words[at]) && strlen(words[at]) > 2) {
-		*advice = memory_print("give the time zone as --tz=%s", words[at]);
+		*advice = xasprintf("give the time zone as --tz=%s", words[at]);
 		return NULL;
 	}
 	if (at < count)
@@ -239,10 +239,10 @@ translate_calendar_event(char **words, int count, char **advice)
 		event.problem = "systemd requires both the weekday and the day of the month to match, which cannot be "
 				"expressed; let the command check the date, as in \"Other dialects\" in zkq-cron(1)";
 	if (event.problem) {
-		*advice = memory_string(event.problem);
+		*advice = xstrdup(event.problem);
 		return NULL;
 	}
-	return memory_print("%s %s %s %s %s", convert_field(event.minute, "0"), convert_field(event.hour, "0"),
+	return xasprintf("%s %s %s %s %s", convert_field(event.minute, "0"), convert_field(event.hour, "0"),
 	    event.day && *event.day == 'L' ? "L" : convert_field(event.day, "*"), convert_field(event.month, "*"),
 	    convert_field(event.weekday, "*"));
 }
@@ -265,7 +265,7 @@ translate_word(const char *word)
 
 	for (size_t i = 0; i < sizeof shorthands / sizeof *shorthands; i++)
 		if (strcasecmp(word, shorthands[i][0]) == 0)
-			return memory_string(shorthands[i][1]);
+			return xstrdup(shorthands[i][1]);
 	return NULL;
 }
 
@@ -278,14 +278,14 @@ translate_words(char **words, int count, bool aws, char **advice)
 	if (times)
 		return times;
 	if (strcmp(words[0], "@at") == 0)
-		*advice = memory_string("there is no @at; to run a task once, use zkq submit --start-at");
+		*advice = xstrdup("there is no @at; to run a task once, use zkq submit --start-at");
 	else if (count == 1 && strcasecmp(words[0], "weekly") == 0)
-		*advice = memory_string("'weekly' is Monday in systemd but Sunday in cron: write 'mon 00:00' or "
-					"'sun 00:00'");
+		*advice = xstrdup("'weekly' is Monday in systemd but Sunday in cron: write 'mon 00:00' or "
+				  "'sun 00:00'");
 	else if (count == 2 && strcmp(words[0], "every") == 0)
-		return memory_print("@every %s", words[1]);
+		return xasprintf("@every %s", words[1]);
 	else if (count == 2 && strncmp(words[0], "rate(", 5) == 0)
-		*advice = memory_print("for this rate of AWS, write '@every %s%c'", words[0] + 5, *words[1]);
+		*advice = xasprintf("for this rate of AWS, write '@every %s%c'", words[0] + 5, *words[1]);
 	else if (count > 5 && *words[0] != '@')
 		*advice = advise_long_expression(words, count, aws);
 	else if (count < 5)
@@ -304,7 +304,7 @@ dialect_translate(const char *text, char **advice)
 	if (strncmp(start, "CRON_TZ=", 8) == 0 || strncmp(start, "TZ=", 3) == 0) {
 		const char *zone = strchr(start, '=') + 1, *end = zone + strcspn(zone, BLANK);
 
-		*advice = memory_print("the time zone has its own option: write --tz=%.*s --at='%s'", (int)(end - zone),
+		*advice = xasprintf("the time zone has its own option: write --tz=%.*s --at='%s'", (int)(end - zone),
 		    zone, end + strspn(end, BLANK));
 		return NULL;
 	}
@@ -319,5 +319,5 @@ dialect_translate(const char *text, char **advice)
 		words[count++] = word;
 	if (count > 0 && strlen(text) <= TEXT_MAX)
 		times = translate_words(words, count, aws, advice);
-	return times || *advice ? times : memory_string(text);
+	return times || *advice ? times : xstrdup(text);
 }

@@ -205,7 +205,7 @@ print_task(const json_t *task, bool first)
 	print_tail(task);
 }
 
-int
+static int
 show_tasks(int argc, char **argv)
 {
 	if (choice.states && (strchr(choice.states, '.') || strcmp(choice.states, "last") == 0))

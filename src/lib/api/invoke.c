@@ -139,8 +139,8 @@ struct text_callbacks {
 	void *context;
 };
 
-static char *
-dump(const json_t *value)
+char *
+dump_json(const json_t *value)
 {
 	return xcheck(json_dumps(value, DUMP_FLAGS));
 }
@@ -158,7 +158,7 @@ static void
 pass_item(void *context, json_t *item)
 {
 	const struct text_callbacks *callbacks = context;
-	char *text = dump(item);
+	char *text = dump_json(item);
 
 	callbacks->on_item(callbacks->context, text);
 	free(text);
@@ -168,7 +168,7 @@ static void
 pass_reply(void *context, int error, json_t *reply)
 {
 	struct text_callbacks *callbacks = context;
-	char *text = dump(reply);
+	char *text = dump_json(reply);
 
 	if (callbacks->on_reply)
 		callbacks->on_reply(callbacks->context, error, text);
@@ -235,7 +235,7 @@ zkq_call_sync(struct zkq *handle, const char *method, const char *request, int t
 	const int error = call_sync(handle, method, parse_request(request), timeout_ms, &value);
 
 	if (reply)
-		*reply = dump(value);
+		*reply = dump_json(value);
 	json_decref(value);
 	return error;
 }

@@ -44,9 +44,13 @@ struct method {
 	int timeout_ms; /* the default; 0 = that of the handle, -1 = no limit */
 };
 
+/* All methods. The array ends with NULL. */
+extern const struct method *const methods[];
 /* Returns the method with this name, or NULL. */
 const struct method *method_find(const char *name);
 /* Validates call->request. Returns ZKQ_OK or ZKQ_EREQUEST. */
 int params_validate(struct zkq_call *call, const struct param *params);
 /* zkq_call_sync() with JSON values. Takes ownership of request. *reply is always set, and belongs to the caller. */
 int call_sync(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **reply);
+/* Returns the value as one line of text, which the caller frees. */
+char *dump_json(const json_t *value);

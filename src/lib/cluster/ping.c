@@ -106,7 +106,7 @@ wait_until_ready(struct zkq_call *call, int64_t wait_ms)
 			return error;
 		/* The last request may time out only because the wait ends, so the earlier reason remains. */
 		if (error == ZKQ_EUNREACHABLE || !json_object_get(call->reply, "ready"))
-			set_not_ready(call->reply, zkq_error_code(error), zkq_state_text(call->handle));
+			set_not_ready(call->reply, zkq_error_code(error), call_connection_state(call));
 		if (get_bool(call->reply, "ready") || link_now_ms() >= end_ms)
 			return ZKQ_OK;
 		if (link_now_ms() - began_ms >= QUIET_MS && !has_string(call->reply, "message", reported)) {

@@ -15,6 +15,3 @@ int worker_read_all(struct zkq_call *call, json_t **array);
  * of call_read(), ZKQ_ENOTREE or ZKQ_ENOAUTH.
  */
 int describe_dispatchers(struct zkq_call *call, json_t **array);
-
-/* Obsolete; see worker_old.c. */
-int worker_deliver_all(struct query *query, zkq_worker_fn *callback);

@@ -240,7 +240,7 @@ examine_cluster(struct doctor *doctor)
 	}
 	facts->trust = zk_trust(link_zk(handle->link));
 	if (error == ZKQ_EUNREACHABLE || error == ZKQ_ESASL) {
-		facts->trouble = arena_string(&call->arena, zkq_state_text(handle));
+		facts->trouble = call_connection_state(call);
 		return ZKQ_OK;
 	}
 	facts->connected = true;

@@ -63,6 +63,26 @@ wait_for_session(struct zkq_call *call, int64_t until_ms)
 	return error;
 }
 
+/* Returns ": " and the reason why there is no connection, or "". */
+static const char *
+describe_trouble(struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+	const char *why = zk_trouble(link_zk(handle->link));
+
+	return handle->trouble[0] || !why ? handle->trouble : arena_printf(&call->arena, ": %s", why);
+}
+
+const char *
+call_connection_state(struct zkq_call *call)
+{
+	const struct zkq *handle = call->handle;
+	const char *state = handle->ever_connected ? "connection lost, trying" : "connecting to";
+
+	return arena_printf(&call->arena, "%s %.300s%s", handle->connected ? "connected to" : state, handle->hosts,
+	    describe_trouble(call));
+}
+
 int
 call_connect(struct zkq_call *call)
 {
@@ -78,12 +98,10 @@ call_connect(struct zkq_call *call)
 		error = refused ? ZKQ_EUNREACHABLE : wait_for_session(call, NEVER);
 	if (error != ZKQ_EUNREACHABLE)
 		return error;
-	const char *why = handle->trouble[0] ? NULL : zk_trouble(link_zk(handle->link));
 	put_format(call->error, "hint", "%stry again, or name other servers (--zk, ZKQ_ZK)",
 	    call->reads ? "" : "nothing was sent: ");
-	return call_fail(call, error, "cannot reach ZooKeeper at %s%s%s%s%s%s", handle->connect_string,
-	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), handle->trouble,
-	    why ? ": " : "", why ? why : "");
+	return call_fail(call, error, "cannot reach ZooKeeper at %.300s%s%s%s", handle->connect_string,
+	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), describe_trouble(call));
 }
 
 int

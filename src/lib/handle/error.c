@@ -32,12 +32,10 @@ static const struct error_row {
 	{ ZKQ_ENOAUTH, "NotAllowed", true, "not allowed" },
 	{ ZKQ_ENOENT, "NotFound", true, "not found; a result may have been removed by retention" },
 	{ ZKQ_ENOFILE, "NoInput", true, "cannot open a file" },
-	{ ZKQ_ENOMEM, "NoMemory", true, "out of memory" },
 	{ ZKQ_ENOQUEUE, "NoQueue", true, "no such queue" },
 	{ ZKQ_ENOTREE, "NoTree", true, "no zkq tree here" },
 	{ ZKQ_EQUOTA, "Quota", true,
 	    "not accepted: a quota that somebody has set in ZooKeeper is used up: see listquota and setquota in zkCli.sh" },
-	{ ZKQ_EREMARK, "TooLarge", false, "the reason or your name is too long: at most 256 bytes; nothing was sent" },
 	{ ZKQ_EREQUEST, "Usage", false, "invalid request, or a synchronous call from a callback" },
 	{ ZKQ_ESASL, "SaslRequired", true, ZK_SASL_MESSAGE },
 	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },
@@ -49,8 +47,6 @@ static const struct error_row {
 };
 
 static _Thread_local char last_message[1024];
-/* The text of the most recent ZKQ_EFORMAT in this thread. */
-static _Thread_local char format_error[512];
 
 static const struct error_row *
 find_error(int error)
@@ -63,17 +59,10 @@ find_error(int error)
 	return &unknown;
 }
 
-int
-error_of_format(const char *what, const char *root, int format)
-{
-	snprintf(format_error, sizeof format_error, OTHER_FORMAT_MESSAGE(what, root, format));
-	return ZKQ_EFORMAT;
-}
-
 const char *
 zkq_strerror(int error)
 {
-	return error == ZKQ_EFORMAT && *format_error ? format_error : find_error(error)->message;
+	return find_error(error)->message;
 }
 
 const char *
@@ -97,6 +86,15 @@ error_remember(int error, const char *format, ...)
 	vsnprintf(last_message, sizeof last_message, format, list);
 	va_end(list);
 	return error;
+}
+
+int
+error_of_code(const char *code)
+{
+	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++)
+		if (strcmp(errors[i].code, code) == 0)
+			return errors[i].error;
+	return ZKQ_EINVAL;
 }
 
 bool
@@ -150,13 +148,6 @@ zkq_free(void *memory)
 }
 
 int
-error_of_remark(const char *text)
-{
-	_Static_assert(REMARK_MAX == 256, "as zkq_strerror() and zkq.h say");
-	return text && strlen(text) > REMARK_MAX ? ZKQ_EREMARK : ZKQ_OK;
-}
-
-int
 error_of_refusal(const struct answer *answer)
 {
 	switch (answer->code) {
@@ -180,7 +171,7 @@ error_of_refusal(const struct answer *answer)
 	case REFUSED_NOTSENT:
 		return ZKQ_EUNREACHABLE;
 	default:
-		return answer->text && !strcmp(answer->text, "out of memory") ? ZKQ_ENOMEM : ZKQ_EINVAL;
+		return ZKQ_EINVAL;
 	}
 }
 
@@ -202,8 +193,6 @@ error_of_rc(enum rc rc)
 		return ZKQ_EQUOTA;
 	case RC_UNTRUSTED:
 		return ZKQ_EUNTRUSTED;
-	case RC_NOMEM:
-		return ZKQ_ENOMEM;
 	default:
 		return ZKQ_EINVAL;
 	}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * error.h: what went wrong, as an error of zkq.h.
+ * error.h: the errors of zkq.h, and their JSON objects.
  */
 #pragma once
 
@@ -12,6 +12,8 @@
 json_t *error_object(const struct zkq *handle, int error);
 /* Returns a new item {"id", "error"} for one task of many. id and message may be NULL. */
 json_t *error_item(const struct zkq *handle, const char *id, int error, const char *message);
+/* The reverse of zkq_error_code(). A code that only one method uses gives ZKQ_EINVAL. */
+int error_of_code(const char *code);
 bool error_is_retry_safe(int error);
 /* Sets the text of zkq_last_error(), and returns error. Use it only on the caller's thread. */
 int error_remember(int error, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -20,7 +22,3 @@ int error_remember(int error, const char *format, ...) __attribute__((format(pri
 int error_of_refusal(const struct answer *answer);
 /* Of what ZooKeeper answered; RC_NONODE is ZKQ_ENOENT. */
 int error_of_rc(enum rc rc);
-/* ZKQ_EREMARK when this reason, or name of who asks, is too long to stand in the tree; NULL is not. */
-int error_of_remark(const char *text);
-/* Returns ZKQ_EFORMAT and sets its text for zkq_strerror(). The arguments are those of OTHER_FORMAT_MESSAGE. */
-int error_of_format(const char *what, const char *root, int format);

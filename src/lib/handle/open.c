@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * open.c: opens and closes handles, and tells about the connection.
+ * open.c: zkq_open() and zkq_close().
  */
 #include "config.h"
 
@@ -20,11 +20,8 @@
 #include "core/util/alloc.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
-#include "lib/handle/pending.h"
-#include "lib/handle/pipeline.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
-#include "zk/four_letter.h"
 
 #define DEFAULT_TIMEOUT_MS 10000
 #define MESSAGE_SIZE 1024
@@ -65,7 +62,6 @@ handle_free(struct zkq *handle)
 	if (handle->link)
 		link_free(handle->link);
 	requests_free(handle);
-	pipeline_forget_all(handle);
 	submitter_free(handle->submitter);
 	plan_free(&handle->plan);
 	free(handle->hosts);
@@ -203,11 +199,10 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	*opened = NULL;
 	if (options.session_timeout_ms < 0 || options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
-	if (error_of_remark(options.by) != ZKQ_OK)
+	if (options.by && strlen(options.by) > REMARK_MAX)
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
 	struct zkq *handle = xcalloc(1, sizeof *handle);
-	handle->wake_ms = handle->after_ms = handle->reads_again_ms = handle->resend_ms = NEVER;
-	handle->queued_last = &handle->queued;
+	handle->wake_ms = handle->resend_ms = NEVER;
 	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	handle->by = options.by ? xstrdup(options.by) : default_by();
 	handle->asked_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
@@ -240,56 +235,5 @@ zkq_close(struct zkq *handle)
 		if (handle->running) /* in call_blocking() */
 			poll(NULL, 0, 1);
 	}
-	do { /* callbacks may begin others */
-		pending_end_all(handle);
-		query_end_all(handle, ZKQ_ECANCELLED);
-	} while (handle->queued || handle->queries);
 	handle_free(handle);
-}
-
-int
-zkq_connect_sync(struct zkq *handle, int timeout_ms)
-{
-	int64_t deadline = loop_deadline(timeout_ms);
-	const bool before = handle->ever_connected;
-
-	if (handle->inside)
-		return ZKQ_EINVAL;
-	zkq_dispatch(handle);
-	/* If the first session is over already, it may have been used: nobody is to say that nothing was sent. */
-	while (!handle->connected && handle->ever_connected == before)
-		if (!loop_turn(handle, deadline, NULL, 0))
-			return ZKQ_EUNREACHABLE;
-	return ZKQ_OK;
-}
-
-int
-zkq_probe_servers(struct zkq *handle, int timeout_ms)
-{
-	struct four_letter *words = handle->connected ? NULL : four_letter_probe(handle->hosts, timeout_ms);
-	const struct four_letter_server *first = words && words->count ? &words->servers[0] : NULL;
-	int silent = 0, refused = 0;
-
-	for (int i = 0; first && i < words->count; i++) {
-		silent += words->servers[i].why != NULL;
-		refused += words->servers[i].refused;
-	}
-	if (first && silent == words->count && !handle->trouble[0])
-		snprintf(handle->trouble, sizeof handle->trouble, ": %s", first->why);
-	const int all = first && refused == words->count;
-	four_letter_free(words);
-	return all;
-}
-
-const char *
-zkq_state_text(struct zkq *handle)
-{
-	const char *why = handle->trouble[0] ? NULL : zk_trouble(link_zk(handle->link));
-
-	snprintf(handle->text, sizeof handle->text, "%s %.300s%s%s%s",
-	    handle->connected            ? "connected to"
-		: handle->ever_connected ? "connection lost, trying"
-					 : "connecting to",
-	    handle->hosts, handle->trouble, why ? ": " : "", why ? why : "");
-	return handle->text;
 }

@@ -39,12 +39,11 @@ keep_queue(struct tree_snapshot *look, const struct zk_reply *reply, const char 
 	struct snapshot_queue *queue;
 
 	HASH_FIND_STR(look->queues, reply->node.queue, queue);
-	if (!queue && (queue = arena_alloc(&look->arena, sizeof *queue))) {
+	if (!queue) {
+		queue = arena_alloc(&look->arena, sizeof *queue);
 		memcpy(queue->name, reply->node.queue, sizeof queue->name);
 		HASH_ADD_STR(look->queues, name, queue);
 	}
-	if (!queue)
-		return;
 	queue->json = json;
 	queue->mtime_ms = reply->stat.mtime_ms;
 	queue->conf = reply->bad ? (struct rec_queue){ 0 } : reply->record.queue;
@@ -56,12 +55,11 @@ keep_worker(struct tree_snapshot *look, const struct zk_reply *reply, const char
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(look->records, reply->node.worker, record);
-	if (!record && (record = arena_alloc(&look->arena, sizeof *record))) {
+	if (!record) {
+		record = arena_alloc(&look->arena, sizeof *record);
 		memcpy(record->name, reply->node.worker, sizeof record->name);
 		HASH_ADD_STR(look->records, name, record);
 	}
-	if (!record)
-		return;
 	record->json = json;
 	record->bad = reply->bad;
 	record->ctime_ms = reply->stat.ctime_ms;
@@ -78,12 +76,11 @@ keep_report(struct tree_snapshot *look, const struct zk_reply *reply)
 
 	snprintf(key, sizeof key, "%s.%s", reply->node.worker, reply->node.inc);
 	HASH_FIND_STR(look->reports, key, report);
-	if (!report && (report = arena_alloc(&look->arena, sizeof *report))) {
+	if (!report) {
+		report = arena_alloc(&look->arena, sizeof *report);
 		memcpy(report->key, key, sizeof key);
 		HASH_ADD_STR(look->reports, key, report);
 	}
-	if (!report)
-		return;
 	report->bad = reply->bad || !reply->record.report.r;
 	report->report = report->bad ? nothing : reply->record.report;
 	report->mtime_ms = reply->stat.mtime_ms;
@@ -97,7 +94,7 @@ decode_raw(struct tree_snapshot *look, struct zk_reply *reply)
 	const size_t len = reply->record.bytes.len;
 	const char *json = arena_copy(&look->arena, reply->record.bytes.data, len), *why;
 
-	reply->bad = !json || !record_decode(&look->arena, kind, json, len, &reply->record, &why);
+	reply->bad = !record_decode(&look->arena, kind, json, len, &reply->record, &why);
 	if (kind == REC_WORKER)
 		keep_worker(look, reply, json);
 	else if (kind == REC_QUEUE)
@@ -112,12 +109,11 @@ keep_limit(struct tree_snapshot *look, const struct zk_reply *reply)
 	struct snapshot_limit *limit;
 
 	HASH_FIND_STR(look->limits, reply->node.queue, limit);
-	if (!limit && (limit = arena_alloc(&look->arena, sizeof *limit))) {
+	if (!limit) {
+		limit = arena_alloc(&look->arena, sizeof *limit);
 		memcpy(limit->name, reply->node.queue, strlen(reply->node.queue) + 1);
 		HASH_ADD_STR(look->limits, name, limit);
 	}
-	if (!limit)
-		return;
 	limit->max = reply->record.limit.max;
 	limit->by = arena_string(&look->arena, reply->record.limit.by);
 	limit->mtime_ms = reply->stat.mtime_ms;
@@ -138,99 +134,7 @@ on_drain(void *context, const struct zk_reply *reply)
 	record->drain.reason = arena_string(&look->arena, reply->record.drain.reason);
 }
 
-/* ---- steps ---- */
-
-static void
-step_observer(struct query *query, struct core_event *event)
-{
-	event->now_ms = link_now_ms();
-	event->wall_ms = link_wall_ms();
-	observer_step(query->look->observer, event, &query->later);
-}
-
-static void
-on_reply(void *context, const struct zk_reply *reply)
-{
-	struct query *query = context;
-	/* What it asks for next is sent when all are here. */
-	struct core_event event = { .kind = EV_REPLY, .reply = *reply, .more = query->reads.left > 0 };
-
-	if (reply->rc == RC_OK && reply->kind == REQ_GET && reply->record.kind == REC_BYTES)
-		decode_raw(query->look, &event.reply);
-	else if (reply->rc == RC_OK && !reply->bad && reply->node.kind == NODE_LIMIT)
-		keep_limit(query->look, reply);
-	step_observer(query, &event);
-}
-
-int
-tree_snapshot_begin(struct query *query)
-{
-	struct tree_snapshot *look = query->look;
-	struct core_event event = { .kind = EV_CONNECTED };
-
-	look->conf.reads_max = READS_MAX;
-	look->observer = observer_new(&look->conf);
-	if (!look->observer)
-		return ZKQ_ENOMEM;
-	step_observer(query, &event);
-	return ZKQ_OK;
-}
-
-static int
-restart(struct query *query)
-{
-	observer_free(query->look->observer);
-	query->look->observer = NULL;
-	if (++query->look->tries == TRIES)
-		return ZKQ_ETIMEOUT;
-	query->at -= 2; /* back to tree_snapshot_begin() */
-	return ZKQ_OK;
-}
-
-/* Sends what the observer asks for, until it has read all. */
-int
-tree_snapshot_read(struct query *query)
-{
-	struct tree_snapshot *look = query->look;
-
-	if (query->later.failed || query->later.arena.failed)
-		return ZKQ_ENOMEM;
-	if (!observer_done(look->observer)) {
-		for (int i = 0; i < query->later.count; i++) {
-			struct zk_request *request = &query->later.effects[i].request;
-
-			if (request->kind == REQ_GET && keeps(request->record_kind))
-				request->record_kind = REC_BYTES;
-		}
-		query_request_later(query, on_reply, query);
-		query->at--;
-		return ZKQ_OK;
-	}
-	switch (observer_result(look->observer)) {
-	case OBSERVED_NO_TREE:
-		return ZKQ_ENOTREE;
-	case OBSERVED_DENIED:
-		return ZKQ_ENOAUTH;
-	case OBSERVED_CHANGED:
-		return restart(query);
-	case OBSERVED_OK:
-		break;
-	}
-	return ZKQ_OK;
-}
-
-int
-tree_snapshot_fetch_drains(struct query *query)
-{
-	struct tree_snapshot *look = query->look;
-
-	for (const struct worker *worker = tree_snapshot_tree(look)->workers; worker; worker = worker->hh.next)
-		if (worker->draining && tree_snapshot_record(look, worker))
-			plan_get(&query->reads.plan, 0, 0, node_of_worker(NODE_DRAIN_WORKER, worker->name), REC_DRAIN,
-			    false);
-	query_request(query, on_drain, look);
-	return look->arena.failed ? ZKQ_ENOMEM : ZKQ_OK;
-}
+/* ---- reading ---- */
 
 static void
 observe(struct tree_snapshot *look, struct core_event *event)
@@ -299,12 +203,6 @@ tree_snapshot_free(struct tree_snapshot *look)
 	observer_free(look->observer);
 	arena_free(&look->arena);
 	memset(look, 0, sizeof *look);
-}
-
-void
-tree_snapshot_free_query(struct query *query)
-{
-	tree_snapshot_free(query->look);
 }
 
 /* ---- what was seen ---- */

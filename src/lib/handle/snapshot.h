@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * snapshot.h: a look at the tree, for queries: an observer (core/observer.h) with the records of workers, as lists show
- * more of them than the tree keeps.
+ * snapshot.h: the state of the cluster at one moment. It is read by an observer (core/observer.h), and also keeps the
+ * members of worker, queue and limit records that the leader does not need.
  */
 #pragma once
 
 #include "core/observer.h"
 #include "core/tree/worker.h"
-#include "lib/handle/query.h"
 #include "lib/handle/requests.h"
 
 /* What a worker's report says: of one life of it. */
@@ -56,7 +55,6 @@ struct tree_snapshot {
 	struct snapshot_record *records; /* hash by name */
 	struct snapshot_limit *limits;   /* hash by name: those that were read */
 	struct snapshot_queue *queues;   /* hash by name: as above */
-	int tries;
 	struct zkq_call *call;
 };
 
@@ -66,17 +64,9 @@ struct tree_snapshot {
  */
 int tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look);
 
-/*
- * The steps of a query that read query->look, which is zeroed but for conf. They end with ZKQ_ENOTREE, ZKQ_ENOAUTH or
- * ZKQ_ENOMEM if nothing can be told.
- */
-#define SNAPSHOT_STEPS tree_snapshot_begin, tree_snapshot_read, tree_snapshot_fetch_drains
-#define SNAPSHOT_STEP_COUNT 3
-query_step_fn tree_snapshot_begin, tree_snapshot_read, tree_snapshot_fetch_drains;
 void tree_snapshot_free(struct tree_snapshot *look);
-void tree_snapshot_free_query(struct query *query); /* the look of a query, for its member free */
 
-/* After these steps: */
+/* After tree_snapshot_load(): */
 struct tree *tree_snapshot_tree(const struct tree_snapshot *look);
 struct task *tree_snapshot_task(const struct tree_snapshot *look,
     const struct task_id *id); /* NULL = it is not there */

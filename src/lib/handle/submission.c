@@ -3,18 +3,14 @@
 
 #include "lib/handle/submission.h"
 
-#include "lib/handle/pending.h"
-
 static void
 deliver_answer(struct zkq *handle, const struct answer *answer)
 {
 	struct submission *submission;
 
 	HASH_FIND(hh, handle->submissions, &answer->call_id, sizeof answer->call_id, submission);
-	if (!submission) {
-		pending_answer(handle, answer);
+	if (!submission)
 		return;
-	}
 	submission->unanswered--;
 	if (!submission->call->polling)
 		call_progress(submission->call);

@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * typed.c: zkq_submit(), zkq_wait(), zkq_get() and zkq_cancel(), which translate between structs and methods.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "lib/api/method.h"
+
+/* Runs a method about one task. Returns the error of the call or of its item. *item is a new reference, or NULL. */
+static int
+call_for_item(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **item)
+{
+	json_t *reply;
+	const int error = call_sync(handle, method, request, timeout_ms, &reply);
+
+	*item = json_incref(json_array_get(json_object_get(reply, "items"), 0));
+	json_decref(reply);
+	const json_t *failure = json_object_get(*item, "error");
+	if (failure)
+		return error_remember(error_of_code(get_string(failure, "code")), "%s", get_string(failure, "message"));
+	return error;
+}
+
+static json_t *
+request_for(const char *id)
+{
+	json_t *request = json_object();
+
+	add_string(put_value(request, "ids", json_array()), id);
+	put_bool(request, "literal_ids", true);
+	return request;
+}
+
+/* Returns NULL, or what is wrong. */
+static const char *
+describe_command(json_t *object, const struct zkq_task *task)
+{
+	json_t *argv = task->argv ? put_value(object, "argv", json_array()) : NULL;
+	json_t *env = task->env ? put_value(object, "env", json_object()) : NULL;
+
+	for (const char *const *word = task->argv; word && *word; word++)
+		if (json_array_append_new(argv, json_string(*word)) != 0)
+			return "argv: expected text in UTF-8";
+	for (const char *const *pair = task->env; pair && *pair; pair++) {
+		const char *equals = strchr(*pair, '=');
+
+		if (!equals || json_object_setn_new(env, *pair, (size_t)(equals - *pair), json_string(equals + 1)) != 0)
+			return "env: expected NAME=VALUE in UTF-8";
+	}
+	put_string(object, "name", task->name);
+	put_string(object, "cwd", task->cwd);
+	if (task->input_size)
+		put_bytes(object, "stdin", task->input, task->input_size);
+	put_string(object, "idempotency_key", task->idempotency_key);
+	if (task->priority)
+		put_int(object, "priority", task->priority == ZKQ_PRIORITY_LOWEST ? 0 : task->priority);
+	if (task->retries)
+		put_int(object, "retries", task->retries);
+	if (task->time_limit_ms)
+		put_ms(object, "time_limit", task->time_limit_ms);
+	return NULL;
+}
+
+int
+zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
+{
+	json_t *object = task->json ? json_loads(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
+	const char *problem = json_is_object(object) ? describe_command(object, task) : "json: expected a JSON object";
+
+	if (id)
+		id[0] = '\0';
+	if (problem) {
+		json_decref(object);
+		return error_remember(ZKQ_EINVAL, "%s", problem);
+	}
+	json_t *request = json_object();
+	put_string(request, "queue", task->queue);
+	add_value(put_value(request, "tasks", json_array()), object);
+	const int error = call_for_item(handle, "task.submit", request, 0, &item);
+	if (id && get_string(item, "id"))
+		snprintf(id, ZKQ_ID_SIZE, "%s", get_string(item, "id"));
+	json_decref(item);
+	return error;
+}
+
+/* Copies the string to *end, and advances *end. */
+static const char *
+append(char **end, const char *text, size_t len)
+{
+	if (!text)
+		return NULL;
+	const char *copy = memcpy(*end, text, len);
+	*end += len + 1;
+	return copy;
+}
+
+static const char *
+append_member(char **end, const json_t *task, const char *key)
+{
+	return append(end, get_string(task, key), json_string_length(json_object_get(task, key)));
+}
+
+/* Returns one block of memory, so that zkq_free() releases it. */
+static struct zkq_info *
+make_info(const json_t *task)
+{
+	char *json = dump_json(task);
+	size_t tail_size;
+	char *tail = get_bytes(task, "tail", &tail_size);
+	/* The other strings are all parts of the JSON text. */
+	struct zkq_info *info = xcalloc(1, sizeof *info + 2 * (strlen(json) + 1));
+	char *end = (char *)(info + 1);
+
+	info->id = append_member(&end, task, "id");
+	info->state = append_member(&end, task, "state");
+	info->reason = append_member(&end, task, "reason");
+	info->worker = append_member(&end, task, "worker");
+	info->ended = json_object_get(task, "dead") != NULL;
+	info->exit_code = (int)get_int(task, "exit", -1);
+	info->signal = (int)get_int(task, "signal", 0);
+	info->attempt = (int)get_int(task, "attempt", 0);
+	info->run_seconds = get_real(task, "run_seconds");
+	info->tail = append(&end, tail ? tail : "", tail_size);
+	info->tail_size = tail_size;
+	info->json = append(&end, json, strlen(json));
+	free(tail);
+	free(json);
+	return info;
+}
+
+static int
+call_for_info(struct zkq *handle, const char *method, const char *id, int timeout_ms, struct zkq_info **info)
+{
+	json_t *item;
+	const int error = call_for_item(handle, method, request_for(id), timeout_ms, &item);
+
+	if (info)
+		*info = error == ZKQ_OK ? make_info(item) : NULL;
+	json_decref(item);
+	return error;
+}
+
+int
+zkq_wait(struct zkq *handle, const char *id, int timeout_ms, struct zkq_info **info)
+{
+	return call_for_info(handle, "task.wait", id, timeout_ms, info);
+}
+
+int
+zkq_get(struct zkq *handle, const char *id, struct zkq_info **info)
+{
+	return call_for_info(handle, "task.get", id, 0, info);
+}
+
+int
+zkq_cancel(struct zkq *handle, const char *id, const char *reason)
+{
+	json_t *request = request_for(id), *item;
+
+	put_string(request, "reason", reason);
+	put_bool(request, "brief", true);
+	int error = call_for_item(handle, "task.cancel", request, 0, &item);
+	if (error == ZKQ_OK && get_bool(item, "pending"))
+		error = error_remember(ZKQ_ETIMEOUT, "%s: the request is stored, but has not taken effect yet", id);
+	json_decref(item);
+	return error;
+}

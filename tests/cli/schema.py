@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Validates requests, items and replies against src/lib/api/openapi.json, with the jsonschema package."""
+import functools
+import json
+import os
+
+try:
+    import jsonschema
+except ImportError:     # "make check" must work without it. tests/integration/api.py is then skipped.
+    jsonschema = None
+
+SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+with open(SOURCE + "/src/lib/api/openapi.json", encoding="utf-8") as file:
+    SPEC = json.load(file)
+OPERATIONS = {path["post"]["operationId"]: path["post"] for path in SPEC["paths"].values()}
+ERROR = {"$ref": "#/components/schemas/ErrorReply"}
+
+
+def schema_of(method, part):
+    """part is "request", "reply", "item" or "error"."""
+    if part == "error":
+        return ERROR
+    operation = OPERATIONS[method]
+    holder = operation["requestBody"] if part == "request" else operation["responses"]["200"]
+    schema = holder["content"]["application/json"]["schema"]
+    return schema["properties"]["items"]["items"] if part == "item" else schema
+
+
+@functools.cache
+def validator(method, part):
+    return jsonschema.Draft202012Validator(dict(schema_of(method, part), components=SPEC["components"]))
+
+
+def problems(method, part, value):
+    """Returns a list of messages, which is empty if the value is valid."""
+    errors = [jsonschema.exceptions.best_match([error]) for error in validator(method, part).iter_errors(value)]
+    return ["%s of %s: %s: %.300s" % (part, method, "/".join(map(str, error.absolute_path)), error.message)
+            for error in errors]
+
+
+def output_problems(output):
+    """Validates the lines of a command's output that are replies."""
+    found = []
+    for line in output.split("\n") if jsonschema else ():
+        if not line.startswith('{"schema":"zkq.') or len(line) > 100000:
+            continue
+        reply = json.loads(line)
+        method = reply["schema"].removeprefix("zkq.").removesuffix("/1")
+        if method == "error":
+            found += problems(None, "error", reply)
+        elif method in OPERATIONS:
+            found += problems(method, "reply", reply)
+    return found

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Calls every method of libzkq on a real cluster, and validates requests, items and replies against openapi.json."""
+import ctypes
+import json
+import os
+import select
+import unittest
+
+import stories
+from stories import Cluster, schema
+
+OnItem = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_char_p)
+OnReply = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p)
+KEY = "digest:admin:secret"
+
+
+def library_path():
+    return os.path.join(stories.OPTIONS.build, ".libs/libzkq.so")
+
+
+class Options(ctypes.Structure):
+    _fields_ = [(name, ctypes.c_char_p) for name in ("hosts", "root", "auth", "auth_file", "config", "by")] + \
+        [(name, ctypes.c_int) for name in ("session_timeout_ms", "timeout_ms", "flags")] + [("rest", ctypes.c_void_p * 9)]
+
+
+class Client:
+    """One handle. It adds the methods that have succeeded to test.called, and invalid objects to test.problems."""
+
+    def __init__(self, test, cluster, root, auth=""):
+        self.test, self.handle = test, ctypes.c_void_p()
+        self.library = ctypes.CDLL(library_path())
+        options = Options(cluster.environment["ZKQ_ZK"].encode(), root.encode(), auth.encode(), config=b"/dev/null",
+                          by=b"anna@desk", timeout_ms=60000)
+        test.assertEqual(self.library.zkq_open(ctypes.byref(options), ctypes.byref(self.handle)), 0)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.library.zkq_close(self.handle)
+
+    def __call__(self, method, error=None, until=None, **request):
+        """Returns the reply with its items. until: the call is cancelled when this accepts an item."""
+        items, replies, call = [], [], ctypes.c_void_p()
+        on_item = OnItem(lambda _, text: items.append(json.loads(text)))
+        on_reply = OnReply(lambda _, code, text: replies.append(json.loads(text)))
+        self.library.zkq_call(self.handle, method.encode(), json.dumps(request).encode(), on_item, on_reply, None,
+                              ctypes.byref(call))
+        while not replies:
+            if until and items and until(items[-1]):
+                self.library.zkq_call_cancel(call)
+            timeout = self.library.zkq_timeout(self.handle)
+            select.select([self.library.zkq_fd(self.handle)], [], [], None if timeout < 0 else timeout / 1000)
+            self.library.zkq_dispatch(self.handle)
+        reply, = replies
+        self.test.assertEqual(reply.get("error", {}).get("code"), "Cancelled" if until else error, (method, reply))
+        self.test.problems += schema.problems(method, "request", request)
+        self.test.problems += schema.problems(method, "error" if "error" in reply else "reply", reply)
+        self.test.problems += [problem for item in items for problem in schema.problems(method, "item", item)]
+        if not error:
+            self.test.called.add(method)
+        return dict(reply, items=items)
+
+
+class Api(unittest.TestCase):
+    def test_every_method(self):
+        if not schema.jsonschema:
+            self.skipTest("python3-jsonschema is missing")
+        with open(library_path(), "rb") as library:
+            if b"__asan_init" in library.read():
+                self.skipTest("Python cannot load a library that was built with sanitizers")
+        self.called, self.problems = set(), []
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            with Client(self, cluster, cluster.root) as call:
+                self.use_tasks(call)
+                self.use_schedules(call)
+                self.use_cluster(call)
+                lines = [item["line"] for item in call("admin.export", progress=True)["items"] if "line" in item]
+                call("admin.fsck")
+            with Client(self, cluster, "/copy") as call:
+                call("task.list", error="NoTree")
+                call("admin.import", lines=lines)
+            with Client(self, cluster, "/closed", KEY) as call:
+                call("admin.secure", mode="create")
+                self.assertEqual(len(call("admin.keys")["items"]), 1)
+        self.assertEqual(self.problems, [])
+        # The benchmark would disturb the other users of the server. The test of zkq bench validates its reply.
+        self.assertEqual(self.called, set(schema.OPERATIONS) - {"cluster.bench"})
+
+    def use_tasks(self, call):
+        tasks = [{"argv": ["echo", "hello"]}, {"argv": ["false"], "retries": 1, "retry_delay": 0},
+                 {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
+        done, dead, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
+        call("task.submit", tasks=[{"argv": ["true"], "cwd": "relative"}], error="Invalid")
+        self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
+        self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
+        call("cluster.watch", ids=[running], interval_seconds=0.1, until=lambda update: any(
+            task["state"] == "running" and not task["reason"] for task in update.get("tasks", {}).get("changed", ())))
+        call("cluster.watch", summary=True, until=lambda update: True)
+        for method in ("task.get", "task.explain", "task.list", "task.select"):
+            items = call(method, ids=[done, dead, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
+            self.assertEqual([item.get("state") for item in items], ["done", "dead", "running", "delayed", None])
+        self.assertEqual(len(call("task.list", scope="all", submitter="anna")["items"]), 4)
+        call("task.list", scope="recent", summary=True)
+        call("task.signal", ids=[running], signal="CONT")
+        call("task.update", ids=[delayed], priority=9)
+        call("task.hold", ids=[delayed], reason="test")
+        call("task.release", ids=[delayed])
+        call("task.migrate", ids=[delayed], to="w1")
+        self.assertTrue(all(item["cancelled"] for item in call("task.cancel", ids=[running, delayed])["items"]))
+        again = call("task.retry", ids=[dead])["items"][0]["retried_as"]
+        call("task.wait", ids=[again])
+        self.assertTrue(call("task.discard", ids=[again])["items"][0]["discarded"])
+
+    def use_schedules(self, call):
+        schedule = {"name": "yearly", "times": "@yearly", "zone": "Europe/Berlin", "task": {"argv": ["true"]}}
+        call("schedule.check", **schedule)
+        call("schedule.set", **schedule)
+        call("task.wait", ids=[call("schedule.run", name="yearly")["id"]])
+        call("schedule.pause", name="yearly", reason="test")
+        call("schedule.list")
+        call("schedule.resume", name="yearly")
+        self.assertEqual(len(call("schedule.list", upcoming=2)["items"][0]["upcoming"]), 2)
+        call("schedule.remove", name="yearly")
+
+    def use_cluster(self, call):
+        call("queue.create", queue="other")
+        call("queue.set", queue="other", max_running=2)
+        call("queue.pause", queue="other", for_seconds=600, reason="test")
+        call("queue.list")
+        call("queue.resume", queue="other")
+        call("queue.delete", queue="other")
+        call("limit.set", name="db", max=3)
+        call("limit.list")
+        call("limit.remove", name="db")
+        call("worker.drain", workers=["w1"], reason="test")
+        call("worker.list")
+        call("worker.resume", workers=["w1"])
+        call("dispatcher.list")
+        call("cluster.ping")
+        call("cluster.doctor")
+        call("cluster.simulate", workers='{"name":"a","slots":2}', tasks='{"run":1,"count":4}')

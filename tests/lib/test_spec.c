@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares the table of methods with openapi.json. tests/cli/schema.py validates the replies. */
+#include "config.h"
+
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/api/method.h"
+#include "tests/lib/fixture.h"
+
+static json_t *spec;
+
+/* Follows a path of members that are separated by spaces. */
+static json_t *
+descend(json_t *value, const char *path, const char *separator)
+{
+	for (; *path; path += strspn(path, separator)) {
+		value = json_object_getn(value, path, strcspn(path, separator));
+		path += strcspn(path, separator);
+	}
+	return value;
+}
+
+static json_t *
+dereference(json_t *schema)
+{
+	const char *reference = get_string(schema, "$ref");
+
+	return reference ? descend(spec, reference + strlen("#/"), "/") : schema;
+}
+
+static bool
+is_required(const json_t *request, const char *name)
+{
+	const json_t *required = json_object_get(request, "required");
+
+	for (size_t i = 0; i < json_array_size(required); i++)
+		if (strcmp(json_string_value(json_array_get(required, i)), name) == 0)
+			return true;
+	return false;
+}
+
+static void
+compare_method(const struct method *method, json_t *operation)
+{
+	static const char *const types[] = { [PARAM_ARRAY] = "array",
+		[PARAM_BOOLEAN] = "boolean",
+		[PARAM_INTEGER] = "integer",
+		[PARAM_OBJECT] = "object",
+		[PARAM_SECONDS] = "number",
+		[PARAM_STRING] = "string",
+		[PARAM_STRINGS] = "array",
+		[PARAM_TIME] = "string" };
+	json_t *request = descend(operation, "requestBody content application/json schema", " ");
+	json_t *members = json_object_get(request, "properties");
+	size_t count = 1; /* timeout_seconds */
+
+	ck_assert_msg(has_string(operation, "operationId", method->name), "openapi.json lacks %s", method->name);
+	for (const struct param *param = method->params; param && param->name; param++, count++) {
+		ck_assert_msg(has_string(dereference(json_object_get(members, param->name)), "type",
+				  types[param->type]),
+		    "%s: openapi.json lacks %s, or has another type", method->name, param->name);
+		ck_assert_msg(is_required(request, param->name) == param->required, "%s: is %s required?", method->name,
+		    param->name);
+	}
+	ck_assert_msg(json_object_size(members) == count, "%s: openapi.json has other parameters", method->name);
+	ck_assert_msg(!descend(operation, "responses 200 content application/json schema properties items", " ") ==
+		!method->items,
+	    "%s: does it have items?", method->name);
+}
+
+START_TEST(every_method_is_described)
+{
+	const char *source = getenv("top_srcdir");
+	char path[PATH_BUFFER];
+	size_t count = 0;
+
+	snprintf(path, sizeof path, "%s/src/lib/api/openapi.json", source ? source : "..");
+	spec = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
+	ck_assert_msg(spec, "cannot load %s", path);
+	for (; methods[count]; count++) {
+		snprintf(path, sizeof path, "paths /%s post", methods[count]->name);
+		compare_method(methods[count], descend(spec, path, " "));
+	}
+	ck_assert_uint_eq(json_object_size(json_object_get(spec, "paths")), count);
+	json_decref(spec);
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("spec", every_method_is_described);
+}
