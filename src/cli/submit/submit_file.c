@@ -129,12 +129,19 @@ struct batch {
 	json_t *reply; /* NULL until the call has ended */
 };
 
+/* Accepted lines whose ids differ only in the number at their end. */
+struct run {
+	char id[ZKQ_ID_SIZE]; /* without that number */
+	int64_t first_line, last_line;
+};
+
 static struct {
 	const char *name, *queue;
 	bool hold, terminal;
 	struct batch *first, *last; /* sent but not printed, in the order of their lines */
 	int open;
-	json_t *runs; /* of accepted lines whose ids differ only in their numbers: "id", "first", "last" */
+	struct run *runs;
+	size_t run_count;
 	int64_t accepted, existed, refused, unknown;
 	int64_t last_line;         /* that was printed */
 	bool cut;                  /* some lines were not sent */
@@ -247,12 +254,15 @@ static void
 remember_id(const char *id, int64_t line)
 {
 	const size_t stem = (size_t)(strrchr(id, '.') + 1 - id) + TOKEN_LENGTH;
-	json_t *run = json_array_get(state.runs, json_array_size(state.runs) - 1);
 
-	if (!run || strncmp(state.last_id, id, stem) != 0)
-		run = add_value(state.runs,
-		    json_pack("{ss% sI}", "id", id, strnlen(id, stem), "first", (json_int_t)line));
-	put_int(run, "last", line);
+	if (strncmp(state.last_id, id, stem) != 0) {
+		/* The array grows whenever its length reaches a power of two. */
+		if ((state.run_count & (state.run_count - 1)) == 0)
+			state.runs = xreallocarray(state.runs, 2 * state.run_count + 1, sizeof *state.runs);
+		snprintf(state.runs[state.run_count].id, ZKQ_ID_SIZE, "%.*s", (int)stem, id);
+		state.runs[state.run_count++].first_line = line;
+	}
+	state.runs[state.run_count - 1].last_line = line;
 	snprintf(state.last_id, sizeof state.last_id, "%s", id);
 }
 
@@ -330,14 +340,12 @@ static void
 print_unread_ids(void)
 {
 	char lines[64];
-	json_t *run;
-	size_t i;
 
 	if (!state.accepted || !output_unread())
 		return;
-	json_array_foreach (state.runs, i, run)
-		cli_message("%s, %s: accepted as %s", state.name,
-		    format_lines(get_int(run, "first", 0), get_int(run, "last", 0), lines), get_string(run, "id"));
+	for (const struct run *run = state.runs; run < state.runs + state.run_count; run++)
+		cli_message("%s, %s: accepted as %s", state.name, format_lines(run->first_line, run->last_line, lines),
+		    run->id);
 }
 
 static void
@@ -411,7 +419,6 @@ send_lines(struct lines *lines, bool checked)
 	int code = 0;
 
 	state.began_ms = cli_now();
-	state.runs = json_array();
 	while (!code && !state.code && result != LINES_END) {
 		struct batch *batch = read_batch(lines, !state.first, &result, &code);
 		const int invalid = checked || json_array_size(batch->tasks) == 0 ? 0 : check_batch(batch);
@@ -434,7 +441,7 @@ send_lines(struct lines *lines, bool checked)
 	if (code == EXIT_UNAVAILABLE && state.accepted)
 		code = EXIT_TEMPORARY;
 	print_unread_ids();
-	json_decref(state.runs);
+	free(state.runs);
 	if (state.accepted)
 		last_id_save(settings.zk, settings.root, state.last_id);
 	print_summary(code);
@@ -458,8 +465,6 @@ check_lines(struct lines *lines, int64_t *count)
 		*count += (int64_t)json_array_size(batch->tasks);
 		free_batch(batch);
 	}
-	if (code)
-		cli_message("%s: nothing was sent", lines->name);
 	return code;
 }
 
@@ -477,6 +482,8 @@ submit_lines(struct lines *lines, bool dry)
 	if (code == 0 && dry && !settings.quiet)
 		cli_message("%s: %s line%s, each a task; nothing was sent", lines->name, number_grouped(count, number),
 		    count == 1 ? "" : "s");
+	if (code && !dry)
+		cli_message("%s: nothing was sent", lines->name);
 	if (code || dry)
 		return code;
 	if (lseek(lines->fd, start, SEEK_SET) < 0)
