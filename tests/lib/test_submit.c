@@ -251,7 +251,7 @@ START_TEST(wait_for_a_selection)
 	strcpy(id, ids[2]);
 	ms_until_finish = 500;
 	world = finish_soon;
-	ck_assert_int_eq(invoke("task.wait", "{'queue':'default','any':true}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.wait", "{'queue':'default','any':true,'since':'2999-01-01T00:00:00Z'}"), ZKQ_OK);
 	ck_assert_str_eq(items_as("id"), ids[2]);
 	ck_assert_int_eq(get_int(reply, "selected", 0), 2);
 }

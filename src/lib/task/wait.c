@@ -48,12 +48,14 @@ find_tasks(struct waiter *waiter, const json_t *request)
 {
 	/* Ended tasks count too, or the outcome would depend on whether a task fails before this listing. */
 	const enum select_scope scope = get_bool(request, "any") ? SELECT_LIVE : SELECT_ALL;
-	const struct filter filter = filter_parse(request, scope);
+	struct filter filter = filter_parse(request, scope);
 	struct selection selection;
 
+	/* "since" excludes only tasks that ended earlier, never one that is still live. */
+	filter.since_submitted = false;
 	if (filter.given && !json_object_get(request, "ids") && !json_object_get(request, "states"))
 		return select_objects(waiter->call, &filter, true, add_unless_retried, waiter);
-	const int error = select_tasks(waiter->call, scope, &selection);
+	const int error = select_tasks(waiter->call, SELECT_ALL, &selection);
 	for (int i = 0; i < selection.count; i++)
 		add_id(waiter, selection.tasks[i].text);
 	return error;
