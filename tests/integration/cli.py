@@ -1449,7 +1449,7 @@ def with_worker():
             run(["release", held], tree=tree)
             err = process.stderr.read().decode()
         if process.returncode != 3 or \
-                ("it is held and starts when somebody releases it: zkq release %s\n" % held in err) != said:
+                ("it is held until it is released: zkq release %s\n" % held in err) != said:
             failures.append("submit %s: exit %d, %r" % (words, process.returncode, err))
     expect("cron set", run(["cron", "set", "nightly", "--at=@yearly", *script], tree=tree), 0)
     expect("cron run --wait", live(["cron", "run", "-w", "nightly"]), 2, out="default.1.tok000000001\n")
