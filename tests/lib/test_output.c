@@ -403,6 +403,18 @@ START_TEST(pieces_end_between_characters)
 }
 END_TEST
 
+/* Otherwise, a file in which every other line is not UTF-8 would need an item for each line. */
+START_TEST(raw_pieces_are_not_split)
+{
+	submit_one();
+	start_server();
+	claim(1);
+	EXPECT({ "/1/stdout?from=0", "", BODY("a\n\xe9\nb\n\xe9\n\xc3") });
+	ck_assert_str_eq(output("'stream':'stdout','raw':true"), "worker: a\n\xe9\nb\n\xe9\n\xc3");
+	ck_assert_uint_eq(item_count(), 1);
+}
+END_TEST
+
 static size_t received;
 static bool replied;
 
@@ -449,5 +461,5 @@ main(void)
 	return RUN_TESTS("output", running_task, unknown_task, short_output, only_the_tail_is_left,
 	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
 	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
-	    large_output_is_not_buffered);
+	    raw_pieces_are_not_split, large_output_is_not_buffered);
 }

@@ -290,7 +290,7 @@ static int
 call_method(bool output, json_t **reply)
 {
 	json_t *ids = json_pack("[s]", state.id);
-	json_t *request = output ? json_pack("{ss sb}", "id", state.id, "follow", true)
+	json_t *request = output ? json_pack("{ss sb sb}", "id", state.id, "follow", true, "raw", !settings.json)
 				 : json_pack("{sO sb}", "ids", ids, "literal_ids", true);
 
 	if (settings.timeout_given)

@@ -81,6 +81,7 @@ make_request(const char *id)
 	put_string(request, "id", id);
 	put_bool(request, "follow", follow);
 	put_bool(request, "timestamps", times);
+	put_bool(request, "raw", !settings.json);
 	if (attempt)
 		put_int(request, "attempt", attempt);
 	if (lines)

@@ -59,6 +59,10 @@ incomplete_length(const char *data, size_t size)
 void
 output_items_add(struct output_items *items, int stream, const char *data, size_t size)
 {
+	if (items->raw) {
+		emit(items, stream, data, size);
+		return;
+	}
 	const size_t total = items->held_len[stream] + size;
 	char *text = xmalloc(total);
 

@@ -520,7 +520,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		    .timestamps = get_bool(request, "timestamps"),
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
-		.items.call = call };
+		.items = { .call = call, .raw = get_bool(request, "raw") } };
 	enum source source = SOURCE_NONE;
 
 	/* The timeout applies to the whole call. */
@@ -552,6 +552,7 @@ const struct method method_task_output = {
 		{ "attempt", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "raw", .type = PARAM_BOOLEAN },
 		{ "stream", PARAM_STRING, .words = "stdout stderr" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
 		{ 0 },
