@@ -66,6 +66,7 @@ libclient_a_SOURCES = \
 	%D%/task/find.c \
 	%D%/task/get.c %D%/task/get.h \
 	%D%/task/get_old.c \
+	%D%/task/get_selected.c \
 	%D%/task/info.c %D%/task/info.h \
 	%D%/task/list.c %D%/task/list.h \
 	%D%/task/list_ended.c \

@@ -18,9 +18,9 @@
 #include "core/tree/request.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
+#include "lib/handle/error.h"
 #include "lib/task/describe.h"
 #include "lib/task/retry_key.h"
-#include "lib/task/select.h"
 
 /* Tasks that are read together. This bounds the memory, and the cost of matching replies with tasks. */
 #define CHUNK_SIZE 500
@@ -595,37 +595,3 @@ get_task(struct zkq_call *call, const char *id, json_t **task)
 	const int error = get_tasks(call, &id, 1, keep_task, task);
 	return error == ZKQ_OK && !*task ? call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, id) : error;
 }
-
-/* ---- the method ---- */
-
-static void
-emit_indexed(void *context, int index, json_t *task)
-{
-	call_emit(context, json_incref(task));
-}
-
-int
-emit_selected_tasks(struct zkq_call *call, enum select_scope scope, inspect_fn *inspect)
-{
-	struct selection selection;
-	const int error = select_tasks(call, scope, &selection);
-	const char **ids = arena_alloc(&call->arena, (size_t)selection.count * sizeof *ids);
-
-	for (int i = 0; i < selection.count; i++)
-		ids[i] = selection.tasks[i].text;
-	return error == ZKQ_OK ? inspect_tasks(call, ids, selection.count, inspect, emit_indexed, call) : error;
-}
-
-static int
-get_selected(struct zkq_call *call, const json_t *request)
-{
-	return emit_selected_tasks(call, SELECT_ALL, NULL);
-}
-
-const struct method method_task_get = {
-	.name = "task.get",
-	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
-	.run = get_selected,
-	.reads = true,
-	.items = true,
-};

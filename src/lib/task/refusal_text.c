@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define OTHERS_MAX 10 /* labels or values that are named */
+#define OTHERS_MAX 10 /* labels or values in a message */
 
 static const char *
 format_bytes(struct arena *arena, int64_t amount)
@@ -41,12 +41,12 @@ queues_of(struct arena *arena, const struct place_worker *worker)
 {
 	const char *text = "queue: it serves ";
 
-	for (int i = 0; text && i < worker->queue_count; i++)
+	for (int i = 0; i < worker->queue_count; i++)
 		text = arena_printf(arena, "%s%s%s", text, i ? ", " : "", worker->queues[i]);
 	return worker->queue_count ? text : NULL;
 }
 
-/* Says how much a worker has of slots or a resource, how much of that is free, and how much a task needs. */
+/* Compares the slots or resource that a task needs with what the worker has or, with taken, has free. */
 static const char *
 describe_capacity(struct arena *arena, const struct place_worker *worker, const struct need *need, const char *name,
     bool taken)
@@ -57,8 +57,6 @@ describe_capacity(struct arena *arena, const struct place_worker *worker, const 
 	const char *has = format_amount(arena, name, all), *free = format_amount(arena, name, left);
 	const char *needs = format_amount(arena, name, cpus ? need->slots : amount_of(&need->resources, name));
 
-	if (!has || !free || !needs)
-		return NULL;
 	if (taken && !cpus && left >= amount_of(&need->resources, name))
 		return arena_printf(arena, "%s: %s of %s free, but in parts, needs %s", name, free, has, needs);
 	return taken ? arena_printf(arena, "%s: %s of %s free, needs %s", name, free, has, needs)
@@ -107,11 +105,11 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	}
 }
 
-/* ---- when nobody will ever take it ---- */
+/* ---- a task that no worker can run ---- */
 
 /*
- * The labels that workers have, "zone, ssd"; with value, the values that they have of this label. NULL if name, or
- * value, is among them.
+ * Lists the labels of the workers, as in "zone, ssd", or with value, their values of the label name. Returns NULL if
+ * the wanted name or value is among them.
  */
 static const char *
 available_labels(struct arena *arena, const struct place_worker *workers, int count, const char *name,
@@ -135,7 +133,7 @@ available_labels(struct arena *arena, const struct place_worker *workers, int co
 			if (at == known && known < OTHERS_MAX)
 				list[known++] = one;
 		}
-	for (int i = 0; text && i < known; i++)
+	for (int i = 0; i < known; i++)
 		text = i ? arena_printf(arena, "%s, %s", text, list[i]) : list[i];
 	return text;
 }
