@@ -58,6 +58,7 @@ libclient_a_SOURCES = \
 	%D%/task/explain.c \
 	%D%/task/filter.c %D%/task/filter.h \
 	%D%/task/get.c %D%/task/get.h \
+	%D%/task/get_selected.c \
 	%D%/task/list.c %D%/task/list.h \
 	%D%/task/list_ended.c \
 	%D%/task/list_live.c \
