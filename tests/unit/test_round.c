@@ -301,7 +301,10 @@ count_looks(int waiting, int *full, int *one)
 	ck_assert_int_eq(round_place(&round, &arena), 4 * PLACES);
 	*full = looks - 4 * PLACES;
 	arena_reset(&arena);
-	round_released(kinds[0].claims ? &kinds[0] : &kinds[1], PRIORITY_DEFAULT, &places[0]);
+	struct round_class *assigned = kinds;
+	while (!assigned->claims)
+		assigned++;
+	round_released(assigned, PRIORITY_DEFAULT, &places[0]);
 	looks = 0;
 	ck_assert_int_eq(round_place(&round, &arena), 1);
 	*one = looks - 1;

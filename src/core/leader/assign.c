@@ -9,6 +9,7 @@
  * its claims are made here when it is sent, and undone when it is refused. Fences and numbers are drawn anew for every
  * send.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -46,6 +47,7 @@ undo_claim(struct dispatcher *d, struct claim *claim)
 {
 	struct task *task = claim->task;
 
+	assert(claim->phase == CLAIM_SENDING);
 	claim_free(d->tree, claim);
 	task_proceed(d->tree, task);
 }
@@ -86,6 +88,7 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 	struct worker *worker = txn->owner;
 	const bool task_is_why = reply->refused.node == NODE_TASK;
 
+	assert(reply->rc != RC_OK && multi_outcome(reply) != MULTI_UNKNOWN);
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 		struct task *task = claim->task;
@@ -127,6 +130,8 @@ on_assign_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *re
 {
 	struct worker *worker = txn->owner;
 
+	assert(worker->assigning);
+	assert(txn->item_count > 0);
 	worker->assigning = false;
 	d->tree->place_due = true;
 	if (reply->rc == RC_OK)
@@ -173,12 +178,17 @@ add_claims(struct txn *txn)
 static void
 send_assignments(struct dispatcher *d, struct worker *worker)
 {
+	assert(d->rules.fence.number > 0);
+	assert(worker->picked_count > 0 && worker->picked_count <= MULTI_TASKS_MAX);
+	assert(!worker->assigning && !worker->unsettled && !worker->gone);
+
 	struct txn *txn = txn_new(d, "assign", on_assign_reply, worker);
 
 	txn_check(txn, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
 	for (int i = 0; i < worker->picked_count; i++) {
 		struct claim *claim = worker->picked[i];
 
+		assert(claim->phase == CLAIM_SENDING && claim->worker == worker);
 		txn_item(txn, claim);
 		txn_check(txn, task_node(claim->task), ANY_VERSION);
 		claim->fence =
@@ -256,6 +266,7 @@ make_ranges_consecutive(struct dispatcher *d)
 	qsort(claims, (size_t)count, sizeof *claims, compare_by_pick);
 	qsort(tasks, (size_t)count, sizeof *tasks, compare_by_place);
 	for (int i = 0; i < count; i++) {
+		assert(claims[i]->phase == CLAIM_SENDING);
 		claims[i]->task = tasks[i];
 		claims[i]->run = tasks[i]->runs + 1;
 		tasks[i]->aux.claim = claims[i];
@@ -268,6 +279,7 @@ make_ranges_consecutive(struct dispatcher *d)
 static bool
 rate_left(struct dispatcher *d)
 {
+	assert(d->max_rate > 0);
 	if (d->rules.assign.allowance >= UNIT)
 		return true;
 	plan_wake(d->plan, d->now_ms + (UNIT - d->rules.assign.allowance + d->max_rate - 1) / d->max_rate);
@@ -294,6 +306,7 @@ rate_allows(struct dispatcher *d)
 static void
 rate_consume(struct dispatcher *d, int given)
 {
+	assert(given >= 0);
 	if (!d->max_rate)
 		return;
 	d->rules.assign.allowance -= (int64_t)given * UNIT;

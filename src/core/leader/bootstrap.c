@@ -3,6 +3,8 @@
  * bootstrap.c: creates the parts of the tree that are missing, before there is a leader. Creates are
  * sent one behind the other; what is there already is left as it is.
  */
+#include <assert.h>
+
 #include "core/leader/election.h"
 
 #define EXIT_NO_TREE 78           /* EX_CONFIG: somebody must decide who may do what in it */
@@ -22,6 +24,7 @@ bootstrap_start(struct dispatcher *d)
 	char cluster[TOKEN_LEN + 1];
 	struct record root = { .kind = REC_ROOT };
 
+	assert(!d->tree->worker_list); /* it does not lead */
 	d->standing = STAND_BOOT;
 	d->election_turn = (d->election_turn + 1) & GENERATION_MASK;
 	d->boot_again = false;
@@ -46,6 +49,7 @@ bootstrap_start(struct dispatcher *d)
 static void
 handle_missing_root(struct dispatcher *d)
 {
+	assert(d->no_tree);
 	if (d->boot_said != RC_NONODE)
 		plan_note(d->plan, NOTE_ERROR, "dispatcher %s: %s", d->name, d->no_tree);
 	d->boot_said = RC_NONODE;
@@ -61,6 +65,7 @@ handle_missing_root(struct dispatcher *d)
 static bool
 handle_root_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
+	assert(d->standing == STAND_BOOT);
 	if (reply->rc == RC_NONODE && d->no_tree) {
 		handle_missing_root(d);
 		return false;
@@ -90,6 +95,7 @@ bootstrap_reply(struct dispatcher *d, const struct zk_reply *reply)
 		return false; /* begun again when the connection is back */
 	if (reply->arg == ASK_ROOT)
 		return handle_root_reply(d, reply);
+	assert(d->boot_out > 0);
 	d->boot_out--;
 	if (reply->rc == RC_OK) {
 		if (reply->arg == 1)

@@ -9,6 +9,7 @@
  * else would ever lead. The next in line removes a leader that gives none: predecessor.c. The write also tells the
  * servers' time.
  */
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -50,6 +51,7 @@ dispatcher_set_keys(struct dispatcher *d, const char *keys)
 static void
 on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
+	assert(d->rules.candidate_record.writing);
 	(void)txn;
 	d->rules.candidate_record.writing = false;
 	if (reply->rc == RC_OK) {
@@ -85,6 +87,7 @@ struct unreadables {
 static void
 add_unreadable(struct unreadables *all, const char *of, const char *what)
 {
+	assert(all->count < UNREADABLE_MAX);
 	all->list[all->count++] = (struct rec_known){ of, KNOWN_UNREADABLE, what };
 }
 
@@ -138,6 +141,8 @@ add_known(struct dispatcher *d, struct rec_candidate *record)
 	struct arena *arena = &d->plan->arena;
 	struct rec_known *list = arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
 
+	assert(record->known_count == 0);
+	assert(d->rules.candidate_record.reserved_count <= RESERVED_MAX);
 	for (struct worker *worker = d->tree->workers; worker && record->known_count < EXCLUDED_MAX;
 	     worker = worker->hh.next) {
 		const char *why = exclusion_reason(d, worker);
@@ -164,6 +169,7 @@ candidate_record_reserved(struct dispatcher *d)
 	struct announced_reservation now[RESERVED_MAX];
 	int count = 0;
 
+	assert(round->reserved_count <= RESERVED_MAX);
 	memset(now, 0, sizeof now);
 	for (int i = 0; i < round->reserved_count; i++) {
 		const struct round_reserved *reserved = &round->reserved[i];

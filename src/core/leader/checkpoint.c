@@ -3,6 +3,8 @@
  * checkpoint.c: keeps the checkpoints of core/tree/clock.h in the data of the znode "candidates", so that ages keep
  * growing across leaders. Errors are ignored: a missing checkpoint only delays the expiry of old results.
  */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
 
@@ -11,6 +13,7 @@
 static void
 on_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
+	assert(tree->leader->rules.checkpoint.read == read);
 	(void)read;
 	if (reply->rc == RC_OK && !reply->bad)
 		clock_restore(tree, &reply->record.clock);

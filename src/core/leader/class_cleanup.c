@@ -77,6 +77,7 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct class_cleanup *unused = txn->owner;
 	uint32_t gone = 0;
 
+	assert(unused->phase == UNUSED_DELETING);
 	for (uint32_t i = 0; i < unused->count && reply->rc == RC_OK; i++) {
 		struct class *class = class_find(unused->queue, unused->candidates[i].hash);
 
@@ -105,6 +106,8 @@ begin_step_txn(struct class_cleanup *unused, struct txn *txn, enum class_cleanup
 static void
 delete_classes(struct dispatcher *d, struct class_cleanup *unused)
 {
+	assert(unused->phase == UNUSED_WAITING || (unused->phase == UNUSED_READING && !unused->count));
+
 	struct txn *txn = begin_step_txn(unused, txn_new(d, "delete-classes", on_deleted, unused), UNUSED_DELETING);
 
 	for (uint32_t i = 0; i < unused->count; i++) {
@@ -135,6 +138,7 @@ all_listed(const struct class_cleanup *unused)
 {
 	const struct queue *queue = unused->queue;
 
+	assert(unused->phase == UNUSED_WAITING);
 	if (!has_fresh_reply(queue->tail, unused->tail_mark) || queue->unproven || queue->unread)
 		return false;
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
@@ -149,6 +153,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct class_cleanup *unused = txn->owner;
 	struct queue *queue = unused->queue;
 
+	assert(unused->phase == UNUSED_CLOSING || (unused->phase == UNUSED_READING && unused->half));
 	if (reply->rc != RC_OK) {
 		forget_candidates(d, unused);
 		read_want_at(d->tree, unused->list, d->now_ms + RETRY_PAUSE_MS);
@@ -172,6 +177,9 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static void
 close_classes(struct dispatcher *d, struct class_cleanup *unused)
 {
+	assert(unused->phase == UNUSED_READING && !unused->left);
+	assert(unused->found && !unused->half);
+
 	struct txn *txn = begin_step_txn(unused, txn_new(d, "close-classes", on_closed, unused), UNUSED_CLOSING);
 
 	for (uint32_t i = 0; i < unused->count; i++) {
@@ -190,6 +198,8 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct candidate *one = read->owner;
 	struct class_cleanup *unused = one->unused;
 
+	assert(one->read == read);
+	assert(unused->phase == UNUSED_READING && unused->left > 0);
 	one->read = NULL;
 	read_free(d->tree, read);
 	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches) {
@@ -254,8 +264,10 @@ on_classes_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	struct class_cleanup *unused = read->owner;
 	uint32_t most = (uint32_t)reply->child_count;
 
+	assert(unused->list == read);
 	if (unused->phase != UNUSED_IDLE || reply->rc != RC_OK)
 		return; /* a queue without the folder is broken, or on its way out */
+	assert(!unused->candidates && !unused->left);
 	age_candidates(d, unused, reply);
 	unused->half = reply->stat.version & 1;
 	if (!unused->half) {

@@ -6,6 +6,7 @@
  * One that a worker gave back to be held says so in its retry record. Its condition is made, and the record set without
  * that, in one transaction: else it would be held again after its release.
  */
+#include <assert.h>
 #include <string.h>
 
 #include "core/leader/request_apply.h"
@@ -31,6 +32,8 @@ want_condition(struct condition_diff *difference, const struct task *task, enum 
 	const struct condition *old = condition_find(task->conditions, kind);
 	const char *queue = task->segment->queue->name;
 
+	assert(difference->old_count < 2 && difference->new_count < 2);
+	assert(!wanted || wanted->kind == kind);
 	if (old && wanted && condition_same(old, wanted))
 		return;
 	if (old)
@@ -105,6 +108,7 @@ condition_make(struct dispatcher *d, struct txn *txn, const struct request_item 
 		    request->past ? "its worker was lost" : request->wanted.reason,
 		    request->own ? d->wall_ms : request->wanted.at_wall_ms } };
 
+	assert(asked->out);
 	txn_check(txn, task_node(asked->task), ANY_VERSION);
 	if (asked->task->phase == TASK_CLAIMED)
 		txn_check(txn, claim_node(asked->task->aux.claim), ANY_VERSION);

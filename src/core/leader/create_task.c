@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/leader/create_task.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/leader/txn.h"
@@ -14,6 +15,8 @@ on_class_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 	struct queue *queue = txn->owner;
 	struct class *class = class_find(queue, (uint64_t)(uintptr_t)txn->items[0]);
 
+	assert(txn->item_count == 1);
+	assert(queue->rules->create_task.classes_pending > 0);
 	queue->rules->create_task.classes_pending--;
 	if (!class)
 		return;
@@ -30,6 +33,7 @@ create_class(struct dispatcher *d, struct class *class, const char *text)
 	struct record record = { .kind = REC_CLASS };
 	struct txn *txn = txn_new(d, "create-class", on_class_created, class->queue);
 
+	assert(!class->creating && class->phase != CLASS_KNOWN);
 	txn_item(txn, (void *)(uintptr_t) class->hash);
 	record.class.hash = class->hash;
 	record.class.text = arena_string(&d->plan->arena, text);
@@ -72,6 +76,8 @@ create_task(struct txn *txn, const struct queue *queue, const char *token, const
 	};
 	const struct record record = { .kind = REC_TASK, .task = *task };
 
+	assert(queue->ready);
+	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
 	txn_create_next(txn, node_task(queue->name, queue->tail_seg, &name), &record);
 	const struct condition *conditions;
@@ -83,6 +89,7 @@ create_task(struct txn *txn, const struct queue *queue, const char *token, const
 void
 create_done(struct dispatcher *d, struct queue *queue, const struct zk_reply *reply)
 {
+	assert(reply->rc == RC_OK);
 	for (int i = 0; i < reply->result_count; i++)
 		if (reply->results[i].created.kind == NODE_TASK &&
 		    reply->results[i].created.task.seq + 1 >= SEGMENT_SIZE) {

@@ -8,6 +8,7 @@
  * deletes the condition of a failed task turns the rest of the group into after-any conditions. So a new leader needs
  * neither the result of that task nor any other record of the failure.
  */
+#include <assert.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -101,6 +102,7 @@ skip_reason(struct dispatcher *d, const struct condition_znode *znode)
 	const bool after_fail = znode->is.kind == CONDITION_AFTER_FAIL;
 	const char *word = awaited->end < STATES ? words[awaited->end] : NULL;
 
+	assert(znode->awaited);
 	if (awaited->why && !after_fail)
 		return awaited->why;
 	return arena_printf(&d->plan->arena, "%s %s%s", awaited->id,
@@ -134,6 +136,7 @@ finish_resolving(struct dispatcher *d, struct conditions *conditions, bool delet
 {
 	struct condition_znode *next;
 
+	assert(conditions->settling);
 	for (struct condition_znode *znode = conditions->znodes; znode; znode = next) {
 		const struct node node = condition_node(conditions, znode), relaxed = relaxed_node(conditions, znode);
 
@@ -174,11 +177,13 @@ continue_resolving(struct dispatcher *d, struct conditions *conditions, const st
 static void
 on_resolved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
+	assert(d->rules.dependency.pending > 0);
 	d->rules.dependency.pending--;
 	for (int i = 0; i < txn->item_count; i++) {
 		struct conditions *conditions = txn->items[i];
 		struct segment *segment = conditions->segment;
 
+		assert(segment->refs > 0);
 		continue_resolving(d, conditions, reply, i == reply->refused.item);
 		segment->refs--;
 		segment_changed(d->tree, segment);
@@ -189,6 +194,9 @@ on_resolved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static bool
 delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions *conditions, struct after_fail group)
 {
+	assert(!conditions->settling);
+	assert(conditions->task && task_is_parked(conditions->task));
+	assert(d->rules.dependency.pending <= OUT_MAX);
 	if (!*txn || (*txn)->multi->op_count > TOGETHER_MAX) {
 		if (d->rules.dependency.pending == OUT_MAX)
 			return false;

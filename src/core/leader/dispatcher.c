@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* dispatcher.c: events in; what of them is whose. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,8 @@ dispatcher_new(const struct dispatcher_conf *conf)
 {
 	struct dispatcher *d = xcalloc(1, sizeof *d);
 
+	assert(conf->name);
+	assert(conf->max_rate >= 0 && conf->tree_bytes >= 0);
 	d->tree = xcalloc(1, sizeof *d->tree);
 	d->tree->leader = d;
 	d->tree->call_back = migrate_recall;

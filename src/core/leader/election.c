@@ -9,6 +9,7 @@
  */
 #include "core/leader/election.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,6 +100,7 @@ register_candidate(struct dispatcher *d)
 	struct record record = { .kind = REC_CANDIDATE };
 	char text[UUID_LEN + sizeof "-n_"];
 
+	assert(!d->tree->worker_list); /* it does not lead */
 	set_phase(d, STAND_CREATE);
 	snprintf(text, sizeof text, "%s-n_", d->uuid);
 	record.candidate = candidate_record_own(d);
@@ -111,6 +113,7 @@ register_candidate(struct dispatcher *d)
 static void
 find_own_candidate(struct dispatcher *d)
 {
+	assert(!d->tree->worker_list);
 	set_phase(d, STAND_FIND);
 	plan_sync(d->plan, make_tag(d), 0, node_plain(NODE_CANDIDATES));
 	plan_list(d->plan, make_tag(d), ASK_FIND, node_plain(NODE_CANDIDATES), false);
@@ -119,6 +122,7 @@ find_own_candidate(struct dispatcher *d)
 static void
 read_own_candidate(struct dispatcher *d)
 {
+	assert(d->mine);
 	set_phase(d, STAND_OWN);
 	plan_get(d->plan, make_tag(d), ASK_OWN, txn_own_node(d), REC_CANDIDATE, false);
 }
@@ -126,6 +130,8 @@ read_own_candidate(struct dispatcher *d)
 static void
 own_candidate(struct dispatcher *d, const char *name)
 {
+	assert(d->standing == STAND_CREATE || d->standing == STAND_FIND);
+	assert(name);
 	forget_former(d);
 	rename_to(&d->mine, name);
 	struct effect *effect = plan_effect(d->plan, FX_CANDIDATE);
@@ -136,6 +142,8 @@ own_candidate(struct dispatcher *d, const char *name)
 static void
 rank_candidates(struct dispatcher *d)
 {
+	assert(d->standing == STAND_OWN || d->standing == STAND_RANK || d->standing == STAND_BEHIND);
+	assert(d->mine);
 	set_phase(d, STAND_RANK);
 	plan_list(d->plan, make_tag(d), ASK_RANK, node_plain(NODE_CANDIDATES), false);
 }
@@ -175,6 +183,7 @@ lowest_own(const struct dispatcher *d, const struct zk_reply *reply)
 static void
 on_created(struct dispatcher *d, const struct zk_reply *reply)
 {
+	assert(d->standing == STAND_CREATE);
 	if (reply->rc == RC_OK && reply->result_count > 0) {
 		own_candidate(d, reply->results[reply->result_count - 1].created.text);
 	} else if (multi_outcome(reply) == MULTI_REFUSED && reply->refused.op == OP_DELETE) {
@@ -199,6 +208,7 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 {
 	const char *own = reply->rc == RC_OK ? lowest_own(d, reply) : NULL;
 
+	assert(d->standing == STAND_FIND);
 	if (reply->rc == RC_NONODE) {
 		bootstrap_later(d);
 	} else if (reply->rc != RC_OK) {
@@ -214,6 +224,7 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 static void
 on_owner_read(struct dispatcher *d, const struct zk_reply *reply)
 {
+	assert(d->standing == STAND_FIND && d->find_name);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
 		own_candidate(d, d->find_name);
 	} else if (reply->rc == RC_OK || reply->rc == RC_NONODE) {
@@ -226,6 +237,7 @@ on_owner_read(struct dispatcher *d, const struct zk_reply *reply)
 static void
 on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 {
+	assert(d->standing == STAND_OWN && d->mine);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
 		d->stood_ms = reply->stat.ctime_ms;
 		rank_candidates(d);
@@ -239,6 +251,9 @@ on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 static void
 become_leader(struct dispatcher *d)
 {
+	assert(d->standing == STAND_RANK || d->standing == STAND_BEHIND);
+	assert(d->mine);
+	assert(!d->deposed);
 	set_phase(d, STAND_LEADING);
 	d->elections_won_total++;
 	d->tree->claim_base = (uint64_t)suffix(d->mine) * CLAIMS_PER_LEADER;
@@ -253,6 +268,7 @@ become_leader(struct dispatcher *d)
 static void
 read_predecessors(struct dispatcher *d, const struct zk_reply *reply, const char *before)
 {
+	assert(d->standing == STAND_BEHIND && d->lower > 0);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
@@ -269,6 +285,8 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 	bool there = false;
 	int lower = 0;
 
+	assert(d->standing == STAND_RANK || d->standing == STAND_BEHIND);
+	assert(d->mine);
 	if (reply->rc == RC_NONODE) {
 		bootstrap_later(d);
 		return;
@@ -317,6 +335,7 @@ election_leave(struct dispatcher *d)
 {
 	const char *led = d->standing == STAND_LEADING ? "no longer leads" : "cannot lead";
 
+	assert(d->tree->over);
 	if (!d->tree->refused)
 		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: %s: %s", d->name, led, d->tree->over);
 	else if (!d->refused_said)
@@ -399,6 +418,7 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 static void
 step_down(struct dispatcher *d)
 {
+	assert(d->standing == STAND_LEADING);
 	plan_note(d->plan, NOTE_WARNING, "dispatcher %s: no longer leads: its candidate is gone from the election",
 	    d->name);
 	d->elections_lost_total++;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* end_task.c: a task that no worker has ends: somebody cancelled it, or it can never start any more. */
+#include <assert.h>
+
 #include "core/leader/request_apply.h"
 #include "core/model/retry.h"
 #include "core/model/task_end.h"
@@ -37,6 +39,8 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 	struct segment *segment = task->segment;
 	struct rec_result result = task_payload_result(d->tree, asked->text, task);
 
+	assert(reason_by_state[asked->request->end] != END_NONE);
+	assert(asked->out);
 	result.outcome.state = asked->request->end;
 	result.outcome.reason_code = reason_by_state[result.outcome.state];
 	result_set_remark(&d->plan->arena, &result, asked->request->wanted.by, asked->request->wanted.reason);

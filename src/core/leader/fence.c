@@ -7,12 +7,15 @@
  * tell it; then time does: that of the own candidate by the servers' clock, in microseconds. Nothing is assigned
  * before the number stands in the root.
  */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
 
 static void
 kept_value(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
+	assert(d->rules.fence.number == 0); /* the number of a leader never changes */
 	(void)txn;
 	if (reply->rc == RC_OK) {
 		d->rules.fence.number = (uint64_t)d->rules.fence.proposed;
@@ -32,6 +35,8 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct record record = reply->record;
 	struct txn *txn;
 
+	assert(d->rules.fence.root == read);
+	assert(d->rules.fence.number == 0);
 	if (reply->rc != RC_OK || reply->bad) {
 		plan_note(d->plan, NOTE_ERROR, "tree: its root cannot be read: %s; no tasks are assigned",
 		    reply->bad ? "it is not zkq's" : rc_word(reply->rc));
@@ -49,6 +54,7 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 fence_start(struct dispatcher *d)
 {
+	assert(!d->rules.fence.root && d->rules.fence.number == 0);
 	d->rules.fence.root = read_new(d->tree, REQ_GET, node_plain(NODE_ROOT), REC_ROOT, false, on_root_read, NULL);
 	d->rules.fence.root->must = "read the root of the tree";
 	read_want(d->tree, d->rules.fence.root);

@@ -138,6 +138,7 @@ remove_from_list(struct inbox_task *task)
 		DL_DELETE(inbox->fresh, task);
 	else if (task->phase != INBOX_QUARANTINED) {
 		DL_DELETE(inbox->window, task);
+		assert(inbox->window_count > 0);
 		inbox->window_count--;
 	}
 }
@@ -157,6 +158,7 @@ forget_text(struct inbox_task *task)
 static void
 inbox_drop(struct dispatcher *d, struct inbox_task *task)
 {
+	assert(task->phase != INBOX_QUARANTINED || d->tree->quarantined > 0);
 	if (task->phase == INBOX_QUARANTINED)
 		d->tree->quarantined--;
 	remove_from_list(task);
@@ -170,6 +172,7 @@ inbox_drop(struct dispatcher *d, struct inbox_task *task)
 static void
 quarantine_task(struct dispatcher *d, struct inbox_task *task, const char *why)
 {
+	assert(task->phase != INBOX_MOVING && !task->fetch);
 	if (task->phase == INBOX_QUARANTINED)
 		return;
 	remove_from_list(task);
@@ -222,6 +225,7 @@ static void on_read_done(struct tree *tree, struct read *read, const struct zk_r
 static void
 inbox_fetch(struct dispatcher *d, struct inbox_task *task)
 {
+	assert(!task->fetch && !task->text);
 	task->phase = INBOX_READING;
 	task->refused = false;
 	task->fetch = read_start(d->tree, REQ_GET, inbox_node(task), REC_TASK, false, on_read_done, task);
@@ -234,6 +238,7 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct inbox_task *task = read->owner;
 	const struct rec_task *record = &reply->record.task;
 
+	assert(task->phase == INBOX_READING && task->fetch == read);
 	read_free(d->tree, read);
 	task->fetch = NULL;
 	if (reply->rc == RC_NONODE) {
@@ -274,6 +279,8 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct inbox_task *task = read->owner;
 	const struct rec_key *stored = reply->bad ? NULL : &reply->record.key;
 
+	assert(task->phase == INBOX_READING && task->fetch == read);
+	assert(task->key);
 	read_free(tree, read);
 	task->fetch = NULL;
 	task->phase = INBOX_READ;
@@ -294,6 +301,7 @@ on_key_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 static void
 handle_refused_key(struct dispatcher *d, struct inbox_task *task, const struct zk_reply *reply)
 {
+	assert(task->key && !task->fetch);
 	task->original.token[0] = '\0';
 	task->key_dir_missing = reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE);
 	if (reply->rc != RC_NODEEXISTS)
@@ -309,6 +317,7 @@ add_key(struct txn *txn, const struct inbox_task *task, uint32_t seg)
 		.key = {
 		    .seg = seg, .key = arena_string(&txn->plan->arena, task->key), .fingerprint = task->fingerprint } };
 
+	assert(task->key && !task->invalid);
 	strcpy(record.key.token, task->token);
 	if (task->key_dir_missing)
 		txn_create(txn, key_node(task, NODE_KEY_DIR), NULL);
@@ -322,6 +331,8 @@ on_shard_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 {
 	struct queue *queue = txn->owner;
 
+	assert(queue->rules->inbox->opening);
+	assert(txn->item_count == 1);
 	queue->rules->inbox->opening = false;
 	if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS)
 		shard_add(queue, (uint32_t)(uintptr_t)txn->items[0]);
@@ -332,6 +343,8 @@ on_shard_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 static void
 create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 {
+	assert(!queue->rules->inbox->opening);
+
 	struct txn *txn = txn_new(d, "create-folder", on_shard_created, queue);
 
 	txn_item(txn, (void *)(uintptr_t)shard);
@@ -346,6 +359,7 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	struct queue *queue = task->queue;
 	uint32_t shard = node_shard_of(task->name);
 
+	assert(task->phase == INBOX_READ);
 	if (!shard_find(queue, shard)) {
 		if (!queue->rules->inbox->opening)
 			create_shard(d, queue, shard);
@@ -411,6 +425,7 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 	for (int i = 0; i < txn->item_count; i++) {
 		struct inbox_task *task = txn->items[i];
 
+		assert(task->phase == INBOX_MOVING);
 		if (task->invalid) {
 			plan_note(d->plan, NOTE_WARNING,
 			    "queue %s: '%s' in the inbox is not accepted: %s; it becomes dead letter %s", queue->name,
@@ -432,6 +447,8 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct inbox *inbox = queue->rules->inbox;
 	const bool unknown = multi_outcome(reply) == MULTI_UNKNOWN;
 
+	assert(inbox->moving);
+	assert(txn->item_count > 0);
 	inbox->moving = false;
 	if (reply->rc == RC_OK) {
 		inbox->most = WINDOW_MAX;
@@ -441,6 +458,7 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	for (int i = 0; i < txn->item_count; i++) {
 		struct inbox_task *task = txn->items[i];
 
+		assert(task->phase == INBOX_MOVING);
 		task->phase = INBOX_READ;
 		if (unknown)
 			inbox_drop(d, task); /* the listing shows it again if it is still there */
@@ -480,6 +498,7 @@ add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *
 		.task = task->changed || task->refused ? NULL : arena_copy(arena, task->text, task->len),
 	};
 
+	assert(task->invalid);
 	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
 }
 
@@ -489,6 +508,8 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 	struct queue *queue = task->queue;
 	struct record where = { .kind = REC_MOVED };
 
+	assert(task->phase == INBOX_READ);
+	assert(seg == queue->tail_seg);
 	rng_token(&d->rng, task->token, TOKEN_LEN);
 	where.moved.id = task_id_of(queue->name, seg, task->token);
 	if (task->original.token[0]) {
@@ -518,6 +539,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 static bool
 add_class(uint64_t hashes[CLASSES_IN_MOVE_MAX], int *count, uint64_t hash)
 {
+	assert(*count <= CLASSES_IN_MOVE_MAX);
 	for (int i = 0; i < *count; i++)
 		if (hashes[i] == hash)
 			return true;
@@ -536,6 +558,8 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 	int count = 0, classes = 0;
 	size_t bytes = 0, data = 0;
 
+	assert(!inbox->moving && !inbox->opening);
+	assert(inbox->most > 0);
 	DL_FOREACH_SAFE (inbox->window, task, next) {
 		if (full && !task->refused)
 			continue;
@@ -594,6 +618,7 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 	struct inbox_task *task;
 	int64_t count = memory_budget_inbox(d, queue);
 
+	assert(!inbox->moving);
 	DL_FOREACH (inbox->window, task)
 		count -= task->refused;
 	for (int i = 0; i < count && i < inbox->most && inbox->fresh; i++) {
@@ -673,6 +698,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct inbox_task *task, *next;
 	int count = 0;
 
+	assert(queue->rules->inbox->list == read);
 	if (queue->gone)
 		return;
 	if (reply->rc != RC_OK) {
@@ -730,6 +756,8 @@ inbox_end(struct dispatcher *d, struct queue *queue)
 		HASH_DEL(queue->rules->inbox->shards, shard);
 		free(shard);
 	}
+	assert(!queue->rules->inbox->fresh && !queue->rules->inbox->window);
+	assert(queue->rules->inbox->window_count == 0);
 	read_free(d->tree, queue->rules->inbox->list);
 	free(queue->rules->inbox);
 	queue->rules->inbox = NULL;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/leader/leader.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
@@ -14,6 +15,8 @@
 void
 leader_start(struct dispatcher *d)
 {
+	assert(d->standing == STAND_LEADING);
+	assert(!d->txns);
 	tree_start(d->tree);
 	fence_start(d);
 	limit_start(d->tree);
@@ -24,6 +27,7 @@ leader_start(struct dispatcher *d)
 static void
 lead_queue(struct dispatcher *d, struct queue *queue)
 {
+	assert(queue->ready && !queue->deleted);
 	inbox_start(d, queue);
 	retention_start(d, queue);
 	schedule_start(d, queue);
@@ -49,6 +53,7 @@ leader_notify(struct dispatcher *d, const struct node *node)
 {
 	struct queue *queue = queue_find(d->tree, node->queue);
 
+	assert(d->standing == STAND_LEADING);
 	tree_notify(d->tree, node);
 	repair_tree_notify(d, node);
 	if (queue && node->kind == NODE_INBOX)
@@ -116,6 +121,8 @@ run_queue(struct dispatcher *d, struct queue *queue)
 void
 leader_run(struct dispatcher *d)
 {
+	assert(d->standing == STAND_LEADING && d->mine);
+	assert(!d->deposed);
 	if (d->tree->connected) {
 		tree_run(d->tree);
 		log_ready(d);

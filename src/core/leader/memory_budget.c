@@ -7,6 +7,8 @@
  *
  * Results give way to the others: they may have what is left, at least a fifth.
  */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -39,6 +41,7 @@ segment_bytes(const struct segment *segment)
 		shared += segment->batches[i].refs;
 		bytes += ZNODE_BYTES + segment->batches[i].bytes;
 	}
+	assert(shared <= segment->task_count);
 	bytes += segment->condition_count * (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
 	return bytes + segment->retry_bytes + segment->task_count * (int64_t)ZNODE_BYTES +
 	    (segment->task_count - shared) * mean(segment->looked_bytes, segment->looked);
@@ -114,6 +117,7 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 {
 	struct queue *queue = txn->owner;
 
+	assert(queue->rules->memory_budget.publishing);
 	queue->rules->memory_budget.publishing = false;
 	d->tree->size_changed = true;
 	if (reply->rc == RC_OK) {
@@ -132,6 +136,8 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 static void
 publish_state(struct dispatcher *d, struct queue *queue)
 {
+	assert(queue->ready && !queue->rules->memory_budget.publishing);
+
 	struct record record = { .kind = REC_TAIL,
 		.tail = { .tail = queue->tail_seg, .full = queue->rules->memory_budget.full } };
 	struct txn *txn = txn_new(d, "set-full", on_published, queue);

@@ -10,6 +10,7 @@
  *
  * A new leader finds the condition and goes on, and an order that is there already is not given a second time.
  */
+#include <assert.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -29,6 +30,7 @@
 static struct node
 move_node(const struct conditions *conditions)
 {
+	assert(conditions->moves);
 	return node_condition(conditions->segment->queue->name, conditions->segment->seg, conditions->token,
 	    *condition_find(conditions, CONDITION_TO));
 }
@@ -38,11 +40,13 @@ on_ended(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct segment *segment = txn->owner;
 
+	assert(segment->refs > 0);
 	segment->refs--;
 	for (int i = 0; i < txn->item_count; i++) {
 		struct conditions *conditions = txn->items[i];
 		struct task *task = conditions->task;
 
+		assert(conditions->out);
 		conditions->out = false;
 		if (reply->rc != RC_OK) {
 			conditions->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
@@ -65,6 +69,8 @@ on_ended(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static void
 migrate_end(struct dispatcher *d, struct conditions *conditions)
 {
+	assert(!conditions->out);
+
 	struct segment *segment = conditions->segment;
 	struct txn *txn = txn_new(d, "condition", on_ended, segment);
 
@@ -92,6 +98,7 @@ abort_reason(struct dispatcher *d, struct conditions *conditions)
 	const struct claim *claim = task->phase == TASK_CLAIMED ? task->aux.claim : NULL;
 	const char *what = NULL;
 
+	assert(conditions->moves && conditions->task);
 	if (claim && claim->phase == CLAIM_HELD && !strcmp(claim->worker->name, name))
 		return "has moved there";
 	if (to) {
@@ -142,6 +149,8 @@ migrate_recall(struct tree *tree, struct task *task)
 {
 	enum verb verb = task->class->mode == MODE_AT_MOST_ONCE ? VERB_RELEASE : VERB_REQUEUE;
 
+	assert(tree->leader);
+	assert(task->phase != TASK_CLAIMED || task->aux.claim->phase == CLAIM_HELD);
 	if (task->phase == TASK_CLAIMED && !(task->aux.claim->orders & (1 << verb | 1 << VERB_KILL)))
 		order_claim(tree->leader, task->aux.claim, verb, "moved");
 }

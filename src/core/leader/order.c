@@ -3,6 +3,8 @@
  * order.c: orders to a worker about one of its claims: a znode beside it. The order asks; only the worker knows what it
  * has started, and only it ends or returns a claim.
  */
+#include <assert.h>
+
 #include "core/leader/request_apply.h"
 #include "core/leader/txn.h"
 #include "core/tree/queue.h"
@@ -40,6 +42,7 @@ on_order_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 	enum verb verb = (enum verb)(uintptr_t)txn->items[0];
 	struct claim *claim = claim_numbered(worker, (uint64_t)(uintptr_t)txn->items[1]);
 
+	assert(txn->item_count == 2);
 	if (claim && reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_INFO, "task %s: worker %s is told to %s", task_words(d->tree, claim->task),
 		    worker->name, verb_words[verb]);
@@ -59,6 +62,10 @@ order_claim(struct dispatcher *d, struct claim *claim, enum verb verb, const cha
 void
 order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const char *by, const char *why)
 {
+	assert(verb == VERB_KILL || verb == VERB_RELEASE || verb == VERB_REQUEUE);
+	assert(claim->phase == CLAIM_HELD);
+	assert(!(claim->orders & 1 << VERB_KILL));
+
 	struct worker *worker = claim->worker;
 	struct arena *arena = &d->plan->arena;
 	struct record record = { .kind = REC_REMARK,

@@ -4,6 +4,7 @@
  * out; a dispatcher that is started again takes their znodes away instead of waiting behind them. What such a process
  * still had under way is refused from then on, like the writes of any deposed leader.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,6 +28,9 @@ predecessor_forget(struct dispatcher *d)
 static void
 remove_candidate(struct dispatcher *d, const char *name, int32_t version)
 {
+	assert(d->standing == STAND_BEHIND);
+	assert(strcmp(name, d->mine) != 0);
+
 	struct zk_request *multi =
 	    plan_multi(d->plan, "remove-candidate", TAG(TAG_ELECTION, d->election_turn), ASK_REMOVE);
 
@@ -43,6 +47,8 @@ leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 {
 	const int64_t since_ms = d->now_ms - d->sign_looked_ms;
 
+	assert(reply->rc == RC_OK);
+	assert(d->lower > 0);
 	d->sign_looked_ms = d->now_ms;
 	if (reply->stat.mzxid != d->sign_mzxid || (!reply->bad && reply->record.candidate.importing)) {
 		d->sign_mzxid = reply->stat.mzxid;
@@ -63,6 +69,8 @@ leader_stuck_reason(struct dispatcher *d, const struct zk_reply *reply)
 	const struct rec_candidate *leader = &reply->record.candidate;
 	const char *what = NULL;
 
+	assert(reply->rc == RC_OK);
+	assert(d->lower > 0);
 	for (int i = 0; !reply->bad && i < leader->known_count; i++)
 		if (leader->known[i].as == KNOWN_UNREADABLE && strcmp(leader->known[i].of, UNREADABLE_ALL) == 0)
 			what = leader->known[i].text;
@@ -77,6 +85,7 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 {
 	const struct rec_candidate *other = &reply->record.candidate;
 
+	assert(d->suspect_count <= SUSPECTS_MAX);
 	if (d->before_new && reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text &&
 	    !strcmp(reply->node.text, d->before)) {
 		const bool known = !reply->bad && other->name && other->host;

@@ -8,6 +8,7 @@
  * Nothing of it is remembered: the orders stand in the worker's folder, and as long as one does no other worker is
  * looked at.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/leader.h"
@@ -73,6 +74,7 @@ choose_victims(const struct worker *worker, const struct place_kind *kind, struc
 			claims[count++] = claim;
 	if (!count)
 		return 0;
+	assert(count <= (int)worker->unresolved);
 	qsort(claims, (size_t)count, sizeof *claims, claim_compare_urgency);
 	while (chosen < count && !fits(kind, &then)) {
 		place_release(&then, &claims[chosen]->task->class->round.place, claims[chosen]->task->priority);
@@ -101,6 +103,9 @@ static void
 make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, struct round_class *class,
     int priority)
 {
+	assert(count > 0);
+	assert(worker->live == LIVE_THERE);
+	assert(is_preemptible(claims[0]) && claims[0]->task->priority < priority);
 	plan_note(d->plan, NOTICE,
 	    "worker %s: %d tasks are stopped for one of priority %d in queue %s that has waited long", worker->name,
 	    count, priority, class->queue->name);
@@ -118,6 +123,7 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 	struct claim **claims = NULL;
 	int count = 0;
 
+	assert(class->known && class->waiting[priority] > 0);
 	round_survey(&d->tree->round, class);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		struct claim **these = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *these);

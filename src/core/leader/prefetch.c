@@ -16,6 +16,8 @@
  *
  * A new leader remembers nothing of it. It finds workers that have enough, and lets them work.
  */
+#include <assert.h>
+
 #include "core/leader/leader.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
@@ -64,6 +66,7 @@ has_short_tasks(const struct worker *worker)
 static double
 work_in(const struct worker *worker, int64_t ms)
 {
+	assert(worker->run_seconds > 0);
 	return (double)worker->slots * UNIT * (double)ms / (worker->run_seconds * 1000);
 }
 
@@ -127,6 +130,8 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
 	const int64_t before = place->bridge_priority == priority ? place->bridge : 0;
 	const bool has_room = has + step <= all;
 
+	assert(has_short_tasks(worker) && !worker->rules->recall.surplus);
+	assert(class->round.known && place_may_wait(&class->round.place));
 	place->bridge = has_room ? has + step : 0;
 	place->bridge_of = &class->round.place;
 	place->bridge_priority = priority; /* tasks of other classes come before its lower ones */

@@ -13,6 +13,7 @@
  * removed for one that was never accepted. A later queue of this name begins with the segment that retired/<queue>
  * tells: no id is used twice.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/sweep.h"
@@ -114,6 +115,7 @@ on_sealed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = deletion->queue;
 	struct segment *segment = segment_find(queue, queue->tail_seg);
 
+	assert(deletion->acting);
 	deletion->acting = false;
 	if (reply->rc != RC_OK) {
 		seal_refused(d, deletion, reply);
@@ -156,6 +158,7 @@ seal_queue(struct dispatcher *d, struct deletion *deletion)
 	struct segment *tail = segment_find(queue, queue->tail_seg);
 	struct txn *txn;
 
+	assert(!deletion->sealed && !deletion->acting);
 	if (tail && tail->list && was_sealed(deletion, tail)) {
 		deletion->sealed = true;
 		retry_later(d, deletion, 0);
@@ -179,6 +182,7 @@ kill_claims(struct dispatcher *d, struct queue *queue)
 {
 	int count = 0;
 
+	assert(queue->delete_force);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		for (struct claim *claim = worker->claims; claim && !worker->unsettled && count < KILLS_MAX;
 		     claim = claim->hh.next)
@@ -252,6 +256,7 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	struct deletion *deletion = txn->owner;
 	struct queue *queue = deletion->queue;
 
+	assert(deletion->acting);
 	deletion->acting = false;
 	if (reply->rc == RC_OK) {
 		queue->next = queue->tail_seg + 1;
@@ -267,6 +272,9 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 static void
 send_mark_deleted(struct dispatcher *d, struct deletion *deletion)
 {
+	assert(deletion->sealed && !deletion->acting);
+	assert(!deletion->queue->claimed && is_idle(deletion->queue));
+
 	struct queue *queue = deletion->queue;
 	struct record record = { .kind = REC_QUEUE, .queue = { .deleted = true, .next = queue->tail_seg + 1 } };
 	struct txn *txn = txn_new(d, "end-queue", on_marked_deleted, deletion);
@@ -280,6 +288,7 @@ prepare_deletion(struct dispatcher *d, struct deletion *deletion)
 {
 	struct queue *queue = deletion->queue;
 
+	assert(queue->deleting && queue->ready && !queue->deleted);
 	queue->burying = false;
 	if (!deletion->sealed) {
 		seal_queue(d, deletion);
@@ -316,6 +325,7 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct deletion *deletion = txn->owner;
 	struct queue *queue = deletion->queue;
 
+	assert(deletion->acting);
 	deletion->acting = false;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_QUEUE, RC_NONODE)) {
 		plan_note(d->plan, NOTICE, "queue %s: is gone", queue->name);
@@ -335,6 +345,8 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static void
 send_end(struct dispatcher *d, struct deletion *deletion)
 {
+	assert(!deletion->acting);
+
 	struct queue *queue = deletion->queue;
 	struct record next = { .kind = REC_TAIL, .tail.tail = queue->next };
 	struct node retired = node_of_queue(NODE_RETIRED, queue->name);
@@ -356,6 +368,7 @@ on_swept(struct dispatcher *d, void *owner, bool is_gone)
 	struct deletion *deletion = owner;
 	bool folder = deletion->part_at > deletion->part_count;
 
+	assert(deletion->sweep && deletion->acting);
 	sweep_free(d, deletion->sweep);
 	deletion->sweep = NULL;
 	if (!is_gone)
@@ -371,6 +384,7 @@ sweep_node(struct dispatcher *d, struct deletion *deletion, struct node folder)
 {
 	struct sweep_conf conf = { .folder = folder, .end = on_swept, .owner = deletion };
 
+	assert(!deletion->sweep && deletion->acting);
 	deletion->sweep = sweep_new(d, &conf);
 }
 
@@ -379,6 +393,7 @@ on_part_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 {
 	struct deletion *deletion = txn->owner;
 
+	assert(deletion->part_at > 0 && deletion->part_at <= deletion->part_count);
 	if (reply->rc == RC_OK || reply->rc == RC_NONODE) {
 		sweep_node(d, deletion, deletion->parts[deletion->part_at - 1]);
 		return;
@@ -422,6 +437,7 @@ on_parts_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 	struct deletion *deletion = read->owner;
 	int count = 0;
 
+	assert(deletion->list == read && deletion->acting);
 	read_free(d->tree, read);
 	deletion->list = NULL;
 	if (reply->rc != RC_OK) {
@@ -448,6 +464,7 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 		NODE_RETRY_ALL, NODE_INBOX, NODE_MOVED, NODE_CLASSES, NODE_TASKS };
 	struct deletion *deletion = read->owner;
 
+	assert(deletion->top == read && deletion->acting);
 	deletion->acting = false;
 	if (reply->rc != RC_OK) {
 		read_want(d->tree, deletion->queue->config);
@@ -472,6 +489,7 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 static void
 remove_rest(struct dispatcher *d, struct deletion *deletion)
 {
+	assert(deletion->queue->deleted && !deletion->acting);
 	if (!deletion->top)
 		deletion->top = read_new(d->tree, REQ_LIST, node_of_queue(NODE_QUEUE, deletion->queue->name), REC_NONE,
 		    false, on_top_listed, deletion);

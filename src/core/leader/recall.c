@@ -5,6 +5,7 @@
  *
  * The order asks; only the worker knows what it has started, and only it returns a claim.
  */
+#include <assert.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -28,6 +29,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	const bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
 	bool moved = false; /* one may have got another znode */
 
+	assert(worker->rules->recall.pending);
 	worker->rules->recall.pending = false;
 	for (int i = 0; reply->rc != RC_OK && i < txn->item_count; i++) {
 		struct claim *claim = claim_numbered(worker, (uint64_t)(uintptr_t)txn->items[i]);
@@ -64,6 +66,8 @@ last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct cl
 static void
 recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, const char *why)
 {
+	assert(!worker->rules->recall.pending);
+
 	struct record record = { .kind = REC_REMARK, .remark = { d->by, why, d->wall_ms } };
 	struct txn *txn = count > 0 ? txn_new(d, "order", on_ordered, worker) : NULL;
 
@@ -74,6 +78,8 @@ recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims,
 
 		/* Its number, not itself: the claim may be resolved before the answer is here. */
 		txn_item(txn, (void *)(uintptr_t)n);
+		assert(claims[i]->worker == worker && claims[i]->phase == CLAIM_HELD);
+		assert(!(claims[i]->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)));
 		claim_ordered(claims[i], VERB_RELEASE, true);
 		txn_check(txn, claim_node(claims[i]), ANY_VERSION);
 		txn_create(txn, node_order(worker->name, worker->inc, n, VERB_RELEASE), &record);

@@ -7,6 +7,7 @@
  * The new open segment has a number above all that ever were, as far as anything tells: the leader, the data of tasks/,
  * the results.
  */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
@@ -30,6 +31,7 @@ on_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
 
+	assert(queue->rules->repair_queue);
 	if (reply->rc == RC_OK && !queue->rules->repair_queue->said)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: parts of it were missing; they are created again",
 		    queue->name);
@@ -69,6 +71,7 @@ on_last_segment_read(struct tree *tree, struct read *read, const struct zk_reply
 	struct dispatcher *d = tree->leader;
 	struct queue *queue = read->owner;
 
+	assert(queue->rules->repair_queue->last == read);
 	if (reply->rc == RC_NONODE)
 		open_next(d, queue, queue->rules->repair_queue->version);
 }
@@ -79,6 +82,7 @@ on_tasks_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct dispatcher *d = tree->leader;
 	struct queue *queue = read->owner;
 
+	assert(queue->rules->repair_queue->tail == read);
 	if (reply->rc == RC_NONODE) {
 		open_next(d, queue, -1);
 		return;
@@ -101,6 +105,7 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct queue *queue = read->owner;
 
+	assert(queue->rules->repair_queue->done == read);
 	if (reply->rc != RC_OK) {
 		queue_incomplete(queue, true);
 		return;

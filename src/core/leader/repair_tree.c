@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* repair_tree.c: folders of the tree that somebody has deleted while this dispatcher leads are made again. */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
 
@@ -23,6 +25,7 @@ repair_tree_start(struct dispatcher *d)
 
 		if (part.kind == NODE_ROOT || part.kind == NODE_CANDIDATES)
 			continue; /* without these nobody leads */
+		assert(!d->rules.repair_tree.parts[i]);
 		d->rules.repair_tree.parts[i] = read_new(d->tree, REQ_EXISTS, part, REC_NONE, true, on_part_seen, NULL);
 		read_want_at(d->tree, d->rules.repair_tree.parts[i], d->now_ms + PARTS_LOOK_MS);
 	}

@@ -12,6 +12,7 @@
  */
 #include "core/leader/request_apply.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -36,6 +37,8 @@
 static void
 clear_in_flight(struct dispatcher *d, struct request_item *asked)
 {
+	assert(asked->out);
+	assert(asked->request->out > 0 && asked->request->queue->requests.out > 0);
 	request_forget_text(d->tree, asked);
 	asked->out = false;
 	asked->request->out--;
@@ -157,6 +160,8 @@ mark_ready(struct request_item *asked)
 {
 	struct requests *requests = &asked->request->queue->requests;
 
+	assert(asked->out && asked->work);
+	assert(requests->ready_count < requests->preparing);
 	DL_APPEND(requests->ready, asked);
 	requests->ready_count++;
 }
@@ -219,6 +224,7 @@ wants_change(const struct request_item *asked)
 static bool
 acquire_task(struct dispatcher *d, struct task *task)
 {
+	assert(task->phase != TASK_CLAIMED);
 	if (task->phase == TASK_READING || task->phase == TASK_DOUBT || task->phase == TASK_ENDING)
 		return false;
 	task_move(d->tree, task, TASK_UNREAD);
@@ -333,6 +339,7 @@ on_dropped(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		struct request *request = txn->items[i];
 		const bool refused = i == reply->refused.item;
 
+		assert(request->busy && !request->own);
 		request->busy = false;
 		if (reply->rc == RC_OK && request->setting) {
 			request->version++;

@@ -125,6 +125,7 @@ reread_results(struct dispatcher *d, struct old_results *past)
 static void
 free_results(struct dispatcher *d, struct retention *retention, struct old_results *past)
 {
+	assert(!past->stamp || past->read || retention->reading > 0);
 	if (past->stamp && !past->read)
 		retention->reading--;
 	read_free(d->tree, past->stamp);
@@ -142,6 +143,7 @@ on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 	struct retention *retention = owner;
 	struct old_results *past = retention->removing;
 
+	assert(retention->sweep);
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
 	retention->removing = NULL;
@@ -188,6 +190,7 @@ remove_results(struct dispatcher *d, struct retention *retention, struct old_res
 		    : past->live     ? result_is_settled
 				     : NULL };
 
+	assert(!retention->sweep && !retention->marking);
 	retention->removing = past;
 	retention->sweep = sweep_new(d, &conf);
 }
@@ -198,6 +201,7 @@ on_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct retention *retention = txn->owner;
 	struct old_results *past = retention->removing;
 
+	assert(retention->marking);
 	retention->marking = false;
 	retention->removing = NULL;
 	if (!past)
@@ -218,6 +222,9 @@ on_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static void
 retention_mark(struct dispatcher *d, struct retention *retention, struct old_results *past)
 {
+	assert(!retention_busy(retention));
+	assert(past->read && !past->removing);
+
 	const struct node folder = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg);
 	struct record record = { .kind = REC_STAMP,
 		.stamp = {
@@ -286,6 +293,8 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct old_results *past = read->owner;
 	struct retention *retention = past->queue->rules->retention.state;
 
+	assert(past->stamp == read && !past->read);
+	assert(retention->reading > 0);
 	if (reply->rc == RC_OK) {
 		past->version = reply->stat.version;
 		past->removing = reply->bad ? past->version > 1 : reply->record.stamp.removing;
@@ -335,6 +344,7 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct retention *retention = read->owner;
 	struct old_results *past, *next;
 
+	assert(retention->done_list == read && retention->passing);
 	retention->passing = false;
 	if (reply->rc != RC_OK)
 		return;
@@ -370,6 +380,7 @@ on_side_swept(struct dispatcher *d, void *owner, bool gone)
 	struct retention *retention = owner;
 	bool more = gone || sweep_is_worthwhile(retention->sweep);
 
+	assert(((const struct retention *)owner)->sweep);
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
 	if (more) { /* the next of its kind may be due, too */
@@ -390,6 +401,7 @@ start_sweep(struct dispatcher *d, struct retention *retention, struct node folde
 		.keep_folder = keep_folder,
 		.turn = (uint32_t)rng_below(&d->rng, SHARD_SIZE * 16) };
 
+	assert(!retention->sweep);
 	retention->sweep = sweep_new(d, &conf);
 }
 
@@ -432,6 +444,7 @@ next_child(const struct zk_reply *reply, enum node_kind kind, uint32_t turn)
 {
 	const struct node *next = NULL, *first = NULL;
 
+	assert(kind == NODE_SHARD || kind == NODE_KEY_DIR);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 		uint64_t number = kind == NODE_SHARD ? child->seg : child->hash >> 56;
@@ -506,6 +519,7 @@ on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	struct retention *retention = txn->owner;
 	struct old_results *past;
 
+	assert(retention->marking);
 	retention->marking = false;
 	if (reply->rc != RC_OK)
 		return; /* the next look begins anew */
@@ -524,6 +538,7 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 	struct record record = reply->record;
 	struct txn *txn;
 
+	assert(retention->thinned_stamp == read);
 	read_free(d->tree, read);
 	retention->thinned_stamp = NULL;
 	if (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version > 1)) {
@@ -552,6 +567,7 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	int64_t kept_ms = retention->queue->retain_age_ms,
 		longest = kept_ms > RETAIN_DEAD_AGE_MS ? kept_ms : RETAIN_DEAD_AGE_MS;
 
+	assert(!retention->letters_left && !retention->thinned_stamp);
 	for (struct dead_letters *letters = retention->letters; letters; letters = letters->hh.next) {
 		bytes += letters->count * (ZNODE_BYTES + (letters->looked ? letters->bytes / letters->looked : 0));
 		if (letters->live)
@@ -591,6 +607,7 @@ on_letter_seen(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct dead_letters *letters = read->owner;
 	struct retention *retention = letters->queue->rules->retention.state;
 
+	assert(retention->letters_left > 0);
 	if (reply->rc == RC_OK) {
 		letters->looked++;
 		letters->bytes += reply->stat.length;
@@ -607,6 +624,8 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 	struct retention *retention = letters->queue->rules->retention.state;
 	int count = reply->rc == RC_OK ? reply->child_count : 0;
 
+	assert(letters->look == read);
+	assert(retention->letters_left > 0);
 	letters->count = count;
 	letters->zxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	letters->time_ms = reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
@@ -626,6 +645,7 @@ on_dead_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 
 	if (reply->rc != RC_OK || retention_busy(retention))
 		return;
+	assert(!retention->letters);
 	retention->letters_at_ms = tree->now_ms + PASS_MS;
 	retention->queue->rules->retention.failed_before =
 	    retention->queue->counts.failed + retention->queue->counts.dead;

@@ -18,6 +18,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
+#include <assert.h>
 #include <stdlib.h>
 
 /* claims in one transaction, and what else has one znode with the last: up to six operations each, and */
@@ -33,6 +34,7 @@ on_claim_seen(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct claim *claim = read->owner;
 
+	assert(claim->fetch == read);
 	if (reply->rc == RC_OK)
 		claim->started = reply->stat.version > 0 ? STARTED_YES : STARTED_NO;
 	else if (reply->rc == RC_NONODE)
@@ -100,6 +102,8 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 	struct task *task = claim->task;
 	const struct class *class = task->class;
 
+	assert(claim->phase == CLAIM_HELD);
+	assert(claim->worker->live == LIVE_MISSING);
 	/* The class alone tells what must not start again: while it cannot be read, its claims stay. */
 	if (claim->fetch || task_payload_busy(&claim->text) || class->phase == CLASS_READING ||
 	    (class->phase == CLASS_BAD && class->there))
@@ -142,6 +146,7 @@ add_retry(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	bool create = claim->retry_create || (claim->run <= 1 && !claim->retry_set);
 	struct rec_attempt attempt = attempt_lost(d, claim);
 
+	assert(claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD);
 	record.retry.losses = losses_after(claim);
 	record.retry.crashes = crashes_after(claim);
 	record.retry.suspect = suspect_after(claim);
@@ -161,6 +166,8 @@ add_hold(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	const struct segment *segment = claim->task->segment;
 	struct record record = { .kind = REC_REMARK, .remark = { d->by, "its worker was lost", d->wall_ms } };
 
+	assert(claim->fate == FATE_HOLD);
+	assert(claim->started == STARTED_YES);
 	if (!condition_find(claim->task->conditions, CONDITION_HOLD))
 		txn_create(txn, node_hold(segment->queue->name, segment->seg, claim->task->token), &record);
 }
@@ -173,6 +180,7 @@ add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_there;
 	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
+	assert(dead || (claim->fate == FATE_LOST && claim->started == STARTED_YES));
 	result.outcome.state = dead ? STATE_DEAD : STATE_LOST;
 	result.outcome.reason_code = dead ? END_CRASH_LIMIT : END_WORKER_LOST;
 	result.attempt = claim->run;
@@ -190,6 +198,7 @@ add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool besid
 	const struct worker *worker = claim->worker;
 	bool unmarked = claim->started == STARTED_NO && wants_mark(claim->task->class);
 
+	assert(claim->phase == CLAIM_REVOKING);
 	if (!beside)
 		txn_delete(txn, claim_node(claim), unmarked ? 0 : ANY_VERSION);
 	if (claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD)
@@ -256,6 +265,7 @@ revoke_later(struct dispatcher *d, struct worker *worker, const struct zk_reply 
 static void
 handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_reply *reply)
 {
+	assert(reply->rc != RC_OK);
 	if (reply_refused(reply, OP_DELETE, NODE_CLAIM, RC_NONODE))
 		worker_settle(d->tree, claim->worker);
 	else if (reply_refused(reply, OP_DELETE, NODE_CLAIM, RC_BADVERSION))
@@ -287,6 +297,8 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
 
+	assert(worker->rules->revoke.revoking);
+	assert(txn->item_count > 0);
 	worker->rules->revoke.revoking = false;
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
@@ -344,6 +356,10 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	struct claim *picked[REVOKES_MAX + MULTI_TASKS_MAX];
 	int count = 0;
 
+	assert(worker->live == LIVE_MISSING && worker->loss_seen && !worker->sight_stale);
+	assert(!worker->rules->revoke.revoking && !worker->assigning);
+	assert(!worker->unsettled);
+	assert(!due || d->now_ms >= worker->lost_since_ms + worker->lost_after_ms);
 	for (struct claim *claim = worker->claims; claim && count < REVOKES_MAX; claim = claim->hh.next) {
 		const struct class *class = claim->task->class;
 		bool overlap = class->phase == CLASS_KNOWN && class->mode == MODE_OVERLAP;
@@ -384,6 +400,7 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct worker *worker = txn->owner;
 	bool on_folder = reply->refused.node == NODE_FOLDER;
 
+	assert(worker->rules->revoke.deleting);
 	worker->rules->revoke.deleting = worker->rules->revoke.listing = false;
 	if (reply->rc == RC_OK) {
 		plan_note(d->plan, NOTE_INFO, "worker %s: incarnation %s is over, its folder is deleted", worker->name,
@@ -413,6 +430,8 @@ delete_dir(struct dispatcher *d, struct worker *worker)
 {
 	const struct read *list = worker->list;
 
+	assert(worker->live == LIVE_MISSING && !worker->claims);
+	assert(!worker->rules->revoke.deleting);
 	if (!worker->rules->revoke.listing) {
 		worker->rules->revoke.listing = true;
 		worker->rules->revoke.list_mark = list->sent;
@@ -437,6 +456,7 @@ on_closed_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	struct worker *worker = txn->owner;
 	const bool gone = reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_FOLDER, RC_NONODE);
 
+	assert(worker->rules->revoke.deleting);
 	worker->rules->revoke.deleting = worker->closed = false;
 	if ((gone || reply->refused.node == NODE_FOLDER) && !worker->bad_said) {
 		worker->bad_said = true;
@@ -457,6 +477,8 @@ on_closed_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 static void
 delete_closed(struct dispatcher *d, struct worker *worker)
 {
+	assert(worker->closed && !worker->listed);
+
 	struct txn *txn = txn_new(d, "delete-worker", on_closed_deleted, worker);
 
 	txn_delete(txn, node_dir(worker->name, worker->inc), ANY_VERSION);
@@ -470,6 +492,7 @@ process_lost_worker(struct dispatcher *d, struct worker *worker)
 	int64_t due_ms = worker->lost_since_ms + worker->lost_after_ms;
 	bool due = d->now_ms >= due_ms;
 
+	assert(d->tree->workers_ready);
 	if (worker->rules->revoke.revoking || worker->rules->revoke.deleting || worker->unsettled ||
 	    worker->assigning || worker->sight_stale)
 		return;

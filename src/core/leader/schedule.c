@@ -99,6 +99,7 @@ set_next_check(struct schedule *schedule, int64_t look_ms)
 {
 	struct schedules *schedules = schedule->queue->rules->schedule;
 
+	assert(schedule->look == LOOK_WAITS || schedules->looks > 0);
 	if (schedule->look == LOOK_WAITS)
 		DL_DELETE(schedules->due, schedule);
 	else
@@ -138,6 +139,7 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 	struct queue *queue = schedule->queue;
 	struct class *class = class_find(queue, class_hash);
 
+	assert(reply->rc != RC_OK);
 	const bool race = reply->rc == RC_NONODE || reply->rc == RC_NODEEXISTS || reply->rc == RC_BADVERSION;
 
 	if (reply->rc == RC_INVALID || (multi_outcome(reply) == MULTI_REFUSED && !race)) {
@@ -171,6 +173,8 @@ on_settled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct schedule *schedule = txn->owner;
 	struct queue *queue = schedule->queue;
 
+	assert(schedule->look == LOOK_SENT);
+	assert(txn->item_count == 1);
 	if (reply->rc != RC_OK) {
 		handle_refused(d, schedule, (uint64_t)(uintptr_t)txn->items[0], reply);
 		return;
@@ -220,6 +224,8 @@ add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedu
 	const struct task_id *id = &decided->cursor.id;
 	struct rec_task task = record->task;
 
+	assert(decided->made_ms);
+	assert(id->seg == queue->tail_seg);
 	task.text = arena_copy(&d->plan->arena, record->task.text, record->task.len);
 	task.schedule = arena_string(&d->plan->arena, schedule->name);
 	task.instant_ms = decided->made_ms;
@@ -243,6 +249,8 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	struct record cursor = { .kind = REC_CURSOR, .cursor = decided->cursor };
 	struct txn *txn = txn_new(d, "schedule", on_settled, schedule);
 
+	assert(schedule->look == LOOK_RECORD);
+	assert(decided->changed);
 	txn_item(txn, (void *)(uintptr_t)record->task.class_hash);
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
@@ -355,6 +363,8 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	struct cron_expr times;
 	struct zone zone;
 
+	assert(schedule->look == LOOK_RECORD);
+	assert(reply->rc == RC_OK && !reply->bad);
 	if (schedule->paused && !schedule->paused_ms) {
 		set_next_check(schedule, d->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
@@ -411,6 +421,7 @@ on_removed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct schedule *schedule = txn->owner;
 
+	assert(schedule->look == LOOK_SENT);
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_INFO, "queue %s: schedule %s was removed", schedule->queue->name,
 		    schedule->name);
@@ -424,6 +435,7 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 	const char *queue = schedule->queue->name;
 	struct txn *txn = txn_new(d, "delete-schedule", on_removed, schedule);
 
+	assert(schedule->look == LOOK_RECORD);
 	txn_delete(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), version);
 	if (schedule->cursor_version >= 0)
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
@@ -451,6 +463,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	const bool changed =
 	    reply->rc == RC_OK ? schedule->mzxid != reply->stat.mzxid : reply->rc == RC_UNTRUSTED && !schedule->said;
 
+	assert(schedule->record == read);
 	if (schedule->look == LOOK_WAITS && changed)
 		set_next_check(schedule, d->now_ms);
 	if (schedule->look == LOOK_SENT && changed)
@@ -484,6 +497,7 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct dispatcher *d = tree->leader;
 	struct schedule *schedule = read->owner;
 
+	assert(schedule->cursor == read);
 	if (schedule->look != LOOK_CURSOR)
 		return;
 	schedule->cursor_version = reply->rc == RC_OK ? reply->stat.version : -1;
@@ -513,6 +527,7 @@ on_pause_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct schedule *schedule = read->owner;
 
+	assert(schedule->pause == read);
 	(void)tree;
 	schedule->paused_ms = schedule->paused && reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
 	schedule->pause_czxid = reply->stat.czxid;
@@ -536,6 +551,8 @@ read_schedule(struct dispatcher *d, struct schedule *schedule)
 	const struct segment *segment = waits.token[0] ? segment_find(schedule->queue, waits.seg) : NULL;
 	const bool just_paused = schedule->paused && !schedule->paused_ms;
 
+	assert(schedule->look == LOOK_WAITS);
+	assert(schedule->queue->rules->schedule->looks < LOOKS_MAX);
 	if (segment && segment_by_token(segment, waits.token) && !just_paused &&
 	    clock_for_deadlines(d->tree) < schedule->waits_until_ms) {
 		set_next_check(schedule, d->now_ms + SCHEDULE_RUN_TURN_MS);
@@ -557,6 +574,7 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct schedule *schedule = read->owner;
 
+	assert(schedule->result == read);
 	schedule->result = NULL;
 	read_free(tree, read);
 	if (strcmp(schedule->followed.token, schedule->made.token) == 0)
@@ -598,6 +616,7 @@ schedule_free(struct dispatcher *d, struct schedule *schedule)
 {
 	struct schedules *schedules = schedule->queue->rules->schedule;
 
+	assert(schedule->look == LOOK_WAITS || schedules->looks > 0);
 	if (schedule->look == LOOK_WAITS)
 		DL_DELETE(schedules->due, schedule);
 	else
@@ -640,6 +659,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 	struct schedules *schedules = queue->rules->schedule;
 	struct schedule *schedule, *next;
 
+	assert(schedules->list == read);
 	if (reply->rc != RC_OK) {
 		if (reply->rc == RC_NONODE)
 			queue_incomplete(queue, false);
@@ -783,6 +803,7 @@ schedule_end(struct dispatcher *d, struct queue *queue)
 		return;
 	HASH_ITER (hh, queue->rules->schedule->all, schedule, next)
 		schedule_free(d, schedule);
+	assert(!queue->rules->schedule->due && !queue->rules->schedule->looks);
 	read_free(d->tree, queue->rules->schedule->list);
 	read_free(d->tree, queue->rules->schedule->folder);
 	free(queue->rules->schedule);

@@ -6,6 +6,8 @@
  *
  * Payloads that no task needs any more (batches) are deleted before, and conditions whose tasks have ended.
  */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/condition.h"
 #include "core/tree/listing.h"
@@ -45,6 +47,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 	struct conditions *conditions, *next;
 	int item = 0;
 
+	assert(segment->refs > 0);
 	segment->refs--;
 	for (uint32_t i = 0; i < segment->batch_count; i++) {
 		struct batch_use *use = &segment->batches[i];
@@ -85,6 +88,8 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 static void
 delete_batches(struct dispatcher *d, struct segment *segment)
 {
+	assert(!segment->refs && !segment->closing.under_way);
+
 	struct txn *txn = txn_new(d, "delete-batches", on_batches_deleted, segment);
 
 	for (uint32_t i = 0; i < segment->batch_count; i++) {
@@ -181,6 +186,7 @@ on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 {
 	struct segment *segment = txn->owner;
 
+	assert(segment->refs > 0 && segment->closing.under_way);
 	segment->refs--;
 	if (reply->rc != RC_OK)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: retry records of segment %u cannot be deleted: %s",
@@ -195,6 +201,7 @@ on_orphans_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	struct segment *segment = read->owner;
 	int count = 0;
 
+	assert(segment->retries == read && segment->closing.under_way);
 	read_free(tree, read);
 	segment->retries = NULL;
 	if (reply->rc != RC_OK || segment->task_count || !reply->child_count) {
@@ -253,6 +260,7 @@ on_closed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = segment->queue;
 	uint32_t seg = segment->seg;
 
+	assert(segment->refs > 0 && segment->closing.under_way);
 	segment->refs--;
 	if (reply->rc == RC_OK) {
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: segment %u deleted, %lld results stay", queue->name, seg,
@@ -273,6 +281,8 @@ close_segment(struct dispatcher *d, struct segment *segment)
 	struct record stamp = { .kind = REC_STAMP, .stamp.count = closing->result_count };
 	struct txn *txn = txn_new(d, "delete-segment", on_closed, segment);
 
+	assert(closing->under_way && !closing->samples_left);
+	assert(segment->seg < segment->queue->tail_seg); /* the open segment is never deleted */
 	/* a second stamp is no mark of retention */
 	stamp.stamp.thinned = closing->done_version > 0;
 	if (closing->samples_ok)
@@ -295,6 +305,7 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct segment *segment = read->owner;
 	struct closing *closing = &segment->closing;
 
+	assert(closing->samples_left > 0);
 	if (reply->rc == RC_OK) {
 		closing->samples_ok++;
 		closing->sample_bytes += reply->stat.length;
@@ -310,6 +321,7 @@ on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	struct segment *segment = read->owner;
 	struct closing *closing = &segment->closing;
 
+	assert(closing->results == read && closing->under_way);
 	read_free(tree, read);
 	closing->results = NULL;
 	if (segment->task_count || (reply->rc != RC_OK && reply->rc != RC_NONODE)) {
@@ -353,6 +365,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	const struct queue *queue = segment->queue;
 	struct closing *closing = &segment->closing;
 
+	assert(!segment->gone);
 	if (!queue->ready || queue->burying || segment->refs || closing->under_way)
 		return;
 	if (d->now_ms < closing->at_ms) {
@@ -367,6 +380,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 	if (!segment->final || segment->task_count || segment->doubts || batches_left(segment) ||
 	    segment->seg >= queue->tail_seg || segment->conditions)
 		return;
+	assert(!closing->results);
 	closing->under_way = true;
 	closing->results = read_start(d->tree, REQ_LIST, segment_dir(segment, NODE_DONE_SEG), REC_NONE, false,
 	    on_results_listed, segment);

@@ -3,6 +3,8 @@
  * segment_roll.c: new segments and new queues. Whoever sees that the open segment is full closes it and opens the next
  * one, in one transaction.
  */
+#include <assert.h>
+
 #include "core/leader/txn.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -12,6 +14,7 @@ on_rolled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
 
+	assert(queue->rules->segment_roll.pending);
 	queue->rules->segment_roll.pending = false;
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: opened segment %u", queue->name, queue->tail_seg + 1);
@@ -76,6 +79,7 @@ create_default(struct dispatcher *d)
 static void
 on_default_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
+	assert(tree->leader->rules.segment_roll.default_lookup == read);
 	if (reply->rc == RC_NONODE)
 		create_default(tree->leader);
 	else if (reply->rc == RC_OK)

@@ -2,6 +2,7 @@
 /* One sweep of a queue at a time; when the outcome of a batch is lost, the folder is listed again. */
 #include "core/leader/sweep.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/leader/txn.h"
@@ -71,6 +72,7 @@ sweep_finish(struct dispatcher *d, struct sweep *sweep, bool gone)
 static void
 restart_sweep(struct dispatcher *d, struct sweep *sweep)
 {
+	assert(!sweep->out);
 	forget_reads(d, sweep);
 	if (++sweep->tries > TRIES_MAX) {
 		sweep_finish(d, sweep, false);
@@ -93,6 +95,7 @@ on_dir_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 static void
 delete_dir(struct dispatcher *d, struct sweep *sweep)
 {
+	assert(!sweep->out && !sweep->strangers);
 	if (sweep->keep_folder)
 		sweep_finish(d, sweep, false);
 	else
@@ -104,6 +107,7 @@ on_batch_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 {
 	struct sweep *sweep = txn->owner;
 
+	assert(sweep->out > 0);
 	if (reply->rc != RC_OK)
 		sweep->failed = true;
 	if (--sweep->out)
@@ -124,6 +128,8 @@ on_batch_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 static void
 delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, int count, bool all)
 {
+	assert(!sweep->out && !sweep->left);
+	assert(count <= sweep->total);
 	sweep->failed = false;
 	sweep->all = all;
 	if (!count) {
@@ -151,6 +157,7 @@ on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct sweep *sweep = read->owner;
 	int doomed = 0;
 
+	assert(sweep->test && sweep->left > 0);
 	for (int i = 0; i < sweep->read_count; i++)
 		if (sweep->reads[i] == read)
 			sweep->doomed[i] = reply->rc == RC_OK && sweep->test(d, sweep->owner, reply);
@@ -169,6 +176,8 @@ read_children(struct dispatcher *d, struct sweep *sweep, const struct node *node
 {
 	int most = count < READS_MAX ? count : READS_MAX;
 
+	assert(sweep->test && count > 0);
+	assert(!sweep->reads && !sweep->read_count);
 	sweep->reads = xcalloc((size_t)most, sizeof *sweep->reads);
 	sweep->doomed = xcalloc((size_t)most, sizeof *sweep->doomed);
 	for (int i = 0; i < most; i++) {
@@ -189,6 +198,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct sweep *sweep = read->owner;
 	int count = 0;
 
+	assert(sweep->list == read && !sweep->out);
 	if (reply->rc != RC_OK) {
 		sweep_finish(d, sweep, reply->rc == RC_NONODE);
 		return;
@@ -210,6 +220,8 @@ sweep_new(struct dispatcher *d, const struct sweep_conf *conf)
 {
 	struct sweep *sweep = xcalloc(1, sizeof *sweep);
 
+	assert(conf->end);
+	assert(conf->test || conf->record_kind == REC_NONE);
 	sweep->folder = conf->folder;
 	sweep->test = conf->test;
 	sweep->end = conf->end;

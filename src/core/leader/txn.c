@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/leader/txn.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "core/tree/read.h"
@@ -10,7 +11,15 @@
 struct node
 txn_own_node(const struct dispatcher *d)
 {
+	assert(d->mine);
 	return node_of_text(NODE_CANDIDATE, "", 0, d->mine);
+}
+
+/* Whether operations may still be added: the plan moves its effects in memory when it grows. */
+static inline bool
+is_open(const struct txn *txn)
+{
+	return (uintptr_t)txn->multi - (uintptr_t)txn->plan->effects < (size_t)txn->plan->count * sizeof(struct effect);
 }
 
 struct txn *
@@ -19,6 +28,7 @@ txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner)
 	struct tree *tree = d->tree;
 	struct txn *txn = xcalloc(1, sizeof *txn);
 
+	assert(d->standing == STAND_LEADING);
 	txn->id = ++d->next_txn;
 	txn->done = done;
 	txn->owner = owner;
@@ -32,6 +42,7 @@ txn_new(struct dispatcher *d, const char *name, txn_done *done, void *owner)
 void
 txn_item(struct txn *txn, void *item)
 {
+	assert(is_open(txn));
 	*(void **)array_add(&txn->items, &txn->item_count, &txn->item_room, sizeof item) = item;
 	txn->multi->item = txn->item_count - 1;
 }
@@ -39,36 +50,43 @@ txn_item(struct txn *txn, void *item)
 void
 txn_no_item(struct txn *txn)
 {
+	assert(is_open(txn));
 	txn->multi->item = -1;
 }
 
 void
 txn_check(struct txn *txn, struct node node, int32_t version)
 {
+	assert(is_open(txn));
 	add_check(txn->plan, txn->multi, node, version);
 }
 
 void
 txn_create(struct txn *txn, struct node node, const struct record *record)
 {
+	assert(is_open(txn));
 	add_create(txn->plan, txn->multi, node, 0, record);
 }
 
 void
 txn_create_next(struct txn *txn, struct node node, const struct record *record)
 {
+	assert(is_open(txn));
+	assert(node.kind == NODE_TASK);
 	add_create(txn->plan, txn->multi, node, CREATE_SEQUENCE, record);
 }
 
 void
 txn_set(struct txn *txn, struct node node, int32_t version, const struct record *record)
 {
+	assert(is_open(txn));
 	add_set(txn->plan, txn->multi, node, version, record);
 }
 
 void
 txn_delete(struct txn *txn, struct node node, int32_t version)
 {
+	assert(is_open(txn));
 	add_delete(txn->plan, txn->multi, node, version);
 }
 
@@ -98,6 +116,8 @@ txn_reply(struct dispatcher *d, const struct zk_reply *reply)
 	HASH_FIND(hh, d->txns, &id, sizeof id, txn);
 	if (!txn)
 		return;
+	assert(d->standing == STAND_LEADING);
+	assert(reply->refused.item < txn->item_count);
 	txn->multi = NULL;
 	d->refused_total += multi_outcome(reply) == MULTI_REFUSED;
 	if (reply_refused(reply, OP_CHECK, NODE_CANDIDATE, RC_NONODE)) {
@@ -119,6 +139,7 @@ txn_reply(struct dispatcher *d, const struct zk_reply *reply)
 void
 txn_disown(struct dispatcher *d, const void *owner)
 {
+	assert(owner);
 	for (struct txn *txn = d->txns; txn; txn = txn->hh.next)
 		if (txn->owner == owner)
 			txn->done = NULL;

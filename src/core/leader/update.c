@@ -9,6 +9,8 @@
  * A time limit is part of the payload. That of a task of a batch becomes the task's own data, which its name says
  * (whole): workers keep batches that they have read.
  */
+#include <assert.h>
+
 #include "core/leader/request_apply.h"
 #include "core/tree/queue.h"
 
@@ -31,6 +33,7 @@ update_obstacle(struct dispatcher *d, const struct request_item *asked)
 {
 	const struct task_payload *text = asked->text;
 
+	assert(text->known);
 	if (text->rc != RC_OK)
 		return text->rc == RC_NONODE ? NULL : rc_word(text->rc); /* NONODE: the transaction will tell */
 	if (asked->request->wanted.time_limit_ms >= 0 && (!text->text || text->invalid))

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/hash_ring.h"
 
+#include <assert.h>
 #include <string.h>
 
 /*
@@ -68,6 +69,7 @@ sort_by_point(struct choice *choice)
 void
 hash_ring_begin(struct choice *choice)
 {
+	assert(!choice->ring && choice->count > 0);
 	choice->slots = choice->taken = 0;
 	for (int i = 0; i < choice->count; i++) {
 		struct policy_worker *worker = choice->workers[i];
@@ -114,6 +116,7 @@ hash_ring_next(const struct choice *choice, uint64_t key)
 	struct policy_worker *nearest = NULL;
 	double least = 0;
 
+	assert(choice->ring && choice->count > 0);
 	for (int i = 0; i < PROBES; i++) {
 		uint64_t point = rng_next(&points);
 		struct policy_worker *worker = next_with_room(choice, point);
@@ -132,6 +135,7 @@ hash_ring_took(struct choice *choice, struct policy_worker *worker)
 {
 	int64_t taken = worker->slots - worker->free;
 
+	assert(choice->ring);
 	choice->taken += (double)(taken - worker->taken);
 	worker->taken = taken;
 }
@@ -142,8 +146,10 @@ hash_ring_drop(struct choice *choice, const struct policy_worker *worker)
 	struct policy_worker **workers = choice->workers;
 	int at = choice->first[PART(worker->point)];
 
+	assert(choice->ring && choice->count > 0);
 	while (workers[at] != worker)
 		at++;
+	assert(at < choice->count);
 	choice->count--;
 	memmove(workers + at, workers + at + 1, (size_t)(choice->count - at) * sizeof *workers);
 	for (int part = (int)PART(worker->point) + 1; part < RING_PARTS; part++)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/place.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/model/plan.h"
@@ -26,6 +27,7 @@ static const char *const words[REFUSALS] = {
 const char *
 refusal_word(enum refusal refusal)
 {
+	assert(refusal < REFUSALS);
 	return words[refusal];
 }
 
@@ -35,6 +37,7 @@ place_class_init(struct place_class *class, const char *queue, const struct plac
 	const char *why;
 	int at;
 
+	assert(queue);
 	class->queue = queue;
 	class->placing = *placing;
 	class->tries = 0;
@@ -57,6 +60,7 @@ place_room(const struct place_worker *worker, int priority, bool waiting)
 {
 	int64_t room = worker->load.free + (waiting ? worker->ahead + worker->bridge : 0), behind = -worker->load.slots;
 
+	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
 	if (worker->load.free >= 0)
 		return room;
 	for (int p = PRIORITY_MIN; p < priority; p++)
@@ -131,6 +135,7 @@ fits_beside_reserved(const struct placing *placing, const struct place_worker *w
 {
 	struct amounts taken = worker->taken;
 
+	assert(worker->reserved);
 	if (worker->reserved_need.slots && worker->load.free - worker->reserved_need.slots < placing->need.slots)
 		return false;
 	return !placing->need.resources.count ||
@@ -238,6 +243,7 @@ place_bar(const struct place_class *class, uint64_t hash, struct place_worker *c
 bool
 place_barred(const struct place_worker *worker, const struct place_class *class)
 {
+	assert(worker->barred_count <= STREAKS_MAX);
 	for (int i = 0; i < worker->barred_count; i++)
 		if (worker->barred[i] == class)
 			return !class->tries;
@@ -333,6 +339,7 @@ place_spread(const struct place_class *class, struct place_worker *const *worker
 	struct place_worker *corners[CORNERS] = { NULL };
 	int all = 0, anywhere = 0;
 
+	assert(class->placing.spread_max > 0);
 	for (int i = 0; i < count; i++) {
 		all += workers[i]->of_class;
 		if (!workers[i]->labels->count)
@@ -354,6 +361,7 @@ place_spread_one(struct place_worker *worker)
 {
 	struct place_worker *neighbour = worker;
 
+	assert(worker->neighbour);
 	do {
 		neighbour->beside++;
 		neighbour = neighbour->neighbour;
@@ -363,6 +371,8 @@ place_spread_one(struct place_worker *worker)
 void
 place_take(struct place_worker *worker, const struct place_class *class, int priority)
 {
+	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
+	assert(class->placing.need.slots > 0);
 	worker->load.free -= class->placing.need.slots;
 	worker->held[priority] += class->placing.need.slots;
 	worker->claims++;
@@ -373,6 +383,9 @@ place_take(struct place_worker *worker, const struct place_class *class, int pri
 void
 place_release(struct place_worker *worker, const struct place_class *class, int priority)
 {
+	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
+	assert(worker->claims > 0);
+	assert(worker->held[priority] >= class->placing.need.slots);
 	worker->load.free += class->placing.need.slots;
 	worker->held[priority] -= class->placing.need.slots;
 	worker->claims--;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/policy.h"
 
+#include <assert.h>
 #include <float.h>
 #include <string.h>
 
@@ -143,6 +144,7 @@ policy_before(const struct policy_worker *a, const struct policy_worker *b)
 static void
 policy_put(struct choice *choice, int at, struct policy_worker *worker)
 {
+	assert(at >= 0 && at < choice->count);
 	choice->workers[at] = worker;
 	worker->at = at;
 }
@@ -153,6 +155,7 @@ sift_down(struct choice *choice, int at)
 {
 	struct policy_worker **workers = choice->workers, *worker = workers[at];
 
+	assert(is_heap(choice) && at < choice->count);
 	for (int child; (child = 2 * at + 1) < choice->count; at = child) {
 		if (child + 1 < choice->count && policy_before(workers[child + 1], workers[child]))
 			child++;
@@ -168,6 +171,7 @@ sift_up(struct choice *choice, int at)
 {
 	struct policy_worker **workers = choice->workers, *worker = workers[at];
 
+	assert(is_heap(choice) && at < choice->count);
 	for (; at > 0 && policy_before(worker, workers[(at - 1) / 2]); at = (at - 1) / 2)
 		policy_put(choice, at, workers[(at - 1) / 2]);
 	policy_put(choice, at, worker);
@@ -205,6 +209,8 @@ choice_begin(struct choice *choice, enum policy policy, struct policy_worker **w
 {
 	struct location location = { 0 };
 
+	assert(policy < POLICIES);
+	assert(count >= 0);
 	if (policy == POLICY_UNSAID || (policy == POLICY_NEAREST && location_parse(near, &location)))
 		policy = POLICY_DEFAULT;
 	choice->policy = policy;
@@ -227,6 +233,7 @@ choice_begin(struct choice *choice, enum policy policy, struct policy_worker **w
 static struct policy_worker *
 draw_random(struct choice *choice)
 {
+	assert(choice->count > 0);
 	return choice->workers[rng_below(choice->rng, (uint64_t)choice->count)];
 }
 
@@ -236,6 +243,7 @@ less_loaded_of_two(struct choice *choice)
 	int one = (int)rng_below(choice->rng, (uint64_t)choice->count);
 	int other = (int)rng_below(choice->rng, (uint64_t)choice->count - 1);
 
+	assert(choice->count >= 2);
 	return policy_less_loaded(choice->workers[one], choice->workers[other < one ? other : other + 1]);
 }
 
@@ -259,6 +267,7 @@ choice_next(struct choice *choice, uint64_t key)
 void
 choice_took(struct choice *choice, struct policy_worker *worker)
 {
+	assert(!is_heap(choice) || choice->workers[worker->at] == worker);
 	worker->served = worker->turn = ++choice->past->served;
 	if (choice->policy == POLICY_WEIGHTED) {
 		choice->now = worker->rank;
@@ -278,6 +287,7 @@ keep_credit(const struct choice *choice, struct policy_worker *worker)
 {
 	double credit = 0.5 - (worker->rank - choice->now) * relative_rate(worker);
 
+	assert(choice->policy == POLICY_WEIGHTED);
 	worker->credit = credit > 0.5 ? 0.5 : credit < -0.5 ? -0.5 : credit;
 }
 
@@ -286,6 +296,8 @@ choice_drop(struct choice *choice, struct policy_worker *worker)
 {
 	int at = worker->at;
 
+	assert(choice->count > 0);
+	assert(choice->ring || (at < choice->count && choice->workers[at] == worker));
 	if (choice->policy == POLICY_WEIGHTED)
 		keep_credit(choice, worker);
 	if (choice->ring) {
@@ -302,6 +314,7 @@ choice_drop(struct choice *choice, struct policy_worker *worker)
 void
 choice_back(struct choice *choice, struct policy_worker *worker)
 {
+	assert(!choice->ring);
 	policy_put(choice, choice->count++, worker);
 	if (is_heap(choice))
 		restore_heap(choice, worker->at);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/reason.h"
 
+#include <assert.h>
+
 static const struct {
 	const char *word, *remedy;
 } reasons[REASONS] = {
@@ -52,12 +54,14 @@ static const struct {
 const char *
 reason_word(enum reason reason)
 {
+	assert(reason < REASONS);
 	return reasons[reason].word;
 }
 
 const char *
 reason_remedy(enum reason reason)
 {
+	assert(reason < REASONS);
 	return reasons[reason].remedy;
 }
 
@@ -82,5 +86,6 @@ static const enum reason reason_by_refusal[REFUSALS] = {
 enum reason
 reason_of_refusal(enum refusal refusal)
 {
+	assert(refusal < REFUSALS);
 	return reason_by_refusal[refusal];
 }

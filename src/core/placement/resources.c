@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/resources.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/model/plan.h"
@@ -40,6 +41,7 @@ amount_add(struct amounts *amounts, const char *name, int64_t amount)
 	int at = place_of(amounts, name, &there);
 	struct amount *list = amounts->list;
 
+	assert(amounts->count <= RESOURCES_MAX);
 	if (there) {
 		list[at].amount += amount;
 		return true;
@@ -116,6 +118,9 @@ count_fraction(struct fractions *fractions, uint32_t of, int64_t amount, int mor
 	struct fraction *list = fractions->list, *last = fractions->count ? &list[fractions->count - 1] : NULL;
 	int at = 0;
 
+	assert(more == 1 || more == -1);
+	assert(amount % UNIT != 0);
+	assert(fractions->count <= FRACTIONS_MAX);
 	if (more > 0) {
 		if (last && last->of == of && last->amount == amount)
 			last->count++;
@@ -149,6 +154,8 @@ fractions_count(struct fractions *fractions, const struct need *need, int more)
 static bool
 place_fraction(int64_t *used, int count, const struct fraction *part)
 {
+	assert(part->amount < UNIT);
+	assert(count <= INDICES_MAX);
 	for (int left = part->count; left > 0;) {
 		int64_t *best = NULL;
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/placement/round.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -43,6 +44,7 @@ round_queue_remove(struct round *round, struct round_queue *queue)
 {
 	struct round_queue **at = &round->queues;
 
+	assert(!queue->classes && !queue->claims);
 	while (*at && *at != queue)
 		at = &(*at)->next;
 	if (*at)
@@ -57,6 +59,7 @@ round_class_add(struct round_queue *queue, struct round_class *class)
 {
 	static const struct placing plain = { .need = { .slots = UNIT } };
 
+	assert(!class->claims && !class->known);
 	class->queue = queue;
 	class->next = queue->classes;
 	queue->classes = class;
@@ -89,6 +92,7 @@ round_class_remove(struct round_class *class)
 {
 	struct round_class **at = &class->queue->classes;
 
+	assert(!class->claims);
 	leave_group(class);
 	while (*at != class)
 		at = &(*at)->next;
@@ -100,6 +104,7 @@ round_class_known(struct round_class *class, const struct placing *placing)
 {
 	struct place_class place;
 
+	assert(!class->claims);
 	if (!place_class_init(&place, class->queue->name, placing))
 		return false;
 	leave_group(class);
@@ -127,6 +132,7 @@ round_took(struct round_class *class, int priority, struct place_worker *worker)
 void
 round_released(struct round_class *class, int priority, struct place_worker *worker)
 {
+	assert(class->claims > 0 && class->queue->claims >= class->claims);
 	place_release(worker, &class->place, priority);
 	class->claims--;
 	class->queue->claims--;
@@ -135,9 +141,13 @@ round_released(struct round_class *class, int priority, struct place_worker *wor
 void
 round_waits(struct round *round, struct round_class *class, int priority, int more)
 {
+	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
 	class->waiting[priority] += more;
 	class->queue->waiting[priority] += more;
 	round->waiting[priority] += more;
+	assert(class->waiting[priority] >= 0);
+	assert(class->waiting[priority] <= class->queue->waiting[priority]);
+	assert(class->queue->waiting[priority] <= round->waiting[priority]);
 }
 
 /* ---- limits ---- */
@@ -348,6 +358,8 @@ begin_choice(struct round *round, struct round_line *line, int priority)
 			workers[count++] = &worker->load;
 		i++;
 	}
+	assert(line->stage != LINE_FULL);
+	assert(count <= round->eligible_count);
 	choice_begin(&round->choice, policy, workers, count, placing->near, &round->past, round->rng);
 	round->chooser = line;
 }
@@ -375,6 +387,7 @@ draw_worker(struct round *round, const struct round_line *line, const struct pla
 {
 	struct place_worker *other = NULL;
 
+	assert(policy == POLICY_RANDOM || policy == POLICY_LEAST_LOADED);
 	for (int i = 0; i < DRAWS && round->eligible_count; i++) {
 		int at = (int)rng_below(round->rng, (uint64_t)round->eligible_count);
 		struct place_worker *worker = round->eligible[at];
@@ -402,6 +415,7 @@ next_worker(struct round *round, const struct round_line *line, const struct pla
 	struct place_worker *found = NULL;
 	int count = 0;
 
+	assert(policy_has_order(policy));
 	if (round->chooser != &round->anybody || round->choice.policy != policy) {
 		end_choice(round);
 		for (int i = 0; i < round->eligible_count; i++)
@@ -472,6 +486,7 @@ find_worker(struct round *round, struct round_line *line, int priority)
 {
 	const struct place_kind kind = { &line->class->place, priority, line->suspect };
 
+	assert(line->class->known && line->class->waiting[priority] > 0);
 	if (round->chooser != line) {
 		struct place_worker *worker = filter_workers(round, line, &kind);
 
@@ -536,6 +551,7 @@ drop_first(struct round_group *group)
 {
 	struct round_line *left = group->top->child, *pairs = NULL;
 
+	assert(group->top);
 	while (left) {
 		struct round_line *a = left, *b = left->sibling;
 
@@ -577,6 +593,7 @@ visit_begin(struct round *round, struct round_queue *queue, int priority)
 	struct round_visit *visit = arena_alloc(round->arena, sizeof *visit);
 	size_t classes = 0;
 
+	assert(queue->open && queue->waiting[priority] > 0);
 	for (struct round_class *class = queue->classes; class; class = class->next) {
 		classes += class->known && class->waiting[priority];
 		class->visit = NULL;
@@ -621,6 +638,10 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	struct round_class *class = line->class;
 	int64_t slots = class->place.placing.need.slots;
 
+	assert(class->queue->open && round_within_limits(round, class));
+	assert(class->queue->deficit[priority] >= slots);
+	assert(!worker->lost && !worker->draining && !worker->unfit && !worker->closed);
+	assert(!line->suspect || !worker->claims); /* a suspect runs alone */
 	class->queue->deficit[priority] -= slots;
 	class->queue->served = group->class->served;
 	group->class->served += slots;
@@ -648,6 +669,7 @@ serve_queue(struct round *round, struct round_queue *queue, int priority)
 	struct round_group *group;
 	bool granted = false;
 
+	assert(queue->visit);
 	while (may_assign(round) && (group = next_group(queue->visit))) {
 		struct round_class *class = group->top->class;
 		struct place_worker *worker =
@@ -682,6 +704,7 @@ place_priority(struct round *round, int priority)
 	struct round_queue *queue;
 	int active = 0;
 
+	assert(round->waiting[priority] > 0 && round->eligible_count > 0);
 	for (queue = round->queues; queue; queue = queue->next) {
 		queue->visit = NULL;
 		if (queue->open && queue->waiting[priority])
@@ -882,6 +905,7 @@ reserve_one(struct round *round, struct reservation *keeping, const struct starv
 	struct round_line *line = one->line;
 	const struct need *need = &line->class->place.placing.need;
 
+	assert(round->reserved_count < RESERVED_MAX);
 	for (int i = 0; i < round->reserved_count; i++)
 		if (round->reserved[i].line == line)
 			return; /* for one of a higher priority */
@@ -895,6 +919,7 @@ reserve_one(struct round *round, struct reservation *keeping, const struct starv
 	const bool slots = comes_first(one) || (!enough && compute_outlook(line, worker) != OUTLOOK_THINGS);
 	if (!slots && !need->resources.count)
 		return;
+	assert(!worker->reserved && !worker->alone);
 	worker->reserved = true;
 	worker->reserved_suspect = line->suspect;
 	worker->reserved_for = line->suspect ? NULL : &line->class->place;
@@ -919,6 +944,8 @@ round_reserve(struct round *round, struct round_class *class, int priority, stru
 	struct round_task first;
 	int at = 0;
 
+	assert(class->known);
+	assert(round->reserved_count <= RESERVED_MAX);
 	if (!round->first(round->context, line, priority, &first))
 		return;
 	while (at < round->reserved_count && round->reserved[at].line != line)
@@ -958,6 +985,7 @@ reserve_workers(struct round *round)
 static void
 book_slots(struct round *round, struct round_bound *bound)
 {
+	assert(!bound->booked);
 	if (!bound->away && !round_within_limits(round, bound->class))
 		return;
 	if (bound->suspect) {
@@ -978,6 +1006,7 @@ place_bound(struct round *round)
 		struct place_worker *worker = bound->worker;
 		const struct place_kind kind = { &bound->class->place, bound->priority, bound->suspect };
 
+		assert(bound->class->known && bound->class->queue->open);
 		bound->booked = false;
 		worker->reserved = false; /* reserve_workers() looks at it after this */
 		round_survey(round, bound->class);
@@ -1032,6 +1061,9 @@ find_eligible(struct round *round, int priority)
 int
 round_place(struct round *round, struct arena *arena)
 {
+	assert(round->first && round->give);
+	assert(round->give_bound || !round->bound_count);
+	assert(!round->chooser);
 	round->arena = arena;
 	round->eligible = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->eligible);
 	round->offered = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->offered);

@@ -9,6 +9,8 @@
  */
 #include "core/tree/age.h"
 
+#include <assert.h>
+
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
@@ -28,6 +30,7 @@ on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	const int64_t since_ms = at && at->time_ms > reply->stat.ctime_ms ? at->time_ms : reply->stat.ctime_ms;
 	const int64_t waited_ms = reply->rc == RC_OK ? clock_age(tree, since_ms) : 0;
 
+	assert(class->age == read);
 	class->age = NULL;
 	read_free(tree, read);
 	if (!task || task->phase != TASK_WAITING || tree->now_ms - waited_ms >= task->seen_ms)
@@ -40,6 +43,7 @@ on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
 static void
 read_age(struct tree *tree, struct class *class)
 {
+	assert(tree->ready);
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && !class->age; priority--) {
 		struct task *task = class->round.waiting[priority] ? heap_first(&class->ready[priority][false]) : NULL;
 

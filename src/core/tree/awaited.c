@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/awaited.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,7 @@ awaited_move(struct tree *tree, struct awaited *awaited, enum awaited_phase phas
 {
 	struct awaited **list = list_of(tree, awaited);
 
+	assert(awaited->phase != AWAITED_ENDED || !awaited->waiting); /* an end is final */
 	if (list)
 		DL_DELETE(*list, awaited);
 	awaited->phase = phase;
@@ -59,6 +61,8 @@ awaited_add(struct tree *tree, struct condition_znode *znode)
 {
 	struct awaited *awaited;
 
+	assert(!znode->awaited);
+	assert(condition_is_dependency(&znode->is));
 	HASH_FIND_STR(tree->awaited, znode->is.text, awaited);
 	if (!awaited) {
 		awaited = xcalloc(1, sizeof *awaited + strlen(znode->is.text) + 1);
@@ -77,6 +81,7 @@ awaited_remove(struct tree *tree, struct condition_znode *znode)
 
 	if (!awaited)
 		return;
+	assert(awaited->waiting);
 	DL_DELETE2(awaited->waiting, znode, waiting_prev, waiting_next);
 	znode->awaited = NULL;
 	if (awaited->waiting)
@@ -117,6 +122,7 @@ inspect_all(struct tree *tree, const struct awaited *awaited)
 void
 awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end)
 {
+	assert(awaited->phase == AWAITED_SOUGHT);
 	read_free(tree, awaited->result);
 	awaited->result = NULL;
 	awaited->end = end;
@@ -163,6 +169,7 @@ awaited_never(struct tree *tree, const struct task *task, const char *why)
 {
 	struct awaited *awaited = task->awaited ? awaited_find(tree, task->segment, task->token) : NULL;
 
+	assert(why);
 	if (!awaited || awaited->why)
 		return;
 	awaited->why = xstrdup(why);

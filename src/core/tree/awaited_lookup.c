@@ -2,6 +2,7 @@
 /* awaited_lookup.c: looks for tasks that others wait for (awaited.h): in the tree, then for their results. */
 #include "core/tree/awaited_lookup.h"
 
+#include <assert.h>
 #include <string.h>
 #include <utlist.h>
 
@@ -25,6 +26,9 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct awaited *awaited = read->owner;
 	struct node node = read->node;
 
+	assert(awaited->phase == AWAITED_SOUGHT);
+	assert(awaited->result == read);
+	assert(awaited->looks < (int)(sizeof places / sizeof *places));
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 		return;
@@ -42,6 +46,8 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 static void
 look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id *id)
 {
+	assert(awaited->phase == AWAITED_NEW);
+	assert(!awaited->result);
 	awaited->looks = 0;
 	awaited_move(tree, awaited, AWAITED_SOUGHT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
@@ -103,6 +109,9 @@ look_up_task(struct tree *tree, struct awaited *awaited)
 	const bool counts = queue && !queue->gone && !queue->deleted;
 	const struct segment *segment = counts ? segment_find(queue, id.seg) : NULL;
 
+	assert(tree->ready);
+	assert(awaited->phase == AWAITED_NEW);
+	assert(awaited->waiting);
 	if (!awaited->known_gone) {
 		struct task *task = segment && !segment->gone ? find_live(segment, id.token) : NULL;
 

@@ -18,6 +18,7 @@ claim_node(const struct claim *claim)
 	struct task_name name = task_name_of(claim->task);
 	const struct segment *segment = claim->task->segment;
 
+	assert(claim->task->phase == TASK_CLAIMED && claim->task->aux.claim == claim);
 	struct node node = node_claim(claim->worker->name, claim->worker->inc, claim->n, segment->queue->name,
 	    segment->seg, &name, claim->run, claim->fence);
 
@@ -53,6 +54,9 @@ claim_free(struct tree *tree, struct claim *claim)
 	struct task *task = claim->task;
 
 	assert(task->phase == TASK_CLAIMED && task->aux.claim == claim);
+	assert(worker->unresolved > 0);
+	assert(worker->unresolved == HASH_COUNT(worker->claims));
+	assert(claim->phase != CLAIM_FROZEN || tree->frozen > 0);
 	HASH_DEL(worker->claims, claim);
 	worker->unresolved--;
 	round_released(&task->class->round, task->priority, &worker->place);
@@ -104,6 +108,8 @@ claim_ordered(struct claim *claim, enum verb verb, bool there)
 {
 	bool before = claim->orders & 1 << verb;
 
+	assert(verb < VERBS);
+	assert(verb != VERB_RELEASE || !before || claim->worker->release_ordered > 0);
 	claim->orders = (uint8_t)(there ? claim->orders | 1 << verb : claim->orders & ~(1 << verb));
 	if (verb == VERB_RELEASE && there != before)
 		claim->worker->release_ordered += there ? 1u : -1u;
@@ -114,6 +120,7 @@ claim_ordered(struct claim *claim, enum verb verb, bool there)
 void
 claim_fetched(struct tree *tree, struct claim *claim)
 {
+	assert(claim->fetch);
 	read_free(tree, claim->fetch);
 	claim->fetch = NULL;
 }
@@ -124,6 +131,8 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct claim *claim = read->owner;
 	struct task *task = claim->task;
 
+	assert(claim->fetch == read);
+	assert(task->phase == TASK_CLAIMED);
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
@@ -140,6 +149,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 void
 claim_learn(struct tree *tree, struct claim *claim)
 {
+	assert(claim->task->phase == TASK_CLAIMED);
 	if (claim->fetch)
 		return;
 	claim->fetch = read_start(tree, REQ_GET, task_retry_node(claim->task), REC_RETRY, false, on_retry_read, claim);

@@ -38,6 +38,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct class *class = read->owner;
 	const struct rec_class *record = &reply->record.class;
 
+	assert(class->read == read);
 	tree->place_due = true;
 	class->there = reply->rc != RC_NONODE;
 	class->round.unread = false;
@@ -94,6 +95,8 @@ void
 class_free(struct tree *tree, struct class *class)
 {
 	assert(class->tasks == 0);
+	assert(class->round.claims == 0);
+	assert(class_find(class->queue, class->hash) == class);
 	read_free(tree, class->read);
 	read_free(tree, class->age);
 	for (int priority = 0; priority <= PRIORITY_MAX; priority++)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/clock.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/tree/read.h"
@@ -24,6 +25,7 @@
 static void
 drop_checkpoint(struct clock *clock, int index)
 {
+	assert(index > 0 && index < clock->checkpoint_count); /* the oldest checkpoint always stays */
 	clock->checkpoint_count--;
 	memmove(clock->checkpoints + index, clock->checkpoints + index + 1,
 	    (size_t)(clock->checkpoint_count - index) * sizeof *clock->checkpoints);
@@ -44,6 +46,7 @@ add_checkpoint(struct tree *tree, int64_t zxid, int64_t at_ms)
 			drop_checkpoint(clock, i);
 	if (clock->checkpoint_count == CHECKPOINTS_MAX)
 		drop_checkpoint(clock, 1);
+	assert(clock->checkpoint_count < CHECKPOINTS_MAX);
 	all[clock->checkpoint_count++] = (struct checkpoint){ zxid, at_ms };
 }
 
@@ -52,6 +55,7 @@ clock_restore(struct tree *tree, const struct rec_clock *saved)
 {
 	const struct clock own = tree->clock;
 
+	assert(own.known && own.checkpoint_count > 0);
 	tree->clock.checkpoint_count = 0;
 	/* A zxid from the future belongs to another ensemble, whose data was copied. */
 	for (int i = 0; i < saved->checkpoint_count; i++)
@@ -144,6 +148,8 @@ clock_learn_most(struct tree *tree, struct read *read, const struct zk_reply *re
 {
 	int64_t most = reply->stat.mtime_ms - read->looked_ms;
 
+	assert(reply->rc == RC_OK);
+	assert(read->kind == REQ_GET);
 	if (read->mzxid && reply->stat.mzxid > read->mzxid && most < tree->clock.ahead_ms && tree->clock.known) {
 		tree->clock.ahead_ms = most;
 		tree->clock.back_mzxid = reply->stat.mzxid;

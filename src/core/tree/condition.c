@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/condition.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -24,6 +25,7 @@ conditions_of(const struct segment *segment, const char *token)
 struct node
 condition_node(const struct conditions *conditions, const struct condition_znode *znode)
 {
+	assert(znode->conditions == conditions);
 	return node_condition(conditions->segment->queue->name, conditions->segment->seg, conditions->token, znode->is);
 }
 
@@ -96,6 +98,8 @@ znode_drop(struct tree *tree, struct conditions *conditions, struct condition_zn
 {
 	struct condition_znode *znode = *at;
 
+	assert(znode->conditions == conditions);
+	assert(conditions->segment->condition_count > 0);
 	*at = znode->next;
 	conditions->segment->condition_count--;
 	if (znode->is.kind == CONDITION_TO)
@@ -137,6 +141,8 @@ condition_free(struct tree *tree, struct conditions *conditions)
 	awaited_inspected(tree, conditions);
 	if (conditions->task)
 		conditions->task->conditions = NULL;
+	assert(!conditions->moves && !conditions->unsettled);
+	assert(!conditions->time_ms);
 	HASH_DEL(conditions->segment->conditions, conditions);
 	free(conditions);
 }
@@ -174,6 +180,8 @@ condition_put(struct tree *tree, struct segment *segment, const struct node *nod
 {
 	struct conditions *conditions = conditions_of(segment, node->task.token);
 
+	assert(node->kind == NODE_CONDITION);
+	assert(node->seg == segment->seg);
 	if (!conditions)
 		conditions = condition_new(segment, node->task.token);
 	struct condition_znode *znode = *znode_place(conditions, &node->condition);
@@ -195,6 +203,8 @@ condition_remove(struct tree *tree, struct segment *segment, const struct node *
 	struct conditions *conditions = conditions_of(segment, node->task.token);
 	struct condition_znode **at = conditions ? znode_place(conditions, &node->condition) : NULL;
 
+	assert(node->kind == NODE_CONDITION);
+	assert(node->seg == segment->seg);
 	if (!at)
 		return;
 	if (*at)
@@ -291,6 +301,7 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 {
 	struct conditions *conditions, *next;
 
+	assert(reply->rc == RC_OK);
 	if (!segment->conditions && !conditions_shown(reply))
 		return;
 	HASH_ITER (hh, segment->conditions, conditions, next)
@@ -353,4 +364,5 @@ condition_free_all(struct tree *tree, struct segment *segment)
 
 	HASH_ITER (hh, segment->conditions, conditions, next)
 		condition_free(tree, conditions);
+	assert(segment->condition_count == 0);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/counters.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,6 +17,7 @@ counters_assigned(struct tree *tree, const struct claim *claim)
 {
 	const struct task *task = claim->task;
 
+	assert(claim->phase == CLAIM_HELD);
 	tree->assigned_total++;
 	tree->last_assign_wall_ms = tree->wall_ms;
 	task->segment->queue->counts.assigned++;

@@ -17,6 +17,7 @@ index_of(void *item, const struct heap_order *order)
 static void
 place_at(struct heap *heap, void *item, uint32_t index, const struct heap_order *order)
 {
+	assert(index < heap->count);
 	heap->items[index] = item;
 	*index_of(item, order) = index;
 }
@@ -58,6 +59,7 @@ heap_add(struct heap *heap, void *item, const struct heap_order *order)
 {
 	array_reserve(&heap->items, heap->count, &heap->room, sizeof *heap->items);
 	sift_up(heap, item, heap->count++, order);
+	assert(heap->items[*index_of(item, order)] == item);
 }
 
 void

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/limit.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,6 +33,7 @@ on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct limit_set *limit = read->owner;
 
+	assert(limit->read == read);
 	tree->place_due = true;
 	if (reply->rc == RC_NONODE) {
 		limit_free(tree, limit);
@@ -72,6 +74,7 @@ on_limits_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 {
 	struct limit_set *limit, *next;
 
+	assert(tree->limit_list == read);
 	if (reply->rc != RC_OK) {
 		/* The parent znode is missing or unreadable. Do not block assignment; retry later. */
 		tree->limits_listed = true;
@@ -101,6 +104,7 @@ on_limits_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 void
 limit_start(struct tree *tree)
 {
+	assert(!tree->limit_list && !tree->limits);
 	tree->limit_list = read_start(tree, REQ_LIST, node_plain(NODE_LIMITS), REC_NONE, true, on_limits_listed, NULL);
 }
 
@@ -120,6 +124,7 @@ limit_notify(struct tree *tree, const struct node *node)
 {
 	struct limit_set *limit;
 
+	assert(node->kind == NODE_LIMITS || node->kind == NODE_LIMIT);
 	if (node->kind == NODE_LIMITS) {
 		read_want(tree, tree->limit_list);
 		return;

@@ -94,6 +94,7 @@ inspect_conditions(struct tree *tree, struct segment *segment)
 static void
 proceed_unread(struct tree *tree, struct segment *segment)
 {
+	assert(segment->retries_listed);
 	for (uint32_t i = 0; i < segment->task_count; i++)
 		if (segment->tasks[i]->phase == TASK_UNREAD)
 			task_proceed(tree, segment->tasks[i]);
@@ -118,6 +119,7 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	struct queue *queue = segment->queue;
 	struct node node = segment_dir(segment, NODE_TASK);
 
+	assert(reply->rc == RC_OK);
 	if (!read_same(tree, read, reply))
 		return;
 	/* All that is not known is new: what has ended was learned in this session before this listing was answered, so
@@ -169,6 +171,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct queue *queue = segment->queue;
 	struct segment_names names;
 
+	assert(segment->list == read);
 	if (reply->rc == RC_NONODE) {
 		listing_vanished(tree, segment);
 		return;
@@ -190,6 +193,8 @@ on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 {
 	struct segment *segment = read->owner;
 
+	assert(segment->retries == read);
+	assert(!segment->retries_listed);
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
@@ -225,6 +230,8 @@ listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 
 	if (segment->list)
 		return;
+	assert(!segment->gone);
+	assert(!segment->counted && !segment->retries);
 	segment->counted = true;
 	segment->queue->unread++;
 	segment->list = read_new(tree, REQ_LIST, folder, REC_NONE, open, on_listed, segment);
@@ -260,6 +267,7 @@ listing_vanished(struct tree *tree, struct segment *segment)
 	}
 	if (segment->counted) {
 		segment->counted = false;
+		assert(queue->unread > 0);
 		queue->unread--;
 	}
 	segment_changed(tree, segment);

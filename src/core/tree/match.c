@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/match.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -10,6 +11,7 @@
 #include "core/tree/condition.h"
 #include "core/tree/limit.h"
 #include "core/tree/queue.h"
+#include "core/tree/request_queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
@@ -70,6 +72,13 @@ match_inspect(struct tree *tree, struct worker *worker)
 static void
 match_pick(struct tree *tree, struct worker *worker, struct task *task)
 {
+	assert(tree->workers_ready); /* else the task might have a claim that has not been read */
+	assert(task->phase == TASK_WAITING || task->phase == TASK_BOUND);
+	assert(task->retry_known && !request_queue_left(task));
+	assert(task->class->round.known && task->segment->queue->round.open);
+	assert(worker->live != LIVE_MISSING && takes_tasks(tree, worker));
+	assert(worker->picked_count < MULTI_TASKS_MAX);
+
 	struct claim *claim = claim_new(tree, worker, worker->next_n, task, task->runs + 1, (struct fence){ 0 });
 
 	/* A folder that was deleted can come back, made by a coordinator that knows nothing of it. */
@@ -106,9 +115,9 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 	struct tree *tree = context;
 	struct class *class = (struct class *)line->class;
 	struct worker *worker = (struct worker *)place;
-
 	struct task *task = heap_first(&class->ready[priority][line->suspect]);
 
+	assert(task && task->priority == priority && task->suspect == line->suspect);
 	match_pick(tree, worker, task);
 	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid;
 }
@@ -234,8 +243,10 @@ match_run(struct tree *tree, struct rng *rng, int most)
 {
 	struct round *round = &tree->round;
 
+	assert((int)HASH_COUNT(tree->workers) <= tree->worker_room);
 	round->worker_count = 0;
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
+		assert(worker->picked_count == 0);
 		match_inspect(tree, worker);
 		round->workers[round->worker_count++] = &worker->place;
 	}

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/quarantine.h"
 
+#include <assert.h>
+
 void
 quarantine_begin(struct tree *tree)
 {
+	assert(tree->quarantined > 0);
 	if (tree->quarantine_ms <= tree->now_ms)
 		tree->quarantine_ms = tree->now_ms + QUARANTINE_MS;
 }

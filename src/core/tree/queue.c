@@ -61,6 +61,8 @@ forget_contents(struct tree *tree, struct queue *queue)
 		listing_forget(tree, ELMT_FROM_HH(queue->segments->hh.tbl, queue->segments->hh.tbl->tail));
 	HASH_ITER (hh, queue->classes, class, next_class)
 		class_free(tree, class);
+	assert(!queue->waiting && !queue->delayed);
+	assert(!queue->held && !queue->blocked && !queue->bound);
 	read_free(tree, queue->tail);
 	read_free(tree, queue->tail_data);
 	free(queue->strays);
@@ -70,6 +72,7 @@ forget_contents(struct tree *tree, struct queue *queue)
 void
 queue_forget(struct tree *tree, struct queue *queue)
 {
+	assert(queue->to_bury);
 	forget_contents(tree, queue);
 	queue->tail = queue->tail_data = NULL;
 	queue->strays = queue->unproven = NULL;
@@ -140,6 +143,7 @@ to_be_deleted(struct queue *queue, const struct rec_queue *record)
 static void
 config_denied(struct tree *tree, struct queue *queue, enum rc rc)
 {
+	assert(rc == RC_NOAUTH || rc == RC_UNTRUSTED);
 	if (queue->ready) { /* somebody else may have the right that was taken from this leader */
 		read_denied(tree,
 		    arena_printf(&tree->plan->arena, "read the record of queue %s any more", queue->name));
@@ -158,6 +162,7 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct queue *queue = read->owner;
 	bool paused = queue->paused;
 
+	assert(queue->config == read);
 	if (reply->rc == RC_NONODE) {
 		queue_vanished(tree, queue);
 		return;
@@ -207,6 +212,7 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 void
 queue_pause_run(struct tree *tree, struct queue *queue)
 {
+	assert(queue->ready);
 	if (!queue->paused || queue->pause_end_ms == NEVER)
 		return;
 	if (tree->now_ms < queue->pause_end_ms) {
@@ -225,6 +231,7 @@ queue_becomes_ready(struct tree *tree, struct queue *queue)
 
 	if (queue->ready || queue->gone || !queue->config_read || !queue->tail_read || queue->unread)
 		return false;
+	assert(tree->workers_ready);
 	queue->ready = true;
 	tree->place_due = tree->size_changed = true;
 	read_want(tree, queue->tail_data); /* it may say that the queue is full */
@@ -258,6 +265,7 @@ compare_by_number(const void *a, const void *b)
 static void
 report_broken(struct tree *tree, struct queue *queue, struct read *read, enum rc rc)
 {
+	assert(rc != RC_OK);
 	if (queue->broken != rc)
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: its segments cannot be listed: %s; it is ignored",
 		    queue->name, rc_word(rc));
@@ -323,6 +331,8 @@ on_tail_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct queue *queue = read->owner;
 	uint32_t *numbers = queue->unproven, count = queue->unproven_count, strays = 0;
 
+	assert(queue->tail_data == read);
+	assert(!numbers || count > 0);
 	if (queue->gone)
 		return;
 	if (reply->rc != RC_OK) {
@@ -380,6 +390,7 @@ on_tail_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 {
 	struct queue *queue = read->owner;
 
+	assert(queue->tail == read);
 	if (queue->gone)
 		return;
 	/* somebody else may have the right that was taken from this leader */
@@ -430,6 +441,8 @@ queue_start(struct tree *tree, struct queue *queue)
 void
 queue_revive(struct tree *tree, struct queue *queue)
 {
+	assert(queue->deleted);
+	assert(queue->config);
 	queue->config_read = queue->tail_read = queue->ready = queue->gone = queue->deleted = queue->deleting =
 	    queue->delete_force = queue->burying = queue->to_bury = queue->to_revive = false;
 	queue->config->czxid = 0;
@@ -457,6 +470,8 @@ queue_all_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 	struct queue *queue, *next;
 	int count = 0;
 
+	assert(tree->queue_list == read);
+	assert(tree->workers_ready); /* see tree_start() */
 	if (reply->rc != RC_OK) {
 		if (reply->rc == RC_NONODE)
 			tree->missing = NODE_QUEUES;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/read.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -12,6 +13,9 @@ read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum re
 {
 	struct read *read = xcalloc(1, sizeof *read);
 
+	assert(kind == REQ_GET || kind == REQ_LIST || kind == REQ_EXISTS);
+	assert(kind == REQ_GET || record_kind == REC_NONE);
+	assert(got);
 	read->kind = kind;
 	read->node = node;
 	read->node.text = read->text = xstrdup(node.text);
@@ -27,6 +31,7 @@ read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum re
 static void
 enqueue(struct tree *tree, struct read *read)
 {
+	assert(read->dirty && !read->queued && !read->busy);
 	read->queued = true;
 	if (read->late || !tree->agenda_late)
 		DL_APPEND(tree->agenda, read);
@@ -39,6 +44,7 @@ enqueue(struct tree *tree, struct read *read)
 static void
 dequeue(struct tree *tree, struct read *read)
 {
+	assert(read->queued);
 	if (read == tree->agenda_late)
 		tree->agenda_late = read->next;
 	DL_DELETE(tree->agenda, read);
@@ -62,6 +68,7 @@ read_set_late(struct tree *tree, struct read *read, bool late)
 static void
 set_denied(struct tree *tree, struct read *read, bool denied)
 {
+	assert(!read->denied || tree->denied > 0);
 	tree->denied += denied - read->denied;
 	tree->known_due |= denied != read->denied;
 	read->denied = denied;
@@ -72,6 +79,7 @@ read_free(struct tree *tree, struct read *read)
 {
 	if (!read)
 		return;
+	assert(!read->busy || tree->reads_out > 0);
 	if (read->queued)
 		dequeue(tree, read);
 	if (read->busy)
@@ -90,6 +98,8 @@ read_free_all(struct tree *tree)
 	HASH_ITER (hh, tree->reads, read, next)
 		read_free(tree, read);
 	tree->reads_out = 0;
+	assert(tree->reads_out == 0 && tree->denied == 0);
+	assert(!tree->agenda && !tree->agenda_late);
 }
 
 void
@@ -126,6 +136,9 @@ read_send(struct tree *tree, struct read *read)
 	const uint32_t tag = TAG_OF_READ(tree);
 	const bool watch = read->watch && !tree->once;
 
+	assert(tree->connected);
+	assert(read->dirty && !read->busy);
+	assert(read->not_before_ms <= tree->now_ms);
 	dequeue(tree, read);
 	read->dirty = false;
 	read->busy = true;
@@ -184,6 +197,9 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 	HASH_FIND(hh, tree->reads, &id, sizeof id, read);
 	if (!read)
 		return;
+	assert(read->busy && !read->queued);
+	assert(read->answered < read->sent);
+	assert(tree->reads_out > 0);
 	read->busy = false;
 	tree->reads_out--;
 	/* Nothing was said of what was asked; nor by a refusal of no meaning to us: a server sheds load. */
@@ -212,6 +228,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 void
 read_abandon(struct tree *tree, const char *why)
 {
+	assert(why);
 	tree->over = why;
 }
 
@@ -236,6 +253,7 @@ read_same(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	bool same = !read->czxid || read->czxid == reply->stat.czxid;
 
+	assert(reply->rc == RC_OK);
 	read->czxid = reply->stat.czxid;
 	if (!same)
 		read_remade(tree, read->node.queue);

@@ -38,6 +38,7 @@ set_stage(struct request_item *asked, enum stage stage)
 	*unfound -= asked->stage == ASKED_TAIL || asked->stage == ASKED_LIST;
 	asked->stage = stage;
 	*unfound += asked->stage == ASKED_TAIL || asked->stage == ASKED_LIST;
+	assert(*unfound >= 0);
 }
 
 static void
@@ -68,6 +69,7 @@ request_known(struct tree *tree, struct request *request)
 {
 	struct requests *requests = &request->queue->requests;
 
+	assert(request->known || requests->unread > 0);
 	requests->unread -= !request->known;
 	request->known = true;
 	if (requests->unread)
@@ -137,6 +139,8 @@ find_task(struct tree *tree, struct request_item *asked)
 	struct segment *segment = segment_find(queue, asked->request->key.seg);
 	struct task *task = segment && !segment->gone ? segment_by_token(segment, asked->token) : NULL;
 
+	assert(!asked->task && asked->stage != ASKED_OVER);
+	assert(queue->tail);
 	if (task) {
 		set_stage(asked, ASKED_TASK);
 		request_queue_attach(asked, task);
@@ -218,6 +222,8 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 	const int count = wanted->task_count ? wanted->task_count : 1;
 	const char *token;
 
+	assert(!request->out && !request->busy);
+	assert(!request->own);
 	forget_asked(tree, request);
 	request->asked = xcalloc((size_t)count, sizeof *request->asked);
 	request->wanted = *wanted;
@@ -245,6 +251,7 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 	const bool same = reply->rc == RC_OK && request->known && request->version == reply->stat.version &&
 	    request->czxid == reply->stat.czxid;
 
+	assert(request->get == read);
 	if (reply->rc == RC_NONODE) {
 		request_withdrawn(tree, request);
 		return;
@@ -289,6 +296,7 @@ request_read(struct tree *tree, struct request *request)
 void
 request_doubt(struct tree *tree, struct request *request)
 {
+	assert(!request->own);
 	request->queue->requests.unread += request->known;
 	request->known = false;
 	request_read(tree, request);
@@ -299,6 +307,7 @@ request_new(struct tree *tree, struct queue *queue, const struct node *node)
 {
 	struct request *request = xcalloc(1, sizeof *request);
 
+	assert(node->kind == NODE_REQUEST);
 	request->queue = queue;
 	request->end = STATE_CANCELLED;
 	request->key.seg = node->seg;
@@ -358,6 +367,7 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 void
 request_start(struct tree *tree, struct queue *queue)
 {
+	assert(queue->ready);
 	if (!queue->requests.list)
 		queue->requests.list = read_new(tree, REQ_LIST, node_of_queue(NODE_REQUESTS, queue->name), REC_NONE,
 		    true, on_requests_listed, queue);

@@ -28,6 +28,7 @@ set_standing(struct request_item *asked, bool standing)
 	asked->standing = standing;
 	asked->request->standing += standing ? 1 : -1;
 	request_queue_touch(asked->request);
+	assert(asked->request->standing >= 0);
 }
 
 void
@@ -76,6 +77,8 @@ request_queue_attach(struct request_item *asked, struct task *task)
 {
 	struct request_item **at = &task->asked;
 
+	assert(!asked->task && !asked->later);
+	assert(asked->request->queue == task->segment->queue);
 	while (*at && (*at)->request->czxid <= asked->request->czxid)
 		at = &(*at)->later;
 	asked->later = *at;
@@ -104,6 +107,7 @@ void
 request_queue_over(struct request_item *asked)
 {
 	assert(asked->stage != ASKED_OVER);
+	assert(asked->request->left > 0);
 	request_queue_remove(asked);
 	set_standing(asked, false);
 	asked->stage = ASKED_OVER;
@@ -190,6 +194,8 @@ own_request(const struct task *task)
 void
 request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t version)
 {
+	assert(retry->hold);
+	assert(task->phase == TASK_READING);
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->past && asked->stage != ASKED_OVER)
 			return; /* it is under way */
@@ -203,6 +209,7 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 void
 request_queue_end(struct task *task, enum task_state state, const char *reason)
 {
+	assert(state == STATE_EXPIRED || state == STATE_SKIPPED);
 	if (task->segment->queue->requests.over)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)

@@ -106,6 +106,7 @@ segment_batch_size(struct segment *segment, const char *batch, int32_t bytes)
 void
 segment_reserve(struct segment *segment, uint32_t count)
 {
+	assert(!segment->block && count > 0);
 	segment->task_room += count;
 	segment->tasks = xreallocarray(segment->tasks, segment->task_room, sizeof *segment->tasks);
 	segment->block = xcalloc(count, sizeof *segment->block);
@@ -115,6 +116,7 @@ segment_reserve(struct segment *segment, uint32_t count)
 struct task *
 segment_alloc(struct segment *segment)
 {
+	assert(segment->block_used <= segment->block_room);
 	if (segment->block_used < segment->block_room)
 		return &segment->block[segment->block_used++];
 	return xcalloc(1, sizeof(struct task));
@@ -123,6 +125,7 @@ segment_alloc(struct segment *segment)
 void
 segment_release(struct segment *segment, struct task *task)
 {
+	assert(task->segment == segment && task->phase == TASK_UNREAD);
 	if (task >= segment->block && task < segment->block + segment->block_used)
 		memset(task, 0, sizeof *task); /* whoever still uses it is to be noticed */
 	else
@@ -134,6 +137,7 @@ segment_put(struct tree *tree, struct segment *segment, struct task *task)
 {
 	char batch[TOKEN_LEN + 1];
 
+	assert(task->segment == segment);
 	array_reserve(&segment->tasks, segment->task_count, &segment->task_room, sizeof *segment->tasks);
 	uint32_t i = lower_bound(segment, task->seq, task->token);
 	memmove(&segment->tasks[i + 1], &segment->tasks[i], (segment->task_count - i) * sizeof *segment->tasks);
@@ -182,6 +186,7 @@ segment_forget_samples(struct tree *tree, struct segment *segment)
 {
 	struct closing *closing = &segment->closing;
 
+	assert(closing->sample_count <= SAMPLES_MAX);
 	for (int i = 0; i < closing->sample_count; i++)
 		read_free(tree, closing->samples[i]);
 	closing->sample_count = closing->samples_left = closing->samples_ok = 0;
@@ -222,6 +227,8 @@ void
 segment_free(struct tree *tree, struct segment *segment)
 {
 	assert(segment->task_count == 0);
+	assert(segment->doubts == 0);
+	assert(tree->segments > 0);
 	looked_at(tree, segment);
 	segment_forget_samples(tree, segment);
 	condition_free_all(tree, segment);
@@ -241,6 +248,7 @@ segment_retry_size(struct task *task, int32_t bytes)
 {
 	int32_t size = bytes ? bytes + ZNODE_BYTES : 0;
 
+	assert(task->segment->retry_bytes >= task->retry_size);
 	task->segment->retry_bytes -= task->retry_size;
 	task->retry_size = size < UINT16_MAX ? (uint16_t)size : UINT16_MAX;
 	task->segment->retry_bytes += task->retry_size;

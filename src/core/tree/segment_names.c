@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/segment_names.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,7 @@ segment_names_of(struct segment_names *names, struct arena *arena, const struct 
 {
 	const size_t most = (size_t)reply->child_count + 1;
 
+	assert(reply->rc == RC_OK);
 	*names = (struct segment_names){ .tasks = arena_alloc(arena, most * sizeof *names->tasks),
 		.batches = arena_alloc(arena, most * sizeof *names->batches) };
 	for (int i = 0; i < reply->child_count; i++)

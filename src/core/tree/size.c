@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/size.h"
 
+#include <assert.h>
+
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -37,6 +39,7 @@ size_sample(struct tree *tree, struct queue *queue, const struct node *node, boo
 	    : node->kind == NODE_INBOX_TASK        ? node->text
 						   : NULL;
 
+	assert(node->kind == NODE_TASK || node->kind == NODE_BATCH || node->kind == NODE_INBOX_TASK);
 	if (tree->once || (name && !first && name_hash(name) % (tree->ready ? LOOK_EVERY : LOOK_EVERY_THEN) != 0))
 		return;
 	struct read *read = read_new(tree, REQ_EXISTS, *node, REC_NONE, false, on_sampled, queue);

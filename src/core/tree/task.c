@@ -76,6 +76,7 @@ static const struct heap_order by_delay = { is_sooner, offsetof(struct task, aux
 static struct heap *
 ready_list(const struct task *task)
 {
+	assert(task->priority <= PRIORITY_MAX);
 	return &task->class->ready[task->priority][task->suspect];
 }
 
@@ -86,34 +87,43 @@ count_task(struct tree *tree, const struct task *task, int more)
 	struct segment *segment = task->segment;
 	struct queue *queue = segment->queue;
 
+	assert(more == 1 || more == -1);
 	switch ((enum phase)task->phase) {
 	case TASK_WAITING:
+		assert(more > 0 || (queue->waiting > 0 && tree->waiting >= queue->waiting));
 		queue->waiting += (uint32_t)more;
 		tree->waiting += (uint64_t)more;
 		round_waits(&tree->round, &task->class->round, task->priority, more);
 		break;
 	case TASK_DELAYED:
+		assert(more > 0 || queue->delayed > 0);
 		queue->delayed += (uint32_t)more;
 		break;
 	case TASK_CLAIMED:
+		assert(more > 0 || (queue->claimed > 0 && tree->claimed >= queue->claimed));
 		queue->claimed += (uint32_t)more;
 		tree->claimed += (uint64_t)more;
 		break;
 	case TASK_DOUBT:
+		assert(more > 0 || segment->doubts > 0);
 		segment->doubts += (uint32_t)more;
 		break;
 	case TASK_HELD:
+		assert(more > 0 || queue->held > 0);
 		queue->held += (uint32_t)more;
 		tree->held += (uint64_t)more;
 		break;
 	case TASK_BLOCKED:
+		assert(more > 0 || queue->blocked > 0);
 		queue->blocked += (uint32_t)more;
 		break;
 	case TASK_BOUND:
+		assert(more > 0 || queue->bound > 0);
 		queue->bound += (uint32_t)more;
 		tree->bound += (uint64_t)more;
 		break;
 	case TASK_QUARANTINED:
+		assert(more > 0 || tree->quarantined > 0);
 		tree->quarantined += (uint64_t)more;
 		tree->known_due = true;
 		break;
@@ -144,6 +154,8 @@ void
 task_move(struct tree *tree, struct task *task, enum phase phase)
 {
 	assert(phase != TASK_WAITING || (task->retry_known && !request_queue_left(task)));
+	assert(phase != TASK_WAITING || !task->segment->gone);
+	assert(phase != TASK_DELAYED || task_is_early(tree, task));
 	task_leave(tree, task);
 	if (phase == TASK_WAITING)
 		heap_add(ready_list(task), task, &by_age);
@@ -189,6 +201,9 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 void
 task_free(struct tree *tree, struct task *task)
 {
+	assert(task->phase != TASK_CLAIMED);
+	assert(!task->asked);
+	assert(task->class->tasks > 0);
 	task_move(tree, task, TASK_UNREAD);
 	task->class->tasks--;
 	free(task->avoid);
@@ -201,6 +216,7 @@ task_gone(struct tree *tree, struct task *task)
 	struct segment *segment = task->segment;
 
 	assert(task->phase != TASK_CLAIMED);
+	assert(task->phase != TASK_ENDING);
 	request_queue_ended(task);
 	awaited_gone(tree, task);
 	condition_task_ended(task);
@@ -256,6 +272,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	/* avoid is who had no room for it */
 	bool unstarted = task->back && !reply->bad && reply->record.retry.runs == task->runs;
 
+	assert(task->phase == TASK_READING && task->aux.fetch == read);
 	if (reply->rc == RC_OK) {
 		task->retry_there = tree->size_changed = true;
 		segment_retry_size(task, reply->stat.length);
@@ -291,6 +308,7 @@ set_start(struct tree *tree, struct task *task)
 {
 	const int64_t at_ms = condition_start_ms(tree, task);
 
+	assert(task->retry_known);
 	if (at_ms)
 		task->seen_ms = tree->now_ms + at_ms - clock_for_deadlines(tree);
 	else if (!task->runs && task->seen_ms > tree->now_ms)
@@ -309,6 +327,9 @@ task_park(struct tree *tree, struct task *task, enum phase phase)
 {
 	struct read *list = task->segment->list;
 
+	assert(phase == TASK_HELD || phase == TASK_BLOCKED || phase == TASK_BOUND || phase == TASK_DELAYED);
+	assert(task->conditions);
+	assert(list);
 	task_move(tree, task, phase);
 	if (condition_blocks(task))
 		awaited_inspect(tree, task->conditions);
@@ -324,6 +345,7 @@ task_proceed(struct tree *tree, struct task *task)
 {
 	struct segment *segment = task->segment;
 
+	assert(task->phase != TASK_CLAIMED && task->phase != TASK_ENDING);
 	if (segment->gone) {
 		task_gone(tree, task);
 		return;
@@ -407,6 +429,7 @@ task_doubt(struct tree *tree, struct task *task)
 {
 	struct segment *segment = task->segment;
 
+	assert(task->phase != TASK_CLAIMED && task->phase != TASK_ENDING);
 	if (segment->gone || !segment->list) {
 		task_gone(tree, task);
 		return;
@@ -420,6 +443,7 @@ task_doubt(struct tree *tree, struct task *task)
 void
 task_quarantine(struct tree *tree, struct task *task, const char *why)
 {
+	assert(task->phase != TASK_CLAIMED);
 	task_move(tree, task, TASK_QUARANTINED);
 	quarantine_begin(tree);
 	if (!task->quarantine_said)

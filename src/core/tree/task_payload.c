@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/task_payload.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
@@ -15,6 +16,7 @@
 static void
 notify_owner(struct tree *tree, struct task_payload *text)
 {
+	assert(!text->known && !text->batch);
 	read_free(tree, text->out);
 	text->out = NULL;
 	text->known = true;
@@ -27,6 +29,8 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 {
 	struct task_payload *text = read->owner;
 
+	assert(text->out == read);
+	assert(!text->past);
 	if (reply->rc == RC_OK && !reply->bad)
 		text->past = history_new(&reply->record.retry);
 	notify_owner(tree, text);
@@ -35,6 +39,7 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 static void
 keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const struct rec_task *task)
 {
+	assert(!text->known && !text->text);
 	text->rc = rc;
 	if (task && task->text && task->len) {
 		text->text = xcalloc(1, task->len + 1);
@@ -86,6 +91,8 @@ on_batch_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct batch_text *batch = read->owner;
 
+	assert(batch->read == read);
+	assert(batch->texts);
 	HASH_DEL(tree->batches, batch);
 	batch->read = NULL; /* so that leave_batch() leaves it to us */
 	read_free(tree, read);
@@ -108,6 +115,7 @@ join_batch(struct tree *tree, struct task_payload *text, const char *name)
 	struct batch_key key = { .seg = segment->seg };
 	struct batch_text *batch;
 
+	assert(!task_payload_busy(text));
 	strcpy(key.queue, segment->queue->name);
 	strcpy(key.batch, name);
 	HASH_FIND(hh, tree->batches, &key, sizeof key, batch);
@@ -127,6 +135,7 @@ join_batch(struct tree *tree, struct task_payload *text, const char *name)
 static void
 on_task_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
+	assert(((const struct task_payload *)read->owner)->out == read);
 	keep_payload(tree, read->owner, reply->rc, reply->rc == RC_OK && !reply->bad ? &reply->record.task : NULL);
 }
 
@@ -171,6 +180,7 @@ task_payload_result(struct tree *tree, const struct task_payload *text, const st
 	struct arena *arena = &tree->plan->arena;
 	struct rec_retry past;
 
+	assert(text->known && text->task == task);
 	retry_copy(arena, history_of(text->past), &past);
 	return (struct rec_result){
 		.id = task_id_of(task->segment->queue->name, task->segment->seg, task->token),

@@ -68,6 +68,12 @@ tree_stop(struct tree *tree)
 	read_free_all(tree);
 	worker_forget_numbers(tree);
 	free(tree->round.workers);
+	assert(!tree->waiting && !tree->claimed && !tree->frozen);
+	assert(!tree->held && !tree->bound && !tree->quarantined);
+	assert(!tree->delayed.count && !tree->times.count);
+	assert(!tree->moves && !tree->unsettled && !tree->awaited);
+	assert(!tree->segments && !tree->changed && !tree->batches);
+	assert(!tree->round.queues);
 	*tree = (struct tree){ .plan = tree->plan,
 		.now_ms = tree->now_ms,
 		.wall_ms = tree->wall_ms,

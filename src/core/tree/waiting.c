@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/tree/waiting.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "core/tree/claim.h"
@@ -87,6 +88,7 @@ add_next(struct tree *tree, struct class *class, int priority)
 {
 	const struct place_kind kind = { &class->round.place, priority, false };
 
+	assert(class->round.known);
 	round_survey(&tree->round, &class->round);
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const struct place_worker *place = &worker->place;
@@ -147,6 +149,7 @@ goes_last(struct tree *tree, const struct class *class, const struct place_kind 
 		higher += tree->round.waiting[above];
 	if (!higher)
 		return false;
+	assert(kind->priority < PRIORITY_MAX);
 	find_next(tree);
 	round_survey(&tree->round, &class->round);
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
@@ -165,6 +168,7 @@ goes_last(struct tree *tree, const struct class *class, const struct place_kind 
 static enum reason
 class_reason(const struct class *class)
 {
+	assert(!class->round.known);
 	if (class->phase == CLASS_READING)
 		return REASON_UNKNOWN;
 	return class->there ? REASON_CLASS_INVALID : REASON_CLASS_UNKNOWN;
@@ -194,6 +198,7 @@ waiting_line(struct tree *tree, struct class *class, int priority, bool suspect)
 {
 	uint8_t *why = &class->why[priority][suspect];
 
+	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
 	if (class->why_round != tree->round.round)
 		memset(class->why, 0, sizeof class->why);
 	class->why_round = tree->round.round;
@@ -222,6 +227,7 @@ bound_reason(struct tree *tree, const struct task *task)
 	struct round_class *class = &task->class->round;
 	const struct place_kind kind = { &class->place, task->priority, task->suspect };
 
+	assert(task->phase == TASK_BOUND);
 	if (!class->known)
 		return class_reason(task->class);
 	if (!to)
@@ -282,6 +288,7 @@ claimed_reason(const struct tree *tree, const struct task *task)
 {
 	const struct claim *claim = task->aux.claim;
 
+	assert(task->phase == TASK_CLAIMED);
 	if (waiting_is_next(task))
 		return tree->leads.max_rate && !condition_to(task) ? REASON_RATE : REASON_READY;
 	return claim->worker->live == LIVE_MISSING ? REASON_WORKER_LOST : REASON_NONE;

@@ -56,6 +56,8 @@ worker_forget(struct tree *tree, struct worker *worker)
 
 	HASH_ITER (hh, worker->claims, claim, next)
 		claim_free(tree, claim);
+	assert(!worker->unresolved && !worker->release_ordered);
+	assert(!worker->place.claims && worker->place.load.free == worker->place.load.slots);
 	set_doubted(tree, worker, false);
 	read_free(tree, worker->list);
 	read_free(tree, worker->report);
@@ -104,6 +106,7 @@ handle_vanished(struct tree *tree, struct worker *worker)
 	worker->gone = true;
 	if (worker->refs)
 		return;
+	assert(!worker->assigning && !worker->picked_count);
 	HASH_ITER (hh, worker->claims, claim, next) {
 		struct task *task = claim->task;
 
@@ -150,6 +153,8 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 	struct queue *queue = queue_of(tree, node->queue);
 	struct segment *segment = queue ? segment_of(tree, queue, node->seg) : NULL;
 
+	assert(node->kind == NODE_CLAIM);
+	assert(!claim_numbered(worker, node->n));
 	if (!segment)
 		return;
 	struct task *task = segment_by_name(segment, &node->task);
@@ -250,6 +255,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	struct worker *worker = read->owner;
 	struct claim *claim, *next;
 
+	assert(worker->list == read);
 	if (reply->rc == RC_NONODE) {
 		handle_vanished(tree, worker);
 		return;
@@ -400,6 +406,8 @@ worker_resolve(struct tree *tree, struct claim *claim, const struct rec_report *
 	uint64_t n = claim->n;
 	uint32_t run = claim->run;
 
+	assert(claim->phase == CLAIM_HELD);
+	assert(report_resolves(report, n));
 	if (report_returned(report, n))
 		back_off(task, worker);
 	else
@@ -479,6 +487,8 @@ resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 	struct rec_report report = report_view(worker);
 	struct claim *claim, *next;
 
+	assert(worker->unsettled && worker->settle_listed);
+	assert(worker->reported);
 	worker->unsettled = worker->settle_listed = false;
 	HASH_ITER (hh, worker->claims, claim, next) {
 		struct task *task = claim->task;
@@ -505,6 +515,7 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct worker *worker = read->owner;
 
+	assert(worker->live_read == read);
 	if (reply->rc == RC_NONODE) {
 		worker_missing(tree, worker);
 	} else if (reply->rc == RC_OK) {
@@ -541,6 +552,7 @@ worker_missing(struct tree *tree, struct worker *worker)
 static void
 watch_live(struct tree *tree, struct worker *worker, uint32_t r)
 {
+	assert(r > 0);
 	read_free(tree, worker->live_read);
 	worker->r = r;
 	worker->live_read =
@@ -569,6 +581,7 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct worker *worker = read->owner;
 	const struct rec_report *report = &reply->record.report;
 
+	assert(worker->report == read);
 	if (reply->rc == RC_NONODE) {
 		handle_vanished(tree, worker);
 		return;
@@ -626,6 +639,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct worker *worker = read->owner;
 	const struct rec_worker *record = &reply->record.worker;
 
+	assert(worker->record == read);
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE)
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 	worker->record_read = true;
@@ -660,6 +674,7 @@ new_worker(struct tree *tree, const struct node *node)
 	struct worker *worker = xcalloc(1, sizeof *worker + tree->worker_rules_size);
 	struct lost_numbers *lost;
 
+	assert(node->kind == NODE_FOLDER);
 	worker->rules = (void *)(worker + 1);
 	strcpy(worker->name, node->worker);
 	strcpy(worker->inc, node->inc);
@@ -701,6 +716,7 @@ worker_all_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 {
 	struct worker *worker, *next;
 
+	assert(tree->worker_list == read);
 	if (reply->rc != RC_OK) {
 		if (reply->rc == RC_NONODE)
 			tree->missing = NODE_ASSIGN;
@@ -734,6 +750,7 @@ worker_notify(struct tree *tree, const struct node *node)
 {
 	struct worker *worker, *next;
 
+	assert(node->kind == NODE_WORKER || node->kind == NODE_FOLDER || node->kind == NODE_LIVE);
 	if (node->kind == NODE_WORKER) {
 		HASH_ITER (hh, tree->workers, worker, next)
 			if (!strcmp(worker->name, node->worker))
