@@ -191,8 +191,8 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 		.by = restore->by,
 		.at_wall_ms = restore->wall_ms,
 	};
-	struct zk_request creates = { 0 };
 	struct plan plan = { 0 };
+	struct zk_request *creates = plan_multi(&plan, "end", 0, 0); /* never sent */
 	struct record task;
 
 	if (dump_record(&restore->arena, &restore->znodes[index], REC_TASK, &task) && !task.task.invalid) {
@@ -200,9 +200,9 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 		result.task = restore->znodes[index].data;
 	}
 	/* The task was never created in this tree, so its end consists of creates only. */
-	add_task_end(&plan, &creates, &(struct task_ending){ .result = &result });
-	for (int i = 0; i < creates.op_count; i++)
-		emit_node(restore, creates.ops[i].node, creates.ops[i].record);
+	add_task_end(&plan, creates, &(struct task_ending){ .result = &result });
+	for (int i = 0; i < creates->op_count; i++)
+		emit_node(restore, creates->ops[i].node, creates->ops[i].record);
 	plan_free(&plan);
 }
 
