@@ -74,6 +74,7 @@ order_leave(struct task *task)
 	else
 		waiters->last = task->previous_waiter;
 	task->waiters = NULL;
+	task->overtaken_ms = 0; /* only the first assignment is checked */
 }
 
 /* The first of the waiting tasks of the same queue and class with this priority; NULL if it came only lately. */
