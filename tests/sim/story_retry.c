@@ -155,7 +155,8 @@ START_TEST(retries_used_up)
 	    "w1: starts t1\n"
 	    "w1: -claim w1#1 t1 -task t1 -retry t1 +dead t1 retries used up\n");
 	says(story, "dead", 1,
-	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":4");
+	    "\"state\":\"dead\",\"exit\":3,\"signal\":null,"
+	    "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":4");
 	says(story, "dead", 1, "{\"attempt\":2,\"worker\":\"w1\",\"state\":\"snoozed\",\"exit\":75");
 	says(story, "dead", 1, "{\"attempt\":3,\"worker\":\"w1\",\"state\":\"failed\",\"signal\":9");
 	says(story, "dead", 1, "\"task\":{\"argv\":[\"S1\"]");
@@ -230,10 +231,12 @@ START_TEST(drained)
 	story_until(story, "w2: starts t1");
 	says(story, "retry", 1, "\"runs\":1,\"failures\":0,\"losses\":0,\"crashes\":0,\"suspect\":false,\"error\":");
 	says(story, "retry", 1,
-	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"returned\",\"signal\":9,\"reason_code\":\"Drained\",\"reason\":\"worker drained\"");
+	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"returned\",\"signal\":9,"
+	    "\"reason_code\":\"Drained\",\"reason\":\"worker drained\"");
 	story_drain(story);
 	says(story, "dead", 1,
-	    "\"exit\":3,\"signal\":null,\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":3");
+	    "\"exit\":3,\"signal\":null,"
+	    "\"reason_code\":\"RetriesExhausted\",\"reason\":\"retries used up\",\"attempt\":3");
 	story_end(story);
 }
 END_TEST
@@ -263,7 +266,8 @@ START_TEST(lost_and_tried_again)
 	story_until(story, "w2: starts t1");
 	says(story, "retry", 1, "\"runs\":1,\"failures\":0,\"losses\":1,\"crashes\":0,\"suspect\":false");
 	says(story, "retry", 1,
-	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"lost\",\"reason_code\":\"WorkerLost\",\"reason\":\"worker lost\"");
+	    "{\"attempt\":1,\"worker\":\"w1\",\"state\":\"lost\","
+	    "\"reason_code\":\"WorkerLost\",\"reason\":\"worker lost\"");
 	story_drain(story);
 	says(story, "done", 1, "\"state\":\"done\"");
 	says(story, "done", 1, "\"attempt\":3");

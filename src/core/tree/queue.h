@@ -58,7 +58,7 @@ struct queue {
 	int64_t inbox_bytes; /* of so many of its inbox: */
 	uint32_t inbox_looked;
 	bool told_full; /* its tail says that it takes no more tasks */
-	/* The leader's transaction that marks it as deleted is pending, or its outcome is unknown: nothing else starts. */
+	/* The transaction that marks it as deleted is pending, or its outcome is unknown: nothing else starts. */
 	bool burying;
 	struct queue_rules *rules; /* see tree.queue_rules_size */
 };
