@@ -9,15 +9,19 @@
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
 
+static bool
+needs_live_tasks(const struct task_list *list)
+{
+	return filter_allows_live(&list->filter) || list->all_counts;
+}
+
 /* Of other queues, the first segment is enough to predict which workers will be busy. */
 static bool
 wants_segment(const void *context, const char *queue, uint32_t seg)
 {
 	const struct task_list *list = context;
 
-	if (!filter_allows_live(&list->filter) && !list->all_counts)
-		return false;
-	return !list->filter.queue || strcmp(queue, list->filter.queue) == 0;
+	return needs_live_tasks(list) && (!list->filter.queue || strcmp(queue, list->filter.queue) == 0);
 }
 
 static int
@@ -46,7 +50,7 @@ find_queues(const struct task_list *list, const struct queue **queues)
 int
 list_tasks(struct task_list *list)
 {
-	if (list->filter.queue || !wants_segment(list, NULL, 0))
+	if (list->filter.queue || !needs_live_tasks(list))
 		list->snapshot.conf =
 		    (struct observer_conf){ .segments_max = 1, .wants = wants_segment, .context = list };
 	int error = tree_snapshot_load(list->call, &list->snapshot);
