@@ -188,6 +188,27 @@ START_TEST(unknown_outcome_keeps_the_id)
 }
 END_TEST
 
+static void
+change_format_after_sending(void)
+{
+	if (!client_outstanding(library_client()))
+		return;
+	cut_off();
+	other_format = 99;
+}
+
+/* The tree is refused only after the task was sent, so the caller must not be told to submit it again. */
+START_TEST(refused_tree_after_sending)
+{
+	submit_one();
+	world = change_format_after_sending;
+	ck_assert_int_eq(submit("{'noop':true}"), ZKQ_EUNKNOWN);
+	ck_assert_str_eq(error_as("retry_safe"), "false");
+	ck_assert(!strncmp(error_as("id"), "default.0.", 10));
+	other_format = 0;
+}
+END_TEST
+
 /* The connection breaks again and again. Each task exists once, with the id that was returned. */
 START_TEST(through_faults)
 {
@@ -295,6 +316,6 @@ int
 main(void)
 {
 	return RUN_TESTS("submit", accepted, dry_run, refused, sizes, batches_fill_several_segments, idempotency_keys,
-	    dependencies, unreachable, unknown_outcome_keeps_the_id, through_faults, wait_for_one, wait_for_a_selection,
-	    wait_for_many, close_ends_calls);
+	    dependencies, unreachable, unknown_outcome_keeps_the_id, refused_tree_after_sending, through_faults,
+	    wait_for_one, wait_for_a_selection, wait_for_many, close_ends_calls);
 }

@@ -24,32 +24,6 @@ notify_watchers(struct zkq *handle)
 		}
 }
 
-void
-loop_event(void *context, const struct core_event *event)
-{
-	struct zkq *handle = context;
-
-	if (handle->closing)
-		return;
-	if (event->kind == EV_CONNECTED) {
-		handle->connected = handle->ever_connected = true;
-		handle->session_id = event->session.id;
-		handle->session_timeout_ms = event->session.timeout_ms;
-	}
-	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
-		handle->connected = false;
-	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
-		requests_on_reply(handle, &event->reply);
-	else
-		submissions_step(handle, event);
-	if (event->kind == EV_WATCH || event->kind == EV_CONNECTED)
-		notify_watchers(handle);
-	if (event->kind == EV_CONNECTED)
-		requests_resend(handle);
-	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
-		wake_all(handle);
-}
-
 static void
 check_tree(struct zkq *handle)
 {
@@ -70,6 +44,35 @@ check_tree(struct zkq *handle)
 		handle->on_open_tree = NULL;
 	}
 	if (handle->broken)
+		wake_all(handle);
+}
+
+void
+loop_event(void *context, const struct core_event *event)
+{
+	struct zkq *handle = context;
+
+	if (handle->closing)
+		return;
+	/* A reply from a refused tree must not lead to a write, whose outcome would then count as unknown. */
+	if (event->kind == EV_REPLY)
+		check_tree(handle);
+	if (event->kind == EV_CONNECTED) {
+		handle->connected = handle->ever_connected = true;
+		handle->session_id = event->session.id;
+		handle->session_timeout_ms = event->session.timeout_ms;
+	}
+	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
+		handle->connected = false;
+	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
+		requests_on_reply(handle, &event->reply);
+	else
+		submissions_step(handle, event);
+	if (event->kind == EV_WATCH || event->kind == EV_CONNECTED)
+		notify_watchers(handle);
+	if (event->kind == EV_CONNECTED)
+		requests_resend(handle);
+	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
 		wake_all(handle);
 }
 
@@ -106,9 +109,7 @@ int
 zkq_timeout(const struct zkq *handle)
 {
 	const int link_ms = link_timeout(handle->link);
-	/* The submitter of a broken handle takes no more steps. */
-	const int64_t due_ms =
-	    MIN(calls_due_ms(handle), MIN(handle->broken ? NEVER : handle->wake_ms, handle->resend_ms));
+	const int64_t due_ms = MIN(calls_due_ms(handle), MIN(handle->wake_ms, handle->resend_ms));
 
 	if (due_ms == NEVER)
 		return link_ms;

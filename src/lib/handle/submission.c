@@ -23,7 +23,7 @@ submissions_step(struct zkq *handle, const struct core_event *event)
 {
 	struct plan *plan = &handle->plan;
 
-	if (handle->broken)
+	if (handle->broken && event->kind == EV_REPLY)
 		return;
 	plan_reset(plan);
 	submitter_step(handle->submitter, event, plan);

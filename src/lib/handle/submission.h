@@ -29,8 +29,8 @@ struct submission {
 void submission_start(struct zkq_call *call, struct submission *submission, struct call work, answer_fn *on_answer,
     void *context);
 /*
- * Gives up what is unanswered. Submits and requests then get their last answer, REFUSED_NOTSENT or ANSWER_UNKNOWN,
- * unless the handle refuses the tree. Work that only waits gets none. Does nothing for a zeroed struct.
+ * Gives up what is unanswered. Submits and requests then get their last answer, REFUSED_NOTSENT or ANSWER_UNKNOWN.
+ * Work that only waits gets none. Does nothing for a zeroed struct.
  */
 void submission_stop(struct submission *submission);
 /* Starts the work, blocks until all of it is answered, and stops it. Answers are progress unless call->polling. */

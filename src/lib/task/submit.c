@@ -46,9 +46,11 @@ on_answer(void *context, const struct answer *answer)
 
 	json_array_set_new(outcomes->items, (size_t)answer->index, item);
 	if (answer->kind == ANSWER_REFUSED) {
+		const int stopped = call_check(outcomes->call);
+
 		error = error_of_refusal(answer);
-		if (error == ZKQ_EUNREACHABLE && call_check(outcomes->call) == ZKQ_ECANCELLED)
-			error = ZKQ_ECANCELLED;
+		if (error == ZKQ_EUNREACHABLE && stopped != ZKQ_OK && stopped != ZKQ_ETIMEOUT)
+			error = stopped;
 	} else {
 		put_id(item, "id", &answer->task_id);
 		error = answer->kind == ANSWER_UNKNOWN ? ZKQ_EUNKNOWN : ZKQ_OK;
@@ -93,7 +95,7 @@ submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task 
 	call->polling = true;
 	submission_stop(&submission);
 	call->polling = polling;
-	/* No answer comes if nothing was started, or if the handle refuses the tree. */
+	/* No answer comes if nothing was started. */
 	for (int i = 0; i < count; i++) {
 		if (!json_is_null(json_array_get(items, (size_t)i)))
 			continue;
