@@ -42,6 +42,8 @@ describe_command(json_t *object, const struct zkq_task *task)
 	json_t *argv = task->argv ? put_value(object, "argv", json_array()) : NULL;
 	json_t *env = task->env ? put_value(object, "env", json_object()) : NULL;
 
+	if (memcmp(task->reserved, (struct zkq_task){ 0 }.reserved, sizeof task->reserved) != 0)
+		return "reserved: must be zero";
 	for (const char *const *word = task->argv; word && *word; word++)
 		if (json_array_append_new(argv, json_string(*word)) != 0)
 			return "argv: expected text in UTF-8";

@@ -199,6 +199,8 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	*opened = NULL;
 	if (options.session_timeout_ms < 0 || options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
+	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
+		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
 	if (options.by && strlen(options.by) > REMARK_MAX)
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
 	struct zkq *handle = xcalloc(1, sizeof *handle);
