@@ -522,6 +522,8 @@ Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dea
 Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "one word too many")
 for word in ("retry", "discard"):
     Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
+for word in ("retry", "discard --yes"):
+    Command("%s: an empty reason" % word, ["$ZKQ", *word.split(), "--reason-contains", ""], 64, "must not be empty")
 Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "no task id: 'a.b'")
 Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
 Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin': there are init, ")

@@ -171,6 +171,9 @@ add_selector(const struct request_command *command, char **operands, json_t *req
 {
 	if (operands[0] && request_reason_part)
 		return cli_usage("--reason-contains selects tasks, and cannot be combined with ids");
+	/* An unset shell variable must not select every task. */
+	if (request_reason_part && !*request_reason_part)
+		return cli_usage("option '--reason-contains': must not be empty");
 	if (!operands[0] && !selector_has_filter())
 		return selector_missing();
 	json_t *selector = json_object();
