@@ -86,10 +86,14 @@ cli_start(const char *method, json_t *request, zkq_json_item_fn *on_item, zkq_js
 {
 	struct zkq *opened = handle;
 	struct zkq_call *call = NULL;
-	int error = opened ? ZKQ_OK : cli_open_handle(&opened);
+	const bool first = !opened;
+	int error = first ? cli_open_handle(&opened) : ZKQ_OK;
 	const char *message = zkq_last_error();
 
 	handle = opened;
+	/* The signal may have arrived before there was a handle to interrupt. */
+	if (first && opened && cli_signal)
+		zkq_interrupt(opened);
 	if (!request)
 		request = json_object();
 	if (settings.timeout_given && !json_object_get(request, "timeout_seconds"))
