@@ -33,8 +33,26 @@ START_TEST(limits_of_tasks_and_operators)
 }
 END_TEST
 
+static void
+lose_only_first_reply(void)
+{
+	if (writes_sent && !client_connected(library_client()))
+		ensemble_conf(ensemble)->lose_reply_ppm = 0;
+}
+
+START_TEST(removal_with_a_lost_reply)
+{
+	make("/zkq/limits/db", "{\"v\":1,\"max\":1}");
+	ck_assert_str_eq(list_limits(), "db:1:true:0");
+	ensemble_conf(ensemble)->lose_reply_ppm = 1000000;
+	world = lose_only_first_reply;
+	ck_assert_int_eq(invoke("limit.remove", "{'name':'db','timeout_seconds':60}"), ZKQ_OK);
+	ck_assert_int_eq(writes_sent, 2);
+}
+END_TEST
+
 int
 main(void)
 {
-	return RUN_TESTS("limit", limits_of_tasks_and_operators);
+	return RUN_TESTS("limit", limits_of_tasks_and_operators, removal_with_a_lost_reply);
 }

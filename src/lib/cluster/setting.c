@@ -6,7 +6,7 @@
 int
 setting_store(struct zkq_call *call, struct node node, const struct record *record)
 {
-	bool exists = !record;
+	bool exists = !record, perhaps_applied = false;
 	enum rc rc;
 
 	plan_exists(&call->plan, 0, 0, node_plain(NODE_ROOT), false);
@@ -24,6 +24,9 @@ setting_store(struct zkq_call *call, struct node node, const struct record *reco
 		error = call_result(call, &rc);
 		if (error != ZKQ_OK || rc == RC_OK)
 			return error;
+		if (!record && rc == RC_NONODE && perhaps_applied)
+			return ZKQ_OK;
+		perhaps_applied |= rc == RC_UNKNOWN;
 		if (record && rc == (exists ? RC_NONODE : RC_NODEEXISTS))
 			exists = !exists;
 		else if (record && rc == RC_NONODE)
