@@ -126,6 +126,22 @@ START_TEST(drain_and_resume)
 }
 END_TEST
 
+static void
+cut_after_write(void)
+{
+	if (writes_sent)
+		cut_off();
+}
+
+START_TEST(drain_with_unknown_outcome)
+{
+	make_worker(NULL);
+	world = cut_after_write;
+	ck_assert_int_eq(invoke("worker.drain", "{'workers':['w1'],'timeout_seconds':30}"), ZKQ_EUNKNOWN);
+	ck_assert_ptr_nonnull(strstr(error_member("message"), "w1: outcome unknown"));
+}
+END_TEST
+
 START_TEST(drain_waits)
 {
 	worker_drains = true;
@@ -327,7 +343,7 @@ int
 main(void)
 {
 	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
-	    worker_doubted_by_the_leader, drain_and_resume, drain_waits, dispatchers_and_ping, queue_counts_held_tasks,
-	    queue_list_pause_and_create, queue_reason, queue_settings, queue_begun_by_hand, queue_pause_with_an_end,
-	    queue_deletion, failed_deletion_is_not_reported_as_requested);
+	    worker_doubted_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
+	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
+	    queue_begun_by_hand, queue_pause_with_an_end, queue_deletion, failed_deletion_is_not_reported_as_requested);
 }
