@@ -140,6 +140,7 @@ const struct method method_cluster_ping = {
 		{ 0 },
 	    },
 	.run = ping_cluster,
+	.items = true,
 	.reads = true,
 	.offline = true,
 };

@@ -89,11 +89,12 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
 	put_bool(task, "dead", dead);
 	put_string(task, "message", result->message);
-	put_string(task, "submitter", result->submitter);
 	put_string(task, "cancelled_by", result->cancelled_by);
 	describe_outcome(task, outcome);
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
+	put_string(task, "submitter",
+	    result->submitter ? result->submitter : get_string(json_object_get(task, "task"), "by"));
 	return task;
 }
 
@@ -165,6 +166,7 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
+	put_string(task, "submitter", get_string(definition, "by"));
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
 	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
 	arena_free(&arena);

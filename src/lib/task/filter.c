@@ -171,8 +171,6 @@ matches_submitter(const char *wanted, const json_t *task)
 	const char *by = get_string(task, "submitter");
 	const size_t len = strlen(wanted);
 
-	if (!by)
-		by = get_string(json_object_get(task, "task"), "by");
 	return by && strncmp(by, wanted, len) == 0 && (by[len] == '\0' || by[len] == '@');
 }
 
