@@ -15,6 +15,8 @@ SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file_
 with open(SOURCE + "/include/zkq.h", encoding="utf-8") as header:
     ERRORS = dict(re.findall(r"\bZKQ_(E[A-Z]+) = (-\d+)", header.read()))
 
+EXIT_UNUSED = 99    # See inject.c.
+
 failures = []
 checks = 0
 
@@ -35,8 +37,8 @@ def environment(build, inherited):
 def execute(build, arguments, env, inject="", stdin="", redirect="", columns=0, until="", **more):
     """Runs zkq and returns a CompletedProcess.
 
-    inject: failures such as "submit=EFULL from=3"; see inject.c. stdin: text, bytes, or a file. redirect: shell
-    redirections. columns: run on a terminal of this width; stdin is typed, and stdout holds all that was shown.
+    inject: failures such as "task.submit.each=EFULL from=3"; see inject.c. stdin: text, bytes, or a file. redirect:
+    shell redirections. columns: run on a terminal of this width; stdin is typed, and stdout holds all that was shown.
     until: kill the command when the terminal shows this text.
     """
     command = [program(build, "tests/cli/zkq_inject" if inject else "zkq"), *arguments]
@@ -60,6 +62,8 @@ def run_to_end(command, env, stdin, more):
     more = {"input" if isinstance(stdin, bytes) else "stdin": stdin, "stdout": subprocess.PIPE, **more}
     done = subprocess.run(command, stderr=subprocess.PIPE, env=env, timeout=120, check=False, **more)
     done.stdout = done.stdout or b""
+    if done.returncode == EXIT_UNUSED and "ZKQ_INJECT" in env:
+        failures.append("%s: %r" % (" ".join(command), done.stderr))
     return done
 
 

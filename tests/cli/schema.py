@@ -14,6 +14,8 @@ with open(SOURCE + "/src/lib/api/openapi.json", encoding="utf-8") as file:
     SPEC = json.load(file)
 OPERATIONS = {path["post"]["operationId"]: path["post"] for path in SPEC["paths"].values()}
 ERROR = {"$ref": "#/components/schemas/ErrorReply"}
+# Output that commands produce without a method.
+COMMAND_SCHEMAS = ("zkq.audit/1", "zkq.config/1", "zkq.cron.import/1")
 
 
 def schema_of(method, part):
@@ -38,16 +40,23 @@ def problems(method, part, value):
             for error in errors]
 
 
+def line_problems(value):
+    name = value["schema"]
+    method = name.removeprefix("zkq.").removesuffix("/1").removesuffix(".item")
+    if name in COMMAND_SCHEMAS:
+        return []
+    if name == "zkq.error/1":
+        return problems(None, "error", value)
+    if method not in OPERATIONS:
+        return ["unknown schema " + name]
+    if not name.endswith(".item/1"):
+        return problems(method, "reply", value)
+    added = ("schema", "line") if method == "task.submit" else ("schema",)
+    return problems(method, "item", {key: member for key, member in value.items() if key not in added})
+
+
 def output_problems(output):
-    """Validates the lines of a command's output that are replies."""
-    found = []
-    for line in output.split("\n") if jsonschema else ():
-        if not line.startswith('{"schema":"zkq.') or len(line) > 100000:
-            continue
-        reply = json.loads(line)
-        method = reply["schema"].removeprefix("zkq.").removesuffix("/1")
-        if method == "error":
-            found += problems(None, "error", reply)
-        elif method in OPERATIONS:
-            found += problems(method, "reply", reply)
-    return found
+    """Validates the lines of a command's output that are replies or items. Very long lines would take too long."""
+    lines = output.split("\n") if jsonschema else ()
+    return [problem for line in lines if line.startswith('{"schema":"zkq.') and len(line) <= 100000
+            for problem in line_problems(json.loads(line))]

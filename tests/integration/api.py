@@ -62,7 +62,25 @@ class Client:
         return dict(reply, items=items)
 
 
+def schemas_in(value):
+    """Yields the schemas of all request bodies and responses."""
+    for key, member in value.items() if isinstance(value, dict) else ():
+        yield from [member["schema"]] if key == "application/json" else schemas_in(member)
+
+
 class Api(unittest.TestCase):
+    maxDiff = None
+
+    def test_schemas_are_valid(self):
+        if not schema.jsonschema:
+            self.skipTest("python3-jsonschema is missing")
+        bodies = list(schemas_in(schema.SPEC["paths"]))
+        self.assertEqual(len(bodies), 2 * len(schema.OPERATIONS))
+        for one in bodies + list(schema.SPEC["components"]["schemas"].values()):
+            schema.jsonschema.Draft202012Validator.check_schema(one)
+        self.assertEqual(schema.output_problems('{"schema":"zkq.result/1"}'), ["unknown schema zkq.result/1"])
+        self.assertTrue(schema.output_problems('{"schema":"zkq.task.output.item/1","stream":"stdin"}'))
+
     def test_every_method(self):
         if not schema.jsonschema:
             self.skipTest("python3-jsonschema is missing")
@@ -103,7 +121,8 @@ class Api(unittest.TestCase):
         for method in ("task.get", "task.explain", "task.list", "task.select"):
             items = call(method, ids=[done, dead, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
             self.assertEqual([item.get("state") for item in items], ["done", "dead", "running", "delayed", None])
-        self.assertEqual(len(call("task.list", scope="all", submitter="anna")["items"]), 4)
+        self.assertEqual([item["submitter"] for item in call("task.list", scope="all", submitter="anna")["items"]],
+                         ["anna@desk"] * 4)
         call("task.list", scope="recent", summary=True)
         call("task.signal", ids=[running], signal="CONT")
         call("task.update", ids=[delayed], priority=9)

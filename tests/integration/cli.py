@@ -145,9 +145,9 @@ def abbreviated_ids():
         expect(command + ": no such beginning", run([command, *more, "zzzz"], tree=tree), 125
                if command == "wait" else 1, out_has="",
                err_has=["zkq-%s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
-        method = {"show": "get", "status": "list", "results": "list", "logs": "output"}.get(command, command)
+        method = {"show": "get", "status": "list", "results": "list", "logs": "select"}.get(command, command)
         expect(command + ": not allowed to look",
-               run([command, *more, "k3v9q"], "find=ENOAUTH task.%s=ENOAUTH" % method, tree=tree),
+               run([command, *more, "k3v9q"], "task.%s=ENOAUTH" % method, tree=tree),
                125 if command == "wait" else 77, err_has="not allowed")
     expect("too little", run(["cancel", "k3v"], tree=tree), 65, err_has="no task id: 'k3v'")
     for wrong in ("simulation", "no!id", "t-0000000007", "default.1.zz"):
@@ -159,8 +159,7 @@ def abbreviated_ids():
                    err_has="zkq-%s: %s: no such task, or its result was removed by retention" % (command, wrong),
                    **({"out_has": ["default.1.k3v9q7xa2m4t  already DONE", "default.12.k3w000000000  already DONE"]}
                       if command == "cancel" else {}))
-    expect("a whole id is not looked for", run(["show", "--short", "default.1.k3v9q7xa2m4t"], "find=ENOAUTH", tree=tree), 0,
-           err="")
+    expect("a whole id", run(["show", "--short", "default.1.k3v9q7xa2m4t"], tree=tree), 0, err="")
     done = run(["show", "--json", "k3v9"], tree=tree)
     if json.loads(done.stdout)["error"]["code"] != "Ambiguous":
         failures.append("show --json k3v9: %r" % done.stdout)
@@ -363,8 +362,9 @@ def files():
                err_has=["line 1300: outcome unknown", "1,299 tasks accepted", "1 unknown"])
         done = run(["submit", "--json", "--file", path])
         lines = [json.loads(text) for text in done.stdout.splitlines()]
-        if len(lines) != 1300 or lines[7] != {"schema": "zkq.task.submit/1", "line": 8, "id": "default.1.tok000000008",
-                                              "existed": False}:
+        if len(lines) != 1300 or lines[7] != {"schema": "zkq.task.submit.item/1", "index": 7, "line": 8,
+                                              "id": "default.1.tok000000008", "existed": False} or \
+                lines[-1]["index"] != 1299:
             failures.append("submit --json --file: %s" % lines[:2])
         expect("empty file", run(["submit", "--file", "/dev/null"]), 0, out="", err_has="0 tasks accepted")
         expect("directory", run(["submit", "--file", folder]), 74, err_has="cannot read")
@@ -429,7 +429,8 @@ def as_task():
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
     expect("submit -w: the task is gone", run(["submit", "-w", "x"], "task.wait=ENOENT"), 125, err_has="not found")
     expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")
-    expect("run: time is over", run(["run", "--timeout=1s", "x"], "task.output=ETIMEOUT"), 124, err_has="the task goes on")
+    expect("run: time is over", run(["run", "--timeout=60s", "x"], "task.output=ETIMEOUT"), 124,
+           err_has="the task goes on")
     expect("submit -w: broken", run(["submit", "-w", "x"], "task.wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
 
@@ -462,7 +463,7 @@ def waiting():
     expect("wait --name: failed before", run(["wait", "--name=frame.sh"]), 2, err_has="1 of 2 tasks did not succeed")
     tree = Tree(CLUSTER)
     expect("retry", run(["retry", "default.1.bbbbbbbbbbbb"], tree=tree), 0)
-    done = run(["wait", "--name=frame.sh", "--timeout=3s"], tree=tree)
+    done = run(["wait", "--name=frame.sh", "--timeout=3s"], "connect=1", tree=tree)
     if done.returncode in (0, 2) or b"FAILED" in done.stderr:
         failures.append("wait --name: counts a failure that was retried: %r" % done.stderr)
     expect("wait --name: done before", run(["wait", "--name=inbox"]), 0, err="")
@@ -493,8 +494,8 @@ def waiting():
            out_has='"exit":null,"signal":9')
     expect("wait --any", run(["wait", "--any", "default.1.hhhhhhhhhhhh", "default.1.aaaaaaaaaaaa",
                               "default.1.bbbbbbbbbbbb"]), 0)
-    expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"]), 124,
-           err_has="1 of 2 ended; the tasks go on")
+    expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"],
+                                     "connect=1"), 124, err_has="1 of 2 ended; the tasks go on")
     for words in (["wait"], ["wait", "default.1.aaaaaaaaaaaa"], ["results"], ["show"], ["explain"], ["logs"],
                   ["status"], ["cancel"], ["hold"], ["retry"], ["discard"]):
         expect("%s: no ids come" % words, run([*words, "-"], tree=tree, stdin="\n"), 125 if "wait" in words else 1,
@@ -502,7 +503,7 @@ def waiting():
     expect("wait --progress", run(["wait", "--progress", "-"], stdin=ids), 2, out="",
            err_has=["     2/2  100 %   done 1   failed 1   lost 0   "])
     lines = [json.loads(text) for text in run(["wait", "--json", "-"], stdin=ids).stdout.splitlines()]
-    if [line["exit"] for line in lines] != [0, 2] or lines[0]["schema"] != "zkq.task.wait/1" or \
+    if [line["exit"] for line in lines] != [0, 2] or lines[0]["schema"] != "zkq.task.wait.item/1" or \
             lines[0]["signal"] is not None:
         failures.append("wait --json: %s" % lines)
 
@@ -844,7 +845,7 @@ def listing():
                         (["status", "--json"], '"after":"default.1.hhhhhhhhhhhh"')):
         expect("%s of a blocked task" % words, run([*words, "default.1.iiiiiiiiiiii"], more=blocked,
                env={"MALLOC_PERTURB_": "85"}), int(words[0] == "results"), out_has=text)
-    expect("status: no answer", run(["status"], "list=ETIMEOUT"), 69, out="")
+    expect("status: no answer", run(["status"], "task.list=ETIMEOUT"), 69, out="")
     done = run(["status", "--json"], locked=[QUEUE])
     expect("status --json: not allowed", done, 77)
     if json.loads(done.stdout)["error"]["code"] != "NotAllowed":
@@ -1002,7 +1003,7 @@ def workers_and_queues():
                 "zkq worker: w7: takes no new tasks, when it is back: no worker of this name runs now\n")
     drained("worker drain: kill", ["drain", "--mode=kill", "--then=exit", "w1"], "w1",
             {"mode": "kill", "deadline": None, "leave": True, "reason": None})
-    expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"]), 75,
+    expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"], "connect=1"), 75,
            err_has="w1: has not finished in time")
     expect("worker drain: unknown", run(["worker", "drain", "w1", "node7"]), 1,
            err="zkq worker: node7: no such worker; see 'zkq worker list' "
@@ -1070,7 +1071,8 @@ def workers_and_queues():
            out="", err_has="default: deleted")
     expect("queue delete: no dispatcher", run(["queue", "delete", "--force", "--yes", "default"]), 75,
            err_has="default: requested: it accepts no more tasks, and is deleted when a dispatcher is back")
-    expect("queue delete: tasks run", run(["queue", "delete", "--force", "--timeout=3s", "default"], leaders=1), 75,
+    expect("queue delete: tasks run",
+           run(["queue", "delete", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
            err_has="when its last task has ended")
     expect("queue delete: none", run(["queue", "delete", "--force", "efault"]), 1,
            err_has="no such queue; is 'default' meant?")
@@ -1440,7 +1442,7 @@ def with_worker():
     retried = ID.search(err)[0].decode()
     expect("logs --attempt", run(["logs", "--attempt", "1", retried], tree=tree), 0, out="out 1\n")
     lines = [json.loads(text) for text in live(["run", "--json", *script]).stdout.splitlines()]
-    if lines[0]["schema"] != "zkq.task.submit/1" or {"schema": "zkq.task.output/1", "stream": "stdout",
+    if lines[0]["schema"] != "zkq.task.submit/1" or {"schema": "zkq.task.output.item/1", "stream": "stdout",
         "data": "out \u00e4\n"} not in lines or lines[-1]["exit"] != 2:
         failures.append("run --json: %s" % lines)
     for words, said in ((["--hold", "-w"], True), (["--hold", "-wq"], False), (["-w"], False)):
@@ -1496,8 +1498,8 @@ def with_worker():
     done = run(["logs", "--json", one], tree=tree)
     expect("logs --json", done, 0, err="")
     rows = [json.loads(line) for line in done.stdout.splitlines()]
-    if sorted((row["schema"], row["stream"], row["data"]) for row in rows) != [("zkq.task.output/1", "stderr", "err\n"),
-        ("zkq.task.output/1", "stdout", whole)]:
+    if sorted((row["schema"], row["stream"], row["data"]) for row in rows) != [
+            ("zkq.task.output.item/1", "stderr", "err\n"), ("zkq.task.output.item/1", "stdout", whole)]:
         failures.append("logs --json: %r" % rows)
     mixed = finished(tree, 'printf "$0"', "\\303\\251\\nl\\351gende\\n\\000")
     if run(["logs", mixed], tree=tree).stdout != b"\xc3\xa9\nl\xe9gende\n\0":
@@ -1534,7 +1536,7 @@ def incomplete_logs():
     expect("logs, no attempt any more", run(["logs", "--attempt=2", "default.1.aaaaaaaaaaaa"]), 1,
            err="zkq-logs: default.1.aaaaaaaaaaaa: there was no attempt 2: it ended with attempt 1\n")
     expect("logs, unknown", run(["logs", "default.1.zzzzzzzzzzzz"]), 1, err_has="default.1.zzzzzzzzzzzz: no such task")
-    expect("logs, time", run(["logs", "-f", "--timeout=1s", "default.1.hhhhhhhhhhhh"], "task.output=ETIMEOUT"), 75,
+    expect("logs, time", run(["logs", "-f", "--timeout=60s", "default.1.hhhhhhhhhhhh"], "task.output=ETIMEOUT"), 75,
            err_has="the task goes on")
     done = run(["logs", "--json", "default.1.iiiiiiiiiiii"])
     expect("logs --json, not started", done, 1)
@@ -1556,7 +1558,7 @@ def health():
     expect("ping: quiet", run(["ping", "-q"], leaders=1), 0, out="", err="")
     expect("ping --wait", run(["ping", "--wait"], leaders=1), 0, out_has="leader d1")
     expect("ping --wait: never", run(["ping", "--wait", "300ms"]), 124, out="", err_has="not ready within 300ms")
-    expect("ping --wait: what for, once", run(["ping", "--wait=4500ms"]), 124, out="",
+    expect("ping --wait: what for, once", run(["ping", "--wait=4500ms"], "connect=1"), 124, out="",
            err="zkq-ping: waiting: no dispatcher leads; start one: zkq-dispatcher\n"
            "zkq-ping: not ready within 4s500ms: no dispatcher leads; start one: zkq-dispatcher\n")
     expect("ping --wait: not allowed", run(["ping", "--wait"], "cluster.ping=ENOAUTH"), 77)
@@ -1583,7 +1585,7 @@ def health():
     expect("doctor: --no-write", run(["doctor", "--no-write"], tree=tree), 0)
     if CLUSTER.client.exists(tree.chroot + "/zkq") != before:
         failures.append("doctor --no-write: has created its probe")
-    expect("doctor: memory", run(["doctor"], "cluster.doctor=ENOMEM"), 71)
+    expect("doctor: system error", run(["doctor"], "cluster.doctor=ESYSTEM"), 71)
     more = {path.replace("/default", "/" + name): record for name in ("mine", "render") for path,
             record in tree_znodes("").items() if path.startswith(QUEUE)}
     more.update({**worker_znodes("w1", users="zkq-task"), **worker_znodes("w2", users="zkq-task"), **worker_znodes("w3",
@@ -1759,8 +1761,9 @@ def keys():
                err_has="; the new key was removed")
         if os.listdir(folder + "/new/keys"):
             failures.append("init: a key that opens nothing stands where the right one belongs")
-        expect("init --keep-tree", run(["admin", "init", "--keep-tree", *conf], "admin.secure=EUNREACHABLE", closed),
-               0, err="")
+        expect("init --keep-tree needs no server",
+               run(["admin", "init", "--keep-tree", *conf], tree=closed, env={"ZKQ_ZK": "127.0.0.1:1"}), 0,
+               err="zkq admin init: %s:4 names other servers, which daemons here use: HOSTS\n" % conf[-1])
         expect("secure: no daemon shows the key", run(["admin", "secure", *conf]), 75, out="",
                err_has=["nothing was changed: ", "worker w1"])
         tree = Tree(CLUSTER, more={"/zkq/theirs": b""})
@@ -1781,7 +1784,8 @@ def keys():
         expect("key --new", run(["admin", "key", "--new", *conf], tree=tree), 0, out_has="Both keys of %s open" % key)
         if open(key).read().splitlines()[1:] != text.splitlines():
             failures.append("key --new: the old key is not the second one: %r" % open(key).read())
-        expect("key --revoke-old", run(["admin", "key", "--revoke-old", "--timeout=3s", *conf], tree=tree), 75,
+        expect("key --revoke-old",
+               run(["admin", "key", "--revoke-old", "--timeout=3s", *conf], "connect=1", tree=tree), 75,
                err_has=["waits for worker w1: ", "nothing was changed"])
         expect("key --revoke-old --force", run(["admin", "key", "--revoke-old", "--force", *conf], tree=tree), 0,
                out_has="Only the newest key opens the tree.")

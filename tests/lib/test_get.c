@@ -132,6 +132,19 @@ START_TEST(unusual_records)
 }
 END_TEST
 
+/* It costs only the three listings that show whether it is the id of a batch. */
+START_TEST(complete_id_is_not_searched_for)
+{
+	submit_one();
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%s'],'literal_ids':true}", id), ZKQ_OK);
+	const int literal_reads = reads_sent;
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%s']}", id), ZKQ_OK);
+	ck_assert_int_eq(reads_sent, literal_reads + 3);
+}
+END_TEST
+
 /* More tasks than one chunk has. They come in the order of the request, and share their listings and batches. */
 START_TEST(many_tasks)
 {
@@ -578,9 +591,9 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("get", life_of_a_task, unknown_tasks, unusual_records, many_tasks, task_ends_while_it_is_read,
-	    claims_of_many, inbox_names, implausible_reports, outcome_of_a_loss, position_and_workers,
-	    what_a_worker_lacks, competing_tasks, order_in_a_queue, shares_of_queues, free_mutex,
+	return RUN_TESTS("get", life_of_a_task, unknown_tasks, unusual_records, complete_id_is_not_searched_for,
+	    many_tasks, task_ends_while_it_is_read, claims_of_many, inbox_names, implausible_reports, outcome_of_a_loss,
+	    position_and_workers, what_a_worker_lacks, competing_tasks, order_in_a_queue, shares_of_queues, free_mutex,
 	    conditions_and_requests, invalid_holds, move_of_a_running_task, preemption, limits_and_spread,
 	    draining_worker);
 }

@@ -239,7 +239,7 @@ cli_print_item(const char *method, const json_t *item)
 {
 	json_t *line = json_object();
 
-	put_format(line, "schema", "zkq.%s/1", method);
+	put_format(line, "schema", "zkq.%s.item/1", method);
 	json_object_update(line, (json_t *)item);
 	cli_print_json(line);
 	json_decref(line);

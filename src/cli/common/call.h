@@ -41,7 +41,7 @@ void cli_close(void);
 
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const json_t *value);
-/* Prints a streamed item like that, with the member "schema" of its method. */
+/* Prints a streamed item like that, with the schema "zkq.METHOD.item/1". */
 void cli_print_item(const char *method, const json_t *item);
 
 /* Collects streamed items as text, which needs a tenth of the memory of JSON values. Initialize it with zeros. */

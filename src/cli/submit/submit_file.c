@@ -143,6 +143,7 @@ static struct {
 	struct run *runs;
 	size_t run_count;
 	int64_t accepted, existed, refused, unknown;
+	int64_t printed;           /* items, with --json */
 	int64_t last_line;         /* that was printed */
 	bool cut;                  /* some lines were not sent */
 	char last_id[ZKQ_ID_SIZE]; /* that was accepted */
@@ -279,12 +280,10 @@ print_item(json_t *item, int64_t line)
 		submit_warn_if_failed(item);
 	}
 	if (settings.json) {
-		json_t *printed = json_pack("{ss sI}", "schema", "zkq.task.submit/1", "line", (json_int_t)line);
-
-		json_object_update(printed, item);
-		json_object_del(printed, "index");
-		cli_print_json(printed);
-		json_decref(printed);
+		/* The index counts the tasks of the whole input, not those of one call. */
+		put_int(item, "index", state.printed++);
+		put_int(item, "line", line);
+		cli_print_item("task.submit", item);
 	} else if (accepted) {
 		puts(state.last_id);
 	}

@@ -96,9 +96,8 @@ on_task(void *context, json_t *task)
 			put_string(task, "state", "unknown");
 	}
 	printer->code = printer->code ? printer->code : code;
-	put_string(task, "schema", settings.json ? "zkq.result/1" : NULL);
 	if (settings.json)
-		cli_print_json(task);
+		cli_print_item("task.list", task);
 	else if (printer->table)
 		task_add_row(printer->table, task);
 	else
