@@ -5,7 +5,6 @@ libbase_a_SOURCES = \
 	%D%/credential.c %D%/credential.h \
 	%D%/duration.c %D%/duration.h \
 	%D%/exit_codes.h \
-	%D%/jsonout.c %D%/jsonout.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
 	%D%/members.c %D%/members.h \

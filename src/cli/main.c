@@ -2,8 +2,10 @@
 /* zkq: one program with many commands. "zkq submit" and a link named zkq-submit are the same. */
 #include "config.h"
 
+#include <jansson.h>
 #include <locale.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,6 +14,7 @@
 #include "base/output.h"
 #include "cli/common/cli.h"
 #include "cli/common/output_stream.h"
+#include "core/util/alloc.h"
 
 /* In the order in which the help lists them. */
 /* clang-format off */
@@ -379,6 +382,7 @@ dispatch_command(int argc, char **argv)
 int
 main(int argc, char **argv)
 {
+	json_set_alloc_funcs(xmalloc, free);
 	output_open();
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))
 		setlocale(LC_CTYPE, "");

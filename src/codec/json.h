@@ -85,8 +85,6 @@ const char *task_text_again(struct arena *arena, const char *text, size_t len, c
  */
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
 
-/* Reads a list such as "1-3,75,SIGSEGV,timeout", of exit codes, signals and timeout. False when it is wrong. */
-bool ends_parse(const char *list, struct end_set *set);
 /* The text of the class of such tasks, in arena or static. */
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);
 /* 0 when key is NULL. */
@@ -94,9 +92,6 @@ uint64_t affinity_hash(const char *key);
 /* "exclusive", "non-exclusive" ...; "requeue", "fail", "hold". */
 const char *class_mode_word(enum class_mode mode);
 const char *on_lost_word(enum on_lost on_lost);
-/* The reverse; NULL is the default. False when it is no such word. */
-bool class_mode_parse(const char *word, enum class_mode *mode);
-bool on_lost_parse(const char *word, enum on_lost *on_lost);
 /* "finish", "requeue", "kill"; NULL is the first. */
 const char *drain_mode_word(enum drain_mode mode);
 bool drain_mode_parse(const char *word, enum drain_mode *mode);

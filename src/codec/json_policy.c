@@ -80,28 +80,6 @@ add_end(struct end_set *set, const char *text)
 	return true;
 }
 
-bool
-ends_parse(const char *list, struct end_set *set)
-{
-	char item[ITEM_MAX];
-
-	memset(set, 0, sizeof *set);
-	set->given = true;
-	for (const char *at = list;; at++) {
-		size_t len = strcspn(at, ",");
-
-		if (len == 0 || len >= sizeof item)
-			return false;
-		memcpy(item, at, len);
-		item[len] = '\0';
-		if (!add_end(set, item))
-			return false;
-		at += len;
-		if (!*at)
-			return true;
-	}
-}
-
 /* ---- writing ---- */
 
 /* Exit codes first, then signals, then "timeout". */

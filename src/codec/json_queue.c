@@ -93,30 +93,6 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 	return record_encode(arena, &record, &len);
 }
 
-/* Sets *value, an enum, to the place of the word in words; NULL is the first. False when it is none of them. */
-static bool
-find_word(const char *word, const char *const *words, int count, void *value)
-{
-	unsigned i = 0;
-
-	while (word && i < (unsigned)count && strcmp(word, words[i]) != 0)
-		i++;
-	*(unsigned *)value = i < (unsigned)count ? i : 0;
-	return i < (unsigned)count;
-}
-
-bool
-class_mode_parse(const char *word, enum class_mode *mode)
-{
-	return find_word(word, mode_words, COUNT(mode_words), mode);
-}
-
-bool
-on_lost_parse(const char *word, enum on_lost *on_lost)
-{
-	return find_word(word, on_lost_words, COUNT(on_lost_words), on_lost);
-}
-
 static void
 write_placing(struct text *text, const void *record)
 {
@@ -150,7 +126,13 @@ drain_mode_word(enum drain_mode mode)
 bool
 drain_mode_parse(const char *word, enum drain_mode *mode)
 {
-	return find_word(word, drain_words, COUNT(drain_words), mode);
+	for (size_t i = 0; i < (size_t)COUNT(drain_words); i++) {
+		*mode = (enum drain_mode)i;
+		if (!word || strcmp(word, drain_words[i]) == 0)
+			return true;
+	}
+	*mode = DRAIN_FINISH;
+	return false;
 }
 
 const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_word, DRAIN_KILL,

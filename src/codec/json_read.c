@@ -25,8 +25,8 @@ reader_fail(struct reader *reader, const char *key, const char *phrase)
 
 /*
  * If an allocation fails, jansson's parser may report a syntax error or continue with a truncated string. Neither may
- * reach the caller, which would quarantine a valid task. The daemons prevent it with jansson_use_xmalloc(). libzkq must
- * leave the allocator of its host program alone, and detects the failure by errno.
+ * reach the caller, which would quarantine a valid task. Our programs prevent it by giving jansson xmalloc(). libzkq
+ * must leave the allocator of its host program alone, and detects the failure by errno.
  */
 static json_t *
 load(const char *data, size_t len, size_t flags, json_error_t *error)

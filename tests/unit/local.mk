@@ -17,7 +17,6 @@ UNIT_TESTS = \
 	%D%/test_http_process \
 	%D%/test_invariants \
 	%D%/test_json \
-	%D%/test_jsonout \
 	%D%/test_lease \
 	%D%/test_link \
 	%D%/test_listener \
@@ -35,6 +34,7 @@ UNIT_TESTS = \
 	%D%/test_place \
 	%D%/test_plan \
 	%D%/test_policy \
+	%D%/test_print \
 	%D%/test_process \
 	%D%/test_read \
 	%D%/test_reason \

@@ -942,6 +942,22 @@ read_task(const char *text)
 	return record.task;
 }
 
+/* Decodes a comma-separated list as the member "retry_on" of a task. */
+static bool
+decode_ends(const char *list, struct end_set *set)
+{
+	const char *text = "{\"argv\":[\"a\"],\"retries\":1,\"retry_on\":[\"", *why;
+	struct task_spec spec;
+
+	for (; *list; list++)
+		text = *list == ',' ? arena_printf(&arena, "%s\",\"", text) : arena_printf(&arena, "%s%c", text, *list);
+	text = arena_printf(&arena, "%s\"]}", text);
+	if (!task_decode(&arena, text, strlen(text), &spec, &why))
+		return false;
+	memcpy(set, &spec.policy.on, sizeof *set);
+	return true;
+}
+
 START_TEST(tasks_say_what_a_failure_means)
 {
 	struct outcome exits = { .state = STATE_FAILED, .has_exit = true }, killed = { .state = STATE_FAILED };
@@ -978,18 +994,18 @@ START_TEST(tasks_say_what_a_failure_means)
 	policy = read_task("{\"argv\":[\"a\"],\"retries\":1,\"retry_delay\":100000}").policy;
 	ck_assert(policy->delay_ms == 100000000 && policy->max_delay_ms == 100000000);
 	struct end_set set;
-	ck_assert(ends_parse("1-3,SIGSEGV,Timeout", &set) && set.exits[0] == 14 && set.exits[2] == 1 << 11 &&
+	ck_assert(decode_ends("1-3,SIGSEGV,Timeout", &set) && set.exits[0] == 14 && set.exits[2] == 1 << 11 &&
 	    set.signals == 1 << 10 && set.timeout);
-	ck_assert(ends_parse("1-255", &set) && set.signals == 0); /* all that a program can say itself */
+	ck_assert(decode_ends("1-255", &set) && set.signals == 0); /* all that a program can say itself */
 	/* All that people call a kill is one end; 9 alone may be an exit code as well. */
 	struct end_set other;
-	ck_assert(ends_parse("137", &set) && ends_parse("KILL", &other) && memcmp(&set, &other, sizeof set) == 0);
-	ck_assert(ends_parse("9,15", &set) && ends_parse("8-10,sigkill,143", &other) && set.signals == other.signals &&
-	    set.exits[2] == other.exits[2] && set.exits[0] == (1 << 9 | 1 << 15));
+	ck_assert(decode_ends("137", &set) && decode_ends("KILL", &other) && memcmp(&set, &other, sizeof set) == 0);
+	ck_assert(decode_ends("9,15", &set) && decode_ends("8-10,sigkill,143", &other) &&
+	    set.signals == other.signals && set.exits[2] == other.exits[2] && set.exits[0] == (1 << 9 | 1 << 15));
 	static const char *const bad[] = { "", ",", "1,", ",1", "0", "256", "3-1", "1-", "-1", "01", "1 ", "SIGFOO",
 		"SIG", "1-2-3", "timeouts", "1,,2", "1-256", "11111111111111111111111111111111111111" };
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
-		ck_assert_msg(!ends_parse(bad[i], &set), "%s", bad[i]);
+		ck_assert_msg(!decode_ends(bad[i], &set), "%s", bad[i]);
 }
 END_TEST
 
@@ -1008,7 +1024,7 @@ START_TEST(a_policy_is_spelled_again)
 		.on_lost = ON_LOST_HOLD };
 	size_t len;
 
-	ck_assert(ends_parse("3,1,2,75,TERM,KILL,timeout,9-10", &spec.policy.on));
+	ck_assert(decode_ends("3,1,2,75,TERM,KILL,timeout,9-10", &spec.policy.on));
 	EQ(task_encode(&arena, &spec, &len),
 	    "{\"v\":1,\"argv\":[\"a\"],\"retries\":3,"
 	    "\"retry_on\":[\"1-3\",\"9-10\",\"75\",\"SIGKILL\",\"SIGTERM\",\"timeout\"],\"snooze_on\":{\"75\":30.0},"
@@ -1018,7 +1034,7 @@ START_TEST(a_policy_is_spelled_again)
 		.pause_limit_ms = -1,
 		.priority = -1,
 		.policy = { .retries = 1, .delay_ms = 0, .max_delay_ms = 2500 } };
-	ck_assert(ends_parse("1-255", &spec.policy.not_on));
+	ck_assert(decode_ends("1-255", &spec.policy.not_on));
 	EQ(task_encode(&arena, &spec, &len),
 	    "{\"v\":1,\"argv\":[\"a\"],\"retries\":1,"
 	    "\"no_retry_on\":[\"1-255\"],\"retry_delay\":0.0,\"retry_max_delay\":2.5}");

@@ -27,7 +27,6 @@ rc_word(enum rc rc)
 		[RC_INVALID] = "invalid request",
 		[RC_QUOTA] = "a quota in ZooKeeper is used up (setquota in zkCli.sh)",
 		[RC_OTHER] = "refused",
-		[RC_NOMEM] = "out of memory",
 		[RC_UNTRUSTED] = "ignored, because a client without the access key may have changed it; see zkq doctor",
 	};
 
@@ -39,7 +38,6 @@ plan_reset(struct plan *plan)
 {
 	plan->count = 0;
 	plan->wake_ms = NEVER;
-	plan->failed = false;
 	arena_reset(&plan->arena);
 }
 

@@ -39,7 +39,6 @@ enum rc {
 	RC_INVALID,   /* refused by us or by the server as malformed or too large: definitely not applied */
 	RC_QUOTA,     /* refused: a quota that somebody has set for a part of the tree is used up */
 	RC_OTHER,     /* any other definite refusal */
-	RC_NOMEM,     /* obsolete: never returned */
 	RC_UNTRUSTED, /* GET, LIST: a client without an access key may have written the answer; see zk/trust.h */
 	RCS
 };
@@ -367,9 +366,8 @@ struct plan {
 	int count, room;
 	int64_t wake_ms; /* the next EV_TICK must not come later; NEVER = none wanted */
 	struct arena arena;
-	bool failed; /* obsolete: do not test it */
-	bool quiet;  /* set by the driver: nobody reads notes of NOTE_DEBUG */
-	bool mute;   /* ... nor any other */
+	bool quiet; /* set by the driver: nobody reads notes of NOTE_DEBUG */
+	bool mute;  /* ... nor any other */
 };
 
 /* Empties the plan and sets wake_ms to NEVER. Called by the driver before each step. */

@@ -96,7 +96,6 @@ arena_reset(struct arena *arena)
 		keep->used = 0;
 	}
 	arena->blocks = keep;
-	arena->failed = false;
 }
 
 void
@@ -107,5 +106,4 @@ arena_free(struct arena *arena)
 		free(block);
 	}
 	arena->blocks = NULL;
-	arena->failed = false;
 }

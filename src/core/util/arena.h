@@ -13,7 +13,6 @@ struct arena_block;
 /* Zero-initialised is a valid empty arena. */
 struct arena {
 	struct arena_block *blocks; /* newest first */
-	bool failed;                /* obsolete: never set */
 };
 
 /* Returns zeroed memory, aligned for any type and valid until arena_reset() or arena_free(). Never fails. */
