@@ -53,6 +53,27 @@ START_TEST(accepted)
 }
 END_TEST
 
+START_TEST(strings_get_a_submitter)
+{
+	static const struct {
+		const char *members, *by;
+	} rows[] = {
+		{ "\\'noop\\':true ", "anna@desk" },
+		{ "\\'argv\\':[\\'by\\',\\'}\\']", "anna@desk" },
+		{ "\\'noop\\':true,\\'by\\':null", "anna@desk" },
+		{ "\\'noop\\':true,\\'\\\\u0062y\\':null", "anna@desk" },
+		{ "\\'noop\\':true,\\'by\\':\\'ben\\'", "ben" },
+	};
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		ck_assert_int_eq(invoke("task.submit", "{'tasks':['{%s} ']}", rows[i].members), ZKQ_OK);
+		ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.by"), rows[i].by);
+	}
+	ck_assert_int_eq(invoke("task.select", "{'submitter':'anna'}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 4);
+}
+END_TEST
+
 START_TEST(dry_run)
 {
 	cut_off();
@@ -117,7 +138,7 @@ START_TEST(batches_fill_several_segments)
 	ck_assert_str_eq(get_string(item_at(9), "id"), ids[9]);
 	ck_assert(id_parse(ids[1999], &last));
 	ck_assert_uint_ge(last.seg, 2);
-	ck_assert_str_eq(select_as(ids[1234], "state task"), "waiting:{\"argv\":[\"true\"]}");
+	ck_assert_str_eq(select_as(ids[1234], "state task"), "waiting:{\"argv\":[\"true\"],\"by\":\"anna@desk\"}");
 }
 END_TEST
 
@@ -315,7 +336,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("submit", accepted, dry_run, refused, sizes, batches_fill_several_segments, idempotency_keys,
-	    dependencies, unreachable, unknown_outcome_keeps_the_id, refused_tree_after_sending, through_faults,
-	    wait_for_one, wait_for_a_selection, wait_for_many, close_ends_calls);
+	return RUN_TESTS("submit", accepted, strings_get_a_submitter, dry_run, refused, sizes,
+	    batches_fill_several_segments, idempotency_keys, dependencies, unreachable, unknown_outcome_keeps_the_id,
+	    refused_tree_after_sending, through_faults, wait_for_one, wait_for_a_selection, wait_for_many,
+	    close_ends_calls);
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "codec/hash.h"
+#include "core/util/alloc.h"
 #include "lib/task/submit.h"
 
 /* No program starts with less memory, so a smaller amount was meant in another unit. */
@@ -130,6 +131,28 @@ copy_text(struct arena *arena, const json_t *task, struct submit_task *prepared)
 	free(dumped);
 }
 
+/* Adds the member "by" to the text of a valid task that names no submitter. */
+static void
+add_submitter(struct zkq_call *call, struct submit_task *prepared)
+{
+	/* The text may have the member with the value null, and escapes may hide its name. */
+	const bool must_parse = strstr(prepared->text, "\"by\"") || strstr(prepared->text, "\\u00");
+	json_t *task = must_parse ? json_loadb(prepared->text, prepared->len, JSON_ALLOW_NUL, NULL) : NULL;
+	const bool replace = json_object_get(task, "by") != NULL;
+	json_t *object = replace ? json_incref(task) : json_object();
+
+	put_format(object, "by", "%s", call->handle->by);
+	char *dumped = xcheck(json_dumps(object, JSON_COMPACT));
+	const int members_len = (int)(strrchr(prepared->text, '}') - prepared->text);
+
+	prepared->text = replace ? arena_string(&call->arena, dumped)
+				 : arena_printf(&call->arena, "%.*s,%s", members_len, prepared->text, dumped + 1);
+	prepared->len = strlen(prepared->text);
+	free(dumped);
+	json_decref(object);
+	json_decref(task);
+}
+
 int
 submit_prepare(struct zkq_call *call, const json_t *task, enum task_source source, struct submit_task *prepared)
 {
@@ -150,6 +173,8 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
 		return call_fail(call, ZKQ_ESIZE,
 		    "%zu bytes of JSON: at most 65536 are allowed, standard input not counted", size);
+	if (source == TASK_NEW && json_is_string(task) && !spec.by)
+		add_submitter(call, prepared);
 	spec.when.hold = spec.hold;
 	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
 	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))

@@ -14,7 +14,8 @@ enum task_source {
 
 /*
  * Validates a task (zkq-task(5)) and fills in *prepared, whose strings are in the arena of the call. task is an object,
- * or a string that holds its JSON; a string is stored unchanged. Does not block, and does not look up dependencies.
+ * or a string that holds its JSON; a string is stored unchanged, except that a TASK_NEW without a submitter gets one.
+ * Does not block, and does not look up dependencies.
  * Returns ZKQ_OK, or ZKQ_EINVAL or ZKQ_ESIZE after setting the "message" of call->error and, if one member is at fault,
  * its name as "field".
  */
