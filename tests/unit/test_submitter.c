@@ -824,6 +824,35 @@ START_TEST(forgotten)
 }
 END_TEST
 
+/* A caller that was told "unknown" may have submitted the task again. Other tasks of the transaction must go on. */
+START_TEST(forgotten_is_not_sent_again)
+{
+	struct call call = { .kind = CALL_FORGET, .id = 10 };
+
+	call_submit(10, 2, true);
+	call_submit(11, 1, true);
+	connect_session(1, true);
+	read_tail(4);
+	struct zk_request multi = want(REQ_MULTI, 0);
+	struct op check = multi.ops[0];
+	multi.ops = &check;
+	step(&(struct core_event){ .kind = EV_CALL, .call = &call });
+	want_answer(ANSWER_UNKNOWN, 10, 0);
+	if (_i == 0) {
+		answer_rc(&multi, RC_NOTSENT);
+		now += 100;
+		simple(EV_TICK);
+	} else {
+		fail_op(&multi, 0, RC_BADVERSION);
+	}
+	multi = want(REQ_MULTI, 0);
+	ck_assert_int_eq(multi.op_count, 3); /* two checks and one task */
+	accept_multi(&multi, 0);
+	want_answer(ANSWER_SUBMITTED, 11, 0);
+	want_end();
+}
+END_TEST
+
 /* ---- keys ---- */
 
 START_TEST(key_exists)
@@ -1756,6 +1785,7 @@ main(void)
 	tcase_add_test(tc, unknown_keeps_order);
 	tcase_add_test(tc, not_sent);
 	tcase_add_test(tc, forgotten);
+	tcase_add_loop_test(tc, forgotten_is_not_sent_again, 0, 2);
 	tcase_add_loop_test(tc, key_exists, 0, 2);
 	tcase_add_loop_test(tc, key_decides_unknown, 0, 3);
 	tcase_add_test(tc, wait_for_one);

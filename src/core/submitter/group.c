@@ -61,29 +61,6 @@ group_refuse(struct submitter *s, struct group *group, enum refused_code code, c
 	group_answer(s, group, ANSWER_REFUSED, code, text, plan);
 }
 
-void
-group_dissolve(struct submitter *s, struct group *group, struct plan *plan)
-{
-	struct submit_queue *queue = group->queue;
-
-	/* Its tasks get new tokens, which is safe only if none of them can be in the tree. */
-	assert(group->state < GROUP_SENT);
-	unlink_group(s, group);
-	for (int i = group->item_count - 1; i >= 0; i--) {
-		struct item *item = group->items[i];
-
-		if (item->forgotten) {
-			submission_answer(s, item, ANSWER_REFUSED, 0, REFUSED_NOTSENT, NULL, plan);
-			continue;
-		}
-		item->next = queue->first;
-		if (!queue->first)
-			queue->last = &item->next;
-		queue->first = item;
-	}
-	free(group);
-}
-
 /* ---- forming ---- */
 
 static bool
@@ -109,6 +86,16 @@ condition_bytes(const struct item *item)
 }
 
 static void
+add_item(struct group *group, struct item *item)
+{
+	if (!has_class(group, item))
+		group->classes[group->class_count++] = item;
+	item->next = NULL;
+	item->in_batch = false;
+	group->items[group->item_count++] = item;
+}
+
+static void
 take_items(struct submit_queue *queue, struct group *group)
 {
 	size_t bytes = 8 * OP_BYTES, data = 0; /* the checks, the key, the dead letter */
@@ -123,14 +110,10 @@ take_items(struct submit_queue *queue, struct group *group)
 		    (is_alone(item) || is_alone(group->items[0]) || bytes + more > REQUEST_BYTES_MAX ||
 			data + item->len > MULTI_DATA_MAX))
 			break;
-		if (!has_class(group, item))
-			group->classes[group->class_count++] = item;
 		queue->first = item->next;
 		bytes += more;
 		data += item->len;
-		item->next = NULL;
-		item->in_batch = false;
-		group->items[group->item_count++] = item;
+		add_item(group, item);
 	}
 	if (!queue->first)
 		queue->last = &queue->first;
@@ -164,14 +147,9 @@ make_batches(struct submitter *s, struct group *group)
 	}
 }
 
-struct group *
-group_form(struct submitter *s, struct submit_queue *queue)
+static void
+assign_tokens(struct submitter *s, struct group *group)
 {
-	struct group *group = xcalloc(1, sizeof *group), **at = &queue->groups;
-
-	assert(queue->first);
-	group->queue = queue;
-	take_items(queue, group);
 	assert(group->class_count > 0 && group->class_count <= group->item_count);
 	make_batches(s, group);
 	for (int i = 0; i < group->item_count; i++) {
@@ -181,9 +159,47 @@ group_form(struct submitter *s, struct submit_queue *queue)
 		if (!item->in_batch && (!item->token[0] || token_is_batch(item->token, NULL, NULL)))
 			rng_token(&s->rng, item->token, TOKEN_LEN);
 	}
+}
+
+struct group *
+group_form(struct submitter *s, struct submit_queue *queue)
+{
+	struct group *group = xcalloc(1, sizeof *group), **at = &queue->groups;
+
+	assert(queue->first);
+	group->queue = queue;
+	take_items(queue, group);
+	assign_tokens(s, group);
 	while (*at)
 		at = &(*at)->next;
 	return *at = group;
+}
+
+void
+group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan)
+{
+	const int count = group->item_count;
+	bool forgotten = false;
+
+	/* The remaining tasks may get new tokens, which is safe only if none of them can be in the tree. */
+	for (int i = 0; i < count && group->state < GROUP_SENT; i++)
+		forgotten |= group->items[i]->forgotten;
+	if (!forgotten)
+		return;
+	group_set_state(s, group, GROUP_WAITING);
+	group->item_count = group->class_count = group->batch_count = 0;
+	for (int i = 0; i < count; i++) {
+		if (group->items[i]->forgotten)
+			submission_answer(s, group->items[i], ANSWER_REFUSED, 0, REFUSED_NOTSENT, NULL, plan);
+		else
+			add_item(group, group->items[i]);
+	}
+	if (group->item_count) {
+		assign_tokens(s, group);
+		return;
+	}
+	unlink_group(s, group);
+	free(group);
 }
 
 /* ---- the transactions "submit" and "retry" of zkq-znodes(7) ---- */

@@ -27,7 +27,7 @@ struct batch {
 	int first, count; /* into items */
 };
 
-/* Formed once, sent again as it is. */
+/* Sent again as it is, except for tasks whose caller has given up. */
 struct group {
 	struct group *next;
 	struct submit_queue *queue;
@@ -64,8 +64,10 @@ void group_refuse(struct submitter *s, struct group *group, enum refused_code co
     struct plan *plan);
 /* Answers for the one task of the group as the record of its key says. */
 void group_answer_key(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan);
-/* Frees the group; its tasks go back to the head of the queue, those whose caller gave up are dropped. */
-void group_dissolve(struct submitter *s, struct group *group, struct plan *plan);
+/*
+ * If the group is certainly not in the tree, removes the tasks whose caller has given up. Frees the group if none remain.
+ */
+void group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan);
 
 /* ---- outcome.c ---- */
 

@@ -89,17 +89,11 @@ lists_token(const struct zk_reply *reply, const char *token)
 
 /* The group is certainly not in the tree, so it can be sent again with the same tokens. */
 static void
-handle_not_accepted(struct submitter *s, struct group *group, struct plan *plan)
+handle_not_accepted(struct submitter *s, struct group *group)
 {
-	bool forgotten = false;
-
 	/* Sending the group again duplicates its tasks unless the lookup was complete and found nothing. */
 	assert(group->look_left == 0 && !group->look_found && !group->look_again && !group->look_folder_gone);
 	group_set_state(s, group, GROUP_WAITING);
-	for (int i = 0; i < group->item_count; i++)
-		forgotten |= group->items[i]->forgotten;
-	if (forgotten)
-		group_dissolve(s, group, plan);
 }
 
 static void
@@ -114,7 +108,7 @@ finish_lookup(struct submitter *s, struct group *group, struct plan *plan)
 		group_answer(s, group, ANSWER_UNKNOWN, REFUSED_NONE,
 		    "results of that time are being removed, or are gone already", plan);
 	else
-		handle_not_accepted(s, group, plan);
+		handle_not_accepted(s, group);
 }
 
 static void

@@ -74,8 +74,14 @@ submit_reply(struct submitter *s, const struct core_event *event, struct plan *p
 		group_reply(s, group, event, plan);
 	else if (group)
 		outcome_reply(s, group, event, plan);
-	for (struct submit_queue *queue = s->queues; queue; queue = queue->next)
+	for (struct submit_queue *queue = s->queues; queue; queue = queue->next) {
+		/* The reply may have shown that a group was not applied. */
+		for (struct group *each = queue->groups, *next; each; each = next) {
+			next = each->next;
+			group_drop_forgotten(s, each, plan);
+		}
 		refuse_waiting(s, queue, plan);
+	}
 }
 
 /* ---- sending ---- */
@@ -123,7 +129,6 @@ static void
 forget_in_group(struct submitter *s, struct group *group, uint64_t call_id, struct plan *plan)
 {
 	const bool dropped = group->state < GROUP_SENT;
-	bool touched = false;
 
 	for (int i = 0; i < group->item_count; i++) {
 		struct item *item = group->items[i];
@@ -136,10 +141,9 @@ forget_in_group(struct submitter *s, struct group *group, uint64_t call_id, stru
 			.index = item->index,
 			.code = dropped ? REFUSED_NOTSENT : REFUSED_NONE,
 			.task_id = task_id_of(group->queue->name, group->seg, item->token) });
-		item->forgotten = touched = true;
+		item->forgotten = true;
 	}
-	if (touched && dropped)
-		group_dissolve(s, group, plan);
+	group_drop_forgotten(s, group, plan);
 }
 
 void
