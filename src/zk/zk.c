@@ -813,6 +813,9 @@ zk_set_accept(struct zk *zk, enum zk_accept accept)
 	if (accept == zk->accept)
 		return;
 	zk->accept = accept;
+	/* These requests were made for a tree that passes the check. */
+	if (accept == ZK_ACCEPT_ANY)
+		refuse_queued(zk);
 	if (zk->refusal != TREE_NEEDS_SASL)
 		zk->refusal = TREE_UNCHECKED;
 	recheck_root(zk);

@@ -127,7 +127,7 @@ enum tree_trust zk_trust(const struct zk *zk);
  * either wait or give up.
  */
 enum tree_trust zk_refusal(const struct zk *zk);
-/* Replaces zk_conf.accept, and checks the root again. */
+/* Replaces zk_conf.accept, and checks the root again. ZK_ACCEPT_ANY fails all queued requests with RC_NOTSENT. */
 void zk_set_accept(struct zk *zk, enum zk_accept accept);
 /* Classifies a znode by a successful reply to REQ_ACL. Always ZNODE_PROTECTED in a tree that is not closed. */
 enum znode_trust zk_trust_znode(const struct zk *zk, enum node_kind kind, const struct raw_reply *reply);

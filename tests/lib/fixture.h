@@ -53,6 +53,7 @@ extern struct ensemble *ensemble;
 extern struct ensemble_conf conf;
 extern void (*world)(void);         /* if set, runs once per virtual millisecond */
 extern int reads_sent, writes_sent; /* by the library */
+extern bool foreign_tree;           /* makes zk_refusal() return TREE_FOREIGN */
 extern int other_format;            /* what zk_other_format() returns */
 
 /* The connection of the handle that was opened last. */

@@ -223,10 +223,12 @@ zk_trust(const struct zk *zk)
 	return TREE_UNCHECKED;
 }
 
+bool foreign_tree;
+
 enum tree_trust
 zk_refusal(const struct zk *zk)
 {
-	return zk_trust(zk);
+	return foreign_tree ? TREE_FOREIGN : zk_trust(zk);
 }
 
 enum znode_trust

@@ -196,6 +196,28 @@ START_TEST(secure_locks_nobody_out)
 }
 END_TEST
 
+static void
+refuse_tree_after_a_read(void)
+{
+	foreign_tree = reads_sent > 0;
+}
+
+START_TEST(refused_submit_is_not_resumed)
+{
+	use_key();
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
+	reads_sent = 0;
+	world = refuse_tree_after_a_read;
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true}]}"), ZKQ_EFOREIGN);
+	world = NULL;
+	foreign_tree = false;
+	invoke("cluster.doctor", "{}");
+	submit_one();
+	ck_assert_int_eq(invoke("task.select", "{'queue':'default'}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("id"), id);
+}
+END_TEST
+
 /* While the check of the tree is suspended, another call could send a task to a foreign tree. */
 START_TEST(secure_runs_alone)
 {
@@ -226,5 +248,6 @@ int
 main(void)
 {
 	return RUN_TESTS("admin", export_of_split_claims, progress_only_on_request, cancelled_import_continues,
-	    damaged_frame_is_repaired, frame_costs_few_reads, secure_locks_nobody_out, secure_runs_alone);
+	    damaged_frame_is_repaired, frame_costs_few_reads, secure_locks_nobody_out, secure_runs_alone,
+	    refused_submit_is_not_resumed);
 }

@@ -710,6 +710,20 @@ START_TEST(creates_wait_for_the_keys)
 }
 END_TEST
 
+START_TEST(held_requests_do_not_reach_an_unchecked_tree)
+{
+	root = "/zkq";
+	begin();
+	send_create();
+	zk_set_accept(zk, ZK_ACCEPT_ANY);
+	next_is(REQ_GET, true, RC_OK, "{\"v\":1,\"format\":2}");
+	wait_for(1, &answered);
+	ck_assert_int_eq(out_count, 0);
+	expect("n");
+	end("");
+}
+END_TEST
+
 /* Nothing is created in it, also if it is looked at again. */
 START_TEST(tree_of_another_format)
 {
@@ -844,6 +858,7 @@ main(void)
 	tcase_add_test(cases, the_window);
 	tcase_add_test(cases, a_bounded_turn);
 	tcase_add_test(cases, creates_wait_for_the_keys);
+	tcase_add_test(cases, held_requests_do_not_reach_an_unchecked_tree);
 	tcase_add_test(cases, tree_of_another_format);
 	tcase_add_test(cases, no_write_to_another_format);
 	tcase_add_test(cases, keys_of_a_living_session);

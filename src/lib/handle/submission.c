@@ -22,9 +22,17 @@ void
 submissions_step(struct zkq *handle, const struct core_event *event)
 {
 	struct plan *plan = &handle->plan;
+	struct core_event lost;
 
-	if (handle->broken && event->kind == EV_REPLY)
+	if (handle->broken == ZKQ_EFORMAT && event->kind == EV_REPLY)
 		return;
+	/* The handle may recover, so the submitter must not wait for this reply forever. It must not use it either. */
+	if (handle->broken && event->kind == EV_REPLY && event->reply.rc != RC_NOTSENT) {
+		lost = *event;
+		lost.reply.rc = RC_UNKNOWN;
+		lost.reply.refused = NO_OP;
+		event = &lost;
+	}
 	plan_reset(plan);
 	submitter_step(handle->submitter, event, plan);
 	handle->wake_ms = plan->wake_ms;
