@@ -231,6 +231,33 @@ START_TEST(short_output)
 }
 END_TEST
 
+/* The leader, which writes this result, does not know the sizes of the output. */
+START_TEST(lost_task)
+{
+	struct record record = { .kind = REC_RESULT,
+		.result = { .attempt = 1, .worker = "w1", .outcome.state = STATE_LOST } };
+	const struct task_id *task = &record.result.id;
+	char path[PATH_BUFFER];
+
+	submit_one();
+	start_server();
+	ck_assert(id_parse(id, &record.result.id));
+	const struct node live = find_task(id),
+			  result = node_of_token(NODE_RESULT, task->queue, task->seg, task->token);
+	make_record(&result, &record);
+	path_write("/zkq", &live, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+	EXPECT({ "/1/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4one\n") });
+	ck_assert_str_eq(output(""), "worker: one\n");
+	EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true });
+	ck_assert_str_eq(output("'stream':'stdout'"), "partial OutputIncomplete: half");
+	close(listener);
+	ck_assert_str_eq(output(""), "none NotFound: ");
+	ck_assert_ptr_nonnull(strstr(problem(), "output is unknown"));
+	ck_assert_str_eq(output("'follow':true"), "none NotFound: ");
+}
+END_TEST
+
 START_TEST(only_the_tail_is_left)
 {
 	start_server();
@@ -458,7 +485,7 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("output", running_task, unknown_task, short_output, only_the_tail_is_left,
+	return RUN_TESTS("output", running_task, unknown_task, short_output, lost_task, only_the_tail_is_left,
 	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
 	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
 	    raw_pieces_are_not_split, large_output_is_not_buffered);

@@ -284,13 +284,27 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	return (wanted[0] && sizes[0]) || (wanted[1] && sizes[1]) ? SOURCE_TAIL : SOURCE_WORKER;
 }
 
+/* The result of an attempt that was lost with its worker has sizes of 0, whatever the attempt wrote. */
+static bool
+has_unknown_sizes(const struct output *output)
+{
+	return (has_string(output->task, "state", "lost") ||
+		   has_string(output->task, "reason_code", end_reason_code(END_CRASH_LIMIT))) &&
+	    !get_bool(output->task, "log_complete") && !stream_size(output, 0) && !stream_size(output, 1);
+}
+
 static enum source
 read_last_attempt(struct output *output)
 {
 	size_t len;
-	char *tail = get_bytes(output->task, "tail", &len);
 
 	select_attempt(output, get_string(output->task, "worker"), last_attempt(output));
+	if (has_unknown_sizes(output)) {
+		if (fetch_is_complete(&output->fetch) || download(output))
+			return SOURCE_WORKER;
+		return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+	}
+	char *tail = get_bytes(output->task, "tail", &len);
 	const enum source source = deliver_last_attempt(output, tail, len);
 	free(tail);
 	return source;
@@ -477,6 +491,10 @@ explain_no_output(const struct output *output, json_t *reply)
 	else if ((wanted && wanted < last) || !get_string(output->task, "worker"))
 		put_problem(reply, "NotFound", "no worker that can be reached has the output of attempt %d",
 		    wanted ? wanted : last);
+	else if (has_ended(output))
+		put_problem(reply, "NotFound",
+		    "its output is unknown: the result has none, and worker %s cannot be reached or does not have it",
+		    get_string(output->task, "worker"));
 	else
 		put_problem(reply, "WorkerUnreachable", "its worker %s cannot be reached from here",
 		    get_string(output->task, "worker"));
