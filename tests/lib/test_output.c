@@ -430,7 +430,21 @@ START_TEST(pieces_end_between_characters)
 }
 END_TEST
 
-/* Otherwise, a file in which every other line is not UTF-8 would need an item for each line. */
+START_TEST(alternating_lines_need_few_items)
+{
+	char text[4001] = "";
+
+	for (int i = 0; i < 1000; i++)
+		strcpy(text + 4 * i, "a\n\xe9\n");
+	submit_one();
+	start_server();
+	claim(1);
+	EXPECT({ "/1/stdout?from=0", "", text, .len = strlen(text) });
+	ck_assert(strcmp(output("'stream':'stdout'") + strlen("worker: "), text) == 0);
+	ck_assert_uint_lt(item_count(), 100);
+}
+END_TEST
+
 START_TEST(raw_pieces_are_not_split)
 {
 	submit_one();
@@ -488,5 +502,5 @@ main(void)
 	return RUN_TESTS("output", running_task, unknown_task, short_output, lost_task, only_the_tail_is_left,
 	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
 	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
-	    raw_pieces_are_not_split, large_output_is_not_buffered);
+	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
 }

@@ -10,6 +10,9 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
+/* Limits the items for one chunk, because an item costs far more than a line. */
+#define RUNS_MAX 16
+
 const char *const output_stream_names[2] = { "stdout", "stderr" };
 
 static void
@@ -23,14 +26,18 @@ emit(struct output_items *items, int stream, const char *data, size_t size)
 	call_emit(items->call, item);
 }
 
-/* Emits each run of lines that are UTF-8, and each run of lines that are not, as one item. */
+/*
+ * Emits each run of lines that are UTF-8, and each run of lines that are not, as one item. After RUNS_MAX runs, the
+ * rest is one item.
+ */
 static void
 emit_runs(struct output_items *items, int stream, const char *data, size_t size)
 {
 	const char *run = data, *const end = data + size;
 	bool run_is_text = true;
+	int runs = 0;
 
-	for (const char *line = data, *next; line < end; line = next) {
+	for (const char *line = data, *next; line < end && runs < RUNS_MAX; line = next) {
 		const char *newline = memchr(line, '\n', (size_t)(end - line));
 
 		next = newline ? newline + 1 : end;
@@ -38,6 +45,7 @@ emit_runs(struct output_items *items, int stream, const char *data, size_t size)
 			continue;
 		emit(items, stream, run, (size_t)(line - run));
 		run = line;
+		runs++;
 		run_is_text = !run_is_text;
 	}
 	emit(items, stream, run, (size_t)(end - run));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * items.h: turns the output of a task into the items of task.output. By default, an item never ends within a
- * character, and only lines that are not UTF-8 are encoded in base64.
+ * character, and only lines that are not UTF-8 are encoded in base64, unless such lines are frequent.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ extern const char *const output_stream_names[2];
 
 struct output_items {
 	struct zkq_call *call;
-	bool raw; /* emit each piece as it is, which is much faster if many lines are not UTF-8 */
+	bool raw; /* emit each piece as it is, without looking at its characters */
 	/* For each stream, the start of a character whose rest has not arrived yet. */
 	char held[2][UTF8_SIZE_MAX];
 	size_t held_len[2];
