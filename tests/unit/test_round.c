@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "core/placement/round.h"
 #include "tests/bench/workload.h"
 
 #define TASKS_MAX 4000
@@ -188,6 +189,48 @@ START_TEST(test_limits)
 	ck_assert_int_eq(starts, 120);
 	ck_assert_int_eq(at_once(1 << 0 | 1 << 1), 2);
 	ck_assert_int_eq(at_once(1 << 1 | 1 << 3), 5);
+}
+END_TEST
+
+static bool
+no_first_task(void *context, const struct round_line *line, int priority, struct round_task *first)
+{
+	(void)context;
+	(void)line;
+	(void)priority;
+	(void)first;
+	return false;
+}
+
+static void
+no_assignment(void *context, struct round_line *line, int priority, struct place_worker *worker)
+{
+	(void)context;
+	(void)line;
+	(void)priority;
+	(void)worker;
+	ck_abort();
+}
+
+/* Preemption and explanations ask about limits even after a round that an unread class has prevented. */
+START_TEST(test_limits_with_unread_class)
+{
+	const struct placing placing = { .need = { .slots = UNIT }, .limits = { { "db", 1 } }, .limit_count = 1 };
+	struct round round = { .first = no_first_task, .give = no_assignment };
+	struct round_queue queue = { .name = "a", .open = true, .weight = 1 };
+	struct round_class unread[2] = { 0 }, limited = { 0 };
+	struct arena arena = { 0 };
+
+	round_queue_add(&round, &queue);
+	round_class_add(&queue, &unread[0]);
+	round_class_add(&queue, &limited);
+	round_class_add(&queue, &unread[1]);
+	ck_assert(round_class_known(&limited, &placing));
+	unread[0].unread = unread[1].unread = true;
+	unread[0].claims = unread[1].claims = limited.claims = 1;
+	ck_assert_int_eq(round_place(&round, &arena), 0);
+	ck_assert(!round_within_limits(&round, &limited));
+	arena_free(&arena);
 }
 END_TEST
 
@@ -576,6 +619,7 @@ main(void)
 	tcase_add_test(tcase, test_weights);
 	tcase_add_test(tcase, test_groups);
 	tcase_add_test(tcase, test_limits);
+	tcase_add_test(tcase, test_limits_with_unread_class);
 	tcase_add_test(tcase, test_spread);
 	tcase_add_loop_test(tcase, test_spread_costs_little, 0, 2);
 	tcase_add_test(tcase, test_waiting_costs_nothing);

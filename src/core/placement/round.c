@@ -178,23 +178,28 @@ use_of(struct round *round, const struct limit *limit)
 	return at;
 }
 
-/* What of each limit is used up. False when a class with claims is being read: it may name any. */
+/*
+ * Counts the claims against each limit. Returns false if a class with claims is still being read, because it may name
+ * any limit. All classes are counted even then: round_within_limits() is also called after the round.
+ */
 static bool
 count_limits(struct round *round)
 {
+	bool complete = true;
+
 	round->use_count = round->use_room = 0;
 	for (struct round_queue *queue = round->queues; queue; queue = queue->next)
 		for (struct round_class *class = queue->classes; class; class = class->next) {
 			const struct placing *placing = &class->place.placing;
 
 			if (class->unread && class->claims)
-				return false;
+				complete = false;
 			for (int i = 0; i < placing->limit_count; i++) {
 				class->uses[i] = use_of(round, &placing->limits[i]);
 				round->uses[class->uses[i]].claims += class->claims;
 			}
 		}
-	return true;
+	return complete;
 }
 
 /* Whether one more task of the class may be assigned as far as numbers of tasks go. */
