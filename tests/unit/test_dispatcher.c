@@ -2156,6 +2156,23 @@ START_TEST(test_forged_sequence)
 }
 END_TEST
 
+/* A hand-made task that repeats a token must not share the conditions, which are freed when the hold is deleted. */
+START_TEST(test_repeated_token)
+{
+	register_class();
+	op(OP_CREATE, 0, "{\"v\":1}", QUEUE "/tasks/0/c.aaaaaaaaaaa1.hold");
+	submit(5, "aaaaaaaaaaa1");
+	run_ms(500);
+	submit(5, "aaaaaaaaaaa1");
+	run_ms(500);
+	op(OP_DELETE, 0, NULL, QUEUE "/tasks/0/c.aaaaaaaaaaa1.hold");
+	ck_assert_int_eq(do_ops(hand), RC_OK);
+	run_ms(500);
+	look(d1);
+	ck_assert_int_eq(view.waiting, 2);
+}
+END_TEST
+
 /* No task is larger than 64 KiB; the dead letter keeps its beginning. */
 START_TEST(test_inbox_large)
 {
@@ -2461,6 +2478,7 @@ main(void)
 	tcase_add_test(tcase, test_schedules_not_valid);
 	tcase_add_test(tcase, test_stranger_beyond_tail);
 	tcase_add_test(tcase, test_forged_sequence);
+	tcase_add_test(tcase, test_repeated_token);
 	tcase_add_test(tcase, test_inbox_large);
 	tcase_add_test(tcase, test_segments);
 	tcase_add_test(tcase, test_segment_that_lingers);

@@ -332,11 +332,14 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 void
 condition_task_known(struct task *task)
 {
-	task->conditions = conditions_of(task->segment, task->token);
-	if (!task->conditions)
+	struct conditions *conditions = conditions_of(task->segment, task->token);
+
+	/* A hand-made task can repeat the token of another task. The conditions stay with the first of them. */
+	if (!conditions || conditions->task)
 		return;
-	task->conditions->task = task;
-	task->conditions->changed = false; /* it has not decided anything yet */
+	task->conditions = conditions;
+	conditions->task = task;
+	conditions->changed = false; /* it has not decided anything yet */
 }
 
 void
