@@ -79,6 +79,7 @@ memory_budget_trims_results(const struct dispatcher *d, const struct queue *queu
 	int64_t results = 0, left = d->tree_bytes - d->rules.memory_budget.tasks_bytes;
 
 	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
+		assert(other->rules->retention.state || !other->rules->retention.results_bytes);
 		results += other->rules->retention.results_bytes;
 		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
 			return false; /* that one first */

@@ -757,4 +757,6 @@ retention_end(struct dispatcher *d, struct queue *queue)
 		read_free(d->tree, retention->side_lists[i]);
 	free(retention);
 	queue->rules->retention.state = NULL;
+	queue->rules->retention.results_bytes = 0;
+	queue->rules->retention.letters_bytes = 0;
 }
