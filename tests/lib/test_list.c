@@ -128,6 +128,8 @@ START_TEST(conditions)
 	ck_assert_int_eq(invoke("task.list", "{'ids':['%s'],'states':['running']}", id), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 0);
 	ck_assert_int_eq(invoke("task.list", "{'states':['sleeping']}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("task.cancel", "{'ids':null,'queue':'default'}"), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("task.cancel", "{'name':null,'queue':'default'}"), ZKQ_EREQUEST);
 	ck_assert_int_eq(invoke("task.list", "{'queue':'defautl'}"), ZKQ_ENOQUEUE);
 	ck_assert_str_eq(get_string(json_object_get(reply, "error"), "hint"), "is 'default' meant?");
 }

@@ -18,11 +18,12 @@ enum param_type {
 	PARAM_TIME,    /* RFC 3339 */
 };
 
-/* A member of a request. A member whose value is null counts as absent. */
+/* A member of a request. A member whose value is null counts as absent, unless it selects tasks. */
 struct param {
 	const char *name; /* NULL ends a list */
 	enum param_type type;
 	bool required;
+	bool selects; /* null is invalid: a variable that was never set must not widen a selection */
 	int64_t min, max;
 	const char *words;                      /* the allowed strings, "finish requeue kill"; NULL = any */
 	const char *(*check)(const char *text); /* returns NULL, or what a valid string looks like */

@@ -121,7 +121,7 @@ params_validate(struct zkq_call *call, const struct param *params)
 			    name);
 		if (!param)
 			return call_fail(call, ZKQ_EREQUEST, "%s has no parameter '%.80s'", call->method->name, name);
-		if (json_is_null(value))
+		if (json_is_null(value) && !param->selects)
 			json_object_del(call->request, name);
 		else if (validate_value(call, param, value) != ZKQ_OK)
 			return ZKQ_EREQUEST;

@@ -9,15 +9,15 @@
 /* The members of a request that select tasks. */
 /* clang-format off */
 #define SELECTOR_PARAMS \
-	{ "ids", .type = PARAM_STRINGS }, \
+	{ "ids", PARAM_STRINGS, .selects = true }, \
 	{ "literal_ids", .type = PARAM_BOOLEAN }, \
-	{ "name", .type = PARAM_STRING }, \
-	{ "queue", PARAM_STRING, .check = check_queue_name }, \
-	{ "since", .type = PARAM_TIME }, \
-	{ "states", PARAM_STRINGS, .check = check_state }, \
-	{ "submitter", .type = PARAM_STRING }, \
-	{ "until", .type = PARAM_TIME }, \
-	{ "worker", PARAM_STRING, .check = check_worker_name }
+	{ "name", PARAM_STRING, .selects = true }, \
+	{ "queue", PARAM_STRING, .check = check_queue_name, .selects = true }, \
+	{ "since", PARAM_TIME, .selects = true }, \
+	{ "states", PARAM_STRINGS, .check = check_state, .selects = true }, \
+	{ "submitter", PARAM_STRING, .selects = true }, \
+	{ "until", PARAM_TIME, .selects = true }, \
+	{ "worker", PARAM_STRING, .check = check_worker_name, .selects = true }
 /* clang-format on */
 
 /* The tasks that a selector without ids and states applies to. */
