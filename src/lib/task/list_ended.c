@@ -199,6 +199,8 @@ on_result(void *context, const struct zk_reply *reply)
 	} else if (reply->rc == RC_OK) {
 		row->created_ms = reply->stat.ctime_ms;
 		examine(scan, row, describe_row(row, reply));
+	} else if (reply->rc == RC_NOAUTH) {
+		scan->denied = true;
 	}
 }
 
