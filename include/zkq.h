@@ -45,7 +45,7 @@ enum zkq_error {
 	ZKQ_ESYSTEM = -13,     /* the operating system refused a thread or a descriptor */
 	ZKQ_ECANCELLED = -14,  /* by zkq_call_cancel(), zkq_interrupt() or zkq_close() */
 	ZKQ_EEXIST = -15,      /* the object already exists, or is already in the requested state */
-	ZKQ_EBUSY = -16,       /* a worker has the task, or the queue is not empty */
+	ZKQ_EBUSY = -16,       /* a worker has the task, the queue is not empty, or another client interfered */
 	ZKQ_EREQUEST = -17,    /* unknown method, invalid request, or a synchronous call from a callback */
 	ZKQ_ECONFIG = -18,     /* invalid options, configuration file or key file */
 	ZKQ_ENOFILE = -19,     /* a key file cannot be opened */

@@ -128,6 +128,32 @@ START_TEST(set_and_pause)
 }
 END_TEST
 
+static int reads_before_write;
+
+static void
+replace_command_before_write(void)
+{
+	if (reads_sent < reads_before_write)
+		return;
+	world = NULL;
+	do_op(OP_SET, SCHEDULES "/nightly",
+	    "{\"v\":1,\"times\":\"@daily\",\"zone\":\"UTC\",\"task\":{\"argv\":[\"newer\"]}}", 0);
+}
+
+/* Changing only the times must not bring back a command that another client has just replaced. */
+START_TEST(concurrent_change)
+{
+	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'nightly','times':'@hourly','dry_run':true}"), ZKQ_OK);
+	reads_before_write = reads_sent;
+	reads_sent = 0;
+	world = replace_command_before_write;
+	ck_assert_int_eq(invoke("schedule.set", "{'name':'nightly','times':'@hourly'}"), ZKQ_EBUSY);
+	ck_assert_ptr_nonnull(strstr(tree_find(ensemble_tree(ensemble), SCHEDULES "/nightly")->blob->data, "newer"));
+}
+END_TEST
+
 START_TEST(name_in_two_queues)
 {
 	make_queue("render", "{\"v\":1}");
@@ -266,6 +292,6 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, name_in_two_queues,
-	    removal, manual_run, cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
+	return RUN_TESTS("schedule", invalid_schedules, daylight_saving_time, set_and_pause, concurrent_change,
+	    name_in_two_queues, removal, manual_run, cursor_of_the_leader, overdue_schedule, full_queue, lost_replies);
 }

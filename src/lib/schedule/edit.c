@@ -16,7 +16,8 @@
 struct edit {
 	struct zkq_call *call;
 	const char *queue, *name;
-	json_t *before; /* the item of schedule.list at the start; NULL = there is none */
+	json_t *before;   /* the item of schedule.list at the start; NULL = there is none */
+	const char *base; /* the comparable_record() that the request was completed from, or NULL */
 
 	/* Set by read_schedule(): */
 	enum rc queue_rc, parent_rc, record_rc;
@@ -206,6 +207,9 @@ store_record(struct edit *edit, const char *text, bool *changed)
 		const char *old = edit->text ? comparable_record(arena, edit->text, edit->len) : NULL;
 		const bool same = old && strcmp(old, wanted) == 0 && !edit->unprotected;
 		*changed = !same || edit->perhaps_written;
+		if (!same && edit->base && (!old || strcmp(old, edit->base) != 0))
+			return call_fail(edit->call, ZKQ_EBUSY,
+			    "another client has just changed the schedule %s; check it and try again", edit->name);
 		if (!edit->text && edit->count >= SCHEDULES_MAX)
 			return call_fail(edit->call, ZKQ_ESIZE,
 			    "the queue %s has %d schedules, and takes no more: remove some, or use another queue",
@@ -235,6 +239,7 @@ inherit_settings(struct edit *edit)
 		return error != ZKQ_OK ? error : ZKQ_ENOENT;
 	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
+	edit->base = comparable_record(&call->arena, edit->text, edit->len);
 	put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
 	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
 		if (!json_object_get(call->request, members[i]))
