@@ -591,10 +591,27 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 	inbox->moving = true;
 }
 
-uint32_t
+static uint32_t
 inbox_count(const struct queue *queue)
 {
 	return queue->rules->inbox ? HASH_COUNT(queue->rules->inbox->tasks) : 0;
+}
+
+int64_t
+inbox_bytes(const struct queue *queue)
+{
+	const int64_t mean = queue->inbox_looked ? queue->inbox_bytes / queue->inbox_looked : 0;
+
+	return inbox_count(queue) * (ZNODE_BYTES + mean);
+}
+
+/* Returns how many tasks exceed the queue's share of memory. The share keeps inboxes alone from filling all queues. */
+static int64_t
+count_overflow(const struct dispatcher *d, const struct queue *queue)
+{
+	const int64_t excess = inbox_bytes(queue) - d->tree_bytes / 16 / HASH_COUNT(d->tree->queues);
+
+	return excess > 0 ? excess * inbox_count(queue) / inbox_bytes(queue) + 1 : 0;
 }
 
 bool
@@ -616,7 +633,7 @@ reject_overflow(struct dispatcher *d, struct queue *queue)
 {
 	struct inbox *inbox = queue->rules->inbox;
 	struct inbox_task *task;
-	int64_t count = memory_budget_inbox(d, queue);
+	int64_t count = count_overflow(d, queue);
 
 	assert(!inbox->moving);
 	DL_FOREACH (inbox->window, task)

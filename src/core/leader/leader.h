@@ -168,7 +168,7 @@ void inbox_start(struct dispatcher *d, struct queue *queue);
 void inbox_end(struct dispatcher *d, struct queue *queue);
 void inbox_notify(struct dispatcher *d, struct queue *queue);
 void inbox_run(struct dispatcher *d, struct queue *queue);
-uint32_t inbox_count(const struct queue *queue);             /* of tasks that have not been moved yet */
+int64_t inbox_bytes(const struct queue *queue);              /* estimated memory of the tasks not moved yet */
 bool inbox_idle(const struct queue *queue);                  /* no transaction of it is out */
 void inbox_again(struct dispatcher *d, struct queue *queue); /* what was quarantined is read again */
 

@@ -4,8 +4,6 @@
  *
  * How large tasks are is known from a few of them (core/tree/size.h); retention.c looks at a few dead letters of each
  * folder. A queue that may take no more is called full in the record of its tail, which submitters read.
- *
- * Results give way to the others: they may have what is left, at least a fifth.
  */
 #include <assert.h>
 
@@ -24,12 +22,6 @@ static int64_t
 mean(int64_t bytes, uint32_t count)
 {
 	return count ? bytes / count : 0;
-}
-
-static int64_t
-inbox_bytes(const struct queue *queue)
-{
-	return inbox_count(queue) * (ZNODE_BYTES + mean(queue->inbox_bytes, queue->inbox_looked));
 }
 
 static int64_t
@@ -71,44 +63,6 @@ static bool
 is_full(int64_t bytes, int64_t most, bool full)
 {
 	return bytes >= (full ? most - most / 16 : most);
-}
-
-bool
-memory_budget_trims_results(const struct dispatcher *d, const struct queue *queue)
-{
-	int64_t results = 0, left = d->tree_bytes - d->rules.memory_budget.tasks_bytes;
-
-	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		assert(other->rules->retention.state || !other->rules->retention.results_bytes);
-		results += other->rules->retention.results_bytes;
-		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
-			return false; /* that one first */
-	}
-	return results > (left > d->tree_bytes / 5 ? left : d->tree_bytes / 5);
-}
-
-bool
-memory_budget_trims_dead(const struct dispatcher *d, const struct queue *queue)
-{
-	int64_t letters = 0;
-
-	if (!queue->rules->retention.letters_bytes)
-		return false;
-	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
-		letters += other->rules->retention.letters_bytes;
-		if (other->rules->retention.letters_bytes > queue->rules->retention.letters_bytes)
-			return false;
-	}
-	return letters > d->tree_bytes / 4;
-}
-
-int64_t
-memory_budget_inbox(const struct dispatcher *d, const struct queue *queue)
-{
-	/* A share for each: what waits in inboxes alone must never keep all queues full. */
-	int64_t more = inbox_bytes(queue) - d->tree_bytes / 16 / HASH_COUNT(d->tree->queues);
-
-	return more > 0 ? more * inbox_count(queue) / inbox_bytes(queue) + 1 : 0;
 }
 
 /* ---- telling submitters ---- */

@@ -17,8 +17,3 @@ struct memory_budget_queue {
 };
 
 void memory_budget_run(struct dispatcher *d);
-/* Whether results, or dead letters, take too much memory and this queue has the most of them. */
-bool memory_budget_trims_results(const struct dispatcher *d, const struct queue *queue);
-bool memory_budget_trims_dead(const struct dispatcher *d, const struct queue *queue);
-/* Returns how many tasks in the inbox of a full queue exceed its share of the memory. */
-int64_t memory_budget_inbox(const struct dispatcher *d, const struct queue *queue);

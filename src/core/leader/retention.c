@@ -93,6 +93,39 @@ retention_busy(const struct retention *retention)
 	    retention->thinned_stamp;
 }
 
+/* ---- the share of ZooKeeper's memory ---- */
+
+/* Results get the memory that tasks leave, but at least a fifth. The queue with the most gives up its results first. */
+static bool
+results_over_budget(const struct dispatcher *d, const struct queue *queue)
+{
+	int64_t results = 0, left = d->tree_bytes - d->rules.memory_budget.tasks_bytes;
+
+	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
+		assert(other->rules->retention.state || !other->rules->retention.results_bytes);
+		results += other->rules->retention.results_bytes;
+		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
+			return false; /* that one first */
+	}
+	return results > (left > d->tree_bytes / 5 ? left : d->tree_bytes / 5);
+}
+
+/* Dead letters get a quarter of the memory. The queue with the most gives up its dead letters first. */
+static bool
+letters_over_budget(const struct dispatcher *d, const struct queue *queue)
+{
+	int64_t letters = 0;
+
+	if (!queue->rules->retention.letters_bytes)
+		return false;
+	for (const struct queue *other = d->tree->queues; other; other = other->hh.next) {
+		letters += other->rules->retention.letters_bytes;
+		if (other->rules->retention.letters_bytes > queue->rules->retention.letters_bytes)
+			return false;
+	}
+	return letters > d->tree_bytes / 4;
+}
+
 /* ---- results ---- */
 
 /* The segment whose results these are, when a few tasks keep it; else NULL. */
@@ -275,7 +308,7 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	retention->queue->rules->retention.results_bytes = bytes + count * ZNODE_BYTES;
 	const bool by_age = doomed && !doomed->removing;
 	if (!doomed && oldest &&
-	    (count > queue->retain_count || bytes > queue->retain_bytes || memory_budget_trims_results(d, queue)))
+	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue)))
 		doomed = oldest;
 	if (!doomed)
 		return;
@@ -580,12 +613,12 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	d->tree->size_changed = true;
 	int64_t here = oldest ? oldest->count : 0;
 	bool doomed = oldest &&
-	    (count > RETAIN_DEAD_COUNT || here == 0 || memory_budget_trims_dead(d, retention->queue) ||
+	    (count > RETAIN_DEAD_COUNT || here == 0 || letters_over_budget(d, retention->queue) ||
 		clock_is_old(d->tree, oldest->zxid, oldest->time_ms, RETAIN_DEAD_AGE_MS + longest));
 	if (doomed)
 		retention->thinned = oldest->seg;
 	free_dead_letters(d, retention);
-	if (!oldest && memory_budget_trims_dead(d, retention->queue))
+	if (!oldest && letters_over_budget(d, retention->queue))
 		segment_roll_queue(d, retention->queue); /* they lie in the open segment: only then they can go */
 	if (!doomed)
 		return;
@@ -674,7 +707,7 @@ retention_run(struct dispatcher *d, struct queue *queue)
 	assert(retention);
 	/* until enough have gone */
 	if (queue->rules->retention.letters_due ||
-	    (d->now_ms >= retention->letters_at_ms && memory_budget_trims_dead(d, queue))) {
+	    (d->now_ms >= retention->letters_at_ms && letters_over_budget(d, queue))) {
 		retention->side = SIDE_DEAD;
 		retention->side_at_ms = d->now_ms;
 	}
