@@ -76,7 +76,7 @@ count_task(struct queue_summary *counts, const struct task *task)
 
 /* Counts the live tasks of a queue, and plans the reads for the numbers that are not in the snapshot. */
 static void
-add_queue(struct queue_list *list, const struct queue *queue, const struct snapshot_queue *record)
+add_queue(struct queue_list *list, const struct queue *queue, const struct snapshot_queue *record, bool with_age)
 {
 	const uint64_t index = list->count++;
 	struct queue_summary *counts = &list->items[index];
@@ -89,7 +89,7 @@ add_queue(struct queue_list *list, const struct queue *queue, const struct snaps
 	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DEAD_ALL, queue->name), false);
-	if (counts->oldest)
+	if (with_age && counts->oldest)
 		plan_exists(plan, 0, index, task_node(counts->oldest), false);
 }
 
@@ -209,7 +209,7 @@ compare_queues(const void *a, const void *b)
 }
 
 int
-describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, json_t **array)
+describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, bool with_age, json_t **array)
 {
 	static const struct snapshot_queue unreadable;
 	const char *only = get_string(call->request, "queue");
@@ -223,7 +223,7 @@ describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, jso
 		if (!record && unreadable_part(tree, queue))
 			record = &unreadable;
 		if (record && !queue->gone && !record->conf.deleted && (!only || strcmp(queue->name, only) == 0))
-			add_queue(&list, queue, record);
+			add_queue(&list, queue, record, with_age);
 	}
 	observer_evaluate(snapshot->observer, find_reasons, &list);
 	const int error = call_read(call, on_count, &list);
@@ -242,7 +242,7 @@ queue_read_all(struct zkq_call *call, json_t **array)
 	int error = tree_snapshot_load(call, &snapshot);
 
 	if (error == ZKQ_OK)
-		error = describe_queues(call, &snapshot, array);
+		error = describe_queues(call, &snapshot, true, array);
 	else
 		*array = json_array();
 	tree_snapshot_free(&snapshot);

@@ -118,7 +118,7 @@ doctor_read_tasks(struct doctor *doctor)
 
 	if (error == ZKQ_OK) {
 		facts->workers = describe_workers(&survey.snapshot);
-		error = describe_queues(doctor->call, &survey.snapshot, &facts->queues);
+		error = describe_queues(doctor->call, &survey.snapshot, true, &facts->queues);
 		observer_evaluate(survey.snapshot.observer, evaluate_first, &survey);
 	}
 	tree_snapshot_free(&survey.snapshot);

@@ -127,7 +127,8 @@ static int
 find_schedule(struct edit *edit)
 {
 	json_t *found;
-	int error = describe_schedules(edit->call, (struct schedule_query){ edit->queue, edit->name, 0, 0, 0 }, &found);
+	int error =
+	    describe_schedules(edit->call, (struct schedule_query){ .queue = edit->queue, .name = edit->name }, &found);
 
 	edit->before = json_incref(json_array_get(found, 0));
 	if (json_array_size(found) > 1)

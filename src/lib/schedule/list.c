@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "core/tree/queue.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
 #include "lib/schedule/record.h"
@@ -76,26 +77,29 @@ take_names(struct reading *reading, const struct zk_reply *reply)
 	}
 }
 
+static void
+plan_names(struct reading *reading, const char *queue)
+{
+	if (reading->query.queue && strcmp(queue, reading->query.queue) != 0)
+		return;
+	reading->queue_found = true;
+	plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, queue), false);
+}
+
 /* Descends from the list of queues to their schedules. */
 static void
 on_listing(void *context, const struct zk_reply *reply)
 {
 	struct reading *reading = context;
-	const char *only = reading->query.queue;
 
 	reading->denied |= reply->rc == RC_NOAUTH;
 	if (reply->node.kind == NODE_QUEUES)
 		reading->queues_rc = reply->rc;
 	else if (reply->rc == RC_OK)
 		take_names(reading, reply);
-	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
-		const struct node *child = &reply->children[i];
-
-		if (child->kind != NODE_QUEUE || (only && strcmp(child->queue, only) != 0))
-			continue;
-		reading->queue_found = true;
-		plan_list(&reading->call->plan, 0, 0, node_of_queue(NODE_SCHEDULES, child->queue), false);
-	}
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_QUEUE)
+			plan_names(reading, reply->children[i].queue);
 }
 
 /*
@@ -285,11 +289,16 @@ read_states(struct zkq_call *call, const json_t *items)
 static int
 read_names(struct reading *reading)
 {
-	plan_list(&reading->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	const struct tree *tree = reading->query.tree;
+
+	if (!tree)
+		plan_list(&reading->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
+	for (const struct queue *queue = tree ? tree->queues : NULL; queue; queue = queue->hh.next)
+		plan_names(reading, queue->name);
 	const int error = call_read(reading->call, on_listing, reading);
 	if (error != ZKQ_OK)
 		return error;
-	if (reading->queues_rc != RC_OK)
+	if (!tree && reading->queues_rc != RC_OK)
 		return reading->denied ? ZKQ_ENOAUTH : ZKQ_ENOTREE;
 	return reading->query.queue && !reading->queue_found ? ZKQ_ENOQUEUE : ZKQ_OK;
 }

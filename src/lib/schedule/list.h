@@ -6,11 +6,14 @@
 
 #include "lib/handle/requests.h"
 
+struct tree;
+
 struct schedule_query {
 	const char *queue, *name; /* NULL = any */
 	int most;     /* if there are more schedules, only "name", "queue" and "paused" are read; 0 = no limit */
 	int upcoming; /* the number of future runs to describe */
 	int history;  /* the number of past runs to describe, with the states of their tasks */
+	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };
 
 /* *array is always a new array, sorted by queue and name. Returns ZKQ_ENOTREE, ZKQ_ENOQUEUE, ZKQ_ENOAUTH or an error of call_read(). */

@@ -96,8 +96,12 @@ static int
 summarize(struct task_list *list, const struct overview *overview)
 {
 	json_t *workers = describe_workers(&list->snapshot), *queues = NULL, *dispatchers = NULL, *schedules = NULL;
-	const struct schedule_query query = { .queue = list->filter.queue, .most = SCHEDULES_READ };
-	int error = describe_queues(list->call, &list->snapshot, &queues);
+	const struct schedule_query query = {
+		.queue = list->filter.queue,
+		.most = SCHEDULES_READ,
+		.tree = tree_snapshot_tree(&list->snapshot),
+	};
+	int error = describe_queues(list->call, &list->snapshot, overview->cluster != NULL, &queues);
 
 	if (error == ZKQ_OK)
 		error = describe_dispatchers(list->call, &dispatchers);
