@@ -282,8 +282,8 @@ for option in ("--begin=tomorrow", "--deadline=1h", "--array=5-1", "--label=\x1b
 
 section("command line: queues")
 for name in ("", "A", "a" * 33, "../x", "a/b", "a b", "a\nb", ".", "..", "\u00e9", "-a", "a" * 100000):
-    Command("submit to queue %r" % name[:40], ["$ZKQ", "submit", "--dry-run", "--queue=" + name, "true"], 64, "is no name of a queue: at most 32 of")
-Command("submit to a queue that is not UTF-8", ["$ZKQ", "submit", "--dry-run", b"--queue=\xff", "true"], 64, "'\\\\xff' is no name of a queue")
+    Command("submit to queue %r" % name[:40], ["$ZKQ", "submit", "--dry-run", "--queue=" + name, "true"], 64, "invalid queue '.*': expected at most 32 of")
+Command("submit to a queue that is not UTF-8", ["$ZKQ", "submit", "--dry-run", b"--queue=\xff", "true"], 64, "invalid queue '\\\\xff'")
 NotApplicable("reserved names of queues (pending, dead, zookeeper)", "none is reserved: a queue's folder holds nothing but queues; see the real rows")
 
 section("command line: options")
@@ -653,7 +653,9 @@ Command("zkq: the configuration as JSON", "exec $ZKQ --check-config --json --con
         out="(?s)\\A(?!.*SECRET){\"schema\":\"zkq.config/1\",\"items\":\\[.*{\"section\":\"zookeeper\",\"key\":\"root\",\"value\":\"/a\",\"from\":\"option\"}"
             ".*\"key\":\"auth-file\",\"value\":null,\"from\":null.*\\],\"keys\":\[{\"name\":\"anna\",\"from\":\"ZKQ_AUTH\"}\]}\n\\Z")
 Command("zkq: the configuration as JSON, no key", "exec $ZKQ --check-config --json", out="\"keys\":\[\]}\n$")
-Command("zkq: 4 files may be open", "ulimit -n 4; exec $ZKQ status --timeout=2s", 69, "cannot reach ZooKeeper.*Too many open files")
+Command("zkq: 4 files may be open", "ulimit -n 4; exec $ZKQ status --timeout=2s", 71,
+        "cannot create a ZooKeeper client: Too many open files")
+Command("zkq: 5 files may be open", "ulimit -n 5; exec $ZKQ status --timeout=2s", 69, "cannot reach ZooKeeper.*Too many open files")
 for name in ("", "a.b", "x" * 65, "a/b", "\x1b[2J", "\u00e9"):
     Command("worker name %r" % name[:8], ["$WORKER", "--name=" + name], 64, "a worker name is at most 64 letters")
 for name in ("", "x" * 129, "\x1b[2J", "\u202e", b"\xff"):

@@ -143,7 +143,7 @@ class Room(unittest.TestCase):
                 if done.returncode != 0:
                     break
             self.assertEqual(done.returncode, 75, done.stderr)
-            self.assertIn("not accepted: the queue is full for now", done.stderr)
+            self.assertIn("not accepted: queue default is full for now", done.stderr)
             self.assertNotIn("cannot reach", done.stderr)
             # Some more than have room, until the leader has seen them: how many, depends on the machine.
             self.assertIn(len(ids), range(20, 200))

@@ -8,6 +8,8 @@
 #include "cli/common/call.h"
 #include "cli/common/task_view.h"
 
+#define LIMIT_VALUE_MAX 1000000000 /* as in the method limit.set */
+
 static const struct table_column columns[] = {
 	{ .title = "LIMIT", .field = "name" },
 	{ .title = "MAX", .field = "max", .right = true },
@@ -43,9 +45,9 @@ cmd_limit_set(int argc, char **argv)
 	if (argc != 2)
 		return cli_usage(argc < 2 ? "give a name and a number, as in zkq limit set db 3"
 					  : "one limit at a time");
-	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]))
-		return cli_usage("'%s': must be a number, 0 or more", argv[1]);
 	const long long max = strtoll(argv[1], NULL, 10);
+	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]) || max > LIMIT_VALUE_MAX)
+		return cli_usage("'%s': must be a number from 0 to %d", argv[1], LIMIT_VALUE_MAX);
 	json_t *request = json_object();
 	put_string(request, "name", argv[0]);
 	put_int(request, "max", max);

@@ -58,6 +58,13 @@ cli_exit_code(const json_t *error)
 	return EXIT_SOFTWARE;
 }
 
+const char *
+cli_hint_separator(const json_t *error)
+{
+	/* The message of these errors is only a heading, which the hint completes. */
+	return has_string(error, "code", "NoTree") || has_string(error, "code", "NotAllowed") ? ": " : "; ";
+}
+
 int
 cli_report(json_t *reply)
 {
@@ -68,7 +75,7 @@ cli_report(json_t *reply)
 	if (has_string(error, "code", "Usage"))
 		return cli_usage("%s", message);
 	if (hint)
-		cli_message("%s%s %s", message, strstr(message, ": ") ? ";" : ":", hint);
+		cli_message("%s%s%s", message, cli_hint_separator(error), hint);
 	else
 		cli_message("%s", message);
 	put_int(error, "exit", code);

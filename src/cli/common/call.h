@@ -19,6 +19,8 @@ int cli_call(const char *method, json_t *request, json_t **reply);
  * not NULL, it receives the items as they arrive.
  */
 int cli_try(const char *method, json_t *request, zkq_json_item_fn *on_item, void *context, json_t **reply);
+/* Returns what belongs between the message and the hint of an error object. */
+const char *cli_hint_separator(const json_t *error);
 /* Prints an error reply on standard error, and with --json on standard output too. Returns the exit code. */
 int cli_report(json_t *reply);
 /* Returns the exit code for an error object, such as the member "error" of an item. */

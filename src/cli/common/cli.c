@@ -326,7 +326,7 @@ cli_check_queue(const char *name)
 		strspn(name, letters) == strlen(name)))
 		return 0;
 	return cli_usage(
-	    "'%s' is no name of a queue: at most 32 of a-z, 0-9, - and _, beginning with a letter or digit", name);
+	    "invalid queue '%.80s': expected at most 32 of a-z, 0-9, - and _, beginning with a letter or digit", name);
 }
 
 /* ---- running a command ---- */

@@ -81,7 +81,7 @@ static bool
 add_id(json_t *ids, const char *text)
 {
 	/* Commands that only show tasks also take those that are still in an inbox. */
-	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO;
+	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
 	char last[ZKQ_ID_SIZE];
 	const bool is_last = strcmp(text, "last") == 0;
 	const bool found = is_last && last_id_read(settings.zk, settings.root, last, sizeof last);

@@ -10,7 +10,8 @@
 extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
-	const char *user; /* the submitter, "anna" or "anna@desk3" */
+	const char *user;    /* the submitter, "anna" or "anna@desk3" */
+	bool no_inbox_names; /* set by a command that only reads, but needs a task with an id */
 } choice;
 
 /* The options that select tasks, as rows of the table of a command. */

@@ -244,7 +244,8 @@ report_failed(const struct batch *batch, size_t first, size_t count, const json_
 		    get_string(item, "id"));
 	else
 		cli_message("%s, %s: %s%s%s%s", state.name, lines,
-		    unknown ? "" : "not accepted: ", get_string(error, "message"), hint ? "; " : "", hint ? hint : "");
+		    unknown ? "" : "not accepted: ", get_string(error, "message"),
+		    hint ? cli_hint_separator(error) : "", hint ? hint : "");
 	if (!state.code || code == EXIT_TEMPORARY)
 		state.code = code;
 	*(unknown ? &state.unknown : &state.refused) += (int64_t)count;

@@ -143,6 +143,7 @@ select_ids(char **operands, json_t *ids)
 
 	if (!operands[0] && !choice.states)
 		choice.states = STARTED_STATES;
+	choice.no_inbox_names = true;
 	const int code = selector_request(operands, request);
 	if (code != EXIT_OK) {
 		json_decref(request);

@@ -32,15 +32,19 @@ static int
 validate_string(struct zkq_call *call, const struct param *param, const json_t *value)
 {
 	const char *text = json_string_value(value);
+	/* The name of an array is a plural, but the message is about one element. */
+	const int name_len =
+	    (int)strlen(param->name) - (param->type == PARAM_STRINGS && strrchr(param->name, 0)[-1] == 's');
 
 	if (!text || strlen(text) != json_string_length(value))
 		return call_fail(call, ZKQ_EREQUEST, "%s: expected a string without NUL characters", param->name);
 	if (param->words && !has_word(param->words, text))
-		return call_fail(call, ZKQ_EREQUEST, "invalid %s '%.80s': expected one of: %s", param->name, text,
-		    param->words);
+		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected one of: %s", name_len, param->name,
+		    text, param->words);
 	const char *expected = param->check ? param->check(text) : NULL;
 	if (expected)
-		return call_fail(call, ZKQ_EREQUEST, "invalid %s '%.80s': expected %s", param->name, text, expected);
+		return call_fail(call, ZKQ_EREQUEST, "invalid %.*s '%.80s': expected %s", name_len, param->name, text,
+		    expected);
 	return ZKQ_OK;
 }
 

@@ -164,17 +164,18 @@ open_link(struct zkq *handle)
 
 	if (!root_ok(handle->relative_root))
 		return error_remember(ZKQ_ECONFIG,
-		    "cannot use root '%s': it must be a path such as /zkq, not below /zookeeper",
+		    "cannot use root '%.80s': it must be a path such as /zkq, not below /zookeeper",
 		    handle->relative_root);
 	if (!connect_string_split(handle->connect_string, handle->relative_root, hosts, sizeof hosts, root,
 		sizeof root))
 		return error_remember(ZKQ_ECONFIG,
-		    "cannot use servers '%s' with root '%s': they must be host[:port],...[/chroot] and a path such as /zkq, "
+		    "cannot use servers '%.80s' with root '%.80s': they must be host[:port],...[/chroot] and a path such as /zkq, "
 		    "not below /zookeeper",
 		    handle->connect_string, handle->relative_root);
 	handle->hosts = xstrdup(hosts);
 	handle->root = xstrdup(root);
 	handle->chroot = xasprintf("%.*s", (int)(strlen(root) - strlen(handle->relative_root)), root);
+	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (handle->epoll_fd >= 0 && getrandom(seeds, sizeof seeds, 0) == sizeof seeds) {
 		const struct zk_conf conf = { .hosts = hosts,
 			.auth = handle->auth,
@@ -205,7 +206,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
 	struct zkq *handle = xcalloc(1, sizeof *handle);
 	handle->wake_ms = handle->resend_ms = NEVER;
-	handle->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+	handle->epoll_fd = -1;
 	handle->by = options.by ? xstrdup(options.by) : default_by();
 	handle->asked_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;
 	handle->flags = options.flags;
