@@ -60,7 +60,9 @@ void json_stream_print(struct json_stream *stream, json_t *reply);
 struct item_table {
 	const struct table_column *columns;
 	int count;
-	/* Adds members to cells, which override those of the item; "color" is the SGR number of "state". May be NULL. */
+	/*
+	 * Adds members to cells, which override those of the item; "color" is the SGR number of "state". May be NULL.
+	 */
 	void (*format)(const json_t *item, json_t *cells);
 	const char *empty; /* the message if there are no items; may be NULL */
 };

@@ -42,7 +42,9 @@ add_time(json_t *request, const char *option, const char *text)
 	return EXIT_OK;
 }
 
-/* Accepts "QUEUE.SEGMENT.TOKEN" and "TOKEN", whose token may be incomplete, and optionally the name of an inbox znode. */
+/*
+ * Accepts "QUEUE.SEGMENT.TOKEN" and "TOKEN", whose token may be incomplete, and optionally the name of an inbox znode.
+ */
 static bool
 is_plausible_id(const char *text, bool inbox)
 {

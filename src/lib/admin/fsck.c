@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fsck.c: admin.fsck. The cluster keeps running during the check, so the tree is read twice, and only what both readings
- * find is reported. Names of tasks and claims are never reused, so a transient state is not found twice.
+ * fsck.c: admin.fsck. The cluster keeps running during the check, so the tree is read twice, and only what both
+ * readings find is reported. Names of tasks and claims are never reused, so a transient state is not found twice.
  */
 #include "config.h"
 

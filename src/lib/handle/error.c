@@ -35,7 +35,8 @@ static const struct error_row {
 	{ ZKQ_ENOQUEUE, "NoQueue", true, "no such queue" },
 	{ ZKQ_ENOTREE, "NoTree", true, "no zkq tree here" },
 	{ ZKQ_EQUOTA, "Quota", true,
-	    "not accepted: a quota that somebody has set in ZooKeeper is used up: see listquota and setquota in zkCli.sh" },
+	    "not accepted: a quota that somebody has set in ZooKeeper is used up: "
+	    "see listquota and setquota in zkCli.sh" },
 	{ ZKQ_EREQUEST, "Usage", false, "invalid request, or a synchronous call from a callback" },
 	{ ZKQ_ESASL, "SaslRequired", true, ZK_SASL_MESSAGE },
 	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },

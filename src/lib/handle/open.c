@@ -169,8 +169,8 @@ open_link(struct zkq *handle)
 	if (!connect_string_split(handle->connect_string, handle->relative_root, hosts, sizeof hosts, root,
 		sizeof root))
 		return error_remember(ZKQ_ECONFIG,
-		    "cannot use servers '%.80s' with root '%.80s': they must be host[:port],...[/chroot] and a path such as /zkq, "
-		    "not below /zookeeper",
+		    "cannot use servers '%.80s' with root '%.80s': they must be host[:port],...[/chroot] "
+		    "and a path such as /zkq, not below /zookeeper",
 		    handle->connect_string, handle->relative_root);
 	handle->hosts = xstrdup(hosts);
 	handle->root = xstrdup(root);

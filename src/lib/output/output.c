@@ -117,7 +117,9 @@ on_claims(void *context, const struct zk_reply *reply)
 		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
 			const struct node claim = claim_at(child, place);
 
-			/* A znode with many claims still names tasks that have left its worker, so the latest counts. */
+			/*
+			 * A znode with many claims still names tasks that have left its worker, so the latest counts.
+			 */
 			if (claim.seg != id->seg || (int)claim.run <= output->claim.attempt ||
 			    strcmp(claim.task.token, id->token) != 0 || strcmp(claim.queue, id->queue) != 0)
 				continue;

@@ -16,7 +16,10 @@ struct schedule_query {
 	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };
 
-/* *array is always a new array, sorted by queue and name. Returns ZKQ_ENOTREE, ZKQ_ENOQUEUE, ZKQ_ENOAUTH or an error of call_read(). */
+/*
+ * *array is always a new array, sorted by queue and name. Returns ZKQ_ENOTREE, ZKQ_ENOQUEUE, ZKQ_ENOAUTH or an error of
+ * call_read().
+ */
 int describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **array);
 /* Sets the error for a schedule that does not exist, with a hint at a similar name. Returns ZKQ_ENOENT. */
 int fail_no_schedule(struct zkq_call *call, const char *name);

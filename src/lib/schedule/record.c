@@ -207,7 +207,8 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 		    "not possible for a schedule, which creates a task for each run");
 	if (prepared.condition_count)
 		return reject(call, "task",
-		    "the schedule decides when its tasks start (see start_within): omit hold, start_at, start_in, start_by and after");
+		    "the schedule decides when its tasks start (see start_within): "
+		    "omit hold, start_at, start_in, start_by and after");
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
 	return ZKQ_OK;
 }

@@ -73,8 +73,8 @@ check_state(const char *text)
 {
 	if (parse_state(text))
 		return NULL;
-	return "waiting, held, blocked, delayed, running, stopping, done, failed, timeout, cancelled, expired, skipped, "
-	       "lost, dead or discarded";
+	return "waiting, held, blocked, delayed, running, stopping, done, failed, timeout, cancelled, expired, "
+	       "skipped, lost, dead or discarded";
 }
 
 static const struct {

@@ -73,7 +73,8 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	if (!can_retry(&spec->policy))
 		return "no_retry_on: names all that retry_on does, so nothing would ever be tried again";
 	if (awaits_impossible_failure(task))
-		return "after_fail: a task cannot both succeed (after) and fail; to wait for any outcome, use after_any";
+		return "after_fail: a task cannot both succeed (after) and fail; "
+		       "to wait for any outcome, use after_any";
 	return NULL;
 }
 

@@ -292,7 +292,9 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 
 /* ---- reading tasks ---- */
 
-/* Returns at most "most" targets that are in the stage, beginning at *next, which it advances. The caller frees them. */
+/*
+ * Returns at most "most" targets that are in the stage, beginning at *next, which it advances. The caller frees them.
+ */
 static struct target **
 collect_targets(const struct change *change, enum stage stage, int most, int *next, int *count)
 {

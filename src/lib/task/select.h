@@ -24,8 +24,8 @@ struct selection {
  */
 int select_tasks(struct zkq_call *call, enum select_scope scope, struct selection *selection);
 /*
- * Applies a filter to the ids of call->request, or else to all tasks, and passes on the task objects, borrowed and in order. An id that names no task gives an
- * error_item(). With brief, members that would cost a read may be missing.
+ * Applies a filter to the ids of call->request, or else to all tasks, and passes on the task objects, borrowed and in
+ * order. An id that names no task gives an error_item(). With brief, members that would cost a read may be missing.
  */
 int select_objects(struct zkq_call *call, const struct filter *filter, bool brief,
     void (*each)(void *context, json_t *task), void *context);
