@@ -64,9 +64,7 @@ void group_refuse(struct submitter *s, struct group *group, enum refused_code co
     struct plan *plan);
 /* Answers for the one task of the group as the record of its key says. */
 void group_answer_key(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan);
-/*
- * If the group is certainly not in the tree, removes the tasks whose caller has given up. Frees the group if none remain.
- */
+/* If the group is certainly not in the tree, removes the tasks whose caller gave up. Frees it if none remain. */
 void group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan);
 
 /* ---- outcome.c ---- */
