@@ -2,7 +2,6 @@
 /* zkq: one program with many commands. "zkq submit" and a link named zkq-submit are the same. */
 #include "config.h"
 
-#include <jansson.h>
 #include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 
 #include "base/conf.h"
 #include "base/exit_codes.h"
+#include "base/members.h"
 #include "base/output.h"
 #include "cli/common/cli.h"
 #include "cli/common/output_stream.h"
