@@ -846,7 +846,7 @@ def listing():
         expect("%s of a blocked task" % words, run([*words, "default.1.iiiiiiiiiiii"], more=blocked,
                env={"MALLOC_PERTURB_": "85"}), int(words[0] == "results"), out_has=text)
     expect("status: no answer", run(["status"], "task.list=ETIMEOUT"), 69, out="")
-    expect("results: one may not be read", run(["results"], locked=[QUEUE + "/done/1/aaaaaaaaaaaa"]), 77,
+    expect("results: one may not be read", run(["results", "-Q", "default"], locked=[QUEUE + "/done/1/aaaaaaaaaaaa"]), 77,
            err_has="not allowed")
     done = run(["status", "--json"], locked=[QUEUE])
     expect("status --json: not allowed", done, 77)

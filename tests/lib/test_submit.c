@@ -171,7 +171,7 @@ START_TEST(dependencies)
 	finish(ids[3], STATE_DONE, 0, "", 1, false);
 	snprintf(batch, sizeof batch, "%.*s", (int)strlen(ids[0]) - 2, ids[0]);
 	for (int i = 0; i < 12; i++)
-		sprintf(members + strlen(members), "\"%s\"%s", ids[i], i < 11 ? "," : "]");
+		sprintf(members + strlen(members), "\"%.40s\"%s", ids[i], i < 11 ? "," : "]");
 	ck_assert_int_eq(invoke("task.submit", "{'tasks':['{\\'noop\\':true,\\'after\\':[\\'%s\\']}']}", batch),
 	    ZKQ_OK);
 	ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.after"), members);
