@@ -100,7 +100,8 @@ send_plan(void (*on_reply)(const struct zk_reply *reply))
 		struct pollfd fd = { .fd = link_fd(own_link), .events = POLLIN };
 
 		CHECK(link_now_ms() < deadline_ms);
-		while (own_connected && sent < plan.count)
+		/* A longer pipeline delays the pings, and a busy server then loses the connection. */
+		while (own_connected && sent < plan.count && sent - (plan.count - replies_due) < 100)
 			link_request(own_link, &plan.effects[sent++].request);
 		poll(&fd, 1, 20);
 	}
