@@ -3,6 +3,7 @@
 
 #include "base/table.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -51,6 +52,7 @@ table_show(struct table *table, int column)
 bool
 table_choose(struct table *table, const char *fields, const char **wrong, int *len)
 {
+	assert(table->row_count == 0);
 	table->shown_count = 0;
 	table->chosen = fields != NULL;
 	for (int i = 0; !fields && i < table->column_count; i++)
@@ -95,9 +97,12 @@ table_row(struct table *table, const char *const *cells)
 		    sizeof *table->cells);
 	}
 	struct cell *row = table->cells + (size_t)table->row_count * (size_t)table->column_count;
-	for (int i = 0; i < table->column_count; i++) {
+	memset(row, 0, (size_t)table->column_count * sizeof *row);
+	for (int k = 0; k < table->shown_count; k++) {
+		const int i = table->shown[k];
+
+		free(row[i].text); /* a column may be chosen twice */
 		row[i].text = terminal_cut(cells[i], table->columns[i].max);
-		row[i].sgr = 0;
 		int width = terminal_width(row[i].text);
 		if (width > table->widths[i])
 			table->widths[i] = width;

@@ -24,7 +24,7 @@ struct table_column {
 struct table *table_new(const struct table_column *columns, int count);
 void table_free(struct table *table);
 /* Shows these columns, in this order: "id,state". False when there is no such field; then *wrong (of *len bytes, not
- * ended) is what is meant to be one. NULL chooses all that are not extra. */
+ * ended) is what is meant to be one. NULL chooses all that are not extra. The table must be empty. */
 bool table_choose(struct table *table, const char *fields, const char **wrong, int *len);
 /* Adds count cells (as many as columns) as a row; NULL = "-". They are copied. */
 void table_row(struct table *table, const char *const *cells);

@@ -140,15 +140,26 @@ terminal_print(const char *text)
 	terminal_write(stdout, text, strlen(text), false);
 }
 
+/* Returns the length of the initial printable ASCII, which needs no decoding. Most table cells have nothing else. */
+static size_t
+plain_length(const char *text)
+{
+	size_t len = 0;
+
+	while (text[len] >= ' ' && text[len] <= '~')
+		len++;
+	return len;
+}
+
 int
 terminal_width(const char *text)
 {
-	size_t len = strlen(text);
-	int sum = 0;
+	const size_t len = strlen(text), plain = plain_length(text);
+	int sum = (int)plain;
 	char shown[17];
 	int width;
 
-	for (size_t at = 0; at < len;) {
+	for (size_t at = plain; at < len;) {
 		at += escape_character(text + at, len - at, shown, &width);
 		sum += width;
 	}
@@ -165,8 +176,10 @@ terminal_cut(const char *text, int width)
 	if (!text)
 		return xstrdup("-");
 	size_t len = strlen(text), used = 0;
-	char *result = xcalloc(1, len * 4 + sizeof ellipsis);
 	bool cut = width > 0 && terminal_width(text) > width;
+	if (!cut && plain_length(text) == len)
+		return xstrdup(text);
+	char *result = xcalloc(1, len * 4 + sizeof ellipsis);
 	for (size_t at = 0; at < len;) {
 		at += escape_character(text + at, len - at, shown, &columns);
 		if (cut && used_columns + columns > width - 1)

@@ -103,7 +103,10 @@ START_TEST(makes_room_for_the_last_column)
 	expect(out,
 	    "ID     NAME   WHY\n"
 	    "q.1.x  fram…  a reason that takes 29 columns\n");
+	table_free(table);
+	table = table_new(columns, 5);
 	ck_assert(table_choose(table, "id,queue,why", &wrong, &len));
+	table_row(table, (const char *[]){ "q.1.x", "frame-17", "q", "5", "a reason that takes 29 columns" });
 	out = begin();
 	table_print(table, out, false, false, 30);
 	expect(out, "q.1.x  q      a reason that t…\n");
