@@ -14,6 +14,7 @@
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
 #include "core/tree/worker.h"
+#include "core/util/alloc.h"
 
 /* The most that a worker stores of one stream. */
 #define STORED_BYTES_MAX (UINT64_C(65) * 1024 * 1024)
@@ -160,8 +161,13 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	const char *program = json_string_value(json_array_get(json_object_get(definition, "argv"), 0));
 	const int64_t submitted_ms = get_time(definition, "at");
 
-	if (!name && json_object_get(definition, "argv_base64") && task_decode(&arena, json, len, &spec, &why))
-		program = spec.argv ? spec.argv[0] : NULL;
+	if (!name && json_object_get(definition, "argv_base64")) {
+		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
+
+		if (task_decode(&arena, text, strlen(text), &spec, &why))
+			program = spec.argv ? spec.argv[0] : NULL;
+		free(text);
+	}
 	const char *slash = program ? strrchr(program, '/') : NULL;
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;

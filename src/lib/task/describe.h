@@ -20,8 +20,8 @@ json_t *describe_unreadable(const struct task_id *id, bool dead);
 /* Returns a new object with what a snapshot knows about a live task. */
 json_t *describe_live(const struct task *task, enum reason reason);
 /*
- * Adds "task", "name" and "submitted" from the stored JSON of a live task, which may be NULL. created_ms is the
- * creation time of its znode, or 0.
+ * Adds "task", "name", "submitter" and "submitted" from the stored JSON of a live task. If json is NULL, the existing
+ * member "task" is used, if any. created_ms is the creation time of the znode, or 0.
  */
 void describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms);
 /* Adds "attempts" and "attempts_missing", unless count is 0. */

@@ -104,9 +104,11 @@ is_in_batch(const struct task *task, char batch[TOKEN_LEN + 1], uint32_t *index)
 	return !task->whole && token_is_batch(task->token, batch, index);
 }
 
+/* The batch is parsed as plain JSON, because a list does not need decoded and validated tasks. */
 static void
 take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
 {
+	json_t *definitions = json_loadb(reply->record.bytes.data, reply->record.bytes.len, JSON_ALLOW_NUL, NULL);
 	char batch[TOKEN_LEN + 1];
 	uint32_t index;
 
@@ -115,10 +117,12 @@ take_batch(struct candidates *candidates, int first, const struct zk_reply *repl
 
 		if (candidate->task->segment == candidates->items[first].task->segment &&
 		    is_in_batch(candidate->task, batch, &index) && strcmp(batch, reply->node.batch) == 0 &&
-		    index < (uint32_t)reply->record.batch.count)
-			describe_definition(candidate->object, reply->record.batch.tasks[index].text,
-			    reply->record.batch.tasks[index].len, reply->stat.ctime_ms);
+		    index < json_array_size(definitions)) {
+			put_value(candidate->object, "task", json_incref(json_array_get(definitions, index)));
+			describe_definition(candidate->object, NULL, 0, reply->stat.ctime_ms);
+		}
 	}
+	json_decref(definitions);
 }
 
 static void
@@ -132,7 +136,7 @@ on_details(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_CLAIM) {
 		put_time(object, "claimed", reply->stat.ctime_ms);
 		put_string(object, "message", reply->bad ? NULL : reply->record.started.message);
-	} else if (reply->node.kind == NODE_BATCH && !reply->bad) {
+	} else if (reply->node.kind == NODE_BATCH) {
 		take_batch(candidates, (int)reply->arg, reply);
 	} else if (reply->node.kind == NODE_TASK && reply->record.bytes.len) {
 		describe_definition(object, reply->record.bytes.data, reply->record.bytes.len, reply->stat.ctime_ms);
@@ -156,7 +160,7 @@ read_details(struct candidates *candidates, int first)
 		} else if (!json_object_get(batches, batch)) {
 			put_bool(batches, batch, true);
 			plan_get(&call->plan, 0, (uint64_t)i,
-			    node_batch(task->segment->queue->name, task->segment->seg, batch), REC_BATCH, false);
+			    node_batch(task->segment->queue->name, task->segment->seg, batch), REC_BYTES, false);
 		}
 	}
 	json_decref(batches);
