@@ -178,6 +178,25 @@ check_key_files(const char *who, const struct credential *credential)
 	return true;
 }
 
+/* A daemon without a key obeys an open tree, so it must not become one merely because its key is unreadable or gone. */
+static bool
+check_key_present(const char *who, const struct credential *credential)
+{
+	char advice[WHY_SIZE];
+
+	if (credential->count || daemon_options.open)
+		return true;
+	if (credential->closed[0])
+		log_error("%s: cannot read the access key: %s", who,
+		    credential_advice(credential, advice, sizeof advice));
+	else if (daemon_options.credential.count)
+		log_error("%s: the access key is gone, so the previous one stays in use: restore %s", who,
+		    daemon_options.credential.from[0]);
+	else
+		return true;
+	return false;
+}
+
 bool
 daemon_keys_read(const char *who)
 {
@@ -188,7 +207,7 @@ daemon_keys_read(const char *who)
 		log_error("%s: %s", who, why);
 		return false;
 	}
-	if (!check_key_files(who, &credential))
+	if (!check_key_present(who, &credential) || !check_key_files(who, &credential))
 		return false;
 	daemon_options.credential = credential;
 	return true;

@@ -358,17 +358,16 @@ static const char *
 report_missing_tree(char *text, size_t size)
 {
 	const struct credential *credential = &daemon_options.credential;
-	char advice[1024];
 
 	if (daemon_options.open && !credential->count)
 		return NULL;
 	if (credential->count)
 		snprintf(text, size, "no tree at %s yet: waiting for \"zkq admin init\"", daemon_options.root);
 	else
-		snprintf(text, size, "no tree at %s, and %s", daemon_options.root,
-		    credential->closed[0] ? credential_advice(credential, advice, sizeof advice)
-					  : "no key: run \"sudo zkq admin init\", or start with --open to let "
-					    "everybody on the network run commands here");
+		snprintf(text, size,
+		    "no tree at %s, and no key: run \"sudo zkq admin init\", or start with --open to let "
+		    "everybody on the network run commands here",
+		    daemon_options.root);
 	return text;
 }
 

@@ -2,6 +2,8 @@
 """Data that a client without the access key could have written is never used. See "Trust" in zkq-znodes(7)."""
 import json
 import os
+import signal
+import subprocess
 import unittest
 
 import stories
@@ -67,6 +69,37 @@ class Trust(unittest.TestCase):
             self.zkq(cluster, "admin", "import", "--root=/copy", "--file=export")
             self.assertNotIn("warning", self.zkq(cluster, "submit", "--root=/copy", "true"))
             self.assertEqual([entry.id for entry in cluster.client.get_acls("/copy/queues")[0]], [CLOSED[0].id])
+
+    def test_key_that_is_unreadable_or_gone(self):
+        with Cluster() as cluster:
+            os.mkdir(cluster.folder + "/keys", 0o700)
+            config, key = cluster.folder + "/zkq.conf", cluster.folder + "/keys/admin"
+            for path, text in (config, ""), (key, "digest:" + KEY):
+                with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
+                    file.write(text)
+            cluster.environment["ZKQ_CONFIG"] = config
+            cluster.client.create(ROOT, json.dumps({"v": 1, "format": 2, "cluster": "aaaaaaaaaaaa"}).encode())
+            self.strict_dispatcher(cluster)
+            cluster.worker("w1")
+            self.wait_for_logs(cluster, "refused, because it is open")
+
+            os.rename(key, key + ".away")
+            for daemon in cluster.daemons:
+                daemon.signal(signal.SIGHUP)
+            self.wait_for_logs(cluster, "the access key is gone, so the previous one stays in use")
+            self.assertEqual(cluster.children(ROOT), [])
+
+            os.rename(key + ".away", key)
+            os.chmod(key, 0)
+            # Without these capabilities, root cannot read the key either.
+            prefix = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+            if subprocess.run(prefix + cluster.program("zkq") + ["--version"], capture_output=True, check=False).returncode:
+                self.skipTest("cannot run the programs without root's capabilities")
+            for program in "zkq-dispatcher", "zkq-worker":
+                done = subprocess.run(prefix + cluster.program(program), env=cluster.environment, capture_output=True,
+                                      text=True, timeout=60, check=False)
+                self.assertEqual(done.returncode, 78, done.stderr)
+                self.assertIn("cannot read the access key: " + key, done.stderr)
 
     def test_znode_that_cannot_be_closed(self):
         with Cluster() as cluster:
