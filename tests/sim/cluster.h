@@ -40,6 +40,7 @@ struct cluster_conf {
 	bool fails_variously;             /* ... or with other codes and signals */
 	const char *broken;               /* names of workers where every task fails at once: "w1"; NULL = none */
 	int64_t broken_us;                /* ... or after this long; 0 = at once */
+	uint32_t trivial_ppm;             /* tasks that succeed within a millisecond, even on a broken worker */
 	const char *without_cgroups;      /* names of workers that cannot pause tasks: "w1 w3"; NULL = none */
 	int64_t freeze_max_us;            /* longest time that a task takes to freeze */
 	int64_t pause_limit_ms;           /* of every task; 0 = it is killed when the lease ends */

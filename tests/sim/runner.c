@@ -658,6 +658,9 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 	int64_t took_us = agenda_between(agenda, cluster->conf.task_min_us, cluster->conf.task_max_us);
 	if (agenda_chance(agenda, cluster->conf.long_ppm))
 		took_us = 20 * cluster->conf.task_max_us;
+	const bool trivial = cluster->conf.trivial_ppm && agenda_chance(agenda, cluster->conf.trivial_ppm);
+	if (trivial)
+		took_us = 1000;
 	attempt->outcome.started_wall_ms = actor_wall_ms(runner->actor);
 	attempt->outcome.run_seconds = (double)took_us / 1e6;
 	attempt->outcome.has_exit = true;
@@ -670,7 +673,7 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 	if (agenda_chance(agenda, cluster->conf.fail_ppm))
 		fail(runner, attempt);
 	plan_outcome(&attempt->outcome, ends, attempt->claim.run);
-	if (cluster->conf.broken && strstr(cluster->conf.broken, actor_name(runner->actor))) {
+	if (!trivial && cluster->conf.broken && strstr(cluster->conf.broken, actor_name(runner->actor))) {
 		took_us = cluster->conf.broken_us ? cluster->conf.broken_us : 1000;
 		attempt->outcome.run_seconds = (double)took_us / SECOND_US;
 		attempt->outcome.state = STATE_FAILED;

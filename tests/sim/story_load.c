@@ -300,6 +300,22 @@ START_TEST(a_worker_where_all_fail_slowly)
 }
 END_TEST
 
+/* A quarter of the tasks need nothing, and succeed on w1, too. That must not hide that all others fail there. */
+START_TEST(trivial_tasks_do_not_hide_failures)
+{
+	struct story *story = begin_streak(3, 2, "w1");
+
+	story_cluster(story)->conf.broken_us = 1200000;
+	story_cluster(story)->conf.trivial_ppm = 250000;
+	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 20 * SECOND_US;
+	user_submit(story_actor(story, "s1"), 250, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_run_ms(story, 120000);
+	ck_assert_int_le(starts_at(story, "w1"), 20);
+	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 50000;
+	story_end(story);
+}
+END_TEST
+
 /* Slow failures on all workers are the fault of the tasks, and must not reduce the throughput by much. */
 START_TEST(all_fail_slowly_everywhere)
 {
@@ -470,6 +486,7 @@ story_load(void)
 	tcase_add_test(tcase, batches_that_are_over_delay_nobody);
 	tcase_add_loop_test(tcase, a_worker_where_all_fail, 0, 2);
 	tcase_add_loop_test(tcase, a_worker_where_all_fail_slowly, 0, 3);
+	tcase_add_test(tcase, trivial_tasks_do_not_hide_failures);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
 	tcase_add_test(tcase, who_does_well_is_busy);

@@ -23,17 +23,31 @@ is_failing(const struct class_known *class)
 	return class->streak.failed >= streak_limit(class->streak.worst);
 }
 
+/*
+ * A task that ends long before the point at which others fail says nothing about the cause. Such successes end a
+ * streak only if they outnumber its failures, as they do where a few tasks reach their time limit.
+ */
+static bool
+is_inconclusive(const struct class_streak *streak, int64_t run_ms)
+{
+	return streak->ignored < streak->failed && streak->run_ms >= SETTLED_MS && run_ms < streak->run_ms / 2;
+}
+
 static void
-record_success(struct worker *worker, struct class_known *class)
+record_success(struct worker *worker, struct class_known *class, int64_t run_ms)
 {
 	struct class_streak *streak = &class->streak;
 
+	if (is_inconclusive(streak, run_ms)) {
+		streak->ignored++;
+		return;
+	}
 	if (is_failing(class))
 		plan_note(worker->plan, NOTICE, "worker %s: tasks of class %016llx of queue %s succeed here again",
 		    worker->name, (unsigned long long)class->hash, class->queue);
 	if (streak->failed > streak->worst)
 		streak->worst = streak->failed;
-	streak->failed = 0;
+	streak->failed = streak->ignored = 0;
 	streak->pause_ms = 0;
 	streak->well_ms = worker->now_ms;
 	if (streak->worst && ++streak->well % FORGET == 0)
@@ -89,15 +103,16 @@ bool
 failure_streak_ended(struct worker *worker, const struct claim *claim)
 {
 	const struct outcome *outcome = &claim->outcome;
+	const int64_t run_ms = (int64_t)(outcome->run_seconds * 1000);
 
 	if (!claim->class || !outcome->started_wall_ms || payload_of(claim)->noop)
 		return true;
 	if (outcome->state == STATE_DONE)
-		record_success(worker, claim->class);
+		record_success(worker, claim->class, run_ms);
 	if (outcome->state == STATE_DONE || !is_failure(claim))
 		return true;
 	bool known = is_failing(claim->class);
-	claim->class->streak.run_ms = (int64_t)(outcome->run_seconds * 1000);
+	claim->class->streak.run_ms = run_ms;
 	record_failure(worker, claim->class);
 	return known || claim->class->streak.run_ms >= AHEAD_WORK_MS;
 }

@@ -50,6 +50,7 @@ struct class_known {
 	uint32_t passed; /* the last round of starts in which there was no free capacity for it */
 	struct class_streak {
 		int failed, worst;          /* as in struct streak */
+		int ignored;                /* short successes that did not end the streak */
 		unsigned well;              /* tasks that did well since there was a worst */
 		int64_t well_ms;            /* the last one; 0 = none */
 		int64_t run_ms;             /* how long the last failed task ran */
