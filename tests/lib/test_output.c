@@ -231,22 +231,28 @@ START_TEST(short_output)
 }
 END_TEST
 
-/* The leader, which writes this result, does not know the sizes of the output. */
-START_TEST(lost_task)
+/* Submits a task and ends it as the leader does, which does not know the sizes of the output. */
+static void
+make_result(enum task_state state, const char *worker, uint32_t attempt)
 {
 	struct record record = { .kind = REC_RESULT,
-		.result = { .attempt = 1, .worker = "w1", .outcome.state = STATE_LOST } };
+		.result = { .attempt = attempt, .worker = worker, .outcome.state = state } };
 	const struct task_id *task = &record.result.id;
 	char path[PATH_BUFFER];
 
 	submit_one();
-	start_server();
 	ck_assert(id_parse(id, &record.result.id));
 	const struct node live = find_task(id),
 			  result = node_of_token(NODE_RESULT, task->queue, task->seg, task->token);
 	make_record(&result, &record);
 	path_write("/zkq", &live, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+}
+
+START_TEST(lost_task)
+{
+	start_server();
+	make_result(STATE_LOST, "w1", 1);
 	EXPECT({ "/1/stdout?from=0&stderr=0", FRAMES, BODY("\1\0\0\4one\n") });
 	ck_assert_str_eq(output(""), "worker: one\n");
 	EXPECT({ "/1/stdout?from=0", "", BODY("half"), .breaks = true });
@@ -254,6 +260,21 @@ START_TEST(lost_task)
 	close(listener);
 	ck_assert_str_eq(output(""), "none NotFound: ");
 	ck_assert_ptr_nonnull(strstr(problem(), "output is unknown"));
+	ck_assert_str_eq(output("'follow':true"), "none NotFound: ");
+}
+END_TEST
+
+/* Such a result names no worker. */
+START_TEST(cancelled_while_waiting)
+{
+	start_server();
+	make_result(STATE_CANCELLED, NULL, 0);
+	ck_assert_str_eq(output("'follow':true"), "none NotFound: ");
+	ck_assert_ptr_nonnull(strstr(problem(), "never started"));
+	make_result(STATE_CANCELLED, NULL, 1);
+	EXPECT({ "/1/stdout?from=0&stderr=0&follow=1", FRAMES, BODY("\1\0\0\4one\n") });
+	ck_assert_str_eq(output("'follow':true"), "worker: one\n");
+	close(listener);
 	ck_assert_str_eq(output("'follow':true"), "none NotFound: ");
 }
 END_TEST
@@ -499,8 +520,9 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("output", running_task, unknown_task, short_output, lost_task, only_the_tail_is_left,
-	    tail_completes_a_download, worker_dropped_output, follow_across_attempts, follow_misses_an_attempt,
-	    follow_one_attempt, frames_across_connections, timestamps_across_connections, pieces_end_between_characters,
-	    alternating_lines_need_few_items, raw_pieces_are_not_split, large_output_is_not_buffered);
+	return RUN_TESTS("output", running_task, unknown_task, short_output, lost_task, cancelled_while_waiting,
+	    only_the_tail_is_left, tail_completes_a_download, worker_dropped_output, follow_across_attempts,
+	    follow_misses_an_attempt, follow_one_attempt, frames_across_connections, timestamps_across_connections,
+	    pieces_end_between_characters, alternating_lines_need_few_items, raw_pieces_are_not_split,
+	    large_output_is_not_buffered);
 }

@@ -152,7 +152,7 @@ select_attempt(struct output *output, const char *worker, int attempt)
 	/* The number of lines limits only what was written before the call. */
 	if (fetch->reached)
 		output->options.lines = 0;
-	else if (fetch->attempt)
+	else if (fetch->attempt && fetch->attempt != attempt)
 		output->missed++;
 	*fetch = (struct fetch){ .options = &output->options, .items = &output->items, .attempt = attempt };
 	snprintf(fetch->worker, sizeof fetch->worker, "%s", worker);
@@ -200,6 +200,12 @@ on_workers(void *context, const struct zk_reply *reply)
 			add_string(context, reply->children[i].worker);
 }
 
+static bool
+has_delivered(const struct output *output, int attempt)
+{
+	return output->fetch.attempt == attempt && output->fetch.delivered;
+}
+
 /* The tree does not record every earlier attempt, so all workers are asked. */
 static bool
 download_from_any_worker(struct output *output, int attempt)
@@ -209,12 +215,30 @@ download_from_any_worker(struct output *output, int attempt)
 
 	plan_list(&output->call->plan, 0, 0, node_plain(NODE_WORKERS), false);
 	set_error(output, call_read(output->call, on_workers, names));
-	for (size_t i = 0; i < json_array_size(names) && !output->error && !complete && !output->fetch.delivered; i++) {
+	for (size_t i = 0; i < json_array_size(names) && !output->error && !complete && !has_delivered(output, attempt);
+	     i++) {
 		select_attempt(output, json_string_value(json_array_get(names, i)), attempt);
 		complete = download(output);
 	}
 	json_decref(names);
 	return complete;
+}
+
+/* Delivers the rest of an attempt whose sizes no result records. worker is NULL if it is unknown. */
+static enum source
+read_attempt(struct output *output, const char *worker, int attempt)
+{
+	bool complete;
+
+	if (worker)
+		select_attempt(output, worker, attempt);
+	if (worker || has_delivered(output, attempt))
+		complete = fetch_is_complete(&output->fetch) || download(output);
+	else
+		complete = download_from_any_worker(output, attempt);
+	if (complete)
+		return SOURCE_WORKER;
+	return has_delivered(output, attempt) ? SOURCE_PARTIAL : SOURCE_NONE;
 }
 
 /* ---- the last attempt of a task that has ended ---- */
@@ -298,14 +322,13 @@ has_unknown_sizes(const struct output *output)
 static enum source
 read_last_attempt(struct output *output)
 {
+	const char *worker = get_string(output->task, "worker");
 	size_t len;
 
-	select_attempt(output, get_string(output->task, "worker"), last_attempt(output));
-	if (has_unknown_sizes(output)) {
-		if (fetch_is_complete(&output->fetch) || download(output))
-			return SOURCE_WORKER;
-		return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
-	}
+	/* A task that ends while it waits for a retry has no worker. */
+	if (!worker || has_unknown_sizes(output))
+		return read_attempt(output, worker, last_attempt(output));
+	select_attempt(output, worker, last_attempt(output));
 	char *tail = get_bytes(output->task, "tail", &len);
 	const enum source source = deliver_last_attempt(output, tail, len);
 	free(tail);
@@ -326,11 +349,7 @@ read_present(struct output *output)
 		return SOURCE_NONE;
 	if (worker && has_ended(output))
 		return read_last_attempt(output);
-	if (worker)
-		select_attempt(output, worker, attempt);
-	if (worker || output->fetch.delivered ? download(output) : download_from_any_worker(output, attempt))
-		return SOURCE_WORKER;
-	return output->fetch.delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+	return read_attempt(output, worker, attempt);
 }
 
 /* ---- following ---- */
@@ -432,16 +451,12 @@ static enum source
 follow_all_attempts(struct output *output)
 {
 	struct submission waiting;
-	enum source source = SOURCE_WORKER;
 
 	submission_start(output->call, &waiting,
 	    (struct call){ .kind = CALL_WAIT, .ids = { .ids = &output->id, .count = 1 } }, on_result, output);
 	follow_claims(output);
 	submission_stop(&waiting);
-	if (last_attempt(output) && get_string(output->task, "worker"))
-		source = read_last_attempt(output);
-	else if (output->fetch.attempt && !output->fetch.reached)
-		output->missed++;
+	const enum source source = last_attempt(output) ? read_last_attempt(output) : SOURCE_NONE;
 	put_int(output->call->reply, "missed_attempts", output->missed);
 	return source;
 }
