@@ -431,6 +431,9 @@ def as_task():
     expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")
     expect("run: time is over", run(["run", "--timeout=60s", "x"], "task.output=ETIMEOUT"), 124,
            err_has="the task goes on")
+    for words, method in ((["run"], "task.output"), (["submit", "-w"], "task.wait")):
+        expect("%s: time is over in an outage" % words[0], run([*words, "--timeout=60s", "x"], method + "=EUNREACHABLE"), 124,
+               err_has="ZooKeeper cannot be reached; the task goes on")
     expect("submit -w: broken", run(["submit", "-w", "x"], "task.wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
 
@@ -1285,6 +1288,7 @@ def crontabs():
     def shell(times, command):
         return {"times": times, "argv": ["/bin/sh", "-c", command], "cwd": None, "stdin": None}
 
+    taken("no jobs", "# nothing yet\nA=1\n", "zkq-cron: standard input contains no job to import\n")
     taken("times and names", "# m h  dom mon dow   command\n1 2 * * * /usr/bin/a.sh -x\n\n# nightly\n@daily  b\n"
           "#@daily c\n1\t2  * * * cd / && X=1 nice -n 5 a >/dev/null\n",
           "zkq-cron: line 5: schedule nightly runs another command; it is kept, and this line becomes nightly-2\n",

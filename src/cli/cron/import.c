@@ -442,6 +442,8 @@ import_crontab(FILE *in, const char *name)
 		code = read_crontab(in, name);
 	if (code)
 		return code;
+	if (line_count == 0 && !rejected_lines && !settings.quiet)
+		cli_message("%s contains no job to import", name);
 	report_users();
 	match_lines();
 	for (int i = 0; code == 0 && i < line_count; i++)

@@ -317,6 +317,9 @@ follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms)
 		continue;
 	if (error == ZKQ_ETIMEOUT)
 		return cli_fail_timeout(id, "%s: not ended in time; the task goes on", id);
+	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
+		return cli_fail_timeout(id, "%s: the time is over, and ZooKeeper cannot be reached; the task goes on",
+		    id);
 	/* The standard message says that nothing was sent, but the task has been accepted. */
 	if (error == ZKQ_EUNREACHABLE)
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
