@@ -199,9 +199,31 @@ NotApplicable("gzip bombs", "nothing is ever compressed")
 
 section("task text: user, dependencies, start time")
 NotApplicable("user unknown, uid 0, -1, 4294967295, with a colon", "a task runs as its worker's user; there is no such field")
-NotApplicable("dependencies unknown, on itself, in a circle", "not in this version; on the command line --after is refused")
-NotApplicable("start time in the past, in summer time's gap, leap seconds, zones", "not in this version; --at and --in are refused")
-NotApplicable("cron lines", "not in this version")
+for field in ("after", "after_any", "after_fail"):
+    for title, value, why in (("a string", '"%s"' % ID, "must be an array of 1 to 100 ids"),
+                              ("no ids", "[]", "must be an array of 1 to 100 ids"),
+                              ("a number", "[1]", "must be ids of tasks"), ("a name", '["build"]', "must be ids of tasks")):
+        Task("%s: %s" % (field, title), '{"argv":["true"],"%s":%s}' % (field, value), "%s: %s" % (field, why))
+Task("after 101 tasks", '{"argv":["true"],"after":[%s]}' % ",".join('"default.1.%012d"' % i for i in range(101)),
+     "after: must be an array of 1 to 100 ids", only="inbox")
+Task("after an unknown task, in the inbox", '{"argv":["true"],"after":["%s"]}' % ID, None, {"state": "skipped"}, only="inbox")
+Command("after an unknown task", ["$ZKQ", "submit", "--after=" + ID, "true"], 1, "after: %s: no such task" % ID, real=True)
+NotApplicable("dependencies on itself, in a circle", "an id is assigned at submission, so a task can name only earlier tasks")
+Task("a start time in the past", '{"argv":["true"],"start_at":"2001-01-01T00:00:00Z"}', None, DONE)
+Task("a start deadline in the past", '{"argv":["true"],"start_by":"2001-01-01T00:00:00Z"}', None, {"state": "expired"})
+for title, text in (("a leap second", "2016-12-31T23:59:60Z"), ("30 February", "2001-02-30T00:00:00Z"),
+                    ("an offset", "2001-01-01T00:00:00+05:30"), ("no zone", "2001-01-01T00:00:00")):
+    Task("a start time with " + title, '{"argv":["true"],"start_at":"%s"}' % text, "start_at: must be a time such as")
+Command("a start time that daylight saving time skips", ["$ZKQ", "submit", "--dry-run", "--start-at=2037-03-29 02:30", "true"],
+        out='"start_at":"2037-03-29T01:30:00', env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"})
+
+section("times of a schedule")
+for text, why in (("", "0 fields instead of five"), ("60 * * * *", 'minute: "60" is no number from 0 to 59'),
+                  ("0 0 31 2 *", "no such day in this month"), ("*/90 * * * *", "step that is longer than the range"),
+                  ("0 0 2 * * ?", "the first of these fields is seconds"), ("0 0 * * 5#3", "cannot be expressed"),
+                  ("0\uff0c30 * * * *", "byte 2 is not ASCII")):
+    Command("times %r" % text, ["$ZKQ", "cron", "set", "x", "--at=" + text, "--", "true"], 64, "option '--at': .*" + why,
+            real=True)
 
 section("task text: names and labels")
 for title, text in (("an escape sequence", "e\\u001b[2J"), ("a carriage return", "a\\rb"), ("a C1 control", "\\u0085"), ("DEL", "\\u007f"),
