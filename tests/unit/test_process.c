@@ -223,7 +223,7 @@ sweeps(void)
 
 START_TEST(left_overs)
 {
-	char dir[] = "/tmp/zkq-process-XXXXXX", program[sizeof dir + 8], command[128], mark[64];
+	char dir[] = "/tmp/zkq-process-XXXXXX", program[sizeof dir + 8], command[256], mark[64];
 	siginfo_t info;
 
 	privileged = can_switch_user();
