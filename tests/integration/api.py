@@ -162,3 +162,4 @@ class Api(unittest.TestCase):
         call("cluster.ping")
         call("cluster.doctor")
         call("cluster.simulate", workers='{"name":"a","slots":2}', tasks='{"run":1,"count":4}')
+        call("cluster.simulate", error="Invalid", workers='{"slots":2}', tasks="{}")

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/api/method.h"
+#include "lib/task/filter.h"
 #include "tests/lib/fixture.h"
 
 static json_t *spec;
@@ -41,6 +42,26 @@ is_required(const json_t *request, const char *name)
 	return false;
 }
 
+/* Returns whether the schema has the restrictions of the parameter. */
+static bool
+has_restrictions(const json_t *schema, const struct param *param)
+{
+	if (param->type == PARAM_INTEGER)
+		return get_int(schema, "minimum", -1) == param->min &&
+		    get_int(schema, "maximum", INT64_MAX) == param->max;
+	if (param->type == PARAM_SECONDS)
+		return get_ms(schema, "maximum", 0) == param->max;
+	if (param->type == PARAM_STRINGS)
+		schema = json_object_get(schema, "items");
+	if (param->check == check_queue_name)
+		return has_string(schema, "pattern", "^[a-z0-9][a-z0-9_-]{0,31}$");
+	if (param->check == check_worker_name)
+		return has_string(schema, "pattern", "^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$");
+	if (param->check == check_remark)
+		return get_int(schema, "maxLength", 0) == REMARK_MAX;
+	return json_object_get(schema, "enum") || !(param->words || param->check == check_state);
+}
+
 static void
 compare_method(const struct method *method, json_t *operation)
 {
@@ -61,6 +82,8 @@ compare_method(const struct method *method, json_t *operation)
 		ck_assert_msg(has_string(dereference(json_object_get(members, param->name)), "type",
 				  types[param->type]),
 		    "%s: openapi.json lacks %s, or has another type", method->name, param->name);
+		ck_assert_msg(has_restrictions(dereference(json_object_get(members, param->name)), param),
+		    "%s: openapi.json allows other values for %s", method->name, param->name);
 		ck_assert_msg(is_required(request, param->name) == param->required, "%s: is %s required?", method->name,
 		    param->name);
 	}
