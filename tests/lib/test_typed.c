@@ -53,8 +53,19 @@ START_TEST(members_of_a_task)
 }
 END_TEST
 
+START_TEST(input_may_have_any_bytes)
+{
+	ck_assert_str_eq(submit_and_show((struct zkq_task){ .input = "a\0b", .input_size = 3 }, "task.stdin_base64"),
+	    "YQBi");
+	ck_assert_str_eq(submit_and_show((struct zkq_task){ .input = "ab", .input_size = 2 }, "task.stdin"), "ab");
+}
+END_TEST
+
 START_TEST(rejected_tasks)
 {
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .input_size = 1 }, id), ZKQ_EINVAL);
+	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .cwd = "/\xff" }, id), ZKQ_EINVAL);
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "expected text in UTF-8"));
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ 0 }, id), ZKQ_EINVAL);
 	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "argv: missing"));
 	ck_assert_str_eq(id, "");
@@ -142,6 +153,6 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, rejected_tasks, wait_get_and_cancel,
-	    configuration);
+	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, input_may_have_any_bytes, rejected_tasks,
+	    wait_get_and_cancel, configuration);
 }

@@ -4,6 +4,7 @@
  */
 #include "config.h"
 
+#include <nettle/base64.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +36,23 @@ request_for(const char *id)
 	return request;
 }
 
+/* Unlike a reply, a task cannot have NUL in a string, so put_bytes() is not sufficient. */
+static void
+put_input(json_t *object, const void *input, size_t size)
+{
+	char *encoded = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(size) + 1);
+
+	base64_encode_raw(encoded, size, input);
+	put_string(object, "stdin_base64", encoded);
+	free(encoded);
+}
+
+static bool
+put_text(json_t *object, const char *key, const char *text)
+{
+	return !text || json_object_set_new(object, key, json_string(text)) == 0;
+}
+
 /* Returns NULL, or what is wrong. */
 static const char *
 describe_command(json_t *object, const struct zkq_task *task)
@@ -53,11 +71,13 @@ describe_command(json_t *object, const struct zkq_task *task)
 		if (!equals || json_object_setn_new(env, *pair, (size_t)(equals - *pair), json_string(equals + 1)) != 0)
 			return "env: expected NAME=VALUE in UTF-8";
 	}
-	put_string(object, "name", task->name);
-	put_string(object, "cwd", task->cwd);
+	if (!put_text(object, "name", task->name) || !put_text(object, "cwd", task->cwd) ||
+	    !put_text(object, "idempotency_key", task->idempotency_key))
+		return "name, cwd or idempotency_key: expected text in UTF-8";
+	if (task->input_size && !task->input)
+		return "input: must not be NULL unless input_size is 0";
 	if (task->input_size)
-		put_bytes(object, "stdin", task->input, task->input_size);
-	put_string(object, "idempotency_key", task->idempotency_key);
+		put_input(object, task->input, task->input_size);
 	if (task->priority)
 		put_int(object, "priority", task->priority == ZKQ_PRIORITY_LOWEST ? 0 : task->priority);
 	if (task->retries)
