@@ -83,6 +83,9 @@ get_ms(const json_t *object, const char *key, int64_t absent)
 	const json_t *value = json_object_get(object, key);
 	const double seconds = json_number_value(value);
 
+	/* 0 often means "no limit", which is the opposite of a very short time. */
+	if (seconds > 0 && seconds < 0.001)
+		return 1;
 	return json_is_number(value) && fabs(seconds) < THOUSANDTHS_MAX ? to_thousandths(seconds) : absent;
 }
 
@@ -98,7 +101,11 @@ get_time(const json_t *object, const char *key)
 		for (int unit = 100; *++text >= '0' && *text <= '9'; unit /= 10)
 			ms += unit * (*text - '0');
 	text = text ? strptime(text, "%z", &zone) : NULL;
-	return text && !*text ? (int64_t)(timegm(&date) - zone.tm_gmtoff) * 1000 + ms : 0;
+	if (!text || *text)
+		return 0;
+	const int64_t wall_ms = (int64_t)(timegm(&date) - zone.tm_gmtoff) * 1000 + ms;
+	/* Clients use the epoch and earlier times for "long ago", but 0 means that there is no time. */
+	return wall_ms > 0 ? wall_ms : 1;
 }
 
 json_t *

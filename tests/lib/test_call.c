@@ -56,6 +56,7 @@ START_TEST(invalid_requests)
 		{ "limit.set", "{'name':'db','max':null}", "limit.set requires 'max'" },
 		{ "limit.set", "{'name':'db','max':-1}", "max: expected an integer from 0 to" },
 		{ "limit.set", "{'name':'db','max':1.5}", "max: expected an integer" },
+		{ "limit.set", "{'name':'db','max':1e300}", "max: expected an integer" },
 		{ "limit.set", "{'name':'No such','max':1}", "invalid name 'No such'" },
 		{ "limit.set", "{'name':'a\\u0000b','max':1}", "without NUL" },
 	};
@@ -104,6 +105,39 @@ START_TEST(calls_run_concurrently)
 	ck_assert_int_lt(link_now_ms() - began_ms, 2 * CONCURRENT_CALLS);
 	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), CONCURRENT_CALLS);
+}
+END_TEST
+
+static void
+block_for_two_seconds(void *context, int error, const char *text)
+{
+	count_reply(context, error, text);
+	agenda_run(&agenda, agenda.now_us + 2000000);
+}
+
+START_TEST(other_calls_do_not_use_up_the_timeout)
+{
+	struct seen seen = { 0 };
+
+	submit_one();
+	zkq_call(handle, "limit.list", NULL, NULL, block_for_two_seconds, &seen, NULL);
+	ck_assert_int_eq(invoke("task.explain", "{'queue':'default','timeout_seconds':1}"), ZKQ_OK);
+	ck_assert_int_eq(seen.replies, 1);
+}
+END_TEST
+
+START_TEST(unusual_values_keep_their_meaning)
+{
+	submit_one();
+	ck_assert_int_eq(invoke("task.list", "{'count':1.0,'since':'1970-01-01T00:00:00Z'}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 1);
+	ck_assert_int_eq(invoke("task.list", "{'until':'0001-01-01T00:00:00Z'}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 0);
+	ck_assert_int_eq(invoke("limit.set", "{'name':'db','max':3.0}"), ZKQ_OK);
+	ck_assert_int_eq(invoke("limit.list", "{}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("max"), "3");
+	/* Rounded to 0, it would mean no limit. */
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s'],'timeout_seconds':0.0001}", id), ZKQ_ETIMEOUT);
 }
 END_TEST
 
@@ -201,6 +235,7 @@ int
 main(void)
 {
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
-	    cancel_ends_one_call, interrupt_is_not_permanent, close_ends_all_calls, unreachable_means_nothing_was_sent,
+	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
+	    interrupt_is_not_permanent, close_ends_all_calls, unreachable_means_nothing_was_sent,
 	    lost_reply_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls);
 }

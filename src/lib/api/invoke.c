@@ -120,7 +120,7 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	call->error = json_object();
 	call->items = json_array();
 	if (!call->method)
-		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq(3)", method);
+		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method);
 	return ZKQ_OK;
 }
 

@@ -4,10 +4,14 @@
  */
 #include "config.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "base/conf.h"
 #include "lib/api/method.h"
+
+/* A double holds all integers up to this value. */
+#define EXACT_INTEGER_MAX 0x1p53
 
 const char *
 check_queue_name(const char *text)
@@ -66,6 +70,11 @@ validate_value(struct zkq_call *call, const struct param *param, const json_t *v
 		return json_is_boolean(value) ? ZKQ_OK
 					      : call_fail(call, ZKQ_EREQUEST, "%s: expected true or false", name);
 	case PARAM_INTEGER: {
+		const double real = json_real_value(value);
+
+		/* In JSON Schema, and for many clients, 3.0 is an integer. */
+		if (json_is_real(value) && fabs(real) <= EXACT_INTEGER_MAX && real == (double)(int64_t)real)
+			put_int(call->request, name, (int64_t)real);
 		const int64_t number = get_int(call->request, name, INT64_MIN);
 
 		if (number >= param->min && number <= param->max)

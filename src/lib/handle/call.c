@@ -251,11 +251,18 @@ calls_run(struct zkq *handle)
 		wake_polling_calls(handle);
 	DL_FOREACH_SAFE (handle->running, call, next) {
 		deliver_items(call);
+		/*
+		 * Replies arrive in order, so any reply is progress for a call that waits for its own. Otherwise, many
+		 * concurrent calls would use up each other's timeouts, and all of them would fail.
+		 */
+		if (handle->answered && call->draining && !call->polling)
+			call_progress(call);
 		if (call->woken || now_ms >= call->wake_ms)
 			resume(call);
 		if (call->state == CALL_FINISHED)
 			finish(call);
 	}
+	handle->answered = false;
 }
 
 int64_t

@@ -59,6 +59,7 @@ struct zkq_call {
 	atomic_bool woken;
 	int64_t wake_ms;
 	int wake_outstanding; /* the argument of call_drain() */
+	bool draining;        /* in call_drain() */
 	pthread_t thread;
 	sem_t resumed, yielded;
 };

@@ -45,6 +45,7 @@ struct zkq {
 
 	/* requests.c: */
 	struct outstanding *outstanding; /* requests without a reply, in the order of sending */
+	bool answered;                   /* a reply has arrived since the last calls_run() */
 	int64_t resend_ms;               /* when requests_resend() is due */
 
 	/* submission.c: */

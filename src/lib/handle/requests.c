@@ -43,6 +43,7 @@ accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
 {
 	struct zkq_call *call = request->call;
 
+	request->handle->answered |= rc != RC_NOTSENT && rc != RC_UNKNOWN;
 	if (!call) {
 		release(request);
 		return false;
@@ -165,8 +166,10 @@ call_drain(struct zkq_call *call, int most)
 	int error = ZKQ_OK;
 
 	call->wake_outstanding = most;
+	call->draining = true;
 	while (error == ZKQ_OK && call->outstanding > most)
 		error = call_wait(call, NEVER);
+	call->draining = false;
 	if (error != ZKQ_OK)
 		call_discard(call);
 	return error;
