@@ -112,7 +112,7 @@ class Api(unittest.TestCase):
         tasks = [{"argv": ["echo", "hello"]}, {"argv": ["false"], "retries": 1, "retry_delay": 0},
                  {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
         done, dead, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
-        call("task.submit", tasks=[{"argv": ["true"], "cwd": "relative"}], error="Invalid")
+        call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
         call("cluster.watch", ids=[running], interval_seconds=0.1, until=lambda update: any(
