@@ -327,6 +327,17 @@ START_TEST(watch_reads_a_result_once)
 }
 END_TEST
 
+START_TEST(watch_reports_an_outage)
+{
+	start_watch("{}");
+	cut_off();
+	run_for(60000);
+	ck_assert_uint_ge(json_array_size(updates), 2);
+	ck_assert(json_is_false(json_object_get(json_array_get(updates, 1), "connected")));
+	stop_watch();
+}
+END_TEST
+
 START_TEST(watch_survives_an_expired_session)
 {
 	start_watch("{}");
@@ -344,5 +355,5 @@ main(void)
 	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, batch_ids, conditions, time_bounds,
 	    ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once,
 	    watch_delivers_only_changes, watch_has_a_bounded_read_rate, watch_reads_a_result_once,
-	    watch_survives_an_expired_session);
+	    watch_reports_an_outage, watch_survives_an_expired_session);
 }

@@ -252,6 +252,7 @@ finish_view(struct view *view, json_t *summary)
 struct watch {
 	json_t *summary, *tasks; /* the latest picture; tasks maps ids to tasks, in the order of the list */
 	json_t *failure;         /* the reply, when the call has ended */
+	bool disconnected;       /* the picture may be out of date, and is not drawn */
 };
 
 static void
@@ -261,6 +262,12 @@ on_update(void *context, json_t *update)
 	const json_t *difference = json_object_get(update, "tasks"), *keys = json_object_get(difference, "keys");
 	const json_t *changed = json_object_get(difference, "changed");
 
+	if (json_object_get(update, "connected")) {
+		watch->disconnected = !get_bool(update, "connected");
+		if (watch->disconnected)
+			cli_message("the connection to ZooKeeper is lost, so the list is out of date; reconnecting");
+		return;
+	}
 	json_decref(watch->summary);
 	watch->summary = json_pack("{ss sO}", "schema", "zkq.task.list/1", "time", json_object_get(update, "time"));
 	json_object_update(watch->summary, json_object_get(update, "summary"));
@@ -313,13 +320,15 @@ watch_tasks(json_t *request, bool named)
 	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
 	struct zkq_call *call = cli_start("cluster.watch", request, on_update, on_watch_ended, &watch);
 	while (!watch.failure) {
-		if (watch.summary && cli_now() >= due_ms) {
+		const bool current = watch.summary && !watch.disconnected;
+
+		if (current && cli_now() >= due_ms) {
 			if (!redraw(&watch, named, due_ms == 0, &code))
 				break;
 			due_ms = cli_now() + watch_ms;
 		}
 		const int64_t left_ms = due_ms - cli_now();
-		cli_poll(!watch.summary ? -1 : left_ms > 0 ? left_ms : 0, -1);
+		cli_poll(!current ? -1 : left_ms > 0 ? left_ms : 0, -1);
 	}
 	if (watch.failure)
 		code = cli_report(watch.failure);

@@ -91,6 +91,17 @@ run_round(struct zkq_call *call, json_t **picture, json_t **cache)
 	return ZKQ_OK;
 }
 
+/* Without this item, the caller could not tell an outage from a cluster in which nothing changes. */
+static void
+emit_connection(struct zkq_call *call)
+{
+	json_t *item = json_object();
+
+	put_time(item, "time", link_wall_ms());
+	put_bool(item, "connected", call->handle->connected);
+	call_emit(call, item);
+}
+
 static int
 wait_for_change(struct zkq_call *call, int64_t interval_ms)
 {
@@ -112,6 +123,7 @@ run_watch(struct zkq_call *call, const json_t *request)
 	int error = run_round(call, &picture, &cache);
 	/* The timeout applies to the first picture. Later, the method waits for the end of any outage. */
 	call_set_timeout(call, -1);
+	call->on_connection = error == ZKQ_OK ? emit_connection : NULL;
 	call->reads_per_second = READS_PER_SECOND;
 	while (error == ZKQ_OK) {
 		error = wait_for_change(call, interval_ms);

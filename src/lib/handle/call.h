@@ -38,6 +38,8 @@ struct zkq_call {
 	bool sets_watches;    /* call_read() leaves a watch with every read */
 	bool watch_fired;     /* set when a watch of the handle fires or may have been lost */
 	int reads_per_second; /* the pace of call_read(); 0 = no limit */
+	/* If set, it is called whenever handle->connected has changed. It must not block. */
+	void (*on_connection)(struct zkq_call *call);
 
 	/* Private: */
 	int64_t next_read_us; /* with reads_per_second */

@@ -25,6 +25,17 @@ notify_watchers(struct zkq *handle)
 }
 
 static void
+set_connected(struct zkq *handle, bool connected)
+{
+	if (handle->connected == connected)
+		return;
+	handle->connected = connected;
+	for (struct zkq_call *call = handle->running; call; call = call->next)
+		if (call->on_connection)
+			call->on_connection(call);
+}
+
+static void
 check_tree(struct zkq *handle)
 {
 	const struct zk *zk = link_zk(handle->link);
@@ -58,12 +69,13 @@ loop_event(void *context, const struct core_event *event)
 	if (event->kind == EV_REPLY)
 		check_tree(handle);
 	if (event->kind == EV_CONNECTED) {
-		handle->connected = handle->ever_connected = true;
+		set_connected(handle, true);
+		handle->ever_connected = true;
 		handle->session_id = event->session.id;
 		handle->session_timeout_ms = event->session.timeout_ms;
 	}
 	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
-		handle->connected = false;
+		set_connected(handle, false);
 	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
 		requests_on_reply(handle, &event->reply);
 	else
