@@ -327,6 +327,27 @@ START_TEST(watch_reads_a_result_once)
 }
 END_TEST
 
+START_TEST(watch_moves_sliding_bounds)
+{
+	json_t *request = json_pack("{sb sb}", "since_slides", true, "until_slides", true);
+
+	/* The period reaches the task after 20 seconds, and has passed it after 60. */
+	submit_one();
+	put_time(request, "since", link_wall_ms() - 60000);
+	put_time(request, "until", link_wall_ms() - 20000);
+	char *text = json_dumps(request, 0);
+	start_watch(text);
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 0);
+	run_for(45000);
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 1);
+	run_for(45000);
+	ck_assert_uint_eq(json_array_size(last_change("tasks", "keys")), 0);
+	stop_watch();
+	json_decref(request);
+	free(text);
+}
+END_TEST
+
 START_TEST(watch_reports_an_outage)
 {
 	start_watch("{}");
@@ -355,5 +376,5 @@ main(void)
 	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, batch_ids, conditions, time_bounds,
 	    ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once,
 	    watch_delivers_only_changes, watch_has_a_bounded_read_rate, watch_reads_a_result_once,
-	    watch_reports_an_outage, watch_survives_an_expired_session);
+	    watch_moves_sliding_bounds, watch_reports_an_outage, watch_survives_an_expired_session);
 }

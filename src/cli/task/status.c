@@ -9,6 +9,7 @@
 
 #include "base/exit_codes.h"
 #include "base/output.h"
+#include "base/timestamp.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
@@ -309,6 +310,17 @@ redraw(const struct watch *watch, bool named, bool first, int *code)
 	return !output_broken() && (!named || view.known);
 }
 
+/* Returns whether the text, which may be NULL, is a time such as "2h" that moves with the clock. */
+static bool
+is_relative(const char *text)
+{
+	const int64_t now_ms = cli_wall();
+	int64_t first_ms, second_ms;
+
+	return text && strcmp(text, "0") != 0 && !timestamp_parse(text, settings.utc, now_ms, &first_ms) &&
+	    !timestamp_parse(text, settings.utc, now_ms + 1, &second_ms) && second_ms == first_ms + 1;
+}
+
 static int
 watch_tasks(json_t *request, bool named)
 {
@@ -318,6 +330,8 @@ watch_tasks(json_t *request, bool named)
 
 	/* The picture is read twice as often as it is drawn, so that a change shows within one period. */
 	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
+	put_bool(request, "since_slides", is_relative(choice.since));
+	put_bool(request, "until_slides", is_relative(choice.until));
 	struct zkq_call *call = cli_start("cluster.watch", request, on_update, on_watch_ended, &watch);
 	while (!watch.failure) {
 		const bool current = watch.summary && !watch.disconnected;

@@ -62,7 +62,7 @@ keep_task(void *context, json_t *task)
 
 /* Replaces *picture with the current one, and emits what has changed. */
 static int
-run_round(struct zkq_call *call, json_t **picture, json_t **cache)
+run_round(struct zkq_call *call, int64_t started_ms, json_t **picture, json_t **cache)
 {
 	const int64_t began_ms = link_wall_ms();
 	json_t *current = json_object();
@@ -70,7 +70,8 @@ run_round(struct zkq_call *call, json_t **picture, json_t **cache)
 		.context = put_value(current, "tasks", json_array()),
 		.summary = put_value(current, "summary", json_object()),
 		.cluster = current,
-		.cache = cache };
+		.cache = cache,
+		.elapsed_ms = began_ms - started_ms };
 
 	call->watch_fired = false;
 	const int error = overview_read(call, &overview);
@@ -117,10 +118,11 @@ static int
 run_watch(struct zkq_call *call, const json_t *request)
 {
 	const int64_t interval_ms = get_ms(request, "interval_seconds", DEFAULT_INTERVAL_MS);
+	const int64_t started_ms = link_wall_ms();
 	json_t *picture = NULL, *cache = NULL;
 
 	call->sets_watches = true;
-	int error = run_round(call, &picture, &cache);
+	int error = run_round(call, started_ms, &picture, &cache);
 	/* The timeout applies to the first picture. Later, the method waits for the end of any outage. */
 	call_set_timeout(call, -1);
 	call->on_connection = error == ZKQ_OK ? emit_connection : NULL;
@@ -128,7 +130,7 @@ run_watch(struct zkq_call *call, const json_t *request)
 	while (error == ZKQ_OK) {
 		error = wait_for_change(call, interval_ms);
 		if (error == ZKQ_OK)
-			error = run_round(call, &picture, &cache);
+			error = run_round(call, started_ms, &picture, &cache);
 	}
 	json_decref(picture);
 	json_decref(cache);
@@ -141,6 +143,8 @@ const struct method method_cluster_watch = {
 	    (const struct param[]){
 		LIST_PARAMS,
 		{ "interval_seconds", PARAM_SECONDS, .min = 100 },
+		{ "since_slides", .type = PARAM_BOOLEAN },
+		{ "until_slides", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = run_watch,

@@ -140,6 +140,10 @@ overview_read(struct zkq_call *call, const struct overview *overview)
 		.cache = overview->cache,
 	};
 
+	if (list.filter.since_ms && get_bool(request, "since_slides"))
+		list.filter.since_ms += overview->elapsed_ms;
+	if (list.filter.until_ms && get_bool(request, "until_slides"))
+		list.filter.until_ms += overview->elapsed_ms;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
 	if (has_string(request, "scope", "recent")) {

@@ -19,9 +19,10 @@
 struct overview {
 	listed_fn *each; /* receives the tasks */
 	void *context;
-	json_t *summary; /* receives the members of the reply */
-	json_t *cluster; /* if not NULL, receives the arrays "dispatchers", "queues" and "workers" of a summary */
-	json_t **cache;  /* see struct task_list */
+	json_t *summary;    /* receives the members of the reply */
+	json_t *cluster;    /* if not NULL, receives the arrays "dispatchers", "queues" and "workers" of a summary */
+	json_t **cache;     /* see struct task_list */
+	int64_t elapsed_ms; /* added to the bounds that the request of cluster.watch marks as sliding */
 };
 
 /* Lists the tasks that call->request, which has LIST_PARAMS, selects. */
