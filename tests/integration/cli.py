@@ -272,7 +272,7 @@ def submitting():
         expect("submit -q %s" % words, run(["submit", "-q", *words]), 64, out="", err_has="use -Q " + words[0])
     expect("submit -q -- default", run(["submit", "-q", "--", "default", "x"]), 0, err="")
     expect("zkq queue", run(["queue"]), 0, out_has="QUEUE", err="")
-    expect("longest queue name", run(["status", "-Q", "a" * 32]), 1, err_has="no such queue")
+    expect("longest queue name", run(["status", "-Q", "a" * 32]), 65, err_has="no such queue")
     expect("wrong key", run(["status"], env={"ZKQ_AUTH": "digest:a:b"}, locked=[QUEUE]), 77,
            err_has="not allowed: the key of ZKQ_AUTH does not open this tree, or a part of it")
     there, nowhere = "default.1.k3v9q7xa2m4t", "default.1.k3v9q7xa2m4u"
@@ -839,7 +839,8 @@ def listing():
            err="zkq-status: no worker w9 is registered now, and no task names it\n")
     expect("status -w: no ids come", run(["status", "-w", "100ms", "-q", "--no-header", "-"]), 1, out="")
     expect("status -n", run(["status", "-n", "1"]), 0, out_has="... and 1 more (--count=0 shows all)")
-    expect("status -Q", run(["status", "-Q", "none"]), 1, err_has="no such queue")
+    for command in ("status", "show", "explain", "results", "logs"):
+        expect(command + " -Q", run([command, "-Q", "none"]), 65, err_has="no such queue")
     expect("status ID", run(["status", "default.1.bbbbbbbbbbbb", "default.1.zzzzzzzzzzzz"]), 1,
            out_has="default.1.bbbbbbbbbbbb", err_has="default.1.zzzzzzzzzzzz")
     blocked = {QUEUE + "/tasks/1/c.iiiiiiiiiiii.after.default.1.hhhhhhhhhhhh": b""}
@@ -1186,12 +1187,12 @@ def schedules():
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
         (["cron", "logs", "hourly"], 1, "hourly: no recent run"),
         (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
-        (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 1, "no such queue; is 'default' meant?"),
+        (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; is 'default' meant?"),
         (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
         (["cron", "show", "nightl"], 1, "nightl: no such schedule; is 'nightly' meant?"),
         (["cron", "show", "x"], 1, "x: no such schedule; zkq cron list shows"),
         (["cron", "show", "a.b"], 64, "invalid name 'a.b'"),
-        (["cron", "show", "-Qnone", "nightly"], 1, "none: no such queue"),
+        (["cron", "show", "-Qnone", "nightly"], 65, "none: no such queue"),
     ])
     expect("cron list", cron(["cron", "list", "-o", "name,times,zone,next,result,note"]), 0, err="", out=
            "SCHEDULE  TIMES      ZONE           NEXT                  RESULT  NOTE\n"
@@ -1360,7 +1361,7 @@ def crontabs():
           said="zkq-cron: line 1: not allowed\n")
     table(run, [
         (["cron", "import", "/nonexistent"], 66, "cannot open /nonexistent"),
-        (["cron", "import", "-Qnone", "-"], 1, "none: no such queue"),
+        (["cron", "import", "-Qnone", "-"], 65, "none: no such queue"),
     ])
 
 

@@ -154,6 +154,7 @@ START_TEST(time_bounds)
 	/* A live task has not ended before any time, but a command that changes live tasks means their submission. */
 	ck_assert_str_eq(list_states("{'scope':'all','since':'2100-01-01T00:00:00Z'}"), "waiting");
 	ck_assert_str_eq(list_states("{'scope':'live','since':'2100-01-01T00:00:00Z'}"), "");
+	ck_assert_str_eq(list_states("{'scope':'all','states':['waiting'],'since':'2100-01-01T00:00:00Z'}"), "");
 	ck_assert_int_eq(invoke("task.list", "{'since':'yesterday'}"), ZKQ_EREQUEST);
 }
 END_TEST

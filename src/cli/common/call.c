@@ -49,6 +49,9 @@ cli_exit_code(const json_t *error)
 
 	if (has_string(error, "code", "Cancelled") && cli_signal)
 		return EXIT_SIGNAL + cli_signal;
+	/* For commands that take many tasks, EXIT_NO already means that some had ended or that none matches. */
+	if (has_string(error, "code", "NoQueue") && options_given("queue"))
+		return EXIT_DATA;
 	/* A command that only reads and got no answer cannot have had an effect. */
 	if (has_string(error, "code", "NoAnswer") && cli_only_reads())
 		return EXIT_UNAVAILABLE;

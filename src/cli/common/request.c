@@ -119,18 +119,6 @@ on_item(void *context, json_t *item)
 		state.progress_shown = fprintf(stderr, "\r%d tasks processed", state.items) > 0;
 }
 
-/* An unknown queue is invalid input here, because EXIT_NO already means that some tasks had ended. */
-static int
-report_error(json_t *reply)
-{
-	const json_t *error = json_object_get(reply, "error");
-
-	if (!request_has_error(reply, "NoQueue"))
-		return cli_report(reply);
-	return cli_fail(EXIT_DATA, "NoQueue", NULL, true, "%s; %s", get_string(error, "message"),
-	    get_string(error, "hint"));
-}
-
 /* ---- selecting in advance ---- */
 
 struct candidates {
@@ -161,7 +149,7 @@ resolve_selector(const struct request_command *command, json_t *selector)
 	struct candidates candidates = { .ids = put_value(selector, "ids", json_array()) };
 	put_string(request, "scope", command->scope);
 	if (cli_try("task.select", request, on_candidate, &candidates, &reply) != ZKQ_OK)
-		return report_error(reply);
+		return cli_report(reply);
 	const int count = (int)json_array_size(candidates.ids);
 	return command->confirm && count ? command->confirm(count, candidates.running) : EXIT_OK;
 }
@@ -200,7 +188,7 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 	const int error = cli_try(command->method, request, on_item, (void *)command, &reply);
 	clear_progress();
 	if (error != ZKQ_OK && !state.items)
-		return report_error(reply);
+		return cli_report(reply);
 	if (!state.items && (!command->may_be_empty || choice.name || request_reason_part))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (!state.items && !settings.quiet)

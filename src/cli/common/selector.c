@@ -130,6 +130,21 @@ add_ids(json_t *request, char **operands)
 	return code == EXIT_OK && !plausible ? reject_id(json_string_value(json_array_get(ids, 0))) : code;
 }
 
+/* --state may narrow --failed, but must not select tasks that have not failed. */
+static int
+check_failed_states(const json_t *states)
+{
+	for (size_t i = 0; choice.failed && i < json_array_size(states); i++) {
+		const char *state = json_string_value(json_array_get(states, i));
+		char item[32];
+
+		snprintf(item, sizeof item, ",%s,", state);
+		if (!strcasestr("," FAILED_STATES ",", item))
+			return cli_usage("--failed excludes the state '%s': use --state alone", state);
+	}
+	return EXIT_OK;
+}
+
 int
 selector_request(char **operands, json_t *request)
 {
@@ -145,7 +160,9 @@ selector_request(char **operands, json_t *request)
 			add_string(states, strsep(&rest, ","));
 		free(copy);
 	}
-	int code = add_time(request, "since", choice.since);
+	int code = check_failed_states(json_object_get(request, "states"));
+	if (code == EXIT_OK)
+		code = add_time(request, "since", choice.since);
 	if (code == EXIT_OK)
 		code = add_time(request, "until", choice.until);
 	return code == EXIT_OK && operands && operands[0] ? add_ids(request, operands) : code;

@@ -6,11 +6,15 @@
 
 #include "cli/common/call.h"
 
+/* The states that --failed selects. */
+#define FAILED_STATES "failed,timeout,expired,lost,dead,unknown"
+
 /* What the options say; NULL = any. */
 extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
 	const char *user;    /* the submitter, "anna" or "anna@desk3" */
+	bool failed;         /* the option --failed of status and retry */
 	bool no_inbox_names; /* set by a command that only reads, but needs a task with an id */
 } choice;
 

@@ -149,6 +149,7 @@ select_ids(char **operands, json_t *ids)
 		json_decref(request);
 		return code;
 	}
+	put_string(request, "scope", "all");
 	if (cli_try("task.select", request, keep_id, ids, &reply) != ZKQ_OK)
 		return cli_report(reply);
 	return json_array_size(ids) ? EXIT_OK : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");

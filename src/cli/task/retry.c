@@ -7,12 +7,12 @@
 #include "base/output.h"
 #include "cli/common/request.h"
 
-static bool failed, again, no_deps;
+static bool again, no_deps;
 
 static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
-	    .into = &failed,
+	    .into = &choice.failed,
 	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
@@ -116,13 +116,13 @@ cmd_retry(int argc, char **argv)
 {
 	const struct request_command command = { .method = "task.retry",
 		.scope = "failed",
-		.may_be_empty = argc == 0 && (failed || choice.since),
+		.may_be_empty = argc == 0 && (choice.failed || choice.since),
 		.report = report_retry };
 
-	if (failed && argc > 0)
+	if (choice.failed && argc > 0)
 		return cli_usage("--failed means all failed tasks: '%s' is one word too many", argv[0]);
-	if ((failed || request_reason_part) && !choice.states)
-		choice.states = "failed,timeout,expired,lost,dead,unknown";
+	if ((choice.failed || request_reason_part) && !choice.states)
+		choice.states = FAILED_STATES;
 	json_t *request = json_object();
 	put_bool(request, "again", again);
 	put_bool(request, "no_deps", no_deps);

@@ -19,7 +19,7 @@
 #define FAILURE_LINES 5
 #define CLEAR_SCREEN "\x1b[H\x1b[2J"
 
-static bool all, only_failed;
+static bool all;
 static int count;
 static int64_t watch_ms;
 
@@ -32,7 +32,7 @@ static const struct option_row options[] = {
 	    .help = "also ended tasks, as long as results are kept" },
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
-	    .into = &only_failed,
+	    .into = &choice.failed,
 	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
 	{ .letter = 'n',
 	    .name = "count",
@@ -69,7 +69,8 @@ struct view {
 static bool
 is_overview(void)
 {
-	return !choice.states && !choice.name && !choice.user && !choice.since && !choice.until && !all && !only_failed;
+	return !choice.states && !choice.name && !choice.user && !choice.since && !choice.until && !all &&
+	    !choice.failed;
 }
 
 static bool
@@ -90,7 +91,7 @@ add_task(void *context, json_t *task)
 		view->code = view->code ? view->code : code;
 	} else {
 		view->known++;
-		if (only_failed && !task_has_failed(task))
+		if (choice.failed && !task_has_failed(task))
 			return;
 		if (view->named && options_given("count") && count && view->shown >= count)
 			return;
@@ -377,7 +378,7 @@ max_rows(void)
 static const char *
 choose_scope(void)
 {
-	if (only_failed)
+	if (choice.failed)
 		return "failed";
 	if (is_overview())
 		return "recent";

@@ -108,13 +108,13 @@ filter_parse(const json_t *request, enum select_scope scope)
 		.submitter = get_string(request, "submitter"),
 		.since_ms = get_time(request, "since"),
 		.until_ms = get_time(request, "until"),
-		.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE,
 	};
 
 	for (size_t i = 0; i < json_array_size(states); i++)
 		filter.states |= parse_state(json_string_value(json_array_get(states, i)));
 	if (!states)
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
+	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);
 	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
 	    filter.until_ms;
 	return filter;
