@@ -51,8 +51,7 @@ def line_problems(value):
         return ["unknown schema " + name]
     if not name.endswith(".item/1"):
         return problems(method, "reply", value)
-    added = ("schema", "line") if method == "task.submit" else ("schema",)
-    return problems(method, "item", {key: member for key, member in value.items() if key not in added})
+    return problems(method, "item", {key: member for key, member in value.items() if key != "schema"})
 
 
 def output_problems(output):

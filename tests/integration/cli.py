@@ -252,6 +252,8 @@ def watched():
 
 
 def submitting():
+    expect("submit --dry-run --json", run(["submit", "--dry-run", "--json", "true"]), 0,
+           out_has='{"schema":"zkq.task.submit/1"')
     expect("submit", run(["submit", "true"]), 0, out="default.1.tok000000001\n", err="")
     tree = Tree(CLUSTER)
     expect("submit and its options", run(["submit", "-n", "x", "-p9", "--", "ls", "-l"], tree=tree), 0,
@@ -1657,6 +1659,8 @@ def benching():
 
 
 def administering():
+    expect("export --file --json", run(["admin", "export", "--json", "--file", CLUSTER.folder + "/with-json"]), 0,
+           out_has='{"schema":"zkq.admin.export/1"')
     done = run(["admin", "export"])
     export = done.stdout
     count = sum("path" in json.loads(line) for line in export.splitlines())

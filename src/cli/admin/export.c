@@ -15,6 +15,7 @@
 #include "core/util/alloc.h"
 
 static const char *file;
+static json_t *reply; /* borrowed from cli_try() */
 
 static const struct option_row options[] = {
 	{ .name = "file",
@@ -48,7 +49,6 @@ static int
 export_to(FILE *out)
 {
 	struct sink sink = { .out = out };
-	json_t *reply;
 
 	settings.session_ms = LONG_SESSION_MS;
 	const int error = cli_try("admin.export", progress_request(), write_line, &sink, &reply);
@@ -110,6 +110,8 @@ export_to_file(void)
 		code = cli_fail_file(EXIT_IO, "write", file);
 	if (code && code != EXIT_NO)
 		unlink(part);
+	else if (settings.json && !json_object_get(reply, "error"))
+		cli_print_json(reply);
 	free(part);
 	return code;
 }

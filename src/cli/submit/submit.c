@@ -267,7 +267,7 @@ submit_one(json_t *task, char **operands, enum submit_then then)
 	submit_print_warnings(reply);
 	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
 	if (then == SUBMIT_DRY) {
-		cli_print_json(json_object_get(item, "task"));
+		cli_print_json(settings.json ? reply : json_object_get(item, "task"));
 		return EXIT_OK;
 	}
 	snprintf(id, sizeof id, "%s", get_string(item, "id"));
