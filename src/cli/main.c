@@ -157,7 +157,7 @@ static const struct {
 	{ "version", "--version" },
 	{ "config", "--check-config" },
 	{ " ls ps status", " list" },
-	{ " get describe info next", " show" },
+	{ " get describe info", " show" },
 	{ " log output tail", " logs" },
 	{ " add new make", " create" },
 	{ " rm remove del", " delete" },
@@ -244,6 +244,10 @@ report_unknown_command(const char *word, const char *next, bool group)
 	else if (strcmp(word, "dead") == 0)
 		fputs("zkq: no command 'dead'; list dead letters with 'zkq status -s dead', and use 'zkq show', "
 		      "'zkq retry' or 'zkq discard' on them\n",
+		    stderr);
+	else if (strcmp(text, "cron next") == 0)
+		fputs("zkq: no command 'cron next'; 'zkq cron list' shows the next run of each schedule, and "
+		      "'zkq cron show --count=N NAME' the next runs of one\n",
 		    stderr);
 	else if (*meant)
 		fprintf(stderr, "zkq: no command '%s'; is 'zkq %s%s%s' meant? All there are: zkq %s%s--help\n", safe,

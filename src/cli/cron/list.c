@@ -30,6 +30,8 @@ static const struct option_row show_options[] = {
 	{ 0 },
 };
 
+static const struct option_hint show_hints[] = { { "limit", "--count sets the number of runs" }, { 0 } };
+
 static const struct option_row options[] = { CRON_QUEUE_ROW, { 0 } };
 
 static const struct table_column columns[] = {
@@ -229,6 +231,7 @@ const struct command command_cron_show = {
 	.about = "show a schedule with its next and last runs",
 	.usage = "zkq cron show [OPTIONS] NAME",
 	.options = show_options,
+	.hints = show_hints,
 	.reads = true,
 	.operand = "schedule",
 	.run = cmd_cron_show,
