@@ -17,10 +17,10 @@ _zkq_own()
 	explain) echo "$choice" ;;
 	wait) echo "$choice --any --progress" ;;
 	migrate) echo "$choice --to= --anywhere --wait" ;;
-	cancel) echo "$choice --user= --reason= --signal= --dry-run --yes" ;;
+	cancel) echo "$choice --reason= --signal= --dry-run --yes" ;;
 	hold) echo "$choice --reason=" ;;
 	release | results) echo "$choice" ;;
-	retry) echo "$choice --failed --since= --reason-contains= --again --no-deps" ;;
+	retry) echo "$choice --failed --reason-contains= --again --no-deps" ;;
 	discard) echo "$choice --all --reason-contains= --yes" ;;
 	update) echo "$choice --priority= --time-limit= --start-at= --no-deps" ;;
 	'cron set') echo "$task --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
