@@ -129,8 +129,8 @@ typedef void zkq_item_fn(void *context, const char *item);
 typedef void zkq_reply_fn(void *context, int error, const char *reply);
 
 /*
- * Starts a method, such as "task.list". request is a JSON object, or NULL for an empty one. zkq(3) lists the methods,
- * and openapi.json describes their requests and replies. Nothing is sent before the next zkq_dispatch().
+ * Starts a method, such as "task.list". request is a JSON object, or NULL for an empty one. zkq-api(7) lists the
+ * methods, and openapi.json describes their requests and replies. Nothing is sent before the next zkq_dispatch().
  *
  * on_item receives the items of the method as they arrive. If it is NULL, they are collected in the member "items" of
  * the reply. on_reply, which may be NULL, is called exactly once, at the end. Unless error is ZKQ_OK, its reply has the

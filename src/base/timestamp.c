@@ -4,6 +4,7 @@
 #include "base/timestamp.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
@@ -43,7 +44,7 @@ parse_zone(const char *text, struct tm *tm, bool utc, int64_t *wall_ms)
 		return true;
 	}
 	text = *text == 'Z' || *text == '+' || *text == '-' ? strptime(text, "%z", &offset) : NULL;
-	if (!text || *text)
+	if (!text || *text || labs(offset.tm_gmtoff) >= 24 * 3600)
 		return false;
 	*wall_ms = to_wall_ms(tm, true) - (int64_t)offset.tm_gmtoff * 1000;
 	return true;

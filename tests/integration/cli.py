@@ -272,6 +272,8 @@ def submitting():
     expect("submit on a terminal", run(["submit", "true"], columns=80, leaders=1), 0, out="default.1.tok000000001\r\n")
     for words in (["render", "--", "true"], ["default", "./frame.sh"]):
         expect("submit -q %s" % words, run(["submit", "-q", *words]), 64, out="", err_has="use -Q " + words[0])
+    expect("submit -wq", run(["submit", "-wq", "render", "--", "true"]), 125, out="", err_has="use -Q render")
+    expect("impossible offset", run(["submit", "--start-at=2099-01-01T00:00+25:00", "true"]), 64, out="")
     expect("submit -q -- default", run(["submit", "-q", "--", "default", "x"]), 0, err="")
     expect("zkq queue", run(["queue"]), 0, out_has="QUEUE", err="")
     expect("longest queue name", run(["status", "-Q", "a" * 32]), 65, err_has="no such queue")
@@ -479,6 +481,8 @@ def waiting():
         failures.append("wait -Q: does not list 20 failures: %r" % done.stderr)
     expect("wait --since", run(["wait", "-Q", "default", "--since=2026-11-21"], tasks=many), 0,
            err="zkq-wait: no task matches\n")
+    for option in ("--user=typo", "--worker=typo"):
+        expect("wait " + option, run(["wait", option]), 125, err_has="no task matches")
     expect("wait: they fail alike", run(["wait", "default.1.bbbbbbbbbbbb", "default.1.bbbbbbbbbbbb",
                                          "default.1.aaaaaaaaaaaa"]), 2)
     expect("wait: they differ", run(["wait", "default.1.bbbbbbbbbbbb", "default.1.cccccccccccc"]), 1)
@@ -1383,7 +1387,7 @@ def with_worker():
     expect("run", live(["run", *script]), 2, out="out \u00e4\n", err="zkq-run: default.1.tok000000001\nerr\n")
     expect("run -q", live(["run", "-q", *script]), 2, out="out \u00e4\n", err="err\n")
     expect("run: a pipe as input", live(["run", "-q", "cat"], stdin="hello\n"), 0, out="hello\n", err="")
-    for option in ("-w", "-f"):
+    for option in ("-w", "-f", "-qw"):
         expect("submit %s: a pipe as input" % option, live(["submit", option, "cat"], stdin="hello\n"), 0,
                err_has="standard input is not sent with the task; use '-i -'")
     for words in (["submit", "-w"], ["submit", "-f"], ["run"]):

@@ -141,6 +141,13 @@ lists_name(const char *method, const char *name)
 	return false;
 }
 
+/* Whether the word is "-q" or a group of short options such as "-wq". */
+static bool
+ends_with_quiet(const char *word)
+{
+	return word[0] == '-' && word[1] != '-' && word[strlen(word) - 1] == 'q';
+}
+
 /*
  * Other schedulers take a worker after -w and a queue after -q. Here both are flags, so that name would be run as the
  * program. The cluster is only asked if no such program exists locally.
@@ -154,7 +161,8 @@ check_program(char **operands, enum submit_then then)
 	if (!name || !operands[1] || strchr(name, '/') || cli_in_path(name, path))
 		return 0;
 	/* The operands are the end of the command line. */
-	if (strcmp(operands[-1], "-q") == 0 && (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
+	if (settings.quiet && ends_with_quiet(operands[-1]) &&
+	    (strcmp(operands[1], "--") == 0 || lists_name("queue.list", name)))
 		return cli_usage(
 		    "-q means --quiet, so '%s' would be run as the program: use -Q %s to name the queue, or "
 		    "write -- before the program",
@@ -188,12 +196,11 @@ warn_about_usage(const json_t *task, enum submit_then then)
 {
 	const bool terminal = isatty(STDERR_FILENO), waits = then == SUBMIT_WAIT || then == SUBMIT_FOLLOW;
 
-	if (settings.quiet)
-		return;
-	if (settings.timeout_given && !json_object_get(task, "time_limit") &&
+	if (!settings.quiet && settings.timeout_given && !json_object_get(task, "time_limit") &&
 	    (then == SUBMIT_ONLY || then == SUBMIT_DRY) && (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
 		cli_message(
 		    "warning: --timeout only limits the wait for ZooKeeper; use --time-limit to limit the task");
+	/* --quiet does not hide this, because the task would seem to have processed the input. */
 	if ((terminal || waits) && then != SUBMIT_RUN && !options_given("stdin") && has_input(waits))
 		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
 }
