@@ -171,7 +171,8 @@ class Doctor(unittest.TestCase):
             opened = [item["value"] for item in items if item["check"] == "open"]
             self.assertEqual(opened, ["whoever can submit to it is root on worker w2" if root else
                                       "its tasks run as the worker's own user on 2 workers, and can read its key"])
-            self.assertEqual(cluster.zkq("admin", "key", "--new").returncode, 0)
+            rotated = cluster.zkq("admin", "key", "--new")
+            self.assertEqual(rotated.returncode, 0, rotated.stderr)
             self.one(examine(cluster)[1], "warning", "open", "dispatcher d1 does not have it, and 2 more")
             cluster.environment["ZKQ_CONFIG"] = "/dev/null"
             code, items = examine(cluster)

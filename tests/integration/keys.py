@@ -187,6 +187,37 @@ class Keys(unittest.TestCase):
             self.closed_to(cluster, self.keys())
             cluster.judge(traffic.ids, ("done",))
 
+    def begin_rotation_with_token(self, cluster):
+        """Plays a worker with an output token, and starts "admin key --new". Returns its process and the new ACL, once
+        it has passed the token."""
+        self.admin(cluster, "init")
+        cluster.client.add_auth("digest", self.keys()[0])
+        acl = cluster.client.get_acls(ROOT + "/logkeys")[0]
+        cluster.client.create(ROOT + "/logkeys/w1", b'{"v":1,"token":"old"}', acl, ephemeral=True)
+        process = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--new"], env=cluster.environment,
+                                   stderr=subprocess.PIPE, text=True)
+        self.addCleanup(process.kill)
+        # The tree is processed level by level, and this znode is one level below the token.
+        cluster.wait(lambda: cluster.client.exists(QUEUE + "/tasks").aversion, 20, "the ACLs are changed")
+        return process, cluster.client.get_acls(ROOT + "/logkeys")[0]
+
+    def test_token_is_replaced_during_rotation(self):
+        """A change of the old token's ACL could reach the new token instead, which then never counted as replaced."""
+        with self.begin(1) as cluster:
+            process, acl = self.begin_rotation_with_token(cluster)
+            self.assertEqual(cluster.client.exists(ROOT + "/logkeys/w1").aversion, 0)
+            cluster.client.delete(ROOT + "/logkeys/w1")
+            cluster.client.create(ROOT + "/logkeys/w1", b'{"v":1,"token":"new"}', acl, ephemeral=True)
+            self.assertEqual((process.communicate(timeout=60)[1], process.returncode), ("", 0))
+
+    @stories.slow
+    def test_token_is_not_replaced(self):
+        with self.begin(1) as cluster:
+            process, _ = self.begin_rotation_with_token(cluster)
+            self.assertIn("still accepts its old output token", process.communicate(timeout=60)[1])
+            self.assertEqual(process.returncode, 1)
+            self.closed_to(cluster, self.keys())
+
     @staticmethod
     def keep_writing_back(thief, key_id):
         """The holder of the old key adds it to the root's record whenever it is removed."""

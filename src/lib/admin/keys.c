@@ -386,6 +386,12 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	const bool created_closed = reply->stat.acl_version == 0 && has_acl(&acl, reply);
 	if (node.kind == NODE_LOGKEY && !created_closed) { /* former clients could read it */
 		sweep->old_tokens++;
+		/*
+		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
+		 * look like an old one permanently.
+		 */
+		if (!sweep->last_look && !sweep->dry_run)
+			return;
 		sweep->refused += sweep->last_look;
 		if (sweep->last_look)
 			report_znode(sweep, "OldOutputToken", path,
