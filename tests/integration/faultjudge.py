@@ -320,9 +320,10 @@ class Judge:
                 self.fault("twice: %s was retried %d times" % (one, count))
         for line in self.history:
             if (line["op"], line["type"]) == ("retry", "ok"):
-                for one in line["ids"]:
-                    if self.retry_of.get(one) != line["id"]:
-                        self.fault("lost: %s, the retry of %s, is not in the log" % (one, line["id"]))
+                # The command also prints the retries of the tasks that were skipped because of this one.
+                originals = [self.retry_of.get(one) for one in line["ids"]]
+                if None in originals or (originals and line["id"] not in originals):
+                    self.fault("lost: not all of %s, the retries for %s, are in the log" % (line["ids"], line["id"]))
 
     def check_timing(self):
         first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.verdict.claimed)}

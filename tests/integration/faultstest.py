@@ -263,6 +263,17 @@ class JudgeTest(unittest.TestCase):
         self.bench.say("retry", "ok", 8, id=ID_A, ids=["default.0.dddddddddddd"])
         self.flagged("lost")
 
+    def test_retried_with_a_skipped_task(self):
+        self.bench.finish()
+        retries = {"default.0." + "c" * 12: ID_A, "default.0." + "d" * 12: ID_B}
+        for n, (one, original) in enumerate(retries.items(), 2):
+            self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(one[-12:], n)), json.dumps(
+                {"name": "1-0", "retry_of": original}).encode()))
+        self.bench.say("retry", "ok", 8, id=ID_A, ids=list(retries))
+        self.assertEqual([text for text in self.bench.judge().wrong if "retries" in text], [])
+        self.bench.say("retry", "ok", 9, id=ID_A, ids=list(retries)[1:])
+        self.flagged("lost: not all of")
+
     def test_held_and_given_out(self):
         self.bench.finish()
         self.bench.say("hold", "invoke", 5, id=ID_A)
