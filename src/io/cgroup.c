@@ -23,12 +23,14 @@
 /* No group may have processes beside groups whose use is limited: ours move into this one below it. */
 #define LEAF "/zkq-runner"
 
+#define DEFAULT_WEIGHT 100   /* cpu.weight of a new group */
 #define DEPTH_MAX 16         /* of the groups that a task has made and that are removed with its own */
 #define PROCESSES_MAX "4096" /* of a task, threads counted: others can still start some when it makes more and more */
 
 struct cgroup {
 	int fd; /* of the group's directory */
 	char path[PATH_MAX];
+	bool limits_processes;          /* the groups below it have the pids controller */
 	bool forbidden[UINT16_MAX + 1]; /* by port; the kernel attaches only 64 programs to a group */
 };
 
@@ -206,6 +208,7 @@ cgroup_new(const char *name)
 		return NULL;
 	}
 	enable_limits(path);
+	cgroup->limits_processes = cgroup_has_controller(cgroup, "pids");
 	return cgroup;
 }
 
@@ -314,12 +317,14 @@ bool
 cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, int64_t cpus)
 {
 	char path[PATH_MAX + NAME_MAX], value[32];
-	int64_t weight = cpus / 10; /* 100 is what a group has by itself */
+	int64_t weight = cpus / 10;
 
 	snprintf(path, sizeof path, "%s/%s", cgroup->path, child);
 	snprintf(value, sizeof value, "%lld", (long long)(weight < 1 ? 1 : weight > 10000 ? 10000 : weight));
-	cgroup_set(path, "cpu.weight", value);
-	cgroup_set(path, "pids.max", PROCESSES_MAX);
+	if (weight != DEFAULT_WEIGHT)
+		cgroup_set(path, "cpu.weight", value);
+	if (cgroup->limits_processes)
+		cgroup_set(path, "pids.max", PROCESSES_MAX);
 	if (!memory_bytes)
 		return true;
 	snprintf(value, sizeof value, "%llu", (unsigned long long)memory_bytes);
