@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -15,62 +14,43 @@
 #include "core/limits.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
-#include "io/directory.h"
+#include "io/log_cleanup.h"
 
 #define NOWHERE "/dev/null"
 #define SPACE " \t\r\n"
 #define FILE_BYTES_MAX (1024 * 1024) /* a file that occupies more is truncated */
 
-struct place {
-	char name[24];
-	char path[160]; /* an id is not half as long; codec/path.h, which says so, does not go with sys/stat.h */
-};
-
-static void
-place_of(struct place *place, const char *id, uint32_t run)
-{
-	snprintf(place->name, sizeof place->name, "%u.message", run);
-	snprintf(place->path, sizeof place->path, "%s/%s", id, place->name);
-}
-
-/* -1 = there can be none. */
+/* Returns -1 if the file cannot be created. */
 static int
-make_file(int logs_fd, const char *id, const struct place *place, uid_t uid, const struct owner *owner)
+create_file(int logs_fd, const char *name, uid_t uid)
 {
-	int folder = directory_given(logs_fd, id, owner);
-
-	if (folder < 0)
-		return -1;
-	/*
-	 * An attempt with the same number may have left a file, when its worker was started again. It says nothing
-	 * about this one.
-	 */
-	unlinkat(folder, place->name, 0);
-	int fd = openat(folder, place->name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+	/* Before a restart of the worker, an attempt with the same number may have left a file. */
+	unlinkat(logs_fd, name, 0);
+	int fd = openat(logs_fd, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd >= 0 && fchown(fd, uid, (gid_t)-1) != 0) {
 		close(fd);
 		fd = -1;
 	}
-	close(folder);
 	return fd;
 }
 
 const char *
 progress_begin(struct progress *progress, struct arena *arena, int logs_fd, const char *logs_path, const char *id,
-    uint32_t run, uid_t uid, const struct owner *owner)
+    uint32_t run, uid_t uid)
 {
-	struct place place;
 	struct stat stat;
 
-	place_of(&place, id, run);
-	int fd = logs_fd < 0 || !logs_path ? -1 : make_file(logs_fd, id, &place, uid, owner);
+	if (logs_fd < 0 || !logs_path)
+		return NOWHERE;
+	progress->name = arena_printf(arena, "%s" LOG_FILE_SEPARATOR "%u.message", id, run);
+	int fd = create_file(logs_fd, progress->name, uid);
 	if (fd < 0)
 		return NOWHERE;
 	progress->fd = fd;
 	/* Nothing has been said yet. */
 	if (fstat(fd, &stat) == 0)
 		progress->changed = stat.st_ctim;
-	return arena_printf(arena, "%s/%s", logs_path, place.path);
+	return arena_printf(arena, "%s/%s", logs_path, progress->name);
 }
 
 /* As UTF-8 of at most MESSAGE_BYTES, without the white space around it; NULL for none. To be freed. */
@@ -127,17 +107,13 @@ progress_poll(struct progress *progress)
 }
 
 void
-progress_end(struct progress *progress, int logs_fd, const char *id, uint32_t run)
+progress_end(struct progress *progress, int logs_fd)
 {
-	struct place place;
-
-	if (logs_fd < 0)
+	if (!progress->name)
 		return;
 	progress->again = true;
 	progress_poll(progress);
-	place_of(&place, id, run);
-	unlinkat(logs_fd, place.path, 0);
-	unlinkat(logs_fd, id, AT_REMOVEDIR);
+	unlinkat(logs_fd, progress->name, 0);
 }
 
 void

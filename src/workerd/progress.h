@@ -13,26 +13,27 @@
 
 #include "core/util/arena.h"
 
-struct owner;
-
-/* The file is "<run>.message" in the task's folder of logs. Zero = there is none. */
+/*
+ * The file is "<id>:<run>.message" in the logs directory. It is not in the task's directory, because creating and
+ * removing that would be a large part of the cost of a short task without output. A zeroed struct has no file.
+ */
 struct progress {
-	char *text; /* what it said last: UTF-8, at most MESSAGE_BYTES; NULL = nothing */
-	int fd;     /* 0 = not open */
-	bool again; /* it may have been written to while it was read */
+	const char *name; /* of the file; in the arena of progress_begin() */
+	char *text;       /* what it said last: UTF-8, at most MESSAGE_BYTES; NULL = nothing */
+	int fd;           /* 0 = not open */
+	bool again;       /* it may have been written to while it was read */
 	off_t size;
 	struct timespec changed;
 };
 
 /*
- * Makes the file, for the user uid, in the task's folder below logs_fd, which is logs_path and is made if it is
- * missing, for owner (see io/directory.h). Returns its path in arena; where none can be made, that of a file that takes
- * everything and keeps nothing.
+ * Creates the file for the user uid in the directory logs_fd, whose path is logs_path. Returns the path of the file, or
+ * /dev/null if it cannot be created. arena holds the path, and must stay valid until progress_end().
  */
 const char *progress_begin(struct progress *progress, struct arena *arena, int logs_fd, const char *logs_path,
-    const char *id, uint32_t run, uid_t uid, const struct owner *owner);
+    const char *id, uint32_t run, uid_t uid);
 /* Looks whether the file has changed; true when text has. Never waits, reads little more than MESSAGE_BYTES. */
 bool progress_poll(struct progress *progress);
-/* The last look; removes the file, and the folder if nothing else is in it. */
-void progress_end(struct progress *progress, int logs_fd, const char *id, uint32_t run);
+/* Reads the file a last time, and removes it. */
+void progress_end(struct progress *progress, int logs_fd);
 void progress_free(struct progress *progress);

@@ -136,7 +136,7 @@ open_files(struct task_io *io)
 			return false;
 	}
 	io->setup.message_file = progress_begin(&io->progress, &io->arena, io->conf.logs_fd, io->conf.logs_path, io->id,
-	    io->conf.run, io->uid, io->owner);
+	    io->conf.run, io->uid);
 	timer_set(io->poll, MESSAGE_POLL_MS);
 	return true;
 }
@@ -154,7 +154,7 @@ close_files(struct task_io *io)
 		io->result.tail = memcpy(io->tail, io->result.tail, io->result.tail_len);
 	capture_free(io->capture);
 	io->capture = NULL;
-	progress_end(&io->progress, io->conf.logs_fd, io->id, io->conf.run);
+	progress_end(&io->progress, io->conf.logs_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
 	progress_free(&io->progress);

@@ -163,9 +163,10 @@ class Users(unittest.TestCase):
         one = self.begin('MINE=berts-secret; export MINE; echo out; echo half $$ >"$ZKQ_MESSAGE_FILE"; exec sleep 1000', "default")
         folder = "%s/logs/%s" % (self.worker.state_dir, one)
         self.cluster.wait(lambda: self.cluster.zkq("logs", one).stdout, 10, "it has written")
-        _, pid = self.cluster.wait(stories.Ledger(folder, "1.message").lines, 10, "it has written its message")[0]
-        text = self.run_task("cat /proc/%s/environ %s/1.stdout %s/1.message; ls %s; echo x >%s/1.message; kill %s; echo end" % (
-            pid, folder, folder, folder, folder, pid))
+        message = folder + ":1.message"
+        _, pid = self.cluster.wait(stories.Ledger(*os.path.split(message)).lines, 10, "it has written its message")[0]
+        text = self.run_task("cat /proc/%s/environ %s/1.stdout %s; ls %s; echo x >%s; kill %s; echo end" % (
+            pid, folder, message, folder, message, pid))
         self.assertNotRegex(text, "berts-secret|half|\nout")
         self.assertEqual(len(re.findall("denied|not permitted", text)), 6, text)
         # Its own people read it, and the HTTP process; nobody but root changes it.

@@ -584,7 +584,7 @@ START_TEST(surroundings)
 	snprintf(expected, sizeof expected,
 	    "ZKQ_ATTEMPT=1\nZKQ_CPUS=2.5\nZKQ_FENCE=0000000000000001%016x\nZKQ_ID=default.4.%s\n"
 	    "ZKQ_INC=%s\nZKQ_INSTANT=2026-12-24T01:30:00Z\nZKQ_MARK=%llu\nZKQ_MEM=1073741824\nZKQ_MESSAGE_FILE=%s/"
-	    "default.4.%s/1.message\nZKQ_MISSED=2\nZKQ_NAME=label\nZKQ_QUEUE=default\n"
+	    "default.4.%s:1.message\nZKQ_MISSED=2\nZKQ_NAME=label\nZKQ_QUEUE=default\n"
 	    "ZKQ_RES_GPU=0,2\nZKQ_RES_LICENCE=0.25\nZKQ_SCHEDULE=nightly\nZKQ_WORKER=w1\n",
 	    1, message.start.claim.task.token, own_inc,
 	    (unsigned long long)process_mark(own_inc, message.start.claim.n), dir, message.start.claim.task.token);
@@ -703,7 +703,7 @@ static const struct {
 	{ "rm $F; mkfifo $F", NULL, 0 },
 	{ "rm $F; mkdir $F", NULL, 0 },
 	{ "rm $F; mkfifo $F; (while :; do echo x; done > $F) & (cat $F > /dev/null) & sleep 0.1", NULL, 0 },
-	{ "d=${F%/*}; rm $F; rmdir $d; mkdir other; echo z > other/1.message; ln -s $PWD/other $d", NULL, 0 },
+	{ "echo z > other; ln -f other $F", NULL, 0 },
 	{ "printf 'a\\377\\000b\\n' > $F",
 	    "a\xef\xbf\xbd\xef\xbf\xbd"
 	    "b",
