@@ -304,5 +304,10 @@ class Users(unittest.TestCase):
     def test_home_config_ignored(self):
         os.makedirs(self.cluster.folder + "/home/.config/zkq")
         with open(self.cluster.folder + "/home/.config/zkq/zkq.conf", "w", encoding="ascii") as file:
-            file.write("[worker]\nuser = root\n")
-        self.assertIn("write user = NAME", self.refusal(HOME=self.cluster.folder + "/home", ZKQ_CONFIG=""))
+            file.write("[worker]\nname = from-home\n")
+        # This reads the zkq.conf of an installation, if the machine has one.
+        done = subprocess.run(Cluster.program(self.cluster, "zkq-worker") + ["--check-config", "--user=nobody"], text=True,
+                              env=dict(self.cluster.environment, HOME=self.cluster.folder + "/home", ZKQ_CONFIG=""),
+                              capture_output=True, timeout=20, check=False)
+        self.assertIn("[worker]", done.stdout, done.stderr)
+        self.assertNotIn("from-home", done.stdout)

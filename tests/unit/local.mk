@@ -67,10 +67,14 @@ EXTRA_DIST += %D%/support.h
 # Tests that have more than one source file.
 %C%_test_audit_SOURCES = %D%/test_audit.c tests/audit/mutants.c tests/audit/mutants.h tests/audit/script.c \
 	tests/audit/script.h
+%C%_test_conf_SOURCES = %D%/test_conf.c src/base/conf.c
 %C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
 %C%_test_parent_SOURCES = %D%/test_parent.c src/dispatcher/parent.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/workload.c tests/bench/workload.h
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
+
+# The zkq.conf of an installation on this machine must not affect the test.
+%C%_test_conf_CPPFLAGS = $(AM_CPPFLAGS) -USYSCONFDIR -DSYSCONFDIR='"/nonexistent"'
 
 # Tests that inject failures by wrapping library functions.
 %C%_test_channel_LDFLAGS = -Wl,--wrap=evbuffer_expand \
