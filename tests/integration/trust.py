@@ -38,6 +38,17 @@ class Trust(unittest.TestCase):
     def wait_for_logs(cluster, text):
         cluster.wait(lambda: all(text in daemon.log() for daemon in cluster.daemons), 30, "all daemons log: " + text)
 
+    def assert_unused(self, cluster):
+        """A dispatcher that had found no root may have requests for the empty parts of the tree under way."""
+        client = cluster.connect()
+        try:
+            client.add_auth("digest", KEY)
+            parts = client.get_children(ROOT)
+            self.assertEqual([name for part in parts for name in client.get_children(ROOT + "/" + part)], [])
+        finally:
+            client.stop()
+            client.close()
+
     def test_tree_of_another_client(self):
         with Cluster() as cluster:
             cluster.environment["ZKQ_AUTH"] = "digest:" + KEY
@@ -46,14 +57,14 @@ class Trust(unittest.TestCase):
             record = {"v": 1, "format": 2, "cluster": "aaaaaaaaaaaa"}
             cluster.client.create(ROOT, json.dumps(record).encode())
             self.wait_for_logs(cluster, "refused, because it is open")
-            self.assertEqual(cluster.children(ROOT), [])
+            self.assert_unused(cluster)
             self.assertIn("warning: you have an access key", cluster.zkq("submit", "true").stderr)
 
             # The other client makes its tree look exactly like one that zkq has closed.
             cluster.client.set(ROOT, json.dumps({**record, "keys": {"admin": [CLOSED[0].id.id]}}).encode())
             cluster.client.set_acls(ROOT, CLOSED + READABLE)
             self.wait_for_logs(cluster, "not sealed with your access key")
-            self.assertEqual(cluster.children(ROOT), [])
+            self.assert_unused(cluster)
             for words in ("submit", "--env=PASSWORD=x", "true"), ("admin", "init"):
                 self.assertIn("not sealed with your access key", self.zkq(cluster, *words, code=78))
             self.assertIn("not sealed with your access key", cluster.zkq("doctor").stdout)
