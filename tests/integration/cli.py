@@ -294,7 +294,7 @@ def submitting():
         expect("submit " + " ".join(words), run(["submit", *words, "true"], tasks=there + "|x|running||||"), code,
                out="" if code else "default.1.tok000000001\n", err=err)
     expect("unknown", run(["submit", "true"], "task.submit.each=EUNKNOWN"), 75, out="", err_has=[
-        "outcome unknown: the connection broke after it was sent", "look for token tok000000001, or use --idempotency-key"])
+        "outcome unknown: it was sent, but no answer was received", "look for token tok000000001, or use --idempotency-key"])
     expect("unknown with a key", run(["submit", "--idempotency-key=k", "true"], "task.submit.each=EUNKNOWN"), 75,
            err_has="again with the same --idempotency-key")
     expect("full", run(["submit", "true"], more={QUEUE + "/tasks": {"v": 2, "tail": 1, "full": True}}), 75, out="",

@@ -206,6 +206,27 @@ START_TEST(lost_reply_is_an_unknown_outcome)
 }
 END_TEST
 
+/* The timeout passes before the library notices that the connection is lost. */
+START_TEST(unanswered_write_is_an_unknown_outcome)
+{
+	static const char *const cases[][2] = {
+		{ "limit.set", "'name':'db','max':1" },
+		{ "queue.create", "'queue':'new'" },
+		{ "queue.pause", "'queue':'default'" },
+		{ "worker.drain", "'workers':['w1']" },
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		reset_fixture();
+		make_worker(NULL);
+		writes_sent = 0;
+		world = cut_after_write;
+		const int error = invoke(cases[i][0], "{%s,'timeout_seconds':0.2}", cases[i][1]);
+		ck_assert_msg(error == ZKQ_EUNKNOWN, "%s: %s", cases[i][0], zkq_last_error());
+	}
+}
+END_TEST
+
 static void
 call_from_callback(void *context, int error, const char *text)
 {
@@ -237,5 +258,6 @@ main(void)
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
 	    interrupt_is_not_permanent, close_ends_all_calls, unreachable_means_nothing_was_sent,
-	    lost_reply_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls);
+	    lost_reply_is_an_unknown_outcome, unanswered_write_is_an_unknown_outcome, callbacks_cannot_block,
+	    other_format_ends_calls);
 }

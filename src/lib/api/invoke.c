@@ -78,11 +78,8 @@ run_method(struct zkq_call *call)
 static int
 run_call(struct zkq_call *call)
 {
-	int error = call->method ? run_method(call) : ZKQ_EREQUEST;
+	const int error = call->method ? call_outcome(call, run_method(call)) : ZKQ_EREQUEST;
 
-	/* ZKQ_EUNREACHABLE promises that nothing was sent. */
-	if (error == ZKQ_EUNREACHABLE && call->wrote && !call->reads)
-		error = ZKQ_EUNKNOWN;
 	call_discard(call);
 	call_restore_tree_check(call);
 	if (error != ZKQ_OK)

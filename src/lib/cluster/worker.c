@@ -285,12 +285,9 @@ has_session(const json_t *worker)
 static int
 store_drain(struct zkq_call *call, const json_t *workers, const char *name, const struct record *record)
 {
-	int error = setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record);
+	const int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record));
 	bool registered = false;
 
-	/* The message must not say that nothing was sent. */
-	if (error == ZKQ_EUNREACHABLE && call->wrote)
-		error = ZKQ_EUNKNOWN;
 	if (error != ZKQ_OK && error != ZKQ_ENOENT)
 		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
 	for (size_t i = 0; i < json_array_size(workers); i++)

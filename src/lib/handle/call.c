@@ -105,6 +105,16 @@ call_check(const struct zkq_call *call)
 }
 
 int
+call_outcome(const struct zkq_call *call, int error)
+{
+	/* ZKQ_EUNREACHABLE promises that nothing was sent. */
+	const bool unknown =
+	    (error == ZKQ_EUNREACHABLE && call->wrote) || (error == ZKQ_ETIMEOUT && call->write_pending);
+
+	return unknown && !call->reads ? ZKQ_EUNKNOWN : error;
+}
+
+int
 call_wait(struct zkq_call *call, int64_t until_ms)
 {
 	const int error = call_check(call);

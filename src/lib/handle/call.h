@@ -34,6 +34,7 @@ struct zkq_call {
 	int64_t deadline_ms;  /* by link_now_ms() */
 	bool reads;           /* as in struct method */
 	bool wrote;           /* call_read() or call_send() has sent a transaction */
+	bool write_pending;   /* the last of them has been neither confirmed nor refused */
 	bool polling;         /* replies do not count as progress; see call_sleep() */
 	bool sets_watches;    /* call_read() leaves a watch with every read */
 	bool watch_fired;     /* set when a watch of the handle fires or may have been lost */
@@ -81,6 +82,8 @@ void call_wake(struct zkq_call *call);
 int call_sleep(struct zkq_call *call, int64_t ms);
 /* Returns the error that call_wait() would return now. Use it before starting work that cannot be taken back. */
 int call_check(const struct zkq_call *call);
+/* Returns ZKQ_EUNKNOWN if error is a timeout or an outage that hides whether a write was applied; otherwise error. */
+int call_outcome(const struct zkq_call *call, int error);
 /* Sets and restarts the timeout. A negative value means no limit. */
 void call_set_timeout(struct zkq_call *call, int64_t timeout_ms);
 /* Restarts the timeout. Replies to call_read() and call_send() do so implicitly. */

@@ -42,7 +42,7 @@ static const struct error_row {
 	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },
 	{ ZKQ_ESYSTEM, "System", true, "the system refused it" },
 	{ ZKQ_ETIMEOUT, "NoAnswer", false, "no answer in time" },
-	{ ZKQ_EUNKNOWN, "OutcomeUnknown", false, "outcome unknown: the connection broke after it was sent" },
+	{ ZKQ_EUNKNOWN, "OutcomeUnknown", false, "outcome unknown: it was sent, but no answer was received" },
 	{ ZKQ_EUNREACHABLE, "Unreachable", true, "cannot reach ZooKeeper; nothing was sent" },
 	{ ZKQ_EUNTRUSTED, "Untrusted", true, "a client without an access key may have changed this queue or schedule" },
 };

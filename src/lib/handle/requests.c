@@ -37,6 +37,21 @@ release(struct outstanding *request)
 	free(request);
 }
 
+static bool
+is_write(const struct outstanding *request)
+{
+	return (request->raw ? request->raw->kind : request->typed->kind) == REQ_MULTI;
+}
+
+static bool
+has_later_write(const struct outstanding *request)
+{
+	for (const struct outstanding *later = request->next; later; later = later->next)
+		if (later->call == request->call && is_write(later))
+			return true;
+	return false;
+}
+
 /* Returns whether the reply is to be delivered. If not, the request has been freed or will be sent again. */
 static bool
 accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
@@ -54,6 +69,8 @@ accept_reply(struct outstanding *request, enum rc rc, bool may_repeat)
 		request->handle->resend_ms = link_now_ms() + RESEND_DELAY_MS;
 		return false;
 	}
+	if (is_write(request))
+		call->write_pending = rc == RC_UNKNOWN || has_later_write(request);
 	if (!call->polling)
 		call_progress(call);
 	if (--call->outstanding <= call->wake_outstanding)
@@ -91,7 +108,8 @@ static void
 transmit(struct outstanding *request)
 {
 	request->sent = true;
-	request->call->wrote |= (request->raw ? request->raw->kind : request->typed->kind) == REQ_MULTI;
+	if (is_write(request))
+		request->call->wrote = request->call->write_pending = true;
 	if (request->raw) {
 		link_raw(request->handle->link, request->raw, on_raw_reply, request);
 		return;
