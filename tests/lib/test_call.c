@@ -48,6 +48,7 @@ START_TEST(invalid_requests)
 	} cases[] = {
 		{ "limit.lost", "{}", "unknown method 'limit.lost'" },
 		{ "limit.list", "[", "must be a JSON object" },
+		{ "limit.list", "{'queue': default}", "invalid token near 'default' at byte 17" },
 		{ "limit.list", "[]", "must be a JSON object" },
 		{ "limit.list", "{'queue':'a'}", "limit.list has no parameter 'queue'" },
 		{ "limit.list", "{'timeout_seconds':'1s'}", "timeout_seconds: expected a number" },

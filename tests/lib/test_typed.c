@@ -61,6 +61,19 @@ START_TEST(input_may_have_any_bytes)
 }
 END_TEST
 
+/* An easy mistake in a language binding. */
+START_TEST(null_arguments)
+{
+	ck_assert_int_eq(zkq_call_sync(handle, NULL, NULL, 0, NULL), ZKQ_EREQUEST);
+	ck_assert_int_eq(zkq_submit(handle, NULL, id), ZKQ_EINVAL);
+	ck_assert_int_ne(zkq_get(handle, NULL, NULL), ZKQ_OK);
+	ck_assert_int_ne(zkq_wait(handle, NULL, 0, NULL), ZKQ_OK);
+	ck_assert_int_ne(zkq_cancel(handle, NULL, NULL), ZKQ_OK);
+	zkq_call_cancel(NULL);
+	ck_assert_int_eq(writes_sent, 0);
+}
+END_TEST
+
 START_TEST(rejected_tasks)
 {
 	ck_assert_int_eq(zkq_submit(handle, &(struct zkq_task){ command, .input_size = 1 }, id), ZKQ_EINVAL);
@@ -153,6 +166,6 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, input_may_have_any_bytes, rejected_tasks,
-	    wait_get_and_cancel, configuration);
+	return RUN_TESTS("typed", zero_is_the_default, members_of_a_task, input_may_have_any_bytes, null_arguments,
+	    rejected_tasks, wait_get_and_cancel, configuration);
 }

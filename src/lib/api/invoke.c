@@ -57,11 +57,10 @@ static int
 run_method(struct zkq_call *call)
 {
 	const struct method *method = call->method;
+	call->reads = method->reads;
 	int error = params_validate(call, method->params);
-
 	if (error != ZKQ_OK)
 		return error;
-	call->reads = method->reads;
 	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
 	const int64_t timeout_ms = requested_ms ? requested_ms : method->timeout_ms;
 	/* Even a method that waits without a limit gives up if it cannot connect, unless the caller says otherwise. */
@@ -99,7 +98,7 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	struct zkq_call *call = xcalloc(1, sizeof *call);
 
 	call->handle = handle;
-	call->method = method_find(method);
+	call->method = method_find(method ? method : "");
 	call->run = run_call;
 	call->on_item = on_item;
 	call->on_reply = on_reply;
@@ -117,13 +116,15 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	call->error = json_object();
 	call->items = json_array();
 	if (!call->method)
-		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method);
+		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method ? method : "");
 	return ZKQ_OK;
 }
 
 void
 zkq_call_cancel(struct zkq_call *call)
 {
+	if (!call)
+		return;
 	call->cancelled = true;
 	call_wake(call);
 }
@@ -142,13 +143,16 @@ dump_json(const json_t *value)
 	return xcheck(json_dumps(value, DUMP_FLAGS));
 }
 
-/* Text that is not valid JSON becomes null, which fails the validation. */
+/* Text that is not valid JSON becomes a string that describes the problem, for params_validate() to report. */
 static json_t *
 parse_request(const char *text)
 {
-	json_t *request = text ? json_loads(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, NULL) : json_object();
+	json_error_t error;
+	json_t *request = text ? json_loads(text, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
 
-	return request ? request : json_null();
+	if (!request)
+		request = json_sprintf("%s at byte %d", error.text, error.position);
+	return request ? request : json_null(); /* the message may quote invalid UTF-8 */
 }
 
 static void

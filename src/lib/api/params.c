@@ -123,7 +123,8 @@ params_validate(struct zkq_call *call, const struct param *params)
 	void *next;
 
 	if (!json_is_object(call->request))
-		return call_fail(call, ZKQ_EREQUEST, "the request must be a JSON object without duplicate members");
+		return call_fail(call, ZKQ_EREQUEST, "the request must be a JSON object: %s",
+		    json_is_string(call->request) ? json_string_value(call->request) : "found something else");
 	json_object_foreach_safe(call->request, next, name, value)
 	{
 		const struct param *param = find_param(params, name);

@@ -31,7 +31,7 @@ request_for(const char *id)
 {
 	json_t *request = json_object();
 
-	add_string(put_value(request, "ids", json_array()), id);
+	add_string(put_value(request, "ids", json_array()), id ? id : "");
 	put_bool(request, "literal_ids", true);
 	return request;
 }
@@ -90,11 +90,12 @@ describe_command(json_t *object, const struct zkq_task *task)
 int
 zkq_submit(struct zkq *handle, const struct zkq_task *task, char *id)
 {
-	json_t *object = task->json ? json_loads(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
-	const char *problem = json_is_object(object) ? describe_command(object, task) : "json: expected a JSON object";
-
 	if (id)
 		id[0] = '\0';
+	if (!task)
+		return error_remember(ZKQ_EINVAL, "task: must not be NULL");
+	json_t *object = task->json ? json_loads(task->json, JSON_REJECT_DUPLICATES, NULL) : json_object(), *item;
+	const char *problem = json_is_object(object) ? describe_command(object, task) : "json: expected a JSON object";
 	if (problem) {
 		json_decref(object);
 		return error_remember(ZKQ_EINVAL, "%s", problem);
