@@ -81,7 +81,8 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	END };
 
 static const struct field instant_fields[] = { TIME(rec_instant, "at", at_ms), FIELD(rec_instant, "id", id),
-	FIELD(rec_instant, "why", why), END };
+	FIELD(rec_instant, "why", why),
+	WORD(rec_instant, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
 
 static void
 write_last_made(struct text *text, const void *record)

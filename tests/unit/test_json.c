@@ -729,8 +729,9 @@ END_TEST
 START_TEST(schedules)
 {
 	static const struct rec_exception exceptions[] = { { NOW, NOW + 3600000, 0 } };
-	static const struct rec_instant last[] = { { NOW - 60000, NULL, "nightly.4.k3v9q7xa2m4t still runs" },
-		{ NOW, "default.4.k3v9q7xa2m4t", NULL } };
+	static const struct rec_instant last[] = { { NOW - 60000, NULL, "nightly.4.k3v9q7xa2m4t still runs",
+						       NO_TASK_OVERLAP },
+		{ NOW, "default.4.k3v9q7xa2m4t", NULL, NO_TASK_NONE } };
 	struct record again,
 	    schedule = { .kind = REC_SCHEDULE,
 		    .schedule = { .times = "30 2 * * *",

@@ -78,6 +78,7 @@ START_TEST(test_one_after_the_other)
 	look_at(21);
 	CAME_TO(0, 20, 30, 1, 1, 0);
 	ck_assert_str_eq(LAST.why, "q.3.k3v9q7xa2m4t had not ended");
+	ck_assert_int_eq(LAST.reason, NO_TASK_OVERLAP);
 	schedule.overlap = OVERLAP_QUEUE;
 	look_at(30);
 	CAME_TO(0, 30, 40, 1, 2, 0); /* the last one has not started */
@@ -97,6 +98,7 @@ START_TEST(test_one_after_the_other)
 	look_at(82);
 	CAME_TO(0, 80, 90, 3, 4, 1);
 	ck_assert_str_eq(LAST.why, facts.wrong);
+	ck_assert_int_eq(LAST.reason, facts.queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID);
 	facts.wrong = NULL;
 	look_at(90);
 	CAME_TO(90, 90, 100, 4, 4, 1);
@@ -223,6 +225,7 @@ START_TEST(test_paused_while_nobody_led)
 	look_at(55);
 	CAME_TO(0, 50, 60, 2, 2, 1);
 	ck_assert_str_eq(LAST.why, "the schedule was paused");
+	ck_assert_int_eq(LAST.reason, NO_TASK_PAUSED);
 	facts.paused_ms = 90000000; /* by a clock that was set back since */
 	look_at(60);
 	CAME_TO(0, 60, 70, 2, 3, 1);

@@ -32,7 +32,7 @@ static const struct {
 	{ "Busy Ended Exists InUse NoQueue NotFound", EXIT_NO },
 	{ "Blocked NoMatch NotEnded NotRunning NotWaiting Superseded", EXIT_NO },
 	{ "Usage", EXIT_USAGE },
-	{ "Ambiguous Invalid KeyReused TooLarge", EXIT_DATA },
+	{ "Ambiguous Invalid KeyReused NoSuchDate TooLarge", EXIT_DATA },
 	{ "NoInput", EXIT_NO_INPUT },
 	{ "Unreachable", EXIT_UNAVAILABLE },
 	{ "System", EXIT_SYSTEM },

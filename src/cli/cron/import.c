@@ -177,7 +177,7 @@ keep_line(int number, const struct crontab_entry *entry)
 	if (error != ZKQ_EINVAL && error != ZKQ_ESIZE && error != ZKQ_EREQUEST)
 		return cli_report(reply);
 	/* 31 February is the usual way to disable a line. */
-	if (strstr(message, "there is no such day"))
+	if (has_string(json_object_get(reply, "error"), "code", "NoSuchDate"))
 		report_line(number, false, "'%s' never matches a date, so the line needs no schedule", entry->times);
 	else
 		report_line(number, true, "%s", message);

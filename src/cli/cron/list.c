@@ -100,7 +100,7 @@ format_schedule(const json_t *schedule, json_t *cells)
 	else if (get_string(run, "state"))
 		put_string(cells, "result", task_state_title(run, text));
 	/* This reason begins with a task id, which would fill the column. */
-	if (why && strstr(why, " had not ended"))
+	if (has_string(run, "reason_code", "Overlap"))
 		why = "the last one had not ended";
 	put_format(cells, "note", "%s", describe_problem(schedule, note) ? note : why ? why : "");
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/model/record.h"
 
+#include <assert.h>
 #include <string.h>
 
 const char *
@@ -165,4 +166,20 @@ key_conflict(struct arena *arena, const char *queue, const struct rec_key *store
 	return arena_printf(arena,
 	    "task %s.%u.%s has this key, but a different command or different options; use a new key", queue,
 	    (unsigned)stored->seg, stored->token);
+}
+
+const char *
+no_task_code(enum no_task_reason reason)
+{
+	static const char *const codes[NO_TASK_REASONS] = {
+		[NO_TASK_LATE] = "Late",
+		[NO_TASK_OVERLAP] = "Overlap",
+		[NO_TASK_PAUSED] = "Paused",
+		[NO_TASK_QUEUE_FULL] = "QueueFull",
+		[NO_TASK_INVALID] = "Invalid",
+		[NO_TASK_CLOCK] = "ClockSetBack",
+	};
+
+	assert(reason < NO_TASK_REASONS);
+	return codes[reason];
 }

@@ -601,11 +601,27 @@ struct rec_schedule {
 	int64_t at_wall_ms;
 };
 
+/* Why an instant of a schedule has no task. zkq-cron(1) describes the codes. */
+enum no_task_reason {
+	NO_TASK_NONE,
+	NO_TASK_LATE,
+	NO_TASK_OVERLAP,
+	NO_TASK_PAUSED,
+	NO_TASK_QUEUE_FULL,
+	NO_TASK_INVALID,
+	NO_TASK_CLOCK,
+	NO_TASK_REASONS
+};
+
+/* Returns the stable code, such as "Overlap"; NULL for NO_TASK_NONE. */
+const char *no_task_code(enum no_task_reason reason);
+
 /* What became of an instant. */
 struct rec_instant {
 	int64_t at_ms;
 	const char *id;  /* the task that was made, or NULL; then */
 	const char *why; /* none was */
+	enum no_task_reason reason;
 };
 
 /* How far the leader has come with a schedule. It writes this in the transaction that makes the task. */

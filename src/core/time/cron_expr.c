@@ -304,6 +304,7 @@ read_fields(struct reader *reader, struct cron_expr *times)
 	}
 	if (times->either || days_exist(times))
 		return true;
+	times->no_such_date = true;
 	snprintf(reader->why, CRON_EXPR_WHY_SIZE, "day of month: there is no such day in %s",
 	    times->months & (times->months - 1) ? "any of these months" : "this month");
 	return false;

@@ -21,6 +21,8 @@ struct cron_expr {
 	uint8_t weekdays;
 	bool either; /* day of month and day of week are both restricted: one of them is enough */
 	bool each;   /* minute or hour begins with "*": see calendar.h */
+	bool
+	    no_such_date; /* why cron_expr_parse() has failed: the fields are valid, but name a date like 31 February */
 };
 
 /*

@@ -30,15 +30,21 @@ begin_cursor(struct arena *arena, const struct schedule_run_input *instants, str
 }
 
 static void
-record_run(struct schedule_run_decision *decided, int64_t at_ms, const char *id, const char *why)
+record_run(struct schedule_run_decision *decided, struct rec_instant run)
 {
 	struct rec_instant *last = (struct rec_instant *)decided->cursor.last; /* that of begin_cursor() */
 
 	assert(decided->cursor.last_count >= 0 && decided->cursor.last_count <= INSTANTS_KEPT);
 	if (decided->cursor.last_count == INSTANTS_KEPT)
 		memmove(last, last + 1, (size_t)--decided->cursor.last_count * sizeof *last);
-	last[decided->cursor.last_count++] = (struct rec_instant){ at_ms, id, why };
+	last[decided->cursor.last_count++] = run;
 	decided->changed = true;
+}
+
+static void
+record_no_task(struct schedule_run_decision *decided, int64_t at_ms, enum no_task_reason reason, const char *why)
+{
+	record_run(decided, (struct rec_instant){ .at_ms = at_ms, .why = why, .reason = reason });
 }
 
 /* From when on instants count. */
@@ -62,7 +68,7 @@ first_counted_time(const struct schedule_run_input *instants, struct schedule_ru
 		cursor->at_ms = instants->now_ms;
 		cursor->late_ms = 0;
 		decided->ahead = false;
-		record_run(decided, instants->now_ms, NULL,
+		record_no_task(decided, instants->now_ms, NO_TASK_CLOCK,
 		    "the clock of the ZooKeeper servers was set back: it counts from here on");
 	}
 }
@@ -186,14 +192,19 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 	const char *why = instants->wrong;
 	const bool paused = was_paused(instants, cursor, due[0]);
 	const bool waits_for_room = instants->queue_full && instants->schedule->catch_up == CATCH_UP_ALL;
+	enum no_task_reason reason = NO_TASK_LATE;
 	int at = 0, missed = 0;
 
 	assert(count > 0 && count <= DUE_MAX);
-	if (!paused)
-		missed = instants->wrong && !waits_for_room ? count : count_late(instants, due, count, more, &why);
+	if (!paused && instants->wrong && !waits_for_room) {
+		missed = count;
+		reason = instants->queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID;
+	} else if (!paused) {
+		missed = count_late(instants, due, count, more, &why);
+	}
 	assert(missed >= 0 && missed <= count);
 	for (; at < missed; at++)
-		record_run(decided, due[at] * 1000, NULL, why);
+		record_no_task(decided, due[at] * 1000, reason, why);
 	cursor->missed += missed;
 	cursor->missed_since += missed;
 	if (at == count || (missed && more))
@@ -217,14 +228,14 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;
 		for (; at < count; at++)
-			record_run(decided, due[at] * 1000, NULL, why);
+			record_no_task(decided, due[at] * 1000, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
 		return at;
 	}
 	/* One decision creates at most one task. */
 	assert(at < count && decided->made_ms == 0);
 	const struct task_id *id = &instants->next;
-	record_run(decided, due[at] * 1000, arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token),
-	    NULL);
+	const char *id_text = arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
+	record_run(decided, (struct rec_instant){ .at_ms = due[at] * 1000, .id = id_text });
 	decided->made_ms = due[at] * 1000;
 	decided->missed = cursor->missed_since;
 	cursor->before = behind ? *instants->lives : (struct task_id){ 0 };
@@ -276,5 +287,5 @@ schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct r
 	copy->last = last;
 	for (int i = 0; i < cursor->last_count; i++)
 		last[i] = (struct rec_instant){ cursor->last[i].at_ms, arena_string(arena, cursor->last[i].id),
-			arena_string(arena, cursor->last[i].why) };
+			arena_string(arena, cursor->last[i].why), cursor->last[i].reason };
 }

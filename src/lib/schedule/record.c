@@ -181,8 +181,12 @@ encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *
 	const int error = encode_zone(call, get_string(request, "zone"), record);
 	if (error != ZKQ_OK)
 		return error;
-	if (!schedule_calendar(record, get_string(request, "name"), &calendar->times, &calendar->zone, why))
+	calendar->times.no_such_date = false;
+	if (!schedule_calendar(record, get_string(request, "name"), &calendar->times, &calendar->zone, why)) {
+		if (calendar->times.no_such_date)
+			put_string(call->error, "code", "NoSuchDate");
 		return reject(call, "times", why);
+	}
 	if (calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000) == CALENDAR_NEVER)
 		return reject(call, "times", "they never come");
 	return ZKQ_OK;

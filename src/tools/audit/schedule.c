@@ -76,15 +76,13 @@ read_cursor(struct audit *audit, const struct change *change, struct cursor_reco
 static void
 count_reason(struct schedule *schedule, const json_t *instant, int64_t count)
 {
-	const char *why = json_string_value(json_object_get(instant, "why")),
-		   *ended = why ? strstr(why, " had not ended") : NULL;
+	const char *why = json_string_value(json_object_get(instant, "why"));
+	const char *code = json_string_value(json_object_get(instant, "reason_code"));
 	char text[128];
 
-	snprintf(text, sizeof text, "%s%s",
-	    ended     ? "the last task"
-		: why ? why
-		      : "no reason is given",
-	    ended ? ended : "");
+	if (code && strcmp(code, "Overlap") == 0)
+		why = "the last task had not ended";
+	snprintf(text, sizeof text, "%s", why ? why : "no reason is given");
 	struct reason **at = &schedule->reasons;
 	while (*at && strcmp((*at)->why, text) != 0)
 		at = &(*at)->next;
