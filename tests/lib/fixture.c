@@ -149,7 +149,7 @@ uint64_t more_bytes; /* of either stream, than lie in the result */
 uint64_t more_out;   /* of standard output */
 uint64_t dropped_bytes;
 
-const char *kept_task; /* that results carry which did not end well; NULL = none */
+const char *kept_task, *end_reason; /* that results carry which did not end well; NULL = none */
 
 void
 finish(const char *id_text, enum task_state state, int exit_code, const char *out, uint32_t attempt, bool dead)
@@ -163,6 +163,7 @@ finish(const char *id_text, enum task_state state, int exit_code, const char *ou
 		    .outcome = { .state = state,
 			.has_exit = true,
 			.exit_code = exit_code,
+			.reason = end_reason,
 			.tail = out,
 			.tail_len = strlen(out),
 			.stdout_bytes = strlen(out) + more_bytes + more_out,

@@ -66,9 +66,9 @@ extern char hand_created[256]; /* the path of its last sequential znode */
 /* Settings for make_worker(), which registers "w1" with 4 slots: */
 extern struct rec_worker worker_has;
 extern bool worker_drains, worker_renders;
-/* Settings for finish(): output beyond the tail (both streams, stdout), and the task that failures record. */
+/* Settings for finish(): output beyond the tail (both streams, stdout), the task of failures, the reason. */
 extern uint64_t more_bytes, more_out, dropped_bytes;
-extern const char *kept_task;
+extern const char *kept_task, *end_reason;
 
 /* Creates a znode. format and the arguments after data give its path. */
 void make(const char *format, const char *data, ...) __attribute__((format(printf, 1, 3)));

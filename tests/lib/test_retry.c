@@ -302,6 +302,25 @@ START_TEST(join)
 }
 END_TEST
 
+/* A dependency without a result counts as met, unless the reason of the skipped task names it. */
+START_TEST(result_of_a_dependency_is_gone)
+{
+	for (int named = 0; named < 2; named++) {
+		char path[PATH_BUFFER], reason[2 * ZKQ_ID_SIZE];
+
+		add_step(0, STATE_DONE, "");
+		snprintf(reason, sizeof reason, "%s%s has failed", id, named ? "" : "0");
+		snprintf(path, sizeof path, "/zkq/queues/default/done/0/%s", strrchr(id, '.') + 1);
+		end_reason = reason;
+		add_step(1, STATE_SKIPPED, "'after':[@0]");
+		end_reason = NULL;
+		ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+		retry_steps("{'ids':[@1]}");
+		ck_assert_str_eq(steps[1].code, named ? "Invalid" : "");
+	}
+}
+END_TEST
+
 START_TEST(without_dependencies)
 {
 	add_step(0, STATE_FAILED, "");
@@ -331,6 +350,6 @@ int
 main(void)
 {
 	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, task_named_twice, dead_letter,
-	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept, join, without_dependencies,
-	    before_the_dependent_is_skipped);
+	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept, join,
+	    result_of_a_dependency_is_gone, without_dependencies, before_the_dependent_is_skipped);
 }

@@ -298,6 +298,17 @@ append_id(char list[ID_LIST_SIZE], const char *id)
 	snprintf(list + len, ID_LIST_SIZE - len, "%s%s", len && *id ? "," : "", id);
 }
 
+/* The reason of a skipped task names the task that caused it. One id can be the beginning of another. */
+static bool
+was_skipped_for(const struct retry_task *task, const struct retry_task *other)
+{
+	const char *reason = task->result.outcome.reason;
+	char word[ID_MAX + 2];
+
+	snprintf(word, sizeof word, "%s ", other->name);
+	return reason && strstr(reason, word);
+}
+
 /*
  * Whether a dependency that has ended is in the state that kind asks for. If its result is gone, it is assumed to be,
  * unless it is the reason why the task was skipped.
@@ -306,10 +317,9 @@ static bool
 has_ended_as_required(const struct retry_task *task, const struct retry_task *other, enum dependency_kind kind)
 {
 	const enum task_state state = other->result.outcome.state;
-	const char *reason = task->result.outcome.reason;
 
 	if (!other->ended)
-		return !is_skipped(task) || (kind == AFTER && !(reason && strstr(reason, other->name)));
+		return !is_skipped(task) || (kind == AFTER && !was_skipped_for(task, other));
 	return kind == AFTER ? state == STATE_DONE : task_state_is_failure(state);
 }
 
