@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """zkq admin secure, key: an open tree is closed, and keys are replaced and revoked, while tasks run and daemons live on."""
 import contextlib
 import http.client
