@@ -88,15 +88,18 @@ progress_poll(struct progress *progress)
 
 	if (!progress->fd || fstat(progress->fd, &stat) != 0)
 		return false;
+	/*
+	 * The file shares a disk with the output of all tasks, and only its beginning is ever read. It can grow without
+	 * a change of its size or times, through a mapping.
+	 */
+	if (stat.st_blocks > FILE_BYTES_MAX / 512 && ftruncate(progress->fd, sizeof bytes) != 0)
+		log_debug("runner: cannot truncate a message file: %s", strerror(errno));
 	if (stat.st_nlink == 0)
 		return read_message(progress, NULL);
 	bool same = progress->size == stat.st_size && progress->changed.tv_sec == stat.st_ctim.tv_sec &&
 	    progress->changed.tv_nsec == stat.st_ctim.tv_nsec;
 	if (same && !progress->again)
 		return false;
-	/* The file shares a disk with the output of all tasks, and only its beginning is ever read. */
-	if (stat.st_blocks > FILE_BYTES_MAX / 512 && ftruncate(progress->fd, sizeof bytes) != 0)
-		log_debug("runner: cannot truncate a message file: %s", strerror(errno));
 	/* The clock of files is coarse: one more look tells what was written in the same moment. */
 	progress->again = !same;
 	progress->size = stat.st_size;
