@@ -321,6 +321,19 @@ START_TEST(result_of_a_dependency_is_gone)
 }
 END_TEST
 
+START_TEST(start_deadline_has_passed)
+{
+	add_step(0, STATE_FAILED, "");
+	add_step(1, STATE_SKIPPED, "'after':[@0],'start_by':'2001-01-01T00:00:00.000Z'");
+	add_step(2, STATE_SKIPPED, "'after_fail':[@1]");
+	retry_steps("{'ids':[@0]}");
+	ck_assert_ptr_nonnull(strstr(steps[1].message, "start deadline has passed"));
+	ck_assert_str_eq(steps[2].new_id, "");
+	retry_steps("{'ids':[@1],'no_deps':true}");
+	expect_retry(1, "waiting", "'retry_of':@1");
+}
+END_TEST
+
 START_TEST(without_dependencies)
 {
 	add_step(0, STATE_FAILED, "");
@@ -351,5 +364,6 @@ main(void)
 {
 	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, task_named_twice, dead_letter,
 	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept, join,
-	    result_of_a_dependency_is_gone, without_dependencies, before_the_dependent_is_skipped);
+	    result_of_a_dependency_is_gone, start_deadline_has_passed, without_dependencies,
+	    before_the_dependent_is_skipped);
 }

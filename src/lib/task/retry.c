@@ -407,6 +407,12 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 	}
 	if (!retry->no_deps && is_skipped(task))
 		keep_times_and_hold(task, &when);
+	/* The new task would expire at once, which counts as a failure and starts the tasks that wait for one. */
+	if (when.by_ms && when.by_ms <= link_wall_ms()) {
+		answer(retry, task, ZKQ_EINVAL,
+		    "its start deadline has passed; to run it anyway, retry it with --no-deps");
+		return false;
+	}
 	*to = (struct submit_task){ .priority = task->result.priority,
 		.class_text = task->class_text,
 		.class_hash = task->class_hash,
