@@ -5,6 +5,7 @@ import http.client
 import json
 import os
 import random
+import shutil
 import signal
 import subprocess
 import threading
@@ -187,6 +188,20 @@ class Keys(unittest.TestCase):
             cluster.wait_ended(len(traffic.ids), 30)
             self.closed_to(cluster, self.keys())
             cluster.judge(traffic.ids, ("done",))
+
+    def test_outdated_key_file(self):
+        """Another machine has added a key, and this one has not got the file yet."""
+        with self.begin(1) as cluster:
+            self.admin(cluster, "init")
+            outdated = shutil.copy2(self.key_file, cluster.folder + "/outdated")
+            self.admin(cluster, "key", "--new")
+            for words in ("key", "--revoke-old"), ("key", "--new"), ("secure",):
+                self.assertIn("the tree has a newer key", self.admin(cluster, *words, "--auth-file=" + outdated, code=78))
+            cluster.client.add_auth("digest", self.keys()[0])
+            self.closed_to(cluster, self.keys())
+            self.admin(cluster, "secure", "--force", "--auth-file=" + outdated)
+            cluster.client.add_auth("digest", self.keys()[1])
+            self.closed_to(cluster, self.keys()[1:])
 
     def begin_rotation_with_token(self, cluster):
         """Plays a worker with an output token, and starts "admin key --new". Returns its process and the new ACL, once

@@ -103,7 +103,7 @@ secure_tree(const char *mode, const char *keys, json_t **reply)
 	put_string(request, "mode", mode);
 	put_string(request, "keys", keys);
 	put_bool(request, "dry_run", dry_run);
-	put_bool(request, "force", force || new_key); /* with --new, the old key stays valid */
+	put_bool(request, "force", force);
 	const int error = cli_try("admin.secure", request, print_finding, &named, reply);
 	progress_show(NULL);
 	return error;

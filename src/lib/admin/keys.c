@@ -173,6 +173,38 @@ write_root(struct sweep *sweep, bool closing)
 	return ZKQ_EBUSY;
 }
 
+static bool
+has_key(const struct keys *keys, const char *id)
+{
+	for (int i = 0; i < keys->count; i++)
+		if (strcmp(keys->ids[i], id) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * Fails if the caller lacks the newest key of the tree, which the root names first, and would revoke it by mistake.
+ * Otherwise sets *keeps_all to whether all keys of the tree stay valid.
+ */
+static int
+compare_keys(struct sweep *sweep, bool *keeps_all)
+{
+	struct record record;
+	const int error = read_root(sweep, &record);
+	int kept = 0;
+
+	if (error != ZKQ_OK)
+		return error;
+	for (int i = 0; i < record.root.key_count; i++)
+		kept += has_key(&sweep->keys, record.root.keys[i]);
+	*keeps_all = kept > 0 && kept == record.root.key_count;
+	if (kept == 0 || has_key(&sweep->keys, record.root.keys[0]))
+		return ZKQ_OK;
+	put_string(sweep->call->error, "hint",
+	    "copy the current key file to this machine, or use --force to revoke that key");
+	return call_fail(sweep->call, ZKQ_ECONFIG, "nothing was changed: the tree has a newer key than yours");
+}
+
 /* ---- the root's ACL ---- */
 
 /* stat: of the znode if it is to be sealed, else NULL. */
@@ -721,7 +753,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		.secrets = requested_keys(call),
 		.dry_run = get_bool(request, "dry_run"),
 		.rotate = revoke || has_string(request, "mode", "rotate") };
-	bool presented = false;
+	bool presented = false, keeps_all = false;
 
 	if (create && sweep.dry_run)
 		return call_fail(call, ZKQ_EREQUEST, "'dry_run' cannot be combined with the mode 'create'");
@@ -734,8 +766,12 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		return call_fail(call, ZKQ_ECONFIG,
 		    "nothing was changed: this client presents none of the new access keys");
 	sweep.reported = json_object();
+	const bool careful = !create && !sweep.dry_run && !get_bool(request, "force");
 	int error = call_accept_any_tree(call);
-	if (error == ZKQ_OK && !create && !sweep.dry_run && !get_bool(request, "force"))
+	if (error == ZKQ_OK && careful)
+		error = compare_keys(&sweep, &keeps_all);
+	/* Adding a key locks nobody out. */
+	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
 		error = check_daemons(&sweep, revoke);
 	if (error == ZKQ_OK)
 		error = run_sweep(&sweep, create, revoke);
