@@ -75,7 +75,7 @@ struct coordinator {
 	int64_t sent_kill_by_ms; /* of the last one that the watchdog got */
 	bool watchdog_silent;    /* it has not answered the last ping */
 	bool guard_pinged;       /* it has been pinged since the lease ended */
-	struct timer *load, *sweep, *answer, *gone;
+	struct timer *load, *sweep, *answer, *gone, *token_expiry;
 	struct arena arena; /* of the message being handled */
 	char boot[BOOT_ID_SIZE];
 	char inc[INC_MAX + 1]; /* of the runner; "" = not yet known */
@@ -99,6 +99,7 @@ struct coordinator {
 	int64_t stopping_ms;             /* ... since when */
 	char log_secret[TRUST_MAC_SIZE]; /* from the runner; "" = it serves no output */
 	struct keys token_keys;          /* that the current output token was derived from */
+	uint64_t token_ping;             /* the number of the ping that was sent after that token; 0 = none */
 };
 
 /* ---- effects ---- */
@@ -607,6 +608,7 @@ on_link(void *context, const struct core_event *event)
 		if (!event->session.fresh)
 			memcpy(c->session.session.uuid, uuid, sizeof uuid);
 		c->connected = true;
+		timer_stop(c->token_expiry);
 		if (event->session.fresh)
 			c->fresh_due = true;
 		if (!c->worker && *c->inc && !c->asked_again) {
@@ -618,6 +620,9 @@ on_link(void *context, const struct core_event *event)
 			return;
 		}
 	} else if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED) {
+		/* The client library notices a silent server after two thirds of the session timeout. */
+		if (c->connected)
+			timer_set(c->token_expiry, c->session.session.timeout_ms / 3);
 		c->connected = false;
 	}
 	coordinator_step(c, &copy);
@@ -637,8 +642,32 @@ on_keys(void *context, const struct keys *keys)
 	memcpy(&c->token_keys, keys, sizeof *keys);
 	trust_output_token(c->log_secret, keys, token);
 	send_to_runner(c, &(struct message){ .kind = MSG_SERVE, .serve.token = token });
+	send_number(c, MSG_PING, ++c->token_ping);
+}
+
+/* The new token is published only after the runner has it, because that tells others that the old one is revoked. */
+static void
+publish_token(struct coordinator *c)
+{
+	char token[TRUST_MAC_SIZE];
+
+	if (!c->token_keys.format)
+		return;
+	trust_output_token(c->log_secret, &c->token_keys, token);
 	worker_set_log_token(c->worker, token);
 	step_kind(c, EV_TICK);
+}
+
+/* Without a session the worker would not notice a revoked key, and nobody would wait for it to replace its token. */
+static void
+on_token_expiry(void *context)
+{
+	struct coordinator *c = context;
+
+	if (!c->token_keys.format)
+		return;
+	memset(&c->token_keys, 0, sizeof c->token_keys);
+	send_to_runner(c, &(struct message){ .kind = MSG_SERVE });
 }
 
 static void
@@ -789,6 +818,8 @@ handle_message(struct coordinator *c, const struct message *message)
 		event.attempt.n = message->number;
 		break;
 	case MSG_PONG:
+		if (message->number && message->number == c->token_ping)
+			publish_token(c);
 		return;
 	case MSG_QUEUES:
 		event.kind = EV_QUEUES;
@@ -948,6 +979,7 @@ open_all(struct coordinator *c, int fd)
 	c->sweep = timer_new(c->base, on_sweep, c);
 	c->answer = timer_new(c->base, on_answer_late, c);
 	c->gone = timer_new(c->base, on_gone_poll, c);
+	c->token_expiry = timer_new(c->base, on_token_expiry, c);
 	return c->channel && c->guard && loop_readable(c->base, KEEPER_FD, on_keeper_readable, c) == 0 &&
 	    loop_readable(c->base, WATCHDOG_FD, on_watchdog_readable, c) == 0 &&
 	    driver_open(&c->driver, c->base, &conf) && (!worker_options.attach || serve_manager(c));
@@ -990,6 +1022,7 @@ coordinator_run(int fd)
 	timer_free(c->sweep);
 	timer_free(c->answer);
 	timer_free(c->gone);
+	timer_free(c->token_expiry);
 	alarm_free(c->guard);
 	channel_free(c->channel);
 	loop_free(c->base);

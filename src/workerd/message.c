@@ -333,10 +333,10 @@ walk_message(struct walk *walk, struct message *message)
 	case MSG_PAUSED:
 	case MSG_DISK_FREE:
 	case MSG_STOP:
-		FIELD(walk, message->number);
-		break;
 	case MSG_PING:
 	case MSG_PONG:
+		FIELD(walk, message->number);
+		break;
 	case MSG_ASK:
 		break;
 	case MSG_HELLO:

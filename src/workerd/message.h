@@ -25,7 +25,7 @@ enum message_kind {
 	MSG_KILL,       /* kill: FX_KILL */
 	MSG_WARN,       /* warn: FX_WARN */
 	MSG_FORGET,     /* number: FX_FORGET of that claim */
-	/* answered by MSG_PONG; comes every few seconds, so that either end notices when the other one hangs */
+	/* number, which MSG_PONG repeats; comes every few seconds, so that either end notices a hang of the other */
 	MSG_PING,
 	MSG_EXIT,     /* number: the worker is done, with this exit code */
 	MSG_SETTINGS, /* settings: they have changed. Between the two, in the direction of who has not read the files */

@@ -389,7 +389,7 @@ handle_message(struct runner *runner, const struct message *message)
 		runner_forget(runner, message->number);
 		break;
 	case MSG_PING:
-		send_number(runner, MSG_PONG, 0);
+		send_number(runner, MSG_PONG, message->number);
 		break;
 	case MSG_SNAPSHOT:
 		if (runner->conf.snapshot)

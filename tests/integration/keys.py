@@ -14,6 +14,7 @@ import unittest
 
 import stories
 import zkserver
+from proxy import Forwarder
 from stories import Cluster
 
 from kazoo.exceptions import NoAuthError, NoNodeError
@@ -147,16 +148,45 @@ class Keys(unittest.TestCase):
     def token(self, cluster):
         return cluster.wait(lambda: cluster.record(ROOT + "/logkeys/w1"), 20, "the worker publishes its token")["token"]
 
+    @staticmethod
+    def accepts(address, token):
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=60)) as connection:
+            connection.request("GET", "/log/default.0.aaaaaaaaaaaa/1/stdout", headers={"Authorization": "Bearer " + token})
+            return {401: False, 404: True}[connection.getresponse().status]
+
     def assert_token_replaced(self, cluster, old):
-        def status(token):
-            connection = http.client.HTTPConnection(cluster.record(ROOT + "/workers/w1")["log"], timeout=60)
-            with contextlib.closing(connection):
-                connection.request("GET", "/log/default.0.aaaaaaaaaaaa/1/stdout",
-                                   headers={"Authorization": "Bearer " + token})
-                return connection.getresponse().status
-        new = self.token(cluster)
+        address, new = cluster.record(ROOT + "/workers/w1")["log"], self.token(cluster)
         self.assertNotEqual(new, old)
-        cluster.wait(lambda: (status(old), status(new)) == (401, 404), 20, "only the new token is accepted")
+        cluster.wait(lambda: self.accepts(address, new) and not self.accepts(address, old), 20, "only the new token is accepted")
+
+    def test_token_of_a_worker_that_is_cut_off(self):
+        """Its znodes vanish with its session, so a revocation cannot wait for it."""
+        with self.begin(1) as cluster, Forwarder(cluster.ensemble.address) as proxy:
+            self.admin(cluster, "init")
+            cluster.client.add_auth("digest", self.keys()[0])
+            cluster.worker("w1", hosts=proxy.endpoint)
+            token = self.token(cluster)
+            address = cluster.record(ROOT + "/workers/w1")["log"]
+            cluster.wait(lambda: self.accepts(address, token), 20, "the token is accepted")
+            proxy.swallow()
+            cluster.wait(lambda: not self.accepts(address, token), 20, "the token is refused")
+            proxy.forward()
+            cluster.wait(lambda: self.accepts(address, token), 60, "the token is accepted again")
+
+    @stories.slow
+    def test_token_of_a_runner_that_hangs(self):
+        with self.begin(1) as cluster:
+            self.admin(cluster, "init")
+            cluster.client.add_auth("digest", self.keys()[0])
+            worker = cluster.worker("w1")
+            token = self.token(cluster)
+            worker.signal(signal.SIGSTOP)
+            try:
+                self.assertIn("still accepts its old output token", self.admin(cluster, "key", "--new", code=1))
+            finally:
+                worker.signal(signal.SIGCONT)
+            cluster.wait(lambda: self.token(cluster) != token, 20, "the new token is published")
+            self.assert_token_replaced(cluster, token)
 
     def closed_cluster(self, cluster):
         self.admin(cluster, "init")
