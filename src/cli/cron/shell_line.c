@@ -107,10 +107,23 @@ shell_line_is_builtin(const char *word)
 	return has_word(PREPARATIONS " " KEYWORDS, word);
 }
 
-/* Finds the first "&" that may start a background job, outside a comment. NULL if there is none. */
-static const char *
-find_ampersand(const char *command, bool last_only)
+/* Whether the quoted text from start to an "&" is the beginning of a URL or of form data, as in 'page?a=1&b=2'. */
+static bool
+is_query_string(const char *start, const char *ampersand)
 {
+	const size_t len = (size_t)(ampersand - start);
+
+	return isalnum((unsigned char)ampersand[1]) && strcspn(start, BLANK) > len && strcspn(start, "?=") < len;
+}
+
+/*
+ * Finds the first "&", "<(" or ">(" that may start a background process, outside a comment. last_only: finds only an
+ * "&" that ends the command. NULL if there is none.
+ */
+static const char *
+find_background_operator(const char *command, bool last_only)
+{
+	const char *quoted = command;
 	char quote = '\0';
 
 	for (const char *p = command; *p; p++) {
@@ -120,13 +133,16 @@ find_ampersand(const char *command, bool last_only)
 			p++;
 		} else if (quote ? *p == quote : *p == '\'' || *p == '"') {
 			quote = quote ? '\0' : *p;
+			quoted = p + 1;
 		} else if (*p == '#' && !quote && strchr(BLANK, before)) {
 			break;
+		} else if (*p == '(' && strchr("<>", before) && !last_only) {
+			return p - 1;
 		} else if (*p == '&' && p[1] != '&' && !strchr("&<>|", before)) {
 			const char next = p[1 + strspn(p + 1, BLANK)];
 
 			/* Quoted text may be a script for sh -c, unless it looks like a URL. In sh, "&>" counts too. */
-			if (last_only ? !quote && (!next || next == '#') : !quote || !isalnum((unsigned char)p[1]))
+			if (last_only ? !quote && (!next || next == '#') : !quote || !is_query_string(quoted, p))
 				return p;
 		}
 	}
@@ -136,7 +152,7 @@ find_ampersand(const char *command, bool last_only)
 bool
 shell_line_drop_final_ampersand(char *command)
 {
-	const char *ampersand = find_ampersand(command, true);
+	const char *ampersand = find_background_operator(command, true);
 	size_t len = ampersand ? (size_t)(ampersand - command) : 0;
 
 	while (len > 1 && strchr(BLANK, command[len - 1]) && command[len - 2] != '\\')
@@ -149,7 +165,7 @@ shell_line_drop_final_ampersand(char *command)
 bool
 shell_line_has_background(const char *command)
 {
-	return find_ampersand(command, false) || uses_program(command, "setsid");
+	return find_background_operator(command, false) || uses_program(command, "setsid coproc");
 }
 
 bool
