@@ -1338,6 +1338,11 @@ def crontabs():
     taken("variables and input", "SHELL=/bin/bash\nA = 'b c'\nA=d\nHOME=/srv\n@daily mail%one\\%%two\n",
           "", stored={"mail": {"argv": ["/bin/bash", "-c", "mail"], "cwd": "/srv", "stdin": "one%\ntwo\n",
                                "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/srv"}}})
+    homeless = "HOME=/nonexistent\n@daily a\n@daily b\n"
+    taken("missing HOME", homeless, stored={"a": {"cwd": "/nonexistent"}},
+          said="zkq-cron: line 1: HOME '/nonexistent' is not a directory on this machine; cron runs the following jobs "
+          "anyway, but they fail on a worker without it; create it there, or import with --chdir\n")
+    taken("missing HOME with --chdir", homeless, "", arguments=["--tz=UTC", "--chdir=/"], stored={"a": {"cwd": "/"}})
     taken("mail", "MAILTO=a\nMAILTO=b\nMAILFROM=\n@daily same\n", out_has="   4  same      new",
           said="zkq-cron: line 1: no mail is sent; use 'zkq cron list' for results and 'zkq cron logs' for output\n",
           stored={"same": {"env": {"SHELL": "/bin/sh", "MAILTO": "b", "MAILFROM": ""}}})

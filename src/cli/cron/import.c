@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
@@ -202,6 +203,19 @@ split_possible_user(const struct crontab_entry *entry, char user[USER_SIZE])
 	return shell_line_is_builtin(user) || cli_in_path(user, path) ? NULL : rest;
 }
 
+/* HOME stays the working directory even if it is missing here, because it may exist on the workers. */
+static void
+report_missing_home(int number)
+{
+	struct stat info;
+
+	if (!json_object_get(common_task, "cwd") && (stat(crontab.home, &info) != 0 || !S_ISDIR(info.st_mode)))
+		report_line(number, false,
+		    "HOME '%s' is not a directory on this machine; cron runs the following jobs anyway, but they "
+		    "fail on a worker without it; create it there, or import with --chdir",
+		    crontab.home);
+}
+
 /* Returns 0, or the exit code of an error that ends the import. */
 static int
 read_crontab(FILE *in, const char *name)
@@ -213,10 +227,13 @@ read_crontab(FILE *in, const char *name)
 	int code = 0;
 
 	while (code == 0 && line_reader_next(&line, &code) > 0) {
+		const char *previous_home = crontab.home;
 		const enum crontab_kind kind = crontab_parse_line(&crontab, text, &entry);
 
 		for (int i = 0; i < crontab.notes.count; i++)
 			report_line(line.number, kind == CRONTAB_INVALID, "%s", crontab.notes.items[i]);
+		if (crontab.home != previous_home)
+			report_missing_home(line.number);
 		if (kind != CRONTAB_ENTRY)
 			continue;
 		if (split_possible_user(&entry, user) && getpwnam(user)) {
