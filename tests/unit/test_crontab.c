@@ -95,6 +95,10 @@ START_TEST(test_times)
 	parse("0-4/10\t*/2 * * 0-0 job", CRONTAB_ENTRY, "'0-4/10'");
 	ck_assert_str_eq(entry.times, "0-4/5 */2 * * 0-0");
 	parse("0 0 * * fri-sun job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
+	parse("0 0 * * 5-0/1 job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
+	parse("0 0 * * 1,Fri-Sun/2 job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
+	parse("0 0 * * 05-00 job", CRONTAB_ENTRY, "under Debian's cron it matches no day");
+	parse("0 0 * * 5-7/2,sun-0,0-05 job", CRONTAB_ENTRY, NULL);
 }
 END_TEST
 

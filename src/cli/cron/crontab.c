@@ -230,6 +230,12 @@ split_input(struct crontab *table, char *command, struct crontab_entry *entry)
 		entry->input = crontab_keep(table, xasprintf("%s%s", input, to[-1] == '\n' ? "" : "\n"));
 }
 
+static bool
+starts_with_sunday(const char *text)
+{
+	return isdigit((unsigned char)*text) ? strtol(text, NULL, 10) == 0 : strncasecmp(text, "sun", 3) == 0;
+}
+
 /* Returns one element of a time field in a form that libzkq accepts, and notes where cron would surprise. */
 static const char *
 adapt_range(struct crontab *table, const char *range, int field)
@@ -240,9 +246,8 @@ adapt_range(struct crontab *table, const char *range, int field)
 
 	if (hyphen && isdigit((unsigned char)*range) && isdigit((unsigned char)hyphen[1]))
 		size = strtol(hyphen + 1, NULL, 10) % 100 - strtol(range, NULL, 10) % 100 + 1;
-	if (field == 4 && hyphen && !strchr("0*", *range) && strncasecmp(range, "sun", 3) != 0 &&
-	    (strcmp(hyphen, "-0") == 0 || strcasecmp(hyphen, "-sun") == 0))
-		add_note(table, "'%s' includes all days up to Sunday; under Debian's cron it matches no day", range);
+	if (field == 4 && hyphen && !starts_with_sunday(range) && starts_with_sunday(hyphen + 1))
+		add_note(table, "'%s' is a range that ends on Sunday; under Debian's cron it matches no day", range);
 	if (!slash || size <= 0 || strtol(slash + 1, NULL, 10) <= size)
 		return range;
 	add_note(table, "'%s' matches only the first value of its range, as under cron; for an interval, use @every",
