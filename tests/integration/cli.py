@@ -1335,6 +1335,12 @@ def crontabs():
     found = [tree.record(QUEUE + "/schedules/" + name) for name in ("job-2", "job-4")]
     if (found[0]["times"], found[0]["task"].get("retries"), found[1]["times"]) != ("2 2 * * *", 3, "6 6 * * *"):
         failures.append("cron import: after several imports: %r" % found)
+    for name, command in (("remote", ["ssh", "db1"]), ("other-user", ["su", "-c"])):
+        expect("cron set " + name, run(["cron", "set", name, "--at=01:00", "--", *command, "/opt/" + name], tree=tree))
+        again("only the last argument is equal", "0 3 * * * /opt/%s\n" % name, name + "-2 new", "runs another command",
+              ["--replace"])
+    again("background job", "@daily a & b\n", "a new", "waits for the background")
+    again("another shell", "SHELL=/bin/fish\n@daily a & b\n", "a changed", "changed schedule a: argv", ["--replace"])
     taken("variables and input", "SHELL=/bin/bash\nA = 'b c'\nA=d\nHOME=/srv\n@daily mail%one\\%%two\n",
           "", stored={"mail": {"argv": ["/bin/bash", "-c", "mail"], "cwd": "/srv", "stdin": "one%\ntwo\n",
                                "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/srv"}}})

@@ -8,6 +8,7 @@
 
 #include "base/conf.h"
 #include "base/options.h"
+#include "cli/cron/shell_line.h"
 
 #define KEY_SIZE 256
 
@@ -84,13 +85,39 @@ compare_objects(struct comparison *result, json_t *existing, json_t *wanted, con
 			compare_member(result, key, existing, wanted);
 }
 
-/* The last element of argv: the shell before it does not make a line another job. */
+static const char *
+get_argument(const json_t *argv, size_t index)
+{
+	const char *text = json_string_value(json_array_get(argv, index));
+
+	return text ? text : "";
+}
+
+static bool
+is_shell(const json_t *task, const char *program)
+{
+	const char *slash = strrchr(program, '/');
+
+	return has_word("sh bash dash ksh zsh", slash ? slash + 1 : program) ||
+	    has_string(json_object_get(task, "env"), "SHELL", program);
+}
+
+/*
+ * Returns TEXT for "SHELL -c TEXT", because another shell does not make a line another job, and the program if it has
+ * no arguments. Any other command is identified by its whole argv.
+ */
 static const json_t *
 command_of(const json_t *task)
 {
-	const json_t *argv = json_object_get(task, json_object_get(task, "argv") ? "argv" : "argv_base64");
+	const json_t *argv = json_object_get(task, "argv");
+	const size_t count = json_array_size(argv);
+	const size_t shell = strcmp(get_argument(argv, 2), WAIT_FOR_DESCENDANTS) == 0 ? 3 : 0;
+	const bool is_script = count == shell + 3 && is_shell(task, get_argument(argv, shell)) &&
+	    strcmp(get_argument(argv, shell + 1), "-c") == 0;
 
-	return json_array_get(argv, json_array_size(argv) - 1);
+	if (is_script || count == 1)
+		return json_array_get(argv, count - 1);
+	return argv ? argv : json_object_get(task, "argv_base64");
 }
 
 enum schedule_match

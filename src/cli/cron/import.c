@@ -22,11 +22,6 @@
 
 #define CRONTAB_LINE (64 * 1024)
 #define USER_SIZE 64
-/*
- * Runs "$0" "$@" and exits with its exit code once all its descendants have ended: they inherit the pipe of the command
- * substitution as descriptor 7. Unlike "wait", this covers subshells and disowned jobs, and works with any $SHELL.
- */
-#define WAIT_FOR_DESCENDANTS "exec 6>&1; exit $(\"$0\" \"$@\" 7>&1 >&6 6>&-; echo $?)"
 
 static const char *queue, *zone, *overlap, *catch_up;
 static bool dry, replace, keep_both;

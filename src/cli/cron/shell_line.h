@@ -9,6 +9,12 @@
 #include <stddef.h>
 
 /*
+ * Runs "$0" "$@" and exits with its exit code once all its descendants have ended: they inherit the pipe of the command
+ * substitution as descriptor 7. Unlike "wait", this covers subshells and disowned jobs, and works with any $SHELL.
+ */
+#define WAIT_FOR_DESCENDANTS "exec 6>&1; exit $(\"$0\" \"$@\" 7>&1 >&6 6>&-; echo $?)"
+
+/*
  * Finds the word that describes the command best: "backup.py" in "cd / && nice python3 /opt/backup.py". Returns a
  * pointer into command and sets *len, which is 0 if there is no such word.
  */
