@@ -78,6 +78,16 @@ START_TEST(test_invalid_lines)
 	parse("0 0 12 * * 1 2027 job", CRONTAB_INVALID, "a year cannot be expressed");
 	parse("0 0 12 * * H job", CRONTAB_INVALID, "more than five time fields");
 	parse("0 0 12 * * H(1-5) job", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * FRIL /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * mon,fril /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * ~ /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * 1~5 /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * mon~ /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 0 2 * * ~/2 /x", CRONTAB_INVALID, "more than five time fields");
+	parse("0 2 * * * ~/bin/job", CRONTAB_ENTRY, NULL);
+	parse("0 2 * * * ~/mon", CRONTAB_ENTRY, NULL);
+	parse("0 2 * * * ~/7z", CRONTAB_ENTRY, NULL);
+	parse("0 2 * * * ~anna/job", CRONTAB_ENTRY, NULL);
 	parse("@daily *.sh", CRONTAB_INVALID, "cannot begin with '*'");
 	parse("@daily -x job", CRONTAB_INVALID, "and a command");
 	parse("@daily -n", CRONTAB_INVALID, "and a command");

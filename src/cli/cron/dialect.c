@@ -27,17 +27,30 @@ is_weekday(const char *text, size_t len)
 	return false;
 }
 
+/* "FRIL" is the last Friday of the month in Quartz and Spring. */
+static bool
+is_last_weekday(const char *text, size_t len)
+{
+	return len > 1 && toupper((unsigned char)text[len - 1]) == 'L' && is_weekday(text, len - 1);
+}
+
 bool
 dialect_is_time_field(const char *word, size_t len)
 {
 	if (len > 2 && strncmp(word, "H(", 2) == 0)
 		return true;
+	if (len > 2 && strncmp(word, "~/", 2) == 0 && !isdigit((unsigned char)word[2]))
+		return false; /* a path such as ~/mon */
 	for (size_t at = 0; at <= len;) {
-		size_t part = strcspn(word + at, ",-/#");
+		const bool may_be_empty = word[at] == '~' || (at > 0 && word[at - 1] == '~');
+		size_t part = strcspn(word + at, ",-/#~");
 
 		if (part > len - at)
 			part = len - at;
-		if (part == 0 || (strspn(word + at, DIGITS "*?LH") < part && !is_weekday(word + at, part)))
+		if (part == 0 && !may_be_empty)
+			return false;
+		if (strspn(word + at, DIGITS "*?LH") < part && !is_weekday(word + at, part) &&
+		    !is_last_weekday(word + at, part))
 			return false;
 		at += part + 1;
 	}
