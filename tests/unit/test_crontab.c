@@ -118,6 +118,10 @@ START_TEST(test_variables)
 	parse("LOGNAME=other", CRONTAB_NOTHING, NULL);
 	parse("MAILTO=anna", CRONTAB_NOTHING, "no mail is sent");
 	parse("A = \" b \" ", CRONTAB_NOTHING, NULL);
+	parse("my.var=1", CRONTAB_INVALID, "variable 'my.var', so the following jobs run without it");
+	parse("2nd = a b c d e f", CRONTAB_INVALID, "variable '2nd'");
+	parse("'a b'=1", CRONTAB_INVALID, "variable 'a b'");
+	parse("@daily A=1 job", CRONTAB_ENTRY, NULL);
 	ck_assert_int_eq(table.env.count, 2);
 	ck_assert_str_eq(table.env.items[0], "MAILTO=anna");
 	ck_assert_str_eq(table.env.items[1], "A= b");

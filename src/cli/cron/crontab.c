@@ -65,22 +65,32 @@ trim_value(char *text)
 	return text;
 }
 
-/* "NAME = value": the name, with *value behind it. NULL: it is none. */
+/* Parses "NAME = value", where cron allows almost any name. Returns the name and sets *value, or returns NULL. */
 static char *
 parse_variable(char *line, char **value)
 {
 	const char quote = *line == '"' || *line == '\'' ? *line : '\0';
 	char *name = line + (quote != '\0'), *end = name;
 
-	while (isalnum((unsigned char)*end) || *end == '_')
+	while (*end && *end != '=' && (quote ? *end != quote : !strchr(BLANK, *end)))
 		end++;
 	char *equals = end + (quote && *end == quote);
 	equals += strspn(equals, BLANK);
-	if (end == name || isdigit((unsigned char)*name) || *equals != '=')
+	if (end == name || *equals != '=')
 		return NULL;
 	*end = '\0';
 	*value = trim_value(equals + 1 + strspn(equals + 1, BLANK));
 	return name;
+}
+
+static bool
+is_portable_name(const char *name)
+{
+	const char *end = name;
+
+	while (isalnum((unsigned char)*end) || *end == '_')
+		end++;
+	return !*end && !isdigit((unsigned char)*name);
 }
 
 /* Whether a value is followed by what looks like a job: "Asia/Tokyo 0 3 * * * command". */
@@ -375,6 +385,13 @@ crontab_parse_line(struct crontab *table, const char *text, struct crontab_entry
 	const char *name = parse_variable(line, &value);
 	if (!name)
 		return parse_entry(table, line, entry);
+	if (!is_portable_name(name)) {
+		add_note(table,
+		    "a task cannot have the variable '%s', so the following jobs run without it; "
+		    "use a name of letters, digits and _ that does not begin with a digit, or set it with env(1)",
+		    name);
+		return CRONTAB_INVALID;
+	}
 	set_variable(table, name, value);
 	return CRONTAB_NOTHING;
 }
