@@ -140,6 +140,7 @@ add_task(json_t *request, const char *name, char **command)
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
 		    name, name);
+	task_options_warn_unsent_input(false);
 	json_t *task = put_value(request, "task", json_object());
 	const int code = task_options_make(command, task);
 	return code == EXIT_OK ? task_options_check(task) : code;

@@ -4,9 +4,7 @@
 
 #include "cli/submit/submit.h"
 
-#include <poll.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/conf.h"
@@ -175,21 +173,6 @@ check_program(char **operands, enum submit_then then)
 	return 0;
 }
 
-/* Whether standard input is an unread file or, if pipes is set, a pipe that has not reached its end. */
-static bool
-has_input(bool pipes)
-{
-	struct pollfd poll_fd = { .fd = STDIN_FILENO, .events = POLLIN };
-	struct stat input;
-
-	if (fstat(STDIN_FILENO, &input) != 0)
-		return false;
-	if (S_ISFIFO(input.st_mode))
-		return pipes && (poll(&poll_fd, 1, 0) == 0 || (poll_fd.revents & POLLIN));
-	/* In a "while read" loop, the file is not at its start. */
-	return S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0;
-}
-
 /* Warns about options and redirections that do not do what they seem to do. */
 static void
 warn_about_usage(const json_t *task, enum submit_then then)
@@ -200,9 +183,8 @@ warn_about_usage(const json_t *task, enum submit_then then)
 	    (then == SUBMIT_ONLY || then == SUBMIT_DRY) && (terminal || settings.timeout_ms >= LONG_TIMEOUT_MS))
 		cli_message(
 		    "warning: --timeout only limits the wait for ZooKeeper; use --time-limit to limit the task");
-	/* --quiet does not hide this, because the task would seem to have processed the input. */
-	if ((terminal || waits) && then != SUBMIT_RUN && !options_given("stdin") && has_input(waits))
-		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
+	if (then != SUBMIT_RUN)
+		task_options_warn_unsent_input(waits);
 }
 
 /* ---- one task ---- */

@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/duration.h"
@@ -292,6 +293,29 @@ task_options_pass_stdin(json_t *task)
 	if (options_given("stdin") || !readable || isatty(STDIN_FILENO))
 		return 0;
 	return read_input(STDIN_FILENO, "standard input", true, task);
+}
+
+/* Whether standard input is an unread file or, if pipes is set, a pipe that has not reached its end. */
+static bool
+has_input(bool pipes)
+{
+	struct pollfd poll_fd = { .fd = STDIN_FILENO, .events = POLLIN };
+	struct stat input;
+
+	if (fstat(STDIN_FILENO, &input) != 0)
+		return false;
+	if (S_ISFIFO(input.st_mode))
+		return pipes && (poll(&poll_fd, 1, 0) == 0 || (poll_fd.revents & POLLIN));
+	/* In a "while read" loop, the file is not at its start. */
+	return S_ISREG(input.st_mode) && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0;
+}
+
+void
+task_options_warn_unsent_input(bool pipes)
+{
+	/* --quiet does not hide this, because the task would seem to have processed the input. */
+	if (!options_given("stdin") && has_input(pipes))
+		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
 }
 
 /* ---- failures ---- */
