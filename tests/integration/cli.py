@@ -1341,9 +1341,9 @@ def crontabs():
               ["--replace"])
     again("background job", "@daily a & b\n", "a new", "waits for the background")
     again("another shell", "SHELL=/bin/fish\n@daily a & b\n", "a changed", "changed schedule a: argv", ["--replace"])
-    taken("variables and input", "SHELL=/bin/bash\nA = 'b c'\nA=d\nHOME=/srv\n@daily mail%one\\%%two\n",
-          "", stored={"mail": {"argv": ["/bin/bash", "-c", "mail"], "cwd": "/srv", "stdin": "one%\ntwo\n",
-                               "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/srv"}}})
+    taken("variables and input", "SHELL=/bin/bash\nA = 'b c'\nA=d\nHOME=/usr\n@daily mail%one\\%%two\n",
+          "", stored={"mail": {"argv": ["/bin/bash", "-c", "mail"], "cwd": "/usr", "stdin": "one%\ntwo\n",
+                               "env": {"SHELL": "/bin/bash", "A": "d", "HOME": "/usr"}}})
     homeless = "HOME=/nonexistent\n@daily a\n@daily b\n"
     taken("missing HOME", homeless, stored={"a": {"cwd": "/nonexistent"}},
           said="zkq-cron: line 1: HOME '/nonexistent' is not a directory on this machine; cron runs the following jobs "
