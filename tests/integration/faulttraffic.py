@@ -279,7 +279,7 @@ class Traffic:
 
     def draw_when(self, rng):
         with self.lock:
-            recent = self.recent[-10:]
+            recent = sorted(set(self.recent[-10:]))     # an idempotency key can return the same id twice
         when, now = {}, datetime.datetime.now(datetime.timezone.utc)
         if rng.random() < 0.3:
             when["start_in"] = round(rng.uniform(0.1, 2), 3)
