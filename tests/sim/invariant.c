@@ -55,9 +55,10 @@ struct itask {
 	bool unclaimed_now, unclaimed_own; /* in this transaction its claim went away; by its own worker */
 	struct fence fence;
 	struct tries tries;
-	int retries;        /* that it asks for */
-	bool started_claim; /* an attempt of the present claim has started */
-	bool taken_back;    /* in this transaction: such a claim goes away, and not by its own worker */
+	int retries;            /* that it asks for */
+	bool started_claim;     /* an attempt of the present claim has started */
+	int64_t lost_hold_zxid; /* when it was last held because its worker was lost */
+	bool taken_back;        /* in this transaction: such a claim goes away, and not by its own worker */
 	int64_t created_ms;
 	bool claimed_now;              /* in this transaction */
 	bool held;                     /* c.<token>.hold is there */
@@ -1220,6 +1221,8 @@ look_at_task(struct invariant *invariant, struct itask *task, const struct txn *
 	if (task->taken_back && task->in_tasks && is_treated(invariant, task->name.class_hash, TREAT_HOLD) &&
 	    !task->held && !wants_hold(invariant, task))
 		invariant_break(invariant, "task %s has started, its worker is lost, and it is not held", task->key);
+	if (task->taken_back && is_treated(invariant, task->name.class_hash, TREAT_HOLD))
+		task->lost_hold_zxid = txn->zxid;
 	task->taken_back = false;
 	if (task->claimed_now && task->claims)
 		look_at_needs(invariant, task);
@@ -1232,7 +1235,9 @@ look_at_task(struct invariant *invariant, struct itask *task, const struct txn *
 	    (task->unheld_now || task->unreleased_now) && is_asked(invariant, task, "\"hold\":", INT64_MAX);
 	if (task->unheld_now && task->in_tasks && !task->held && !still_asked)
 		invariant_break(invariant, "the request to hold %s is dropped, and it is not held", task->key);
-	if (task->unreleased_now && task->in_tasks && (task->held || wants_hold(invariant, task)) && !still_asked)
+	/* A release has no effect on a running task, and does not undo a hold that a later loss causes. */
+	if (task->unreleased_now && task->in_tasks && (task->held || wants_hold(invariant, task)) && !still_asked &&
+	    task->lost_hold_zxid < task->asked_zxid)
 		invariant_break(invariant, "the request to release %s is dropped, and it is held", task->key);
 	if (task->held && task->claims > 0)
 		invariant_break(invariant, "task %s is held, and it has a claim", task->key);
