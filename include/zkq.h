@@ -42,7 +42,7 @@ enum zkq_error {
 	ZKQ_ENOENT = -9,       /* no such object; the result of a task may have been removed by retention */
 	ZKQ_ESIZE = -10,       /* larger than a limit */
 	ZKQ_EENDED = -12,      /* the task has already ended */
-	ZKQ_ESYSTEM = -13,     /* the operating system refused a thread or a descriptor */
+	ZKQ_ESYSTEM = -13,     /* the operating system refused a resource */
 	ZKQ_ECANCELLED = -14,  /* by zkq_call_cancel(), zkq_interrupt() or zkq_close() */
 	ZKQ_EEXIST = -15,      /* the object already exists, or is already in the requested state */
 	ZKQ_EBUSY = -16,       /* a worker has the task, the queue is not empty, or another client interfered */
@@ -137,7 +137,7 @@ typedef void zkq_reply_fn(void *context, int error, const char *reply);
  * schema "zkq.error/1". This includes invalid requests. If call is not NULL, *call identifies the call until on_reply
  * returns.
  *
- * Returns ZKQ_OK, ZKQ_ESYSTEM if no thread can be created, or ZKQ_ECANCELLED during zkq_close(). After an error, no
+ * Returns ZKQ_OK, ZKQ_ESYSTEM if no stack can be allocated, or ZKQ_ECANCELLED during zkq_close(). After an error, no
  * callback runs.
  */
 int zkq_call(struct zkq *handle, const char *method, const char *request, zkq_item_fn *on_item, zkq_reply_fn *on_reply,

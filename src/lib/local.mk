@@ -38,6 +38,7 @@ libclient_a_SOURCES = \
 	%D%/doctor/znodes.c \
 	%D%/handle/call.c %D%/handle/call.h \
 	%D%/handle/connect.c %D%/handle/connect.h \
+	%D%/handle/coroutine.c %D%/handle/coroutine.h \
 	%D%/handle/error.c %D%/handle/error.h \
 	%D%/handle/handle.h \
 	%D%/handle/loop.c %D%/handle/loop.h \

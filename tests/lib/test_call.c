@@ -2,6 +2,9 @@
 /* The machinery that all methods share: validation, streaming, timeouts, cancellation. */
 #include "config.h"
 
+#include <pthread.h>
+#include <signal.h>
+
 #include "tests/lib/fixture.h"
 
 #define CONCURRENT_CALLS 200
@@ -159,6 +162,34 @@ START_TEST(cancel_ends_one_call)
 }
 END_TEST
 
+static void *
+dispatch_once(void *context)
+{
+	sigset_t blocked;
+
+	(void)context;
+	zkq_dispatch(handle);
+	/* A call runs with all signals blocked, which must not outlast it. */
+	pthread_sigmask(SIG_BLOCK, NULL, &blocked);
+	ck_assert(!sigismember(&blocked, SIGINT));
+	return NULL;
+}
+
+START_TEST(call_continues_on_another_thread)
+{
+	struct seen seen = { 0 };
+
+	zkq_call(handle, "limit.set", "{\"name\":\"db\",\"max\":1}", NULL, count_reply, &seen, NULL);
+	while (!seen.replies) {
+		pthread_t thread;
+
+		ck_assert_int_eq(pthread_create(&thread, NULL, dispatch_once, NULL), 0);
+		pthread_join(thread, NULL);
+	}
+	ck_assert_int_eq(seen.error, ZKQ_OK);
+}
+END_TEST
+
 START_TEST(interrupt_is_not_permanent)
 {
 	zkq_interrupt(handle);
@@ -258,7 +289,7 @@ main(void)
 {
 	return RUN_TESTS("call", invalid_requests, items_are_streamed_or_collected, calls_run_concurrently,
 	    other_calls_do_not_use_up_the_timeout, unusual_values_keep_their_meaning, cancel_ends_one_call,
-	    interrupt_is_not_permanent, close_ends_all_calls, unreachable_means_nothing_was_sent,
-	    lost_reply_is_an_unknown_outcome, unanswered_write_is_an_unknown_outcome, callbacks_cannot_block,
-	    other_format_ends_calls);
+	    call_continues_on_another_thread, interrupt_is_not_permanent, close_ends_all_calls,
+	    unreachable_means_nothing_was_sent, lost_reply_is_an_unknown_outcome,
+	    unanswered_write_is_an_unknown_outcome, callbacks_cannot_block, other_format_ends_calls);
 }

@@ -4,49 +4,49 @@
 #include "lib/handle/call.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <signal.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <utlist.h>
 
 #include "core/util/alloc.h"
+#include "lib/handle/coroutine.h"
 
-/* Methods keep large data on the heap. The deepest recursion is that of the JSON parser. */
-#define STACK_SIZE (1024 * 1024)
-/* Bounds the memory for streamed items, and spreads the cost of a thread switch over many of them. */
+/* Bounds the memory for streamed items, and spreads the cost of a switch over many of them. */
 #define ITEMS_BUFFERED_MAX 256
 /* Ready sockets beyond this number are found by the next dispatch. */
 #define EVENTS_MAX 64
+/* Coroutines are reused, because creating a stack costs more than submitting a task. */
+#define IDLE_EXECUTORS_MAX 256
 
-static void
-wait_for_turn(sem_t *turn)
-{
-	while (sem_wait(turn) != 0)
-		assert(errno == EINTR);
-}
+/* Runs one call after another. */
+struct executor {
+	struct executor *next; /* while it is idle */
+	struct coroutine *coroutine;
+	struct zkq_call *call;
+};
 
-/* ---- on the thread of the call ---- */
+/* ---- in the coroutine of the call ---- */
 
 static void
 yield(struct zkq_call *call, int state)
 {
 	assert(call->state == CALL_RUNNING);
 	call->state = state;
-	sem_post(&call->yielded);
-	wait_for_turn(&call->resumed);
+	coroutine_yield(call->executor->coroutine);
 }
 
-static void *
-run_thread(void *context)
+static void
+run_calls(void *context)
 {
-	struct zkq_call *call = context;
+	const struct executor *executor = context;
 
-	wait_for_turn(&call->resumed);
-	call->result = call->run(call);
-	call->state = CALL_FINISHED;
-	sem_post(&call->yielded);
-	return NULL;
+	for (;;) {
+		struct zkq_call *call = executor->call;
+
+		call->result = call->run(call);
+		yield(call, CALL_FINISHED);
+	}
 }
 
 void
@@ -161,40 +161,83 @@ call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms
 	return error;
 }
 
+struct blocking_work {
+	struct zkq_call *call;
+	void (*function)(void *context);
+	void *context;
+};
+
+static void *
+run_blocking(void *context)
+{
+	const struct blocking_work *work = context;
+
+	work->function(work->context);
+	work->call->woken = true;
+	link_wake(work->call->handle->link);
+	return NULL;
+}
+
 void
 call_blocking(struct zkq_call *call, void (*function)(void *context), void *context)
 {
-	assert(call->state == CALL_RUNNING);
-	call->state = CALL_DETACHED;
+	struct blocking_work work = { call, function, context };
+	pthread_t thread;
+
 	call->woken = false;
 	call->wake_ms = NEVER;
-	sem_post(&call->yielded);
-	function(context);
-	call->woken = true;
-	link_wake(call->handle->link);
-	wait_for_turn(&call->resumed);
+	/* The thread inherits the blocked signals. Without one, the other calls have to wait. */
+	if (pthread_create(&thread, NULL, run_blocking, &work) != 0) {
+		function(context);
+		return;
+	}
+	yield(call, CALL_DETACHED);
+	pthread_join(thread, NULL);
 }
 
-/* ---- on the caller's thread ---- */
+/* ---- on the caller's stack ---- */
+
+static struct executor *
+take_idle_executor(struct zkq *handle)
+{
+	struct executor *executor = handle->idle_executors;
+
+	handle->idle_executors = executor->next;
+	handle->idle_count--;
+	return executor;
+}
+
+/* Returns NULL if there is no memory for a stack. */
+static struct executor *
+create_executor(void)
+{
+	struct executor *executor = xcalloc(1, sizeof *executor);
+
+	executor->coroutine = coroutine_new(run_calls, executor);
+	if (executor->coroutine)
+		return executor;
+	free(executor);
+	return NULL;
+}
+
+void
+calls_trim(struct zkq *handle, int keep)
+{
+	while (handle->idle_count > keep) {
+		struct executor *executor = take_idle_executor(handle);
+
+		coroutine_free(executor->coroutine);
+		free(executor);
+	}
+}
 
 int
 call_start(struct zkq_call *call)
 {
-	pthread_attr_t attributes;
-	sigset_t all, before;
-
-	sem_init(&call->resumed, 0, 0);
-	sem_init(&call->yielded, 0, 0);
-	pthread_attr_init(&attributes);
-	pthread_attr_setstacksize(&attributes, STACK_SIZE);
-	/* The program's signal handlers must not run on a thread of the library. */
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	const int error = pthread_create(&call->thread, &attributes, run_thread, call);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	pthread_attr_destroy(&attributes);
-	if (error)
+	call->executor = call->handle->idle_executors ? take_idle_executor(call->handle) : create_executor();
+	if (!call->executor)
 		return ZKQ_ESYSTEM;
+	call->executor->call = call;
 	call->woken = true;
 	DL_APPEND(call->handle->running, call);
 	return ZKQ_OK;
@@ -220,8 +263,7 @@ resume(struct zkq_call *call)
 	call->woken = false;
 	do {
 		call->state = CALL_RUNNING;
-		sem_post(&call->resumed);
-		wait_for_turn(&call->yielded);
+		coroutine_resume(call->executor->coroutine);
 		deliver_items(call);
 	} while (call->state == CALL_FLUSHING);
 }
@@ -229,7 +271,8 @@ resume(struct zkq_call *call)
 static void
 finish(struct zkq_call *call)
 {
-	pthread_join(call->thread, NULL);
+	LL_PREPEND(call->handle->idle_executors, call->executor);
+	call->handle->idle_count++;
 	if (call->on_reply)
 		call->on_reply(call->context, call->result, call->reply);
 	DL_DELETE(call->handle->running, call);
@@ -273,6 +316,7 @@ calls_run(struct zkq *handle)
 			finish(call);
 	}
 	handle->answered = false;
+	calls_trim(handle, IDLE_EXECUTORS_MAX);
 }
 
 int64_t

@@ -3,9 +3,9 @@
  * call.h: a running method.
  *
  * A method is ordinary sequential code that blocks in the functions of this file, requests.h and submission.h. To make
- * it asynchronous, each call runs as a coroutine: it has a thread of its own, but that thread runs only while
- * zkq_dispatch() waits for it. At most one thread works on a handle at any time, so methods need no locks, and they run
- * in a deterministic order. Threads are used instead of makecontext(3) because sanitizers and debuggers support them.
+ * it asynchronous, each call runs as a coroutine (coroutine.h) that zkq_dispatch() resumes. So methods need no locks,
+ * and they run in a deterministic order. Threads would be too slow: on a busy machine, passing control between them
+ * costs several times as much as submitting a task.
  *
  * Every function that blocks returns ZKQ_OK or an error that the method should return: ZKQ_ECANCELLED, ZKQ_ETIMEOUT,
  * ZKQ_EUNREACHABLE, or the reason why the handle refuses the tree. Callbacks for replies and answers must not block.
@@ -13,8 +13,6 @@
 #pragma once
 
 #include <poll.h>
-#include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "base/members.h"
@@ -63,8 +61,7 @@ struct zkq_call {
 	int64_t wake_ms;
 	int wake_outstanding; /* the argument of call_drain() */
 	bool draining;        /* in call_drain() */
-	pthread_t thread;
-	sem_t resumed, yielded;
+	struct executor *executor;
 };
 
 /* Adds an item to the reply, or streams it to the caller. Takes ownership. May be used in callbacks. */
@@ -102,5 +99,7 @@ void call_blocking(struct zkq_call *call, void (*function)(void *context), void 
 int call_start(struct zkq_call *call);
 /* Resumes the calls that can continue, and runs the caller's callbacks. */
 void calls_run(struct zkq *handle);
+/* Frees the stacks that ended calls have left for reuse, except for keep of them. */
+void calls_trim(struct zkq *handle, int keep);
 /* Returns when calls_run() is needed next, by link_now_ms(), or NEVER. */
 int64_t calls_due_ms(const struct zkq *handle);

@@ -39,9 +39,11 @@ struct zkq {
 	int epoll_fd; /* the link's descriptor, and the sockets of call_poll() */
 	bool inside;  /* zkq_dispatch() or zkq_close() is running */
 	bool closing;
-	atomic_bool cancel_requested; /* by zkq_interrupt() */
-	struct zkq_call *running;     /* in the order of their start */
-	int polling_calls;            /* calls in call_poll() */
+	atomic_bool cancel_requested;    /* by zkq_interrupt() */
+	struct zkq_call *running;        /* in the order of their start */
+	int polling_calls;               /* calls in call_poll() */
+	struct executor *idle_executors; /* of calls that have ended */
+	int idle_count;
 
 	/* requests.c: */
 	struct outstanding *outstanding; /* requests without a reply, in the order of sending */

@@ -238,5 +238,6 @@ zkq_close(struct zkq *handle)
 		if (handle->running) /* in call_blocking() */
 			poll(NULL, 0, 1);
 	}
+	calls_trim(handle, 0);
 	handle_free(handle);
 }
