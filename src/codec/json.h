@@ -52,6 +52,7 @@ struct task_spec {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	struct start_rule when;
+	struct hooks hooks;
 	struct placing placing; /* need.slots 0 = not said */
 	const char *affinity;   /* NULL = none */
 	const char *by;         /* NULL = not said */
@@ -98,6 +99,12 @@ bool drain_mode_parse(const char *word, enum drain_mode *mode);
 
 /* What is wrong with an idempotency key, as a static phrase, or NULL. */
 const char *task_key_error(const char *key);
+
+/* Whether text is valid as a hook command, or as a target of notifications. The phrases describe valid texts. */
+bool hook_command_ok(const char *text);
+bool notify_target_ok(const char *text);
+#define HOOK_COMMAND_PHRASE "a shell command of 1 to 4096 bytes"
+#define NOTIFY_TARGET_PHRASE "mailto:ADDRESS with one address, or an http:// or https:// URL, in at most 1024 bytes"
 
 /* Canonical class text of a task without special needs, and its hash. */
 extern const char class_default_text[];

@@ -56,7 +56,7 @@ size_t text_quoted_len(const char *bytes, size_t len);
 
 /* All fields that were read, so that unknown ones can be found. Some stand there more than once. */
 struct fields_read {
-	const char *keys[96];
+	const char *keys[128];
 	int count;
 };
 
@@ -231,6 +231,8 @@ void fields_read(struct reader *reader, const struct field *fields, void *record
 
 extern const struct field result_fields[], retry_fields[], candidate_fields[], worker_fields[], report_fields[],
     queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[];
+/* Of struct hooks, which is part of a task and of a queue. */
+extern const struct field hooks_fields[];
 /* Of rec_worker: what it has and serves. */
 extern const struct field capacity_fields[];
 

@@ -196,6 +196,12 @@ write_retry_rules(struct text *text, const void *record)
 	encode_policy(text, &((const struct task_spec *)record)->policy);
 }
 
+static void
+write_hooks(struct text *text, const void *record)
+{
+	fields_write(text, hooks_fields, &((const struct task_spec *)record)->hooks);
+}
+
 /* The field "preemptible" has a row of its own. */
 static void
 write_placement(struct text *text, const void *record)
@@ -388,6 +394,12 @@ static void
 read_retry_rules(struct reader *reader, void *record)
 {
 	decode_policy(reader, &((struct task_spec *)record)->policy);
+}
+
+static void
+read_hooks(struct reader *reader, void *record)
+{
+	fields_read(reader, hooks_fields, &((struct task_spec *)record)->hooks);
 }
 
 static void

@@ -8,6 +8,7 @@ libcodec_a_SOURCES = \
 	%D%/json.c %D%/json.h \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
+	%D%/json_hook.c \
 	%D%/json_placing.c \
 	%D%/json_policy.c \
 	%D%/json_queue.c \

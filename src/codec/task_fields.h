@@ -74,6 +74,15 @@
 	CUSTOM("snooze_on", LIST, add_snoozes, (), \
 	    .name = "snooze-on", .argument = "CODE:TIME", \
 	    .help = "run again after TIME when it exits with CODE") \
+	CUSTOM("on_fail", TEXT, NULL, (.write = write_hooks, .read = read_hooks), \
+	    .name = "on-fail", .argument = "CMD", .once = true, \
+	    .help = "if it fails, run this shell command as a new task,\nwith the result as JSON on standard input") \
+	CUSTOM("on_done", TEXT, NULL, (), \
+	    .name = "on-done", .argument = "CMD", .once = true, .help = "the same if it succeeds") \
+	CUSTOM("on_end", TEXT, NULL, (), \
+	    .name = "on-end", .argument = "CMD", .once = true, .help = "the same in both cases") \
+	CUSTOM("notify", LIST, add_word, (), \
+	    .name = "notify", .argument = "TARGET", .help = "report a failure to mailto:ADDRESS or https://URL") \
 	INTERNAL("mode", (MEMBER(FIELD_WORD, mode), .word = mode_name, .most = MODE_AT_MOST_ONCE, \
 	    .omit_default = true, .phrase = "must be exclusive, non-exclusive or at-most-once")) \
 	CUSTOM("on_lost", TEXT, NULL, (MEMBER(FIELD_WORD, on_lost), .word = on_lost_name, .most = ON_LOST_HOLD, \

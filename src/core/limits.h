@@ -93,6 +93,11 @@
 #define KEY_ID_MAX 128    /* "NAME:HASH" */
 #define WEIGHT_MAX 1000   /* of queues and workers */
 
+/* Hooks. Their text is stored with each task that has them. */
+#define HOOK_COMMAND_MAX 4096
+#define NOTIFY_TARGET_MAX 1024 /* URLs of webhooks contain long tokens */
+#define NOTIFY_MAX 8           /* targets of a task, and of a queue: one transaction creates a task for each */
+
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (24LL * 3600 * 1000)
 #define RETAIN_COUNT 100000

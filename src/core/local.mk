@@ -40,6 +40,7 @@ libcore_a_SOURCES = \
 	%D%/limits.h \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
+	%D%/model/hook.h \
 	%D%/model/lease.c %D%/model/lease.h \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/plan.c %D%/model/plan.h \

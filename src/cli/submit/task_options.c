@@ -589,6 +589,8 @@ const struct option_hint task_hints[] = {
 	{ "volume mount image rm detach", "a task is a command on a worker, in no container" },
 	{ "-it -ti -itd interactive tty pty",
 	    "tasks are not interactive and have no terminal; 'zkq run' shows their output" },
+	{ "mail-user mail-type mail mailto email webhook",
+	    "--notify=mailto:ADDRESS or --notify=URL reports a failure" },
 	{ "wrap", "--shell runs a whole line" },
 	{ "retry restart", "--retries=N tries it again up to N times when it fails" },
 	{ "requeue no-requeue", "--on-lost says what happens when its worker is lost, --retries what when it fails" },

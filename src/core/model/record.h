@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "core/model/end_reason.h"
+#include "core/model/hook.h"
 #include "core/model/node.h"
 #include "core/model/start_rule.h"
 #include "core/placement/resources.h"
