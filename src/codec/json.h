@@ -67,6 +67,11 @@ struct task_spec {
 
 /* The name that lists show: the task's own, or else that of its program. NULL = none. */
 const char *task_label(const struct task_spec *spec);
+/*
+ * Returns a command line for display, in arena: valid UTF-8 of at most COMMAND_BYTES, which ends with "..." if it was
+ * truncated. Words are quoted as for a shell. Returns NULL if argv is NULL.
+ */
+const char *task_command(struct arena *arena, const char *const *argv);
 /* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
 const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
 /* Reads a task, everything in arena. False when it is invalid (zkq-task(5)); then *why says why. */

@@ -549,6 +549,27 @@ task_label(const struct task_spec *spec)
 	return *base && strlen(base) <= NAME_MAX_BYTES && utf8_printable(base) ? base : NULL;
 }
 
+const char *
+task_command(struct arena *arena, const char *const *argv)
+{
+	struct text line = { .arena = arena };
+
+	for (; argv && *argv && line.len <= COMMAND_BYTES; argv++) {
+		const char *quote = !**argv || strpbrk(*argv, " \t\n\"'`\\$&|;<>()[]{}*?#~!") ? "'" : "";
+
+		text_words(&line, line.len ? " " : "");
+		text_words(&line, quote);
+		for (const char *at = *argv; *at && line.len <= COMMAND_BYTES; at++)
+			text_raw(&line, *at == '\'' ? "'\\''" : at, *at == '\'' ? 4 : 1);
+		text_words(&line, quote);
+	}
+	if (!line.data || (line.len <= COMMAND_BYTES && utf8_ok(line.data, line.len)))
+		return line.data;
+	char head[COMMAND_BYTES + 1 - 3];
+	utf8_copy(line.data, line.len, head, sizeof head);
+	return arena_printf(arena, "%s...", head);
+}
+
 static int
 compare_strings(const void *a, const void *b)
 {
@@ -593,6 +614,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	task->priority = spec.priority;
 	task->name = task_label(&spec);
 	task->submitter = spec.by && strlen(spec.by) <= REMARK_MAX ? spec.by : NULL;
+	task->command = task_command(arena, spec.argv);
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->noop = spec.noop;

@@ -99,7 +99,7 @@
 #define NOTIFY_MAX 8           /* targets of a task, and of a queue: one transaction creates a task for each */
 
 /* Retention of results, per queue. */
-#define RETAIN_AGE_MS (24LL * 3600 * 1000)
+#define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)
 #define RETAIN_COUNT 100000
 #define RETAIN_BYTES (64LL * 1024 * 1024)
 #define RETAIN_ANY 1000000000000LL /* results, and bytes of them: what the tree may take of the memory is less */
@@ -126,6 +126,7 @@
 #define PAUSE_LIMIT_MS (15 * 60 * 1000)
 /* Processes that outlive the main one may finish for this long (at most the kill grace), as in "tee >(gzip >f)". */
 #define ORPHAN_GRACE_MS 3000
+#define COMMAND_BYTES 200     /* of the command line in a result: enough to recognize it, and results are numerous */
 #define MESSAGE_BYTES 1024    /* of ZKQ_MESSAGE_FILE: in a claim, then in the result */
 #define MESSAGE_EVERY_MS 5000 /* of one task at most; each is a write of the ensemble */
 #define WARN_BEFORE_MS 60000  /* as sbatch's --signal: time to write a checkpoint */

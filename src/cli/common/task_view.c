@@ -37,6 +37,8 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "FENCE", .field = "fence", .extra = true },
 	{ .title = "OUTPUT", .field = "output", .extra = true },
 	{ .title = "MESSAGE", .field = "message", .extra = true },
+	{ .title = "USER", .field = "user", .extra = true },
+	{ .title = "COMMAND", .field = "command", .extra = true },
 };
 
 static bool
@@ -290,6 +292,8 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "fence"),
 		*line ? line : NULL,
 		message,
+		get_string(task, "submitter"),
+		get_string(task, "command"),
 	    });
 	table_color(table, STATE_COLUMN, task_color(task));
 	free(line);

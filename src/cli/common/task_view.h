@@ -8,7 +8,7 @@
 
 /* A reason can name files and directories. */
 #define TASK_TEXT_SIZE 768
-#define TASK_COLUMNS 19
+#define TASK_COLUMNS 21
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 

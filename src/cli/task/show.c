@@ -188,6 +188,10 @@ print_task(const json_t *task, bool first)
 	if (get_bool(task, "dead"))
 		print_payload(task);
 	task_print_definition(json_object_get(task, "task"));
+	if (!json_object_get(task, "task")) {
+		print_text("Command", "", task, "command");
+		print_text("By", "", task, "submitter");
+	}
 	print_state(task);
 	print_text("Cancelled", "by ", task, "cancelled_by");
 	task_print_conditions(task);

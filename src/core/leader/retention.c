@@ -7,6 +7,9 @@
  * week, keeps its segment for as long, and the results of its neighbours must not stay for that. So a closed segment
  * whose tasks have mostly ended counts, too. Its folder stays.
  *
+ * When a limit on number or bytes is reached, the results of a burst go before the older ones of quiet times. Otherwise one
+ * large batch would replace the history of a whole week. The times of done/<seg> show this without reading any result.
+ *
  * done/<seg> is marked (data version 2 or more) before anything of it or of dead/<seg> is deleted: who looks for the
  * outcome of a submit must be able to tell "never accepted" from "no longer there". A mark made for dead letters says
  * so ("thinned"), and the results stay; their age then begins anew. For ages, see core/tree/clock.h.
@@ -29,6 +32,9 @@
 #define LETTERS_LOOKED 4              /* of each folder, to estimate its bytes */
 #define STUCK_MS (10 * 60 * 1000)     /* a folder that could not be removed is tried again after that */
 #define FRESH_MS 10000 /* a result of a live segment stays for so long: others may wait for what it says */
+/* A segment that is in use for this long is not part of a burst. A week of such segments fits into the default limits. */
+#define QUIET_SPAN_MS (3600 * 1000)
+#define EARLY_WARNING_MS (3600 * 1000) /* between two warnings that results are removed before their time */
 
 /* done/<seg> of a deleted segment, or of one that only a few tasks keep. */
 struct old_results {
@@ -42,6 +48,7 @@ struct old_results {
 	int64_t count, bytes;
 	int64_t zxid, time_ms; /* of the last write to the folder's data */
 	int64_t not_before_ms;
+	bool quiet;     /* its segment was in use for QUIET_SPAN_MS or longer */
 	bool by_age;    /* of a live one: only its old results go */
 	bool live;      /* the segment is still there; then */
 	uint32_t tasks; /* it had so many when count was read */
@@ -76,7 +83,7 @@ struct retention {
 	struct old_results *removing; /* what the sweep or the mark is about */
 	uint32_t reading;             /* stamps not yet read */
 	bool marking, passing;
-	int64_t pass_at_ms, side_at_ms, letters_at_ms;
+	int64_t pass_at_ms, side_at_ms, letters_at_ms, warn_at_ms;
 	enum side side;
 	uint32_t lowest; /* segment that still has tasks or results, for moved */
 	enum side sweeping;
@@ -277,13 +284,26 @@ too_old(const struct dispatcher *d, const struct queue *queue, const struct old_
 	return clock_is_old(d->tree, past->zxid, past->time_ms, queue->retain_age_ms);
 }
 
+static void
+warn_of_early_removal(struct dispatcher *d, struct retention *retention, const struct old_results *past, int64_t count)
+{
+	if (d->now_ms < retention->warn_at_ms)
+		return;
+	retention->warn_at_ms = d->now_ms + EARLY_WARNING_MS;
+	plan_note(d->plan, NOTE_WARNING,
+	    "queue %s: history is full with %lld results; removing some after %.1f h instead of %.1f h; "
+	    "see MEMORY in zkq(7)",
+	    retention->queue->name, (long long)count, (double)(d->wall_ms - past->time_ms) / 3600000,
+	    (double)retention->queue->retain_age_ms / 3600000);
+}
+
 /* All stamps are read: removes the first that must go, if any; comes by again when that is done. */
 static void
 expire_results(struct dispatcher *d, struct retention *retention)
 {
 	const struct queue *queue = retention->queue;
-	struct old_results *oldest = NULL, *doomed = NULL;
-	int64_t count = 0, bytes = 0, live = 0;
+	struct old_results *oldest = NULL, *oldest_burst = NULL, *doomed = NULL;
+	int64_t count = 0, bytes = 0, live = 0, quiet = 0;
 
 	if (retention_busy(retention))
 		return;
@@ -296,11 +316,15 @@ expire_results(struct dispatcher *d, struct retention *retention)
 			count += past->count;
 			bytes += past->bytes;
 		}
+		quiet += past->quiet && !past->removing ? count_results(past) : 0;
 		const bool older = !past->removing && (!oldest || past->seg < oldest->seg),
+			   burst = !past->removing && !past->quiet && (!oldest_burst || past->seg < oldest_burst->seg),
 			   first = (past->removing || too_old(d, queue, past)) && (!doomed || past->seg < doomed->seg);
-		if (past->not_before_ms > d->now_ms || (!older && !first) || awaited_needs(d->tree, queue, past->seg))
+		if (past->not_before_ms > d->now_ms || (!older && !burst && !first) ||
+		    awaited_needs(d->tree, queue, past->seg))
 			continue;
 		oldest = older ? past : oldest;
+		oldest_burst = burst ? past : oldest_burst;
 		doomed = first ? past : doomed;
 	}
 	bytes += live * (count ? bytes / count : RESULT_BYTES);
@@ -308,8 +332,11 @@ expire_results(struct dispatcher *d, struct retention *retention)
 	retention->queue->rules->retention.results_bytes = bytes + count * ZNODE_BYTES;
 	const bool by_age = doomed && !doomed->removing;
 	if (!doomed && oldest &&
-	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue)))
-		doomed = oldest;
+	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue))) {
+		/* A burst may use at least half of the room, because its results are still being waited for. */
+		doomed = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
+		warn_of_early_removal(d, retention, doomed, count);
+	}
 	if (!doomed)
 		return;
 	doomed->by_age = by_age && doomed->live;
@@ -337,6 +364,7 @@ on_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		past->bytes = reply->bad ? 0 : reply->record.stamp.bytes;
 		const struct segment *segment = lingering_segment(past->queue, past->seg);
 		past->live = segment != NULL;
+		past->quiet = (segment ? d->wall_ms : reply->stat.mtime_ms) - reply->stat.ctime_ms >= QUIET_SPAN_MS;
 		if (segment) {
 			past->removing = false;
 			past->count = reply->stat.children;

@@ -81,6 +81,7 @@ struct rec_task {
 	uint64_t key_hash;     /* affinity; 0 = none */
 	const char *name;      /* label for lists, may be NULL */
 	const char *submitter; /* its member "by", unless that is longer than REMARK_MAX; may be NULL */
+	const char *command;   /* for its result: task_command(); may be NULL */
 	int64_t time_limit_ms; /* 0 = none */
 	bool set_time_limit;   /* encoding: the text gets this time_limit_ms in place of its own */
 	/* encoding: not NULL: the text gets this, the following, and when.by_ms in place of its own */
@@ -184,14 +185,14 @@ struct rec_result {
 			char token[TOKEN_MAX + 1];
 		}; /* its parts */
 	};
-	struct outcome outcome;   /* outcome.state may also be DISCARDED or DEAD here */
-	uint32_t attempt;         /* 0 = never assigned */
-	struct fence fence;       /* zero = never assigned */
-	const char *worker;       /* NULL = none */
-	const char *name;         /* label of the task, may be NULL */
-	const char *submitter;    /* of a result without the task: as in struct rec_task */
-	const char *by;           /* who wrote this record: "worker w1", "dispatcher d1" */
-	const char *cancelled_by; /* who asked for the cancel: "anna@desk3"; NULL = unknown, or not cancelled */
+	struct outcome outcome;          /* outcome.state may also be DISCARDED or DEAD here */
+	uint32_t attempt;                /* 0 = never assigned */
+	struct fence fence;              /* zero = never assigned */
+	const char *worker;              /* NULL = none */
+	const char *name;                /* label of the task, may be NULL */
+	const char *submitter, *command; /* as in struct rec_task */
+	const char *by;                  /* who wrote this record: "worker w1", "dispatcher d1" */
+	const char *cancelled_by;        /* who asked for the cancel: "anna@desk3"; NULL = unknown, or not cancelled */
 	int64_t at_wall_ms;
 	const struct rec_attempt *attempts; /* the earlier ones, as in the retry record */
 	int attempt_count;

@@ -164,6 +164,8 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	*copy = *result;
 	copy->worker = arena_string(arena, result->worker);
 	copy->name = arena_string(arena, result->name);
+	copy->submitter = arena_string(arena, result->submitter);
+	copy->command = arena_string(arena, result->command);
 	copy->by = arena_string(arena, result->by);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);

@@ -47,6 +47,8 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		text->len = task->len;
 		text->invalid = xstrdup(task->invalid);
 		text->name = xstrdup(task->name);
+		text->submitter = xstrdup(task->submitter);
+		text->command = xstrdup(task->command);
 	}
 	if (rc == RC_NONODE || !text->task->retry_there) {
 		notify_owner(tree, text);
@@ -170,6 +172,8 @@ task_payload_free(struct tree *tree, struct task_payload *text)
 	free(text->text);
 	free(text->invalid);
 	free(text->name);
+	free(text->submitter);
+	free(text->command);
 	retry_history_free(text->past);
 	memset(text, 0, sizeof *text);
 }
@@ -185,6 +189,8 @@ task_payload_result(struct tree *tree, const struct task_payload *text, const st
 	return (struct rec_result){
 		.id = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
 		.name = arena_string(arena, text->name),
+		.submitter = arena_string(arena, text->submitter),
+		.command = arena_string(arena, text->command),
 		.at_wall_ms = tree->wall_ms,
 		.attempts = past.attempts,
 		.attempt_count = past.attempt_count,

@@ -29,9 +29,10 @@ struct task_payload {
 	enum rc rc; /* RC_NONODE: there is no such task; others but RC_OK: what kept it from being read */
 	char *text; /* NULL = none */
 	size_t len;
-	char *invalid;        /* why it is no task, or NULL */
-	char *name;           /* label, or NULL */
-	struct history *past; /* its retry record, or NULL */
+	char *invalid;             /* why it is no task, or NULL */
+	char *name;                /* label, or NULL */
+	char *submitter, *command; /* as in struct rec_task */
+	struct history *past;      /* its retry record, or NULL */
 };
 
 /*

@@ -62,7 +62,9 @@ estimate_size(const struct claim *claim, size_t *data)
 		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON may need six bytes for one */
 	if (carries_task(claim))
 		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len);
-	else if (payload_of(claim)->submitter)
+	if (payload_of(claim)->command)
+		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
+	if (payload_of(claim)->submitter)
 		*data += encoded_size(payload_of(claim)->submitter, strlen(payload_of(claim)->submitter));
 	return size + PATH_BYTES + RESULT_BYTES + *data;
 }
@@ -91,7 +93,8 @@ build_result(struct worker *worker, const struct claim *claim)
 		.fence = node->fence,
 		.worker = worker->name,
 		.name = payload_of(claim)->name,
-		.submitter = carries_task(claim) ? NULL : payload_of(claim)->submitter,
+		.submitter = payload_of(claim)->submitter,
+		.command = payload_of(claim)->command,
 		.message = claim->message,
 		.by = arena_printf(&worker->plan->arena, "worker %s", worker->name),
 		.at_wall_ms = worker->wall_ms,

@@ -35,6 +35,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
 	own->submitter = xstrdup(task->submitter);
+	own->command = xstrdup(task->command);
 	own->invalid = xstrdup(task->invalid);
 }
 
@@ -122,6 +123,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.len = len,
 			.name = arena_string(arena, task->name),
 			.submitter = arena_string(arena, task->submitter),
+			.command = arena_string(arena, task->command),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
 			.start_by_ms = task->when.by_ms,
@@ -137,6 +139,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 	free((char *)claim->own.text);
 	free((char *)claim->own.name);
 	free((char *)claim->own.submitter);
+	free((char *)claim->own.command);
 	free((char *)claim->own.invalid);
 	free((void *)claim->own.policy);
 	memset(&claim->own, 0, sizeof claim->own);

@@ -20,7 +20,7 @@ struct payload {
 	const char *text; /* JSON; NULL = not known */
 	size_t len;
 	const char *name, *invalid;        /* label; why it is no task; or NULL */
-	const char *submitter;             /* may be NULL */
+	const char *submitter, *command;   /* may be NULL */
 	bool noop;                         /* it starts nothing */
 	const struct retry_policy *policy; /* NULL = the first end is the task's */
 	int64_t start_by_ms; /* it must not begin later, by the servers' clock, unless it has run before; 0 = it may */

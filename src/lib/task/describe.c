@@ -89,6 +89,7 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_time(task, "started", outcome->started_wall_ms);
 	put_time(task, "ended", outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
 	put_bool(task, "dead", dead);
+	put_string(task, "command", result->command);
 	put_string(task, "message", result->message);
 	put_string(task, "cancelled_by", result->cancelled_by);
 	describe_outcome(task, outcome);
@@ -158,20 +159,26 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 		put_json(task, "task", json, len);
 	const json_t *definition = json_object_get(task, "task");
 	const char *name = get_string(definition, "name");
-	const char *program = json_string_value(json_array_get(json_object_get(definition, "argv"), 0));
+	const json_t *words = json_object_get(definition, "argv");
+	const char **plain = arena_alloc(&arena, (json_array_size(words) + 1) * sizeof *plain);
+	const char *const *argv = plain;
 	const int64_t submitted_ms = get_time(definition, "at");
 
-	if (!name && json_object_get(definition, "argv_base64")) {
+	for (size_t i = 0; i <= json_array_size(words); i++)
+		plain[i] = json_string_value(json_array_get(words, i));
+	if (json_object_get(definition, "argv_base64")) {
 		char *text = xcheck(json_dumps(definition, JSON_COMPACT));
 
 		if (task_decode(&arena, text, strlen(text), &spec, &why))
-			program = spec.argv ? spec.argv[0] : NULL;
+			argv = spec.argv;
 		free(text);
 	}
+	const char *program = argv ? argv[0] : NULL;
 	const char *slash = program ? strrchr(program, '/') : NULL;
 	if (!name)
 		name = slash && slash[1] ? slash + 1 : program;
 	put_string(task, "name", name);
+	put_string(task, "command", task_command(&arena, argv));
 	put_string(task, "submitter", get_string(definition, "by"));
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
 	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
