@@ -191,7 +191,9 @@ static const struct field limit_fields[] = { FIELD(rec_limit, "max", max, .most 
 	FIELD(rec_limit, "by", by), TIME(rec_limit, "at", at_wall_ms), END };
 
 static const struct field started_fields[] = { OWN(write_started, NULL), FIELD(rec_started, "message", message),
-	FIELD(rec_started, "paused_seconds", paused_seconds), END };
+	FIELD(rec_started, "paused_seconds", paused_seconds), FIELD(rec_started, "time_limit_changed", limit.applied),
+	SECONDS(rec_started, "time_limit", limit.time_limit_ms),
+	FIELD(rec_started, "time_limit_refused", limit.refused), END };
 
 /* ---- every record ---- */
 
@@ -276,7 +278,8 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 		text_open(&text, arena, 1);
 		return encode_batch(&text, &record->batch, len);
 	case REC_STARTED:
-		if (!record->started.message && record->started.paused_seconds <= 0) {
+		if (!record->started.message && record->started.paused_seconds <= 0 && !record->started.limit.applied &&
+		    !record->started.limit.refused) {
 			*len = strlen(STARTED);
 			return STARTED;
 		}

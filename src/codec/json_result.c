@@ -123,6 +123,8 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "run_seconds", outcome.run_seconds, .always = true),
 	FIELD(rec_result, "paused_seconds", outcome.paused_seconds),
 	FIELD(rec_result, "orphans_killed", outcome.orphans_killed),
+	FIELD(rec_result, "time_limit_changed", outcome.limit.applied),
+	SECONDS(rec_result, "time_limit", outcome.limit.time_limit_ms),
 	FIELD(rec_result, "cpu_seconds", outcome.cpu_seconds, .always = true),
 	FIELD(rec_result, "max_rss_bytes", outcome.max_rss_bytes, .always = true),
 	FIELD(rec_result, "stdout_bytes", outcome.stdout_bytes, .always = true),
@@ -151,13 +153,21 @@ static void
 write_task(struct text *text, const void *record)
 {
 	const struct rec_result *result = record;
-	const size_t len = result->task ? strlen(result->task) : 0;
+	size_t len = result->task ? strlen(result->task) : 0;
 
 	if (!result->task)
 		return;
 	if (is_object(text->arena, result->task, len)) {
+		/* A retry of the task gets the time limit that its last attempt had. */
+		const struct rec_task changed = { .text = result->task,
+			.len = len,
+			.set_time_limit = true,
+			.time_limit_ms = result->outcome.limit.time_limit_ms };
+		const char *task =
+		    result->outcome.limit.applied ? encode_changed(text->arena, &changed, &len) : result->task;
+
 		text_key(text, "task");
-		text_words(text, one_line(text->arena, result->task, len));
+		text_words(text, one_line(text->arena, task, len));
 	} else {
 		text_key(text, "task_base64");
 		text_base64(text, result->task, len);

@@ -21,6 +21,7 @@ static const char *const verb_words[VERBS] = {
 	[VERB_SIGNAL] = "signal",
 	[VERB_RELEASE] = "release",
 	[VERB_REQUEUE] = "requeue",
+	[VERB_LIMIT] = "limit",
 };
 
 /* ---- writing a name ---- */

@@ -238,6 +238,13 @@ attempt_warn(struct attempt *attempt, int64_t left_ms)
 }
 
 void
+attempt_warn_of_drain(struct attempt *attempt, int64_t left_ms)
+{
+	attempt->drain_at_ms = clock_boot_ms() + left_ms;
+	attempt_warn(attempt, left_ms);
+}
+
+void
 attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	if (!attempt->warn_signal || attempt->phase != ATTEMPT_RUNNING || attempt->stopping || attempt->paused) {
@@ -572,6 +579,39 @@ handle_resume(struct attempt *attempt, const struct watchdog_message *report)
 	notify_host(attempt, NEWS_MESSAGE);
 }
 
+/* timeout_at_ms: the new end of the time limit, or INT64_MAX. */
+static void
+handle_limit_set(struct attempt *attempt, int64_t time_limit_ms, int64_t timeout_at_ms)
+{
+	const int64_t now_ms = clock_boot_ms();
+	const int64_t end_ms = attempt->drain_at_ms > now_ms && attempt->drain_at_ms < timeout_at_ms
+	    ? attempt->drain_at_ms
+	    : timeout_at_ms;
+
+	log_info("task %s: time limit changed to %.15g s", attempt->id, (double)time_limit_ms / 1000);
+	attempt->outcome.limit = (struct limit_change){ .applied = true, .time_limit_ms = time_limit_ms };
+	if (attempt->warn_timer && !attempt->stop_due && !attempt->paused) {
+		timer_stop(attempt->warn_timer);
+		attempt->warn_at_ms = 0;
+		/* A task that was warned of the old limit is warned of the new one, too. */
+		attempt->warned &= end_ms - now_ms <= attempt->warn_before_ms;
+		if (end_ms != INT64_MAX && end_ms > now_ms)
+			attempt_warn(attempt, end_ms - now_ms);
+	}
+	notify_host(attempt, NEWS_MESSAGE);
+}
+
+void
+attempt_set_limit(struct attempt *attempt, int64_t time_limit_ms)
+{
+	attempt->spec.time_limit_ms = time_limit_ms;
+	if (attempt->phase == ATTEMPT_PREPARING) /* the watchdog gets the limit with the process */
+		handle_limit_set(attempt, time_limit_ms, INT64_MAX);
+	else if (attempt_is_alive(attempt))
+		send_order(attempt,
+		    (struct watchdog_message){ .kind = WATCHDOG_LIMIT, .time_limit_ms = time_limit_ms });
+}
+
 void
 attempt_fence(struct attempt *attempt, const char *why)
 {
@@ -609,6 +649,13 @@ attempt_on_report(struct attempt *attempt, const struct watchdog_message *report
 		break;
 	case WATCHDOG_RESUMED:
 		handle_resume(attempt, report);
+		break;
+	case WATCHDOG_LIMIT_SET:
+		handle_limit_set(attempt, report->time_limit_ms, report->at_ms);
+		break;
+	case WATCHDOG_LIMIT_REFUSED:
+		attempt->outcome.limit.refused = true;
+		notify_host(attempt, NEWS_MESSAGE);
 		break;
 	case WATCHDOG_KILLED:
 	case WATCHDOG_FENCED:

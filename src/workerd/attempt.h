@@ -117,7 +117,8 @@ struct attempt {
 	int64_t kill_grace_ms;
 	int warn_signal; /* for its main process, before something ends it; 0 = none */
 	int64_t warn_before_ms;
-	int64_t warn_at_ms; /* 0 = not set */
+	int64_t warn_at_ms;  /* 0 = not set */
+	int64_t drain_at_ms; /* when a drain stops it; 0 = no drain has a deadline */
 	bool warned;
 	struct timer *warn_timer; /* NULL without warn_signal */
 	bool stop_due;            /* it has been warned of a stop that follows with warn_timer */
@@ -170,6 +171,13 @@ void attempt_stop_warned(struct attempt *attempt, enum task_state state, enum en
  * 0: now, even if it has had one.
  */
 void attempt_warn(struct attempt *attempt, int64_t left_ms);
+/* Like attempt_warn(), for the deadline of a drain, which a change of the time limit does not move. */
+void attempt_warn_of_drain(struct attempt *attempt, int64_t left_ms);
+/*
+ * Replaces the time limit (0 = none), and moves the warning with it. Unless the attempt ends first, NEWS_MESSAGE
+ * follows when outcome.limit shows whether the watchdog has accepted the change.
+ */
+void attempt_set_limit(struct attempt *attempt, int64_t time_limit_ms);
 /* Sends a signal to the main process, and logs a failure. */
 void attempt_send_signal(struct attempt *attempt, int number);
 /*

@@ -291,6 +291,9 @@ execute_effect(void *context, const struct effect *effect)
 	case FX_WARN:
 		send_to_runner(c, &(struct message){ .kind = MSG_WARN, .warn = effect->warn });
 		break;
+	case FX_LIMIT:
+		send_to_runner(c, &(struct message){ .kind = MSG_LIMIT, .limit = effect->limit });
+		break;
 	case FX_FORGET:
 		send_number(c, MSG_FORGET, effect->kill.n);
 		break;

@@ -201,6 +201,14 @@ walk_grant_at(struct walk *walk, const struct grant **given)
 }
 
 static void
+walk_limit_change(struct walk *walk, struct limit_change *limit)
+{
+	walk_flag(walk, &limit->applied);
+	FIELD(walk, limit->time_limit_ms);
+	walk_flag(walk, &limit->refused);
+}
+
+static void
 walk_outcome(struct walk *walk, struct outcome *out)
 {
 	walk_state(walk, &out->state);
@@ -222,6 +230,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_flag(walk, &out->orphans_killed);
 	walk_blob(walk, &out->tail, &out->tail_len);
 	walk_string(walk, &out->message);
+	walk_limit_change(walk, &out->limit);
 }
 
 #define WALK_FLAG walk_flag
@@ -327,6 +336,9 @@ walk_message(struct walk *walk, struct message *message)
 		FIELD(walk, message->warn.left_ms);
 		FIELD(walk, message->warn.signal);
 		break;
+	case MSG_LIMIT:
+		FIELD(walk, message->limit);
+		break;
 	case MSG_FORGET:
 	case MSG_EXIT:
 	case MSG_STARTED:
@@ -350,6 +362,7 @@ walk_message(struct walk *walk, struct message *message)
 		FIELD(walk, message->progress.n);
 		walk_string(walk, &message->progress.text);
 		FIELD(walk, message->progress.paused_seconds);
+		walk_limit_change(walk, &message->progress.limit);
 		break;
 	case MSG_UNKILLABLE:
 		FIELD(walk, message->unkillable.n);
@@ -467,6 +480,8 @@ has_valid_values(const struct message *message)
 		return is_valid_duration(message->kill.grace_ms);
 	case MSG_WARN:
 		return is_valid_duration(message->warn.left_ms);
+	case MSG_LIMIT:
+		return is_valid_duration(message->limit.time_limit_ms);
 	case MSG_SETTINGS:
 		return message->settings.log_level <= LEVEL_DEBUG && message->settings.log_format <= LOG_JSON;
 	default:

@@ -24,6 +24,7 @@ enum message_kind {
 	MSG_START,      /* start: FX_START */
 	MSG_KILL,       /* kill: FX_KILL */
 	MSG_WARN,       /* warn: FX_WARN */
+	MSG_LIMIT,      /* limit: FX_LIMIT */
 	MSG_FORGET,     /* number: FX_FORGET of that claim */
 	/* number, which MSG_PONG repeats; comes every few seconds, so that either end notices a hang of the other */
 	MSG_PING,
@@ -74,6 +75,7 @@ struct message {
 		} start;
 		struct fx_kill kill;
 		struct fx_warn warn;
+		struct fx_limit limit;
 		struct ev_unkillable unkillable;
 		struct {
 			char inc[INC_MAX + 1];

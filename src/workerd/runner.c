@@ -103,7 +103,8 @@ send_progress(struct runner *runner, const struct attempt *attempt)
 {
 	send_message(runner,
 	    &(struct message){ .kind = MSG_PROGRESS,
-		.progress = { attempt->claim.n, attempt->message, attempt->outcome.paused_seconds } });
+		.progress = {
+		    attempt->claim.n, attempt->message, attempt->outcome.paused_seconds, attempt->outcome.limit } });
 }
 
 static void
@@ -156,7 +157,9 @@ send_hello(struct runner *runner, const char *address)
 	for (const struct attempt *attempt = runner->attempts.all; attempt; attempt = attempt->hh.next) {
 		if (!attempt_is_alive(attempt))
 			continue;
-		if ((attempt->message || attempt->outcome.paused_seconds > 0) && !attempt->forgotten)
+		if ((attempt->message || attempt->outcome.paused_seconds > 0 || attempt->outcome.limit.applied ||
+			attempt->outcome.limit.refused) &&
+		    !attempt->forgotten)
 			send_progress(runner, attempt);
 		if (attempt->paused)
 			send_number(runner, MSG_PAUSED, attempt->claim.n);
@@ -383,7 +386,12 @@ handle_message(struct runner *runner, const struct message *message)
 		if (attempt && message->warn.signal)
 			attempt_send_signal(attempt, message->warn.signal);
 		else if (attempt)
-			attempt_warn(attempt, message->warn.left_ms);
+			attempt_warn_of_drain(attempt, message->warn.left_ms);
+		break;
+	case MSG_LIMIT:
+		attempt = attempts_find(&runner->attempts, message->limit.n);
+		if (attempt)
+			attempt_set_limit(attempt, message->limit.time_limit_ms);
 		break;
 	case MSG_FORGET:
 		runner_forget(runner, message->number);

@@ -186,6 +186,15 @@ thaw(struct entry *entry, const struct lease *lease)
 }
 
 static void
+set_limit(struct entry *entry, struct watchdog_message *order)
+{
+	order->kind =
+	    deadlines_set_limit(&entry->deadlines, order->time_limit_ms) ? WATCHDOG_LIMIT_SET : WATCHDOG_LIMIT_REFUSED;
+	order->at_ms = entry->deadlines.timeout_at_ms;
+	send_report(order);
+}
+
+static void
 on_order(void *context, const char *data, size_t len)
 {
 	struct watchdog_message order;
@@ -218,6 +227,9 @@ on_order(void *context, const char *data, size_t len)
 		break;
 	case WATCHDOG_THAW:
 		thaw(entry, &order.lease);
+		break;
+	case WATCHDOG_LIMIT:
+		set_limit(entry, &order);
 		break;
 	case WATCHDOG_REMOVE:
 		HASH_DEL(watchdog.entries, entry);

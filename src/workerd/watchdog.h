@@ -31,14 +31,17 @@ enum watchdog_kind {
 	WATCHDOG_REAPING, /* its main process has ended, and pid is about to become invalid */
 	WATCHDOG_STOP,    /* kill it at at_ms, or at once if it is paused */
 	WATCHDOG_THAW,    /* resume it: lease */
+	WATCHDOG_LIMIT,   /* replace its time limit: time_limit_ms */
 	WATCHDOG_REMOVE,  /* all its processes are gone */
 	WATCHDOG_PING,    /* answer with WATCHDOG_PONG and the same n, after all earlier reports */
 	/* Reports of the watchdog: */
-	WATCHDOG_TIMEOUT, /* the time limit is reached, and the kill grace has begun */
-	WATCHDOG_PAUSED,  /* it is frozen; repeated when a thaw is refused */
-	WATCHDOG_RESUMED, /* paused_ms; at_ms is the new end of its time limit, or INT64_MAX */
-	WATCHDOG_KILLED,  /* its kill grace is over, or it was stopped while paused: paused_ms */
-	WATCHDOG_FENCED,  /* it was killed because it had no lease: paused_ms */
+	WATCHDOG_TIMEOUT,       /* the time limit is reached, and the kill grace has begun */
+	WATCHDOG_PAUSED,        /* it is frozen; repeated when a thaw is refused */
+	WATCHDOG_RESUMED,       /* paused_ms; at_ms is the new end of its time limit, or INT64_MAX */
+	WATCHDOG_LIMIT_SET,     /* time_limit_ms is in effect; at_ms as for WATCHDOG_RESUMED */
+	WATCHDOG_LIMIT_REFUSED, /* it is already being stopped */
+	WATCHDOG_KILLED,        /* its kill grace is over, or it was stopped while paused: paused_ms */
+	WATCHDOG_FENCED,        /* it was killed because it had no lease: paused_ms */
 	WATCHDOG_PONG,
 };
 

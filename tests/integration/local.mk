@@ -37,6 +37,7 @@ EXTRA_DIST += \
 	%D%/formats.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
+	%D%/history.py \
 	%D%/holds.py \
 	%D%/keys.py \
 	%D%/kills.py \

@@ -240,6 +240,7 @@ carry_out(struct actor *actor)
 		case FX_START:
 		case FX_KILL:
 		case FX_WARN:
+		case FX_LIMIT:
 		case FX_FORGET:
 		case FX_PING:
 		case FX_SWEEP:

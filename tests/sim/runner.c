@@ -35,6 +35,7 @@ struct attempt {
 	char inc[INC_MAX + 1];
 	bool orphan;      /* of a dead life */
 	const char *said; /* static */
+	struct limit_change limit;
 };
 
 struct runner {
@@ -283,6 +284,7 @@ tell_attempt(struct runner *runner, const struct attempt *attempt, enum event_ki
 	message->event.kind = kind;
 	message->event.attempt.n = attempt->claim.n;
 	message->event.attempt.outcome = attempt->outcome;
+	message->event.attempt.outcome.limit = attempt->limit;
 	tell(runner, message);
 }
 
@@ -294,6 +296,7 @@ tell_said(struct runner *runner, const struct attempt *attempt)
 	message->event.kind = EV_RUNNER_SAID;
 	message->event.said.n = attempt->claim.n;
 	message->event.said.text = attempt->said;
+	message->event.said.limit = attempt->limit;
 	tell(runner, message);
 }
 
@@ -730,6 +733,17 @@ obey(void *context, void *object, uint64_t arg)
 		attempt = find(runner, effect->kill.n);
 		if (attempt)
 			stop_attempt(runner, attempt, &effect->kill);
+		break;
+	case FX_LIMIT:
+		attempt = find(runner, effect->limit.n);
+		if (!attempt || attempt->state == ATTEMPT_ENDED)
+			break;
+		if (deadlines_set_limit(&attempt->deadlines, effect->limit.time_limit_ms))
+			attempt->limit =
+			    (struct limit_change){ .applied = true, .time_limit_ms = effect->limit.time_limit_ms };
+		else
+			attempt->limit.refused = true;
+		tell_said(runner, attempt);
 		break;
 	case FX_FORGET:
 		attempt = find(runner, effect->kill.n);

@@ -290,6 +290,26 @@ START_TEST(segment_whose_results_were_stamped_before)
 }
 END_TEST
 
+/* Segment 0 is in use for over an hour. A burst then exceeds the limit, and only its own results are removed. */
+START_TEST(burst_does_not_remove_older_history)
+{
+	story_conf(&conf);
+	conf.segment_size = 2;
+	struct story *story = story_begin(&conf);
+
+	person_configure(story_cluster(story), "default", "{\"v\":1,\"retain_count\":10}");
+	story_run_ms(story, 3700 * 1000);
+	for (int i = 0; i < 30; i++) {
+		user_submit(story_actor(story, "s1"), 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+		story_run_ms(story, 1000);
+	}
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(story_count(story, "leader: -done default/1"), 1);
+	ck_assert_int_eq(story_count(story, "leader: -done default/0"), 0);
+	story_end(story);
+}
+END_TEST
+
 /* Three inbox tasks have the same key. The second repeats the first in other words, and the third differs. */
 START_TEST(inbox_tasks_with_one_key)
 {
@@ -334,6 +354,7 @@ story_submit(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, segment_rolls_while_a_submitter_is_late);
 	tcase_add_test(tcase, segment_whose_results_were_stamped_before);
+	tcase_add_test(tcase, burst_does_not_remove_older_history);
 	tcase_add_test(tcase, two_submitters_roll_at_once);
 	tcase_add_test(tcase, submit_reply_lost);
 	tcase_add_test(tcase, submit_request_lost);

@@ -144,6 +144,34 @@ START_TEST(update_of_a_running_task)
 }
 END_TEST
 
+/*
+ * A task of 40 s with a limit of 10 s gets a limit of 60 s, and then one of 50 s or 30 s. In half of the cases, the
+ * leader dies in between.
+ */
+START_TEST(time_limit_of_a_running_task)
+{
+	const bool shortened = _i & 1;
+
+	configure();
+	struct story *story = story_begin(&conf);
+	struct actor *s1 = story_actor(story, "s1");
+
+	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 40 * SECOND_US;
+	user_submit_fields(s1, 1, false, "\"time_limit\":10.0");
+	story_until(story, "w1: starts t1");
+	user_update(s1, 1, -1, 60000);
+	story_run_ms(story, 1000);
+	if (_i & 2)
+		actor_kill(story_leader(story));
+	user_update(s1, 1, -1, shortened ? 30000 : 50000);
+	story_until(story,
+	    shortened ? "w1: -claim w1#1 t1 -task t1 +result t1 timeout"
+		      : "w1: -claim w1#1 t1 -task t1 +result t1 done");
+	cluster_heal(story_cluster(story));
+	story_end(story);
+}
+END_TEST
+
 /* It is as it was wanted, so nobody need do anything about it. */
 START_TEST(update_of_a_running_task_to_what_it_is)
 {
@@ -382,6 +410,7 @@ story_update(void)
 	tcase_add_test(tcase, priority_of_a_waiting_task);
 	tcase_add_test(tcase, priority_keeps_the_place);
 	tcase_add_test(tcase, time_limit_of_a_waiting_task);
+	tcase_add_loop_test(tcase, time_limit_of_a_running_task, 0, 4);
 	tcase_add_test(tcase, time_limit_of_one_of_a_batch);
 	tcase_add_test(tcase, update_of_a_running_task);
 	tcase_add_test(tcase, update_of_a_running_task_to_what_it_is);

@@ -79,7 +79,7 @@ spell_request(struct cluster *cluster, const struct change *change, const struct
 static void
 spell(struct cluster *cluster, const struct change *change, char *line, size_t size)
 {
-	static const char *const verbs[] = { "kill", "signal", "release", "requeue" };
+	static const char *const verbs[] = { "kill", "signal", "release", "requeue", "limit" };
 	struct node node;
 	char sign = change->kind == CHANGE_CREATE ? '+' : change->kind == CHANGE_SET ? '=' : '-', word[64];
 	size_t len = strlen(line);

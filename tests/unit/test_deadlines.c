@@ -47,6 +47,20 @@ START_TEST(time_limit_then_grace)
 }
 END_TEST
 
+/* The new limit counts from the start, without the pause of 10 s. */
+START_TEST(changed_time_limit)
+{
+	start_and_pause(40000);
+	ck_assert(deadlines_thaw(&deadlines, &renewed, 37000));
+	ck_assert(deadlines_set_limit(&deadlines, 0));
+	ck_assert_int_eq(deadlines_wake(&deadlines, &renewed), 197000);
+	ck_assert(deadlines_set_limit(&deadlines, 60000));
+	expect(&renewed, 70000, DEADLINE_TIMEOUT);
+	ck_assert(!deadlines_set_limit(&deadlines, 100000));
+	expect(&renewed, 70000 + GRACE_MS, DEADLINE_KILL);
+}
+END_TEST
+
 START_TEST(earliest_stop_wins_and_ends_the_time_limit)
 {
 	deadlines = deadlines_new(false);
@@ -135,6 +149,7 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_test(tests, time_limit_then_grace);
+	tcase_add_test(tests, changed_time_limit);
 	tcase_add_test(tests, earliest_stop_wins_and_ends_the_time_limit);
 	tcase_add_loop_test(tests, killed_instead_of_paused, 0, 3);
 	tcase_add_test(tests, missed_freeze_is_a_kill);

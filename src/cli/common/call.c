@@ -30,7 +30,7 @@ static const struct {
 	int exit;
 } exit_codes[] = {
 	{ "Busy Ended Exists InUse NoQueue NotFound", EXIT_NO },
-	{ "Blocked NoMatch NotEnded NotRunning NotWaiting Superseded", EXIT_NO },
+	{ "Blocked NoMatch NotEnded NotRunning NotWaiting Stopping Superseded", EXIT_NO },
 	{ "Usage", EXIT_USAGE },
 	{ "Ambiguous Invalid KeyReused NoSuchDate TooLarge", EXIT_DATA },
 	{ "NoInput", EXIT_NO_INPUT },

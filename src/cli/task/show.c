@@ -192,6 +192,10 @@ print_task(const json_t *task, bool first)
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
 	}
+	if (get_real(task, "time_limit_seconds") > 0)
+		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
+	else if (json_object_get(task, "time_limit_seconds"))
+		puts("New limit none, removed while it was running");
 	print_state(task);
 	print_text("Cancelled", "by ", task, "cancelled_by");
 	task_print_conditions(task);

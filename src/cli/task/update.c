@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq update: changes priority, time limit or start of tasks that wait, and waits until that has happened. */
+/* zkq update: changes priority, time limit or start of tasks, and waits until that has happened. */
 #include "config.h"
 
 #include <string.h>
@@ -27,7 +27,8 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TIME,
 	    .into = &time_limit_ms,
 	    .max = 1000000000000,
-	    .help = "stop each attempt with SIGTERM after TIME; 0 = never" },
+	    .help = "stop each attempt with SIGTERM after TIME; 0 = never.\n"
+		    "Without other changes, also for running tasks" },
 	{ .name = "start-at",
 	    .argument = "WHEN",
 	    .kind = OPTION_TEXT,
@@ -66,10 +67,10 @@ cmd_update(int argc, char **argv)
 
 const struct command command_update = {
 	.name = "update",
-	.about = "change priority, time limit or start of waiting tasks",
+	.about = "change priority, time limit or start of tasks",
 	.usage = "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] ID...\n"
 		 "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. Exit code: 0 all are changed, 1 some run, have ended or are "
+	.notes = "'-' reads ids from standard input. Exit code: 0 all are changed, 1 some cannot be changed or are "
 		 "unknown,\n75 "
 		 "requested, but not done yet.",
 	.options = options,

@@ -82,41 +82,44 @@ order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const
 	worker->refs++;
 }
 
-/* ---- signals: the request is done when the order is written ---- */
+/* ---- signals and time limits: the order carries the value, and the claim stays ---- */
 
 static struct txn *
-begin_signals(struct dispatcher *d, txn_done *done)
+begin_orders(struct dispatcher *d, txn_done *done)
 {
 	return txn_new(d, "order", done, NULL);
 }
 
 static void
-add_signal(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+add_order(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 {
 	struct claim *claim = asked->task->aux.claim;
 	struct record record = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
+	const enum verb verb = asked->request->wanted.signal ? VERB_SIGNAL : VERB_LIMIT;
 
+	if (verb == VERB_LIMIT)
+		record.request.time_limit_ms = asked->request->wanted.time_limit_ms;
 	record.request.signal = asked->request->wanted.signal;
 	record.request.by = arena_string(&d->plan->arena, asked->request->wanted.by);
 	record.request.at_wall_ms = d->wall_ms;
 	txn_check(txn, claim_node(claim), ANY_VERSION);
-	txn_create(txn, node_order(claim->worker->name, claim->worker->inc, claim->n, VERB_SIGNAL), &record);
-	claim_ordered(claim, VERB_SIGNAL, true);
+	txn_create(txn, node_order(claim->worker->name, claim->worker->inc, claim->n, verb), &record);
+	claim_ordered(claim, verb, true);
 }
 
 static void
-on_signal_ordered(struct dispatcher *d, struct request_item *asked)
+on_ordered(struct dispatcher *d, struct request_item *asked)
 {
-	asked->signalled = true;
+	asked->ordered = true;
 	task_check_requests(d->tree, asked->task);
 }
 
-/* Usually the worker has not yet deleted the order for the previous signal, so the order is tried again later. */
+/* Usually the worker has not yet deleted the previous order of this kind, so the order is tried again later. */
 static bool
-on_signal_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
+on_order_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
 {
 	(void)d, (void)asked, (void)reply;
 	return false;
 }
 
-const struct request_action signal_work = { begin_signals, add_signal, on_signal_ordered, on_signal_refused };
+const struct request_action order_work = { begin_orders, add_order, on_ordered, on_order_refused };

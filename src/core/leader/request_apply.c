@@ -256,13 +256,19 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 	}
 	if (wanted->cancel) {
 		order_worker(d, claim, VERB_KILL, wanted);
+	} else if (wants_change(asked) && request_is_time_limit(wanted)) {
+		/* The request stands after the order, so that the task is changed, too, if it waits again. */
+		if (!asked->ordered) {
+			start_task_change(d, asked, &order_work);
+			return true;
+		}
 	} else if (wants_change(asked)) {
 		plan_note(d->plan, NOTE_INFO, "task %s: is not changed: worker %s has it already",
 		    task_words(d->tree, claim->task), claim->worker->name);
 		asked->changed = true;
 		return apply_to_claimed(d, asked, claim);
-	} else if (wanted->signal && !asked->signalled) {
-		start_task_change(d, asked, &signal_work);
+	} else if (wanted->signal && !asked->ordered) {
+		start_task_change(d, asked, &order_work);
 		return true;
 	} else if (wanted->hold > 0) {
 		order_worker(d, claim, VERB_RELEASE, wanted);

@@ -20,7 +20,7 @@ struct request_action {
 	/* One of them was refused. False: the task is looked at again; else it has been said what becomes of it. */
 	bool (*refused)(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply);
 };
-extern const struct request_action end_work, update_work, condition_work, signal_work;
+extern const struct request_action end_work, update_work, condition_work, order_work;
 
 /* Whether the text of the task must be read before its priority or time limit is changed. */
 bool update_wants_text(const struct request_item *asked);

@@ -7,8 +7,8 @@
  * week, keeps its segment for as long, and the results of its neighbours must not stay for that. So a closed segment
  * whose tasks have mostly ended counts, too. Its folder stays.
  *
- * When a limit on number or bytes is reached, the results of a burst go before the older ones of quiet times. Otherwise one
- * large batch would replace the history of a whole week. The times of done/<seg> show this without reading any result.
+ * When a limit on number or bytes is reached, the results of a burst go before the older ones of quiet times. Otherwise
+ * one large batch would replace the history of a whole week. The times of done/<seg> show this without another read.
  *
  * done/<seg> is marked (data version 2 or more) before anything of it or of dead/<seg> is deleted: who looks for the
  * outcome of a submit must be able to tell "never accepted" from "no longer there". A mark made for dead letters says
@@ -32,7 +32,7 @@
 #define LETTERS_LOOKED 4              /* of each folder, to estimate its bytes */
 #define STUCK_MS (10 * 60 * 1000)     /* a folder that could not be removed is tried again after that */
 #define FRESH_MS 10000 /* a result of a live segment stays for so long: others may wait for what it says */
-/* A segment that is in use for this long is not part of a burst. A week of such segments fits into the default limits. */
+/* A segment that is in use for this long is not part of a burst. A week of them fits into the default limits. */
 #define QUIET_SPAN_MS (3600 * 1000)
 #define EARLY_WARNING_MS (3600 * 1000) /* between two warnings that results are removed before their time */
 

@@ -49,8 +49,18 @@ deadlines_start(struct deadlines *deadlines, int64_t now_ms, int64_t time_limit_
 {
 	deadlines->grace_ms = grace_ms;
 	deadlines->pause_limit_ms = pause_limit_ms;
-	if (time_limit_ms > 0 && !is_stopping(deadlines))
-		deadlines->timeout_at_ms = now_ms + time_limit_ms;
+	deadlines->started_at_ms = now_ms;
+	deadlines_set_limit(deadlines, time_limit_ms);
+}
+
+bool
+deadlines_set_limit(struct deadlines *deadlines, int64_t time_limit_ms)
+{
+	if (is_stopping(deadlines) || deadlines->state == RUN_KILLED)
+		return false;
+	deadlines->timeout_at_ms =
+	    time_limit_ms > 0 ? deadlines->started_at_ms + deadlines->paused_ms + time_limit_ms : INT64_MAX;
+	return true;
 }
 
 void

@@ -41,6 +41,7 @@ enum deadline_action {
 struct deadlines {
 	enum run_state state;
 	bool exclusive;
+	int64_t started_at_ms;
 	int64_t grace_ms;       /* from the time limit to SIGKILL */
 	int64_t pause_limit_ms; /* longest pause; 0 = it is killed when the lease ends */
 	int64_t timeout_at_ms;  /* INT64_MAX = no time limit, or it has been reached */
@@ -55,6 +56,11 @@ struct deadlines deadlines_new(bool exclusive);
 /* Records the start of the process. time_limit_ms 0 = none. Pass pause_limit_ms 0 if it cannot be frozen. */
 void deadlines_start(struct deadlines *deadlines, int64_t now_ms, int64_t time_limit_ms, int64_t grace_ms,
     int64_t pause_limit_ms);
+/*
+ * Replaces the time limit, which counts from the start, without pauses; 0 = none. Returns false and changes nothing if
+ * the attempt is already being stopped.
+ */
+bool deadlines_set_limit(struct deadlines *deadlines, int64_t time_limit_ms);
 /* Orders a kill at kill_at_ms, or keeps an earlier one. A freezing or paused attempt is killed at once. */
 void deadlines_stop(struct deadlines *deadlines, int64_t kill_at_ms);
 /*

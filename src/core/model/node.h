@@ -93,6 +93,7 @@ enum verb {
 	VERB_SIGNAL,
 	VERB_RELEASE,
 	VERB_REQUEUE,
+	VERB_LIMIT,
 	VERBS
 };
 

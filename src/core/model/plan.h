@@ -246,6 +246,7 @@ struct core_event {
 			uint64_t n;
 			const char *text;      /* NULL = nothing any more */
 			double paused_seconds; /* total of the attempt's pauses that have ended */
+			struct limit_change limit;
 		} said;
 		struct ev_unkillable {
 			uint64_t n;
@@ -290,6 +291,7 @@ enum effect_kind {
 	FX_START,      /* start.*: fork; when now is already past the lease the runner refuses (END_LEASE_EXPIRED) */
 	FX_KILL,       /* kill.* */
 	FX_WARN,       /* warn.*: an attempt will be stopped: it gets the signal that its task asked for, if any */
+	FX_LIMIT,      /* limit.*: change the time limit of an attempt; the outcome arrives as EV_RUNNER_SAID */
 	FX_FORGET,     /* kill.n: its result is recorded or void; drop what is held of it */
 	FX_PING,       /* answer with EV_RUNNER_PONG */
 	/* worker: to the driver */
@@ -349,6 +351,10 @@ struct effect {
 			int64_t left_ms; /* until it is stopped; 0 = the signal is sent now, whatever the task said */
 			int signal;      /* not 0: a user's signal, which is sent now instead of the warning signal */
 		} warn;
+		struct fx_limit {
+			uint64_t n;
+			int64_t time_limit_ms; /* from the start of the attempt, without its pauses; 0 = none */
+		} limit;
 		struct {
 			uint64_t arg;
 			struct process_id process;

@@ -35,7 +35,7 @@ enum record_kind {
 	REC_STAMP,     /* NODE_DONE_SEG once its segment is deleted */
 	REC_MOVED,     /* NODE_MOVED_TASK */
 	REC_REMARK,    /* NODE_CONDITION, NODE_ORDER: who, when, why */
-	REC_REQUEST,   /* NODE_REQUEST, and the NODE_ORDER "signal" */
+	REC_REQUEST,   /* NODE_REQUEST, and the NODE_ORDER "signal" and "limit" */
 	REC_DRAIN,     /* NODE_DRAIN_WORKER */
 	REC_LIMIT,     /* NODE_LIMIT */
 	REC_KEY,       /* NODE_KEY */
@@ -128,6 +128,13 @@ const char *task_state_word(enum task_state state);
 /* Whether a task that ended in this state satisfies after-fail. A discarded task does, because it was a dead letter. */
 bool task_state_is_failure(enum task_state state);
 
+/* What became of the orders to change the time limit of a running attempt. */
+struct limit_change {
+	bool applied;
+	int64_t time_limit_ms; /* if applied: the limit in effect; 0 = none */
+	bool refused;          /* the last order came when the attempt was already being stopped */
+};
+
 /* How an attempt ended, as the runner saw it. */
 struct outcome {
 	enum task_state state; /* DONE FAILED TIMEOUT CANCELLED LOST */
@@ -146,6 +153,7 @@ struct outcome {
 	const char *tail;    /* end of output, any bytes */
 	size_t tail_len;
 	const char *message; /* what it said of itself last, or NULL */
+	struct limit_change limit;
 };
 
 /* How an attempt that gave no result ended; "failed", "timeout" ... in data. */
@@ -344,6 +352,7 @@ struct rec_report {
 struct rec_started {
 	const char *message;   /* what the running task says of itself, or NULL */
 	double paused_seconds; /* total of the attempt's pauses that have ended */
+	struct limit_change limit;
 };
 
 struct rec_retry {
@@ -687,6 +696,8 @@ bool class_wants_mark(enum class_mode mode, enum on_lost on_lost);
  * znode.
  */
 const char *request_token(const struct rec_request *request, const char *own, int i);
+/* Whether the request changes only the time limit. Such a request also applies to a running attempt. */
+bool request_is_time_limit(const struct rec_request *request);
 /* Whether claim number n is resolved by the report; whether it is among the last returned ones. */
 bool report_resolves(const struct rec_report *report, uint64_t n);
 bool report_returned(const struct rec_report *report, uint64_t n);

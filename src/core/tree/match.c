@@ -203,8 +203,8 @@ gather_bound(struct tree *tree)
 	round->bound = count ? arena_alloc(&tree->plan->arena, (size_t)count * sizeof *round->bound) : NULL;
 	DL_FOREACH (tree->moves, conditions) {
 		struct task *task = conditions->out ? NULL : conditions->task;
-		struct worker *to = task && !task->asked && !condition_holds(task) && !condition_blocks(task) &&
-			task->segment->queue->round.open && task->class->round.known
+		struct worker *to = task && request_queue_allows_move(task) && !condition_holds(task) &&
+			!condition_blocks(task) && task->segment->queue->round.open && task->class->round.known
 		    ? match_worker(tree, condition_to(task))
 		    : NULL;
 

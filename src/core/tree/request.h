@@ -31,12 +31,12 @@ struct request_item {
 	struct request_item *later;       /* what was asked of the same task after this */
 	struct request_item *prev, *next; /* requests.due or requests.ready */
 	enum stage stage;
-	uint32_t mark;  /* a listing sent later than that decides */
-	bool due;       /* it is to be looked at */
-	bool standing;  /* it can only wait: request_queue_stand() */
-	bool out;       /* something of its is under way */
-	bool signalled; /* its worker has been ordered to send the signal */
-	bool changed;   /* its priority and time limit are as wanted, or cannot be */
+	uint32_t mark; /* a listing sent later than that decides */
+	bool due;      /* it is to be looked at */
+	bool standing; /* it can only wait: request_queue_stand() */
+	bool out;      /* something of its is under way */
+	bool ordered;  /* its worker has been ordered to send the signal, or to change the time limit */
+	bool changed;  /* its priority and time limit are as wanted, or cannot be */
 	/* leader/request_apply.c */
 	const struct request_action *work; /* what is under way */
 	struct task_payload *text;         /* of the task, as far as that is needed; else NULL */

@@ -116,25 +116,40 @@ request_queue_over(struct request_item *asked)
 }
 
 /*
- * Whether the second request need not wait for the first one. The first is to hold a task that a worker has, so nothing
- * was done for it yet. The second asks for something else: a release, or another hold, would have replaced the first.
+ * Whether later requests need not wait for this one: it only waits until a worker gives the task back, to hold it or to
+ * store its time limit. A later request that asks for the same has replaced it.
  */
 static bool
-overtakes_hold(const struct task *task)
+awaits_return(const struct request_item *asked)
 {
-	const struct request_item *first = task->asked, *later = first ? first->later : NULL;
+	const struct rec_request *wanted = &asked->request->wanted;
 
-	return later && first->standing && first->request->wanted.hold > 0 && !first->request->wanted.worker &&
-	    (task->phase == TASK_CLAIMED || later->out);
+	return asked->standing &&
+	    ((wanted->hold > 0 && !wanted->worker) || (asked->ordered && request_is_time_limit(wanted)));
+}
+
+bool
+request_queue_allows_move(const struct task *task)
+{
+	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
+		if (task->phase != TASK_CLAIMED || !request_is_time_limit(&asked->request->wanted))
+			return false;
+	return true;
 }
 
 struct request_item *
 request_queue_first(const struct task *task)
 {
+	struct request_item *first = task->asked;
+
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->wanted.cancel && asked->stage != ASKED_OVER)
 			return asked;
-	return overtakes_hold(task) ? task->asked->later : task->asked;
+	for (struct request_item *asked = task->asked; asked && asked->later && awaits_return(asked);
+	     asked = asked->later)
+		if (task->phase == TASK_CLAIMED || asked->later->out)
+			first = asked->later;
+	return first;
 }
 
 bool

@@ -40,3 +40,5 @@ void request_queue_ended(struct task *task);
 void request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t version);
 /* For task_end(). */
 void request_queue_end(struct task *task, enum task_state state, const char *reason);
+/* Whether the task has no open request, other than for the time limit of its running attempt. */
+bool request_queue_allows_move(const struct task *task);

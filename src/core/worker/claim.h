@@ -78,18 +78,19 @@ struct claim {
 	struct history *past; /* it; NULL = none */
 
 	/* its attempt */
-	bool adopted;           /* from an earlier coordinator of this life */
-	bool in_runner;         /* the runner holds something of it */
-	bool marked;            /* carries the "started" mark */
-	bool paused;            /* frozen by the watchdog; waits for pause_drive() */
-	bool killed;            /* FX_KILL is out */
-	bool returning;         /* ... in order to return it */
-	struct grant *grant;    /* what it has taken of the worker: MARKING, RUNNING, DOOMED; else NULL */
-	char *message;          /* what the task says of itself, or said last; NULL = nothing */
-	bool message_due;       /* ... and its znode does not */
-	int64_t message_at_ms;  /* not to be written before */
-	double paused_seconds;  /* total of its pauses that have ended; written with the message */
-	struct outcome outcome; /* its strings are owned: message, and: */
+	bool adopted;              /* from an earlier coordinator of this life */
+	bool in_runner;            /* the runner holds something of it */
+	bool marked;               /* carries the "started" mark */
+	bool paused;               /* frozen by the watchdog; waits for pause_drive() */
+	bool killed;               /* FX_KILL is out */
+	bool returning;            /* ... in order to return it */
+	struct grant *grant;       /* what it has taken of the worker: MARKING, RUNNING, DOOMED; else NULL */
+	char *message;             /* what the task says of itself, or said last; NULL = nothing */
+	bool message_due;          /* ... and its znode does not */
+	int64_t message_at_ms;     /* not to be written before */
+	double paused_seconds;     /* total of its pauses that have ended; written with the message */
+	struct limit_change limit; /* as reported by the runner; written with the message */
+	struct outcome outcome;    /* its strings are owned: message, and: */
 	char *reason, *tail;
 
 	/* how it leaves, once it is OVER: outcome.c */
@@ -176,7 +177,7 @@ void pause_begin(struct worker *worker, uint64_t n); /* EV_RUNNER_PAUSED */
 void pause_drive(struct worker *worker);
 
 /* progress.c */
-void progress_received(struct worker *worker, uint64_t n, const char *text, double paused_seconds); /* EV_RUNNER_SAID */
+void progress_received(struct worker *worker, const struct ev_progress *progress); /* EV_RUNNER_SAID */
 void progress_drive(struct worker *worker);
 void progress_reply(struct worker *worker, const struct zk_reply *reply);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * order.c: the leader orders a claim to be stopped, given back or signalled by a znode beside it. The worker deletes
- * that znode when it has obeyed: together with the claim or, when that stays or is gone already, with the next report.
+ * order.c: the leader orders a claim to be stopped, given back, signalled or given another time limit by a znode
+ * beside it. The worker deletes that znode when it has obeyed: together with the claim or, when that stays or is gone
+ * already, with the next report.
  */
 #include <assert.h>
 
@@ -90,12 +91,12 @@ order_execute(struct worker *worker, struct claim *claim)
 static void
 read_order(struct worker *worker, struct claim *claim, enum verb verb)
 {
-	assert(verb == VERB_KILL || verb == VERB_SIGNAL);
+	assert(verb == VERB_KILL || verb == VERB_SIGNAL || verb == VERB_LIMIT);
 	if (!(claim->orders & ~claim->orders_reading & 1u << verb))
 		return;
 	claim->orders_reading |= 1u << verb;
 	plan_get(worker->plan, TAG_ORDER, claim->node.n, node_order(worker->name, worker->inc, claim->node.n, verb),
-	    verb == VERB_SIGNAL ? REC_REQUEST : REC_REMARK, false);
+	    verb == VERB_KILL ? REC_REMARK : REC_REQUEST, false);
 }
 
 void
@@ -110,6 +111,8 @@ order_drive(struct worker *worker)
 		if (!claim->cancel_read)
 			read_order(worker, claim, VERB_KILL);
 		read_order(worker, claim, VERB_SIGNAL);
+		if (claim->state == CLAIM_RUNNING) /* an unstarted claim is returned, and the leader changes its task */
+			read_order(worker, claim, VERB_LIMIT);
 	}
 }
 
@@ -133,6 +136,22 @@ on_signal_read(struct worker *worker, struct claim *claim, const struct zk_reply
 	struct effect *effect = plan_effect(worker->plan, FX_WARN);
 	effect->warn.n = claim->node.n;
 	effect->warn.signal = wanted->signal;
+}
+
+/* Executing the same order twice changes nothing, because the limit counts from the start of the attempt. */
+static void
+on_limit_read(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_NONODE) {
+		claim->orders &= ~(1u << VERB_LIMIT);
+		return;
+	}
+	mark_done(worker, claim, VERB_LIMIT);
+	if (reply->rc != RC_OK || reply->bad || reply->record.request.time_limit_ms < 0 ||
+	    claim->state != CLAIM_RUNNING)
+		return;
+	plan_effect(worker->plan, FX_LIMIT)->limit =
+	    (struct fx_limit){ claim->node.n, reply->record.request.time_limit_ms };
 }
 
 /* An order that cannot be read must not hold up the result. */
@@ -160,6 +179,8 @@ order_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->orders_unread = true;
 	else if (reply->node.verb == VERB_SIGNAL)
 		on_signal_read(worker, claim, reply);
+	else if (reply->node.verb == VERB_LIMIT)
+		on_limit_read(worker, claim, reply);
 	else
 		on_kill_read(claim, reply);
 }

@@ -3,7 +3,7 @@
  * progress.c: what running tasks say of themselves goes into their claims, for people who ask how far they are. It is
  * worth little and each is a write of the ensemble: seldom for one task, those of all tasks together, and never waited
  * for. A claim that carries a message is marked as started by that, which is true: only what runs can say something.
- * The time for which a running task has been paused is published in the same way.
+ * The time for which a running task has been paused, and changes of its time limit, are published in the same way.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -15,18 +15,19 @@
 #define PROGRESS_PAUSE_MS 1000 /* between two multis: so more tasks go into one */
 
 void
-progress_received(struct worker *worker, uint64_t n, const char *text, double paused_seconds)
+progress_received(struct worker *worker, const struct ev_progress *progress)
 {
-	struct claim *claim = claim_find(worker, n);
+	struct claim *claim = claim_find(worker, progress->n);
 
 	if (!claim || claim->state != CLAIM_RUNNING)
 		return;
-	char *copy = xstrdup(text);
-	if (text && !copy)
-		return;
 	free(claim->message);
-	claim->message = copy;
-	claim->paused_seconds = paused_seconds;
+	claim->message = xstrdup(progress->text);
+	claim->paused_seconds = progress->paused_seconds;
+	if (progress->limit.applied != claim->limit.applied || progress->limit.refused != claim->limit.refused ||
+	    progress->limit.time_limit_ms != claim->limit.time_limit_ms)
+		claim->message_at_ms = 0; /* a user is waiting for this */
+	claim->limit = progress->limit;
 	claim->message_due = true;
 	worker->progress.wanted = true;
 }
@@ -35,7 +36,8 @@ progress_received(struct worker *worker, uint64_t n, const char *text, double pa
 static void
 add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 {
-	struct record record = { .kind = REC_STARTED, .started.paused_seconds = claim->paused_seconds };
+	struct record record = { .kind = REC_STARTED,
+		.started = { .paused_seconds = claim->paused_seconds, .limit = claim->limit } };
 
 	assert(worker->progress.count < PROGRESS_MAX);
 	/* A copy: the task may say something else before this is sent. */

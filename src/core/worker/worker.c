@@ -346,7 +346,7 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 		outcome_ended(worker, event->attempt.n, &event->attempt.outcome);
 		break;
 	case EV_RUNNER_SAID:
-		progress_received(worker, event->said.n, event->said.text, event->said.paused_seconds);
+		progress_received(worker, &event->said);
 		break;
 	case EV_RUNNER_UNKILLABLE:
 		health_unkillable(worker, event->unkillable.n, event->unkillable.pid);

@@ -42,6 +42,15 @@ describe_task(const struct task_id *id, const char *state)
 	return task;
 }
 
+void
+describe_limit_change(json_t *task, const struct limit_change *limit)
+{
+	if (limit->applied)
+		put_ms(task, "time_limit_seconds", limit->time_limit_ms);
+	if (limit->refused)
+		put_bool(task, "time_limit_refused", true);
+}
+
 static void
 describe_outcome(json_t *task, const struct outcome *outcome)
 {
@@ -53,6 +62,7 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 		put_real(task, "paused_seconds", outcome->paused_seconds);
 	if (outcome->orphans_killed)
 		put_bool(task, "orphans_killed", true);
+	describe_limit_change(task, &outcome->limit);
 	put_int(task, "max_rss_bytes", (int64_t)outcome->max_rss_bytes);
 	put_int(task, "stdout_bytes", (int64_t)outcome->stdout_bytes);
 	put_int(task, "stderr_bytes", (int64_t)outcome->stderr_bytes);

@@ -28,3 +28,5 @@ void describe_definition(json_t *task, const char *json, size_t len, int64_t cre
 void describe_attempts(json_t *task, const struct rec_attempt *attempts, int count);
 /* Adds a member whose value is a task id, unless the token of the id is empty. */
 void put_id(json_t *object, const char *key, const struct task_id *id);
+/* Adds what became of changes to the time limit of the running or last attempt, if there were any. */
+void describe_limit_change(json_t *task, const struct limit_change *limit);

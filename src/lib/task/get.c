@@ -394,6 +394,7 @@ on_claim_or_hold(void *context, const struct zk_reply *reply)
 	}
 	if (record->kind == REC_STARTED) {
 		put_string(lookup->found.object, "message", record->started.message);
+		describe_limit_change(lookup->found.object, &record->started.limit);
 		if (record->started.paused_seconds > 0)
 			put_real(lookup->found.object, "paused_seconds", record->started.paused_seconds);
 	} else if (record->kind == REC_REMARK) {

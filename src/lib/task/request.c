@@ -27,7 +27,7 @@
 /* Without a dispatcher, no request takes effect, so a longer wait would be useless. */
 #define NO_DISPATCHER_TIMEOUT_MS 1000
 #define RECOUNT_TIMEOUT_MS 2000
-/* A hold of a waiting task takes less than this. After it, the remaining tasks are polled to see whether they run. */
+/* A hold or update of a waiting task takes less than this. After it, the remaining tasks are polled: they may run. */
 #define POLL_DELAY_MS 300
 #define POLL_INTERVAL_MS 1000
 #define POLL_TASKS_MAX 1000
@@ -48,19 +48,22 @@ struct target {
 	const char *fence;           /* for a hold: of the attempt that the last poll found, or NULL */
 };
 
+struct change;
+
+/* Decides about a target, given its task object or error item. */
+typedef void review_fn(struct change *change, struct target *target, json_t *task);
+
 struct change {
 	struct zkq_call *call;
 	const struct request_kind *kind;
 	struct call work;    /* for the submitter; run_step() adds the kind and the tasks */
 	enum call_kind wait; /* initially that of the kind */
+	review_fn *poll;     /* for requests that stay open while their task runs, or NULL */
 	int64_t timeout_ms;  /* for the effect */
 	struct target *targets;
 	int count, unfinished, unbound;
 	struct target **step; /* the targets of the current submission, by the index of its answers */
 };
-
-/* Decides about a target, given its task object or error item. */
-typedef void review_fn(struct change *change, struct target *target, json_t *task);
 
 #define NO_WAIT CALL_FORGET
 #define NOT_DONE_YET "requested; not done yet: zkq explain tells what it waits for"
@@ -135,7 +138,7 @@ static const struct request_kind kind_update = {
 	.wait = CALL_SETTLE,
 	.scope = SELECT_WAITING,
 	.applied = "changed",
-	.busy = "not changed: a worker has it already; only waiting tasks can be changed",
+	.busy = "not changed: a worker has it already; only its time limit can still be changed, with no other option",
 	.pending = NOT_DONE_YET,
 	.no_dispatcher = "requested; takes effect when a dispatcher is back, if it still waits then",
 };
@@ -241,6 +244,9 @@ verdict_of_result(const struct change *change, const struct target *target, json
 		verdict.message = worker ? arena_printf(arena, "cancelled (was on %s)", worker) : change->kind->applied;
 	else if (requested && to && has_string(task, "worker", to))
 		verdict.message = arena_printf(arena, "has ended at %s", to);
+	else if (requested && change->kind == &kind_update && change->poll &&
+	    get_ms(task, "time_limit_seconds", -1) == change->work.ids.time_limit_ms)
+		verdict.message = "changed; it has ended since";
 	else
 		verdict = (struct task_verdict){ .error = ZKQ_EENDED, .task = task };
 	return verdict;
@@ -375,6 +381,23 @@ check_held(struct change *change, struct target *target, json_t *task)
 		target->fence = arena_string(&change->call->arena, get_string(task, "fence"));
 }
 
+/* The worker publishes in the claim whether its watchdog has accepted the new limit. */
+static void
+check_time_limit(struct change *change, struct target *target, json_t *task)
+{
+	const json_t *definition = json_object_get(task, "task");
+	const int64_t stored_ms = definition ? get_ms(definition, "time_limit", 0) : -1;
+	const bool refused = get_bool(task, "time_limit_refused");
+
+	/* A new limit that stops the task can be followed by the refusal of a repeated order. */
+	if (get_ms(task, "time_limit_seconds", refused ? -1 : stored_ms) == change->work.ids.time_limit_ms)
+		finish(change, target, (struct task_verdict){ .applied = true, .message = change->kind->applied });
+	else if (refused)
+		finish(change, target,
+		    refusal("Stopping",
+			"too late: the task is already being stopped; the new limit applies only to a later attempt"));
+}
+
 /* Explains why the worker can never take the task, or returns NULL. A worker that is lost may come back. */
 static const char *
 find_obstacle(struct arena *arena, const struct found_task *found, const char *name)
@@ -474,7 +497,7 @@ await_writes(struct change *change, const struct submission *submission)
 static int
 await_effects(struct change *change)
 {
-	int64_t poll_ms = change->wait == CALL_HELD ? link_now_ms() + POLL_DELAY_MS : NEVER;
+	int64_t poll_ms = change->poll ? link_now_ms() + POLL_DELAY_MS : NEVER;
 	int error = ZKQ_OK;
 
 	while (error == ZKQ_OK && change->unfinished) {
@@ -485,7 +508,7 @@ await_effects(struct change *change)
 			change->unbound = 0;
 			error = review_tasks(change, STAGE_UNBOUND, unfinished, NULL, check_moved);
 		} else if (now_ms >= poll_ms) {
-			error = review_tasks(change, STAGE_REQUESTED, POLL_TASKS_MAX, NULL, check_held);
+			error = review_tasks(change, STAGE_REQUESTED, POLL_TASKS_MAX, NULL, change->poll);
 			/* Leave most of the server's time to the dispatcher. */
 			poll_ms = link_now_ms() + POLL_INTERVAL_MS + 4 * (link_now_ms() - now_ms);
 		} else {
@@ -673,6 +696,7 @@ hold_tasks(struct zkq_call *call, const json_t *request)
 {
 	struct change change = new_change(call, &kind_hold);
 
+	change.poll = check_held;
 	return run_change(&change, NULL, NULL);
 }
 
@@ -707,6 +731,8 @@ update_tasks(struct zkq_call *call, const json_t *request)
 	if (work->ids.priority < 0 && work->ids.time_limit_ms < 0 && work->ids.start_at_ms < 0 && !work->ids.no_deps)
 		return call_fail(call, ZKQ_EREQUEST,
 		    "task.update requires priority, time_limit_seconds, start_at or no_deps");
+	if (work->ids.priority < 0 && work->ids.start_at_ms < 0 && !work->ids.no_deps)
+		change.poll = check_time_limit;
 	return run_change(&change, NULL, NULL);
 }
 
