@@ -58,7 +58,8 @@ token_ok(const char *token, size_t len)
 		return true;
 	const char *index = token + TOKEN_LEN + 1;
 	size_t index_len = len - TOKEN_LEN - 1;
-	return token[TOKEN_LEN] == 'x' && all_of(index, index_len, DIGITS, TOKEN_MAX - TOKEN_LEN - 1) &&
+	const size_t digits = token[TOKEN_LEN] == '_' ? TOKEN_MAX - TOKEN_LEN - 1 : BATCH_INDEX_DIGITS;
+	return (token[TOKEN_LEN] == 'x' || token[TOKEN_LEN] == '_') && all_of(index, index_len, DIGITS, digits) &&
 	    (index[0] != '0' || index_len == 1);
 }
 

@@ -25,7 +25,7 @@ bool all_of(const char *name, size_t len, int set, size_t max);
 bool queue_ok(const char *name, size_t len);
 bool worker_ok(const char *name, size_t len);
 bool inc_ok(const char *inc, size_t len);
-bool token_ok(const char *token, size_t len); /* <12> or <12>x<index> */
+bool token_ok(const char *token, size_t len); /* <12>, <12>x<index> or <12>_<number> */
 /* <uuid>-n_<seq>; digits false: <uuid>-n_, as given to a sequential create. */
 bool candidate_ok(const char *name, size_t len, bool digits);
 /* Whether ZooKeeper takes it as the name of a znode, and it has at most max bytes. */

@@ -97,6 +97,8 @@ write_asked(struct text *text, const void *record)
 		text_null(text, "start_at");
 	else if (request->start_at_ms > 0)
 		text_time(text, "start_at", request->start_at_ms);
+	if (request->max_running)
+		text_int(text, "max_running", request->max_running < 0 ? 0 : request->max_running);
 	if (request->worker && !request->worker[0])
 		text_null(text, "worker");
 	else
@@ -140,6 +142,8 @@ read_asked(struct reader *reader, void *record)
 	request->hold = read_field(reader, "hold") ? read_bool(reader, "hold", false) : -1;
 	/* null: 0 */
 	request->start_at_ms = json_object_get(reader->object, "start_at") ? read_time(reader, "start_at") : -1;
+	const int max_running = (int)read_int(reader, "max_running", 0, JOB_SIZE_MAX, -1);
+	request->max_running = max_running > 0 ? max_running : max_running == 0 ? -1 : 0;
 	request->worker = read_string(reader, "worker");
 	if (json_is_null(worker))
 		request->worker = "";
@@ -217,6 +221,8 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_ROOT] = root_fields,
 	[REC_SCHEDULE] = schedule_fields,
 	[REC_CURSOR] = cursor_fields,
+	[REC_JOB] = job_fields,
+	[REC_JOB_DATA] = job_data_fields,
 	[REC_CLOCK] = clock_fields,
 };
 
@@ -368,7 +374,7 @@ record_decode(struct arena *arena, enum record_kind kind, const char *data, size
 		decode_task(arena, data, len, &record->task);
 		return true;
 	case REC_BATCH:
-		return decode_batch(arena, data, len, &record->batch, why);
+		return (len && data[0] == '{' ? decode_block : decode_batch)(arena, data, len, &record->batch, why);
 	case REC_REQUEST:
 		return decode_request(arena, data, len, record, why);
 	case REC_STARTED:

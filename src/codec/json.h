@@ -57,6 +57,13 @@ struct task_spec {
 	const char *affinity;   /* NULL = none */
 	const char *by;         /* NULL = not said */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
+	/* Of a member of a job: */
+	bool has_index; /* it is an element of an array */
+	int index;
+	const char *label;             /* of its stage; NULL = none */
+	const char *needs, *needs_any; /* the numbers of the members that it waits for; NULL = none */
+	bool final;
+	bool job_files; /* the job has its script and sent files */
 	/* NULL = no schedule made it. */
 	const char *schedule, *instant; /* instant: "2026-12-24T01:30:00Z" */
 	int64_t missed;                 /* instants right before that for which there is no task */
@@ -90,6 +97,19 @@ const char *task_text_again(struct arena *arena, const char *text, size_t len, c
  * when a command such as "zkq submit --start-by=2h" is repeated. The hash is positive as an int64_t.
  */
 uint64_t task_fingerprint(struct arena *arena, const struct task_spec *spec);
+
+struct job_plan;
+struct json_t;
+
+/*
+ * Cuts a job in its numbered form (zkq-api(7)) into the parts that transactions create, all in arena. submitted_ms is
+ * the time from which "start_in" counts. Returns NULL, or what is wrong; *index is then the position of the stage that
+ * is at fault, or -1.
+ */
+const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitted_ms, struct job_plan *plan,
+    int *index);
+/* Returns a new object with those members of a job in its numbered form that make up the task of its entry. */
+struct json_t *job_entry_of(const struct json_t *job);
 
 /* The text of the class of such tasks, in arena or static. */
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);

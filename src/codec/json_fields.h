@@ -233,6 +233,7 @@ extern const struct field result_fields[], retry_fields[], candidate_fields[], w
     queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[];
 /* Of struct hooks, which is part of a task and of a queue. */
 extern const struct field hooks_fields[];
+extern const struct field job_fields[], job_data_fields[];
 /* Of rec_worker: what it has and serves. */
 extern const struct field capacity_fields[];
 
@@ -264,3 +265,8 @@ void decode_task(struct arena *arena, const char *data, size_t len, struct rec_t
 /* The text of the task with its new time limit, and what its schedule says. */
 const char *encode_changed(struct arena *arena, const struct rec_task *task, size_t *len);
 bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
+/* Expands the stages of a block of a job. The tasks of numbers that the block does not have are invalid. */
+bool decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
+/* The field "job" of a struct rec_result. */
+void encode_job_result(struct text *text, const void *record);
+void decode_job_result(struct reader *reader, void *record);

@@ -20,6 +20,7 @@
 #define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
 #define KEY_MAX_BYTES 1024 /* ZooKeeper keeps it for days */
 #define AFFINITY_MAX_BYTES 256
+#define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
 
 static bool
@@ -188,6 +189,15 @@ static void
 write_submitted(struct text *text, const void *record)
 {
 	text_time(text, "at", ((const struct task_spec *)record)->at_wall_ms);
+}
+
+static void
+write_index(struct text *text, const void *record)
+{
+	const struct task_spec *spec = record;
+
+	if (spec->has_index)
+		text_int(text, "index", spec->index);
 }
 
 static void
@@ -388,6 +398,15 @@ read_submitted(struct reader *reader, void *record)
 
 	if (!at || !time_parse(at, &spec->at_wall_ms))
 		spec->at_wall_ms = 0;
+}
+
+static void
+read_index(struct reader *reader, void *record)
+{
+	struct task_spec *spec = record;
+
+	spec->has_index = read_field(reader, "index") != NULL;
+	spec->index = (int)read_int(reader, "index", 0, INT32_MAX, 0);
 }
 
 static void
@@ -618,6 +637,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	task->time_limit_ms = spec.time_limit_ms;
 	task->kill_grace_ms = spec.kill_grace_ms;
 	task->noop = spec.noop;
+	task->job_files = spec.job_files;
 	task->class_text = class_text_of(arena, &spec);
 	task->key_hash = affinity_hash(spec.affinity);
 	task->when = spec.when;

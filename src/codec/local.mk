@@ -9,6 +9,7 @@ libcodec_a_SOURCES = \
 	%D%/json_dump.c \
 	%D%/json_fields.h \
 	%D%/json_hook.c \
+	%D%/json_job.c \
 	%D%/json_placing.c \
 	%D%/json_policy.c \
 	%D%/json_queue.c \
@@ -16,6 +17,7 @@ libcodec_a_SOURCES = \
 	%D%/json_report.c \
 	%D%/json_result.c \
 	%D%/json_schedule.c \
+	%D%/json_stage.c \
 	%D%/json_table.c \
 	%D%/json_task.c \
 	%D%/json_write.c \
@@ -24,6 +26,7 @@ libcodec_a_SOURCES = \
 	%D%/raw.h \
 	%D%/signal.c %D%/signal.h \
 	%D%/task_fields.h \
+	%D%/template.c %D%/template.h \
 	%D%/time.c %D%/time.h \
 	%D%/wire.c %D%/wire.h \
 	%D%/zone_file.c %D%/zone_file.h

@@ -15,6 +15,8 @@
 
 #include "codec/grammar.h"
 #include "codec/time.h"
+#include "core/model/numbers.h"
+#include "core/model/record.h"
 
 static const char *const verb_words[VERBS] = {
 	[VERB_KILL] = "kill",
@@ -77,7 +79,11 @@ out_task(struct out *out, const struct task_name *task, bool sequence)
 {
 	if (task->priority > PRIORITY_MAX || task->seq > INT32_MAX)
 		out->bad = true;
-	out_add(out, "%u%s.%016" PRIx64 ".", task->priority, task->whole ? "w" : "", task->class_hash);
+	out_add(out, "%u%s.%016" PRIx64 ".", task->priority,
+	    task->job         ? "j"
+		: task->whole ? "w"
+			      : "",
+	    task->class_hash);
 	if (task->key_hash)
 		out_add(out, "%016" PRIx64 ".", task->key_hash);
 	else
@@ -157,11 +163,52 @@ write_task(struct out *out, const struct node *node)
 	out_task(out, &node->task, out->sequence);
 }
 
+/* The token of a batch, or that of the first possible member of a block. name ends with a NUL. */
+static bool
+batch_ok(const char *name)
+{
+	uint32_t number;
+
+	return token_ok(name, strlen(name)) &&
+	    (!name[TOKEN_LEN] || (token_is_member(name, NULL, &number) && number % MULTI_TASKS_MAX == 0));
+}
+
 static void
 write_batch(struct out *out, const struct node *node)
 {
 	out_word(out, "b.");
-	out_text(out, strlen(node->batch) == TOKEN_LEN && token_ok(node->batch, TOKEN_LEN), node->batch);
+	out_text(out, batch_ok(node->batch), node->batch);
+}
+
+static void
+write_job(struct out *out, const struct node *node)
+{
+	out_text(out, strlen(node->task.token) == TOKEN_LEN && token_ok(node->task.token, TOKEN_LEN), node->task.token);
+	out_word(out, node->kind == NODE_JOB_DATA ? ".data" : "");
+}
+
+/* One transaction ends no more members than a block has. */
+static bool
+mark_ok(const struct node *node, uint32_t *first)
+{
+	return token_is_member(node->task.token, NULL, first) && node->last >= *first &&
+	    node->last - *first < MULTI_TASKS_MAX && node->state > STATE_DONE && node->state < STATES;
+}
+
+static void
+write_mark(struct out *out, const struct node *node)
+{
+	uint32_t first;
+
+	if (!mark_ok(node, &first)) {
+		out->bad = true;
+		return;
+	}
+	out_word(out, "e.");
+	write_token(out, node);
+	if (node->last > first)
+		out_add(out, "-%" PRIu32, node->last);
+	out_add(out, ".%s", task_state_word(node->state));
 }
 
 static void
@@ -177,7 +224,9 @@ static const struct condition_word {
 		NO_ARGUMENT,
 		A_WORKER,
 		A_TIME,
-		A_TASK
+		A_TASK,
+		A_RANGE_LIST,
+		A_COUNT
 	} argument;
 } condition_words[] = {
 	[CONDITION_HOLD] = { "hold", NO_ARGUMENT },
@@ -187,7 +236,18 @@ static const struct condition_word {
 	[CONDITION_AFTER] = { "after.", A_TASK },
 	[CONDITION_AFTER_ANY] = { "after-any.", A_TASK },
 	[CONDITION_AFTER_FAIL] = { "after-fail.", A_TASK },
+	[CONDITION_NEEDS] = { "needs.", A_RANGE_LIST },
+	[CONDITION_NEEDS_ANY] = { "needs-any.", A_RANGE_LIST },
+	[CONDITION_FINAL] = { "final", NO_ARGUMENT },
+	[CONDITION_MAX_RUNNING] = { "max-running.", A_COUNT },
+	[CONDITION_MAX_FAILS] = { "max-fails.", A_COUNT },
 };
+
+bool
+needs_ok(const char *text)
+{
+	return numbers_count(text) > 0 && !strchr(text, ':');
+}
 
 /* Whether text is right behind that word; a time is read into *time_ms. */
 static bool
@@ -202,6 +262,10 @@ argument_ok(const struct condition_word *word, const char *text, int64_t *time_m
 		return time_parse(text, time_ms);
 	case A_TASK:
 		return id_parse(text, &id);
+	case A_RANGE_LIST:
+		return needs_ok(text);
+	case A_COUNT:
+		return all_of(text, strlen(text), DIGITS, TOKEN_MAX - TOKEN_LEN - 1);
 	default:
 		return !*text;
 	}
@@ -449,12 +513,13 @@ in_task(struct in in, struct task_name *task)
 	uint64_t seq = 0;
 
 	task->whole = in.len > 1 && in.text[1] == 'w';
-	if (!in_part(&in, task->whole ? 2 : 1, '.', &priority) || !in_part(&in, 16, '.', &class) ||
+	task->job = in.len > 1 && in.text[1] == 'j';
+	if (!in_part(&in, task->whole || task->job ? 2 : 1, '.', &priority) || !in_part(&in, 16, '.', &class) ||
 	    !in_part(&in, in.len && in.text[0] == '-' ? 1 : 16, '.', &key) || in.len <= SEQUENCE_DIGITS ||
 	    !in_part(&in, in.len - SEQUENCE_DIGITS - 1, '-', &token))
 		return false;
 	if (priority.text[0] < '0' || priority.text[0] > '9' || !in_hex(class, 16, &task->class_hash) ||
-	    !in_token(token, task->token))
+	    !in_token(token, task->token) || (task->job && token.len != TOKEN_LEN))
 		return false;
 	task->priority = (uint8_t)(priority.text[0] - '0');
 	if (key.len > 1 && (!in_hex(key, 16, &task->key_hash) || task->key_hash == 0))
@@ -533,7 +598,32 @@ read_task(struct in in, struct node *node)
 static bool
 read_batch(struct in in, struct node *node)
 {
-	return in_skip(&in, "b.") && in_copy(in, in.len == TOKEN_LEN && token_ok(in.text, in.len), node->batch);
+	return in_skip(&in, "b.") && in_token(in, node->batch) && batch_ok(node->batch);
+}
+
+static bool
+read_job(struct in in, struct node *node)
+{
+	return in.len >= TOKEN_LEN && in_token((struct in){ in.text, TOKEN_LEN }, node->task.token) &&
+	    in_is((struct in){ in.text + TOKEN_LEN, in.len - TOKEN_LEN }, node->kind == NODE_JOB_DATA ? ".data" : "");
+}
+
+static bool
+read_mark(struct in in, struct node *node)
+{
+	struct in members, token;
+	uint32_t first;
+
+	if (!in_skip(&in, "e.") || !in_until(&in, '.', &members))
+		return false;
+	const bool many = in_until(&members, '-', &token);
+	if (!in_token(many ? token : members, node->task.token) ||
+	    !token_is_member(node->task.token, NULL, &node->last) ||
+	    (many && !in_number32(members, node->last + 1, MEMBER_NUMBER_MAX, &node->last)))
+		return false;
+	while (node->state < STATES && !in_is(in, task_state_word(node->state)))
+		node->state++;
+	return mark_ok(node, &first);
 }
 
 static bool
@@ -553,7 +643,7 @@ read_condition(struct in in, struct node *node)
 		if (!in_skip(&argument, word->word) || !argument_ok(word, argument.text, &condition->time_ms))
 			continue;
 		condition->kind = (enum condition_kind)kind;
-		condition->text = word->argument == A_WORKER || word->argument == A_TASK ? argument.text : NULL;
+		condition->text = word->argument == NO_ARGUMENT || word->argument == A_TIME ? NULL : argument.text;
 		break;
 	}
 	return znode_name_ok(in.text, in.len, INBOX_NAME_MAX);
@@ -682,12 +772,16 @@ static const struct {
 	[NODE_RETRY_ALL] = { NODE_QUEUE, "retry", NULL, NULL },
 	[NODE_RETRY_SEG] = { SEGMENTS_BELOW(NODE_RETRY_ALL) },
 	[NODE_RETRY] = { TOKENS_BELOW(NODE_RETRY_SEG) },
+	[NODE_MARK] = { NODE_RETRY_SEG, NULL, write_mark, read_mark },
 	[NODE_DONE_ALL] = { NODE_QUEUE, "done", NULL, NULL },
 	[NODE_DONE_SEG] = { SEGMENTS_BELOW(NODE_DONE_ALL) },
 	[NODE_RESULT] = { TOKENS_BELOW(NODE_DONE_SEG) },
 	[NODE_DEAD_ALL] = { NODE_QUEUE, "dead", NULL, NULL },
 	[NODE_DEAD_SEG] = { SEGMENTS_BELOW(NODE_DEAD_ALL) },
 	[NODE_DEAD] = { TOKENS_BELOW(NODE_DEAD_SEG) },
+	[NODE_JOBS] = { NODE_QUEUE, "jobs", NULL, NULL },
+	[NODE_JOB] = { NODE_JOBS, NULL, write_job, read_job },
+	[NODE_JOB_DATA] = { NODE_JOBS, NULL, write_job, read_job },
 	[NODE_REQUESTS] = { NODE_QUEUE, "requests", NULL, NULL },
 	[NODE_REQUEST] = { NODE_REQUESTS, NULL, write_request, read_request },
 	[NODE_KEYS] = { NODE_QUEUE, "keys", NULL, NULL },

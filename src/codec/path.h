@@ -30,6 +30,7 @@ void name_parse(const struct node *folder, const char *name, struct node *node);
 bool queue_name_ok(const char *name);    /* [a-z0-9][a-z0-9_-]{0,31} */
 bool worker_name_ok(const char *name);   /* [A-Za-z0-9][A-Za-z0-9_-]{0,63}: no dot, it ends the name in assign/ */
 bool resource_name_ok(const char *name); /* [a-z][a-z0-9_]{0,31}; of labels, too */
+bool needs_ok(const char *text);         /* ascending ranges of member numbers without steps: "1,5-9" */
 bool path_ok(const char *path);          /* whatever ZooKeeper takes, "/" too; the client library aborts on others */
 bool root_ok(const char *root); /* "/a" or "/a/b" ..., no trailing slash, no empty or dot parts, not in /zookeeper */
 

@@ -123,6 +123,13 @@
 	CUSTOM("idempotency_key", TEXT, NULL, (.read = read_idempotency_key), \
 	    .name = "idempotency-key", .argument = "TEXT", .help = "a second submit with the same TEXT adds nothing") \
 	INTERNAL("hold", (.read = read_hold)) \
+	INTERNAL("index", (.write = write_index, .read = read_index)) \
+	INTERNAL("label", (MEMBER(FIELD_STRING, label), .ok = name_ok, \
+	    .phrase = "must be at most 128 bytes without control characters")) \
+	INTERNAL("needs", (MEMBER(FIELD_STRING, needs), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
+	INTERNAL("needs_any", (MEMBER(FIELD_STRING, needs_any), .ok = needs_ok, .phrase = NEEDS_PHRASE)) \
+	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
+	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
 	INTERNAL("instant", (MEMBER(FIELD_STRING, instant))) \

@@ -15,10 +15,11 @@
 #define WORKER_NAME_MAX 64   /* a host name label, perhaps with a suffix */
 #define INC_MAX 8            /* incarnation: exactly 8 of [a-z0-9], 41 bits, unique per worker name */
 #define TOKEN_LEN 12         /* token of a single task: 12 of [a-z0-9], 62 bits */
-#define TOKEN_MAX 16         /* a batch token: 12, 'x', index below 250 */
-#define UUID_LEN 32          /* hex digits of a candidate's or a session's uuid */
-#define INBOX_NAME_MAX 128   /* longer names in the inbox are set aside */
-#define SHARD_SIZE 1000      /* inbox names per moved/<shard>; keeps each folder short */
+#define TOKEN_MAX 20         /* a member of a job: 12, '_', its number; in a batch: 12, 'x', index below 250 */
+#define BATCH_INDEX_DIGITS 3
+#define UUID_LEN 32        /* hex digits of a candidate's or a session's uuid */
+#define INBOX_NAME_MAX 128 /* longer names in the inbox are set aside */
+#define SHARD_SIZE 1000    /* inbox names per moved/<shard>; keeps each folder short */
 
 /* Sizes. A request above 1,048,575 bytes is cut off by the server and looks like connection loss. */
 #define PAYLOAD_DEFAULT_MAX (64 * 1024) /* one task, as JSON */
@@ -97,6 +98,10 @@
 #define HOOK_COMMAND_MAX 4096
 #define NOTIFY_TARGET_MAX 1024 /* URLs of webhooks contain long tokens */
 #define NOTIFY_MAX 8           /* targets of a task, and of a queue: one transaction creates a task for each */
+
+/* Jobs. */
+#define JOB_SIZE_MAX 1000000      /* members of one job: they take about 400 MB of each server's heap */
+#define MEMBER_NUMBER_MAX 9999999 /* seven digits in a token */
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)

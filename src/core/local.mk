@@ -41,8 +41,10 @@ libcore_a_SOURCES = \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
 	%D%/model/hook.h \
+	%D%/model/job.c %D%/model/job.h \
 	%D%/model/lease.c %D%/model/lease.h \
 	%D%/model/node.c %D%/model/node.h \
+	%D%/model/numbers.c %D%/model/numbers.h \
 	%D%/model/plan.c %D%/model/plan.h \
 	%D%/model/record.c %D%/model/record.h \
 	%D%/model/retry.c %D%/model/retry.h \

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/model/job.h"
 #include "core/model/plan.h"
 #include "core/model/record.h"
 
@@ -52,6 +53,28 @@ enum call_kind {
 	CALL_FORGET,
 };
 
+/*
+ * A job is submitted in steps, each of which is one submit_task and one transaction. The caller waits until JOB_BEGIN
+ * is answered with the token of the job, then submits a JOB_PART for each part, and when all of these are accepted,
+ * JOB_COMMIT. Only then is the job accepted. If the session ends before that, the leader removes the parts.
+ */
+enum job_step_kind {
+	JOB_NONE, /* an ordinary task */
+	JOB_BEGIN,
+	JOB_PART,
+	JOB_COMMIT,
+};
+
+/* The pointers are borrowed until the step is answered. */
+struct job_step {
+	enum job_step_kind kind;
+	const struct job_plan *plan;
+	char token[TOKEN_LEN + 1];   /* PART, COMMIT: of the job */
+	const struct job_part *part; /* PART */
+	const uint32_t *part_segs;   /* COMMIT: the segments in the answers to the parts */
+	size_t data_bytes;           /* PART: as in struct job_part, which may be gone when the reply arrives */
+};
+
 struct submit_task {
 	const char *text; /* task JSON, one line; checked and measured by the caller */
 	size_t len;
@@ -70,7 +93,12 @@ struct submit_task {
 	 * discarded. Such tasks are submitted one by one
 	 */
 	const struct rec_result *letter;
+	struct job_step job;
 };
+
+/* Returns a step of a job. token, part (an index) and part_segs are used only by the steps that need them. */
+struct submit_task submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char *token, int part,
+    const uint32_t *part_segs);
 
 struct call {
 	enum call_kind kind;
@@ -92,6 +120,7 @@ struct call {
 			int64_t time_limit_ms;   /* UPDATE, SETTLE: -1 = as it is, 0 = none */
 			int64_t start_at_ms;     /* UPDATE, SETTLE: -1 = as it is, 0 = at once */
 			bool no_deps;            /* UPDATE, SETTLE: remove the dependencies */
+			int max_running;         /* UPDATE, SETTLE of a job: -1 = no limit, 0 = as it is */
 			int signal;              /* SIGNAL */
 			const char *to;          /* MIGRATE, MOVED: the worker */
 			/* CANCELLED, SETTLE, HELD, RELEASED, MOVED: of each id, that of ANSWER_REQUESTED; copied */

@@ -46,6 +46,8 @@ libclient_a_SOURCES = \
 	%D%/handle/requests.c %D%/handle/requests.h \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
+	%D%/job/graph.c %D%/job/graph.h \
+	%D%/job/submit.c %D%/job/submit.h \
 	%D%/output/fetch.c %D%/output/fetch.h \
 	%D%/output/http.c %D%/output/http.h \
 	%D%/output/items.c %D%/output/items.h \

@@ -14,7 +14,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define OF_USER 3 /* from here on they are the user's */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (13 + RESOURCES_MAX)
+#define OWN_COUNT (14 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -89,6 +89,8 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	list[count++] = arena_printf(arena, "ZKQ_NAME=%s", spec->name ? spec->name : "");
 	list[count++] = arena_printf(arena, "ZKQ_MESSAGE_FILE=%s", message_file);
 	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", environment_number(arena, grant->need.slots));
+	if (spec->has_index)
+		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
 		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->instant ? spec->instant : "");

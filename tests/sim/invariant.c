@@ -479,7 +479,7 @@ take_said(struct invariant *invariant, struct itask *task, const struct said *sa
 static void
 task_created(struct invariant *invariant, struct itask *task, const struct node *node, const struct blob *blob)
 {
-	char name[TOKEN_LEN + 1], key[KEY_MAX];
+	char name[TOKEN_MAX + 1], key[KEY_MAX];
 	uint32_t index;
 	struct waiting_batch *batch = NULL;
 

@@ -58,7 +58,7 @@ END_TEST
 
 START_TEST(batch_tokens_are_told_apart)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t index = 99;
 
 	ck_assert(token_is_batch("abcdefghijklx0", batch, &index));

@@ -312,7 +312,7 @@ START_TEST(batches)
 	ck_assert_int_eq(multi.ops[2].record->kind, REC_BATCH);
 	ck_assert_int_eq(multi.ops[2].record->batch.count, 250);
 	node = multi.ops[3 + 17].node;
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 	ck_assert(token_is_batch(node.task.token, batch, &index));
 	ck_assert_str_eq(batch, multi.ops[2].node.batch);

@@ -32,7 +32,7 @@ struct node
 queue_part(const char *queue, int part)
 {
 	static const enum node_kind kinds[] = { NODE_CLASSES, NODE_INBOX, NODE_MOVED, NODE_RETRY_ALL, NODE_DONE_ALL,
-		NODE_DEAD_ALL, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES };
+		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "all of them");
 	assert(part >= 0 && part < QUEUE_PARTS);
@@ -113,7 +113,7 @@ node_claim(const char *worker, const char *inc, uint64_t n, const char *queue, u
 bool
 claim_follows(const struct node *a, const struct node *b)
 {
-	char batch_a[TOKEN_LEN + 1], batch_b[TOKEN_LEN + 1];
+	char batch_a[TOKEN_MAX + 1], batch_b[TOKEN_MAX + 1];
 	uint32_t index_a, index_b;
 
 	return b->n == a->n + 1 && b->task.seq == a->task.seq + 1 && a->run == 1 && b->run == 1 && a->seg == b->seg &&
@@ -138,8 +138,11 @@ claim_at(const struct node *claim, int place)
 	node.n += (uint64_t)(int64_t)by;
 	node.task.seq += (uint32_t)by;
 	node.fence.counter += (uint64_t)(int64_t)by;
-	snprintf(node.task.token + TOKEN_LEN, sizeof node.task.token - TOKEN_LEN, "x%u",
-	    (index + (uint32_t)by) % MULTI_TASKS_MAX);
+	if (token_is_member(claim->task.token, NULL, &index))
+		token_of_member(claim->task.token, index + (uint32_t)by, node.task.token);
+	else
+		snprintf(node.task.token + TOKEN_LEN, sizeof node.task.token - TOKEN_LEN, "x%u",
+		    (index + (uint32_t)by) % MULTI_TASKS_MAX);
 	return node;
 }
 
@@ -242,6 +245,12 @@ node_batch(const char *queue, uint32_t seg, const char *batch)
 }
 
 struct node
+node_job(enum node_kind kind, const char *queue, const char *token)
+{
+	return node_of_token(kind, queue, 0, token);
+}
+
+struct node
 node_of_hash(enum node_kind kind, const char *queue, uint64_t hash)
 {
 	struct node node = node_of_queue(kind, queue);
@@ -272,25 +281,54 @@ node_shard_of(const char *inbox_name)
 	return (uint32_t)(strtoull(digits, NULL, 10) / SHARD_SIZE);
 }
 
-bool
-token_is_batch(const char *token, char *batch, uint32_t *index)
+/* Whether token is TOKEN_LEN characters, the separator and at most so many digits. head and number may be NULL. */
+static bool
+split_token(const char *token, char separator, size_t digits, char *head, uint32_t *number)
 {
 	const size_t len = strlen(token);
-	uint32_t number = 0;
+	uint32_t value = 0;
 
-	if (len < TOKEN_LEN + 2 || len > TOKEN_MAX || token[TOKEN_LEN] != 'x')
+	if (len < TOKEN_LEN + 2 || len > TOKEN_LEN + 1 + digits || token[TOKEN_LEN] != separator)
 		return false;
 	for (const char *digit = token + TOKEN_LEN + 1; *digit; digit++) {
 		if (*digit < '0' || *digit > '9')
 			return false;
-		number = number * 10 + (uint32_t)(*digit - '0');
+		value = value * 10 + (uint32_t)(*digit - '0');
 	}
-	if (batch) {
-		memcpy(batch, token, TOKEN_LEN);
-		batch[TOKEN_LEN] = '\0';
+	if (head) {
+		memcpy(head, token, TOKEN_LEN);
+		head[TOKEN_LEN] = '\0';
 	}
+	if (number)
+		*number = value;
+	return true;
+}
+
+bool
+token_is_member(const char *token, char job[TOKEN_LEN + 1], uint32_t *number)
+{
+	return split_token(token, '_', TOKEN_MAX - TOKEN_LEN - 1, job, number);
+}
+
+void
+token_of_member(const char *job, uint32_t number, char token[TOKEN_MAX + 1])
+{
+	assert(number <= MEMBER_NUMBER_MAX);
+	memcpy(token, job, TOKEN_LEN);
+	snprintf(token + TOKEN_LEN, TOKEN_MAX + 1 - TOKEN_LEN, "_%u", number % (MEMBER_NUMBER_MAX + 1));
+}
+
+bool
+token_is_batch(const char *token, char batch[TOKEN_MAX + 1], uint32_t *index)
+{
+	uint32_t number;
+
+	if (!token_is_member(token, NULL, &number))
+		return split_token(token, 'x', BATCH_INDEX_DIGITS, batch, index);
+	if (batch)
+		token_of_member(token, number - number % MULTI_TASKS_MAX, batch);
 	if (index)
-		*index = number;
+		*index = number % MULTI_TASKS_MAX;
 	return true;
 }
 

@@ -44,12 +44,16 @@ enum node_kind {
 	NODE_RETRY_ALL,      /* R/queues/<queue>/retry */
 	NODE_RETRY_SEG,      /* .../retry/<seg> */
 	NODE_RETRY,          /* .../retry/<seg>/<token> */
+	NODE_MARK,           /* .../retry/<seg>/e.<token>[-<last>].<state>: members that have ended, but not as done */
 	NODE_DONE_ALL,       /* R/queues/<queue>/done */
 	NODE_DONE_SEG,       /* .../done/<seg> */
 	NODE_RESULT,         /* .../done/<seg>/<token> */
 	NODE_DEAD_ALL,       /* R/queues/<queue>/dead */
 	NODE_DEAD_SEG,       /* .../dead/<seg> */
 	NODE_DEAD,           /* .../dead/<seg>/<token> */
+	NODE_JOBS,           /* R/queues/<queue>/jobs */
+	NODE_JOB,            /* .../jobs/<token>: ephemeral until the job is accepted, then its progress */
+	NODE_JOB_DATA,       /* .../jobs/<token>.data: where its members are, and what they share */
 	NODE_REQUESTS,       /* R/queues/<queue>/requests */
 	NODE_REQUEST,        /* .../requests/<seg>.<token> */
 	NODE_KEYS,           /* R/queues/<queue>/keys */
@@ -80,12 +84,20 @@ enum condition_kind {
 	CONDITION_AFTER,      /* that task has ended as done */
 	CONDITION_AFTER_ANY,  /* ... has ended */
 	CONDITION_AFTER_FAIL, /* ... has ended, and it or another task with this condition has failed */
+	/* Of a member of a job: */
+	CONDITION_NEEDS,     /* the members with these numbers have ended as done */
+	CONDITION_NEEDS_ANY, /* ... have ended */
+	CONDITION_FINAL,     /* all members without this condition have ended */
+	/* Of the entry of a job. They apply to the start of each member: */
+	CONDITION_MAX_RUNNING, /* fewer members than this have a claim */
+	CONDITION_MAX_FAILS,   /* no more members than this have failed */
 };
 
 struct condition {
 	enum condition_kind kind;
-	int64_t time_ms;  /* AT START_BY: since 1970, by the servers' clock */
-	const char *text; /* TO: name of the worker; AFTER...: id of that task; UNKNOWN: its words. Borrowed */
+	int64_t time_ms; /* AT START_BY: since 1970, by the servers' clock */
+	/* TO: name of the worker; AFTER...: id of that task; NEEDS..., MAX...: numbers; UNKNOWN: its words. Borrowed */
+	const char *text;
 };
 
 enum verb {
@@ -104,10 +116,11 @@ struct task_id {
 	char token[TOKEN_MAX + 1];
 };
 
-/* <priority>[w].<class>.<key>.<token>-<seq>; what a dispatcher must know of a task without reading it. */
+/* <priority>[w|j].<class>.<key>.<token>-<seq>; what a dispatcher must know of a task without reading it. */
 struct task_name {
 	uint8_t priority; /* 0-9, 9 first */
 	bool whole;       /* its payload is its own data, although its token is of a batch */
+	bool job;         /* it is the entry of a job, which no worker gets */
 	uint64_t class_hash;
 	uint64_t key_hash; /* affinity key; 0 = none, spelled "-" */
 	char token[TOKEN_MAX + 1];
@@ -133,11 +146,17 @@ struct node {
 		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE */
 	};
 	char inc[INC_MAX + 1];
-	char batch[TOKEN_LEN + 1]; /* NODE_BATCH */
+	char batch[TOKEN_MAX + 1]; /* NODE_BATCH */
 	/* NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM; token alone: CONDITION RETRY RESULT DEAD REQUEST */
 	struct task_name task;
-	uint32_t r;                 /* NODE_LIVE: registration number, from 1 */
-	uint32_t run;               /* NODE_CLAIM: 1 + runs recorded */
+	union {
+		uint32_t r;     /* NODE_LIVE: registration number, from 1 */
+		uint32_t state; /* NODE_MARK: enum task_state */
+	};
+	union {
+		uint32_t run;  /* NODE_CLAIM: 1 + runs recorded */
+		uint32_t last; /* NODE_MARK: the number of its last member; the token is that of the first */
+	};
 	uint64_t n;                 /* NODE_CLAIM, NODE_ORDER: number of the claim, from 1 */
 	struct fence fence;         /* NODE_CLAIM */
 	uint16_t together;          /* NODE_CLAIM: its znode claims so many tasks; 0 and 1: this one alone */
@@ -152,7 +171,7 @@ struct node {
 #define TREE_PARTS 9
 struct node tree_part(int part);
 /* What a queue has besides tasks; all of it is made with the queue. */
-#define QUEUE_PARTS 9
+#define QUEUE_PARTS 10
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
@@ -193,6 +212,7 @@ struct node node_to(const char *queue, uint32_t seg, const char *token, const ch
 /* SCHEDULE CURSOR SCHEDULE_PAUSE */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
+struct node node_job(enum node_kind kind, const char *queue, const char *token); /* JOB JOB_DATA */
 struct node node_of_hash(enum node_kind kind, const char *queue, uint64_t hash); /* CLASS KEY KEY_DIR */
 /* INBOX_TASK MOVED_TASK CANDIDATE */
 struct node node_of_text(enum node_kind kind, const char *queue, uint32_t seg, const char *text);
@@ -202,7 +222,15 @@ bool condition_same(const struct condition *a, const struct condition *b);
 bool condition_is_dependency(const struct condition *condition);
 /* The shard in which moved/ records an inbox name: its trailing ten digits / SHARD_SIZE, or SHARD_OTHER. */
 uint32_t node_shard_of(const char *inbox_name);
-/* Whether a token is of a batch: "<12>x<index>". Then batch (13 bytes) and *index are set if not NULL. */
-bool token_is_batch(const char *token, char *batch, uint32_t *index);
+/*
+ * Whether the text of a task is in a batch znode, unless its name says "whole". That is so for the tokens
+ * "<batch>x<index>", and for members of jobs, whose batches are the blocks "<job>_<first number>". Then the name of the
+ * batch and the index in it are stored, unless the pointers are NULL.
+ */
+bool token_is_batch(const char *token, char batch[TOKEN_MAX + 1], uint32_t *index);
+/* Whether a token is that of a member of a job: "<job>_<number>". Then job and *number are set if not NULL. */
+bool token_is_member(const char *token, char job[TOKEN_LEN + 1], uint32_t *number);
+/* Writes the token of a member. job may also be the token of another member, but must not overlap token. */
+void token_of_member(const char *job, uint32_t number, char token[TOKEN_MAX + 1]);
 /* <0, 0, >0: order in which tasks of one queue start: priority (9 first), segment, sequence. */
 int task_order(uint32_t seg_a, const struct task_name *a, uint32_t seg_b, const struct task_name *b);

@@ -22,7 +22,7 @@ enum record_kind {
 	REC_NONE,      /* no data */
 	REC_BYTES,     /* bytes as they are: inbox tasks, tasks, dead letters on their way */
 	REC_TASK,      /* NODE_TASK, NODE_INBOX_TASK: checked and partly read */
-	REC_BATCH,     /* NODE_BATCH: array of tasks */
+	REC_BATCH,     /* NODE_BATCH: array of tasks, or a block of a job, whose templates are expanded */
 	REC_RESULT,    /* NODE_RESULT, NODE_DEAD */
 	REC_CANDIDATE, /* NODE_CANDIDATE */
 	REC_WORKER,    /* NODE_WORKER */
@@ -42,6 +42,8 @@ enum record_kind {
 	REC_ROOT,      /* NODE_ROOT */
 	REC_SCHEDULE,  /* NODE_SCHEDULE */
 	REC_CURSOR,    /* NODE_CURSOR; what pauses a schedule is a REC_REMARK */
+	REC_JOB,       /* NODE_JOB */
+	REC_JOB_DATA,  /* NODE_JOB_DATA */
 	REC_CLOCK,     /* NODE_CANDIDATES */
 	REC_KINDS
 };
@@ -93,6 +95,7 @@ struct rec_task {
 	uint64_t idempotency_hash; /* of key */
 	uint64_t fingerprint;      /* as in struct rec_key */
 	bool noop;
+	bool job_files;                    /* its job has its script and sent files: rec_job_data.shared */
 	const struct retry_policy *policy; /* what the end of an attempt means; NULL = the first end is the task's */
 	/* as it was submitted: what counts is its conditions, but for by_ms, which its worker looks at */
 	struct start_rule when;
@@ -184,6 +187,33 @@ struct rec_attempt {
 	bool orphans_killed;   /* as in struct outcome */
 };
 
+/* The members of a job from this number on are in this segment. */
+struct job_place {
+	uint32_t seg, first;
+};
+
+/* What never changes of a job. */
+struct rec_job_data {
+	const struct job_place *parts; /* ascending */
+	int part_count;
+	const char *shared; /* a JSON object with the fields of the members that have job_files; NULL = none */
+	const char *final;  /* a JSON array with the final stages, which a retry repeats; NULL = none */
+};
+
+/* The progress of a job, or its summary in its result. */
+struct rec_job {
+	struct task_id id;
+	int size;
+	int counts[STATES]; /* of the members that run or have ended; the others wait */
+	int64_t started_ms; /* when a member was first assigned, by the servers' clock; 0 = none was */
+	int max_running;    /* 0 = no limit */
+	int max_fails;      /* -1 = no limit */
+	/* Only in a result: */
+	bool has_members;            /* false if the lists would be too long */
+	const char *members[STATES]; /* the numbers of those that ended in a state other than done; NULL = none */
+	struct rec_job_data data;
+};
+
 struct rec_result {
 	union {
 		struct task_id id;
@@ -209,6 +239,7 @@ struct rec_result {
 	uint64_t class_hash;       /* 0 = not said */
 	int priority;              /* < 0 = not said; also decoded */
 	bool held;                 /* the task was held when it was skipped, so a retry is held too */
+	const struct rec_job *job; /* NULL unless it is the result of a job */
 	int64_t submitted_wall_ms; /* decoded only: what that says, by its submitter's clock; 0 = unknown */
 	int64_t ctime_ms;          /* decoded only: server time of the znode; 0 = unknown */
 };
@@ -492,6 +523,7 @@ struct rec_request {
 	int64_t time_limit_ms;    /* -1 = as it is, 0 = none */
 	int64_t start_at_ms;      /* when it is to start, if it has not yet; -1 = as it is, 0 = at once */
 	bool no_deps;             /* remove its dependencies */
+	int max_running;          /* of a job: its new limit; -1 = no limit, 0 = as it is */
 	const char *worker;       /* it is to run there, and to move there if it runs; "" = anywhere; NULL = as it is */
 	const char *const *tasks; /* their tokens; none = the task that the znode is named after */
 	int task_count;
@@ -679,6 +711,8 @@ struct record {
 		struct rec_root root;
 		struct rec_schedule schedule;
 		struct rec_cursor cursor;
+		struct rec_job job;
+		struct rec_job_data job_data;
 		struct rec_clock clock;
 	};
 };

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/job.h"
 #include "core/util/alloc.h"
 
 #define DOUBLINGS_MAX 40 /* more would not fit; the longest delay is reached long before */
@@ -169,6 +170,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->by = arena_string(arena, result->by);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);
+	copy->job = job_record_copy(arena, result->job);
 	copy->message = arena_string(arena, result->message);
 	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);
 	copy->outcome.reason = arena_string(arena, result->outcome.reason);

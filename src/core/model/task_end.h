@@ -4,6 +4,7 @@
  *
  * Every result and every dead letter is written by add_task_end(): by a worker, the leader, a client that discards a
  * dead letter, or an import. Anything that must happen atomically with the end of a task belongs there.
+ * That includes the mark of a member of a job that ends in another state than done.
  */
 #pragma once
 

@@ -64,19 +64,19 @@ group_refuse(struct submitter *s, struct group *group, enum refused_code code, c
 /* ---- forming ---- */
 
 static bool
-has_class(const struct group *group, const struct item *item)
+has_class(const struct group *group, uint64_t hash)
 {
 	for (int i = 0; i < group->class_count; i++)
-		if (group->classes[i]->class_hash == item->class_hash)
+		if (group->classes[i].hash == hash)
 			return true;
 	return false;
 }
 
-/* A task that may be refused because of its key or its dead letter must not take others with it. */
+/* A task that may be refused because of its key, dead letter or job must not take others with it. */
 static bool
 is_alone(const struct item *item)
 {
-	return item->key || item->dead_letter;
+	return item->key || item->dead_letter || item->job.kind;
 }
 
 static size_t
@@ -86,10 +86,21 @@ condition_bytes(const struct item *item)
 }
 
 static void
+add_class(struct group *group, uint64_t hash, const char *text)
+{
+	if (!has_class(group, hash))
+		group->classes[group->class_count++] = (struct group_class){ hash, text };
+}
+
+static void
 add_item(struct group *group, struct item *item)
 {
-	if (!has_class(group, item))
-		group->classes[group->class_count++] = item;
+	const struct job_part *part = item->job.kind == JOB_PART ? item->job.part : NULL;
+
+	for (int i = 0; part && i < part->member_count; i++)
+		add_class(group, part->members[i].stage->class_hash, part->members[i].stage->class_text);
+	if (!part)
+		add_class(group, item->class_hash, item->class_text);
 	item->next = NULL;
 	item->in_batch = false;
 	group->items[group->item_count++] = item;
@@ -103,7 +114,8 @@ take_items(struct submit_queue *queue, struct group *group)
 	assert(group->item_count == 0 && group->class_count == 0);
 	while (queue->first && group->item_count < MULTI_TASKS_MAX) {
 		struct item *item = queue->first;
-		size_t more = item->len + OP_BYTES + (has_class(group, item) ? 0 : OP_BYTES) + condition_bytes(item);
+		size_t more =
+		    item->len + OP_BYTES + (has_class(group, item->class_hash) ? 0 : OP_BYTES) + condition_bytes(item);
 
 		assert(!item->forgotten);
 		if (group->item_count &&
@@ -150,7 +162,9 @@ make_batches(struct submitter *s, struct group *group)
 static void
 assign_tokens(struct submitter *s, struct group *group)
 {
-	assert(group->class_count > 0 && group->class_count <= group->item_count);
+	assert(group->class_count > 0);
+	if (group->items[0]->job.kind)
+		return;
 	make_batches(s, group);
 	for (int i = 0; i < group->item_count; i++) {
 		struct item *item = group->items[i];
@@ -267,6 +281,27 @@ add_retry(struct plan *plan, struct zk_request *multi, const struct group *group
 	    item->owner->at_wall_ms);
 }
 
+/*
+ * Each step requires the ephemeral znode that the first one creates. Its disappearance therefore proves to the leader
+ * that the job can never be accepted.
+ */
+static void
+add_job_step(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
+{
+	const char *queue = group->queue->name;
+	const struct job_step *step = &item->job;
+
+	if (step->kind == JOB_BEGIN) {
+		add_create(plan, multi, node_job(NODE_JOB, queue, item->token), CREATE_EPHEMERAL, NULL);
+	} else if (step->kind == JOB_PART) {
+		add_check(plan, multi, node_job(NODE_JOB, queue, step->token), 0);
+		add_job_part(plan, multi, queue, group->seg, step->token, step->part);
+	} else {
+		add_delete(plan, multi, node_job(NODE_JOB, queue, step->token), 0);
+		add_job_commit(plan, multi, queue, group->seg, step->token, step->plan, step->part_segs);
+	}
+}
+
 static void
 add_submit(struct plan *plan, struct zk_request *multi, const struct group *group)
 {
@@ -276,11 +311,15 @@ add_submit(struct plan *plan, struct zk_request *multi, const struct group *grou
 	add_check(plan, multi, node_of_segment(NODE_SEGMENT, queue, group->seg), 0);
 	for (int i = 0; i < group->class_count; i++) {
 		multi->item = i;
-		add_check(plan, multi, node_of_hash(NODE_CLASS, queue, group->classes[i]->class_hash), 0);
+		add_check(plan, multi, node_of_hash(NODE_CLASS, queue, group->classes[i].hash), 0);
 	}
 	multi->item = -1;
 	if (first->key)
 		add_key(plan, multi, group, first);
+	if (first->job.kind) {
+		add_job_step(plan, multi, group, first);
+		return;
+	}
 	for (int i = 0; i < group->batch_count; i++)
 		add_batch(plan, multi, group, &group->batches[i]);
 	for (int i = 0; i < group->item_count; i++)
@@ -301,10 +340,13 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 	group->session = s->session;
 	group->settled = false;
 	group->settled_ms = 0;
+	/* A new token each time: an earlier request must not bring the znode back after its job was abandoned. */
+	if (group->items[0]->job.kind == JOB_BEGIN)
+		rng_token(&s->rng, group->items[0]->token, TOKEN_LEN);
 	add_submit(plan, plan_multi(plan, "submit", TAG_SUBMIT, group->series), group);
 }
 
-/* ---- what may be missing: a class, a folder of keys ---- */
+/* ---- what may be missing: a class, the folder for a key or a job ---- */
 
 static void
 check_class_room(struct submitter *s, struct group *group, int missing, struct plan *plan)
@@ -318,27 +360,25 @@ check_class_room(struct submitter *s, struct group *group, int missing, struct p
 static void
 make_class(struct submitter *s, struct group *group, struct plan *plan)
 {
-	const struct item *item = group->classes[group->class_missing];
+	const struct group_class *class = &group->classes[group->class_missing];
 	struct record record = { .kind = REC_CLASS,
-		.class = { .hash = item->class_hash,
+		.class = { .hash = class->hash,
 		    .hash_matches = true,
-		    .text = item->class_text,
+		    .text = class->text,
 		    .mode = MODE_EXCLUSIVE,
 		    .crash_limit = CRASH_LIMIT } };
 
 	assert(group->state == GROUP_CLASS);
 	group_begin(s, group, GROUP_CLASS);
 	add_create(plan, plan_multi(plan, "create-class", TAG_CLASS_CREATE, group->series),
-	    node_of_hash(NODE_CLASS, group->queue->name, item->class_hash), 0, &record);
+	    node_of_hash(NODE_CLASS, group->queue->name, class->hash), 0, &record);
 }
 
 static void
-make_key_dir(struct submitter *s, struct group *group, struct plan *plan)
+make_folder(struct submitter *s, struct group *group, struct node folder, struct plan *plan)
 {
-	assert(group->items[0]->key);
 	group_begin(s, group, GROUP_KEY);
-	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series),
-	    node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash), 0, NULL);
+	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series), folder, 0, NULL);
 }
 
 static void
@@ -357,14 +397,19 @@ group_accepted(struct submitter *s, struct group *group, const struct zk_reply *
 {
 	uint32_t seq = 0;
 	size_t bytes = 0;
+	int tasks = 0;
 
 	assert(group->state == GROUP_SENT && reply->rc == RC_OK);
-	for (int i = 0; i < reply->result_count; i++)
-		if (reply->results[i].created.kind == NODE_TASK && reply->results[i].created.task.seq > seq)
+	for (int i = 0; i < reply->result_count; i++) {
+		if (reply->results[i].created.kind != NODE_TASK)
+			continue;
+		tasks++;
+		if (reply->results[i].created.task.seq > seq)
 			seq = reply->results[i].created.task.seq;
+	}
 	for (int i = 0; i < group->item_count; i++)
-		bytes += group->items[i]->len;
-	submit_queue_accepted(group->queue, group->seg, group->item_count, bytes, seq);
+		bytes += group->items[i]->len + group->items[i]->job.data_bytes;
+	submit_queue_accepted(group->queue, group->seg, tasks, bytes, seq);
 	group_answer(s, group, ANSWER_SUBMITTED, REFUSED_NONE, NULL, plan);
 }
 
@@ -409,7 +454,14 @@ group_refused(struct submitter *s, struct group *group, const struct core_event 
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NODEEXISTS)) {
 		read_key(s, group, plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE)) {
-		make_key_dir(s, group, plan);
+		make_folder(s, group, node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash),
+		    plan);
+	} else if (reply_refused(reply, OP_CREATE, NODE_JOB, RC_NONODE)) {
+		make_folder(s, group, node_of_queue(NODE_JOBS, group->queue->name), plan);
+	} else if (reply->refused.node == NODE_JOB && reply->rc == RC_NONODE) {
+		group_refuse(s, group, REFUSED_NOTSENT,
+		    "the ZooKeeper session ended before the job was complete, and none of it runs; submit it again",
+		    plan);
 	} else if (reply_refused(reply, OP_DELETE, NODE_DEAD, RC_NONODE)) {
 		group_refuse(s, group, REFUSED_NOLETTER, "somebody has retried or discarded the dead letter", plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE)) {
@@ -438,7 +490,7 @@ group_submitted(struct submitter *s, struct group *group, const struct core_even
 		group_accepted(s, group, reply, plan);
 	} else if (!series_unanswered(s, event)) {
 		group_refused(s, group, event, plan);
-	} else if (reply->rc == RC_NOTSENT) {
+	} else if (reply->rc == RC_NOTSENT || group->items[0]->job.kind == JOB_BEGIN) {
 		group_set_state(s, group, GROUP_WAITING);
 	} else {
 		group_set_state(s, group, GROUP_UNKNOWN);
@@ -469,21 +521,21 @@ static void
 group_class_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
-	const struct item *item = group->classes[group->class_missing];
+	const struct group_class *class = &group->classes[group->class_missing];
 
 	assert(group->state == GROUP_CLASS);
 	if (reply->tag == TAG_CLASS_ROOM && reply->rc == RC_OK) {
-		if (class_has_room(item->class_text, reply->stat.children))
+		if (class_has_room(class->text, reply->stat.children))
 			make_class(s, group, plan);
 		else
 			group_refuse(s, group, REFUSED_CLASSES,
 			    arena_printf(&plan->arena, CLASSES_TEXT, (long long)reply->stat.children), plan);
 	} else if (reply->tag == TAG_CLASS_CREATE && reply->rc == RC_NODEEXISTS) {
 		group_begin(s, group, GROUP_CLASS);
-		plan_get(plan, TAG_CLASS_GET, group->series,
-		    node_of_hash(NODE_CLASS, group->queue->name, item->class_hash), REC_CLASS, false);
+		plan_get(plan, TAG_CLASS_GET, group->series, node_of_hash(NODE_CLASS, group->queue->name, class->hash),
+		    REC_CLASS, false);
 	} else if (reply->tag == TAG_CLASS_GET && reply->rc == RC_OK &&
-	    (reply->bad || strcmp(reply->record.class.text, item->class_text))) {
+	    (reply->bad || strcmp(reply->record.class.text, class->text))) {
 		group_refuse(s, group, REFUSED_OTHER, "another class has the same hash", plan);
 	} else {
 		group_made(s, group, event, "ZooKeeper refused to register the class of the task", plan);
@@ -518,7 +570,7 @@ key_reply(struct submitter *s, struct group *group, const struct core_event *eve
 	else if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_NONODE)
 		group_set_state(s, group, GROUP_WAITING); /* the leader has just removed it */
 	else
-		group_made(s, group, event, "ZooKeeper refused to keep the key", plan);
+		group_made(s, group, event, "ZooKeeper refused to keep the key or the job", plan);
 }
 
 void

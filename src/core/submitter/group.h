@@ -39,7 +39,10 @@ struct group {
 	int item_count;
 	struct batch batches[MULTI_TASKS_MAX / 2];
 	int batch_count;
-	struct item *classes[MULTI_TASKS_MAX]; /* one item for each different class */
+	struct group_class {
+		uint64_t hash;
+		const char *text; /* borrowed from an item */
+	} classes[MULTI_TASKS_MAX];
 	int class_count;
 	int class_missing; /* CLASS: index into classes */
 	/* UNKNOWN: */

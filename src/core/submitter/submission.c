@@ -3,17 +3,45 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/model/retry.h"
 #include "core/submitter/answer.h"
 #include "core/util/alloc.h"
+
+struct submit_task
+submit_job_step(enum job_step_kind kind, const struct job_plan *plan, const char *token, int part,
+    const uint32_t *part_segs)
+{
+	struct submit_task task = { .text = "",
+		.class_hash = plan->entry.class_hash,
+		.class_text = plan->entry.class_text,
+		.job = { .kind = kind, .plan = plan, .part = &plan->parts[part], .part_segs = part_segs } };
+
+	assert(kind != JOB_NONE && part < plan->part_count);
+	if (kind != JOB_BEGIN)
+		memcpy(task.job.token, token, TOKEN_LEN);
+	if (kind == JOB_PART)
+		task.job.data_bytes = plan->parts[part].data_bytes;
+	if (kind == JOB_COMMIT) {
+		task.key = plan->entry.key;
+		task.idempotency_hash = plan->entry.idempotency_hash;
+		task.fingerprint = plan->fingerprint;
+	}
+	return task;
+}
 
 static void
 copy_item(struct submission *owner, struct item *item, const struct submit_task *task, bool batch)
 {
 	item->owner = owner;
 	item->index = (int)(item - owner->items);
-	item->batch = batch && !task->key && !task->letter;
+	item->batch = batch && !task->key && !task->letter && !task->job.kind;
+	item->job = task->job;
+	if (task->job.kind == JOB_PART)
+		token_of_member(task->job.token, task->job.part->members[0].number, item->token);
+	else if (task->job.kind == JOB_COMMIT)
+		strcpy(item->token, task->job.token);
 	item->len = task->len;
 	item->priority = task->priority;
 	item->class_hash = task->class_hash;

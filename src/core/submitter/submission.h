@@ -23,7 +23,8 @@ struct item {
 	int condition_count;
 	struct rec_result *dead_letter; /* that it takes the place of, or NULL */
 	bool no_result;                 /* nothing is kept of that: the folder for its result is gone, by retention */
-	char token[TOKEN_MAX + 1];
+	struct job_step job;
+	char token[TOKEN_MAX + 1]; /* of a JOB_PART: that of its first member */
 };
 
 /* Owns its items and their strings. */

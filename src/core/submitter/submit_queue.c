@@ -111,7 +111,7 @@ submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_
 void
 submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_t bytes, uint32_t last_seq)
 {
-	assert(tasks > 0 && tasks <= MULTI_TASKS_MAX);
+	assert(tasks >= 0 && tasks <= MULTI_TASKS_MAX);
 	queue->fruitless = 0;
 	queue->accepted += tasks;
 	queue->sent_bytes += (int64_t)bytes;
@@ -130,6 +130,20 @@ live_estimate(const struct submit_queue *queue)
 	int64_t since = ((int64_t)queue->tail - queue->count_tail) * SEGMENT_SIZE;
 
 	return queue->count + (since > queue->accepted ? since : queue->accepted);
+}
+
+/*
+ * Whether the next item exceeds waiting_max, if the queue has so many tasks. A job asks once, for all of its members:
+ * otherwise two large jobs could fill the queue, and both be refused.
+ */
+static bool
+exceeds_waiting_max(const struct submit_queue *queue, int64_t tasks)
+{
+	const struct job_step *job = queue->first ? &queue->first->job : NULL;
+
+	if (job && job->kind)
+		return job->kind == JOB_BEGIN && tasks + job->plan->size > queue->waiting_max;
+	return tasks >= queue->waiting_max;
 }
 
 /*
@@ -201,7 +215,7 @@ count_segments(struct submit_queue *queue, const struct zk_reply *reply, struct 
 	for (int i = 0; i < reply->child_count; i++)
 		segments += reply->children[i].kind == NODE_SEGMENT;
 	queue->count = (int64_t)segments * SEGMENT_SIZE;
-	if (queue->count < queue->waiting_max && !queue->alone)
+	if (!exceeds_waiting_max(queue, queue->count) && !queue->alone)
 		return;
 	queue->count = 0;
 	queue->left += segments;
@@ -223,7 +237,7 @@ tail_known(struct submit_queue *queue, const struct core_event *event)
 		queue->counted = true;
 		queue->accepted = 0;
 		queue->count_tail = queue->tail;
-		full |= queue->count >= queue->waiting_max || (queue->alone && exceeds_memory_budget(queue));
+		full |= exceeds_waiting_max(queue, queue->count) || (queue->alone && exceeds_memory_budget(queue));
 	}
 	if (full)
 		queue->full_until_ms = event->now_ms + FULL_AGAIN_MS;
@@ -404,7 +418,8 @@ bool
 submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const struct core_event *event,
     struct plan *plan)
 {
-	bool heavy = exceeds_memory_budget(queue), full = queue->full || live_estimate(queue) >= queue->waiting_max;
+	bool heavy = exceeds_memory_budget(queue),
+	     full = queue->full || exceeds_waiting_max(queue, live_estimate(queue));
 
 	assert(queue->state == TAIL_KNOWN && queue->first);
 	if (!full && heavy && event->now_ms >= queue->led_until_ms) {

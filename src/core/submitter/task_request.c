@@ -264,6 +264,7 @@ request_wanted(const struct call *call, struct arena *arena)
 		wanted.time_limit_ms = call->ids.time_limit_ms;
 		wanted.start_at_ms = call->ids.start_at_ms;
 		wanted.no_deps = call->ids.no_deps;
+		wanted.max_running = call->ids.max_running;
 	}
 	wanted.worker = call->kind == CALL_ANYWHERE ? "" : arena_string(arena, call->ids.to);
 	wanted.by = arena_string(arena, call->ids.by);

@@ -154,7 +154,7 @@ look_up_again(struct tree *tree, struct awaited *awaited, bool known_gone)
 void
 awaited_gone(struct tree *tree, const struct task *task)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 
 	if (!task->awaited)
 		return;

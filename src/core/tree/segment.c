@@ -135,7 +135,7 @@ segment_release(struct segment *segment, struct task *task)
 void
 segment_put(struct tree *tree, struct segment *segment, struct task *task)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 
 	assert(task->segment == segment);
 	array_reserve(&segment->tasks, segment->task_count, &segment->task_room, sizeof *segment->tasks);
@@ -151,7 +151,7 @@ segment_put(struct tree *tree, struct segment *segment, struct task *task)
 void
 segment_drop(struct tree *tree, struct segment *segment, struct task *task)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t i = lower_bound(segment, task->seq, task->token);
 
 	assert(i < segment->task_count && segment->tasks[i] == task);

@@ -16,7 +16,7 @@ struct task;
 
 /* A payload that several tasks share. */
 struct batch_use {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t refs;      /* tasks that name it */
 	int32_t bytes;      /* of the payload; 0 = not known yet */
 	bool there, ending; /* ending: a delete is out */

@@ -6,7 +6,7 @@
 
 struct segment_names {
 	struct task_name *tasks; /* in the order of segment_order() */
-	char (*batches)[TOKEN_LEN + 1];
+	char (*batches)[TOKEN_MAX + 1];
 	int task_count, batch_count;
 };
 

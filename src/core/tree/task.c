@@ -23,6 +23,7 @@ task_name_of(const struct task *task)
 {
 	struct task_name name = { .priority = task->priority,
 		.whole = task->whole,
+		.job = task->is_job,
 		.class_hash = task->class->hash,
 		.key_hash = task->key_hash,
 		.seq = task->seq };
@@ -188,6 +189,7 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 	task->seq = name->seq;
 	task->priority = name->priority <= PRIORITY_MAX ? name->priority : PRIORITY_MAX;
 	task->whole = name->whole;
+	task->is_job = name->job;
 	memcpy(task->token, name->token, sizeof task->token);
 	task->phase = TASK_UNREAD;
 	task->seen_ms = tree->now_ms;

@@ -52,6 +52,7 @@ struct task {
 	bool suspect : 1;
 	bool back : 1;            /* a worker gave it back: what its retry record tells beyond runs is to be counted */
 	bool whole : 1;           /* as in its name */
+	bool is_job : 1;          /* it is the entry of a job */
 	bool quarantine_said : 1; /* that it is quarantined */
 	bool awaited : 1;         /* others wait for its end: awaited.h */
 	bool aged : 1;            /* it was asked for how long it had waited before */

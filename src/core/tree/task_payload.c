@@ -64,7 +64,7 @@ struct batch_text {
 	struct batch_key {
 		char queue[QUEUE_NAME_MAX + 1];
 		uint32_t seg;
-		char batch[TOKEN_LEN + 1];
+		char batch[TOKEN_MAX + 1];
 	} key;
 	UT_hash_handle hh; /* tree.batches */
 	struct read *read;
@@ -145,7 +145,7 @@ void
 task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *got,
     void *owner)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 
 	task_payload_free(tree, text);
 	text->task = task;

@@ -156,7 +156,7 @@ take_item(struct worker *worker, struct claim *claim)
 static void
 read_payload(struct worker *worker, struct claim *claim)
 {
-	char token[TOKEN_LEN + 1];
+	char token[TOKEN_MAX + 1];
 
 	if (claim->payload != READ_NOT)
 		return;

@@ -72,7 +72,7 @@ new_batch(struct worker *worker, const struct node *claim, const char *token)
 {
 	struct batch *batch = xcalloc(1, sizeof *batch);
 
-	assert(strlen(token) == TOKEN_LEN);
+	assert(strlen(token) <= TOKEN_MAX);
 	step_add(&worker->batches.list, &worker->batches.count, &worker->batches.room, batch);
 	batch->id = ++worker->batches.ids;
 	strcpy(batch->queue, claim->queue);

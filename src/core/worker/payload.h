@@ -30,7 +30,7 @@ struct batch {
 	uint64_t id; /* of this copy: the arg of its read */
 	char queue[QUEUE_NAME_MAX + 1];
 	uint32_t seg;
-	char token[TOKEN_LEN + 1];
+	char token[TOKEN_MAX + 1];
 	enum reading reading;
 	bool gone;
 	int refs; /* claims that point here */

@@ -236,7 +236,7 @@ check_payload(const struct inspection *state, const struct tree_node *task)
 {
 	struct arena arena = { 0 };
 	struct record record;
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 	const char *why = NULL;
 	const struct node *node = &task->node;

@@ -21,6 +21,7 @@
 	X(cluster_simulate) \
 	X(cluster_watch) \
 	X(dispatcher_list) \
+	X(job_submit) \
 	X(limit_list) \
 	X(limit_remove) \
 	X(limit_set) \

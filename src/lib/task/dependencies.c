@@ -95,7 +95,7 @@ on_listing(void *context, const struct zk_reply *reply)
 		memcpy(id.token, child->task.token, sizeof id.token);
 		id_write(&id, text);
 		insert_id(json_object_get(lookup->found, text), text);
-		if (token_is_batch(id.token, NULL, NULL))
+		if (token_is_batch(id.token, NULL, NULL) && !token_is_member(id.token, NULL, NULL))
 			insert_id(json_object_getn(lookup->found, text, (size_t)(strrchr(text, 'x') - text)), text);
 	}
 }

@@ -50,7 +50,7 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 {
 	const struct task *task = found->task;
 	const char *queue = task->segment->queue->name;
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 
 	add_path(paths, root, task_node(task));
 	if (!task->whole && token_is_batch(task->token, batch, NULL))

@@ -255,7 +255,7 @@ read_places(struct chunk *chunk)
 static bool
 is_in_batch(const struct lookup *lookup, const struct node *batch, uint32_t *index)
 {
-	char token[TOKEN_LEN + 1];
+	char token[TOKEN_MAX + 1];
 
 	return lookup->place == PLACE_SEGMENT && is_in_segment(lookup, batch->queue, batch->seg) &&
 	    token_is_batch(lookup->id.token, token, index) && strcmp(token, batch->batch) == 0;
@@ -319,7 +319,7 @@ read_definitions(struct chunk *chunk)
 {
 	EACH_LOOKUP (lookup, chunk) {
 		const struct task_id *id = &lookup->id;
-		char batch[TOKEN_LEN + 1];
+		char batch[TOKEN_MAX + 1];
 
 		if (lookup->place != PLACE_SEGMENT)
 			continue;

@@ -99,7 +99,7 @@ find_reasons(void *context)
 
 /* Returns whether the definition is in the znode of a batch. If so, sets its token and the index of the task. */
 static bool
-is_in_batch(const struct task *task, char batch[TOKEN_LEN + 1], uint32_t *index)
+is_in_batch(const struct task *task, char batch[TOKEN_MAX + 1], uint32_t *index)
 {
 	return !task->whole && token_is_batch(task->token, batch, index);
 }
@@ -109,7 +109,7 @@ static void
 take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
 {
 	json_t *definitions = json_loadb(reply->record.bytes.data, reply->record.bytes.len, JSON_ALLOW_NUL, NULL);
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 
 	for (int i = first; i < candidates->page_end; i++) {
@@ -148,7 +148,7 @@ read_details(struct candidates *candidates, int first)
 {
 	struct zkq_call *call = candidates->list->call;
 	json_t *batches = json_object(); /* a set: each batch is read once */
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct task *task = candidates->items[i].task;

@@ -17,9 +17,8 @@
 /* No program starts with less memory, so a smaller amount was meant in another unit. */
 #define MEMORY_MIN_BYTES (1 << 20)
 
-/* why has the form "field: problem" if one field is at fault. */
-static int
-reject(struct zkq_call *call, const char *why)
+int
+submit_reject(struct zkq_call *call, const char *why)
 {
 	const size_t len = strspn(why, "abcdefghijklmnopqrstuvwxyz0123456789_");
 
@@ -167,7 +166,7 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 		return call_fail(call, ZKQ_ESIZE, "larger than 512 KiB");
 	if (!(source == TASK_STORED ? task_decode : task_decode_strict)(arena, prepared->text, prepared->len, &spec,
 		&why))
-		return reject(call, why);
+		return submit_reject(call, why);
 	if (source != TASK_STORED && json_is_object(task))
 		normalize(call, task, source, spec, prepared);
 	const size_t size = size_without_input(arena, spec, prepared->len);
@@ -179,7 +178,7 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	spec.when.hold = spec.hold;
 	prepared->condition_count = start_rule_conditions(arena, &spec.when, link_wall_ms(), &prepared->conditions);
 	if (source != TASK_STORED && (why = find_mistake(arena, &spec, prepared)))
-		return reject(call, why);
+		return submit_reject(call, why);
 	prepared->priority = spec.priority;
 	prepared->class_text = class_text_of(arena, &spec);
 	prepared->class_hash = text_hash(prepared->class_text, strlen(prepared->class_text));

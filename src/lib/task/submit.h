@@ -29,3 +29,5 @@ int submit_prepare(struct zkq_call *call, const json_t *task, enum task_source s
 json_t *submit_tasks(struct zkq_call *call, const char *queue, const struct submit_task *tasks, int count, int *errors);
 /* Makes the error of an item of submit_tasks() the error of the call, including its "id". Returns error. */
 int submit_fail(struct zkq_call *call, const json_t *item, int error);
+/* Fails with ZKQ_EINVAL and this message. If it has the form "field: problem", the error also gets the "field". */
+int submit_reject(struct zkq_call *call, const char *why);

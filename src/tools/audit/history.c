@@ -293,7 +293,7 @@ note_name(const struct step *step, const json_t *payload, struct task *task)
 static const json_t *
 batch_payload(const struct step *step, const struct node *node)
 {
-	char batch[TOKEN_LEN + 1];
+	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 
 	if (node->task.whole || !token_is_batch(node->task.token, batch, &index))

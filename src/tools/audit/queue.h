@@ -18,7 +18,7 @@ enum mode {
 };
 
 struct batch {
-	char name[TOKEN_LEN + 1];
+	char name[TOKEN_MAX + 1];
 	bool there;
 	int refs;
 	UT_hash_handle hh;

@@ -30,7 +30,7 @@ is_change(const struct step *step, const struct task *task, const struct node *n
 static struct batch *
 batch_of(struct audit *audit, const struct node *node)
 {
-	char name[TOKEN_LEN + 1];
+	char name[TOKEN_MAX + 1];
 
 	if (node->task.whole || !token_is_batch(node->task.token, name, NULL))
 		return NULL;

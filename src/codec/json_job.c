@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The records of jobs. */
+#include <jansson.h>
+#include <string.h>
+
+#include "codec/json.h"
+#include "codec/json_fields.h"
+
+/* ---- jobs/<job>.data ---- */
+
+static void
+write_json(struct text *text, const char *key, const char *json)
+{
+	if (!json)
+		return;
+	text_key(text, key);
+	text_words(text, json);
+}
+
+static void
+write_data(struct text *text, const void *record)
+{
+	const struct rec_job_data *data = record;
+
+	text_key(text, "parts");
+	text_words(text, "[");
+	for (int i = 0; i < data->part_count; i++)
+		text_words(text,
+		    arena_printf(text->arena, "%s[%u,%u]", i ? "," : "", data->parts[i].seg, data->parts[i].first));
+	text_words(text, "]");
+	write_json(text, "shared", data->shared);
+	write_json(text, "final", data->final);
+}
+
+/* Returns the text of a field, or NULL if it is absent, empty or of another type. */
+static const char *
+read_json(struct reader *reader, const char *key, json_type type)
+{
+	const json_t *value = read_field(reader, key);
+	size_t len;
+
+	if (!value || json_typeof(value) != type || json_object_size(value) + json_array_size(value) == 0)
+		return NULL;
+	return jansson_format(reader->arena, value, &len);
+}
+
+static void
+read_data(struct reader *reader, void *record)
+{
+	struct rec_job_data *data = record;
+	json_t *parts = read_field(reader, "parts"), *part;
+	struct job_place *places = arena_alloc(reader->arena, (json_array_size(parts) + 1) * sizeof *places);
+	size_t i;
+
+	json_array_foreach (parts, i, part) {
+		json_int_t seg = -1, first = -1;
+
+		json_unpack(part, "[II]", &seg, &first);
+		if (seg < 0 || seg >= UINT32_MAX || first < 0 || first > MEMBER_NUMBER_MAX)
+			reader_fail(reader, "parts", "must be pairs of a segment and a member number");
+		places[data->part_count++] = (struct job_place){ (uint32_t)seg, (uint32_t)first };
+	}
+	data->parts = places;
+	data->shared = read_json(reader, "shared", JSON_OBJECT);
+	data->final = read_json(reader, "final", JSON_ARRAY);
+}
+
+const struct field job_data_fields[] = { OWN(write_data, read_data), END };
+
+/* ---- jobs/<job>, and the summary in the result of a job ---- */
+
+static void
+write_counts(struct text *text, const void *record)
+{
+	const struct rec_job *job = record;
+
+	text_key(text, "counts");
+	text_words(text, "{");
+	for (unsigned state = 0; state < STATES; state++)
+		if (job->counts[state])
+			text_int(text, task_state_word(state), job->counts[state]);
+	text_words(text, "}");
+}
+
+static void
+read_counts(struct reader *reader, void *record)
+{
+	struct rec_job *job = record;
+	struct reader counts;
+
+	if (!read_object(reader, "counts", &counts))
+		return;
+	for (unsigned state = 0; state < STATES; state++)
+		job->counts[state] = (int)read_int(&counts, task_state_word(state), 0, JOB_SIZE_MAX, 0);
+	read_object_end(reader, "counts", &counts);
+}
+
+static const struct field summary_fields[] = { FIELD(rec_job, "size", size, .most = JOB_SIZE_MAX, .required = true,
+						   .always = true),
+	OWN(write_counts, read_counts), TIME(rec_job, "started", started_ms),
+	FIELD(rec_job, "max_running", max_running, .most = JOB_SIZE_MAX),
+	FIELD(rec_job, "max_fails", max_fails, .most = JOB_SIZE_MAX, .absent = -1), END };
+
+static void
+write_summary(struct text *text, const void *record)
+{
+	fields_write(text, summary_fields, record);
+}
+
+static void
+read_summary(struct reader *reader, void *record)
+{
+	fields_read(reader, summary_fields, record);
+}
+
+const struct field job_fields[] = { { ROW(rec_job, "id", FIELD_ID, id) }, OWN(write_summary, read_summary), END };
+
+static void
+write_members(struct text *text, const struct rec_job *job)
+{
+	text_key(text, "members");
+	text_words(text, "{");
+	for (unsigned state = 0; state < STATES; state++)
+		text_string(text, task_state_word(state), job->members[state]);
+	text_words(text, "}");
+}
+
+void
+encode_job_result(struct text *text, const void *record)
+{
+	const struct rec_job *job = ((const struct rec_result *)record)->job;
+
+	if (!job)
+		return;
+	text_key(text, "job");
+	text_words(text, "{");
+	write_summary(text, job);
+	if (job->has_members)
+		write_members(text, job);
+	if (job->data.part_count) {
+		text_key(text, "data");
+		text_words(text, "{");
+		write_data(text, &job->data);
+		text_words(text, "}");
+	}
+	text_words(text, "}");
+}
+
+void
+decode_job_result(struct reader *reader, void *record)
+{
+	struct rec_result *result = record;
+	struct reader summary, inner;
+
+	if (!read_object(reader, "job", &summary))
+		return;
+	struct rec_job *job = arena_alloc(reader->arena, sizeof *job);
+	result->job = job;
+	job->id = result->id;
+	read_summary(&summary, job);
+	job->has_members = read_object(&summary, "members", &inner);
+	for (unsigned state = 0; state < STATES; state++)
+		job->members[state] = read_string(&inner, task_state_word(state));
+	read_object_end(&summary, "members", &inner);
+	read_object(&summary, "data", &inner);
+	read_data(&inner, &job->data);
+	read_object_end(&summary, "data", &inner);
+	read_object_end(reader, "job", &summary);
+}

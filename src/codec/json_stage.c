@@ -1,0 +1,570 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The stages of a job: a task, the numbers of the members that are made from it, and their items. job_compile() cuts
+ * the stages into blocks, and decode_block() turns a block into ordinary tasks.
+ */
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/hash.h"
+#include "codec/json.h"
+#include "codec/json_fields.h"
+#include "codec/template.h"
+#include "core/model/job.h"
+#include "core/model/numbers.h"
+#include "core/util/alloc.h"
+
+#define OP_BYTES 640           /* of an operation in a request, besides its data */
+#define STAGE_BYTES 96         /* of a stage in a block, besides its task, numbers and items */
+#define NUMBER_BYTES 8         /* of a number in a block, at most */
+#define PART_CREATES_MAX 1000  /* keeps the listing of a segment short */
+#define FINAL_BYTES_MAX 262144 /* the final stages are copied into the result of the job */
+#define NEEDS_NAME_MAX 100     /* bytes of numbers in the name of one condition */
+#define NEEDS_CONDITIONS_MAX 200
+
+/* ---- one stage ---- */
+
+struct stage {
+	const char *numbers;
+	uint32_t count, first, last;
+	bool expand;
+	int offset;
+	const json_t *items; /* NULL = none */
+	const char *text;    /* of the task, without the fields that the name and the conditions of a member replace */
+	struct task_spec spec;
+};
+
+static void
+read_numbers(struct reader *reader, struct stage *stage)
+{
+	struct number_range range = { 0 };
+
+	stage->numbers = read_string(reader, "numbers");
+	stage->count = stage->numbers ? numbers_count(stage->numbers) : 0;
+	if (stage->count == 0) {
+		reader_fail(reader, "numbers",
+		    "must be ascending ranges of numbers up to 9999999, such as 1,5-9,20-100:5");
+		return;
+	}
+	stage->first = (uint32_t)strtoul(stage->numbers, NULL, 10);
+	for (const char *rest = stage->numbers; *rest && numbers_read(&rest, &range);)
+		stage->last = range.last;
+}
+
+/* Returns NULL, or what is wrong. */
+static const char *
+read_stage(struct arena *arena, json_t *object, struct stage *stage)
+{
+	struct reader reader = { .arena = arena, .object = object };
+	const char *why;
+	size_t len;
+
+	*stage = (struct stage){ .items = read_field(&reader, "items") };
+	read_numbers(&reader, stage);
+	stage->expand = read_bool(&reader, "expand", false);
+	stage->offset = (int)read_int(&reader, "offset", -MEMBER_NUMBER_MAX, stage->first, 0);
+	if (stage->items && (!stage->expand || json_array_size(stage->items) != stage->count))
+		reader_fail(&reader, "items", "must be an array with one item for each member");
+	if (!json_is_object(read_field(&reader, "task")))
+		reader_fail(&reader, "task", "must be an object");
+	if (reader.why)
+		return reader.why;
+	json_t *task = xcheck(json_copy(read_field(&reader, "task")));
+	stage->text = jansson_format(arena, task, &len);
+	const bool valid = task_decode(arena, stage->text, len, &stage->spec, &why);
+	if (json_object_del(task, "priority") + json_object_del(task, "hold") > -2)
+		stage->text = jansson_format(arena, task, &len);
+	json_decref(task);
+	return valid ? NULL : why;
+}
+
+/* Returns the bytes of a column, or NULL if it is neither a string nor {"base64":...}. */
+static const char *
+read_column(struct arena *arena, const json_t *column)
+{
+	const char *base64 = json_string_value(json_object_get(column, "base64"));
+	size_t len = json_string_length(column);
+	const char *bytes = base64 ? base64_read(arena, base64, &len) : json_string_value(column);
+
+	return bytes && strlen(bytes) == len ? bytes : NULL;
+}
+
+static bool
+read_item(struct arena *arena, const json_t *item, struct template_values *values)
+{
+	const size_t count = json_is_array(item) ? json_array_size(item) : 1;
+	const char **columns = arena_alloc(arena, (count + 1) * sizeof *columns);
+
+	for (size_t i = 0; i < count; i++) {
+		columns[i] = read_column(arena, json_is_array(item) ? json_array_get(item, i) : item);
+		if (!columns[i])
+			return false;
+	}
+	values->columns = columns;
+	values->column_count = (int)count;
+	return count > 0;
+}
+
+/* Decoding has filled in the defaults, which the text of a member should not spell out. */
+static void
+omit_defaults(struct task_spec *spec)
+{
+	const struct {
+		int64_t *ms, standard;
+	} durations[] = {
+		{ &spec->kill_grace_ms, KILL_GRACE_MS },
+		{ &spec->pause_limit_ms, PAUSE_LIMIT_MS },
+		{ &spec->warn_before_ms, WARN_BEFORE_MS },
+		{ &spec->policy.delay_ms, RETRY_DELAY_MS },
+		{ &spec->policy.max_delay_ms, RETRY_MAX_DELAY_MS },
+	};
+
+	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
+		if (*durations[i].ms == durations[i].standard)
+			*durations[i].ms = -1;
+	spec->priority = -1;
+}
+
+/* Returns the task of the member at this position of the stage, or NULL if its item is malformed. */
+static const char *
+member_text(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number)
+{
+	struct template_values values = { .index = (int)number - stage->offset };
+	struct task_spec spec = stage->spec;
+	size_t len;
+
+	if (!stage->expand)
+		return stage->text;
+	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values))
+		return NULL;
+	omit_defaults(&spec);
+	spec.has_index = true;
+	spec.index = values.index;
+	template_expand(arena, &spec, &values);
+	return task_encode(arena, &spec, &len);
+}
+
+/* ---- blocks ---- */
+
+static const char *
+decode_stage(struct arena *arena, json_t *object, struct rec_batch *batch)
+{
+	struct stage stage;
+	const char *why = read_stage(arena, object, &stage);
+	struct numbers numbers = { .rest = stage.numbers };
+	uint32_t number;
+
+	if (why)
+		return why;
+	if (stage.first / MULTI_TASKS_MAX != stage.last / MULTI_TASKS_MAX)
+		return "numbers: not all of one block";
+	for (uint32_t position = 0; numbers_next(&numbers, &number); position++) {
+		const char *text = member_text(arena, &stage, position, number);
+		struct rec_task *task = &batch->tasks[number % MULTI_TASKS_MAX];
+
+		if (!text || task->text)
+			return text ? "numbers: a member is in two stages" : "items: malformed";
+		decode_task(arena, text, strlen(text), task);
+	}
+	return NULL;
+}
+
+bool
+decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why)
+{
+	struct reader reader;
+
+	*batch = (struct rec_batch){ arena_alloc(arena, MULTI_TASKS_MAX * sizeof *batch->tasks), MULTI_TASKS_MAX };
+	if (reader_open(&reader, arena, data, len, 1)) {
+		const json_t *stages = read_field(&reader, "stages");
+
+		if (json_array_size(stages) == 0)
+			reader_fail(&reader, "stages", "must be an array of stages");
+		for (size_t i = 0; !reader.why && i < json_array_size(stages); i++)
+			reader.why = decode_stage(arena, json_array_get(stages, i), batch);
+		reader_close(&reader);
+	}
+	for (int i = 0; i < MULTI_TASKS_MAX; i++)
+		if (!batch->tasks[i].text)
+			batch->tasks[i].invalid = "its block does not contain it";
+	*why = reader.why;
+	return !reader.why;
+}
+
+/* ---- cutting stages into blocks and parts ---- */
+
+struct compiler {
+	struct arena *arena;  /* of the result */
+	struct arena scratch; /* of one member */
+	int64_t submitted_ms;
+	uint64_t fingerprint;
+	struct job_member *members;
+	struct job_block *blocks;
+	struct job_part *parts;
+	int member_count, block_count, part_count;
+	/* The current unit: a block with its members, or one member with its own text. It must not span two parts. */
+	struct job_part unit;
+	int unit_creates, part_creates;
+	int64_t block;              /* the last block that was begun: its first number, or -1 */
+	struct text text;           /* of the block, if it is still open; else data is NULL */
+	const struct stage *stage;  /* whose members are being added to the block, or NULL */
+	struct number_list numbers; /* of these members */
+	struct text items;
+};
+
+static void
+close_stage(struct compiler *c)
+{
+	if (!c->stage)
+		return;
+	text_words(&c->text, c->text.data[c->text.len - 1] == '[' ? "{" : ",{");
+	text_string(&c->text, "numbers", c->numbers.text);
+	if (c->stage->expand)
+		text_bool(&c->text, "expand", true);
+	if (c->stage->offset)
+		text_int(&c->text, "offset", c->stage->offset);
+	text_key(&c->text, "task");
+	text_words(&c->text, c->stage->text);
+	if (c->items.len) {
+		text_key(&c->text, "items");
+		text_words(&c->text, c->items.data);
+		text_words(&c->text, "]");
+	}
+	text_words(&c->text, "}");
+	c->stage = NULL;
+	c->numbers = (struct number_list){ 0 };
+	c->items.len = 0;
+}
+
+static bool
+fits_part(const struct job_part *part, int creates)
+{
+	return part->member_count <= MULTI_TASKS_MAX && creates <= PART_CREATES_MAX &&
+	    part->data_bytes <= BATCH_BYTES_MAX && part->request_bytes <= REQUEST_BYTES_MAX;
+}
+
+static struct job_part
+join_parts(struct job_part part, const struct job_part *more)
+{
+	part.member_count += more->member_count;
+	part.block_count += more->block_count;
+	part.data_bytes += more->data_bytes;
+	part.request_bytes += more->request_bytes;
+	return part;
+}
+
+/* Adds the current unit to the last part, or to a new one. */
+static void
+close_unit(struct compiler *c)
+{
+	size_t len;
+
+	if (c->unit.member_count == 0)
+		return;
+	if (c->text.data) {
+		close_stage(c);
+		text_words(&c->text, "]");
+		c->blocks[c->block_count++] = (struct job_block){ (uint32_t)c->block, text_close(&c->text, &len) };
+		c->unit.block_count = 1;
+		c->text.data = NULL;
+	}
+	const struct job_part joined = c->part_count ? join_parts(c->parts[c->part_count - 1], &c->unit) : c->unit;
+	if (c->part_count && fits_part(&joined, c->part_creates + c->unit_creates)) {
+		c->parts[c->part_count - 1] = joined;
+		c->part_creates += c->unit_creates;
+	} else {
+		c->unit.members = c->members + c->member_count - c->unit.member_count;
+		c->unit.blocks = c->blocks + c->block_count - c->unit.block_count;
+		c->parts[c->part_count++] = c->unit;
+		c->part_creates = c->unit_creates;
+	}
+	c->unit = (struct job_part){ 0 };
+	c->unit_creates = 0;
+}
+
+/* What a member with so many bytes of text adds to a part. Its class may need a check, and its text a block. */
+static struct job_part
+member_size(const struct job_stage *stage, size_t bytes)
+{
+	return (struct job_part){ .member_count = 1,
+		.data_bytes = bytes,
+		.request_bytes = bytes + (size_t)(3 + stage->condition_count) * OP_BYTES };
+}
+
+/* Adds a member to the open block. Returns false if it does not fit. */
+static bool
+add_to_block(struct compiler *c, const struct stage *stage, const struct job_member *member, const char *item)
+{
+	const size_t bytes =
+	    NUMBER_BYTES + (item ? strlen(item) + 1 : 0) + (c->stage == stage ? 0 : strlen(stage->text) + STAGE_BYTES);
+	const struct job_part size = member_size(member->stage, bytes);
+	struct job_part joined = join_parts(c->unit, &size);
+
+	/* A large template is stored once per block even if it exceeds the limit alone. */
+	if (stage->count > 1 && joined.data_bytes <= strlen(stage->text) + BATCH_BYTES_MAX / 2)
+		joined.data_bytes = 0;
+	if (c->unit.member_count && !fits_part(&joined, c->unit_creates + 1 + member->stage->condition_count))
+		return false;
+	if (c->stage != stage)
+		close_stage(c);
+	c->stage = stage;
+	numbers_add(c->arena, &c->numbers, member->number, member->number);
+	if (item) {
+		text_words(&c->items, c->items.len ? "," : "[");
+		text_words(&c->items, item);
+	}
+	c->unit = join_parts(c->unit, &size);
+	return true;
+}
+
+/* An array without items differs only in digits, so it is enough to validate its first and its last member. */
+static const char *
+check_member(struct compiler *c, const struct stage *stage, uint32_t position, uint32_t number)
+{
+	struct task_spec spec;
+	const char *why = "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
+
+	if (!stage->expand || (!stage->items && number != stage->first && number != stage->last))
+		return NULL;
+	const char *text = member_text(&c->scratch, stage, position, number);
+	if (text && task_decode(&c->scratch, text, strlen(text), &spec, &why))
+		return NULL;
+	return arena_printf(c->arena, "%s (member %u)", why, number);
+}
+
+static const char *
+add_member(struct compiler *c, const struct stage *stage, const struct job_stage *common, uint32_t position,
+    uint32_t number)
+{
+	struct job_member member = { .number = number, .stage = common };
+	const char *why = check_member(c, stage, position, number);
+	size_t len;
+
+	if (why)
+		return why;
+	const char *item =
+	    stage->items ? jansson_format(&c->scratch, json_array_get(stage->items, position), &len) : NULL;
+	if (item)
+		c->fingerprint = c->fingerprint * 31 + text_hash(item, len);
+	if (number - number % MULTI_TASKS_MAX != c->block) {
+		close_unit(c);
+		c->block = number - number % MULTI_TASKS_MAX;
+		text_open(&c->text, c->arena, 1);
+		text_words(&c->text, ",\"stages\":[");
+	}
+	/* A block has one name and one segment, so its remaining members get their own texts once it is full. */
+	if (!c->text.data || !add_to_block(c, stage, &member, item)) {
+		close_unit(c);
+		member.text = arena_string(c->arena, member_text(&c->scratch, stage, position, number));
+		c->unit = member_size(common, strlen(member.text));
+	}
+	c->unit_creates += 1 + common->condition_count;
+	c->members[c->member_count++] = member;
+	arena_reset(&c->scratch);
+	return NULL;
+}
+
+/* ---- conditions ---- */
+
+/* Appends conditions for the members that a stage needs. A long list is split, because it is part of a name. */
+static const char *
+add_needs(struct arena *arena, const struct stage *stage, struct job_stage *common, enum condition_kind kind,
+    const char *numbers)
+{
+	struct condition *list = (struct condition *)common->conditions;
+	struct number_range range;
+
+	while (numbers && *numbers) {
+		const char *begin = numbers;
+
+		while (*numbers && numbers - begin < NEEDS_NAME_MAX && numbers_read(&numbers, &range))
+			if (range.last >= stage->first)
+				return "needs: a member can wait only for members with lower numbers";
+		list[common->condition_count++] = (struct condition){ kind, 0,
+			arena_copy(arena, begin, (size_t)(numbers - begin) - (*numbers != 0)) };
+	}
+	return NULL;
+}
+
+static const char *
+make_conditions(struct compiler *c, const struct stage *stage, struct job_stage *common)
+{
+	const struct task_spec *spec = &stage->spec;
+	const size_t needs = (spec->needs ? strlen(spec->needs) : 0) + (spec->needs_any ? strlen(spec->needs_any) : 0);
+	struct start_rule when = spec->when;
+	const struct condition *own;
+
+	if (needs / NEEDS_NAME_MAX > NEEDS_CONDITIONS_MAX)
+		return "after: too many separate tasks; put them next to each other in the file, or make them an array";
+	when.hold = spec->hold;
+	common->condition_count = start_rule_conditions(c->arena, &when, c->submitted_ms, &own);
+	struct condition *list =
+	    arena_alloc(c->arena, ((size_t)common->condition_count + needs / NEEDS_NAME_MAX + 3) * sizeof *list);
+	common->conditions = memcpy(list, own, (size_t)common->condition_count * sizeof *list);
+	if (spec->final)
+		list[common->condition_count++].kind = CONDITION_FINAL;
+	const char *why = add_needs(c->arena, stage, common, CONDITION_NEEDS, spec->needs);
+	return why ? why : add_needs(c->arena, stage, common, CONDITION_NEEDS_ANY, spec->needs_any);
+}
+
+/* ---- the whole job ---- */
+
+static const char *
+add_stage(struct compiler *c, const struct stage *stage)
+{
+	struct job_stage *common = arena_alloc(c->arena, sizeof *common);
+	struct numbers numbers = { .rest = stage->numbers };
+	const char *why = make_conditions(c, stage, common);
+	uint32_t number;
+
+	common->priority = stage->spec.priority;
+	common->class_text = class_text_of(c->arena, &stage->spec);
+	common->class_hash = text_hash(common->class_text, strlen(common->class_text));
+	common->key_hash = affinity_hash(stage->spec.affinity);
+	c->fingerprint = (c->fingerprint * 31 + task_fingerprint(&c->scratch, &stage->spec)) * 31 +
+	    text_hash(stage->numbers, strlen(stage->numbers));
+	for (uint32_t position = 0; !why && numbers_next(&numbers, &number); position++)
+		why = add_member(c, stage, common, position, number);
+	close_stage(c);
+	return why;
+}
+
+/* Counts the members, and allocates the lists of the compiler. */
+static const char *
+allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
+{
+	uint64_t size = 0;
+
+	for (size_t i = 0; i < json_array_size(stages); i++) {
+		const char *numbers = json_string_value(json_object_get(json_array_get(stages, i), "numbers"));
+
+		size += numbers ? numbers_count(numbers) : 0;
+	}
+	if (json_array_size(stages) == 0)
+		return "a job needs at least one task";
+	if (size > JOB_SIZE_MAX)
+		return arena_printf(c->arena, "%llu tasks: a job can have at most %d", (unsigned long long)size,
+		    JOB_SIZE_MAX);
+	plan->size = (int)size;
+	c->members = arena_alloc(c->arena, (size + 1) * sizeof *c->members);
+	c->blocks = arena_alloc(c->arena, (size + 1) * sizeof *c->blocks);
+	c->parts = arena_alloc(c->arena, (size + 1) * sizeof *c->parts);
+	return NULL;
+}
+
+/* Sets *index to that of the stage that is wrong. */
+static const char *
+add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int *index)
+{
+	json_t *final = xcheck(json_array());
+	const char *why = NULL;
+	size_t len = 0;
+
+	for (size_t i = 0; !why && i < json_array_size(stages); i++) {
+		struct stage stage;
+
+		why = read_stage(c->arena, json_array_get(stages, i), &stage);
+		if (!why && c->member_count && stage.first <= c->members[c->member_count - 1].number)
+			why = "numbers: must be above those of the previous stage";
+		else if (!why && !stage.spec.final && json_array_size(final))
+			why = "final: only final tasks can follow a final task";
+		if (!why && stage.spec.final && json_array_append(final, json_array_get(stages, i)) != 0)
+			out_of_memory();
+		why = why ? why : add_stage(c, &stage);
+		*index = why ? (int)i : -1;
+	}
+	plan->final = json_array_size(final) ? jansson_format(c->arena, final, &len) : NULL;
+	json_decref(final);
+	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
+}
+
+/* Reads "max_fails", which is a number or a percentage of the members. Returns -1 if it is absent. */
+static int64_t
+read_max_fails(struct reader *reader, int size)
+{
+	const char *text = json_string_value(read_field(reader, "max_fails"));
+	char *end;
+
+	if (!text)
+		return read_int(reader, "max_fails", 0, JOB_SIZE_MAX, -1);
+	const long percent = strtol(text, &end, 10);
+	if (end > text && strcmp(end, "%") == 0 && percent >= 0 && percent <= 100)
+		return percent * size / 100;
+	reader_fail(reader, "max_fails", "must be a number, or a percentage such as \"10%\"");
+	return -1;
+}
+
+static const char *
+make_entry_conditions(struct compiler *c, json_t *job, struct job_plan *plan)
+{
+	struct reader reader = { .arena = c->arena, .object = job };
+	const int64_t max_running = read_int(&reader, "max_running", 0, JOB_SIZE_MAX, 0);
+	const int64_t max_fails = read_max_fails(&reader, plan->size);
+	struct start_rule when = plan->entry.when;
+	const struct condition *own;
+
+	when.hold = read_bool(&reader, "hold", false);
+	int count = start_rule_conditions(c->arena, &when, c->submitted_ms, &own);
+	struct condition *list = arena_alloc(c->arena, ((size_t)count + 2) * sizeof *list);
+	plan->conditions = memcpy(list, own, (size_t)count * sizeof *list);
+	if (max_running > 0)
+		list[count++] =
+		    (struct condition){ CONDITION_MAX_RUNNING, 0, arena_printf(c->arena, "%d", (int)max_running) };
+	if (max_fails >= 0)
+		list[count++] =
+		    (struct condition){ CONDITION_MAX_FAILS, 0, arena_printf(c->arena, "%d", (int)max_fails) };
+	plan->condition_count = count;
+	return reader.why;
+}
+
+json_t *
+job_entry_of(const json_t *job)
+{
+	static const char *const not_of_entry[] = { "stages", "shared", "max_running", "max_fails" };
+	json_t *entry = xcheck(json_copy((json_t *)job));
+
+	for (size_t i = 0; i < sizeof not_of_entry / sizeof *not_of_entry; i++)
+		json_object_del(entry, not_of_entry[i]);
+	jansson_set(entry, "noop", json_true());
+	return entry;
+}
+
+static const char *
+make_entry(struct compiler *c, json_t *job, struct job_plan *plan)
+{
+	const json_t *shared = json_object_get(job, "shared");
+	json_t *entry = job_entry_of(job);
+	size_t len;
+
+	json_object_del(entry, "hold");
+	const char *text = jansson_format(c->arena, entry, &len);
+	json_decref(entry);
+	decode_task(c->arena, text, len, &plan->entry);
+	if (json_object_size(shared)) {
+		plan->shared = jansson_format(c->arena, shared, &len);
+		c->fingerprint = c->fingerprint * 31 + text_hash(plan->shared, len);
+	}
+	plan->fingerprint = (c->fingerprint * 31 + plan->entry.fingerprint) >> 1 | 1;
+	return plan->entry.invalid ? plan->entry.invalid : make_entry_conditions(c, job, plan);
+}
+
+const char *
+job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_plan *plan, int *index)
+{
+	struct compiler c = { .arena = arena, .submitted_ms = submitted_ms, .block = -1, .items.arena = arena };
+	const json_t *stages = json_object_get(job, "stages");
+
+	*plan = (struct job_plan){ 0 };
+	*index = -1;
+	const char *why = allocate_lists(&c, stages, plan);
+	if (!why)
+		why = add_stages(&c, stages, plan, index);
+	arena_free(&c.scratch);
+	if (why)
+		return why;
+	close_unit(&c);
+	plan->parts = c.parts;
+	plan->part_count = c.part_count;
+	return make_entry(&c, job, plan);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * template.h: the replacement strings in the task of an array, such as {} and {#}.
+ */
+#pragma once
+
+#include "codec/json.h"
+
+/* What differs between the members of an array. */
+struct template_values {
+	int index;
+	const char *const *columns; /* of the item: any bytes but NUL */
+	int column_count;           /* 0 = the array has no items */
+};
+
+/*
+ * Turns the template *spec into the task of one member. New strings are in arena, and the old ones are not changed.
+ * The result is not validated.
+ */
+void template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values);

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/model/job.h"
+
+#include <assert.h>
+#include <string.h>
+
+static struct record
+text_record(const char *text)
+{
+	return (struct record){ .kind = REC_BYTES, .bytes = { text, text ? strlen(text) : 0 } };
+}
+
+void
+add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
+    const struct job_part *part)
+{
+	char member_token[TOKEN_MAX + 1];
+
+	for (int i = 0; i < part->block_count; i++) {
+		const struct record record = text_record(part->blocks[i].text);
+
+		token_of_member(token, part->blocks[i].first, member_token);
+		add_create(plan, multi, node_batch(queue, seg, member_token), 0, &record);
+	}
+	for (const struct job_member *member = part->members; member < part->members + part->member_count; member++) {
+		const struct record record = text_record(member->text);
+		struct task_name name = { .priority = (uint8_t)member->stage->priority,
+			.whole = member->text != NULL,
+			.class_hash = member->stage->class_hash,
+			.key_hash = member->stage->key_hash };
+
+		token_of_member(token, member->number, name.token);
+		add_create(plan, multi, node_task(queue, seg, &name), CREATE_SEQUENCE, member->text ? &record : NULL);
+	}
+	/* The conditions come last: only members with consecutive sequence numbers can share a claim. */
+	for (const struct job_member *member = part->members; member < part->members + part->member_count; member++)
+		for (int i = 0; i < member->stage->condition_count; i++) {
+			token_of_member(token, member->number, member_token);
+			add_create(plan, multi, node_condition(queue, seg, member_token, member->stage->conditions[i]),
+			    0, NULL);
+		}
+}
+
+static struct record
+data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const uint32_t *part_segs)
+{
+	struct job_place *places = arena_alloc(arena, (size_t)job->part_count * sizeof *places);
+	int count = 0;
+
+	for (int i = 0; i < job->part_count; i++) {
+		const struct job_place place = { part_segs ? part_segs[i] : seg, job->parts[i].members[0].number };
+
+		if (count == 0 || places[count - 1].seg != place.seg)
+			places[count++] = place;
+	}
+	return (struct record){ .kind = REC_JOB_DATA, .job_data = { places, count, job->shared, job->final } };
+}
+
+void
+add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
+    const struct job_plan *job, const uint32_t *part_segs)
+{
+	const struct record record = { .kind = REC_JOB,
+		.job = { .id = task_id_of(queue, seg, token), .size = job->size, .max_fails = -1 } };
+	const struct record data = data_record(&plan->arena, job, seg, part_segs);
+	const struct record entry = { .kind = REC_TASK, .task = job->entry };
+	const struct record remark = { .kind = REC_REMARK, .remark.by = job->entry.submitter };
+	struct task_name name = {
+		.priority = (uint8_t)job->entry.priority, .job = true, .class_hash = job->entry.class_hash
+	};
+
+	assert(strlen(token) == TOKEN_LEN);
+	strcpy(name.token, token);
+	/* Version 1 makes every later request of the submitter fail, above all that which abandons the job. */
+	add_create(plan, multi, node_job(NODE_JOB, queue, token), 0, NULL);
+	add_set(plan, multi, node_job(NODE_JOB, queue, token), 0, &record);
+	add_create(plan, multi, node_job(NODE_JOB_DATA, queue, token), 0, &data);
+	add_create(plan, multi, node_task(queue, seg, &name), CREATE_SEQUENCE, &entry);
+	for (int i = 0; i < job->condition_count; i++)
+		add_create(plan, multi, node_condition(queue, seg, token, job->conditions[i]), 0,
+		    job->conditions[i].kind == CONDITION_HOLD ? &remark : NULL);
+}
+
+struct rec_job_data
+job_data_copy(struct arena *arena, const struct rec_job_data *data)
+{
+	return (struct rec_job_data){
+		.parts = (void *)arena_copy(arena, data->parts, (size_t)data->part_count * sizeof *data->parts),
+		.part_count = data->part_count,
+		.shared = arena_string(arena, data->shared),
+		.final = arena_string(arena, data->final),
+	};
+}
+
+const struct rec_job *
+job_record_copy(struct arena *arena, const struct rec_job *job)
+{
+	if (!job)
+		return NULL;
+	struct rec_job *copy = (void *)arena_copy(arena, job, sizeof *job);
+	for (int state = 0; state < STATES; state++)
+		copy->members[state] = arena_string(arena, job->members[state]);
+	copy->data = job_data_copy(arena, &job->data);
+	return copy;
+}
+
+uint32_t
+job_segment_of(const struct rec_job_data *data, uint32_t number)
+{
+	int low = 0, high = data->part_count;
+
+	while (high - low > 1) {
+		const int middle = low + (high - low) / 2;
+
+		if (data->parts[middle].first <= number)
+			low = middle;
+		else
+			high = middle;
+	}
+	return data->part_count ? data->parts[low].seg : 0;
+}

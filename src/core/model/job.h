@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job.h: a job that is ready to be created, and the operations that create it. See "Jobs" in zkq-znodes(7).
+ *
+ * The codec makes a job_plan (job_compile()). It contains neither the token of the job nor segment numbers.
+ */
+#pragma once
+
+#include "core/model/plan.h"
+
+/* What the members of one stage have in common. */
+struct job_stage {
+	int priority;
+	uint64_t class_hash, key_hash;
+	const char *class_text;
+	const struct condition *conditions;
+	int condition_count;
+};
+
+struct job_member {
+	uint32_t number;
+	const struct job_stage *stage;
+	const char *text; /* NULL if it is in a block */
+};
+
+/* The texts of members whose numbers are from first to first + MULTI_TASKS_MAX - 1. */
+struct job_block {
+	uint32_t first;
+	const char *text;
+};
+
+/* The members that one transaction creates, at most MULTI_TASKS_MAX, and their blocks. */
+struct job_part {
+	const struct job_member *members;
+	const struct job_block *blocks;
+	int member_count, block_count;
+	size_t data_bytes;    /* of the texts */
+	size_t request_bytes; /* an upper bound for the operations of add_job_part() and the checks of its classes */
+};
+
+struct job_plan {
+	struct rec_task entry;              /* the task that stands for the job */
+	const struct condition *conditions; /* of the entry */
+	int condition_count;
+	int size; /* the number of members */
+	const struct job_part *parts;
+	int part_count;
+	const char *shared, *final; /* as in struct rec_job_data */
+	uint64_t fingerprint;       /* as in struct rec_key */
+};
+
+/* Appends the creation of a part in an open segment. The caller checks the segment and the classes of the members. */
+void add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
+    const struct job_part *part);
+/*
+ * Appends the creation of the job's records and of its entry, which makes the job accepted. part_segs has the segment
+ * of each part, or is NULL if all are in seg. The caller checks the segment and the class of the entry, and deletes the
+ * ephemeral NODE_JOB first if the parts were created by earlier transactions. job must live as long as the plan.
+ */
+void add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
+    const struct job_plan *job, const uint32_t *part_segs);
+
+/* Deep copies in arena. job may be NULL. */
+struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data *data);
+const struct rec_job *job_record_copy(struct arena *arena, const struct rec_job *job);
+/* Returns the segment in which the member with this number is, if the job has such a member. */
+uint32_t job_segment_of(const struct rec_job_data *data, uint32_t number);
