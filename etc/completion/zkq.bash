@@ -4,7 +4,7 @@
 # Options of a command, without those that all have.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
@@ -112,6 +112,7 @@ _zkq_value()
 	--mutex) _zkq_ask "$2" limit list -o name ;;
 	--policy) COMPREPLY=($(compgen -W 'random round-robin weighted least-loaded nearest hash pack' -- "$2")) ;;
 	--state) COMPREPLY=($(compgen -W 'waiting held blocked delayed running stopping done failed timeout cancelled expired skipped lost dead discarded' -- "$2")) ;;
+	--restart) COMPREPLY=($(compgen -W always -- "$2")) ;;
 	--on-lost) COMPREPLY=($(compgen -W 'requeue fail hold' -- "$2")) ;;
 	--priority) COMPREPLY=($(compgen -W '0 1 2 3 4 5 6 7 8 9' -- "$2")) ;;
 	--warn-signal | --signal) COMPREPLY=($(compgen -W 'USR1 USR2 INT HUP' -- "$2")) ;;

@@ -126,9 +126,9 @@ encode_policy(struct text *text, const struct retry_policy *policy)
 
 	add_ends(text, "retry_on", &policy->on);
 	add_ends(text, "no_retry_on", &policy->not_on);
-	if (policy->retries && policy->delay_ms >= 0)
+	if ((policy->retries || policy->restart) && policy->delay_ms >= 0)
 		text_seconds(text, "retry_delay", policy->delay_ms);
-	if (policy->retries && policy->max_delay_ms >= 0)
+	if ((policy->retries || policy->restart) && policy->max_delay_ms >= 0)
 		text_seconds(text, "retry_max_delay", policy->max_delay_ms);
 	if (!policy->snooze_count)
 		return;
@@ -194,15 +194,31 @@ read_snoozes(struct reader *reader, struct retry_policy *policy)
 	}
 }
 
+static void
+reject_retry_rules(struct reader *reader)
+{
+	static const char *const keys[] = { "retries", "retry_on", "no_retry_on", "snooze_on" };
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+		if (read_field(reader, keys[i]))
+			reader_fail(reader, keys[i],
+			    "a service (restart always) runs again after every end; omit one of the two");
+}
+
 void
 decode_policy(struct reader *reader, struct retry_policy *policy)
 {
+	const int64_t first_ms = policy->restart ? RESTART_DELAY_MS : RETRY_DELAY_MS;
+	const int64_t longest_ms = policy->restart ? RESTART_MAX_DELAY_MS : RETRY_MAX_DELAY_MS;
+
 	read_ends(reader, "retry_on", &policy->on);
 	read_ends(reader, "no_retry_on", &policy->not_on);
 	policy->delay_ms = read_duration(reader, "retry_delay", true, -1);
 	policy->max_delay_ms = read_duration(reader, "retry_max_delay", true, -1);
 	read_snoozes(reader, policy);
-	if (policy->retries == 0) {
+	if (policy->restart) {
+		reject_retry_rules(reader);
+	} else if (policy->retries == 0) {
 		static const char *const needy[] = { "retry_on", "no_retry_on", "retry_delay", "retry_max_delay" };
 
 		for (size_t i = 0; i < sizeof needy / sizeof needy[0]; i++)
@@ -213,9 +229,8 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 		reader_fail(reader, "retry_max_delay", "shorter than retry_delay, which is the first delay");
 	/* If only one of the two is set, the default of the other must fit it. */
 	if (policy->delay_ms < 0)
-		policy->delay_ms = policy->max_delay_ms >= 0 && policy->max_delay_ms < RETRY_DELAY_MS
-		    ? policy->max_delay_ms
-		    : RETRY_DELAY_MS;
+		policy->delay_ms =
+		    policy->max_delay_ms >= 0 && policy->max_delay_ms < first_ms ? policy->max_delay_ms : first_ms;
 	if (policy->max_delay_ms < 0)
-		policy->max_delay_ms = policy->delay_ms > RETRY_MAX_DELAY_MS ? policy->delay_ms : RETRY_MAX_DELAY_MS;
+		policy->max_delay_ms = policy->delay_ms > longest_ms ? policy->delay_ms : longest_ms;
 }

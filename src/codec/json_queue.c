@@ -85,10 +85,12 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 		.class = { .mode = spec->mode,
 		    .on_lost = spec->on_lost,
 		    .crash_limit = CRASH_LIMIT,
+		    .service = spec->restart != NULL,
 		    .placing = spec->placing } };
 	size_t len;
 
-	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && placing_is_plain(&spec->placing))
+	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->restart &&
+	    placing_is_plain(&spec->placing))
 		return class_default_text;
 	return record_encode(arena, &record, &len);
 }
@@ -113,7 +115,7 @@ const struct field class_fields[] = { WORD(rec_class, "mode", mode, class_mode_w
 	WORD(rec_class, "on_lost", on_lost, on_lost_word, ON_LOST_HOLD),
 	FIELD(rec_class, "crash_limit", crash_limit, .least = 1, .most = CRASH_LIMIT_MAX, .absent = CRASH_LIMIT,
 	    .always = true),
-	OWN(write_placing, read_placing), END };
+	FIELD(rec_class, "service", service), OWN(write_placing, read_placing), END };
 
 /* ---- drains ---- */
 

@@ -46,6 +46,12 @@ umask_ok(const char *text)
 	return text[0] && strspn(text, "01234567") == strlen(text) && strtoul(text, NULL, 8) <= 0777;
 }
 
+static bool
+restart_ok(const char *text)
+{
+	return strcmp(text, "always") == 0;
+}
+
 static const char *
 mode_name(unsigned mode)
 {
@@ -393,7 +399,10 @@ read_submitted(struct reader *reader, void *record)
 static void
 read_retry_rules(struct reader *reader, void *record)
 {
-	decode_policy(reader, &((struct task_spec *)record)->policy);
+	struct task_spec *spec = record;
+
+	spec->policy.restart = spec->restart != NULL;
+	decode_policy(reader, &spec->policy);
 }
 
 static void
@@ -473,6 +482,19 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 }
 
 static void
+check_service(struct reader *reader, const struct task_spec *spec)
+{
+	if (spec->mode == MODE_AT_MOST_ONCE)
+		reader_fail(reader, "restart",
+		    "a task that runs at most once cannot be restarted; omit one of the two");
+	if (spec->on_lost != ON_LOST_REQUEUE)
+		reader_fail(reader, "on_lost",
+		    "a service (restart always) moves when its worker is lost; omit one of the two");
+	if (spec->noop)
+		reader_fail(reader, "restart", "a service needs a command; omit noop");
+}
+
+static void
 read_task(struct reader *reader, struct task_spec *spec)
 {
 	const struct start_rule *when = &spec->when;
@@ -485,6 +507,8 @@ read_task(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
 	if (when->by_ms && when->by_ms <= when->at_ms)
 		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
+	if (spec->restart)
+		check_service(reader, spec);
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		check_at_most_once(reader, spec);
 	decode_aim(reader, &spec->placing, spec->affinity);
@@ -626,7 +650,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 		task->idempotency_hash = text_hash(spec.key, strlen(spec.key));
 		task->fingerprint = task_fingerprint(arena, &spec);
 	}
-	if (spec.policy.retries || spec.policy.snooze_count) {
+	if (spec.policy.retries || spec.policy.snooze_count || spec.policy.restart) {
 		struct retry_policy *policy = arena_alloc(arena, sizeof *policy);
 
 		*policy = spec.policy;

@@ -59,6 +59,10 @@
 	CUSTOM("warn_signal", TEXT, add_warning, (.write = write_warning, .read = read_warning), \
 	    .name = "warn-signal", .argument = "SIGNAL[@TIME]", \
 	    .help = "send it this signal TIME (60s) before the limit") \
+	PLAIN("restart", TEXT, restart, 0, 0, \
+	    (.ok = restart_ok, .phrase = "must be always; to run a task again only after a failure, use retries"), \
+	    .name = "restart", .argument = "always", \
+	    .help = "run it as a service: start it again whenever it\nends, until it is cancelled") \
 	BOUND("retries", INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
 	    .letter = 'r', .name = "retries", .argument = "N", .preset = "0", \
 	    .help = "number of retries after a failure") \

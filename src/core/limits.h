@@ -133,9 +133,14 @@
 #define RETRIES_MAX 1000
 #define RETRY_DELAY_MS 10000 /* before the first retry: what failed for a moment's reason has a chance */
 #define RETRY_MAX_DELAY_MS (3600LL * 1000)
-#define RETRY_JITTER_PERCENT 25             /* either way: tasks that failed together must not come back together */
-#define SNOOZE_RULES_MAX 8                  /* exit codes that mean "later" */
-#define SNOOZES_MAX 100                     /* of a task; one more counts as a failure: */
+/* A service should be back at once after a single crash, and within a minute after a lasting cause has been fixed. */
+#define RESTART_DELAY_MS 1000
+#define RESTART_MAX_DELAY_MS 60000
+#define RESTART_RESET_MS 60000  /* a run of this length is not part of a crash loop, and resets the backoff */
+#define RESTART_LOGS_KEPT 10    /* attempts of a service whose output a worker keeps: it may restart without end */
+#define RETRY_JITTER_PERCENT 25 /* either way: tasks that failed together must not come back together */
+#define SNOOZE_RULES_MAX 8      /* exit codes that mean "later" */
+#define SNOOZES_MAX 100         /* of a task; one more counts as a failure: */
 #define SNOOZED_MAX_MS (24LL * 3600 * 1000) /* nothing waits for ever for what never comes */
 #define ATTEMPTS_KEPT 8                     /* first and last attempts in a record: 16 of them are about 3 KB */
 #define TAIL_DONE_BYTES 512                 /* end of output in a result: a million results share a heap */

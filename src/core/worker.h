@@ -53,6 +53,7 @@ struct worker_view {
 	bool registered, draining, disk_full;
 	const char *unfit; /* why it takes no new tasks; NULL = it is well. Valid until the next step */
 	int slots, running, unstarted, ending; /* ending: ended, not yet recorded */
+	int services;                          /* of the running tasks: those that restart always */
 	uint64_t started_total, finished_total, returned_total, revoked_total;
 	int64_t kill_by_ms;    /* the end of the lease */
 	struct histogram wait; /* from the first sight of a claim to its start */

@@ -70,20 +70,29 @@ add_file(struct measure *measure, const struct stat *stat)
 		measure->newest_ms = ms_of(&stat->st_mtim);
 }
 
+/* Returns NULL if the directory cannot be opened. Follows no link. */
+static DIR *
+open_directory(int parent, const char *name)
+{
+	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+
+	if (!directory && fd >= 0)
+		close(fd);
+	return directory;
+}
+
 /* Calls for the folder and each file in it: sums it up, or removes it. False when it cannot be read now. */
 static bool
 walk_directory(int parent, const char *name, bool removing, struct measure *measure)
 {
 	struct dirent *entry;
 	struct stat stat;
-	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
+	DIR *folder = open_directory(parent, name);
 
-	if (!folder) {
-		if (fd >= 0)
-			close(fd);
+	if (!folder)
 		return false;
-	}
+	const int fd = dirfd(folder);
 	if (!removing && fstat(fd, &stat) == 0)
 		add_file(measure, &stat);
 	while ((entry = readdir(folder))) {
@@ -139,12 +148,9 @@ static void
 read_all(struct pass *pass, bool removing, int from)
 {
 	struct log_cleanup *logs = pass->logs;
-	int fd = openat(logs->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
+	DIR *folder = open_directory(logs->fd, ".");
 	const struct dirent *entry;
 
-	if (!folder && fd >= 0)
-		close(fd);
 	while (folder && (entry = readdir(folder))) {
 		struct measure measure = { 0 };
 
@@ -198,4 +204,22 @@ log_cleanup_run(struct log_cleanup *logs)
 		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 	read_all(&pass, false, 0);
 	read_all(&pass, true, first_bucket_to_remove(&pass));
+}
+
+void
+log_cleanup_attempts(int logs_fd, const char *id, uint32_t last)
+{
+	DIR *directory = open_directory(logs_fd, id);
+	const struct dirent *entry;
+
+	if (!directory)
+		return;
+	while ((entry = readdir(directory))) {
+		char *end;
+		const unsigned long attempt = strtoul(entry->d_name, &end, 10);
+
+		if (attempt > 0 && attempt <= last && *end == '.')
+			unlinkat(dirfd(directory), entry->d_name, 0);
+	}
+	closedir(directory);
 }

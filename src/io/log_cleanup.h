@@ -22,3 +22,8 @@ struct log_cleanup {
 
 /* One pass over all folders: it may take long. What is written to meanwhile stays. */
 void log_cleanup_run(struct log_cleanup *logs);
+/*
+ * Removes the files of all attempts up to and including last from the directory of one task below logs_fd. Their names
+ * begin with the attempt number and a dot. Errors are ignored. May block on the disk.
+ */
+void log_cleanup_attempts(int logs_fd, const char *id, uint32_t last);

@@ -908,6 +908,7 @@ prepare(struct attempt *attempt, const struct message *message)
 		.logs_path = host->logs_path,
 		.id = attempt->id,
 		.run = attempt->claim.run,
+		.service = spec->restart != NULL,
 		.on_event = on_io_event,
 		.context = attempt,
 	};

@@ -494,14 +494,15 @@ measure_load(struct coordinator *c)
 
 /*
  * Runner and coordinator must be of one version. So after an upgrade both go on as they are until no task runs; then
- * they end, and the service manager starts the new version.
+ * they end, and the service manager starts the new version. Tasks that restart always are not waited for: the stop
+ * moves them.
  */
 static bool
 restart_when_idle(struct coordinator *c, const struct worker_view *view)
 {
 	if (!worker_options.attach || c->stopping || c->outdated || !self_outdated(worker_options.argv[0]))
 		return false;
-	if (!view->registered || view->running || view->unstarted || view->ending ||
+	if (!view->registered || view->running > view->services || view->unstarted || view->ending ||
 	    !notify_send("STATUS=" NEW_VERSION))
 		return true;
 	log_info("worker %s: " NEW_VERSION, c->name);

@@ -15,6 +15,7 @@
 #include "core/limits.h"
 #include "core/util/alloc.h"
 #include "core/util/arena.h"
+#include "io/log_cleanup.h"
 #include "io/loop.h"
 #include "io/thread_call.h"
 #include "io/timer.h"
@@ -114,6 +115,8 @@ open_files(struct task_io *io)
 {
 	char prefix[16];
 
+	if (io->conf.service && io->conf.run > RESTART_LOGS_KEPT)
+		log_cleanup_attempts(io->conf.logs_fd, io->id, io->conf.run - RESTART_LOGS_KEPT);
 	snprintf(prefix, sizeof prefix, "%u", io->conf.run);
 	io->capture = capture_new(io->base,
 	    &(struct capture_conf){

@@ -33,6 +33,7 @@ struct task_io_conf {
 	const char *logs_path; /* its absolute path; borrowed for the life of the process */
 	const char *id;        /* of the task; copied */
 	uint32_t run;
+	bool service;            /* only the output of its last RESTART_LOGS_KEPT attempts is kept */
 	const struct user *user; /* who gets the files and pipes; copied. NULL = this process keeps them */
 	void (*on_event)(void *context, enum task_io_event event);
 	void *context;

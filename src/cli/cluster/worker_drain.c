@@ -111,6 +111,7 @@ const struct command command_worker_drain = {
 	.about = "stop giving new tasks to workers",
 	.usage = "zkq worker drain [OPTIONS] WORKER...",
 	.notes =
+	    "Services (--restart=always) move to other workers in every mode.\n"
 	    "A drain lasts until zkq worker resume, even across restarts; with --then=exit, until the worker has "
 	    "exited.\nExit code: 0 requested, with --wait: done; 75 with --wait: timed out, and the drain continues.",
 	.options = options,

@@ -74,6 +74,13 @@ output_stream_lost_stderr(void)
 	return stderr_lost;
 }
 
+void
+output_stream_keep(void)
+{
+	attempt_start = -1;
+	shown[0] = shown[1] = 0;
+}
+
 bool
 output_stream_discard(void)
 {
@@ -81,8 +88,7 @@ output_stream_discard(void)
 	const off_t start = attempt_start;
 	struct stat out, err;
 
-	attempt_start = -1;
-	shown[0] = shown[1] = 0;
+	output_stream_keep();
 	if (stdout_bytes == 0)
 		return true;
 	if (fstat(STDOUT_FILENO, &out) != 0 || fstat(STDERR_FILENO, &err) != 0)

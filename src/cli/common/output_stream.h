@@ -22,3 +22,5 @@ bool output_stream_lost_stderr(void);
  * or file, where a program would take it for that of the next attempt.
  */
 bool output_stream_discard(void);
+/* Like output_stream_discard(), but the output stays: the next attempt continues it. */
+void output_stream_keep(void);

@@ -108,6 +108,7 @@ static const struct definition_row {
 	{ "Limit", "time_limit", " s" },
 	{ "Warning", "warn_signal", "" },
 	{ "Warned", "warn_before", " s" },
+	{ "Restart", "restart", "" },
 	{ "Retries", "retries", "" },
 	{ "Retry on", "retry_on", "" },
 	{ "Not on", "no_retry_on", "" },

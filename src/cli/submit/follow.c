@@ -18,10 +18,12 @@
 #include "core/util/alloc.h"
 
 #define REASON_DELAY_MS 3000 /* after this time, the user is told why a task has not started */
+#define KILL_GRACE_MS 30000  /* the default of a task */
 
 static struct {
 	char id[ZKQ_ID_SIZE];
 	bool owner;
+	bool service;                      /* the output of all attempts is wanted */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
@@ -206,7 +208,10 @@ on_output(void *context, json_t *item)
 		const bool shown = bytes_shown() > 0;
 
 		output_stream_end();
-		state.mixed |= !output_stream_discard();
+		if (state.service)
+			output_stream_keep();
+		else
+			state.mixed |= !output_stream_discard();
 		cli_message("%s: started again, attempt %d%s", state.id, attempt,
 		    shown ? "; the output so far is of an earlier one" : "");
 	}
@@ -301,13 +306,14 @@ call_method(bool output, json_t **reply)
 }
 
 int
-follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms)
+follow_task(const char *id, bool output, bool owner, const json_t *task)
 {
-	const int64_t cancel_s = (kill_grace_ms + settings.timeout_ms) / 1000 + 1;
+	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
 	json_t *reply;
 
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.owner = owner;
+	state.service = get_string(task, "restart") != NULL;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
 	catch_signals();

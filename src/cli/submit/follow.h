@@ -11,10 +11,10 @@
  * --timeout, or 125 if zkq fails or the output is incomplete.
  *
  * If owner is set, SIGINT and SIGTERM cancel the task, and so does a reader of standard output that goes away.
- * Otherwise the signals end this process, and the task continues. If a cancel takes longer than kill_grace_ms plus the
- * timeout for replies, the process exits.
+ * Otherwise the signals end this process, and the task continues. If a cancel takes longer than the task's kill
+ * grace plus the timeout for replies, the process exits. task is the definition that was submitted.
  */
-int follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms);
+int follow_task(const char *id, bool output, bool owner, const json_t *task);
 /*
  * On a terminal, prints why the first of these tasks has not started, if the command still waits after a few seconds.
  * ids is an array of a few complete ids; the function keeps a reference.

@@ -15,7 +15,6 @@
 #include "cli/submit/follow.h"
 #include "cli/submit/task_options.h"
 
-#define KILL_GRACE_MS 30000    /* the default of a task */
 #define EXPLAIN_MS 2000        /* a warning is not worth a longer wait */
 #define LONG_TIMEOUT_MS 300000 /* nobody waits this long for ZooKeeper on purpose */
 
@@ -270,7 +269,7 @@ submit_one(json_t *task, char **operands, enum submit_then then)
 		return EXIT_OK;
 	if (hold && !settings.quiet)
 		cli_message("it is held until it is released: zkq release %s", id);
-	return follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, get_ms(task, "kill_grace", KILL_GRACE_MS));
+	return follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, task);
 }
 
 /* ---- the command ---- */

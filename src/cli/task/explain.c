@@ -212,10 +212,28 @@ print_heading(const json_t *task)
 }
 
 static void
+print_service(const json_t *task)
+{
+	const json_t *attempts = json_object_get(task, "attempts");
+	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
+	char outcome[TASK_TEXT_SIZE];
+
+	print_labelled("Service", "it restarts whenever it ends; to stop it: zkq cancel %s", get_string(task, "id"));
+	putchar('\n');
+	if (!last)
+		return;
+	print_labelled("Last end", "attempt %lld: %s", count_of(last, "attempt"), task_outcome(last, outcome));
+	print_optional(", on ", get_string(last, "worker"));
+	putchar('\n');
+}
+
+static void
 print_live(const json_t *task)
 {
 	print_heading(task);
 	task_print_conditions(task);
+	if (get_string(json_object_get(task, "task"), "restart"))
+		print_service(task);
 	if (json_object_get(task, "higher"))
 		print_waiting(task);
 	if (get_bool(task, "yields"))

@@ -13,7 +13,6 @@
 #include "cli/submit/follow.h"
 
 #define LINES_MAX 1000000
-#define ATTEMPT_MAX 1000000
 #define STARTED_STATES "running,stopping,done,failed,timeout,cancelled,lost,dead,discarded"
 
 static bool follow, only_stdout, only_stderr, raw, times;
@@ -46,7 +45,7 @@ const struct option_row logs_options[] = {
 	    .kind = OPTION_NUMBER,
 	    .into = &attempt,
 	    .min = 1,
-	    .max = ATTEMPT_MAX,
+	    .max = INT32_MAX,
 	    .help = "output of this attempt, not of the last one" },
 	{ .name = "stdout", .kind = OPTION_FLAG, .into = &only_stdout, .help = "standard output only" },
 	{ .name = "stderr", .kind = OPTION_FLAG, .into = &only_stderr, .help = "standard error only" },

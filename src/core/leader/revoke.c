@@ -72,6 +72,9 @@ losses_after(const struct claim *claim)
 static bool
 suspect_after(const struct claim *claim)
 {
+	/* A service lives long enough to lose many workers, and as a suspect it would occupy a whole one for ever. */
+	if (claim->task->class->service)
+		return false;
 	return history_of(claim->past)->suspect || lost_is_suspect(losses_after(claim));
 }
 
@@ -86,9 +89,10 @@ static enum loss_action
 outcome_of(const struct claim *claim)
 {
 	const struct class *class = claim->task->class;
-	const struct rec_class said = {
-		.mode = class->mode, .on_lost = class->on_lost, .crash_limit = class->crash_limit
-	};
+	const struct rec_class said = { .mode = class->mode,
+		.on_lost = class->on_lost,
+		.crash_limit = class->crash_limit,
+		.service = class->service };
 
 	return claim->task_missing ? FATE_CLAIM_ONLY
 				   : loss_outcome(class->phase == CLASS_KNOWN ? &said : NULL, history_of(claim->past),

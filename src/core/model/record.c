@@ -37,6 +37,7 @@ attempt_end_word(enum attempt_end end)
 		[ATTEMPT_SNOOZED] = "snoozed",
 		[ATTEMPT_RETURNED] = "returned",
 		[ATTEMPT_LOST] = "lost",
+		[ATTEMPT_DONE] = "done",
 	};
 
 	return end < ATTEMPT_ENDS ? words[end] : "unknown";

@@ -68,6 +68,7 @@ struct retry_policy {
 	int64_t delay_ms, max_delay_ms;               /* before the first retry; doubled each time up to max_delay_ms */
 	struct snooze_rule snoozes[SNOOZE_RULES_MAX]; /* exit codes that only mean "later" */
 	int snooze_count;
+	bool restart; /* a service: it runs again after every end, with the delays above, until it is cancelled */
 };
 
 /* A task as its submitter wrote it. The core looks at the few fields below and passes the text on. */
@@ -163,6 +164,7 @@ enum attempt_end {
 	ATTEMPT_SNOOZED,  /* it asked to be run later */
 	ATTEMPT_RETURNED, /* stopped by its worker and given back: drain, lapsed lease, order */
 	ATTEMPT_LOST,     /* its worker was */
+	ATTEMPT_DONE,     /* a service exited with 0 */
 	ATTEMPT_ENDS
 };
 
@@ -364,6 +366,7 @@ struct rec_retry {
 	bool hold;          /* the leader is to hold it before anything else */
 	uint32_t snoozes;   /* of the runs: that only asked to be run later */
 	int64_t snoozed_ms; /* the delays of these, in all */
+	uint32_t backoff;   /* of a service: its restarts since the last long run; each doubles the delay */
 	int64_t delay_ms;   /* it is not assigned before the record's own mtime + this, on the servers' clock */
 	const char *error;  /* last one, for people; may be NULL */
 	const struct rec_attempt *attempts; /* the runs, oldest first: at most the first and the last ATTEMPTS_KEPT */
@@ -453,6 +456,7 @@ struct rec_class {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
+	bool service; /* its tasks restart always, so they never become suspects or dead letters */
 	struct placing placing;
 };
 

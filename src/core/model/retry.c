@@ -59,12 +59,26 @@ is_snooze(const struct retry_policy *policy, const struct rec_retry *past, const
 	return false;
 }
 
+static struct decision
+decide_restart(const struct retry_policy *policy, const struct rec_retry *past, const struct outcome *outcome,
+    struct rng *rng)
+{
+	struct decision decision = { .verdict = VERDICT_RESTART, .backoff = 1 };
+
+	if (outcome->run_seconds * 1000 < RESTART_RESET_MS)
+		decision.backoff = past->backoff < DOUBLINGS_MAX ? past->backoff + 1 : DOUBLINGS_MAX;
+	decision.delay_ms = add_jitter(retry_delay_ms(policy, decision.backoff), rng);
+	return decision;
+}
+
 struct decision
 retry_decide(const struct retry_policy *policy, const struct rec_retry *past, const struct outcome *outcome,
     struct rng *rng)
 {
 	struct decision decision = { .verdict = VERDICT_END };
 
+	if (policy && policy->restart && outcome->state != STATE_CANCELLED && outcome->state != STATE_EXPIRED)
+		return decide_restart(policy, past, outcome, rng);
 	if (!policy || (outcome->state != STATE_FAILED && outcome->state != STATE_TIMEOUT))
 		return decision;
 	if (outcome->state == STATE_FAILED && is_snooze(policy, past, outcome, &decision.delay_ms)) {
@@ -102,6 +116,8 @@ loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool s
 	const bool decides = started && class && class_wants_mark(class->mode, class->on_lost);
 	const uint32_t limit = class && class->crash_limit ? class->crash_limit : CRASH_LIMIT;
 
+	if (class && class->service)
+		return FATE_REQUEUE;
 	if (decides && (class->mode == MODE_AT_MOST_ONCE || class->on_lost == ON_LOST_FAIL))
 		return FATE_LOST;
 	if (loss_limit_reached(loss_crashes(past, started), limit))

@@ -10,15 +10,17 @@
 #include "core/util/rng.h"
 
 enum verdict {
-	VERDICT_END,    /* the end of the attempt is the task's: a result as it is */
-	VERDICT_RETRY,  /* it waits again, after delay_ms; a failure is counted */
-	VERDICT_SNOOZE, /* it waits again, after delay_ms; no failure is counted */
-	VERDICT_DEAD,   /* its retries are used up: a dead letter */
+	VERDICT_END,     /* the end of the attempt is the task's: a result as it is */
+	VERDICT_RETRY,   /* it waits again, after delay_ms; a failure is counted */
+	VERDICT_SNOOZE,  /* it waits again, after delay_ms; no failure is counted */
+	VERDICT_DEAD,    /* its retries are used up: a dead letter */
+	VERDICT_RESTART, /* a service: it waits again, after delay_ms; no failure is counted */
 };
 
 struct decision {
 	enum verdict verdict;
-	int64_t delay_ms; /* RETRY, SNOOZE */
+	int64_t delay_ms; /* RETRY, SNOOZE, RESTART */
+	uint32_t backoff; /* RESTART: the new value for the retry record */
 };
 
 #define SIGNAL_CODE 128 /* a shell ends with this plus the signal of its last child, and zkq shows it so */
@@ -31,8 +33,9 @@ int outcome_code(const struct outcome *outcome);
 /* Whether an end of that outcome is one of the set: FAILED by its exit code or signal, TIMEOUT by that alone. */
 bool end_set_has(const struct end_set *set, const struct outcome *outcome);
 /*
- * For an attempt that ended DONE, FAILED or TIMEOUT; other ends are none of the policy's business (VERDICT_END). policy
- * may be NULL; past: the retry record of the attempts before, all zero when there is none. Draws the jitter from rng.
+ * Decides what follows an attempt. A service restarts unless it was cancelled or has expired before its first start.
+ * Other tasks run again only after FAILED or TIMEOUT. policy may be NULL. past is the retry record of the earlier
+ * attempts, or all zero. Draws the jitter from rng.
  */
 struct decision retry_decide(const struct retry_policy *policy, const struct rec_retry *past,
     const struct outcome *outcome, struct rng *rng);

@@ -46,6 +46,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		class->phase = CLASS_KNOWN;
 		class->mode = record->mode;
 		class->on_lost = record->on_lost;
+		class->service = record->service;
 		class->crash_limit = record->crash_limit ? record->crash_limit : CRASH_LIMIT;
 		class->said = false;
 		return;

@@ -25,6 +25,7 @@ struct class
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
+	bool service;
 	uint32_t tasks; /* that name it */
 	/* Waiting tasks by priority and suspicion, each list in the order (segment, sequence). */
 	struct heap ready[PRIORITY_MAX + 1][2];

@@ -227,12 +227,12 @@ task_gone(struct tree *tree, struct task *task)
 
 /* ---- waiting ---- */
 
-/* The next attempt is better made elsewhere, unless the last one was only stopped or asked to be made later. */
+/* The next attempt is better made elsewhere, if the last one failed, timed out or was lost. */
 static void
 remember_worker(struct task *task, const struct rec_retry *retry)
 {
 	const struct rec_attempt *last = retry->attempt_count ? &retry->attempts[retry->attempt_count - 1] : NULL;
-	bool bad = last && last->end != ATTEMPT_SNOOZED && last->end != ATTEMPT_RETURNED;
+	bool bad = last && last->end != ATTEMPT_SNOOZED && last->end != ATTEMPT_RETURNED && last->end != ATTEMPT_DONE;
 
 	free(task->avoid);
 	task->avoid = bad ? xstrdup(last->worker) : NULL;

@@ -103,6 +103,14 @@ claim_leave(struct worker *worker, struct claim *claim, enum leave leave)
 	claim_move(worker, claim, CLAIM_OVER);
 }
 
+bool
+claim_is_service(const struct claim *claim)
+{
+	const struct retry_policy *policy = payload_of(claim)->policy;
+
+	return policy && policy->restart;
+}
+
 void
 claim_return_unstarted(struct worker *worker)
 {

@@ -47,6 +47,7 @@ enum return_reason {
 	BACK_STOPPED, /* it was stopped by us, or could not be started here: counts for nothing */
 	BACK_FAILED,  /* it is to be tried again */
 	BACK_SNOOZED, /* it asked to be run later */
+	BACK_RESTART, /* it is a service */
 };
 
 struct claim {
@@ -98,6 +99,7 @@ struct claim {
 	bool judged;             /* what its end means has been decided: leave, back, delay_ms */
 	enum return_reason back; /* LEAVE_RETURN */
 	int64_t delay_ms;        /* ... and not before so long */
+	uint32_t backoff;        /* ... BACK_RESTART: for the retry record */
 	bool hold;               /* ... the leader is to hold it */
 	int children;            /* strangers' znodes below its task that are being deleted */
 	bool children_stay;      /* ... some of them could not be */
@@ -127,6 +129,8 @@ void claim_remove(struct worker *worker, struct claim *claim); /* frees it; the 
 /* its znode is gone, and not by our doing: it is removed */
 void claim_revoked(struct worker *worker, struct claim *claim);
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
+/* Whether its task restarts always; false until the task has been read. */
+bool claim_is_service(const struct claim *claim);
 /* Those that have not been started go back. */
 void claim_return_unstarted(struct worker *worker);
 /* Keeps a copy of the outcome, with as much of the end of the output as a result holds. */

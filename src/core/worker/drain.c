@@ -24,6 +24,24 @@ stop_attempts(struct worker *worker, int64_t grace_ms)
 	}
 }
 
+/*
+ * A service never finishes, so a drain moves it. Its claim is returned only after its processes have ended. This runs
+ * in every step of a drain, because an adopted attempt is known to be a service only when its task has been read.
+ */
+static void
+move_services(struct worker *worker)
+{
+	for (int i = 0; i < worker->claims.count; i++) {
+		struct claim *claim = worker->claims.list[i];
+
+		if (claim->state != CLAIM_RUNNING || claim->killed || !claim_is_service(claim))
+			continue;
+		plan_note(worker->plan, NOTICE, "task %s: stopping this service to move it to another worker",
+		    claim_id(worker, claim));
+		claim_requeue(worker, claim, END_DRAINED);
+	}
+}
+
 /* Those that run are told when the drain will stop them. */
 static void
 warn_attempts(struct worker *worker, int64_t left_ms)
@@ -257,6 +275,7 @@ drain_drive(struct worker *worker)
 {
 	if (!worker->draining)
 		return true;
+	move_services(worker);
 	keep_deadlines(worker);
 	if (worker->stop.wanted && !wait_for_zookeeper(worker))
 		return false;

@@ -96,9 +96,14 @@ describe_end(struct worker *worker, const struct outcome *outcome)
 static void
 decide_leave(struct worker *worker, struct claim *claim)
 {
+	const bool service = claim_is_service(claim);
+
+	/* A service that this machine cannot start gets the same backoff as one that crashes. */
+	if (claim->leave == LEAVE_RETURN && service && machine_failed(&claim->outcome))
+		claim->leave = LEAVE_DONE;
 	if (claim->leave == LEAVE_RETURN)
 		return_task(claim);
-	if (claim->leave != LEAVE_DONE || runs_once(claim))
+	if (claim->leave != LEAVE_DONE || (runs_once(claim) && !service))
 		return;
 	struct decision decision =
 	    retry_decide(payload_of(claim)->policy, history_of(claim->past), &claim->outcome, &worker->rng);
@@ -108,6 +113,14 @@ decide_leave(struct worker *worker, struct claim *claim)
 		break;
 	case VERDICT_DEAD:
 		record_dead(worker, claim);
+		break;
+	case VERDICT_RESTART:
+		claim->leave = LEAVE_RETURN;
+		claim->back = BACK_RESTART;
+		claim->backoff = decision.backoff;
+		plan_note(worker->plan, NOTE_INFO, "task %s: attempt %u has ended (%s); restarting it in %.1f s",
+		    claim_id(worker, claim), claim->node.run, describe_end(worker, &claim->outcome),
+		    (double)claim->delay_ms / 1000);
 		break;
 	case VERDICT_RETRY:
 	case VERDICT_SNOOZE:
@@ -159,6 +172,12 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		retry->failures++;
 		retry->suspect = false; /* it has ended beside a worker that lives */
 		break;
+	case BACK_RESTART:
+		if (outcome->state == STATE_DONE)
+			end = ATTEMPT_DONE;
+		retry->backoff = claim->backoff;
+		retry->suspect = false;
+		break;
 	case BACK_SNOOZED:
 		end = ATTEMPT_SNOOZED;
 		retry->snoozes++;
@@ -192,8 +211,11 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		return;
 	}
 	claim_keep_outcome(claim, outcome);
-	/* What fails at once must not make the leader send more of it, unless it does so everywhere. */
-	if (failure_streak_ended(worker, claim) && outcome->started_wall_ms)
+	/*
+	 * Tasks that fail at once must not make the leader send more of them, unless they fail everywhere. A service in a
+	 * crash loop is a single task, and is no evidence of the worker's health or speed.
+	 */
+	if (!claim_is_service(claim) && failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_ran(worker, outcome);
 	const bool again = was_interrupted(outcome);
 	const char *word = again ? "stopped and given back" : task_state_word(outcome->state);

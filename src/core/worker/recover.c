@@ -227,7 +227,7 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 		.ended_wall_ms = worker->wall_ms };
 
 	record.retry.losses++;
-	record.retry.suspect = claim->past.suspect || lost_is_suspect(record.retry.losses);
+	record.retry.suspect = !claim->service && (claim->past.suspect || lost_is_suspect(record.retry.losses));
 	record.retry.delay_ms = 0;
 	retry_add(&plan->arena, &record.retry, &attempt, "its worker ended while it had the task",
 	    arena_printf(&plan->arena, "worker %s", worker->name), worker->wall_ms);
@@ -422,7 +422,8 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 		claim->gone = reply->rc == RC_NONODE;
 		claim->leave_it = claim->leave_it || (reply->rc != RC_OK && reply->rc != RC_NONODE);
 		claim->version = reply->rc == RC_OK ? reply->stat.version : 0;
-		if (claim->version == 0)
+		/* The class matters if the claim is marked, or if this loss could make its task a suspect. */
+		if (claim->version == 0 && !lost_is_suspect(claim->node.run))
 			break;
 		life->waiting++;
 		plan_get(worker->plan, TAG_EARLIER_CLASS, reply->arg,
@@ -443,6 +444,7 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 		}
 		claim->mode = reply->record.class.mode;
 		claim->on_lost = reply->record.class.on_lost;
+		claim->service = reply->record.class.service;
 		if (reply->record.class.crash_limit)
 			claim->crash_limit = reply->record.class.crash_limit;
 		break;

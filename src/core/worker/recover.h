@@ -27,6 +27,7 @@ struct recover_claim {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
+	bool service;
 };
 
 /* One after the other: the one whose claims are being handed back, and those still to come. */

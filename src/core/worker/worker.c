@@ -95,6 +95,9 @@ worker_view(const struct worker *worker, struct worker_view *view)
 	view->running = in_state[CLAIM_RUNNING] + in_state[CLAIM_DOOMED];
 	view->unstarted = in_state[CLAIM_SEEN] + in_state[CLAIM_READY] + in_state[CLAIM_MARKING];
 	view->ending = in_state[CLAIM_OVER] + in_state[CLAIM_LEAVING] + in_state[CLAIM_QUARANTINED];
+	for (int i = 0; i < worker->claims.count; i++)
+		view->services +=
+		    worker->claims.list[i]->state == CLAIM_RUNNING && claim_is_service(worker->claims.list[i]);
 	view->started_total = worker->total.started;
 	view->finished_total = worker->total.finished;
 	view->returned_total = worker->total.returned;

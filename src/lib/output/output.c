@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
 #include "lib/handle/submission.h"
@@ -28,6 +29,7 @@
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
 #define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
+#define CATCH_UP_MS 400 /* from this pause between searches on, the attempts of a service may fall between them */
 #define NUMBER_MAX 1000000
 
 enum source {
@@ -413,6 +415,39 @@ bytes_fetched(const struct fetch *fetch)
 	return fetch->streams[0].offset + fetch->streams[1].offset;
 }
 
+static void
+on_retry(void *context, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		*(struct history **)context = history_new(&reply->record.retry);
+}
+
+/*
+ * The attempts of a service in a crash loop are too short to be found by their claims, so this takes them from the
+ * retry record. Of those that ended before the call, only the last one is delivered.
+ */
+static void
+deliver_missed_restarts(struct output *output)
+{
+	const struct task_id *id = &output->id;
+	struct history *history = NULL;
+
+	plan_get(&output->call->plan, 0, 0, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY, false);
+	set_error(output, call_read(output->call, on_retry, &history));
+	const struct rec_retry *retry = history_of(history);
+	const uint32_t first = output->fetch.attempt ? (uint32_t)output->fetch.attempt + 1 : retry->runs;
+	for (int i = 0; retry->backoff && i < retry->attempt_count && output->error == ZKQ_OK; i++) {
+		const struct rec_attempt *attempt = &retry->attempts[i];
+
+		/* The attempt that the caller has found by its claim may have ended since. */
+		if (output->claim.attempt && attempt->number >= (uint32_t)output->claim.attempt)
+			break;
+		if (attempt->number >= first && attempt->worker && attempt->end != ATTEMPT_LOST)
+			read_attempt(output, attempt->worker, (int)attempt->number);
+	}
+	retry_history_free(history);
+}
+
 /* Delivers the output of one attempt after another, until the result arrives. */
 static void
 follow_claims(struct output *output)
@@ -425,6 +460,9 @@ follow_claims(struct output *output)
 			find_new_claim(output);
 			search_ms = link_now_ms() + SEARCH_PAUSE_MS;
 		}
+		const bool skipped = fetch->attempt && output->claim.attempt > fetch->attempt + 1;
+		if (skipped || (!output->claim.attempt && pause_ms >= CATCH_UP_MS))
+			deliver_missed_restarts(output);
 		if (output->error != ZKQ_OK || output->final)
 			return;
 		if (output->claim.attempt && output->claim.attempt != fetch->attempt) {
@@ -584,7 +622,7 @@ const struct method method_task_output = {
 	.params =
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
-		{ "attempt", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "raw", .type = PARAM_BOOLEAN },

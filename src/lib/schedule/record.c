@@ -209,6 +209,9 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 	if (prepared.key)
 		return reject(call, "idempotency_key",
 		    "not possible for a schedule, which creates a task for each run");
+	if (get_string(task, "restart"))
+		return reject(call, "restart",
+		    "a service never ends, so a schedule cannot run it; submit it once instead");
 	if (prepared.condition_count)
 		return reject(call, "task",
 		    "the schedule decides when its tasks start (see start_within): "

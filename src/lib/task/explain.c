@@ -377,9 +377,10 @@ static enum task_state
 state_if_lost(const struct found_task *found)
 {
 	const struct class *class = found->task->class;
-	const struct rec_class rules = {
-		.mode = class->mode, .on_lost = class->on_lost, .crash_limit = class->crash_limit
-	};
+	const struct rec_class rules = { .mode = class->mode,
+		.on_lost = class->on_lost,
+		.crash_limit = class->crash_limit,
+		.service = class->service };
 	const enum loss_action fate =
 	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 

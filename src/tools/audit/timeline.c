@@ -79,7 +79,7 @@ describe_attempt(const char *state)
 {
 	static const char *const words[][2] = { { "failed", "failed" }, { "timeout", "was ended at its time limit" },
 		{ "snoozed", "asked to be run later" }, { "returned", "was stopped and given back" },
-		{ "lost", "counts as lost" } };
+		{ "lost", "counts as lost" }, { "done", "ended and is restarted" } };
 
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
 		if (strcmp(words[i][0], state) == 0)
