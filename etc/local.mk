@@ -11,7 +11,7 @@ EXTRA_DIST += \
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
 exampledir = $(docdir)/examples
-dist_example_DATA = %D%/zkq.conf
+dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 
 # The units contain installation directories, which are known only when make runs.
 systemdsystemunit_DATA = \

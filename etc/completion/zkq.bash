@@ -48,7 +48,7 @@ _zkq_own()
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
 	zkq-dispatcher) echo "--zk= --root= --auth-file= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
 	zkq-worker) echo "--zk= --root= --auth-file= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
-	    "--lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
+	    "--lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --idle-exit= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
 	'') echo '--check-config' ;;
 	esac
 }

@@ -83,6 +83,7 @@ libcore_a_SOURCES = \
 	%D%/tree/clock.c %D%/tree/clock.h \
 	%D%/tree/condition.c %D%/tree/condition.h \
 	%D%/tree/counters.c %D%/tree/counters.h \
+	%D%/tree/demand.c %D%/tree/demand.h \
 	%D%/tree/heap.c %D%/tree/heap.h \
 	%D%/tree/limit.c %D%/tree/limit.h \
 	%D%/tree/listing.c %D%/tree/listing.h \

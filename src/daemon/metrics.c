@@ -67,6 +67,8 @@ const struct metric_row metric_rows[METRICS] = {
 	    "1 if the queue is paused, else 0." },
 	[METRIC_LIMIT] = { "zkq_queue_limit", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "How many tasks may wait in the queue." },
+	[METRIC_SLOTS_WANTED] = { "zkq_queue_slots_wanted", METRIC_GAUGE, OF_LEADER, { "queue" },
+	    "Additional slots that the tasks of the queue could use now." },
 	[METRIC_SUBMITTED] = { "zkq_tasks_submitted_total", METRIC_COUNTER, OF_LEADER, { "queue" },
 	    "New tasks since this dispatcher became the leader." },
 	[METRIC_ASSIGNED] = { "zkq_tasks_assigned_total", METRIC_COUNTER, OF_LEADER, { "queue" },

@@ -29,6 +29,7 @@ static const struct count {
 	{ COUNT(blocked), METRIC_TASKS, "blocked" },
 	{ COUNT(delayed), METRIC_TASKS, "delayed" },
 	{ COUNT(waiting_max), METRIC_LIMIT, NULL },
+	{ COUNT(slots_wanted), METRIC_SLOTS_WANTED, NULL },
 	{ COUNT(counts.submitted), METRIC_SUBMITTED, NULL },
 	{ COUNT(counts.assigned), METRIC_ASSIGNED, NULL },
 	{ COUNT(counts.done), METRIC_FINISHED, "done" },

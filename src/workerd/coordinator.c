@@ -689,6 +689,7 @@ make_worker(struct coordinator *c, const struct message *hello)
 		.location = options->location,
 		.lost_after_ms = options->lost_after_ms,
 		.drain_deadline_ms = c->drain_deadline_ms,
+		.idle_exit_ms = options->idle_exit_ms,
 		.log = hello->hello.log,
 		.version = PACKAGE_VERSION,
 		.unenforced = hello->hello.unenforced,

@@ -22,6 +22,8 @@
 
 #define SLOTS_MAX 4096
 #define LOAD_MAX 1000
+#define IDLE_EXIT_MIN_MS 1000 /* the leader needs time to assign the first task */
+#define IDLE_EXIT_MAX_MS (366LL * 24 * 3600 * 1000)
 #define LOST_AFTER_MAX_MS (24LL * 3600 * 1000)
 
 struct worker_options worker_options = { .drain_deadline_ms = -1 };
@@ -219,6 +221,14 @@ static const struct option_row rows[] = {
 	    .section = "worker",
 	    .live = true,
 	    .help = "let tasks go on for this time after SIGTERM (default: as long as they take)" },
+	{ .name = "idle-exit",
+	    .argument = "TIME",
+	    .kind = OPTION_TIME,
+	    .into = &worker_options.idle_exit_ms,
+	    .min = IDLE_EXIT_MIN_MS,
+	    .max = IDLE_EXIT_MAX_MS,
+	    .section = "worker",
+	    .help = "exit with status 0 after this time without a task (default: never)" },
 	{ .name = "max-load",
 	    .argument = "NUMBER",
 	    .kind = OPTION_TEXT,

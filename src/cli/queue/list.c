@@ -24,6 +24,7 @@ static const struct table_column columns[] = {
 	{ .title = "REASON", .field = "reason", .extra = true },
 	{ .title = "HELD", .field = "held", .right = true, .extra = true },
 	{ .title = "WORKERS", .field = "workers", .right = true, .extra = true },
+	{ .title = "WANTED", .field = "slots_wanted", .right = true, .extra = true },
 	{ .title = "DONE", .field = "done", .right = true, .extra = true },
 	{ .title = "FAILED", .field = "failed", .right = true, .extra = true },
 	{ .title = "WEIGHT", .field = "weight", .right = true, .extra = true },
@@ -146,6 +147,8 @@ print_queue(const json_t *queue)
 		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
 	printf("%-10s%lld with %lld slots, %lld free", "Workers", count_of(queue, "workers"), count_of(queue, "slots"),
 	    count_of(queue, "free_slots"));
+	if (count_of(queue, "slots_wanted"))
+		printf(", %lld more wanted", count_of(queue, "slots_wanted"));
 	print_between(": ", get_bool(queue, "paused") ? NULL : get_string(queue, "reason"), "");
 	printf("\n%-10s%lld result%s, %lld dead letter%s\n", "Ended", results, results == 1 ? "" : "s", dead,
 	    dead == 1 ? "" : "s");

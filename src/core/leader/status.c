@@ -4,6 +4,7 @@
 
 #include "core/leader/leader.h"
 #include "core/tree/class.h"
+#include "core/tree/demand.h"
 #include "core/tree/queue.h"
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
@@ -83,6 +84,7 @@ void
 dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
     void (*each)(void *context, const struct queue_view *view), void *context)
 {
+	demand_update(d->tree);
 	for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		struct queue_view view = {
 			.name = queue->name,
@@ -95,6 +97,7 @@ dispatcher_each_queue(const struct dispatcher *d, int64_t now_ms,
 			.overdue =
 			    schedule_count_overdue(queue, clock_for_deadlines(d->tree) + now_ms - d->tree->now_ms),
 			.waiting_max = queue->waiting_max,
+			.slots_wanted = demand_slots(queue),
 			.oldest_ms = oldest_ms(queue, now_ms),
 			.counts = queue->counts,
 		};

@@ -178,12 +178,8 @@ use_of(struct round *round, const struct limit *limit)
 	return at;
 }
 
-/*
- * Counts the claims against each limit. Returns false if a class with claims is still being read, because it may name
- * any limit. All classes are counted even then: round_within_limits() is also called after the round.
- */
-static bool
-count_limits(struct round *round)
+bool
+round_count_limits(struct round *round)
 {
 	bool complete = true;
 
@@ -202,28 +198,33 @@ count_limits(struct round *round)
 	return complete;
 }
 
-/* Whether one more task of the class may be assigned as far as numbers of tasks go. */
+int64_t
+round_limit_room(const struct round *round, const struct round_class *class, int64_t queue_claims)
+{
+	const struct placing *placing = &class->place.placing;
+	int64_t room = class->queue->limit > 0 ? class->queue->limit - queue_claims : INT64_MAX;
+
+	for (int i = 0; i < placing->limit_count; i++) {
+		const struct round_use *use = &round->uses[class->uses[i]];
+		const int64_t left = (use->max >= 0 ? use->max : placing->limits[i].max) - use->claims;
+
+		if (left < room)
+			room = left;
+	}
+	return room > 0 ? room : 0;
+}
+
 bool
 round_within_limits(const struct round *round, const struct round_class *class)
 {
-	const struct placing *placing = &class->place.placing;
-
-	if (class->queue->limit > 0 && class->queue->claims >= class->queue->limit)
-		return false;
-	for (int i = 0; i < placing->limit_count; i++) {
-		const struct round_use *use = &round->uses[class->uses[i]];
-
-		if (use->claims >= (use->max >= 0 ? use->max : placing->limits[i].max))
-			return false;
-	}
-	return true;
+	return round_limit_room(round, class, class->queue->claims) > 0;
 }
 
-static void
-use_limits(struct round *round, const struct round_class *class)
+void
+round_use_limits(struct round *round, const struct round_class *class, int64_t count)
 {
 	for (int i = 0; i < class->place.placing.limit_count; i++)
-		round->uses[class->uses[i]].claims++;
+		round->uses[class->uses[i]].claims += count;
 }
 
 /* ---- which worker ---- */
@@ -650,7 +651,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	class->queue->deficit[priority] -= slots;
 	class->queue->served = group->class->served;
 	group->class->served += slots;
-	use_limits(round, class);
+	round_use_limits(round, class, 1);
 	round->give(round->context, line, priority, worker);
 	worker->alone |= line->suspect;
 	choice_took(&round->choice, &worker->load);
@@ -1026,7 +1027,7 @@ place_bound(struct round *round)
 			book_slots(round, bound);
 			continue;
 		}
-		use_limits(round, bound->class);
+		round_use_limits(round, bound->class, 1);
 		worker->alone |= bound->suspect;
 		given++;
 	}
@@ -1072,7 +1073,7 @@ round_place(struct round *round, struct arena *arena)
 	round->arena = arena;
 	round->eligible = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->eligible);
 	round->offered = arena_alloc(round->arena, ((size_t)round->worker_count + 1) * sizeof *round->offered);
-	if (!count_limits(round))
+	if (!round_count_limits(round))
 		return 0;
 	bar_workers(round);
 	round->given = place_bound(round);

@@ -435,6 +435,28 @@ where_holds(const struct where *where, const struct labels *labels)
 	return held[top];
 }
 
+bool
+where_is_pinned(const struct where *where)
+{
+	bool pinned[WHERE_TERMS_MAX + 1] = { false }; /* a stack, as in where_holds() */
+	int top = 0;
+
+	for (int i = 0; i < where->count; i++) {
+		const struct where_term *term = &where->terms[i];
+
+		if (term->op == WHERE_OR || term->op == WHERE_AND) {
+			top--;
+			pinned[top] = term->op == WHERE_OR ? pinned[top] && pinned[top + 1] : pinned[top] || pinned[top + 1];
+		} else if (term->op == WHERE_NOT) {
+			pinned[top] = false;
+		} else {
+			pinned[++top] = term->op == WHERE_EQ &&
+			    (strcmp(term->label.name, "worker") == 0 || strcmp(term->label.name, "host") == 0);
+		}
+	}
+	return pinned[top];
+}
+
 /* ---- labels ---- */
 
 const char *

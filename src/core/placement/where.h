@@ -48,6 +48,8 @@ bool where_parse(const char *text, struct where *where, const char **why, int *a
 bool where_format(const struct where *where, char text[WHERE_MAX + 1]);
 /* labels: as labels_of() gives them. A label that a worker does not have fails every comparison, != too. */
 bool where_holds(const struct where *where, const struct labels *labels);
+/* Whether it can hold only for workers or hosts that it names, as in "worker==w1 && ssd". */
+bool where_is_pinned(const struct where *where);
 /*
  * What every worker has, worker (its name), host, cores (its slots), mem (bytes) and version, and what was configured;
  * a configured label of one of these names is left out.

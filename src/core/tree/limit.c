@@ -135,14 +135,14 @@ limit_notify(struct tree *tree, const struct node *node)
 }
 
 bool
-limit_fill_round(struct tree *tree)
+limit_fill_round(const struct tree *tree, struct round *round, struct arena *arena)
 {
-	struct round_limit *limits = arena_alloc(&tree->plan->arena, (HASH_COUNT(tree->limits) + 1) * sizeof *limits);
+	struct round_limit *limits = arena_alloc(arena, (HASH_COUNT(tree->limits) + 1) * sizeof *limits);
 
-	tree->round.limits = limits;
-	tree->round.limit_count = 0;
+	round->limits = limits;
+	round->limit_count = 0;
 	for (struct limit_set *limit = tree->limits; limit; limit = limit->hh.next) {
-		struct round_limit *one = &limits[tree->round.limit_count];
+		struct round_limit *one = &limits[round->limit_count];
 
 		if (!limit->read->sent || (!limit->known && limit->read->busy))
 			return false;
@@ -150,7 +150,7 @@ limit_fill_round(struct tree *tree)
 			continue;
 		memcpy(one->name, limit->name, sizeof one->name);
 		one->max = limit->max;
-		tree->round.limit_count++;
+		round->limit_count++;
 	}
 	return tree->limits_listed;
 }

@@ -134,7 +134,7 @@ assign_bound(void *context, const struct round_bound *bound)
 		tree->call_back(tree, bound->task);
 }
 
-static int
+int
 match_count(void *context, const struct round_class *class, const struct place_worker *place)
 {
 	const struct worker *worker = (const struct worker *)place;
@@ -224,6 +224,13 @@ gather_bound(struct tree *tree)
 /* ---- the round ---- */
 
 bool
+match_queue_open(const struct queue *queue)
+{
+	return queue->ready && queue->requests.read && !queue->gone && !queue->burying && !queue->delete_force &&
+	    !queue->paused;
+}
+
+bool
 match_prepare(struct tree *tree)
 {
 	int count = (int)HASH_COUNT(tree->workers);
@@ -235,7 +242,7 @@ match_prepare(struct tree *tree)
 		tree->round.workers = workers;
 		tree->worker_room = count * 2;
 	}
-	return limit_fill_round(tree);
+	return limit_fill_round(tree, &tree->round, &tree->plan->arena);
 }
 
 int
@@ -251,8 +258,7 @@ match_run(struct tree *tree, struct rng *rng, int most)
 		round->workers[round->worker_count++] = &worker->place;
 	}
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		queue->round.open = queue->ready && queue->requests.read && !queue->gone && !queue->burying &&
-		    !queue->delete_force && !queue->paused;
+		queue->round.open = match_queue_open(queue);
 	gather_bound(tree);
 	round->now_ms = tree->now_ms;
 	round->rng = rng;

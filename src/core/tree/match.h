@@ -10,6 +10,7 @@
 #include "core/tree/tree.h"
 
 struct claim;
+struct queue;
 struct rng;
 struct task;
 struct worker;
@@ -22,6 +23,10 @@ bool match_prepare(struct tree *tree);
  */
 int match_run(struct tree *tree, struct rng *rng, int most);
 
+/* Whether tasks of the queue may be assigned. */
+bool match_queue_open(const struct queue *queue);
+/* The number of claims of the class that a worker has. place must be that of a struct worker; context is unused. */
+int match_count(void *context, const struct round_class *class, const struct place_worker *place);
 /* What stands against giving it tasks now, in worker.place. Between rounds that is out of date. */
 void match_inspect(struct tree *tree, struct worker *worker);
 /* The worker of that name that can be given tasks, or NULL. */

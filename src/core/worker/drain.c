@@ -89,6 +89,31 @@ drain_stop(struct worker *worker)
 	    worker->name, worker->claims.in_state[CLAIM_RUNNING], (long long)worker->stop.deadline_ms / 1000);
 }
 
+/*
+ * An idle worker leaves as after EV_STOP, so it returns a task that is assigned at that moment. It cannot tell whether
+ * it is needed while it is not registered, so that time does not count.
+ */
+void
+drain_idle_drive(struct worker *worker)
+{
+	struct stop *stop = &worker->stop;
+
+	if (!stop->idle_exit_ms || stop->wanted)
+		return;
+	if (worker->reg.state != REG_DONE || worker->claims.count > worker->claims.in_state[CLAIM_QUARANTINED]) {
+		stop->idle_until_ms = 0;
+		return;
+	}
+	if (!stop->idle_until_ms)
+		stop->idle_until_ms = worker->now_ms + stop->idle_exit_ms;
+	const bool up_to_date = worker->connected && !worker->listing.wanted && !worker->listing.busy;
+	if (!step_due(worker, stop->idle_until_ms) || !up_to_date || !recover_idle(worker))
+		return;
+	plan_note(worker->plan, NOTICE, "worker %s: no task for %lld s; exiting (idle-exit)", worker->name,
+	    (long long)stop->idle_exit_ms / 1000);
+	stop->wanted = worker->draining = true;
+}
+
 /* ---- wanted by somebody ---- */
 
 /*

@@ -14,6 +14,8 @@ struct stop {
 	int64_t deadline_ms; /* what still runs so long after it is stopped; < 0 = never */
 	int64_t by_ms;       /* that is then */
 	int64_t give_up_ms;  /* leave without ZooKeeper then; 0 = not set */
+	int64_t idle_exit_ms; /* as in worker_conf */
+	int64_t idle_until_ms; /* it leaves then; 0 = it is not idle */
 };
 
 /* What R/drain/<w> says. */
@@ -32,6 +34,8 @@ struct drain {
 };
 
 void drain_stop(struct worker *worker); /* EV_STOP */
+/* Begins a stop if the worker has had no claim for idle_exit_ms. */
+void drain_idle_drive(struct worker *worker);
 void drain_read_drive(struct worker *worker);
 void drain_reply(struct worker *worker, const struct zk_reply *reply);
 void drain_time(struct worker *worker, const struct znode_stat *stat); /* of the own entry, made just now */

@@ -33,6 +33,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker_set_keys(worker, conf->keys);
 	worker->lost_after_ms = conf->lost_after_ms;
 	worker->stop.deadline_ms = conf->drain_deadline_ms;
+	worker->stop.idle_exit_ms = conf->idle_exit_ms;
 	worker->health.limits = conf->health;
 	if (conf->health_command)
 		health_unheard(worker);
@@ -268,6 +269,7 @@ drive_all(struct worker *worker)
 			step_exit(worker, 0);
 		return;
 	}
+	drain_idle_drive(worker);
 	pause_drive(worker);
 	if (!drain_drive(worker) || worker->exited)
 		return;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/placement/policy.h"
+#include "core/tree/demand.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
@@ -190,6 +191,7 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "results", counts->results);
 	put_int(item, "dead", counts->dead);
 	add_workers(item, tree, queue);
+	put_int(item, "slots_wanted", demand_slots(queue));
 	put_int(item, "weight", queue->round.weight);
 	put_int(item, "max_running", queue->round.limit);
 	put_int(item, "max_waiting", counts->record->conf.waiting_max);
@@ -226,6 +228,7 @@ describe_queues(struct zkq_call *call, const struct tree_snapshot *snapshot, boo
 			add_queue(&list, queue, record, with_age);
 	}
 	observer_evaluate(snapshot->observer, find_reasons, &list);
+	demand_update(tree_snapshot_tree(snapshot));
 	const int error = call_read(call, on_count, &list);
 	qsort(list.items, list.count, sizeof *list.items, compare_queues);
 	*array = json_array();
