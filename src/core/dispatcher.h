@@ -77,7 +77,7 @@ struct queue_view {
 	uint64_t overdue; /* schedules that are not paused, and have had no task done in time (core/time/schedule.h) */
 	int64_t waiting_max;
 	int64_t slots_wanted; /* core/tree/demand.h */
-	int64_t oldest_ms; /* how long the task that waits longest has been seen waiting; -1 = none waits */
+	int64_t oldest_ms;    /* how long the task that waits longest has been seen waiting; -1 = none waits */
 	struct queue_counts counts;
 };
 

@@ -39,7 +39,7 @@ struct worker_conf {
 	int queue_count;
 	int64_t lost_after_ms;     /* at least lease_smallest_lost_after() */
 	int64_t drain_deadline_ms; /* after EV_STOP: running attempts are stopped then; < 0 = never */
-	int64_t idle_exit_ms; /* it leaves after this long without a claim; 0 = never */
+	int64_t idle_exit_ms;      /* it leaves after this long without a claim; 0 = never */
 	struct health_limits health;
 	bool health_command;   /* there is one: nothing is taken before the first EV_HEALTH */
 	const char *log;       /* address of the HTTP process, may be NULL */

@@ -23,7 +23,7 @@ struct worker_options {
 	int served_count;
 	int64_t lost_after_ms, session_timeout_ms;
 	int64_t drain_deadline_ms;                 /* < 0 = none */
-	int64_t idle_exit_ms; /* 0 = never */
+	int64_t idle_exit_ms;                      /* 0 = never */
 	double max_load;                           /* for each processor; 0 = any */
 	uint64_t min_memory_bytes, min_disk_bytes; /* free */
 	const char *health_command;                /* NULL = none */

@@ -61,6 +61,8 @@ EXTRA_DIST += \
 	%D%/rights.py \
 	%D%/run \
 	%D%/samples.py \
+	%D%/scaling.py \
+	%D%/services.py \
 	%D%/status.py \
 	%D%/stories.py \
 	%D%/strangers.py \

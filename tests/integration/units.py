@@ -259,3 +259,32 @@ class Units(unittest.TestCase):
             task = machine.submit("sh -c '[ $ZKQ_ATTEMPT = 2 ] || sleep 1000'")
             machine.run("systemctl kill -s KILL --kill-whom=main zkq-runner")
             self.assertEqual(machine.end(task), ("done", 2))
+
+    def test_service_and_idle_exit(self):
+        """Neither an upgrade nor systemctl stop waits for a service. After idle-exit both units stay down."""
+        with Machine() as machine:
+            conf = "[zookeeper]\nzk = %s\n[worker]\nname = w1\nuser = zkq-task\n" % machine.install()
+            machine.run("mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq\n"
+                        "printf '%%s' '%s' > /etc/zkq/zkq.conf\n"
+                        "zkq admin init && systemctl start zkq-dispatcher zkq-worker" % conf)
+            wait_until(lambda: "default" in machine.run("zkq queue list", check=False), 20, "there is a queue")
+            service = machine.run("zkq submit --restart=always -- sleep infinity").strip()
+
+            def wait_for_attempt(number):
+                wait_until(lambda: re.search("RUNNING .* attempt %d " % number, machine.run("zkq show " + service)), 60,
+                           "attempt %d runs" % number)
+
+            wait_for_attempt(1)
+            runner = machine.pid("zkq-runner")
+            machine.run("cd /usr/local/sbin && cp zkq-worker new && mv new zkq-worker")
+            wait_for_attempt(2)
+            self.assertNotEqual(machine.pid("zkq-runner"), runner)
+            machine.run("systemctl stop zkq-worker")
+            self.assertIn("WAITING", machine.run("zkq show " + service))
+            machine.run("echo 'idle-exit = 2s' >> /etc/zkq/zkq.conf; systemctl start zkq-worker")
+            wait_for_attempt(3)
+            machine.run("zkq cancel " + service)
+            # A unit that is going to be restarted is "activating", never "inactive".
+            wait_until(lambda: machine.run("systemctl is-active zkq-worker zkq-runner", check=False).split() == ["inactive"] * 2,
+                       30, "both units have stopped")
+            self.assertEqual(machine.run("systemctl show -P Result zkq-worker zkq-runner").split(), ["success"] * 2)

@@ -386,6 +386,7 @@ begin(struct actor *actor)
 			.queue_count = 1,
 			.lost_after_ms = cluster->conf.lost_after_ms,
 			.drain_deadline_ms = 20000,
+			.idle_exit_ms = cluster->conf.idle_exit_ms,
 			.log_token = "secret",
 			.version = "0",
 			.seed = seed };

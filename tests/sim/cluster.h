@@ -32,6 +32,7 @@ struct cluster_conf {
 	int slots; /* of each worker */
 	int32_t session_timeout_ms;
 	int64_t lost_after_ms;
+	int64_t idle_exit_ms; /* of the workers that start from now on; 0 = never */
 	int segment_size;
 	int64_t dead_count;               /* dead letters that are kept */
 	int64_t task_min_us, task_max_us; /* run times */

@@ -72,7 +72,9 @@ endif
 	%D%/story_queue.c \
 	%D%/story_races.c \
 	%D%/story_retry.c \
+	%D%/story_scale.c \
 	%D%/story_schedule.c \
+	%D%/story_service.c \
 	%D%/story_submit.c \
 	%D%/story_truth.c \
 	%D%/story_update.c \

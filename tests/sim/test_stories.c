@@ -18,6 +18,8 @@ Suite *story_later(void);
 Suite *story_after(void);
 Suite *story_move(void);
 Suite *story_retry(void);
+Suite *story_service(void);
+Suite *story_scale(void);
 Suite *story_schedule(void);
 Suite *story_truth(void);
 
@@ -52,6 +54,8 @@ main(void)
 	srunner_add_suite(runner, story_after());
 	srunner_add_suite(runner, story_move());
 	srunner_add_suite(runner, story_retry());
+	srunner_add_suite(runner, story_service());
+	srunner_add_suite(runner, story_scale());
 	srunner_add_suite(runner, story_schedule());
 	srunner_add_suite(runner, story_truth());
 	srunner_run_all(runner, CK_ENV);

@@ -188,6 +188,25 @@ START_TEST(a_lost_worker)
 }
 END_TEST
 
+START_TEST(a_service_stays_bounded)
+{
+	const struct retry_policy service = { .restart = true, .delay_ms = 1000, .max_delay_ms = 60000 };
+	const struct outcome cancelled = { .state = STATE_CANCELLED };
+	const struct rec_retry crashed = { .suspect = true, .crashes = 100 };
+	struct rec_retry past = { 0 };
+	struct decision decision;
+
+	for (int i = 0; i < 1000000; i++) {
+		decision = retry_decide(&service, &past, &failed, &rng);
+		past.backoff = decision.backoff;
+	}
+	ck_assert_int_eq(decision.verdict, VERDICT_RESTART);
+	ck_assert(decision.delay_ms >= 45000 && decision.delay_ms <= 75000 && past.backoff < 100);
+	ck_assert_int_eq(verdict(&service, 0, &cancelled), VERDICT_END);
+	ck_assert_int_eq(loss_outcome(&(struct rec_class){ .service = true }, &crashed, true), FATE_REQUEUE);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -203,6 +222,7 @@ main(void)
 	tcase_add_test(tests, snoozes_use_no_retry_until_there_are_too_many);
 	tcase_add_test(tests, the_first_and_the_last_attempts_are_kept);
 	tcase_add_test(tests, a_lost_worker);
+	tcase_add_test(tests, a_service_stays_bounded);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failures = srunner_ntests_failed(runner);

@@ -220,6 +220,25 @@ START_TEST(test_labels)
 }
 END_TEST
 
+START_TEST(test_pinned)
+{
+	static const struct {
+		const char *text;
+		bool pinned;
+	} rows[] = { { "", false }, { "worker==w1", true }, { "ssd && host==h1", true },
+		{ "worker==w1 || host==h2", true }, { "worker==w1 || ssd", false }, { "worker!=w1", false },
+		{ "!(worker==w1)", false }, { "zone==eu", false } };
+	struct where where;
+	const char *why;
+	int at;
+
+	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+		ck_assert(where_parse(rows[i].text, &where, &why, &at));
+		ck_assert_msg(where_is_pinned(&where) == rows[i].pinned, "%s", rows[i].text);
+	}
+}
+END_TEST
+
 int
 main(void)
 {
@@ -232,6 +251,7 @@ main(void)
 	tcase_add_test(tcase, test_wrong);
 	tcase_add_test(tcase, test_too_much);
 	tcase_add_test(tcase, test_labels);
+	tcase_add_test(tcase, test_pinned);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

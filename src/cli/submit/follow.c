@@ -205,7 +205,7 @@ on_output(void *context, json_t *item)
 	const int attempt = (int)get_int(item, "attempt", 0);
 
 	if (attempt) {
-		const bool shown = bytes_shown() > 0;
+		const bool shown = bytes_shown() > 0 && !state.service;
 
 		output_stream_end();
 		if (state.service)
@@ -295,7 +295,8 @@ static int
 call_method(bool output, json_t **reply)
 {
 	json_t *ids = json_pack("[s]", state.id);
-	json_t *request = output ? json_pack("{ss sb sb}", "id", state.id, "follow", true, "raw", !settings.json)
+	json_t *request = output ? json_pack("{ss sb sb sb}", "id", state.id, "follow", true, "raw", !settings.json,
+				       "service", state.service)
 				 : json_pack("{sO sb}", "ids", ids, "literal_ids", true);
 
 	if (settings.timeout_given)

@@ -222,8 +222,9 @@ print_service(const json_t *task)
 	putchar('\n');
 	if (!last)
 		return;
-	print_labelled("Last end", "attempt %lld: %s", count_of(last, "attempt"), task_outcome(last, outcome));
-	print_optional(", on ", get_string(last, "worker"));
+	print_labelled("Last end", "attempt %lld", count_of(last, "attempt"));
+	print_optional(" on ", get_string(last, "worker"));
+	print_optional(": ", task_outcome(last, outcome));
 	putchar('\n');
 }
 

@@ -446,7 +446,8 @@ where_is_pinned(const struct where *where)
 
 		if (term->op == WHERE_OR || term->op == WHERE_AND) {
 			top--;
-			pinned[top] = term->op == WHERE_OR ? pinned[top] && pinned[top + 1] : pinned[top] || pinned[top + 1];
+			pinned[top] =
+			    term->op == WHERE_OR ? pinned[top] && pinned[top + 1] : pinned[top] || pinned[top + 1];
 		} else if (term->op == WHERE_NOT) {
 			pinned[top] = false;
 		} else {

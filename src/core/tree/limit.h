@@ -7,5 +7,5 @@
 void limit_start(struct tree *tree);
 void limit_end(struct tree *tree);
 void limit_notify(struct tree *tree, const struct node *node);
-/* Fills tree.round.limits, in the plan's arena; false while some are still to be read: nothing is placed then. */
+/* Fills round->limits, in arena. Returns false while some are still to be read: nothing is placed then. */
 bool limit_fill_round(const struct tree *tree, struct round *round, struct arena *arena);

@@ -57,7 +57,7 @@ struct queue {
 	struct {
 		int64_t claims; /* its claims, and the waiting tasks that its limit still allows */
 		int64_t slots;  /* thousandths */
-	} demand; /* private to demand.c */
+	} demand;               /* private to demand.c */
 	/* bytes of each server's memory: size.h */
 	int64_t inbox_bytes; /* of so many of its inbox: */
 	uint32_t inbox_looked;

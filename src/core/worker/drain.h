@@ -10,11 +10,11 @@ struct worker;
 
 /* EV_STOP. */
 struct stop {
-	bool wanted, now;    /* now: it came twice */
-	int64_t deadline_ms; /* what still runs so long after it is stopped; < 0 = never */
-	int64_t by_ms;       /* that is then */
-	int64_t give_up_ms;  /* leave without ZooKeeper then; 0 = not set */
-	int64_t idle_exit_ms; /* as in worker_conf */
+	bool wanted, now;      /* now: it came twice */
+	int64_t deadline_ms;   /* what still runs so long after it is stopped; < 0 = never */
+	int64_t by_ms;         /* that is then */
+	int64_t give_up_ms;    /* leave without ZooKeeper then; 0 = not set */
+	int64_t idle_exit_ms;  /* as in worker_conf */
 	int64_t idle_until_ms; /* it leaves then; 0 = it is not idle */
 };
 

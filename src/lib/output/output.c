@@ -29,7 +29,6 @@
 #define RECONNECT_PAUSE_MS 250 /* the longest pause between requests to a worker that answers */
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
 #define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
-#define CATCH_UP_MS 400 /* from this pause between searches on, the attempts of a service may fall between them */
 #define NUMBER_MAX 1000000
 
 enum source {
@@ -50,6 +49,7 @@ struct output {
 	struct task_id id;
 	struct fetch_options options;
 	int wanted_attempt; /* 0 = the last one, or with follow all of them */
+	bool may_restart;   /* the task may be a service */
 	struct fetch fetch;
 	struct output_items items;
 	struct claim_place claim;
@@ -461,7 +461,7 @@ follow_claims(struct output *output)
 			search_ms = link_now_ms() + SEARCH_PAUSE_MS;
 		}
 		const bool skipped = fetch->attempt && output->claim.attempt > fetch->attempt + 1;
-		if (skipped || (!output->claim.attempt && pause_ms >= CATCH_UP_MS))
+		if (output->may_restart && (skipped || !output->claim.attempt))
 			deliver_missed_restarts(output);
 		if (output->error != ZKQ_OK || output->final)
 			return;
@@ -593,6 +593,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		    .timestamps = get_bool(request, "timestamps"),
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
+		.may_restart = !json_is_false(json_object_get(request, "service")),
 		.items = { .call = call, .raw = get_bool(request, "raw") } };
 	enum source source = SOURCE_NONE;
 
@@ -626,6 +627,7 @@ const struct method method_task_output = {
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "raw", .type = PARAM_BOOLEAN },
+		{ "service", .type = PARAM_BOOLEAN },
 		{ "stream", PARAM_STRING, .words = "stdout stderr" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
 		{ 0 },
