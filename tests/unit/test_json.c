@@ -293,7 +293,7 @@ START_TEST(records_tell_of_earlier_attempts)
 	    again.retry.snoozed_ms == 90000 && again.retry.attempt_count == 2);
 
 	static const char *const bad[] = { "{\"attempts\":{}}", "{\"attempts\":[1]}", "{\"attempts\":[{}]}",
-		"{\"attempts\":[{\"state\":\"done\"}]}", "{\"attempts\":[{\"state\":\"lost\",\"exit\":\"x\"}]}",
+		"{\"attempts\":[{\"state\":\"running\"}]}", "{\"attempts\":[{\"state\":\"lost\",\"exit\":\"x\"}]}",
 		"{\"attempts\":[{\"state\":\"lost\",\"ended\":7}]}", "{\"failures\":-1}", "{\"delay\":-1}",
 		"{\"delay\":1e12}" };
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {

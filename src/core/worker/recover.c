@@ -409,6 +409,14 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 }
 
 static void
+read_class(struct worker *worker, const struct recover_claim *claim, uint64_t arg)
+{
+	worker->earlier.waiting++;
+	plan_get(worker->plan, TAG_EARLIER_CLASS, arg,
+	    node_of_hash(NODE_CLASS, claim->node.queue, claim->node.task.class_hash), REC_CLASS, false);
+}
+
+static void
 on_claim_read(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *life = &worker->earlier;
@@ -422,12 +430,8 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 		claim->gone = reply->rc == RC_NONODE;
 		claim->leave_it = claim->leave_it || (reply->rc != RC_OK && reply->rc != RC_NONODE);
 		claim->version = reply->rc == RC_OK ? reply->stat.version : 0;
-		/* The class matters if the claim is marked, or if this loss could make its task a suspect. */
-		if (claim->version == 0 && !lost_is_suspect(claim->node.run))
-			break;
-		life->waiting++;
-		plan_get(worker->plan, TAG_EARLIER_CLASS, reply->arg,
-		    node_of_hash(NODE_CLASS, claim->node.queue, claim->node.task.class_hash), REC_CLASS, false);
+		if (claim->version != 0)
+			read_class(worker, claim, reply->arg);
 		break;
 	case TAG_EARLIER_RETRY:
 		claim->has_retry = reply->rc == RC_OK;
@@ -435,6 +439,9 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 			retry_copy(&life->arena, &reply->record.retry, &claim->past);
 		else if (reply->rc != RC_NONODE)
 			claim->leave_it = true;
+		/* This loss would make it a suspect, unless its class says that it is a service. */
+		if (!claim->past.suspect && lost_is_suspect(claim->past.losses + 1))
+			read_class(worker, claim, reply->arg);
 		break;
 	default:
 		if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CLASS ||
