@@ -249,7 +249,7 @@ void decode_labels(struct reader *reader, struct labels *labels);
 /* "key":["1-814","816"]: numbers of claims. */
 void write_ranges(struct text *text, const char *key, const struct range *ranges, int count);
 const struct range *read_ranges(struct reader *reader, const char *key, int *count);
-/* The fields of a task that say what the end of an attempt means, except for "retries" and "restart", which must be read first. */
+/* The fields of a task that decide what follows an attempt. "retries" and "restart" must have been read before. */
 void encode_policy(struct text *text, const struct retry_policy *policy);
 void decode_policy(struct reader *reader, struct retry_policy *policy);
 /*

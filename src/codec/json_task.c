@@ -484,6 +484,13 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 static void
 check_service(struct reader *reader, const struct task_spec *spec)
 {
+	static const char *const hooks[] = { "on_fail", "on_done", "on_end", "notify" };
+
+	for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++)
+		if (read_field(reader, hooks[i]))
+			reader_fail(reader, hooks[i],
+			    "a service (restart always) ends only when it is cancelled, which runs no hook; omit "
+			    "one of the two");
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		reader_fail(reader, "restart",
 		    "a task that runs at most once cannot be restarted; omit one of the two");

@@ -196,8 +196,9 @@ void round_ended(struct round_class *class, const struct place_worker *worker, i
 void round_waits(struct round *round, struct round_class *class, int priority, int more);
 
 /*
- * Counts the claims against each named limit, in round->arena. Returns false if a class with claims is still being read,
- * because it may name any limit. All classes are counted even then: round_within_limits() is also called after the round.
+ * Counts the claims against each named limit, in round->arena. Returns false if a class with claims is still being
+ * read, because it may name any limit. All classes are counted even then: round_within_limits() is also called after
+ * the round.
  */
 bool round_count_limits(struct round *round);
 /* After that: how many more tasks of the class its limits allow, if its queue has queue_claims tasks with workers. */

@@ -212,8 +212,8 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 	}
 	claim_keep_outcome(claim, outcome);
 	/*
-	 * Tasks that fail at once must not make the leader send more of them, unless they fail everywhere. A service in a
-	 * crash loop is a single task, and is no evidence of the worker's health or speed.
+	 * Tasks that fail at once must not make the leader send more of them, unless they fail everywhere. A service
+	 * in a crash loop is a single task, and is no evidence of the worker's health or speed.
 	 */
 	if (!claim_is_service(claim) && failure_streak_ended(worker, claim) && outcome->started_wall_ms)
 		report_ran(worker, outcome);
