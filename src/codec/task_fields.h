@@ -99,6 +99,8 @@
 	    .name = "mem", .argument = "SIZE", .help = "memory that it needs: 512M, 16G") \
 	CUSTOM("resources", LIST, add_resource, (), \
 	    .name = "res", .argument = "NAME[=N]", .help = "amount of another resource: gpu=2 (1)") \
+	CUSTOM("resources", TEXT, add_gpus, (), \
+	    .name = "gpus", .argument = "N", .help = "number of GPUs: 2, 0.5; the same as --res=gpu=N") \
 	CUSTOM("where", LIST, add_expression, (), \
 	    .name = "where", .argument = "EXPR", \
 	    .help = "run only on such workers: 'zone==eu && ssd'") \

@@ -21,6 +21,7 @@
 #include "io/process.h"
 #include "io/spawn.h"
 #include "workerd/environment.h"
+#include "workerd/gpus.h"
 #include "workerd/task_io.h"
 #include "workerd/terminate.h"
 #include "workerd/users.h"
@@ -850,6 +851,9 @@ start_process(struct attempt *attempt)
 		return;
 	const char *const *environment = environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec,
 	    user, setup->message_file, &path);
+	if (attempt->has_gpus)
+		environment = environment_override(&attempt->spec_arena, environment,
+		    gpus_variables(&attempt->spec_arena, &attempt->grant));
 	attempt->hint = hint_for(spec->argv[0]);
 	if (spawn_task(attempt, user, environment, path) != 0) {
 		fail_to_spawn(attempt, errno);
@@ -918,6 +922,7 @@ prepare(struct attempt *attempt, const struct message *message)
 	/* A later lease does not count: it may come from a new registration, after the claim was revoked. */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;
+	attempt->has_gpus = message->start.has_gpus;
 	attempt->warn_signal = spec->warn_signal;
 	attempt->warn_before_ms = spec->warn_before_ms;
 	if (spec->warn_signal)

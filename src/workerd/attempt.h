@@ -82,6 +82,7 @@ struct attempt {
 	struct grant grant; /* its strings are in arena */
 	struct arena arena;
 	bool exclusive;
+	bool has_gpus; /* as in MSG_START */
 	enum attempt_phase phase;
 	int polls;      /* calls of attempt_poll() since the phase began, or since it was killed or terminated */
 	bool forgotten; /* its result is not wanted: it is freed when it has ended */

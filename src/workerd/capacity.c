@@ -94,6 +94,18 @@ read_units(struct arena *arena, char *text, struct resource *resource)
 	return why;
 }
 
+/* GPUs are always single devices, because a task must be told which ones it has: gpu(2) means gpu[0-1]. */
+static const char *
+read_gpu_count(struct arena *arena, const char *text, struct resource *resource)
+{
+	char *end;
+	const long count = strtol(text, &end, 10);
+
+	if (*text < '0' || *text > '9' || *end || count > INDICES_MAX)
+		return "the number of GPUs must be a whole number from 0 to 256";
+	return count > 0 ? read_units(arena, arena_printf(arena, "0-%ld", count - 1), resource) : NULL;
+}
+
 /* One entry, which is cut into its parts and lives in the arena. */
 static const char *
 read_resource(struct arena *arena, char *text, struct resource *resource)
@@ -113,6 +125,8 @@ read_resource(struct arena *arena, char *text, struct resource *resource)
 	if (strcmp(text, MEMORY) != 0) {
 		if (open == '[')
 			return read_units(arena, text + len + 1, resource);
+		if (strcmp(text, GPU) == 0)
+			return read_gpu_count(arena, text + len + 1, resource);
 		resource->amount = read_amount(text + len + 1);
 		return resource->amount > 0 ? NULL
 					    : "must be a number from 0.001 to 1000000 with at most three decimals";
@@ -248,6 +262,21 @@ capacity_read(const struct option_list *resources, const struct option_list *lab
 	for (int i = 0; !why && i < labels->count; i++)
 		why = read_labels(labels->items[i], capacity);
 	return why;
+}
+
+const char *
+capacity_add_gpus(struct capacity *capacity, int detected)
+{
+	for (int i = 0; i < capacity->resource_count; i++) {
+		if (strcmp(capacity->resources[i].name, GPU) != 0)
+			continue;
+		capacity->has_gpus = true;
+		if (capacity->resources[i].amount == 0)
+			capacity->resources[i] = capacity->resources[--capacity->resource_count];
+		return NULL;
+	}
+	capacity->has_gpus = detected > 0;
+	return detected > 0 ? read_resources(arena_printf(&capacity->arena, GPU "(%d)", detected), capacity) : NULL;
 }
 
 void

@@ -178,6 +178,7 @@ send_start(struct coordinator *c, const struct effect *effect)
 		    .claim = effect->start.claim,
 		    .grant = effect->start.grant,
 		    .exclusive = effect->start.exclusive,
+		    .has_gpus = worker_options.capacity.has_gpus,
 		} };
 	struct arena arena = { 0 };
 
@@ -757,6 +758,9 @@ coordinator_hello(struct coordinator *c, const struct message *message)
 		}
 		return;
 	}
+	const char *why = capacity_add_gpus(&worker_options.capacity, message->hello.gpus);
+	if (why)
+		log_warning("worker %s: cannot offer its %d GPUs: %s", c->name, message->hello.gpus, why);
 	make_worker(c, message);
 }
 

@@ -115,22 +115,39 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	return list;
 }
 
+static size_t
+count_entries(const char *const *list)
+{
+	size_t count = 0;
+
+	while (list[count])
+		count++;
+	return count;
+}
+
+const char *const *
+environment_override(struct arena *arena, const char *const *environment, const char *const *entries)
+{
+	size_t count = count_entries(environment);
+	const char **list = arena_alloc(arena, (count + count_entries(entries) + 1) * sizeof *list);
+
+	memcpy(list, environment, count * sizeof *list);
+	for (; *entries; entries++)
+		environment_put(list, 0, &count, *entries);
+	return list;
+}
+
 const char *const *
 environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes)
 {
 	const char *own = "";
-	size_t count = 0;
 
-	for (; environment[count]; count++) {
-		if (same_name(environment[count], JAVA_OPTIONS))
-			own = environment[count] + sizeof JAVA_OPTIONS;
+	for (const char *const *entry = environment; *entry; entry++) {
+		if (same_name(*entry, JAVA_OPTIONS))
+			own = *entry + sizeof JAVA_OPTIONS;
 	}
-	const char **list = arena_alloc(arena, (count + 2) * sizeof *list);
 	/* The task's own options come last, so that they take precedence. */
 	const char *entry =
 	    arena_printf(arena, JAVA_OPTIONS "=-XX:MaxRAM=%llu%s%s", (unsigned long long)bytes, *own ? " " : "", own);
-	memcpy(list, environment, count * sizeof *list);
-	environment_put(list, 0, &count, entry);
-	list[count] = NULL;
-	return list;
+	return environment_override(arena, environment, (const char *[]){ entry, NULL });
 }

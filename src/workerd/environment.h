@@ -18,6 +18,12 @@ struct user;
 const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
     const struct task_spec *spec, const struct user *user, const char *message_file, const char **path);
 /*
+ * Returns a copy of environment, in arena, in which the "NAME=VALUE" entries replace variables of the same name. Both
+ * lists end with NULL, and their strings are borrowed.
+ */
+const char *const *environment_override(struct arena *arena, const char *const *environment,
+    const char *const *entries);
+/*
  * Returns a copy of environment, in arena, that tells Java about a per-process memory limit of that many bytes. Java
  * detects a cgroup's limit by itself; otherwise it starts with a heap of 1/64 of the machine's memory, which may exceed
  * the limit.

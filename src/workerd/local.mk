@@ -7,6 +7,7 @@ librunner_a_SOURCES = \
 	%D%/counters.c %D%/counters.h \
 	%D%/directories.c %D%/directories.h \
 	%D%/environment.c %D%/environment.h \
+	%D%/gpus.c %D%/gpus.h \
 	%D%/health_command.c %D%/health_command.h \
 	%D%/log_server.c %D%/log_server.h \
 	%D%/message.c %D%/message.h \

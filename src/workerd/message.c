@@ -270,6 +270,7 @@ walk_hello(struct walk *walk, struct message *message)
 	walk_string(walk, &message->hello.log_token);
 	walk_string(walk, &message->hello.unenforced);
 	FIELD(walk, message->hello.free_bytes);
+	FIELD(walk, message->hello.gpus);
 	walk_flag(walk, &message->hello.stopping);
 	FIELD(walk, message->hello.count);
 	if (walk->failed)
@@ -321,6 +322,7 @@ walk_message(struct walk *walk, struct message *message)
 		walk_node(walk, &message->start.claim);
 		walk_grant_at(walk, &message->start.grant);
 		walk_flag(walk, &message->start.exclusive);
+		walk_flag(walk, &message->start.has_gpus);
 		walk_string(walk, &message->start.invalid);
 		walk_spec(walk, &message->start.spec);
 		break;

@@ -70,6 +70,7 @@ struct message {
 			struct node claim;
 			const struct grant *grant; /* NULL = one slot */
 			bool exclusive;
+			bool has_gpus; /* the worker has some, so the task must be restricted to those of its grant */
 			const char *invalid; /* it cannot be started: why; then the rest of spec is zero */
 			struct task_spec spec;
 		} start;
@@ -86,6 +87,7 @@ struct message {
 			const char *log_token;  /* the secret for trust_output_token() */
 			const char *unenforced; /* as in struct worker_conf */
 			uint64_t free_bytes;    /* as MSG_DISK_FREE */
+			int gpus;               /* gpus_count() */
 			bool stopping;          /* MSG_STOP was said to an earlier coordinator */
 			const struct held_attempt *attempts;
 			int count;

@@ -131,7 +131,7 @@ static const struct option_row rows[] = {
 	    .section = "worker",
 	    .check = capacity_check_resources,
 	    .help = "what else there is for tasks: gpu[0,1],licence(5),mem(12G)\n"
-		    "(default: the memory that the worker may use)" },
+		    "(default: the memory that the worker may use, and its GPUs)" },
 	{ .name = "label",
 	    .argument = "LIST",
 	    .kind = OPTION_LIST,

@@ -23,6 +23,7 @@
 #include "io/process.h"
 #include "io/spawn.h"
 #include "workerd/attempts.h"
+#include "workerd/gpus.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
@@ -138,6 +139,7 @@ send_hello(struct runner *runner, const char *address)
 		    .log_token = conf->log_token,
 		    .unenforced = runner->unenforced[0] ? runner->unenforced : NULL,
 		    .free_bytes = runner->free_bytes,
+		    .gpus = gpus_count(),
 		    .stopping = runner->stopping,
 		    .attempts = held,
 		} };

@@ -35,6 +35,7 @@ EXTRA_DIST += \
 	%D%/faultstest.py \
 	%D%/faulttraffic.py \
 	%D%/formats.py \
+	%D%/gpus.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
 	%D%/history.py \

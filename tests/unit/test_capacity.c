@@ -51,6 +51,37 @@ START_TEST(reads)
 }
 END_TEST
 
+static const struct {
+	const char *configured;
+	int detected, offered;
+	const char *last_device;
+	bool has_gpus;
+} gpu_cases[] = {
+	{ "mem(1G)", 0, 0, NULL, false },
+	{ "mem(1G)", 3, 3, "2", true },
+	{ "mem(1G),gpu[4,7]", 3, 2, "7", true },
+	{ "mem(1G),gpu(2)", 0, 2, "1", true },
+	{ "mem(1G),gpu(0)", 3, 0, NULL, true },
+};
+
+START_TEST(adds_detected_gpus)
+{
+	const char *configured = gpu_cases[_i].configured;
+	const int offered = gpu_cases[_i].offered;
+
+	ck_assert_ptr_null(capacity_read(&(struct option_list){ &configured, 1 }, &(struct option_list){ 0 },
+	    &capacity));
+	ck_assert_ptr_null(capacity_add_gpus(&capacity, gpu_cases[_i].detected));
+	ck_assert_int_eq(capacity.has_gpus, gpu_cases[_i].has_gpus);
+	ck_assert_int_eq(capacity.resource_count, offered ? 2 : 1);
+	if (offered) {
+		ck_assert_int_eq(capacity.resources[1].amount, offered * UNIT);
+		ck_assert_str_eq(capacity.resources[1].things[offered - 1], gpu_cases[_i].last_device);
+	}
+	capacity_free(&capacity);
+}
+END_TEST
+
 static const char *const bad_resources[] = {
 	"",
 	",",
@@ -62,7 +93,11 @@ static const char *const bad_resources[] = {
 	"gpu[0,0]",
 	"gpu[0,,1]",
 	"gpu[a b]",
-	"gpu(0)",
+	"licence(0)",
+	"licence(1.0001)",
+	"licence(1000001)",
+	"gpu(0.5)",
+	"gpu(257)",
 	"gpu(-1)",
 	"gpu(1.0001)",
 	"gpu(1e3)",
@@ -112,6 +147,7 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_test(tcase, reads);
+	tcase_add_loop_test(tcase, adds_detected_gpus, 0, sizeof gpu_cases / sizeof *gpu_cases);
 	tcase_add_loop_test(tcase, refuses_resources, 0, sizeof bad_resources / sizeof *bad_resources);
 	tcase_add_loop_test(tcase, refuses_labels, 0, sizeof bad_labels / sizeof *bad_labels);
 	suite_add_tcase(suite, tcase);

@@ -407,6 +407,16 @@ add_resource(json_t *task, const char *key, const char *text)
 	return add_named_number(task, key, text, len, number);
 }
 
+static int
+add_gpus(json_t *task, const char *key, const char *text)
+{
+	double gpus;
+
+	if (!parse_number(text, &gpus))
+		return reject(text, "must be a number, such as 2 or 0.5");
+	return gpus > 0 ? add_named_number(task, key, "gpu", strlen("gpu"), gpus) : 0;
+}
+
 /* "db:3" */
 static int
 add_count(json_t *task, const char *key, const char *text)
@@ -584,7 +594,7 @@ const struct option_hint task_hints[] = {
 	{ "time", "--time-limit ends it, --timeout limits only how long you wait" },
 	{ "cpus-per-task c ntasks nodes N tasks", "--cpus is the number of slots that it needs" },
 	{ "memory mem-per-cpu m", "--mem is the memory that it needs, such as --mem=4G" },
-	{ "gres gpus gpus-per-task G", "--res is for other resources, such as --res=gpu=1" },
+	{ "gres gpus-per-task G", "--gpus is the number of GPUs, and --res is for other resources" },
 	{ "workdir cwd cd D", "--chdir is the directory that it runs in" },
 	{ "volume mount image rm detach", "a task is a command on a worker, in no container" },
 	{ "-it -ti -itd interactive tty pty",

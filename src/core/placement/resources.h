@@ -13,6 +13,7 @@
 
 #define UNIT 1000 /* of slots and of named resources: one */
 #define MEMORY "mem"
+#define GPU "gpu"
 
 struct amount {
 	char name[RESOURCE_NAME_MAX + 1];

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * gpus.h: finds the GPUs of this machine, and selects those that a task may use.
+ *
+ * The runner finds the devices, because the coordinator's sandbox hides them (PrivateDevices=yes). Only /dev and /sys are
+ * read, so these functions do not wait for a disk.
+ */
+#pragma once
+
+#include "core/placement/resources.h"
+#include "core/util/arena.h"
+
+/* Returns the number of NVIDIA GPUs or, if there is none, of AMD GPUs. */
+int gpus_count(void);
+/*
+ * Returns the "NAME=VALUE" entries that restrict a task to the GPUs of its grant, which may have none. The list is in
+ * arena and ends with NULL.
+ */
+const char *const *gpus_variables(struct arena *arena, const struct grant *grant);
