@@ -10,6 +10,7 @@ EXTRA_DIST += \
 	%D%/systemd/zkq.sysusers
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
+dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman
 exampledir = $(docdir)/examples
 dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 

@@ -4,7 +4,7 @@
 # Options of a command, without those that all have.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
@@ -48,7 +48,7 @@ _zkq_own()
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
 	zkq-dispatcher) echo "--zk= --root= --auth-file= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
 	zkq-worker) echo "--zk= --root= --auth-file= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
-	    "--lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --idle-exit= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
+	    "--secrets= --image-command= --lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --idle-exit= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
 	'') echo '--check-config' ;;
 	esac
 }

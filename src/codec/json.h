@@ -39,9 +39,10 @@ int record_tree_format(struct arena *arena, const char *data, size_t len);
 struct task_spec {
 	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL = noop only */
 	bool noop;
-	const char *cwd;        /* absolute; NULL = the worker's */
-	const char *const *env; /* NULL-terminated "NAME=VALUE"; NULL = none */
-	const char *input;      /* standard input, any bytes; NULL = empty */
+	const char *cwd;            /* absolute; NULL = the worker's */
+	const char *const *env;     /* NULL-terminated "NAME=VALUE"; NULL = none */
+	const char *const *secrets; /* NULL-terminated names; NULL = none. Decoded: sorted, each once */
+	const char *input;          /* standard input, any bytes; NULL = empty */
 	size_t input_len;
 	/* Text is NULL if absent. A duration that has a default is negative if it is not to be written. */
 	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
@@ -64,6 +65,11 @@ struct task_spec {
 	int64_t at_wall_ms;             /* 0 = not said */
 	bool hold;                      /* decoded only; applies only when libzkq submits the task */
 };
+
+/* Whether name can be that of a secret, and so of a variable. */
+bool secret_name_ok(const char *name);
+#define SECRET_NAME_PHRASE \
+	"names of secrets are at most 64 letters, digits and _, and do not begin with a digit or ZKQ_"
 
 /* The name that lists show: the task's own, or else that of its program. NULL = none. */
 const char *task_label(const struct task_spec *spec);

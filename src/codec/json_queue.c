@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Queues, classes and drains. */
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -78,6 +79,17 @@ on_lost_word(enum on_lost on_lost)
 	return on_lost_words[on_lost];
 }
 
+/* The class names no image, so that tasks with different images share it. */
+static void
+list_features(const struct task_spec *spec, char features[FEATURES_SIZE])
+{
+	char *end = stpcpy(features, spec->image ? FEATURE_IMAGE : "");
+
+	for (int i = 0; spec->secrets && spec->secrets[i] && i < SECRETS_MAX; i++)
+		end += sprintf(end, "%s" FEATURE_SECRET "%.*s", end > features ? "," : "", SECRET_NAME_MAX,
+		    spec->secrets[i]);
+}
+
 const char *
 class_text_of(struct arena *arena, const struct task_spec *spec)
 {
@@ -89,8 +101,9 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 		    .placing = spec->placing } };
 	size_t len;
 
+	list_features(spec, record.class.placing.features);
 	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->restart &&
-	    placing_is_plain(&spec->placing))
+	    placing_is_plain(&record.class.placing))
 		return class_default_text;
 	return record_encode(arena, &record, &len);
 }
@@ -98,7 +111,10 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 static void
 write_placing(struct text *text, const void *record)
 {
-	encode_placing(text, &((const struct rec_class *)record)->placing);
+	const struct placing *placing = &((const struct rec_class *)record)->placing;
+
+	encode_placing(text, placing);
+	text_string(text, "features", placing->features[0] ? placing->features : NULL);
 }
 
 static void
@@ -109,6 +125,11 @@ read_placing(struct reader *reader, void *record)
 	class->text = arena_copy(reader->arena, reader->data, reader->len);
 	class->hash = text_hash(reader->data, reader->len);
 	decode_placing(reader, &class->placing);
+	const char *features = read_string(reader, "features");
+	if (features && strlen(features) >= FEATURES_SIZE)
+		reader_fail(reader, "features", "too long");
+	else if (features)
+		strcpy(class->placing.features, features);
 }
 
 const struct field class_fields[] = { WORD(rec_class, "mode", mode, class_mode_word, MODE_AT_MOST_ONCE),

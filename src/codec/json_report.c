@@ -183,8 +183,8 @@ read_capacity(struct reader *reader, void *record)
 const struct field worker_fields[] = { OWN(write_inc, read_inc), PROCESS(rec_worker, process.),
 	FIELD(rec_worker, "r", r, .always = true), OWN(write_capacity, read_capacity),
 	FIELD(rec_worker, "users", users), FIELD(rec_worker, "unserved", unserved),
-	FIELD(rec_worker, "unenforced", unenforced), FIELD(rec_worker, "log", log),
-	FIELD(rec_worker, "version", version), TIME(rec_worker, "at", at_wall_ms), END };
+	FIELD(rec_worker, "features", features), FIELD(rec_worker, "unenforced", unenforced),
+	FIELD(rec_worker, "log", log), FIELD(rec_worker, "version", version), TIME(rec_worker, "at", at_wall_ms), END };
 
 /* ---- reports ---- */
 

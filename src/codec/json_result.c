@@ -130,7 +130,8 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "stdout_bytes", outcome.stdout_bytes, .always = true),
 	FIELD(rec_result, "stderr_bytes", outcome.stderr_bytes, .always = true),
 	FIELD(rec_result, "dropped_bytes", outcome.dropped_bytes, .always = true),
-	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true), OWN(write_tail, read_tail), END };
+	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
+	FIELD(rec_result, "tail_masked", outcome.tail_masked), OWN(write_tail, read_tail), END };
 
 /* A task that no worker had has no run. */
 static void

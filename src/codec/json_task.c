@@ -20,6 +20,8 @@
 #define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
 #define KEY_MAX_BYTES 1024 /* ZooKeeper keeps it for days */
 #define AFFINITY_MAX_BYTES 256
+#define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
+#define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
 
 static bool
@@ -38,6 +40,15 @@ static bool
 affinity_ok(const char *text)
 {
 	return text[0] && strlen(text) <= AFFINITY_MAX_BYTES;
+}
+
+/* The name is an argument of the worker's image-command, which must not mistake it for an option or expand it. */
+static bool
+image_ok(const char *text)
+{
+	const size_t len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-:/@+");
+
+	return len > 0 && len <= IMAGE_MAX_BYTES && !text[len] && text[0] != '-';
 }
 
 static bool
@@ -136,6 +147,18 @@ write_env(struct text *text, const void *record)
 	}
 	text_words(text, "}");
 	json_decref(object);
+}
+
+static void
+write_secrets(struct text *text, const void *record)
+{
+	const char *const *secrets = ((const struct task_spec *)record)->secrets;
+	int count = 0;
+
+	while (secrets && secrets[count])
+		count++;
+	if (count > 0)
+		text_strings(text, "secrets", secrets, count);
 }
 
 static void
@@ -263,8 +286,6 @@ read_strings(struct reader *reader, const char *key, bool base64)
 			return NULL;
 		}
 	}
-	if (!strings[0][0])
-		reader_fail(reader, key, "the command is empty");
 	return strings;
 }
 
@@ -282,6 +303,8 @@ read_argv(struct reader *reader, void *record)
 		spec->argv = read_strings(reader, plain ? "argv" : "argv_base64", base64);
 	else if (!read_bool(reader, "noop", false))
 		reader_fail(reader, "argv", "missing");
+	if (spec->argv && !spec->argv[0][0])
+		reader_fail(reader, plain ? "argv" : "argv_base64", "the command is empty");
 }
 
 static bool
@@ -317,6 +340,41 @@ read_env(struct reader *reader, void *record)
 			env[count++] = arena_printf(reader->arena, "%s=%s", name, json_string_value(value));
 	}
 	spec->env = env;
+}
+
+static int
+compare_strings(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+bool
+secret_name_ok(const char *name)
+{
+	return env_name_ok(name) && strlen(name) <= SECRET_NAME_MAX;
+}
+
+/* The names are sorted, so that their order makes no difference to the class. */
+static void
+read_secrets(struct reader *reader, void *record)
+{
+	const char **names =
+	    read_field(reader, "secrets") ? (const char **)read_strings(reader, "secrets", false) : NULL;
+	size_t count = 0, unique = 0;
+
+	if (!names)
+		return;
+	for (; names[count]; count++)
+		if (!secret_name_ok(names[count]))
+			reader_fail(reader, "secrets", SECRET_NAME_PHRASE);
+	qsort(names, count, sizeof *names, compare_strings);
+	for (size_t i = 0; i < count; i++)
+		if (unique == 0 || strcmp(names[i], names[unique - 1]) != 0)
+			names[unique++] = names[i];
+	names[unique] = NULL;
+	if (unique > SECRETS_MAX)
+		reader_fail(reader, "secrets", "a task can have at most 16 secrets");
+	((struct task_spec *)record)->secrets = names;
 }
 
 static void
@@ -599,12 +657,6 @@ task_command(struct arena *arena, const char *const *argv)
 	char head[COMMAND_BYTES + 1 - 3];
 	utf8_copy(line.data, line.len, head, sizeof head);
 	return arena_printf(arena, "%s...", head);
-}
-
-static int
-compare_strings(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 uint64_t

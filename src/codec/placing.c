@@ -23,7 +23,8 @@ placing_is_plain(const struct placing *placing)
 {
 	return (placing->need.slots == UNIT || placing->need.slots == 0) && !placing->need.resources.count &&
 	    !placing->where[0] && !placing->not_on_count && !placing->spread_max && !placing->group[0] &&
-	    !placing->limit_count && placing->policy == POLICY_UNSAID && !placing->near[0] && !placing->preemptible;
+	    !placing->limit_count && placing->policy == POLICY_UNSAID && !placing->near[0] && !placing->preemptible &&
+	    !placing->features[0];
 }
 
 /* The value in thousandths; 0 when it is out of range or has more than three decimals. */

@@ -40,6 +40,11 @@
 	CUSTOM("env", LIST, add_variable, (.write = write_env, .read = read_env), \
 	    .letter = 'e', .name = "env", .argument = "NAME[=VALUE]", \
 	    .help = "set a variable; without a value, pass your own") \
+	CUSTOM("secrets", LIST, add_words, (.write = write_secrets, .read = read_secrets), \
+	    .name = "secret", .argument = "NAME", \
+	    .help = "set the variable NAME to the secret that the\nworker has for the queue") \
+	PLAIN("image", TEXT, image, 0, 0, (.ok = image_ok, .phrase = IMAGE_PHRASE), \
+	    .name = "image", .argument = "NAME", .help = "run the command in a container of this image") \
 	CUSTOM("stdin", TEXT, add_input_file, (.write = write_input, .read = read_input), \
 	    .letter = 'i', .name = "stdin", .argument = "FILE", \
 	    .help = "standard input, at most 64 KiB; '-' is your own") \

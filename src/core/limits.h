@@ -80,6 +80,8 @@
 #define LABELS_MAX 32        /* of a worker, configured */
 #define LABELS_ALWAYS 5      /* ... and what every worker has: core/placement/where.h */
 #define LABEL_VALUE_MAX 64
+#define SECRETS_MAX 16 /* of a task; its class lists their names */
+#define SECRET_NAME_MAX 64
 #define WHERE_MAX 256     /* bytes of an expression */
 #define NOT_ON_MAX 8      /* workers that a task is to keep away from */
 #define AFTER_MAX 100     /* tasks that one task waits for: each is a znode, and they come with it in one transaction */

@@ -47,6 +47,7 @@ struct capture_result {
 	int error;                       /* errno of the first failure of a file; 0 = none */
 	const char *tail;                /* lives as long as the capture */
 	size_t tail_len;
+	bool tail_masked; /* set by a caller that has overwritten parts of the tail */
 };
 
 /* Makes the pipes and starts to read. Copies the strings of conf. NULL with errno when the system refuses. */

@@ -20,8 +20,10 @@
 #include "io/clock.h"
 #include "io/process.h"
 #include "io/spawn.h"
+#include "workerd/container.h"
 #include "workerd/environment.h"
 #include "workerd/gpus.h"
+#include "workerd/secrets.h"
 #include "workerd/task_io.h"
 #include "workerd/terminate.h"
 #include "workerd/users.h"
@@ -143,6 +145,15 @@ terminate_processes(struct attempt *attempt)
 {
 	if (attempt->terminated || attempt->killed)
 		return;
+	/*
+	 * A container runtime forwards the signal. Signaling every process would deliver it several times, and would end
+	 * the helpers that provide the container's file system during the grace period.
+	 */
+	if (attempt->in_container && attempt->phase == ATTEMPT_RUNNING) {
+		attempt->terminated = true;
+		attempt_send_signal(attempt, SIGTERM);
+		return;
+	}
 	struct termination_conf conf = {
 		.inc = attempt->host->inc,
 		.mark = attempt->mark,
@@ -452,6 +463,7 @@ keep_output(struct attempt *attempt)
 		outcome->tail = attempt->tail = xmemdup(captured->tail, captured->tail_len);
 		outcome->tail_len = captured->tail_len;
 	}
+	outcome->tail_masked = captured->tail_masked;
 	outcome->stdout_bytes = captured->bytes[CAPTURE_STDOUT];
 	outcome->stderr_bytes = captured->bytes[CAPTURE_STDERR];
 	outcome->dropped_bytes = captured->dropped;
@@ -834,6 +846,41 @@ fail_to_spawn(struct attempt *attempt, int error)
 	attempt->failed_at = attempt->started > 0 ? SPAWN_FORK : SPAWN_SETUP;
 }
 
+/* Adds secrets, GPUs and the container to the environment and command. Returns false after ending the attempt. */
+static bool
+apply_features(struct attempt *attempt, const char *const **environment)
+{
+	const struct task_io_setup *setup = task_io_setup(attempt->io);
+	struct task_spec *spec = &attempt->spec;
+	struct arena *arena = &attempt->spec_arena;
+
+	if (setup->secret_error) {
+		log_error("task %s: %s", attempt->id, setup->secret_error);
+		attempt->outcome.reason =
+		    arena_printf(&attempt->arena, "worker %s %s", attempt->claim.worker, setup->secret_error);
+		attempt->outcome.has_exit = true;
+		attempt->outcome.exit_code = 126;
+		end_at_once(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
+		return false;
+	}
+	if (setup->secret_variables)
+		*environment = environment_override(arena, *environment, setup->secret_variables);
+	if (attempt->has_gpus)
+		*environment = environment_override(arena, *environment, gpus_variables(arena, &attempt->grant));
+	if (!spec->image)
+		return true;
+	/* The leader checks the features, but the configuration may have been reloaded since. */
+	const char *image_command = users_settings(attempt->host->users, attempt->claim.queue)->image_command;
+	if (!image_command) {
+		refuse_start(attempt, END_UNAVAILABLE, "this worker has no image-command for its queue");
+		return false;
+	}
+	*environment = environment_add_names(arena, *environment, spec->env);
+	spec->argv = container_command(arena, image_command, spec->image, spec->argv);
+	attempt->in_container = true;
+	return true;
+}
+
 /* The pipes and the message file exist. Leaves the attempt RUNNING or ENDED. */
 static void
 start_process(struct attempt *attempt)
@@ -851,10 +898,9 @@ start_process(struct attempt *attempt)
 		return;
 	const char *const *environment = environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec,
 	    user, setup->message_file, &path);
-	if (attempt->has_gpus)
-		environment = environment_override(&attempt->spec_arena, environment,
-		    gpus_variables(&attempt->spec_arena, &attempt->grant));
 	attempt->hint = hint_for(spec->argv[0]);
+	if (!apply_features(attempt, &environment))
+		return;
 	if (spawn_task(attempt, user, environment, path) != 0) {
 		fail_to_spawn(attempt, errno);
 		return;
@@ -929,6 +975,9 @@ prepare(struct attempt *attempt, const struct message *message)
 		attempt->warn_timer = timer_new(host->base, on_warn_timer, attempt);
 	if (!keep_spec(attempt, message))
 		fail_to_spawn(attempt, EINVAL);
+	else if (spec->secrets &&
+	    !(conf.secrets = secrets_select(users_settings(host->users, attempt->claim.queue)->secrets, spec->secrets)))
+		refuse_start(attempt, END_UNAVAILABLE, "this worker lacks one of its secrets for its queue");
 	else if (!(attempt->io = task_io_open(host->base, &conf)))
 		fail_to_spawn(attempt, errno);
 	attempt->prepared = attempt->phase == ATTEMPT_PREPARING;
@@ -1021,7 +1070,9 @@ attempt_poll(struct attempt *attempt)
 	} else if (attempt->io && attempt->polls == SLOW_DISK_POLLS) {
 		notify_host(attempt, NEWS_SLOW_DISK);
 	} else if (attempt->phase == ATTEMPT_PREPARING && attempt->polls == PREPARE_POLLS) {
-		refuse_start(attempt, END_UNAVAILABLE, "creating its files in the state directory has timed out");
+		refuse_start(attempt, END_UNAVAILABLE,
+		    attempt->spec.secrets ? "reading its secrets or creating its files has timed out"
+					  : "creating its files in the state directory has timed out");
 		notify_host(attempt, NEWS_ENDED);
 	} else if (attempt->io && attempt->polls == FINISH_POLLS) {
 		abandon_output(attempt);

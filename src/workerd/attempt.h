@@ -100,11 +100,12 @@ struct attempt {
 	struct timer *delay; /* see attempt_delay_end() */
 
 	/* Its processes. */
-	pid_t pid;      /* also of its group and session; 0 when nothing was started */
-	uint64_t mark;  /* of all its processes: io/process.h */
-	uid_t only_uid; /* the user of all its processes; (uid_t)-1 = they can have any */
-	char group[24]; /* name of its cgroup, "" = none */
-	double started; /* clock_boot_seconds() */
+	pid_t pid;         /* also of its group and session; 0 when nothing was started */
+	uint64_t mark;     /* of all its processes: io/process.h */
+	uid_t only_uid;    /* the user of all its processes; (uid_t)-1 = they can have any */
+	char group[24];    /* name of its cgroup, "" = none */
+	double started;    /* clock_boot_seconds() */
+	bool in_container; /* the main process is the image-command */
 	bool paused;
 	int orphans; /* CLEARING: processes that were found in the last check */
 

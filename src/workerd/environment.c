@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "workerd/environment.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,6 +10,7 @@
 #include "workerd/users.h"
 
 #define JAVA_OPTIONS "JAVA_TOOL_OPTIONS"
+#define NAMES_VARIABLE "ZKQ_VARIABLES="
 #define PATH_DEFAULT "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
@@ -150,4 +152,32 @@ environment_add_memory_limit(struct arena *arena, const char *const *environment
 	const char *entry =
 	    arena_printf(arena, JAVA_OPTIONS "=-XX:MaxRAM=%llu%s%s", (unsigned long long)bytes, *own ? " " : "", own);
 	return environment_override(arena, environment, (const char *[]){ entry, NULL });
+}
+
+/* Whether the entry is one of the inherited variables, and was not replaced by one that the task requested. */
+static bool
+is_inherited(const char *entry, const char *const *requested)
+{
+	for (; requested && *requested; requested++)
+		if (*requested == entry)
+			return false;
+	for (size_t i = 0; i < INHERITED_COUNT; i++)
+		if (same_name(entry, inherited[i]))
+			return true;
+	return false;
+}
+
+const char *const *
+environment_add_names(struct arena *arena, const char *const *environment, const char *const *requested)
+{
+	size_t size = sizeof NAMES_VARIABLE;
+
+	for (const char *const *entry = environment; *entry; entry++)
+		size += strcspn(*entry, "=") + 1;
+	char *names = arena_alloc(arena, size), *end = stpcpy(names, NAMES_VARIABLE);
+	for (const char *const *entry = environment; *entry; entry++)
+		if (!is_inherited(*entry, requested))
+			end += sprintf(end, "%.*s ", (int)strcspn(*entry, "="), *entry);
+	end[-1] = '\0';
+	return environment_override(arena, environment, (const char *[]){ names, NULL });
 }

@@ -4,6 +4,7 @@ librunner_a_SOURCES = \
 	%D%/attempt.c %D%/attempt.h \
 	%D%/attempts.c %D%/attempts.h \
 	%D%/capacity.c %D%/capacity.h \
+	%D%/container.c %D%/container.h \
 	%D%/counters.c %D%/counters.h \
 	%D%/directories.c %D%/directories.h \
 	%D%/environment.c %D%/environment.h \
@@ -13,6 +14,7 @@ librunner_a_SOURCES = \
 	%D%/message.c %D%/message.h \
 	%D%/progress.c %D%/progress.h \
 	%D%/runner.c %D%/runner.h \
+	%D%/secrets.c %D%/secrets.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
 	%D%/users.c %D%/users.h \

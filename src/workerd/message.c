@@ -229,6 +229,7 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_flag(walk, &out->log_complete);
 	walk_flag(walk, &out->orphans_killed);
 	walk_blob(walk, &out->tail, &out->tail_len);
+	walk_flag(walk, &out->tail_masked);
 	walk_string(walk, &out->message);
 	walk_limit_change(walk, &out->limit);
 }
@@ -246,6 +247,7 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_flag(walk, &task->noop);
 	walk_string(walk, &task->cwd);
 	walk_strings(walk, &task->env);
+	walk_strings(walk, &task->secrets);
 	walk_blob(walk, &task->input, &task->input_len);
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
@@ -377,6 +379,7 @@ walk_message(struct walk *walk, struct message *message)
 		walk_strings(walk, &message->queues.names);
 		walk_string(walk, &message->queues.unserved);
 		walk_string(walk, &message->queues.users);
+		walk_string(walk, &message->queues.features);
 		walk->failed |= !message->queues.names;
 		break;
 	case MSG_SERVE:

@@ -3,6 +3,7 @@
 
 #include "workerd/options.h"
 
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 #include "daemon/options.h"
 #include "io/listener.h"
 #include "io/self.h"
+#include "workerd/secrets.h"
 
 #define SLOTS_MAX 4096
 #define LOAD_MAX 1000
@@ -31,7 +33,7 @@ static struct worker_options *const options = &worker_options;
 
 /* What the options say that are not taken as they are. */
 static struct {
-	const char *name, *queues, *user, *state_dir, *work_dir, *max_load;
+	const char *name, *queues, *user, *state_dir, *work_dir, *max_load, *secrets, *image_command;
 	struct option_list resources, labels;
 } wanted;
 
@@ -174,6 +176,24 @@ static const struct option_row rows[] = {
 	    .help = "user as whom tasks run, if root starts the worker (default: none, and then it refuses to\nstart; "
 		    "if others "
 		    "start it: their own)" },
+	{ .name = "secrets",
+	    .argument = "NAME=FILE,...",
+	    .kind = OPTION_TEXT,
+	    .into = &wanted.secrets,
+	    .section = "worker",
+	    .each = "queue",
+	    .live = true,
+	    .check = secrets_check,
+	    .help = "secrets that tasks of these queues can ask for with --secret (default: none)" },
+	{ .name = "image-command",
+	    .argument = "COMMAND",
+	    .kind = OPTION_TEXT,
+	    .into = &wanted.image_command,
+	    .section = "worker",
+	    .each = "queue",
+	    .live = true,
+	    .help =
+		"runs tasks that have an --image; the image and their command are appended\n(default: none, and such tasks run on other workers)" },
 	{ .name = "lost-after",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -294,11 +314,10 @@ options_invalid(const char *option, const char *value, const char *why)
 	return EXIT_USAGE;
 }
 
-/* A section [queue NAME]: it is served, whether it stands in "queues" or not. */
+/* Applies one key of a section [queue NAME], which is served even if "queues" lacks it. context points to the key's offset. */
 static void
-add_queue(void *context, const char *name, const char *user)
+on_queue_setting(void *context, const char *name, const char *text)
 {
-	(void)context;
 	int i = 0;
 
 	while (i < options->served_count && strcmp(options->served[i].queue, name) != 0)
@@ -308,8 +327,11 @@ add_queue(void *context, const char *name, const char *user)
 		    i == QUEUES_MAX ? "too many queues" : "no queue can have that name");
 		return;
 	}
-	options->served[i] = (struct served){ .queue = name, .user = user };
-	options->served_count += i == options->served_count;
+	/* The secrets of [worker] are only for its "queues", so that a new section does not give them away. */
+	if (i == options->served_count)
+		options->served[options->served_count++] =
+		    (struct served){ .queue = name, .user = wanted.user, .image_command = wanted.image_command };
+	*(const char **)((char *)&options->served[i] + *(size_t *)context) = text;
 }
 
 /* Those of "queues", which check_queues() has looked at, then those that have a section. */
@@ -322,8 +344,14 @@ read_queues(void)
 	snprintf(queues, sizeof queues, "%s", wanted.queues);
 	options->served_count = 0;
 	while ((name = strsep(&rest, ",")) && options->served_count < QUEUES_MAX)
-		options->served[options->served_count++] = (struct served){ .queue = name, .user = wanted.user };
-	options_each_named("queue", "user", add_queue, NULL);
+		options->served[options->served_count++] = (struct served){ .queue = name,
+			.user = wanted.user,
+			.secrets = wanted.secrets,
+			.image_command = wanted.image_command };
+	options_each_named("queue", "user", on_queue_setting, &(size_t){ offsetof(struct served, user) });
+	options_each_named("queue", "secrets", on_queue_setting, &(size_t){ offsetof(struct served, secrets) });
+	options_each_named("queue", "image-command", on_queue_setting,
+	    &(size_t){ offsetof(struct served, image_command) });
 }
 
 static int

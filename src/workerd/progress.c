@@ -15,6 +15,7 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 #include "io/log_cleanup.h"
+#include "workerd/secrets.h"
 
 #define NOWHERE "/dev/null"
 #define SPACE " \t\r\n"
@@ -105,6 +106,7 @@ progress_poll(struct progress *progress)
 	progress->size = stat.st_size;
 	progress->changed = stat.st_ctim;
 	ssize_t len = pread(progress->fd, bytes, sizeof bytes, 0);
+	secrets_mask(progress->secrets, bytes, len > 0 ? (size_t)len : 0);
 	/* Empty: it is being written anew. */
 	return len > 0 && read_message(progress, sanitize_message(bytes, (size_t)len));
 }

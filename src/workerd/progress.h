@@ -13,15 +13,18 @@
 
 #include "core/util/arena.h"
 
+struct secrets;
+
 /*
  * The file is "<id>:<run>.message" in the logs directory. It is not in the task's directory, because creating and
  * removing that would be a large part of the cost of a short task without output. A zeroed struct has no file.
  */
 struct progress {
-	const char *name; /* of the file; in the arena of progress_begin() */
-	char *text;       /* what it said last: UTF-8, at most MESSAGE_BYTES; NULL = nothing */
-	int fd;           /* 0 = not open */
-	bool again;       /* it may have been written to while it was read */
+	const char *name;              /* of the file; in the arena of progress_begin() */
+	char *text;                    /* what it said last: UTF-8, at most MESSAGE_BYTES; NULL = nothing */
+	const struct secrets *secrets; /* masked in text; set by the caller, may be NULL */
+	int fd;                        /* 0 = not open */
+	bool again;                    /* it may have been written to while it was read */
 	off_t size;
 	struct timespec changed;
 };

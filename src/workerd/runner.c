@@ -24,6 +24,7 @@
 #include "io/spawn.h"
 #include "workerd/attempts.h"
 #include "workerd/gpus.h"
+#include "workerd/secrets.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
@@ -115,14 +116,36 @@ send_unkillable(struct runner *runner, const struct attempt *attempt)
 	    &(struct message){ .kind = MSG_UNKILLABLE, .unkillable = { attempt->claim.n, attempt->pid } });
 }
 
+/* Returns the features of the queues as in the worker's record, in arena. */
+static const char *
+list_features(struct arena *arena, const struct users *users, const char *const *queues)
+{
+	const char *list = "";
+
+	for (; *queues; queues++) {
+		const struct served *served = users_settings(users, *queues);
+		struct secret_file secret;
+
+		if (served->image_command)
+			list = arena_printf(arena, "%s,%s:" FEATURE_IMAGE, list, *queues);
+		for (const char *rest = served->secrets; secrets_next(&rest, &secret);)
+			list = arena_printf(arena, "%s,%s:" FEATURE_SECRET "%s", list, *queues, secret.name);
+	}
+	return *list ? list + 1 : NULL;
+}
+
 void
 runner_send_queues(struct runner *runner)
 {
+	struct users *users = runner->conf.users;
 	struct message message = { .kind = MSG_QUEUES };
+	struct arena arena = { 0 };
 
-	if (runner->conf.users &&
-	    (message.queues.names = users_queues(runner->conf.users, &message.queues.unserved, &message.queues.users)))
-		send_message(runner, &message);
+	if (!users || !(message.queues.names = users_queues(users, &message.queues.unserved, &message.queues.users)))
+		return;
+	message.queues.features = list_features(&arena, users, message.queues.names);
+	send_message(runner, &message);
+	arena_free(&arena);
 }
 
 static void

@@ -20,6 +20,7 @@
 #include "io/thread_call.h"
 #include "io/timer.h"
 #include "workerd/progress.h"
+#include "workerd/secrets.h"
 #include "workerd/users.h"
 
 #define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* per stream */
@@ -109,6 +110,16 @@ on_message_poll(void *context)
 	ring(&io->to_loop, TASK_IO_MESSAGE);
 }
 
+static void
+read_secrets(struct task_io *io)
+{
+	struct secrets *secrets = io->conf.secrets;
+
+	io->setup.secret_error = secrets ? secrets_read(secrets) : NULL;
+	io->setup.secret_variables = secrets ? secrets_variables(secrets) : NULL;
+	io->progress.secrets = secrets;
+}
+
 /* Returns false with errno. */
 static bool
 open_files(struct task_io *io)
@@ -144,6 +155,18 @@ open_files(struct task_io *io)
 	return true;
 }
 
+/* The tail is stored in ZooKeeper. */
+static void
+mask_tail(struct task_io *io)
+{
+	io->result.tail_masked = secrets_mask(io->conf.secrets, io->tail, io->result.tail_len);
+	/* A tail that was cut may begin with a remainder of a secret that is too short to be recognized. */
+	if (io->conf.secrets && io->result.tail_len == sizeof io->tail) {
+		memset(io->tail, '*', SECRET_RUN - 1);
+		io->result.tail_masked = true;
+	}
+}
+
 static void
 close_files(struct task_io *io)
 {
@@ -155,6 +178,7 @@ close_files(struct task_io *io)
 		capture_finish(io->capture, &io->result);
 	if (io->result.tail_len > 0)
 		io->result.tail = memcpy(io->tail, io->result.tail, io->result.tail_len);
+	mask_tail(io);
 	capture_free(io->capture);
 	io->capture = NULL;
 	progress_end(&io->progress, io->conf.logs_fd);
@@ -172,11 +196,13 @@ on_request(void *context, int fd)
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
 		arena_reset(&io->arena);
+		read_secrets(io);
 		io->setup.error = open_files(io) ? 0 : errno ? errno : ENOMEM;
 		ring(&io->to_loop, TASK_IO_READY);
 	}
 	if (requests & 1u << REQUEST_FINISH) {
 		close_files(io);
+		secrets_free(io->conf.secrets);
 		ring(&io->to_loop, TASK_IO_FINISHED);
 	}
 }
@@ -247,8 +273,10 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 {
 	struct task_io *io = idle ? idle : create_task_io(base);
 
-	if (!io)
+	if (!io) {
+		secrets_free(conf->secrets);
 		return NULL;
+	}
 	idle = io->next_idle;
 	io->finishing = false;
 	io->conf = *conf;

@@ -15,6 +15,7 @@
 #include "io/capture.h"
 
 struct event_base;
+struct secrets;
 struct task_io;
 struct user;
 
@@ -35,6 +36,8 @@ struct task_io_conf {
 	uint32_t run;
 	bool service;            /* only the output of its last RESTART_LOGS_KEPT attempts is kept */
 	const struct user *user; /* who gets the files and pipes; copied. NULL = this process keeps them */
+	struct secrets
+	    *secrets; /* to read and mask; may be NULL. The task_io frees them, even if it cannot be opened */
 	void (*on_event)(void *context, enum task_io_event event);
 	void *context;
 };
@@ -43,6 +46,8 @@ struct task_io_setup {
 	int error;                /* errno if the pipes could not be created; then the other members are not set */
 	int fds[CAPTURE_STREAMS]; /* for the task to write to; open until the task_io is finished */
 	const char *message_file; /* path for ZKQ_MESSAGE_FILE */
+	const char *secret_error; /* why a secret could not be read, or NULL */
+	const char *const *secret_variables; /* "NAME=VALUE", ending with NULL; NULL without secrets */
 };
 
 /* Starts to create the pipes and the message file. Returns NULL with errno if no thread can be started. */

@@ -313,17 +313,24 @@ validate_user(struct users *users, const struct served *served, const struct use
 	return !why[0];
 }
 
+const struct served *
+users_settings(const struct users *users, const char *queue)
+{
+	static const struct served none;
+
+	for (int i = 0; users && i < users->count; i++)
+		if (strcmp(users->served[i].queue, queue) == 0)
+			return &users->served[i];
+	return &none;
+}
+
 bool
 users_of(struct users *users, const char *queue, const struct user **user, const char **why)
 {
-	*why = "this worker does not serve it";
-	for (int i = 0; i < users->count; i++) {
-		if (strcmp(users->served[i].queue, queue) != 0)
-			continue;
-		*why = users->why;
-		return validate_user(users, &users->served[i], user);
-	}
-	return false;
+	const struct served *served = users_settings(users, queue);
+
+	*why = served->queue ? users->why : "this worker does not serve it";
+	return served->queue && validate_user(users, served, user);
 }
 
 const char *const *
@@ -372,6 +379,8 @@ forget_served(struct users *users)
 	while (users->count > 0) {
 		free((char *)users->served[--users->count].queue);
 		free((char *)users->served[users->count].user);
+		free((char *)users->served[users->count].secrets);
+		free((char *)users->served[users->count].image_command);
 	}
 }
 
@@ -411,7 +420,10 @@ users_serve(struct users *users, const struct served *list, int count)
 			users_forget(&users->persons[--users->person_count]);
 	for (int i = 0; i < count; i++) {
 		struct served *served = &users->served[users->count++];
-		*served = (struct served){ .queue = xstrdup(list[i].queue), .user = xstrdup(list[i].user) };
+		*served = (struct served){ .queue = xstrdup(list[i].queue),
+			.user = xstrdup(list[i].user),
+			.secrets = xstrdup(list[i].secrets),
+			.image_command = xstrdup(list[i].image_command) };
 		if (list[i].user)
 			add_user(users, list[i].user);
 		named |= list[i].user != NULL;

@@ -19,9 +19,11 @@ struct users;
 #define HELPER_USERS "--users"
 #define USERS_OWN "zkq-worker" /* talks to the network, reads all output: no task may be this user */
 
-/* A queue, and the user that the file names for its tasks; NULL = none, which will do for a worker that is not root. */
+/* The settings of a queue. NULL = not set; a worker that is not root needs no user. */
 struct served {
 	const char *queue, *user;
+	const char *secrets;       /* "NAME=FILE,...": see secrets.h */
+	const char *image_command; /* see container.h */
 };
 
 struct user {
@@ -49,6 +51,8 @@ bool users_of(struct users *users, const char *queue, const struct user **user, 
  * NULL when the directory has not answered yet.
  */
 const char *const *users_queues(struct users *users, const char **unserved, const char **names);
+/* Returns the settings of a queue, which are all NULL if it is not served or users is NULL. Valid until users_serve(). */
+const struct served *users_settings(const struct users *users, const char *queue);
 
 pid_t users_pid(const struct users *users); /* of the child process; 0 = none runs */
 /* It has been waited for. */

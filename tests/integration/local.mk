@@ -19,6 +19,7 @@ EXTRA_DIST += \
 	%D%/commands.py \
 	%D%/conditions.py \
 	%D%/config.py \
+	%D%/containers.py \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/debiancron.py \
@@ -63,6 +64,7 @@ EXTRA_DIST += \
 	%D%/run \
 	%D%/samples.py \
 	%D%/scaling.py \
+	%D%/secret.py \
 	%D%/services.py \
 	%D%/status.py \
 	%D%/stories.py \

@@ -45,6 +45,7 @@ UNIT_TESTS = \
 	%D%/test_runner \
 	%D%/test_sandbox \
 	%D%/test_schedule_run \
+	%D%/test_secrets \
 	%D%/test_session \
 	%D%/test_spawn \
 	%D%/test_submitter \

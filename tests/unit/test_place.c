@@ -73,6 +73,17 @@ START_TEST(test_never)
 }
 END_TEST
 
+START_TEST(test_features)
+{
+	strcpy(class.placing.features, "image,secret:DB");
+	expect(REFUSAL_FEATURE, "image,secret:DB", false);
+	worker.features = "default:image,other:secret:DB,default:secret:DB2,default:secret:D,not-default:secret:DB";
+	expect(REFUSAL_FEATURE, "secret:DB", false);
+	worker.features = "default:secret:DB,default:image";
+	expect(REFUSAL_NONE, NULL, false);
+}
+END_TEST
+
 START_TEST(test_now)
 {
 	worker.unfit = true;
@@ -269,6 +280,7 @@ main(void)
 	tcase_add_checked_fixture(tcase, setup, NULL);
 	tcase_add_test(tcase, test_room);
 	tcase_add_test(tcase, test_never);
+	tcase_add_test(tcase, test_features);
 	tcase_add_test(tcase, test_now);
 	tcase_add_test(tcase, test_amounts);
 	tcase_add_test(tcase, test_single_things);

@@ -231,7 +231,7 @@ setup_without_cgroup(void)
 static void
 setup_with_users(void)
 {
-	static const struct served only = { "default", "nobody" };
+	static const struct served only = { .queue = "default", .user = "nobody" };
 
 	served = &only;
 	setup();

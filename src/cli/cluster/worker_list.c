@@ -155,8 +155,9 @@ print_worker(json_t *worker)
 	static const char *const lines[][2] = { { "Worker", "name" }, { "State", "state" }, { "Note", "note" },
 		{ "Host", "host" }, { "Version", "version" }, { "Since", "since" }, { "Queues", "queues" },
 		{ "Users", "users" }, { "Unserved", "unserved" }, { "Warning", "unenforced" }, { "Labels", "labels" },
-		{ "Resources", "resources" }, { "Output", "log" }, { "Slots", "slots" }, { "Load", "load" },
-		{ "Memory", "mem" }, { "Disk", "disk" }, { "Reported", "reported" }, { "Tasks", "claims" } };
+		{ "Features", "features" }, { "Resources", "resources" }, { "Output", "log" }, { "Slots", "slots" },
+		{ "Load", "load" }, { "Memory", "mem" }, { "Disk", "disk" }, { "Reported", "reported" },
+		{ "Tasks", "claims" } };
 	json_t *cells = json_object();
 	char text[2][32];
 

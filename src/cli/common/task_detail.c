@@ -101,6 +101,8 @@ static const struct definition_row {
 	{ "Command", "argv", "" },
 	{ "In", "cwd", "" },
 	{ "Variables", "env", "" },
+	{ "Secrets", "secrets", "" },
+	{ "Image", "image", "" },
 	{ "By", "by", "" },
 	{ "Retry of", "retry_of", "" },
 	{ "Schedule", "schedule", "" },

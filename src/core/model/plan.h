@@ -257,7 +257,8 @@ struct core_event {
 			const char *const *names; /* ends with NULL */
 			/* of which it should serve others, and why it does not: "queue a: no user \"b\""; or NULL */
 			const char *unserved;
-			const char *users; /* as in the record */
+			const char *users;    /* as in the record */
+			const char *features; /* as in the record */
 		} queues;
 		struct {
 			uint64_t arg; /* of the FX_PROBE */

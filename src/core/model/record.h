@@ -153,6 +153,7 @@ struct outcome {
 	bool orphans_killed; /* the main process ended by itself, and other processes outlived their grace */
 	const char *tail;    /* end of output, any bytes */
 	size_t tail_len;
+	bool tail_masked;    /* secrets were overwritten, so the tail differs from the output */
 	const char *message; /* what it said of itself last, or NULL */
 	struct limit_change limit;
 };
@@ -289,6 +290,8 @@ struct rec_worker {
 	 * user's
 	 */
 	const char *users;
+	/* What it provides to the tasks of each queue: "default:image,backup:secret:DB"; NULL = nothing. */
+	const char *features;
 	const char *unenforced; /* what the worker cannot enforce on its machine, and why; NULL = nothing */
 	const char *location;   /* "/eu/fr/par1/r7" or "48.85,2.35"; NULL = none */
 	int64_t at_wall_ms;
@@ -431,6 +434,11 @@ struct limit {
 	int64_t max;
 };
 
+/* Features are what a worker's configuration provides to the tasks of a queue, and what a task may need of it. */
+#define FEATURE_IMAGE "image"    /* an image-command */
+#define FEATURE_SECRET "secret:" /* followed by the name of the secret */
+#define FEATURES_SIZE (sizeof FEATURE_IMAGE + SECRETS_MAX * (sizeof FEATURE_SECRET + SECRET_NAME_MAX))
+
 /* Where tasks may run, and beside what. All zero but need.slots = UNIT: anywhere. */
 struct placing {
 	struct need need;
@@ -443,9 +451,10 @@ struct placing {
 	char group[GROUP_MAX + 1];       /* groups of a queue take turns; "" = the group of all that name none */
 	struct limit limits[LIMITS_MAX]; /* in order of name */
 	int limit_count;
-	enum policy policy;          /* POLICY_UNSAID = as the queue says */
-	char near[LOCATION_MAX + 1]; /* for POLICY_NEAREST */
-	bool preemptible;            /* gives way to tasks of a higher priority */
+	enum policy policy;           /* POLICY_UNSAID = as the queue says */
+	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
+	bool preemptible;             /* gives way to tasks of a higher priority */
+	char features[FEATURES_SIZE]; /* of a class only: those that its tasks need, "image,secret:DB" */
 };
 
 /* What a task needs and how it is treated, without its priority. */

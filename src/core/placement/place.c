@@ -2,6 +2,7 @@
 #include "core/placement/place.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "core/model/plan.h"
@@ -11,6 +12,7 @@ static const char *const words[REFUSALS] = {
 	[REFUSAL_QUEUE] = "NoMatch",
 	[REFUSAL_NOT_ON] = "NoMatch",
 	[REFUSAL_WHERE] = "NoMatch",
+	[REFUSAL_FEATURE] = "NoMatch",
 	[REFUSAL_TOO_SMALL] = "NoMatch",
 	[REFUSAL_LOST] = "WorkerLost",
 	[REFUSAL_DRAINING] = "Draining",
@@ -91,6 +93,27 @@ task_avoids(const struct placing *placing, const char *worker)
 	return false;
 }
 
+/* Returns the item after the first one of a comma-separated list, or "". */
+static const char *
+next_item(const char *list)
+{
+	list += strcspn(list, ",");
+	return *list ? list + 1 : list;
+}
+
+/* Whether the worker provides the first feature of the list to the queue. */
+static bool
+has_feature(const struct place_worker *worker, const char *queue, const char *list)
+{
+	char wanted[QUEUE_NAME_MAX + 1 + FEATURES_SIZE];
+	const size_t len = (size_t)snprintf(wanted, sizeof wanted, "%s:%.*s", queue, (int)strcspn(list, ","), list);
+
+	for (const char *item = worker->features; item && *item; item = next_item(item))
+		if (strcspn(item, ",") == len && strncmp(item, wanted, len) == 0)
+			return true;
+	return false;
+}
+
 static enum refusal
 record_refusal(enum refusal refusal, const char *about, const char **what)
 {
@@ -108,6 +131,9 @@ place_allowed(const struct place_class *class, const struct place_worker *worker
 		return record_refusal(REFUSAL_NOT_ON, "not-on", what);
 	if (class->where.count && !where_holds(&class->where, worker->labels))
 		return record_refusal(REFUSAL_WHERE, "where", what);
+	for (const char *feature = class->placing.features; *feature; feature = next_item(feature))
+		if (!has_feature(worker, class->queue, feature))
+			return record_refusal(REFUSAL_FEATURE, feature, what);
 	return record_refusal(REFUSAL_NONE, NULL, what);
 }
 

@@ -20,6 +20,7 @@ enum refusal {
 	REFUSAL_QUEUE,     /* NoMatch(queue): does not serve the queue */
 	REFUSAL_NOT_ON,    /* NoMatch(not-on): the task is to keep away from it */
 	REFUSAL_WHERE,     /* NoMatch(where): what it says of itself is not what the task wants */
+	REFUSAL_FEATURE,   /* NoMatch(feature): has no image-command, or lacks a secret, for the queue */
 	REFUSAL_TOO_SMALL, /* NoMatch(cpus), NoMatch(gpu): has less in all than one task takes */
 	REFUSAL_LOST,      /* WorkerLost: its session is gone, it may come back */
 	REFUSAL_DRAINING,  /* Draining */
@@ -76,6 +77,7 @@ struct place_worker {
 	const char (*queues)[QUEUE_NAME_MAX + 1];
 	int queue_count;
 	const struct labels *labels;    /* labels_of() */
+	const char *features;           /* as in its record; may be NULL */
 	const struct amounts *all;      /* its resources */
 	struct amounts taken;           /* by its claims */
 	struct fractions fractions;     /* ... of these: of single things */
@@ -103,8 +105,8 @@ int64_t place_room(const struct place_worker *worker, int priority, bool waiting
  */
 enum refusal place_match(const struct place_class *class, const struct place_worker *worker, const char **what);
 /*
- * Whether queue, not-on and where of its tasks permit this worker: all that is left to ask when place_now() refuses
- * nothing.
+ * Whether queue, not-on, where and features of its tasks permit this worker: all that is left to ask when place_now()
+ * refuses nothing. For REFUSAL_FEATURE, *what is the rest of placing.features from the first missing one.
  */
 enum refusal place_allowed(const struct place_class *class, const struct place_worker *worker, const char **what);
 /*

@@ -67,6 +67,7 @@ worker_forget(struct tree *tree, struct worker *worker)
 	free(worker->done);
 	free(worker->returned);
 	free(worker->queues);
+	free(worker->features);
 	free(worker->strays);
 	free(worker->tallies);
 	free(worker);
@@ -625,6 +626,8 @@ update_from_record(struct worker *worker, const struct rec_worker *record)
 	if (!worker->reported)
 		set_slots(worker, record->slots); /* its report cannot be read: it is unfit, not too small */
 	labels_of(worker->name, record, &worker->labels);
+	free(worker->features);
+	worker->place.features = worker->features = xstrdup(record->features);
 	worker->resources = record->resources;
 	load->weight = record->weight > 0 ? record->weight : record->slots < WEIGHT_MAX ? record->slots : WEIGHT_MAX;
 	load->weight = load->weight > 0 ? load->weight : 1;

@@ -67,6 +67,7 @@ struct worker {
 	bool record_known; /* it belongs to this life of the worker */
 	char (*queues)[QUEUE_NAME_MAX + 1];
 	struct labels labels;
+	char *features;
 	struct amounts resources;
 	char location[LOCATION_MAX + 1];
 	/* claims */

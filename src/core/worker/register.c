@@ -37,8 +37,9 @@ register_forget_queues(struct worker *worker)
 	free((void *)self->queues);
 	free((char *)self->unserved);
 	free((char *)self->users);
+	free((char *)self->features);
 	self->queues = NULL;
-	self->unserved = self->users = NULL;
+	self->unserved = self->users = self->features = NULL;
 }
 
 static bool
@@ -48,11 +49,12 @@ register_same(const char *a, const char *b)
 }
 
 void
-register_queues(struct worker *worker, const char *const *names, int count, const char *unserved, const char *users)
+register_queues(struct worker *worker, const char *const *names, int count, const char *unserved, const char *users,
+    const char *features)
 {
 	struct rec_worker *self = &worker->self;
 	bool unchanged = self->queues && count == self->queue_count && register_same(self->unserved, unserved) &&
-	    register_same(self->users, users);
+	    register_same(self->users, users) && register_same(self->features, features);
 
 	assert(count >= 0);
 	for (int i = 0; i < count && unchanged; i++)
@@ -62,6 +64,7 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	register_forget_queues(worker);
 	self->unserved = xstrdup(unserved);
 	self->users = xstrdup(users);
+	self->features = xstrdup(features);
 	const char **queues = xcalloc((size_t)count, sizeof *queues);
 	self->queues = queues;
 	for (; self->queue_count < count; self->queue_count++)

@@ -59,9 +59,9 @@ void register_drive(struct worker *worker);
 void register_reply(struct worker *worker, const struct zk_reply *reply);
 void register_begin(struct worker *worker);  /* the session or live- znode is gone: from the start */
 void register_repair(struct worker *worker); /* the same, when some file has found out that it is so */
-/* The worker serves these from now on; unserved and users as in the record. All are copied. */
+/* The worker serves these from now on; unserved, users and features as in the record. All are copied. */
 void register_queues(struct worker *worker, const char *const *names, int count, const char *unserved,
-    const char *users);
+    const char *users, const char *features);
 void register_forget_queues(struct worker *worker);
 void register_probed(struct worker *worker, bool dead);
 void register_holder_gone(struct worker *worker);

@@ -29,7 +29,7 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	self->weight = conf->weight;
 	capacity_init(worker, conf);
 	if (conf->queues)
-		register_queues(worker, conf->queues, conf->queue_count, NULL, NULL);
+		register_queues(worker, conf->queues, conf->queue_count, NULL, NULL, NULL);
 	worker_set_keys(worker, conf->keys);
 	worker->lost_after_ms = conf->lost_after_ms;
 	worker->stop.deadline_ms = conf->drain_deadline_ms;
@@ -151,7 +151,8 @@ on_queues(struct worker *worker, const struct core_event *event)
 
 	while (event->queues.names[count])
 		count++;
-	register_queues(worker, event->queues.names, count, event->queues.unserved, event->queues.users);
+	register_queues(worker, event->queues.names, count, event->queues.unserved, event->queues.users,
+	    event->queues.features);
 }
 
 static void

@@ -115,6 +115,7 @@ add_record(json_t *item, const struct snapshot_record *seen, const struct worker
 	put_string(item, "log", record->log);
 	put_time(item, "since", seen->ctime_ms);
 	put_string(item, "unserved", record->unserved);
+	put_string(item, "features", record->features);
 	put_string(item, "unenforced", record->unenforced);
 	add_queues(item, record);
 	json_t *labels = put_value(item, "labels", json_object());

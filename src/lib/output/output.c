@@ -277,7 +277,8 @@ deliver_rest(struct output *output, const char *tail, size_t len)
 	const uint64_t missing = stream_size(output, i) - stream->offset;
 
 	if (stream_size(output, 1 - i) || output->options.timestamps || dropped_bytes(output) || !tail ||
-	    !stream->positioned || stream->offset > stream_size(output, i) || missing > len)
+	    get_bool(output->task, "tail_masked") || !stream->positioned || stream->offset > stream_size(output, i) ||
+	    missing > len)
 		return false;
 	if (!stream->complete)
 		output_items_add(&output->items, i, tail + len - missing, (size_t)missing);
@@ -297,7 +298,8 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	 */
 	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
 		fetch->streams[i].complete = !wanted[i] || fetch->streams[i].offset >= sizes[i];
-	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
+	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1]) &&
+	    !get_bool(output->task, "tail_masked")) {
 		deliver_tail(output, tail, len);
 		return SOURCE_WORKER;
 	}

@@ -73,6 +73,8 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 			? "workers keep only the first 64 MiB and the last 1 MiB of a stream"
 			: "the worker's disk was full or failed");
 	put_bool(task, "log_complete", outcome->log_complete);
+	if (outcome->tail_masked)
+		put_bool(task, "tail_masked", true);
 	if (outcome->tail)
 		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
 }

@@ -109,6 +109,7 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 	static const char *const mismatches[REFUSALS] = { [REFUSAL_QUEUE] = "queue",
 		[REFUSAL_NOT_ON] = "not_on",
 		[REFUSAL_WHERE] = "where",
+		[REFUSAL_FEATURE] = "feature",
 		[REFUSAL_TOO_SMALL] = "too_small" };
 	const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
 	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);

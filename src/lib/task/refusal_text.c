@@ -73,6 +73,26 @@ describe_spread(struct arena *arena, const struct place_worker *worker, const st
 	    placing->spread_max);
 }
 
+/* Returns the name of the secret that is the first feature of the list, or NULL if that is FEATURE_IMAGE. */
+static const char *
+first_secret(struct arena *arena, const char *features)
+{
+	const size_t len = strlen(FEATURE_SECRET);
+
+	return strncmp(features, FEATURE_SECRET, len) == 0
+	    ? arena_copy(arena, features + len, strcspn(features + len, ","))
+	    : NULL;
+}
+
+static const char *
+describe_feature(struct arena *arena, const char *queue, const char *features)
+{
+	const char *secret = first_secret(arena, features);
+
+	return secret ? arena_printf(arena, "has no secret %s for queue %s", secret, queue)
+		      : "cannot run containers: it has no image-command";
+}
+
 const char *
 refusal_text(struct arena *arena, const struct place_worker *worker, const struct place_class *class,
     enum refusal refusal, const char *about)
@@ -86,6 +106,8 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 		return "not-on: the task avoids it";
 	case REFUSAL_WHERE:
 		return arena_printf(arena, "where: wants %s", placing->where);
+	case REFUSAL_FEATURE:
+		return describe_feature(arena, class->queue, about);
 	case REFUSAL_TOO_SMALL:
 		return describe_capacity(arena, worker, &placing->need, about, false);
 	case REFUSAL_RESOURCE:
@@ -159,6 +181,18 @@ where_remedy(struct arena *arena, const struct place_worker *workers, int count,
 	return arena_printf(arena, "start a worker for which this is true: %s", class->placing.where);
 }
 
+static const char *
+feature_remedy(struct arena *arena, const char *queue, const char *features)
+{
+	const char *secret = first_secret(arena, features);
+
+	if (!secret)
+		return "a worker must be able to run containers: set image-command in its zkq.conf; see zkq-worker(8)";
+	return arena_printf(arena,
+	    "a worker must have the secret %s: set 'secrets = %s=FILE' under [queue %s] in its zkq.conf", secret,
+	    secret, queue);
+}
+
 const char *
 refusal_text_remedy(struct arena *arena, const struct place_worker *workers, int count, const struct place_class *class)
 {
@@ -180,6 +214,8 @@ refusal_text_remedy(struct arena *arena, const struct place_worker *workers, int
 		return "start another worker: the task avoids all that serve its queue";
 	if (nearest == REFUSAL_WHERE)
 		return where_remedy(arena, workers, count, class);
+	if (nearest == REFUSAL_FEATURE)
+		return feature_remedy(arena, class->queue, about);
 	const char *lacks = best ? refusal_text(arena, best, class, nearest, about) : NULL;
 	return arena_printf(arena, "start a larger worker, or let the task ask for less (%s)",
 	    lacks ? lacks : "no worker will do");
