@@ -4,7 +4,7 @@ ACLOCAL_AMFLAGS = -I m4
 
 AM_CFLAGS = $(ZKQ_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/include \
-	-DSBINDIR='"$(sbindir)"' -DSYSCONFDIR='"$(sysconfdir)"' -DTHREADED \
+	-DBINDIR='"$(bindir)"' -DSBINDIR='"$(sbindir)"' -DSYSCONFDIR='"$(sysconfdir)"' -DTHREADED \
 	$(CHECK_CFLAGS) $(EVENT_CFLAGS) $(INIH_CFLAGS) $(JANSSON_CFLAGS) $(NETTLE_CFLAGS) $(ZLIB_CFLAGS)
 # Resolve all symbols at startup. With lazy binding, every child would repeat the lookups between fork and exec.
 AM_LDFLAGS = -Wl,-z,now

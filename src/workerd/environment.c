@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "workerd/environment.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "codec/path.h"
 #include "io/process.h"
@@ -180,4 +184,26 @@ environment_add_names(struct arena *arena, const char *const *environment, const
 			end += sprintf(end, "%.*s ", (int)strcspn(*entry, "="), *entry);
 	end[-1] = '\0';
 	return environment_override(arena, environment, (const char *[]){ names, NULL });
+}
+
+void
+environment_add_zkq_to_path(void)
+{
+	const char *path = getenv("PATH") ? getenv("PATH") : PATH_DEFAULT;
+	char own[PATH_MAX] = "", directory[PATH_MAX];
+	struct arena arena = { 0 };
+
+	if (realpath("/proc/self/exe", own))
+		*strrchr(own, '/') = '\0';
+	/* A build directory, an installation that may have been moved, and one with unusual directories. */
+	const char *const candidates[] = { own, arena_printf(&arena, "%s/../bin", own), BINDIR };
+	for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
+		if (access(arena_printf(&arena, "%s/zkq", candidates[i]), X_OK) != 0 ||
+		    !realpath(candidates[i], directory))
+			continue;
+		if (!strstr(arena_printf(&arena, ":%s:", path), arena_printf(&arena, ":%s:", directory)))
+			setenv("PATH", arena_printf(&arena, "%s:%s", path, directory), 1);
+		break;
+	}
+	arena_free(&arena);
 }

@@ -35,3 +35,8 @@ const char *const *environment_add_memory_limit(struct arena *arena, const char 
  */
 const char *const *environment_add_names(struct arena *arena, const char *const *environment,
     const char *const *requested);
+/*
+ * Appends the directory of the zkq command to the PATH of this process, which tasks inherit, if it is missing.
+ * Notifications and hooks run that command. Reads the disk; call it before any thread is started.
+ */
+void environment_add_zkq_to_path(void);

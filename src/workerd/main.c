@@ -14,6 +14,7 @@
 #include "io/self.h"
 #include "workerd/attach.h"
 #include "workerd/coordinator.h"
+#include "workerd/environment.h"
 #include "workerd/keeper.h"
 #include "workerd/log_server.h"
 #include "workerd/options.h"
@@ -55,6 +56,7 @@ start_worker(int argc, char **argv)
 		return log_server_run(worker_options.state_dir, HELPER_SOCKET, HELPER_LISTENER);
 	if (worker_options.attach && !attached)
 		return attach_exec(worker_options.attach, HELPER_ATTACHED, argv);
+	environment_add_zkq_to_path();
 	notify_open();
 	return attached ? coordinator_run(HELPER_SOCKET) : service_run();
 }
