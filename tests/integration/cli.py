@@ -1349,9 +1349,14 @@ def crontabs():
           said="zkq-cron: line 1: HOME '/nonexistent' is not a directory on this machine; cron runs the following jobs "
           "anyway, but they fail on a worker without it; create it there, or import with --chdir\n")
     taken("missing HOME with --chdir", homeless, "", arguments=["--tz=UTC", "--chdir=/"], stored={"a": {"cwd": "/"}})
-    taken("mail", "MAILTO=a\nMAILTO=b\nMAILFROM=\n@daily same\n", out_has="   4  same      new",
-          said="zkq-cron: line 1: no mail is sent; use 'zkq cron list' for results and 'zkq cron logs' for output\n",
-          stored={"same": {"env": {"SHELL": "/bin/sh", "MAILTO": "b", "MAILFROM": ""}}})
+    mail = 'MAILTO=a@x.org,b@x.org\n@daily both\nMAILTO=c@x.org\n@daily other\nMAILTO=""\n@daily none\n'
+    mailed = ("zkq-cron: line 1: MAILTO becomes --notify: mail is sent when a run fails or is missed, and on recovery; "
+              "unlike cron, the output of a successful run is not mailed\n")
+    taken("mail", mail, said=mailed, stored={
+        "both": {"notify": ["mailto:a@x.org", "mailto:b@x.org"]}, "none": {"notify": None},
+        "other": {"notify": ["mailto:c@x.org"], "env": {"SHELL": "/bin/sh", "MAILTO": "c@x.org"}}})
+    taken("mail and --notify", mail, said=mailed, arguments=["--tz=UTC", "--notify=http://x.org/"],
+          stored={name: {"notify": ["http://x.org/"]} for name in ("both", "other", "none")})
     taken("a time zone", "@daily a\nCRON_TZ=Asia/Tokyo\n@daily b\nCRON_TZ=\n@daily c\n", arguments=["--tz=Europe/Rome"],
           said="zkq-cron: line 2: the following lines are scheduled in Asia/Tokyo; Debian's cron ignores CRON_TZ and "
           "uses local time, so remove this line if the crontab comes from Debian or Ubuntu\n",

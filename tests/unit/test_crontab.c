@@ -116,7 +116,12 @@ START_TEST(test_variables)
 {
 	parse("\xef\xbb\xbf# comment", CRONTAB_NOTHING, NULL);
 	parse("LOGNAME=other", CRONTAB_NOTHING, NULL);
-	parse("MAILTO=anna", CRONTAB_NOTHING, "no mail is sent");
+	parse("MAILTO=a@example.org, b@example.org", CRONTAB_NOTHING, "successful run is not mailed");
+	ck_assert_int_eq(table.recipients.count, 2);
+	ck_assert_str_eq(table.recipients.items[1], "mailto:b@example.org");
+	parse("MAILTO=\"\"", CRONTAB_NOTHING, NULL);
+	ck_assert_int_eq(table.recipients.count, 0);
+	parse("MAILTO=anna", CRONTAB_NOTHING, "'anna' has no domain");
 	parse("A = \" b \" ", CRONTAB_NOTHING, NULL);
 	parse("my.var=1", CRONTAB_INVALID, "variable 'my.var', so the following jobs run without it");
 	parse("2nd = a b c d e f", CRONTAB_INVALID, "variable '2nd'");

@@ -109,6 +109,25 @@ has_job_after_value(const char *value)
 	return false;
 }
 
+/* An empty MAILTO turns mail off for the following lines. */
+static void
+set_recipients(struct crontab *table, const char *value)
+{
+	table->recipients.count = 0;
+	for (size_t len; *(value += strspn(value, ", \t")); value += len) {
+		len = strcspn(value, ", \t");
+		option_list_add(&table->recipients, crontab_keep(table, xasprintf("mailto:%.*s", (int)len, value)));
+		if (!memchr(value, '@', len))
+			add_note(table, "'%.*s' has no domain, so its mail may stay on any worker; use a full address",
+			    (int)len, value);
+	}
+	if (table->recipients.count && !table->mail_reported)
+		add_note(table,
+		    "MAILTO becomes --notify: mail is sent when a run fails or is missed, and on recovery; "
+		    "unlike cron, the output of a successful run is not mailed");
+	table->mail_reported |= table->recipients.count > 0;
+}
+
 static void
 set_variable(struct crontab *table, const char *name, const char *value)
 {
@@ -131,10 +150,10 @@ set_variable(struct crontab *table, const char *name, const char *value)
 		    value);
 	if (strcmp(name, "CRON_TZ") == 0)
 		table->zone = *value ? value : NULL;
-	if (strcmp(name, "MAILTO") == 0 && *value && !table->mail_reported) {
-		add_note(table, "no mail is sent; use 'zkq cron list' for results and 'zkq cron logs' for output");
-		table->mail_reported = true;
-	}
+	if (strcmp(name, "MAILTO") == 0)
+		set_recipients(table, value);
+	if (strcmp(name, "MAILFROM") == 0 && *value)
+		add_note(table, "MAILFROM is ignored; the worker's mail transfer agent chooses the sender");
 	if (has_word("RANDOM_DELAY START_HOURS_RANGE", name))
 		add_note(table, "%s does not delay the jobs, as under Debian's cron; see ~ in zkq-cron(1)", name);
 	if (strcmp(name, "SHELL") == 0)
@@ -404,4 +423,5 @@ crontab_free(struct crontab *table)
 	option_list_free(&table->texts);
 	option_list_free(&table->notes);
 	option_list_free(&table->env);
+	option_list_free(&table->recipients);
 }

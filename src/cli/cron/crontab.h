@@ -16,6 +16,7 @@ struct crontab {
 	struct option_list env;          /* "NAME=VALUE" of the variables so far */
 	const char *shell, *home, *zone; /* SHELL, HOME and CRON_TZ; NULL = not set */
 	char above[CRONTAB_NAME];        /* the one-word comment on the previous line; "" = none */
+	struct option_list recipients;   /* of MAILTO, each as "mailto:ADDRESS" */
 	bool mail_reported;
 	struct option_list notes; /* of the last line: how it behaves differently, or why it is invalid */
 	struct option_list texts; /* owns all strings */

@@ -120,6 +120,12 @@ make_task(const struct crontab_entry *entry)
 		task_set_input(task, entry->input, strlen(entry->input));
 	if (!json_object_get(task, "cwd"))
 		put_string(task, "cwd", crontab.home);
+	if (!json_object_get(task, "notify") && crontab.recipients.count) {
+		json_t *targets = put_value(task, "notify", json_array());
+
+		for (int i = 0; i < crontab.recipients.count; i++)
+			add_string(targets, crontab.recipients.items[i]);
+	}
 	if (!crontab.shell)
 		put_string(env, "SHELL", shell);
 	for (int i = 0; i < crontab.env.count; i++) {
@@ -434,8 +440,10 @@ report_general_differences(void)
 		cli_message("these jobs may run on any worker of the queue %s, not only on the crontab's machine; "
 			    "to choose one, import with --where=worker==NAME",
 		    queue);
-	cli_message("they run as the queue's user, by default with the worker's PATH, and send no mail; "
+	cli_message("they run as the queue's user, by default with the worker's PATH; "
 		    "remove them from the crontab, or they run twice");
+	if (!crontab.mail_reported && !json_object_get(common_task, "notify"))
+		cli_message("unlike cron, they send no mail without MAILTO (see --notify)");
 	if (!overlap)
 		cli_message("unlike cron, a run is skipped while the previous one is unfinished (see --overlap)");
 	if (!catch_up)
