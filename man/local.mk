@@ -14,6 +14,7 @@ dist_man_MANS = \
 	%D%/zkq-limit.1 \
 	%D%/zkq-logs.1 \
 	%D%/zkq-migrate.1 \
+	%D%/zkq-notify.1 \
 	%D%/zkq-ping.1 \
 	%D%/zkq-queue.1 \
 	%D%/zkq-release.1 \

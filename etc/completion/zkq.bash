@@ -34,6 +34,7 @@ _zkq_own()
 	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
 	'queue pause') echo '--for= --reason=' ;;
 	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;
+	notify) echo '--test --dry-run' ;;
 	ping) echo '--wait' ;;
 	'admin init') echo '--keep-tree' ;;
 	'admin secure') echo '--dry-run --force' ;;
@@ -59,7 +60,7 @@ _zkq_common()
 	case $1 in
 	zkq-*) ;;
 	audit) echo '--json --utc' ;;
-	dev | simulate) echo '--json --no-header --color= --utc' ;;
+	dev | notify | simulate) echo '--json --no-header --color= --utc' ;;
 	*) echo '--zk= --root= --auth-file= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
@@ -132,7 +133,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry discard results worker queue limit ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry discard results notify worker queue limit ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# "=" is a word of its own here: --color=al is "--color" "=" "al".
@@ -205,5 +206,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
     zkq-worker

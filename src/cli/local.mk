@@ -36,6 +36,8 @@ libcli_a_SOURCES = \
 	%D%/dev/children.c %D%/dev/children.h \
 	%D%/dev/dev.c \
 	%D%/main.c \
+	%D%/notify/notify.c \
+	%D%/notify/text.c %D%/notify/text.h \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
 	%D%/submit/follow.c %D%/submit/follow.h \
@@ -64,8 +66,8 @@ zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
 # Commands that are also installed as symbolic links named zkq-COMMAND. (zkq-worker is the daemon, not a link.)
-ZKQ_LINKS = admin bench cancel cron dev discard doctor explain hold limit logs migrate ping queue release results retry \
-	run show simulate status submit update wait
+ZKQ_LINKS = admin bench cancel cron dev discard doctor explain hold limit logs migrate notify ping queue release results \
+	retry run show simulate status submit update wait
 
 # In the build tree, libtool's wrapper hides the name that a program was started with, so scripts replace the links.
 all-local: links.stamp

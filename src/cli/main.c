@@ -24,7 +24,7 @@
 	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_import) \
 	X(retry) X(discard) \
-	X(results) \
+	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_delete) \

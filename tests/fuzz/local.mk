@@ -9,6 +9,7 @@ FUZZ_TARGETS = \
 	%D%/fuzz_json \
 	%D%/fuzz_message \
 	%D%/fuzz_names \
+	%D%/fuzz_notify \
 	%D%/fuzz_options \
 	%D%/fuzz_record \
 	%D%/fuzz_report \
@@ -23,6 +24,7 @@ FUZZ_TARGETS = \
 check_PROGRAMS += $(FUZZ_TARGETS)
 # libfuzz.a must come first, because libcli.a also defines main().
 %C%_fuzz_crontab_LDADD = %D%/libfuzz.a libcli.a $(LDADD)
+%C%_fuzz_notify_LDADD = %D%/libfuzz.a libcli.a $(LDADD)
 %C%_fuzz_http_SOURCES = %D%/fuzz_http.c %D%/http_server.c %D%/http_server.h
 
 check_LIBRARIES += %D%/libfuzz.a

@@ -51,6 +51,7 @@ EXTRA_DIST += \
 	%D%/logs.py \
 	%D%/logtest.py \
 	%D%/many.py \
+	%D%/notify.py \
 	%D%/others.py \
 	%D%/outage.py \
 	%D%/packages.py \

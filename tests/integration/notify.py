@@ -1,0 +1,149 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Notifications, through the real msmtp and curl to a real SMTP server and a real HTTP server."""
+import asyncio
+import base64
+import email
+import email.policy
+import http.server
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import threading
+import unittest
+
+import stories
+
+try:
+    from aiosmtpd.smtp import SMTP
+except ImportError:
+    SMTP = None
+
+
+class Receivers:
+    """An SMTP server, a webhook, and a directory with a sendmail for that server. Both refuse messages while status is not 200."""
+
+    def __init__(self):
+        self.mails, self.posts, self.refused, self.status, self.on_post = [], [], [], 200, lambda: None
+
+    def __enter__(self):
+        if not SMTP or not shutil.which("msmtp") or not shutil.which("curl"):
+            raise unittest.SkipTest("needs the packages python3-aiosmtpd, msmtp and curl")
+        receivers = self
+
+        class Webhook(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                body, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), receivers.status
+                receivers.on_post()
+                if status == 200:
+                    receivers.posts.append({"path": self.path, "headers": self.headers, **body})
+                else:
+                    receivers.refused.append(body["id"])
+                self.send_response(status)
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+        self.http = http.server.HTTPServer(("127.0.0.1", 0), Webhook)
+        self.url = "http://127.0.0.1:%d/hooks/t0ken" % self.http.server_port
+        self.loop = asyncio.new_event_loop()
+        self.smtp = self.loop.run_until_complete(
+            self.loop.create_server(lambda: SMTP(self, hostname="localhost", loop=self.loop), "127.0.0.1", 0))
+        self.threads = [threading.Thread(target=self.loop.run_forever), threading.Thread(target=self.http.serve_forever, args=[0.05])]
+        for thread in self.threads:
+            thread.start()
+        self.folder = tempfile.mkdtemp(prefix="zkq-test-")
+        with open(self.folder + "/sendmail", "w", encoding="ascii") as file:
+            file.write('#!/bin/sh\nexec msmtp --host=127.0.0.1 --port=%d --from=zkq@example.org "$@"\n'
+                       % self.smtp.sockets[0].getsockname()[1])
+        os.chmod(self.folder + "/sendmail", 0o755)
+        os.chmod(self.folder, 0o755)
+        self.path = self.folder + ":/usr/bin:/bin"      # without the build directory: a worker must find zkq itself
+        return self
+
+    def __exit__(self, *_):
+        self.http.shutdown()
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        for thread in self.threads:
+            thread.join()
+        self.http.server_close()
+        self.smtp.close()
+        self.loop.close()
+        shutil.rmtree(self.folder)
+
+    async def handle_DATA(self, _server, _session, envelope):
+        mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
+        mail.recipients = envelope.rcpt_tos
+        if self.status != 200:
+            self.refused.append(mail["Message-ID"])
+            return "451 try again later"
+        self.mails.append(mail)
+        return "250 OK"
+
+    def notify(self, *arguments, events=(), **environment):
+        return subprocess.run([stories.OPTIONS.build + "/zkq", "notify", *arguments], capture_output=True, text=True, check=False,
+                              input="".join(json.dumps(event) + "\n" for event in events), timeout=120,
+                              env={**os.environ, "PATH": self.path, "ZKQ_ID": "q.1.hook", "ZKQ_ZK": "127.0.0.1:1",
+                                   "ZKQ_CONFIG": "/dev/null", "no_proxy": "*", **environment})
+
+
+def failure(number=0, **members):
+    return {"event": "ended", "queue": "q", "id": "q.0.t%d" % number, "name": "backup", "state": "failed", "exit": 2, "signal": None,
+            "worker": "w1", "tail": "".join("line %d\n" % i for i in range(30)), **members}
+
+
+class Delivery(unittest.TestCase):
+    def test_mail(self):
+        with Receivers() as to:
+            self.assertEqual(to.notify("mailto:ops@example.org", events=[failure()]).returncode, 0)
+            mail, = to.mails
+            self.assertEqual((mail["Subject"], mail["Message-ID"], mail.recipients),
+                             ("zkq: backup failed: exit 2", "<q.1.hook@zkq>", ["ops@example.org"]))
+            for text in ("  line 10\r\n", "  line 29\r\n", "zkq logs q.0.t0", "zkq retry q.0.t0"):
+                self.assertIn(text, mail.get_content())
+            self.assertNotIn("line 9\r", mail.get_content())
+            self.assertEqual(to.notify("--test", "mailto:ops@example.org").returncode, 0)
+            self.assertIn("test", to.mails[1]["Subject"])
+            to.status = 503
+            self.assertEqual(to.notify("--test", "mailto:ops@example.org").returncode, 75)
+
+    def test_hostile_text(self):
+        with Receivers() as to:
+            output = b".\n\x1b[2J\xff\0```<!channel>\n" + b"\x01" * 4000 + b"\nlast"
+            event = failure(name="\u00dcber" * 20 + "\r\nBcc: x@example.org", tail=None, tail_base64=base64.b64encode(output).decode())
+            for target in ("mailto:ops@example.org", to.url):
+                self.assertEqual(to.notify(target, events=[event], ZKQ_ID="a\nBcc: x@example.org").returncode, 0)
+            mail, = to.mails
+            self.assertEqual((mail.recipients, mail["Bcc"]), (["ops@example.org"], None))
+            self.assertEqual(mail["Subject"], "zkq: " + "\u00dcber" * 20 + "\\x0d\\x0aBcc: x@example.org failed: exit 2")
+            self.assertIn("  last", mail.get_content())
+            self.assertEqual((to.posts[0]["text"].count("`"), to.posts[0]["text"].count("<!")), (6, 0))
+            for target in ("mailto:-oQ/tmp", "mailto:a@b\nBcc: c@d", "mailto:|sh", "mailto:", "file:///etc/passwd", "ops@example.org"):
+                self.assertEqual(to.notify("--test", target).returncode, 64, target)
+            for events in ([], [[]], [1]):
+                self.assertEqual(to.notify(to.url, events=events).returncode, 65, events)
+
+    def test_webhook(self):
+        with Receivers() as to:
+            seen = []
+            to.on_post = lambda: seen.append(subprocess.run(["sh", "-c", "cat /proc/[0-9]*/cmdline"], capture_output=True, check=False).stdout)
+            self.assertEqual(to.notify(to.url + '?a=[1]"', events=[failure()]).returncode, 0)
+            post, = to.posts
+            self.assertEqual((post["path"], post["id"], post["headers"]["Idempotency-Key"], post["events"]),
+                             ('/hooks/t0ken?a=[1]"', "q.1.hook", "q.1.hook", [failure()]))
+            self.assertTrue(post["text"].startswith("zkq: backup failed: exit 2\n"), post)
+            self.assertNotIn(to.url.encode(), seen[0])
+            for to.status in (302, 404, 500):
+                done = to.notify("--test", to.url)
+                self.assertEqual(done.returncode, 75)
+                self.assertIn("HTTP status %d" % to.status, done.stderr)
+            self.assertEqual(to.notify("--test", "http://127.0.0.1:1/").returncode, 75)
+
+    def test_digest(self):
+        with Receivers() as to:
+            events = [failure(i, exit=2 + (i == 7)) for i in range(100)] + [{"event": "omitted", "count": 900}]
+            self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
+            self.assertEqual(to.mails[0]["Subject"], "zkq: 1000 notifications from queue q")
+            for text in ("99 x failed: exit 2", "and 94 more", "1 x failed: exit 3\r\n  backup  q.0.t7", "900 more are not listed"):
+                self.assertIn(text, to.mails[0].get_content())
