@@ -60,6 +60,9 @@ AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
 AC_CHECK_HEADER([uthash.h], [], [AC_MSG_ERROR([uthash.h is missing: apt-get install uthash-dev])])
 
+# libarchive is loaded at run time (src/base/tarball.c), so only its headers are used here.
+PKG_CHECK_MODULES([ARCHIVE], [libarchive >= 3.3])
+AC_SEARCH_LIBS([dlopen], [dl])
 PKG_CHECK_MODULES([INIH], [inih])
 PKG_CHECK_MODULES([ZLIB], [zlib])
 PKG_CHECK_MODULES([NETTLE], [nettle])
@@ -82,6 +85,7 @@ AC_ARG_WITH([systemdsystemunitdir],
     [], [with_systemdsystemunitdir='${prefix}/lib/systemd/system'])
 AC_SUBST([systemdsystemunitdir], [$with_systemdsystemunitdir])
 AC_SUBST([sysusersdir], ['${prefix}/lib/sysusers.d'])
+AC_SUBST([tmpfilesdir], ['${prefix}/lib/tmpfiles.d'])
 
 # Each program takes of them what it uses.
 LIBS="-Wl,--as-needed $EVENT_LIBS $ZOOKEEPER_LIBS $JANSSON_LIBS $INIH_LIBS $ZLIB_LIBS $NETTLE_LIBS $LIBS"

@@ -13,6 +13,7 @@ libbase_a_SOURCES = \
 	%D%/output.c %D%/output.h \
 	%D%/size.c %D%/size.h \
 	%D%/table.c %D%/table.h \
+	%D%/tarball.c %D%/tarball.h \
 	%D%/terminal.c %D%/terminal.h \
 	%D%/timestamp.c %D%/timestamp.h \
 	%D%/trusted_path.c %D%/trusted_path.h

@@ -14,6 +14,7 @@ FUZZ_TARGETS = \
 	%D%/fuzz_record \
 	%D%/fuzz_report \
 	%D%/fuzz_table \
+	%D%/fuzz_tarball \
 	%D%/fuzz_task \
 	%D%/fuzz_terminal \
 	%D%/fuzz_times \

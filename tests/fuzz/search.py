@@ -34,6 +34,7 @@ TARGETS = {
     'record': (1000, 'json'),
     'report': (1000, 'json'),
     'table': (64, 'terminal'),
+    'tarball': (3072, 'names'),
     'task': (1000, 'json'),
     'terminal': (64, 'terminal'),
     'times': (150, 'times'),

@@ -1,0 +1,539 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "base/tarball.h"
+
+#include <archive.h>
+#include <archive_entry.h>
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <fts.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <uthash.h>
+#include <zlib.h>
+
+#include "core/util/alloc.h"
+
+#define LIBRARY "libarchive.so.13"
+#define BLOCK_SIZE (64 * 1024)
+#define NAME_COST 512 /* counted for each component of a name, so that the size limit also limits the inodes */
+
+/* ---- libarchive ---- */
+
+/* clang-format off */
+#define EACH_FUNCTION(X) \
+	X(entry_filetype) X(entry_free) X(entry_hardlink) X(entry_new) X(entry_pathname) X(entry_perm) \
+	X(entry_set_mode) X(entry_set_pathname) X(entry_set_size) X(entry_size) X(error_string) \
+	X(read_append_filter) X(read_data) X(read_free) X(read_new) X(read_next_header) X(read_open_fd) \
+	X(read_support_format_tar) X(write_add_filter_gzip) X(write_close) X(write_data) X(write_free) \
+	X(write_header) X(write_new) X(write_open) X(write_set_bytes_in_last_block) X(write_set_format_gnutar) \
+	X(write_set_options)
+/* clang-format on */
+
+#define DECLARE(name) __typeof__(archive_##name) *name;
+static struct {
+	EACH_FUNCTION(DECLARE)
+} lib;
+
+/* Records the first error. Returns false. */
+static bool __attribute__((format(printf, 3, 4)))
+fail(struct tarball_report *report, enum tarball_status status, const char *format, ...)
+{
+	va_list list;
+
+	if (report->status != TARBALL_OK)
+		return false;
+	report->status = status;
+	va_start(list, format);
+	vsnprintf(report->message, sizeof report->message, format, list);
+	va_end(list);
+	return false;
+}
+
+/* libarchive depends on libxml2 and ICU. Linking it would add milliseconds to the start of every command. */
+static bool
+load_library(struct tarball_report *report)
+{
+	void *handle = dlopen(LIBRARY, RTLD_LAZY);
+
+#define RESOLVE(name) &&(lib.name = dlsym(handle, "archive_" #name))
+	if (handle EACH_FUNCTION(RESOLVE))
+		return true;
+	return fail(report, TARBALL_FAILED, "%s; install libarchive", dlerror());
+}
+
+static const char *
+error_of(struct archive *archive)
+{
+	const char *text = lib.error_string(archive);
+
+	return text ? text : "unknown error";
+}
+
+/* ---- names and limits ---- */
+
+/* Returns a copy of path without empty components and ".". */
+static char *
+normalize(const char *path)
+{
+	char *name = xcalloc(1, strlen(path) + 1), *end = name;
+
+	for (size_t len; *path; path += len + (path[len] == '/')) {
+		len = strcspn(path, "/");
+		if (len == 0 || (len == 1 && path[0] == '.'))
+			continue;
+		if (end > name)
+			*end++ = '/';
+		end = mempcpy(end, path, len);
+	}
+	return name;
+}
+
+bool
+tarball_path_is_below(const char *path)
+{
+	for (const char *dots = path; (dots = strstr(dots, "..")); dots++)
+		if ((dots == path || dots[-1] == '/') && (dots[2] == '\0' || dots[2] == '/'))
+			return false;
+	return path[0] != '/';
+}
+
+char *
+tarball_name_of(const char *path)
+{
+	char *name = normalize(path);
+	const char *last = strrchr(name, '/') ? strrchr(name, '/') + 1 : name;
+
+	if (tarball_path_is_below(path))
+		return name;
+	if (strcmp(last, "..") == 0)
+		last = "";
+	return memmove(name, last, strlen(last) + 1);
+}
+
+/* Adds an entry to *total. Returns false if that exceeds the limit. */
+static bool
+count_entry(const char *name, int64_t size, bool sent, uint64_t *total, struct tarball_report *report)
+{
+	const uint64_t limit = sent ? TARBALL_UNPACKED_MAX : TARBALL_RETURNED_MAX;
+
+	for (const char *slash = name; slash; slash = strchr(slash + 1, '/'))
+		*total += NAME_COST;
+	*total += (uint64_t)size;
+	if (size >= 0 && *total <= limit)
+		return true;
+	return fail(report, TARBALL_TOO_LARGE, "%.200s: the files exceed the limit of %s", name,
+	    sent ? "64 MiB before compression" : "1 GiB");
+}
+
+/* ---- writing ---- */
+
+struct added_name {
+	char *name;
+	dev_t device;
+	ino_t inode; /* 0 = from memory */
+	UT_hash_handle hh;
+};
+
+struct tarball_writer {
+	struct archive *archive;
+	int fd;
+	bool to_send;
+	uint64_t total;
+	struct added_name *names;
+	struct tarball_report *report;
+};
+
+static bool
+write_all(int fd, const char *data, size_t len)
+{
+	for (ssize_t done; len > 0; data += done, len -= (size_t)done)
+		if ((done = write(fd, data, len)) < 0)
+			return false;
+	return true;
+}
+
+static la_ssize_t
+on_block(struct archive *archive, void *context, const void *data, size_t len)
+{
+	struct tarball_writer *writer = context;
+	struct tarball_report *report = writer->report;
+
+	(void)archive;
+	report->bytes += len;
+	report->crc32 = (uint32_t)crc32_z(report->crc32, data, len);
+	if (writer->to_send && report->bytes > TARBALL_SENT_MAX)
+		fail(report, TARBALL_TOO_LARGE, "the files exceed the limit of 64 KiB after compression");
+	else if (!write_all(writer->fd, data, len))
+		fail(report, TARBALL_FAILED, "cannot write the archive: %s", strerror(errno));
+	/* libarchive leaks memory after a failed write, so errors are only recorded. */
+	return (la_ssize_t)len;
+}
+
+struct tarball_writer *
+tarball_create(int fd, bool to_send, struct tarball_report *report)
+{
+	struct tarball_writer *writer = xcalloc(1, sizeof *writer);
+
+	*writer = (struct tarball_writer){ .fd = fd, .to_send = to_send, .report = report };
+	if (!load_library(report))
+		return writer;
+	writer->archive = xcheck(lib.write_new());
+	/* Unlike pax, this format stores names as bytes, whatever the locale. */
+	lib.write_set_format_gnutar(writer->archive);
+	lib.write_set_bytes_in_last_block(writer->archive, 1);
+	if (to_send) {
+		lib.write_add_filter_gzip(writer->archive);
+		lib.write_set_options(writer->archive, "gzip:!timestamp,gzip:compression-level=9");
+	}
+	if (lib.write_open(writer->archive, writer, NULL, on_block, NULL) != ARCHIVE_OK)
+		fail(report, TARBALL_FAILED, "cannot create an archive: %s", error_of(writer->archive));
+	return writer;
+}
+
+/* Returns false after an error, or if the archive has this file already. */
+static bool
+write_header(struct tarball_writer *writer, const char *name, const struct stat *stat)
+{
+	const int64_t size = S_ISREG(stat->st_mode) ? stat->st_size : 0;
+	struct added_name *added;
+
+	HASH_FIND_STR(writer->names, name, added);
+	if (added && added->inode && (added->inode != stat->st_ino || added->device != stat->st_dev))
+		return fail(writer->report, TARBALL_INVALID, "two different files would have the name %.300s", name);
+	if (added || writer->report->status ||
+	    !count_entry(name, size, writer->to_send, &writer->total, writer->report))
+		return false;
+	added = xcalloc(1, sizeof *added);
+	*added = (struct added_name){ .name = xstrdup(name), .device = stat->st_dev, .inode = stat->st_ino };
+	HASH_ADD_STR(writer->names, name, added);
+
+	struct archive_entry *entry = xcheck(lib.entry_new());
+	lib.entry_set_pathname(entry, name);
+	lib.entry_set_mode(entry, stat->st_mode & (S_IFMT | ACCESSPERMS));
+	lib.entry_set_size(entry, size);
+	if (lib.write_header(writer->archive, entry) < ARCHIVE_WARN)
+		fail(writer->report, TARBALL_INVALID, "%.300s: %s", name, error_of(writer->archive));
+	lib.entry_free(entry);
+	return writer->report->status == TARBALL_OK;
+}
+
+void
+tarball_add_program(struct tarball_writer *writer, const char *name, const char *data, size_t len)
+{
+	if (write_header(writer, name, &(struct stat){ .st_mode = S_IFREG | 0755, .st_size = (off_t)len }))
+		lib.write_data(writer->archive, data, len);
+}
+
+static void
+write_contents(struct tarball_writer *writer, const char *path, off_t size)
+{
+	static char block[BLOCK_SIZE];
+	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	ssize_t len = -1;
+
+	while (fd >= 0 && size >= 0 && !writer->report->status && (len = read(fd, block, sizeof block)) > 0) {
+		lib.write_data(writer->archive, block, (size_t)len);
+		size -= len;
+	}
+	if (len < 0)
+		fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path, strerror(errno));
+	else if (size != 0)
+		fail(writer->report, TARBALL_INVALID, "%.300s changed while it was being read", path);
+	if (fd >= 0)
+		close(fd);
+}
+
+static void
+add_found(struct tarball_writer *writer, const FTSENT *found, const char *name)
+{
+	const char *path = found->fts_path;
+
+	switch (found->fts_info) {
+	case FTS_F:
+		if (write_header(writer, name, found->fts_statp))
+			write_contents(writer, path, found->fts_statp->st_size);
+		break;
+	case FTS_D:
+		if (name[0])
+			write_header(writer, name, found->fts_statp);
+		break;
+	case FTS_DP:
+		break;
+	case FTS_DC:
+	case FTS_SLNONE:
+		fail(writer->report, TARBALL_INVALID, "%.300s is a broken or circular symbolic link", path);
+		break;
+	case FTS_DEFAULT:
+		fail(writer->report, TARBALL_INVALID, "%.300s is neither a regular file nor a directory", path);
+		break;
+	default:
+		fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path, strerror(found->fts_errno));
+	}
+}
+
+static int
+compare_names(const FTSENT **a, const FTSENT **b)
+{
+	return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+void
+tarball_add(struct tarball_writer *writer, const char *path)
+{
+	FTS *walk = fts_open((char *[]){ (char *)path, NULL }, FTS_LOGICAL, compare_names);
+	const FTSENT *found;
+
+	if (!walk) {
+		fail(writer->report, TARBALL_INVALID, "cannot read '%.300s': %s", path, strerror(errno));
+		return;
+	}
+	char *top = tarball_name_of(path);
+	while (!writer->report->status && (found = fts_read(walk))) {
+		char *joined = xasprintf("%s/%s", top, found->fts_path + strlen(path)), *name = normalize(joined);
+
+		add_found(writer, found, name);
+		free(name);
+		free(joined);
+	}
+	if (!writer->report->status && errno != 0)
+		fail(writer->report, TARBALL_INVALID, "cannot read %.300s: %s", path, strerror(errno));
+	free(top);
+	fts_close(walk);
+}
+
+bool
+tarball_finish(struct tarball_writer *writer)
+{
+	struct tarball_report *report = writer->report;
+	struct added_name *added, *next;
+
+	if (writer->archive) {
+		if (lib.write_close(writer->archive) != ARCHIVE_OK)
+			fail(report, TARBALL_FAILED, "cannot complete the archive: %s", error_of(writer->archive));
+		lib.write_free(writer->archive);
+	}
+	HASH_ITER (hh, writer->names, added, next) {
+		HASH_DEL(writer->names, added);
+		free(added->name);
+		free(added);
+	}
+	free(writer);
+	return report->status == TARBALL_OK;
+}
+
+/* ---- reading ---- */
+
+/* One of the two passes over an archive. The first only validates. */
+struct pass {
+	const struct tarball_target *target;
+	struct tarball_report *report;
+	bool writing;
+	uint64_t total;
+	struct archive *archive;
+	struct archive_entry *entry;
+	char *name; /* of the entry, normalized */
+};
+
+static bool
+fail_to_read(struct pass *pass)
+{
+	return fail(pass->report, TARBALL_INVALID, "invalid archive: %.300s", error_of(pass->archive));
+}
+
+static bool
+fail_to_write(struct pass *pass)
+{
+	const bool conflict = errno == ENOTDIR || errno == ELOOP || errno == EISDIR || errno == EEXIST;
+
+	if (conflict)
+		return fail(pass->report, TARBALL_INVALID,
+		    "cannot write %.300s: a symbolic link, or a file of another type, is in the way", pass->name);
+	return fail(pass->report, errno == ENAMETOOLONG ? TARBALL_INVALID : TARBALL_FAILED, "cannot write %.300s: %s",
+	    pass->name, strerror(errno));
+}
+
+static bool
+matches_pattern(const char *const *patterns, const char *name)
+{
+	bool matches = !patterns;
+
+	for (; !matches && *patterns; patterns++) {
+		char *pattern = normalize(*patterns);
+
+		matches = !pattern[0] || fnmatch(pattern, name, FNM_PATHNAME | FNM_PERIOD | FNM_LEADING_DIR) == 0;
+		free(pattern);
+	}
+	return matches;
+}
+
+static bool
+validate_entry(struct pass *pass, const char *path)
+{
+	const mode_t type = lib.entry_filetype(pass->entry);
+
+	if (!tarball_path_is_below(path) || strlen(path) >= PATH_MAX || (!pass->name[0] && type != AE_IFDIR))
+		return fail(pass->report, TARBALL_INVALID, "invalid file name in the archive: '%.300s'", path);
+	if ((type != AE_IFREG && type != AE_IFDIR) || lib.entry_hardlink(pass->entry))
+		return fail(pass->report, TARBALL_INVALID, "%.300s in the archive is a link or a special file", path);
+	if (!matches_pattern(pass->target->patterns, pass->name))
+		return fail(pass->report, TARBALL_INVALID, "the archive contains %.300s, which was not requested",
+		    path);
+	return count_entry(path, lib.entry_size(pass->entry), pass->target->sent, &pass->total, pass->report);
+}
+
+/* Opens the directory that contains the entry, and sets *base to the last component. Returns -1 with errno. */
+static int
+open_parent(const struct pass *pass, const char **base)
+{
+	const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+	int fd = openat(pass->target->directory_fd, ".", flags);
+	char *name = pass->name;
+
+	for (char *slash; fd >= 0 && (slash = strchr(name, '/')); name = slash + 1) {
+		const int parent = fd;
+
+		*slash = '\0';
+		const bool exists = !pass->writing || mkdirat(parent, name, 0777) == 0 || errno == EEXIST;
+		fd = exists ? openat(parent, name, flags) : -1;
+		*slash = '/';
+		close(parent);
+	}
+	*base = name;
+	return fd;
+}
+
+/* Reads the contents of the entry, and compares them with the file. */
+static bool
+has_same_contents(struct pass *pass, int parent, const char *base)
+{
+	static char theirs[BLOCK_SIZE], ours[BLOCK_SIZE];
+	const int fd = openat(parent, base, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	la_ssize_t len;
+
+	if (fd < 0)
+		return false;
+	while ((len = lib.read_data(pass->archive, theirs, sizeof theirs)) > 0)
+		if (read(fd, ours, (size_t)len) != len || memcmp(ours, theirs, (size_t)len) != 0)
+			break;
+	const bool same = len == 0 && read(fd, ours, 1) == 0;
+	close(fd);
+	return same;
+}
+
+/* The new file gets its name only when it is complete. */
+static bool
+write_file(struct pass *pass, int parent, const char *base, mode_t mode)
+{
+	static char block[BLOCK_SIZE];
+	char temporary[32];
+	la_ssize_t len;
+
+	snprintf(temporary, sizeof temporary, ".zkq-partial-%d", (int)getpid());
+	const int fd = openat(parent, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+	if (fd < 0)
+		return fail_to_write(pass);
+	while ((len = lib.read_data(pass->archive, block, sizeof block)) > 0 && write_all(fd, block, (size_t)len))
+		continue;
+	if (len < 0)
+		fail_to_read(pass);
+	else if (len > 0)
+		fail_to_write(pass);
+	if (close(fd) == 0 && len == 0 && renameat(parent, temporary, parent, base) == 0)
+		return true;
+	fail_to_write(pass);
+	unlinkat(parent, temporary, 0);
+	return false;
+}
+
+static bool
+place_in(struct pass *pass, int parent, const char *base)
+{
+	const mode_t type = lib.entry_filetype(pass->entry), mode = lib.entry_perm(pass->entry) & ACCESSPERMS;
+	struct stat old;
+	const bool exists = fstatat(parent, base, &old, AT_SYMLINK_NOFOLLOW) == 0;
+
+	if (exists && (old.st_mode & S_IFMT) != type)
+		errno = EEXIST;
+	if (exists ? (old.st_mode & S_IFMT) != type : errno != ENOENT)
+		return fail_to_write(pass);
+	if (type == AE_IFDIR)
+		return exists || !pass->writing || mkdirat(parent, base, mode | S_IRWXU) == 0 || fail_to_write(pass);
+	if (pass->writing)
+		return write_file(pass, parent, base, mode | S_IRUSR | S_IWUSR);
+	if (exists && pass->target->keep_existing && !has_same_contents(pass, parent, base))
+		return fail(pass->report, TARBALL_EXISTS, "%.300s exists and has other contents", pass->name);
+	return true;
+}
+
+static bool
+place_entry(struct pass *pass)
+{
+	const char *base;
+
+	if (pass->target->directory_fd < 0 || !pass->name[0])
+		return true;
+	const int parent = open_parent(pass, &base);
+	if (parent < 0)
+		return (errno == ENOENT && !pass->writing) || fail_to_write(pass);
+	const bool placed = place_in(pass, parent, base);
+	close(parent);
+	return placed;
+}
+
+static void
+read_entries(struct pass *pass)
+{
+	const struct tarball_target *target = pass->target;
+	int status;
+
+	while (!pass->report->status && (status = lib.read_next_header(pass->archive, &pass->entry)) != ARCHIVE_EOF) {
+		/* A warning is about a name that the locale cannot represent, whose bytes are still correct. */
+		const char *path =
+		    status == ARCHIVE_OK || status == ARCHIVE_WARN ? lib.entry_pathname(pass->entry) : NULL;
+
+		if (!path) {
+			fail_to_read(pass);
+			return;
+		}
+		pass->name = normalize(path);
+		if (validate_entry(pass, path) && place_entry(pass) && pass->writing && target->on_file &&
+		    lib.entry_filetype(pass->entry) == AE_IFREG)
+			target->on_file(target->context, pass->name);
+		free(pass->name);
+	}
+}
+
+static bool
+run_pass(int fd, const struct tarball_target *target, bool writing, struct tarball_report *report)
+{
+	struct pass pass = {
+		.target = target, .report = report, .writing = writing, .archive = xcheck(lib.read_new())
+	};
+
+	lseek(fd, 0, SEEK_SET);
+	lib.read_support_format_tar(pass.archive);
+	/* Detecting the compression would also accept many layers of it, which expand without limit. */
+	if (target->sent)
+		lib.read_append_filter(pass.archive, ARCHIVE_FILTER_GZIP);
+	if (lib.read_open_fd(pass.archive, fd, BLOCK_SIZE) == ARCHIVE_OK)
+		read_entries(&pass);
+	else
+		fail_to_read(&pass);
+	lib.read_free(pass.archive);
+	return report->status == TARBALL_OK;
+}
+
+bool
+tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report)
+{
+	return load_library(report) && run_pass(fd, target, false, report) && run_pass(fd, target, true, report);
+}
