@@ -7,7 +7,8 @@ EXTRA_DIST += \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
 	%D%/systemd/zkq-worker.service.in \
-	%D%/systemd/zkq.sysusers
+	%D%/systemd/zkq.sysusers \
+	%D%/systemd/zkq.tmpfiles
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
 dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman
@@ -42,11 +43,13 @@ install-data-hook:
 install-data-local:
 	$(MKDIR_P) '$(DESTDIR)$(sysusersdir)'
 	$(INSTALL_DATA) '$(srcdir)/%D%/systemd/zkq.sysusers' '$(DESTDIR)$(sysusersdir)/zkq.conf'
+	$(MKDIR_P) '$(DESTDIR)$(tmpfilesdir)'
+	$(INSTALL_DATA) '$(srcdir)/%D%/systemd/zkq.tmpfiles' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
 	$(MKDIR_P) '$(DESTDIR)$(sysconfdir)/zkq'
 	test -e '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf' || \
 	    $(INSTALL_DATA) '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'
 uninstall-local:
-	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf'
+	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
 	for c in $(ZKQ_LINKS) dispatcher worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
 	if cmp -s '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; then \
 	    rm -f '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; \

@@ -26,6 +26,7 @@ cp -P /opt/build/.libs/libzkq.so* /usr/local/lib && ldconfig
 install -D -m 644 -t /usr/local/lib/systemd/system /opt/build/etc/systemd/*.service
 sed -i "s|^ExecStart=[^ ]*/|ExecStart=/usr/local/sbin/|" /usr/local/lib/systemd/system/zkq-*.service
 systemd-sysusers /opt/source/etc/systemd/zkq.sysusers
+systemd-tmpfiles --create /opt/source/etc/systemd/zkq.tmpfiles
 systemctl daemon-reload
 """
 
