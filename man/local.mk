@@ -10,6 +10,7 @@ dist_man_MANS = \
 	%D%/zkq-dispatcher.8 \
 	%D%/zkq-doctor.1 \
 	%D%/zkq-explain.1 \
+	%D%/zkq-get.1 \
 	%D%/zkq-hold.1 \
 	%D%/zkq-limit.1 \
 	%D%/zkq-logs.1 \

@@ -4,7 +4,7 @@
 # Options of a command, without those that all have.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
@@ -33,6 +33,7 @@ _zkq_own()
 	'queue delete') echo '--force --yes' ;;
 	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
 	'queue pause') echo '--for= --reason=' ;;
+	get) echo '--directory= --force --result' ;;
 	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;
 	notify) echo '--test --dry-run' ;;
 	ping) echo '--wait' ;;
@@ -99,7 +100,7 @@ _zkq_operand()
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
 	discard) _zkq_ask "$2" status --state=dead --count=200 -o id ;;
 	cancel | update | hold | release | migrate) _zkq_ask "$2" status --state=waiting,held,blocked,delayed,running --count=200 -o id ;;
-	show | explain | logs | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
+	show | explain | logs | get | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
 	*) return 1 ;;
 	esac
 }
@@ -117,8 +118,8 @@ _zkq_value()
 	--on-lost) COMPREPLY=($(compgen -W 'requeue fail hold' -- "$2")) ;;
 	--priority) COMPREPLY=($(compgen -W '0 1 2 3 4 5 6 7 8 9' -- "$2")) ;;
 	--warn-signal | --signal) COMPREPLY=($(compgen -W 'USR1 USR2 INT HUP' -- "$2")) ;;
-	--auth-file | --config | --env-file | --file | --history | --ledger | --pids | --stdin | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
-	--chdir | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
+	--auth-file | --config | --env-file | --file | --history | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
+	--chdir | --directory | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
 	--color) COMPREPLY=($(compgen -W 'auto always never' -- "$2")) ;;
 	--log-level) COMPREPLY=($(compgen -W 'error warning info debug' -- "$2")) ;;
 	--mode) COMPREPLY=($(compgen -W 'finish requeue kill' -- "$2")) ;;
@@ -133,7 +134,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry discard results notify worker queue limit ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# "=" is a word of its own here: --color=al is "--color" "=" "al".
@@ -206,5 +207,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
     zkq-worker

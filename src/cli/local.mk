@@ -40,14 +40,17 @@ libcli_a_SOURCES = \
 	%D%/notify/text.c %D%/notify/text.h \
 	%D%/queue/edit.c \
 	%D%/queue/list.c \
+	%D%/submit/files.c %D%/submit/files.h \
 	%D%/submit/follow.c %D%/submit/follow.h \
 	%D%/submit/run.c \
+	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
 	%D%/submit/submit_file.c \
 	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
 	%D%/task/discard.c \
 	%D%/task/explain.c \
+	%D%/task/get.c \
 	%D%/task/hold.c \
 	%D%/task/logs.c %D%/task/logs.h \
 	%D%/task/migrate.c \
@@ -66,8 +69,8 @@ zkq_LDADD = libcli.a libzkq.la libbase.a
 zkq_LINK = $(LIBTOOL_LINK)
 
 # Commands that are also installed as symbolic links named zkq-COMMAND. (zkq-worker is the daemon, not a link.)
-ZKQ_LINKS = admin bench cancel cron dev discard doctor explain hold limit logs migrate notify ping queue release results \
-	retry run show simulate status submit update wait
+ZKQ_LINKS = admin bench cancel cron dev discard doctor explain get hold limit logs migrate notify ping queue release \
+	results retry run show simulate status submit update wait
 
 # In the build tree, libtool's wrapper hides the name that a program was started with, so scripts replace the links.
 all-local: links.stamp

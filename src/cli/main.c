@@ -19,7 +19,7 @@
 /* In the order in which the help lists them. */
 /* clang-format off */
 #define EACH_COMMAND(X) \
-	X(submit) X(run) X(status) X(show) X(explain) X(logs) \
+	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
 	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_import) \

@@ -44,6 +44,10 @@ struct task_spec {
 	const char *const *secrets; /* NULL-terminated names; NULL = none. Decoded: sorted, each once */
 	const char *input;          /* standard input, any bytes; NULL = empty */
 	size_t input_len;
+	const char *files; /* a tar archive with gzip, for the scratch directory; NULL = none */
+	size_t files_len;
+	bool script;                /* argv[0] is relative to the scratch directory */
+	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
 	/* Text is NULL if absent. A duration that has a default is negative if it is not to be written. */
 	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	int warn_signal;            /* number; 0 = none */
@@ -78,6 +82,12 @@ const char *task_label(const struct task_spec *spec);
  * truncated. Words are quoted as for a shell. Returns NULL if argv is NULL.
  */
 const char *task_command(struct arena *arena, const char *const *argv);
+/*
+ * Replaces the placeholders in the path for standard output or standard error. name may be NULL. Returns the path in
+ * arena, or NULL if it has an unknown placeholder.
+ */
+const char *task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name,
+    uint32_t attempt);
 /* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
 const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
 /* Reads a task, everything in arena. False when it is invalid (zkq-task(5)); then *why says why. */

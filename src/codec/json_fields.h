@@ -259,6 +259,8 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
 void decode_aim(struct reader *reader, struct placing *placing, const char *affinity);
 /* Marks every field that a task may have as known. */
 void request_task_fields(const struct reader *reader);
+/* Returns the text of a task without its sent files. Such a task is invalid, so it cannot run without them. */
+const char *task_text_without_files(struct arena *arena, const char *text);
 /* Sets task.invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /* The text of the task with its new time limit, and what its schedule says. */

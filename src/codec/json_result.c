@@ -87,34 +87,50 @@ read_fence(struct reader *reader, void *record)
 		reader_fail(reader, "fence", "must be 32 hexadecimal digits");
 }
 
+/* Uses base64 also where escapes would more than double the length, so that the size of a result has a limit. */
 static void
-write_tail(struct text *text, const void *record)
+write_bytes(struct text *text, const char *key, const char *data, size_t len)
 {
-	const struct outcome *outcome = &((const struct rec_result *)record)->outcome;
-	size_t quoted = text_quoted_len(outcome->tail, outcome->tail_len);
+	const size_t quoted = text_quoted_len(data, len);
 
-	if (!outcome->tail_len)
+	if (len == 0)
 		return;
-	/* Base64 also where escapes would more than double the length, so that the size of a result has a limit. */
-	if (quoted && quoted <= 2 * outcome->tail_len + 2) {
-		text_key(text, "tail");
-		text_quoted(text, outcome->tail, outcome->tail_len);
+	if (quoted && quoted <= 2 * len + 2) {
+		text_key(text, key);
+		text_quoted(text, data, len);
 	} else {
-		text_key(text, "tail_base64");
-		text_base64(text, outcome->tail, outcome->tail_len);
+		text_key(text, arena_printf(text->arena, "%s_base64", key));
+		text_base64(text, data, len);
 	}
 }
 
+static const char *
+read_bytes(struct reader *reader, const char *key, const char *base64_key, size_t *len)
+{
+	const char *data = read_string(reader, key);
+
+	if (!data)
+		return read_base64(reader, base64_key, len);
+	*len = strlen(data); /* the parser refuses NULs */
+	return data;
+}
+
 static void
-read_tail(struct reader *reader, void *record)
+write_output(struct text *text, const void *record)
+{
+	const struct outcome *outcome = &((const struct rec_result *)record)->outcome;
+
+	write_bytes(text, "tail", outcome->tail, outcome->tail_len);
+	write_bytes(text, "result", outcome->result, outcome->result_len);
+}
+
+static void
+read_output(struct reader *reader, void *record)
 {
 	struct outcome *outcome = &((struct rec_result *)record)->outcome;
 
-	outcome->tail = read_string(reader, "tail");
-	if (outcome->tail)
-		outcome->tail_len = strlen(outcome->tail); /* the parser refuses NULs */
-	else
-		outcome->tail = read_base64(reader, "tail_base64", &outcome->tail_len);
+	outcome->tail = read_bytes(reader, "tail", "tail_base64", &outcome->tail_len);
+	outcome->result = read_bytes(reader, "result", "result_base64", &outcome->result_len);
 }
 
 static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt, .always = true),
@@ -131,7 +147,8 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "stderr_bytes", outcome.stderr_bytes, .always = true),
 	FIELD(rec_result, "dropped_bytes", outcome.dropped_bytes, .always = true),
 	FIELD(rec_result, "log_complete", outcome.log_complete, .always = true),
-	FIELD(rec_result, "tail_masked", outcome.tail_masked), OWN(write_tail, read_tail), END };
+	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
+	FIELD(rec_result, "files_crc32", outcome.files_crc32), OWN(write_output, read_output), END };
 
 /* A task that no worker had has no run. */
 static void
@@ -167,8 +184,12 @@ write_task(struct text *text, const void *record)
 		const char *task =
 		    result->outcome.limit.applied ? encode_changed(text->arena, &changed, &len) : result->task;
 
+		task = one_line(text->arena, task, len);
+		/* A dead letter is still waiting to be run, so it keeps its files. */
+		if (result->outcome.state != STATE_DEAD)
+			task = task_text_without_files(text->arena, task);
 		text_key(text, "task");
-		text_words(text, one_line(text->arena, task, len));
+		text_words(text, task);
 	} else {
 		text_key(text, "task_base64");
 		text_base64(text, result->task, len);

@@ -23,6 +23,7 @@
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
 #define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
+#define OUTPUT_PATH_PHRASE "must be a path, in which { may only begin {id}, {name} or {attempt}"
 
 static bool
 name_ok(const char *text)
@@ -49,6 +50,44 @@ image_ok(const char *text)
 	const size_t len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-:/@+");
 
 	return len > 0 && len <= IMAGE_MAX_BYTES && !text[len] && text[0] != '-';
+}
+
+const char *
+task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name, uint32_t attempt)
+{
+	char *safe_name = arena_string(arena, name ? name : "task");
+	const char *const values[][2] = { { "{id}", id }, { "{name}", safe_name },
+		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id },
+		{ "%x", safe_name } /* as in Slurm */ };
+	const size_t count = sizeof values / sizeof *values;
+	struct text path = { .arena = arena };
+
+	/* A name must not lead to another directory. */
+	for (char *at = safe_name; *at; at++)
+		if (*at == '/' || (*at == '.' && at == safe_name))
+			*at = '_';
+	while (*pattern) {
+		size_t i = 0;
+
+		while (i < count && strncmp(pattern, values[i][0], strlen(values[i][0])) != 0)
+			i++;
+		if (i == count && *pattern == '{')
+			return NULL;
+		text_raw(&path, i < count ? values[i][1] : pattern, i < count ? strlen(values[i][1]) : 1);
+		pattern += i < count ? strlen(values[i][0]) : 1;
+	}
+	return path.data;
+}
+
+static bool
+output_path_ok(const char *text)
+{
+	struct arena arena = { 0 };
+	const bool ok =
+	    strlen(text) <= CWD_MAX_BYTES && strcmp(text, "-") != 0 && task_output_path(&arena, text, "", "", 0);
+
+	arena_free(&arena);
+	return ok;
 }
 
 static bool
@@ -176,6 +215,29 @@ write_input(struct text *text, const void *record)
 		text_key(text, "stdin_base64");
 		text_base64(text, input, len);
 	}
+}
+
+static void
+write_files(struct text *text, const void *record)
+{
+	const struct task_spec *spec = record;
+
+	if (!spec->files)
+		return;
+	text_key(text, "files_base64");
+	text_base64(text, spec->files, spec->files_len);
+}
+
+static void
+write_returns(struct text *text, const void *record)
+{
+	const char *const *patterns = ((const struct task_spec *)record)->returns;
+	int count = 0;
+
+	while (patterns && patterns[count])
+		count++;
+	if (count > 0)
+		text_strings(text, "return", patterns, count);
 }
 
 static void
@@ -393,6 +455,40 @@ read_input(struct reader *reader, void *record)
 	}
 	if (spec->input_len > INPUT_MAX)
 		reader_fail(reader, "stdin", "longer than 65536 bytes");
+}
+
+static void
+read_files(struct reader *reader, void *record)
+{
+	struct task_spec *spec = record;
+
+	spec->files = read_base64(reader, "files_base64", &spec->files_len);
+	if (read_field(reader, "files_removed"))
+		reader_fail(reader, "files_removed",
+		    "results do not keep the script or files of a task; submit it again");
+	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
+		reader_fail(reader, "files_base64", "must be a tar archive with gzip of at most 65536 bytes");
+	else if (!spec->files && read_bool(reader, "script", false))
+		reader_fail(reader, "script", "requires files_base64");
+}
+
+static void
+read_returns(struct reader *reader, void *record)
+{
+	const char *const *patterns = read_field(reader, "return") ? read_strings(reader, "return", false) : NULL;
+
+	for (int i = 0; patterns && patterns[i]; i++) {
+		const char *enclosed = arena_printf(reader->arena, "/%s/", patterns[i]);
+
+		if (i == RETURN_PATTERNS_MAX)
+			reader_fail(reader, "return", "at most 64 patterns are allowed");
+		else if (enclosed[1] == '/' || strstr(enclosed, "/../") || strlen(patterns[i]) > CWD_MAX_BYTES)
+			reader_fail(reader, "return", "must be a path below the task's working directory, without ..");
+		else if (strstr(enclosed, "**"))
+			reader_fail(reader, "return",
+			    "** is not supported; name a directory to return all that is below it");
+	}
+	((struct task_spec *)record)->returns = patterns;
 }
 
 static void
@@ -757,6 +853,23 @@ encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
 	} else {
 		*len = task->len;
 		text = arena_copy(arena, task->text, task->len);
+	}
+	json_decref(object);
+	return text;
+}
+
+const char *
+task_text_without_files(struct arena *arena, const char *text)
+{
+	/* Escapes may hide the name of the field. */
+	const bool must_parse = strstr(text, "files_base64") || strstr(text, "\\u00");
+	json_t *object = must_parse ? json_read_parse(arena, text, strlen(text), NULL) : NULL;
+	size_t len;
+
+	if (json_is_string(json_object_get(object, "files_base64"))) {
+		json_object_del(object, "files_base64");
+		jansson_set(object, "files_removed", json_true());
+		text = jansson_format(arena, object, &len);
 	}
 	json_decref(object);
 	return text;

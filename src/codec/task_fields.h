@@ -48,6 +48,15 @@
 	CUSTOM("stdin", TEXT, add_input_file, (.write = write_input, .read = read_input), \
 	    .letter = 'i', .name = "stdin", .argument = "FILE", \
 	    .help = "standard input, at most 64 KiB; '-' is your own") \
+	INTERNAL("files_base64", (.write = write_files, .read = read_files)) \
+	INTERNAL("script", (MEMBER(FIELD_BOOL, script))) \
+	CUSTOM("return", LIST, add_word, (.write = write_returns, .read = read_returns), \
+	    .name = "return", .argument = "GLOB", .help = "keep the files that match, for zkq run and zkq get") \
+	PLAIN("stdout", TEXT, stdout_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	    .name = "stdout", .argument = "FILE", \
+	    .help = "write standard output to FILE on a shared file\nsystem: 'logs/{name}-{id}.out'") \
+	PLAIN("stderr", TEXT, stderr_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	    .name = "stderr", .argument = "FILE", .help = "the same for standard error") \
 	PLAIN("time_limit", DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .argument = "TIME", .check = note_bare_number, \
 	    .help = "stop it with SIGTERM after TIME") \

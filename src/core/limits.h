@@ -23,6 +23,7 @@
 /* Sizes. A request above 1,048,575 bytes is cut off by the server and looks like connection loss. */
 #define PAYLOAD_DEFAULT_MAX (64 * 1024) /* one task, as JSON */
 #define PAYLOAD_HARD_MAX (512 * 1024)
+#define SENT_FILES_MAX (64 * 1024)  /* the archive of a task's script and files, in addition to that */
 #define BATCH_BYTES_MAX (64 * 1024) /* one b.<batch> znode: a worker reads it whole */
 #define REQUEST_BYTES_MAX 900000    /* one multi */
 /* what tasks and results say in it, unless one says more: servers keep the last 500 requests three times */
@@ -128,10 +129,12 @@
 #define PAUSE_LIMIT_MS (15 * 60 * 1000)
 /* Processes that outlive the main one may finish for this long (at most the kill grace), as in "tee >(gzip >f)". */
 #define ORPHAN_GRACE_MS 3000
-#define COMMAND_BYTES 200     /* of the command line in a result: enough to recognize it, and results are numerous */
-#define MESSAGE_BYTES 1024    /* of ZKQ_MESSAGE_FILE: in a claim, then in the result */
-#define MESSAGE_EVERY_MS 5000 /* of one task at most; each is a write of the ensemble */
-#define WARN_BEFORE_MS 60000  /* as sbatch's --signal: time to write a checkpoint */
+#define COMMAND_BYTES 200      /* of the command line in a result: enough to recognize it, and results are numerous */
+#define MESSAGE_BYTES 1024     /* of ZKQ_MESSAGE_FILE: in a claim, then in the result */
+#define RESULT_FILE_BYTES 4096 /* of ZKQ_RESULT_FILE: it is stored in the result */
+#define RETURN_PATTERNS_MAX 64 /* of a task; a pattern can match any number of files */
+#define MESSAGE_EVERY_MS 5000  /* of one task at most; each is a write of the ensemble */
+#define WARN_BEFORE_MS 60000   /* as sbatch's --signal: time to write a checkpoint */
 #define RETRIES_MAX 1000
 #define RETRY_DELAY_MS 10000 /* before the first retry: what failed for a moment's reason has a chance */
 #define RETRY_MAX_DELAY_MS (3600LL * 1000)

@@ -71,18 +71,17 @@ give_up(struct stream *stream, int error)
 		stream->capture->error = error;
 }
 
-/* Makes a file of the stream in the task's folder; -1 with errno. */
-static int
-make_file(const struct stream *stream, const char *suffix)
+int
+capture_create_file(const struct capture *capture, const char *word, const char *suffix)
 {
-	const struct capture_conf *conf = &stream->capture->conf;
+	const struct capture_conf *conf = &capture->conf;
 	int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC | O_APPEND;
 	char name[64], times[80];
 	int folder = conf->logs_fd < 0 ? -1 : directory_given(conf->logs_fd, conf->folder, conf->owner);
 
 	if (folder < 0)
 		return -1;
-	snprintf(name, sizeof name, "%s.%s%s", conf->prefix, capture_words[stream->kind], suffix);
+	snprintf(name, sizeof name, "%s.%s%s", conf->prefix, word, suffix);
 	int file = openat(folder, name, flags, 0600);
 	/* A run that was given back without being counted left it, and perhaps times that would not be ours. */
 	if (file < 0 && errno == EEXIST && unlinkat(folder, name, 0) == 0) {
@@ -102,7 +101,9 @@ make_file(const struct stream *stream, const char *suffix)
 static int
 make_timestamps(void *context)
 {
-	return make_file(context, TIMESTAMPS_SUFFIX);
+	const struct stream *stream = context;
+
+	return capture_create_file(stream->capture, capture_words[stream->kind], TIMESTAMPS_SUFFIX);
 }
 
 static bool
@@ -111,7 +112,7 @@ open_file(struct stream *stream)
 	const struct capture_conf *conf = &stream->capture->conf;
 
 	errno = ENOENT; /* when no files are kept */
-	stream->file = make_file(stream, "");
+	stream->file = capture_create_file(stream->capture, capture_words[stream->kind], "");
 	if (stream->file < 0) {
 		give_up(stream, errno);
 		return false;

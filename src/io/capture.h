@@ -26,6 +26,7 @@ enum capture_stream {
 };
 
 extern const char *const capture_words[CAPTURE_STREAMS]; /* "stdout", "stderr" */
+#define CAPTURE_FILES_WORD "files"                       /* names the archive of returned files in the same way */
 
 struct capture_conf {
 	int logs_fd;               /* directory that the files' folder is made in; -1 = keep no files */
@@ -53,6 +54,8 @@ struct capture_result {
 /* Makes the pipes and starts to read. Copies the strings of conf. NULL with errno when the system refuses. */
 struct capture *capture_new(struct event_base *base, const struct capture_conf *conf);
 void capture_free(struct capture *capture);
+/* Creates or replaces the file "<prefix>.<word><suffix>" beside the output. Returns it open for appending, or -1. */
+int capture_create_file(const struct capture *capture, const char *word, const char *suffix);
 /* The end of the pipe that the child gets. */
 int capture_fd(const struct capture *capture, enum capture_stream stream);
 /* The task has ended: takes what is still in the pipes, waits for nobody, closes everything. */

@@ -5,9 +5,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -107,22 +105,6 @@ walk_directory(int parent, const char *name, bool removing, struct measure *meas
 	return !removing || unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
-/* As walk_directory(), but name may also be a file of a task, which a crash has left behind. */
-static bool
-walk_entry(int parent, const char *name, bool removing, struct measure *measure)
-{
-	struct stat stat;
-
-	if (!strstr(name, LOG_FILE_SEPARATOR))
-		return walk_directory(parent, name, removing, measure);
-	if (removing)
-		return unlinkat(parent, name, 0) == 0;
-	if (fstatat(parent, name, &stat, AT_SYMLINK_NOFOLLOW) != 0)
-		return false;
-	add_file(measure, &stat);
-	return true;
-}
-
 static int
 compare_by_name(const void *a, const void *b)
 {
@@ -132,12 +114,8 @@ compare_by_name(const void *a, const void *b)
 static bool
 in_use(const struct log_cleanup *logs, const char *name)
 {
-	char directory[NAME_MAX + 1];
-	const char *key = directory;
-
-	snprintf(directory, sizeof directory, "%.*s", (int)strcspn(name, LOG_FILE_SEPARATOR), name);
 	return logs->in_use_count &&
-	    bsearch(&key, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	    bsearch(&name, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 }
 
 /*
@@ -156,14 +134,14 @@ read_all(struct pass *pass, bool removing, int from)
 
 		/* A folder that cannot be read now may be young, and stays. */
 		if (entry->d_name[0] == '.' || in_use(logs, entry->d_name) ||
-		    !walk_entry(logs->fd, entry->d_name, false, &measure) ||
+		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
 			continue;
 		int bucket = bucket_of(pass->now_ms - measure.newest_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
-		} else if (bucket >= from && walk_entry(logs->fd, entry->d_name, true, NULL)) {
+		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
 			logs->removed_bytes += measure.sum.bytes;
 		}

@@ -7,9 +7,6 @@
 
 #include <stdint.h>
 
-/* A file whose name is that of a task's directory, this and any text is in use when that directory is. */
-#define LOG_FILE_SEPARATOR ":"
-
 struct log_cleanup {
 	int fd; /* the directory */
 	int64_t age_max_s;

@@ -39,7 +39,7 @@ static bool hides; /* a task that became another user's would be out of our sigh
 const char *
 spawn_stage_word(enum spawn_stage stage)
 {
-	static const char *const words[] = { "fork", "setup", "nice", "chdir", "exec" };
+	static const char *const words[] = { "fork", "setup", "nice", "chdir", "output", "exec" };
 
 	return words[stage];
 }
@@ -141,7 +141,8 @@ static struct spawn_request *
 new_request(const struct spawn *wanted)
 {
 	const char *const texts[] = { wanted->program ? wanted->program : "", wanted->path ? wanted->path : "",
-		wanted->cwd ? wanted->cwd : "", NULL };
+		wanted->cwd ? wanted->cwd : "", wanted->output_paths[0] ? wanted->output_paths[0] : "",
+		wanted->output_paths[1] ? wanted->output_paths[1] : "", NULL };
 	size_t bytes = 0, strings = list_length(wanted->argv, &bytes) + list_length(wanted->environ, &bytes) + 2;
 
 	list_length(texts, &bytes);
@@ -156,6 +157,8 @@ new_request(const struct spawn *wanted)
 	order->spawn.program = spawn_copy(&end, wanted->program);
 	order->spawn.path = spawn_copy(&end, wanted->path);
 	order->spawn.cwd = spawn_copy(&end, wanted->cwd);
+	for (int i = 0; i < 2; i++)
+		order->spawn.output_paths[i] = spawn_copy(&end, wanted->output_paths[i]);
 	if (wanted->identity) {
 		order->identity = *wanted->identity;
 		order->identity.groups = own_groups;
@@ -351,6 +354,35 @@ make_work_directory(const char *cwd)
 	return fd >= 0 && fchdir(fd) == 0 && close(fd) == 0;
 }
 
+static bool
+is_same_file(int fd, int other_fd)
+{
+	struct stat one, other;
+
+	return fstat(fd, &one) == 0 && fstat(other_fd, &other) == 0 && one.st_dev == other.st_dev &&
+	    one.st_ino == other.st_ino;
+}
+
+static bool
+redirect_output(const struct spawn *spawn, struct spawn_error *error)
+{
+	/* With O_NONBLOCK, a FIFO without a reader is an error instead of an endless wait. */
+	const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOCTTY | O_NONBLOCK | O_CLOEXEC;
+
+	for (error->stream = 0; error->stream < 2; error->stream++) {
+		const char *path = spawn->output_paths[error->stream];
+
+		if (!path)
+			continue;
+		const int fd = open(path, flags, 0666);
+		/* Two streams in one file must share their offset, or they would overwrite each other. */
+		if (fd < 0 || fcntl(fd, F_SETFL, 0) != 0 ||
+		    dup2(is_same_file(fd, STDOUT_FILENO) ? STDOUT_FILENO : fd, STDOUT_FILENO + error->stream) < 0)
+			return false;
+	}
+	return true;
+}
+
 static void
 run_child(const void *context, bool outside)
 {
@@ -395,6 +427,9 @@ run_child(const void *context, bool outside)
 	}
 	if (spawn->task)
 		umask(spawn->umask); /* not before: the directory may have been made for all tasks */
+	error->stage = SPAWN_OUTPUT;
+	if (!redirect_output(spawn, error))
+		goto failed;
 	error->stage = SPAWN_EXEC;
 	errno = exec_in_path(spawn, error);
 failed:
@@ -465,6 +500,9 @@ spawn_error_text(const struct spawn_error *error, const char *where, char text[S
 
 	if (error->stage == SPAWN_CHDIR)
 		snprintf(text, SPAWN_WHY, "cannot enter directory %.300s%s: %s", cwd, where, why);
+	else if (error->stage == SPAWN_OUTPUT)
+		snprintf(text, SPAWN_WHY, "cannot create the output file %.300s%s: %s",
+		    spawn->output_paths[error->stream != 0], where, why);
 	else if (error->stage == SPAWN_NICE)
 		snprintf(text, SPAWN_WHY, "cannot have niceness %d%s: %s", spawn->nice, where, why);
 	else if (error->stage != SPAWN_EXEC)

@@ -17,6 +17,7 @@ enum spawn_stage {
 	SPAWN_SETUP,
 	SPAWN_NICE,
 	SPAWN_CHDIR,
+	SPAWN_OUTPUT,
 	SPAWN_EXEC
 };
 #define SPAWN_STAGES (SPAWN_EXEC + 1)
@@ -30,6 +31,7 @@ struct spawn_error {
 	enum spawn_stage stage;
 	int error;
 	bool in_root_directory; /* cwd could not be entered, and may_lack_cwd applied */
+	int stream;             /* of SPAWN_OUTPUT: the index in spawn.output_paths */
 	bool there; /* of SPAWN_EXEC: the file is there; what is missing is something that it needs, or a right */
 	/* ... that the file's first line names, with the carriage return of one from Windows */
 	char interpreter[SPAWN_INTERPRETER];
@@ -46,22 +48,23 @@ struct identity {
 };
 
 struct spawn {
-	const char *const *argv;    /* ends with NULL; argv[0] without a slash is looked up in path */
-	const char *const *environ; /* ends with NULL */
-	const char *program;        /* exec this file instead of argv[0]; may be NULL */
-	const char *path;           /* "/usr/bin:/bin"; may be NULL when it is not needed */
-	const char *cwd;            /* NULL = ours */
-	bool make_cwd;              /* ... is made if it is not there */
-	bool may_lack_cwd;          /* ... is / if it cannot be entered */
-	int in, out, err;           /* become 0, 1, 2; in: -1 = /dev/null; out, err: -1 = ours */
-	int pass[SPAWN_PASS_MAX];   /* become 3, 4 ... up to the first 0 */
-	int cgroup_fd;              /* group to be born in, or -1 */
-	bool task;                  /* a foreign program: own session, no core files */
-	mode_t umask;               /* of a task */
-	uint64_t memory_max;        /* of a task: writable memory of each of its processes, in bytes; 0 = as ours */
-	uint64_t mark;              /* ... what its processes are known by: process.h */
-	int64_t start_by_ms;        /* of clock_boot_ms(): a child that is later fails with ETIME; 0 = any time */
-	bool dies_with_us;          /* SIGKILL when this process ends */
+	const char *const *argv;     /* ends with NULL; argv[0] without a slash is looked up in path */
+	const char *const *environ;  /* ends with NULL */
+	const char *program;         /* exec this file instead of argv[0]; may be NULL */
+	const char *path;            /* "/usr/bin:/bin"; may be NULL when it is not needed */
+	const char *cwd;             /* NULL = ours */
+	bool make_cwd;               /* ... is made if it is not there */
+	bool may_lack_cwd;           /* ... is / if it cannot be entered */
+	int in, out, err;            /* become 0, 1, 2; in: -1 = /dev/null; out, err: -1 = ours */
+	const char *output_paths[2]; /* files that replace out and err, opened by the child in cwd; may be NULL */
+	int pass[SPAWN_PASS_MAX];    /* become 3, 4 ... up to the first 0 */
+	int cgroup_fd;               /* group to be born in, or -1 */
+	bool task;                   /* a foreign program: own session, no core files */
+	mode_t umask;                /* of a task */
+	uint64_t memory_max;         /* of a task: writable memory of each of its processes, in bytes; 0 = as ours */
+	uint64_t mark;               /* ... what its processes are known by: process.h */
+	int64_t start_by_ms;         /* of clock_boot_ms(): a child that is later fails with ETIME; 0 = any time */
+	bool dies_with_us;           /* SIGKILL when this process ends */
 	const struct identity *identity; /* NULL = as we are; else we are root, and see spawn_guards_memory() */
 	int nice;                        /* niceness, if identity may have it; 0 = ours */
 	bool no_new_privileges;          /* sudo(8) and other set-user-ID programs do not get it any */

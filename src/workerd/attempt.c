@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -26,6 +27,7 @@
 #include "workerd/secrets.h"
 #include "workerd/task_io.h"
 #include "workerd/terminate.h"
+#include "workerd/transfer.h"
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
@@ -34,10 +36,12 @@
 #define SLOW_DISK_POLLS 2   /* then the state directory is checked */
 #define PREPARE_POLLS 6     /* then the task is better off on another worker */
 #define FINISH_POLLS 11     /* then the result is more important than the end of the output */
+#define UNPACK_POLLS 60     /* for at most 64 MiB */
+#define PACK_POLLS 600      /* for at most 1 GiB, possibly from a network file system */
 #define UNKILLABLE_POLLS 60 /* a process that outlives SIGKILL for so long hangs in the kernel */
 /* RLIMIT_DATA also counts writable pages that are never touched, such as most of the stack of each thread. */
 #define UNTOUCHED_MIB 128
-#define CHDIR_MAX_S 30
+#define CHDIR_MAX_S 30            /* includes opening the files for --stdout and --stderr */
 #define NOT_STARTED_DELAY_MS 1000 /* so a machine out of processes does not spin its tasks round */
 
 static void
@@ -66,12 +70,20 @@ attempt_is_alive(const struct attempt *attempt)
 	return attempt->phase < ATTEMPT_FINISHING;
 }
 
+static void
+abort_transfer(struct attempt *attempt)
+{
+	transfer_abort(attempt->transfer);
+	attempt->transfer = NULL;
+}
+
 /* The outcome of an attempt that never had a process. */
 static void
 end_at_once(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	struct outcome *outcome = &attempt->outcome;
 
+	abort_transfer(attempt);
 	task_io_abandon(attempt->io);
 	attempt->io = NULL;
 	enter_phase(attempt, ATTEMPT_ENDED);
@@ -104,6 +116,98 @@ attempt_delay_end(struct attempt *attempt)
 	attempt->delay = timer_new(attempt->host->base, on_delay_over, attempt);
 	timer_set(attempt->delay, NOT_STARTED_DELAY_MS);
 	return true;
+}
+
+/* ---- sent and returned files ---- */
+
+static const char *
+working_directory(const struct attempt *attempt)
+{
+	return attempt->spec.cwd ? attempt->spec.cwd : task_io_setup(attempt->io)->directory;
+}
+
+static mode_t
+umask_of(const struct task_spec *spec)
+{
+	return spec->umask ? (mode_t)strtoul(spec->umask, NULL, 8) : 022;
+}
+
+/* A root user keeps the runner's identity: some containers know no other user, and even forbid setting the groups. */
+static const struct identity *
+identity_of(const struct user *user)
+{
+	return user && user->identity.uid != 0 ? &user->identity : NULL;
+}
+
+/* Returns a message for the result, in the attempt's arena. why may contain any bytes. */
+static const char *
+describe_transfer_error(struct attempt *attempt, const char *what, const char *why)
+{
+	char text[TARBALL_MESSAGE_SIZE];
+
+	utf8_copy(why, strlen(why), text, sizeof text);
+	return arena_printf(&attempt->arena, "cannot %s on %s: %s", what, attempt->claim.worker, text);
+}
+
+/* why is NULL if all files have been packed. */
+static void
+end_packing(struct attempt *attempt, const char *why)
+{
+	abort_transfer(attempt);
+	if (why)
+		attempt->return_error = describe_transfer_error(attempt, "return its files", why);
+	attempt->polls = 0;
+	task_io_finish(attempt->io);
+}
+
+static void
+on_packed(void *context, const struct tarball_report *report)
+{
+	struct attempt *attempt = context;
+
+	attempt->transfer = NULL;
+	attempt->outcome.files_bytes = report->bytes;
+	attempt->outcome.files_crc32 = report->crc32;
+	attempt->return_unmatched = report->status == TARBALL_OK;
+	end_packing(attempt, report->message[0] ? report->message : NULL);
+}
+
+/* All processes are gone, so the files do not change any more. The task_io is finished afterwards. */
+static void
+pack_files(struct attempt *attempt)
+{
+	const bool runs_again = attempt->fenced || (attempt->stopping && attempt->stop_state == STATE_LOST);
+
+	if (!attempt->spec.returns || attempt->error->error || (runs_again && attempt->status != 0)) {
+		end_packing(attempt, NULL);
+		return;
+	}
+	attempt->transfer = transfer_start(&(struct transfer_conf){
+	    .directory = working_directory(attempt),
+	    .patterns = attempt->spec.returns,
+	    .archive_fd = task_io_setup(attempt->io)->archive_fd,
+	    .identity = attempt->identity,
+	    .on_done = on_packed,
+	    .context = attempt,
+	});
+	if (!attempt->transfer)
+		end_packing(attempt, strerror(errno));
+}
+
+/* A task whose products are incomplete has not succeeded, whatever its exit status. */
+static void
+apply_return_error(struct attempt *attempt)
+{
+	struct outcome *outcome = &attempt->outcome;
+
+	if (!attempt->return_error || outcome->reason_code != END_NONE)
+		return;
+	/* It is no surprise that a command which failed has not written all its files. */
+	if (outcome->state != STATE_DONE && attempt->return_unmatched)
+		return;
+	outcome->state = STATE_FAILED;
+	outcome->reason_code = END_RETURN_FAILED;
+	outcome->reason = attempt->return_error;
 }
 
 /* ---- stopping ---- */
@@ -194,6 +298,13 @@ attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason rea
 		end_at_once(attempt, state, reason);
 		notify_host(attempt, NEWS_ENDED);
 		return;
+	}
+	/* Other reasons to stop can wait for the files, which saves running the task again. */
+	if (attempt->transfer && (state == STATE_CANCELLED || grace_ms == 0)) {
+		if (!attempt->stopping)
+			keep_stop(attempt, state, reason);
+		attempt->stopping = true;
+		end_packing(attempt, NULL);
 	}
 	if (!attempt_is_alive(attempt))
 		return;
@@ -304,6 +415,11 @@ fault_of(const struct attempt *attempt, const struct spawn_error *error)
 	case EPERM:
 	case ETXTBSY:
 		return END_CANNOT_EXECUTE;
+	case EDQUOT:
+	case ENOSPC:
+	case ENXIO:
+	case EROFS:
+		return error->stage == SPAWN_OUTPUT ? END_CANNOT_EXECUTE : END_UNAVAILABLE;
 	default:
 		return END_UNAVAILABLE;
 	}
@@ -317,8 +433,8 @@ attempt_not_started(struct attempt *attempt)
 	const struct spawn_error *error = attempt->error;
 	const char *hint = error->stage == SPAWN_CHDIR ? "; make it, or name another (-C)"
 	    : error->stage == SPAWN_NICE ? "; below 0 only root can have it, unless the worker's service has LimitNICE="
-	    : error->there || error->error != ENOENT ? ""
-						     : attempt->hint;
+	    : error->stage != SPAWN_EXEC || error->there || error->error != ENOENT ? ""
+										   : attempt->hint;
 	char where[WORKER_NAME_MAX + 8], why[SPAWN_WHY], text[sizeof attempt->reason];
 
 	snprintf(where, sizeof where, " on %s", attempt->claim.worker);
@@ -431,7 +547,9 @@ end_when_finished(struct attempt *attempt)
 		attempt_not_started(attempt);
 	} else {
 		evaluate_exit(attempt);
+		apply_return_error(attempt);
 	}
+	arena_free(&attempt->spec_arena);
 	spawn_forget(attempt->error);
 	attempt->error = NULL;
 	outcome->ended_wall_ms = clock_wall_ms();
@@ -454,6 +572,23 @@ keep_message(struct attempt *attempt)
 }
 
 static void
+keep_result_file(struct attempt *attempt)
+{
+	const char *data;
+	const ssize_t len = task_io_result_file(attempt->io, &data);
+
+	if (len > 0 && len <= RESULT_FILE_BYTES) {
+		attempt->outcome.result = arena_copy(&attempt->arena, data, (size_t)len);
+		attempt->outcome.result_len = (size_t)len;
+	} else if (len != 0) {
+		attempt->return_unmatched = false;
+		attempt->return_error = len < 0
+		    ? "cannot read $ZKQ_RESULT_FILE"
+		    : "it wrote more than 4096 bytes to $ZKQ_RESULT_FILE; use --return for larger results";
+	}
+}
+
+static void
 keep_output(struct attempt *attempt)
 {
 	const struct capture_result *captured = task_io_result(attempt->io);
@@ -472,6 +607,7 @@ keep_output(struct attempt *attempt)
 	if (captured->error)
 		log_warning("task %s: its output could not be kept: %s", attempt->id, strerror(captured->error));
 	keep_message(attempt);
+	keep_result_file(attempt);
 	attempt->io = NULL;
 }
 
@@ -544,7 +680,7 @@ attempt_clear(struct attempt *attempt)
 	enter_phase(attempt, ATTEMPT_FINISHING);
 	termination_end(attempt->termination);
 	attempt->termination = NULL;
-	task_io_finish(attempt->io);
+	pack_files(attempt);
 	send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_REMOVE });
 	/* If the watchdog has killed processes, its report can arrive after their death. */
 	attempt->awaits_reports = (died_of_sigkill(attempt) || had_orphans) &&
@@ -751,34 +887,42 @@ register_with_watchdog(const struct attempt *attempt)
 	    watchdog_client_flush(attempt->host->watchdog);
 }
 
+static const char *
+output_path(struct attempt *attempt, const char *pattern)
+{
+	return pattern ? task_output_path(&attempt->spec_arena, pattern, attempt->id, task_label(&attempt->spec),
+			     attempt->claim.run)
+		       : NULL;
+}
+
 /* 0, or -1 with errno: ESRCH if there is no watchdog. */
 static int
 spawn_task(struct attempt *attempt, const struct user *user, const char *const *environment, const char *path)
 {
 	const struct attempt_host *host = attempt->host;
 	const struct task_spec *spec = &attempt->spec;
-	const char *work_dir = host->work_dir, *home = user ? user->home : "/";
+	const char *work_dir = host->work_dir, *home = user ? user->home : "/", *cwd = working_directory(attempt);
 	struct spawn wanted = {
 		.argv = spec->argv,
 		.environ = environment,
 		.path = path,
-		.cwd = spec->cwd  ? spec->cwd
+		.cwd = cwd        ? cwd
 		    : work_dir[0] ? work_dir
 				  : home,
 		.in = spawn_input(spec->input, spec->input ? spec->input_len : 0),
 		.out = task_io_setup(attempt->io)->fds[CAPTURE_STDOUT],
 		.err = task_io_setup(attempt->io)->fds[CAPTURE_STDERR],
+		.output_paths = { output_path(attempt, spec->stdout_path), output_path(attempt, spec->stderr_path) },
 		.cgroup_fd = -1,
-		.make_cwd = !spec->cwd && work_dir[0] && !user,
-		.may_lack_cwd = !spec->cwd && !work_dir[0],
+		.make_cwd = !cwd && work_dir[0] && !user,
+		.may_lack_cwd = !cwd && !work_dir[0],
 		.task = true,
 		.mark = attempt->mark,
 		.start_by_ms = attempt->start_by_ms,
 		.dies_with_us = true,
 		.nice = spec->nice,
-		.umask = spec->umask ? (mode_t)strtoul(spec->umask, NULL, 8) : 022,
-		/* Who is root stays it: some containers know nobody else, and forbid even to set one's groups. */
-		.identity = user && user->identity.uid != 0 ? &user->identity : NULL,
+		.umask = umask_of(spec),
+		.identity = identity_of(user),
 	};
 
 	if (wanted.in < 0)
@@ -881,7 +1025,22 @@ apply_features(struct attempt *attempt, const char *const **environment)
 	return true;
 }
 
-/* The pipes and the message file exist. Leaves the attempt RUNNING or ENDED. */
+/* The runner may have another user for the queue by the time the files are packed. */
+static void
+keep_identity(struct attempt *attempt, const struct identity *identity)
+{
+	struct arena *arena = &attempt->spec_arena;
+	struct identity *copy = arena_alloc(arena, sizeof *copy);
+	gid_t *groups = arena_alloc(arena, (size_t)identity->group_count * sizeof *groups + 1);
+
+	for (int i = 0; i < identity->group_count; i++)
+		groups[i] = identity->groups[i];
+	*copy = *identity;
+	copy->groups = groups;
+	attempt->identity = copy;
+}
+
+/* The pipes and all files exist. Leaves the attempt RUNNING or ENDED. */
 static void
 start_process(struct attempt *attempt)
 {
@@ -890,14 +1049,14 @@ start_process(struct attempt *attempt)
 	const struct user *user;
 	const char *path;
 
-	if (setup->error) {
-		fail_to_spawn(attempt, setup->error);
-		return;
-	}
 	if (!find_user(attempt, &user))
 		return;
-	const char *const *environment = environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec,
-	    user, setup->message_file, &path);
+	/* The decoder has allocated the list in spec_arena. */
+	if (spec->script && spec->cwd)
+		((const char **)spec->argv)[0] =
+		    arena_printf(&attempt->spec_arena, "%s/%s", setup->directory, spec->argv[0]);
+	const char *const *environment =
+	    environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &path);
 	attempt->hint = hint_for(spec->argv[0]);
 	if (!apply_features(attempt, &environment))
 		return;
@@ -914,15 +1073,77 @@ start_process(struct attempt *attempt)
 		attempt_warn(attempt, spec->time_limit_ms);
 }
 
+/* Reports the end of PREPARING. */
+static void
+report_start(struct attempt *attempt)
+{
+	if (!attempt->spec.returns) {
+		arena_free(&attempt->spec_arena);
+		attempt->spec = (struct task_spec){ .noop = false };
+	}
+	notify_host(attempt, attempt->phase == ATTEMPT_RUNNING ? NEWS_STARTED : NEWS_ENDED);
+}
+
+static void
+on_unpacked(void *context, const struct tarball_report *report)
+{
+	struct attempt *attempt = context;
+
+	attempt->transfer = NULL;
+	if (report->status == TARBALL_OK) {
+		start_process(attempt);
+	} else {
+		attempt->outcome.reason = describe_transfer_error(attempt, "unpack its files", report->message);
+		if (report->status == TARBALL_FAILED)
+			refuse_start(attempt, END_UNAVAILABLE, attempt->outcome.reason);
+		else
+			end_at_once(attempt, STATE_FAILED, END_INVALID);
+	}
+	report_start(attempt);
+}
+
+/* Returns false with errno. */
+static bool
+unpack_files(struct attempt *attempt)
+{
+	const int fd = spawn_input(attempt->spec.files, attempt->spec.files_len);
+
+	if (fd < 0)
+		return false;
+	attempt->transfer = transfer_start(&(struct transfer_conf){
+	    .directory = task_io_setup(attempt->io)->directory,
+	    .archive_fd = fd,
+	    .identity = attempt->identity,
+	    .umask = umask_of(&attempt->spec) & ~(mode_t)S_IRWXU,
+	    .on_done = on_unpacked,
+	    .context = attempt,
+	});
+	close(fd);
+	return attempt->transfer != NULL;
+}
+
+static void
+on_io_ready(struct attempt *attempt)
+{
+	const int error = task_io_setup(attempt->io)->error;
+
+	if (error)
+		fail_to_spawn(attempt, error);
+	else if (!attempt->spec.files)
+		start_process(attempt);
+	else if (!unpack_files(attempt))
+		fail_to_spawn(attempt, errno);
+	if (!attempt->transfer)
+		report_start(attempt);
+}
+
 static void
 on_io_event(void *context, enum task_io_event event)
 {
 	struct attempt *attempt = context;
 
 	if (event == TASK_IO_READY) {
-		start_process(attempt);
-		arena_free(&attempt->spec_arena);
-		notify_host(attempt, attempt->phase == ATTEMPT_RUNNING ? NEWS_STARTED : NEWS_ENDED);
+		on_io_ready(attempt);
 	} else if (event == TASK_IO_MESSAGE) {
 		keep_message(attempt);
 		notify_host(attempt, NEWS_MESSAGE);
@@ -955,7 +1176,11 @@ prepare(struct attempt *attempt, const struct message *message)
 	const struct task_spec *spec = &message->start.spec;
 	struct task_io_conf conf = {
 		.logs_fd = host->logs_fd,
-		.logs_path = host->logs_path,
+		.scratch_fd = host->scratch_fd,
+		.scratch_path = host->scratch_path,
+		.inc = host->inc,
+		.needs_directory = spec->files || (spec->returns && !spec->cwd),
+		.returns_files = spec->returns != NULL,
 		.id = attempt->id,
 		.run = attempt->claim.run,
 		.service = spec->restart != NULL,
@@ -965,6 +1190,8 @@ prepare(struct attempt *attempt, const struct message *message)
 
 	if (!find_user(attempt, &conf.user))
 		return;
+	if ((spec->files || spec->returns) && identity_of(conf.user))
+		keep_identity(attempt, identity_of(conf.user));
 	/* A later lease does not count: it may come from a new registration, after the claim was revoked. */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;
@@ -1030,6 +1257,7 @@ attempt_free(struct attempt *attempt)
 		return;
 	timer_free(attempt->delay);
 	timer_free(attempt->warn_timer);
+	abort_transfer(attempt);
 	task_io_abandon(attempt->io);
 	termination_end(attempt->termination);
 	spawn_forget(attempt->error);
@@ -1045,10 +1273,13 @@ attempt_free(struct attempt *attempt)
 static void
 poll_processes(struct attempt *attempt)
 {
-	/* The child still waits to enter its directory, which is on a mount that does not answer. */
-	if (attempt->error->stage == SPAWN_CHDIR && !attempt->error->error && !attempt->killed &&
+	const enum spawn_stage stage = attempt->error->stage;
+
+	/* The child still waits for its directory or its output file, which is on a mount that does not answer. */
+	if ((stage == SPAWN_CHDIR || stage == SPAWN_OUTPUT) && !attempt->error->error && !attempt->killed &&
 	    clock_boot_seconds() > attempt->started + CHDIR_MAX_S)
-		attempt_stop(attempt, STATE_LOST, attempt->own_cwd ? END_SPAWN_FAILED : END_UNAVAILABLE, 0);
+		attempt_stop(attempt, STATE_LOST,
+		    stage == SPAWN_CHDIR && attempt->own_cwd ? END_SPAWN_FAILED : END_UNAVAILABLE, 0);
 	if (attempt->termination && attempt->polls >= TERMINATE_POLLS && termination_cancel_group(attempt->termination))
 		terminate_group(attempt);
 	if (!attempt->killed)
@@ -1061,12 +1292,25 @@ poll_processes(struct attempt *attempt)
 	}
 }
 
+static void
+poll_transfer(struct attempt *attempt)
+{
+	if (attempt->phase == ATTEMPT_FINISHING && attempt->polls >= PACK_POLLS) {
+		end_packing(attempt, "reading them has timed out");
+	} else if (attempt->phase == ATTEMPT_PREPARING && attempt->polls >= UNPACK_POLLS) {
+		refuse_start(attempt, END_UNAVAILABLE, "unpacking its files has timed out");
+		notify_host(attempt, NEWS_ENDED);
+	}
+}
+
 void
 attempt_poll(struct attempt *attempt)
 {
 	attempt->polls++;
 	if (attempt->phase == ATTEMPT_RUNNING || attempt->phase == ATTEMPT_CLEARING) {
 		poll_processes(attempt);
+	} else if (attempt->transfer) {
+		poll_transfer(attempt);
 	} else if (attempt->io && attempt->polls == SLOW_DISK_POLLS) {
 		notify_host(attempt, NEWS_SLOW_DISK);
 	} else if (attempt->phase == ATTEMPT_PREPARING && attempt->polls == PREPARE_POLLS) {

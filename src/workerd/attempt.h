@@ -10,7 +10,10 @@
  * itself, and the rest of the kill grace if the attempt is being stopped. An attempt that starts nothing (a no-op, an
  * invalid task, a refused start) is ENDED from the beginning.
  *
- * No function here waits for a task or a disk: see task_io.h and terminate.h. The watchdog holds all deadlines.
+ * Sent files are unpacked at the end of PREPARING, and returned files are packed at the start of FINISHING.
+ *
+ * No function here waits for a task or a disk: see task_io.h, transfer.h and terminate.h. The watchdog holds all
+ * deadlines.
  */
 #pragma once
 
@@ -42,6 +45,7 @@ struct event_base;
 struct task_io;
 struct termination;
 struct timer;
+struct transfer;
 struct users;
 struct watchdog_client;
 
@@ -63,10 +67,11 @@ enum attempt_event {
 /* What all attempts of a runner share. */
 struct attempt_host {
 	struct event_base *base;
-	const char *inc;       /* of the runner: processes bear its mark */
-	int logs_fd;           /* directory of the logs, or -1 */
-	const char *logs_path; /* ... and its absolute path */
-	const char *work_dir;  /* of tasks that name none, "" = the home of their user */
+	const char *inc;          /* of the runner: processes bear its mark */
+	int logs_fd;              /* directory of the logs, or -1 */
+	int scratch_fd;           /* the directory of workerd/scratch.h */
+	const char *scratch_path; /* its absolute path */
+	const char *work_dir;     /* of tasks that name none, "" = the home of their user */
 	struct users *users; /* whose tasks these are; NULL = all queues are served and tasks run as we do, in tests */
 	struct cgroup *cgroup; /* NULL = none can be made */
 	struct watchdog_client *watchdog;
@@ -88,7 +93,7 @@ struct attempt {
 	bool forgotten; /* its result is not wanted: it is freed when it has ended */
 
 	/* Its start. */
-	struct task_spec spec; /* its strings are in spec_arena, until it is started */
+	struct task_spec spec; /* its strings are in spec_arena, until it is started or its files are packed */
 	struct arena spec_arena;
 	bool prepared;       /* it is or was PREPARING */
 	int64_t start_by_ms; /* the end of the lease under which it was accepted; 0 = it needs none */
@@ -114,6 +119,10 @@ struct attempt {
 	bool output_lost;   /* it could not be written */
 	char *message;      /* the last progress message; NULL = none */
 	char *tail;
+	struct transfer *transfer;       /* while its files are being unpacked or packed */
+	const struct identity *identity; /* of these transfers, in spec_arena; NULL = the runner's */
+	const char *return_error;        /* why its files or its result file were not kept; in arena */
+	bool return_unmatched;           /* that error is only a pattern without a match */
 
 	/* Warning and stopping it. */
 	int64_t kill_grace_ms;

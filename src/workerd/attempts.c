@@ -18,6 +18,7 @@
 #include "io/cgroup.h"
 #include "io/loop.h"
 #include "io/process.h"
+#include "workerd/transfer.h"
 #include "workerd/watchdog_client.h"
 
 #define ORPHANS_MAX 4096 /* looked at in one pass; the next pass sees the others */
@@ -224,7 +225,7 @@ check_orphan(struct attempts *attempts, pid_t pid)
 
 	HASH_FIND(hh_pid, attempts->running, &pid, sizeof pid, owner);
 	if (owner || pid == watchdog_client_pid(attempts->host.watchdog) ||
-	    attempts->is_helper(attempts->context, pid) || is_zombie(pid) ||
+	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid) ||
 	    (attempts->host.cgroup && cgroup_contains(attempts->host.cgroup, pid)))
 		return;
 	process_marked(pid, &mark);
@@ -283,6 +284,8 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 		watchdog_client_reaped(attempts->host.watchdog, status);
 	} else if (attempts->is_helper(attempts->context, pid)) {
 		attempts->helper_ended(attempts->context, pid, status);
+	} else {
+		transfer_reaped(pid, status);
 	}
 }
 

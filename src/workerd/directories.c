@@ -24,6 +24,7 @@
 #include "io/log_cleanup.h"
 #include "io/random.h"
 #include "io/thread_call.h"
+#include "workerd/scratch.h"
 
 #define LOOK_PAUSE_MS 3000
 #define AGAIN_MS 200 /* when something went wrong during a look */
@@ -42,7 +43,8 @@
 
 struct directories {
 	struct directories_conf conf;
-	int state_fd, logs_fd; /* numbers that stay */
+	int state_fd, logs_fd, scratch_fd; /* numbers that stay */
+	const char *inc;
 	struct thread_call *looker, *cleaner;
 	struct timer *timer; /* of a look that is late, or for the next one when something is wrong */
 	bool looking, cleaning, again;
@@ -138,7 +140,7 @@ try_write(int fd)
 	return !error;
 }
 
-/* Tasks of other users pass through these directories to their message files, but cannot list the tasks. */
+/* Tasks of other users pass through these directories to their own files, but cannot list the tasks. */
 static bool
 open_to_tasks(int state, int logs)
 {
@@ -187,6 +189,22 @@ make_trusted_state_directory(struct directories *folders)
 	    trusted_path_check(logs, why, sizeof why) == TRUST_REFUSED)
 		return fail(folders, "state", path, why);
 	return !created || chmod(path, 0711) == 0 || fail_with_errno(folders, "state", path);
+}
+
+/* Tasks of other users reach their own entries by name. Root trusts the entries, so it must own the directory. */
+static bool
+check_scratch_directory(struct directories *folders)
+{
+	const int fd = directory_open_below(folders->state_fd, "scratch");
+
+	if (fd >= 0 && (geteuid() != 0 || (fchown(fd, 0, (gid_t)-1) == 0 && fchmod(fd, 0711) == 0))) {
+		replace_fd(&folders->scratch_fd, fd);
+		return true;
+	}
+	fail_with_errno(folders, "scratch directory in the state", folders->conf.state_dir);
+	if (fd >= 0)
+		close(fd);
+	return false;
 }
 
 static bool
@@ -286,7 +304,7 @@ check_all(void *context)
 	folders->renewed = false;
 	folders->fault[0] = '\0';
 	atomic_store(&folders->at, folders->conf.state_dir);
-	bool done = check_state_directory(folders);
+	bool done = check_state_directory(folders) && check_scratch_directory(folders);
 	if (done)
 		directory_space(folders->state_fd, &folders->space);
 	atomic_store(&folders->at, folders->conf.work_dir);
@@ -300,7 +318,7 @@ directories_open(const struct directories_conf *conf, const char **fault)
 {
 	static struct directories only; /* the threads may never come back from it */
 
-	only = (struct directories){ .conf = *conf, .state_fd = -1, .logs_fd = -1 };
+	only = (struct directories){ .conf = *conf, .state_fd = -1, .logs_fd = -1, .scratch_fd = -1 };
 	check_all(&only);
 	*fault = only.fault;
 	return only.fault[0] ? NULL : &only;
@@ -316,6 +334,12 @@ int
 directories_logs(const struct directories *folders)
 {
 	return folders->logs_fd;
+}
+
+int
+directories_scratch(const struct directories *folders)
+{
+	return folders->scratch_fd;
 }
 
 /* ---- old output ---- */
@@ -336,6 +360,7 @@ clean_logs(void *context)
 {
 	struct directories *folders = context;
 
+	scratch_remove_stale(folders->scratch_fd, folders->inc);
 	log_cleanup_run(&folders->old);
 }
 
@@ -435,8 +460,9 @@ directories_check(struct directories *folders, bool now)
 }
 
 bool
-directories_begin(struct directories *folders, struct event_base *base)
+directories_begin(struct directories *folders, struct event_base *base, const char *inc)
 {
+	folders->inc = inc;
 	folders->timer = timer_new(base, on_timer, folders);
 	folders->looker = thread_call_new(base, check_all, on_checked, folders);
 	folders->cleaner = thread_call_new(base, clean_logs, on_cleaned, folders);

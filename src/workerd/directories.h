@@ -32,14 +32,18 @@ struct directories_conf {
  */
 struct directories *directories_open(const struct directories_conf *conf, const char **fault);
 /*
- * Descriptors of state_dir and of the directory "logs" in it. When a directory is made again, its descriptor keeps its
- * number and stands for the new one.
+ * Descriptors of state_dir and of the directories "logs" and "scratch" in it. When a directory is made again, its
+ * descriptor keeps its number and stands for the new one.
  */
 int directories_state(const struct directories *folders);
 int directories_logs(const struct directories *folders);
+int directories_scratch(const struct directories *folders);
 
-/* From now on seen() and the others are called, in the loop. False when the system refuses. */
-bool directories_begin(struct directories *folders, struct event_base *base);
+/*
+ * From now on seen() and the others are called, in the loop. inc is the incarnation of the runner, and is borrowed. False
+ * when the system refuses.
+ */
+bool directories_begin(struct directories *folders, struct event_base *base, const char *inc);
 /*
  * Has a look at the directories begun, unless there was one in the last seconds. now: something has gone wrong there,
  * so look at once, and try to write to the state directory, too.

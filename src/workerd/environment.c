@@ -11,6 +11,7 @@
 
 #include "codec/path.h"
 #include "io/process.h"
+#include "workerd/task_io.h"
 #include "workerd/users.h"
 
 #define JAVA_OPTIONS "JAVA_TOOL_OPTIONS"
@@ -20,7 +21,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define OF_USER 3 /* from here on they are the user's */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (13 + RESOURCES_MAX)
+#define OWN_COUNT (15 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -71,7 +72,7 @@ put_resource(struct arena *arena, const struct amount *amount, const char *thing
 
 const char *const *
 environment_of(struct arena *arena, const struct node *claim, const struct grant *grant, const struct task_spec *spec,
-    const struct user *user, const char *message_file, const char **path)
+    const struct user *user, const struct task_io_setup *files, const char **path)
 {
 	const char *name = user ? user->name : NULL;
 	const char *const of_user[] = { user ? user->home : NULL, name, name, user ? user->shell : NULL };
@@ -93,7 +94,10 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	list[count++] = arena_printf(arena, "ZKQ_QUEUE=%s", claim->queue);
 	list[count++] = arena_printf(arena, "ZKQ_WORKER=%s", claim->worker);
 	list[count++] = arena_printf(arena, "ZKQ_NAME=%s", spec->name ? spec->name : "");
-	list[count++] = arena_printf(arena, "ZKQ_MESSAGE_FILE=%s", message_file);
+	list[count++] = arena_printf(arena, "ZKQ_MESSAGE_FILE=%s", files->message_file);
+	list[count++] = arena_printf(arena, "ZKQ_RESULT_FILE=%s", files->result_file);
+	if (files->directory)
+		list[count++] = arena_printf(arena, "ZKQ_SCRATCH=%s", files->directory);
 	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", environment_number(arena, grant->need.slots));
 	if (spec->schedule) {
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);

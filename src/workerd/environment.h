@@ -9,6 +9,7 @@
 #include "core/placement/resources.h"
 #include "core/util/arena.h"
 
+struct task_io_setup;
 struct user;
 
 /*
@@ -16,7 +17,7 @@ struct user;
  * ours when that is NULL. The ZKQ_ variables by which the task's processes are found stand first.
  */
 const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
-    const struct task_spec *spec, const struct user *user, const char *message_file, const char **path);
+    const struct task_spec *spec, const struct user *user, const struct task_io_setup *files, const char **path);
 /*
  * Returns a copy of environment, in arena, in which the "NAME=VALUE" entries replace variables of the same name. Both
  * lists end with NULL, and their strings are borrowed.

@@ -164,8 +164,8 @@ check_access_of_users(void)
 			return false;
 		}
 		if (is_denied(user, options->state_dir))
-			log_warning("worker %s: user %s cannot reach the state directory %s, so its tasks cannot write "
-				    "to ZKQ_MESSAGE_FILE; run chmod o+x on the parent directories",
+			log_warning("worker %s: user %s cannot reach the state directory %s, so its tasks cannot use "
+				    "scripts, sent files or ZKQ_MESSAGE_FILE; run chmod o+x on the parent directories",
 			    options->name, user, options->state_dir);
 	}
 	return true;
@@ -202,7 +202,7 @@ worker_health_begin(struct event_base *base, struct runner *of)
 	runner = of;
 	if (command)
 		checkup = health_command_new(base, command, process_mark(runner_inc(runner), 0), on_checked, NULL);
-	return directories_begin(folders, base);
+	return directories_begin(folders, base, runner_inc(runner));
 }
 
 void

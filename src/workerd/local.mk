@@ -14,9 +14,11 @@ librunner_a_SOURCES = \
 	%D%/message.c %D%/message.h \
 	%D%/progress.c %D%/progress.h \
 	%D%/runner.c %D%/runner.h \
+	%D%/scratch.c %D%/scratch.h \
 	%D%/secrets.c %D%/secrets.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
+	%D%/transfer.c %D%/transfer.h \
 	%D%/users.c %D%/users.h \
 	%D%/watchdog.c %D%/watchdog.h \
 	%D%/watchdog_client.c %D%/watchdog_client.h

@@ -13,6 +13,8 @@
  *         Both streams, in the order of arrival. The response has the header Zkq-Frames and is a sequence of frames:
  *         one byte 1 (stdout) or 2 (stderr), three bytes of length (big-endian), then the data. With lines, the
  *         header Zkq-From-Stderr is the other offset.
+ *     GET /log/<id>/<attempt>/files?from=OFFSET
+ *         The tar archive of the files that the attempt has returned.
  */
 #include "config.h"
 
@@ -436,7 +438,11 @@ parse_path(const char *path, struct reader *reader)
 		part->wanted = strcmp(stream, capture_words[i]) == 0;
 		known = known || part->wanted;
 	}
-	return known;
+	if (strcmp(stream, CAPTURE_FILES_WORD) != 0)
+		return known;
+	snprintf(reader->parts[0].file, sizeof reader->parts[0].file, "%s.%s", attempt, stream);
+	reader->parts[0].wanted = true;
+	return true;
 }
 
 static bool

@@ -19,6 +19,7 @@
 #include "workerd/log_server.h"
 #include "workerd/options.h"
 #include "workerd/service.h"
+#include "workerd/transfer.h"
 #include "workerd/watchdog.h"
 
 static int
@@ -39,6 +40,10 @@ start_worker(int argc, char **argv)
 	}
 	if (strcmp(become, HELPER_USERS) == 0)
 		return users_print(argc - 2, argv + 2);
+	if (strcmp(become, HELPER_TRANSFER) == 0) {
+		self_set_name("zkq-transfer");
+		transfer_run(argv + 2);
+	}
 	if (coordinator || attached || http) {
 		argv[1] = argv[0];
 		argv++;

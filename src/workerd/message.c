@@ -232,6 +232,9 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_flag(walk, &out->tail_masked);
 	walk_string(walk, &out->message);
 	walk_limit_change(walk, &out->limit);
+	walk_blob(walk, &out->result, &out->result_len);
+	FIELD(walk, out->files_bytes);
+	FIELD(walk, out->files_crc32);
 }
 
 #define WALK_FLAG walk_flag
@@ -249,6 +252,9 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_strings(walk, &task->env);
 	walk_strings(walk, &task->secrets);
 	walk_blob(walk, &task->input, &task->input_len);
+	walk_blob(walk, &task->files, &task->files_len);
+	walk_flag(walk, &task->script);
+	walk_strings(walk, &task->returns);
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
@@ -444,7 +450,8 @@ is_valid_spec(const struct task_spec *spec)
 		if (!strchr(*entry, '='))
 			return false;
 	}
-	return (!spec->argv || spec->argv[0]) && spec->nice >= -20 && spec->nice <= 19 && spec->warn_signal >= 0 &&
+	return (!spec->argv || spec->argv[0]) && (!spec->returns || spec->returns[0]) &&
+	    (!spec->script || spec->files) && spec->nice >= -20 && spec->nice <= 19 && spec->warn_signal >= 0 &&
 	    spec->warn_signal < NSIG && is_valid_duration(spec->time_limit_ms) &&
 	    is_valid_duration(spec->kill_grace_ms) && is_valid_duration(spec->warn_before_ms);
 }

@@ -14,44 +14,23 @@
 #include "core/limits.h"
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
-#include "io/log_cleanup.h"
+#include "workerd/scratch.h"
 #include "workerd/secrets.h"
 
-#define NOWHERE "/dev/null"
 #define SPACE " \t\r\n"
 #define FILE_BYTES_MAX (1024 * 1024) /* a file that occupies more is truncated */
 
-/* Returns -1 if the file cannot be created. */
-static int
-create_file(int logs_fd, const char *name, uid_t uid)
+bool
+progress_begin(struct progress *progress, int scratch_fd, const char *name, uid_t uid)
 {
-	/* Before a restart of the worker, an attempt with the same number may have left a file. */
-	unlinkat(logs_fd, name, 0);
-	int fd = openat(logs_fd, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-	if (fd >= 0 && fchown(fd, uid, (gid_t)-1) != 0) {
-		close(fd);
-		fd = -1;
-	}
-	return fd;
-}
+	const int flags = O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+	const int fd = scratch_prepare_file(scratch_fd, name, uid) ? openat(scratch_fd, name, flags) : -1;
 
-const char *
-progress_begin(struct progress *progress, struct arena *arena, int logs_fd, const char *logs_path, const char *id,
-    uint32_t run, uid_t uid)
-{
-	struct stat stat;
-
-	if (logs_fd < 0 || !logs_path)
-		return NOWHERE;
-	progress->name = arena_printf(arena, "%s" LOG_FILE_SEPARATOR "%u.message", id, run);
-	int fd = create_file(logs_fd, progress->name, uid);
 	if (fd < 0)
-		return NOWHERE;
+		return false;
+	progress->name = name;
 	progress->fd = fd;
-	/* Nothing has been said yet. */
-	if (fstat(fd, &stat) == 0)
-		progress->changed = stat.st_ctim;
-	return arena_printf(arena, "%s/%s", logs_path, progress->name);
+	return true;
 }
 
 /* As UTF-8 of at most MESSAGE_BYTES, without the white space around it; NULL for none. To be freed. */
@@ -105,20 +84,21 @@ progress_poll(struct progress *progress)
 	progress->again = !same;
 	progress->size = stat.st_size;
 	progress->changed = stat.st_ctim;
-	ssize_t len = pread(progress->fd, bytes, sizeof bytes, 0);
+	ssize_t len = stat.st_size > 0 ? pread(progress->fd, bytes, sizeof bytes, 0) : 0;
 	secrets_mask(progress->secrets, bytes, len > 0 ? (size_t)len : 0);
 	/* Empty: it is being written anew. */
 	return len > 0 && read_message(progress, sanitize_message(bytes, (size_t)len));
 }
 
 void
-progress_end(struct progress *progress, int logs_fd)
+progress_end(struct progress *progress, int scratch_fd)
 {
 	if (!progress->name)
 		return;
 	progress->again = true;
 	progress_poll(progress);
-	unlinkat(logs_fd, progress->name, 0);
+	if (progress->size > 0)
+		unlinkat(scratch_fd, progress->name, 0);
 }
 
 void

@@ -24,7 +24,8 @@ struct runner_conf {
 	const char *work_dir;
 	const char *log_token;
 	int logs_fd;                   /* directory of the logs, or -1 */
-	const char *logs_path;         /* ... and its absolute path */
+	int scratch_fd;                /* the directory of workerd/scratch.h */
+	const char *scratch_path;      /* its absolute path */
 	bool without_cgroup;           /* even where one could be made */
 	int coordinator_fd, keeper_fd; /* sockets that are passed on to the watchdog (watchdog.h); 0 = none */
 	struct users *users; /* whose tasks these are; NULL = all queues are served and tasks run as we do, in tests */

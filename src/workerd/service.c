@@ -303,7 +303,7 @@ check_users(void)
 
 /* What the runner needs before it can run anything. */
 static bool
-open_runner(const char *log_token, const char *logs_path)
+open_runner(const char *log_token, const char *scratch_path)
 {
 	struct runner_conf conf = {
 		.name = worker_options.name,
@@ -311,7 +311,8 @@ open_runner(const char *log_token, const char *logs_path)
 		.work_dir = worker_options.work_dir,
 		.log_token = log_token,
 		.logs_fd = directories_logs(folders),
-		.logs_path = logs_path,
+		.scratch_fd = directories_scratch(folders),
+		.scratch_path = scratch_path,
 		.log_event = log_feed_send,
 		.listen = log_feed_listen,
 		.snapshot = log_feed_send,
@@ -364,7 +365,7 @@ open_service(void)
 int
 service_run(void)
 {
-	char log_token[33], logs[sizeof worker_options.state_dir + 8], logs_path[PATH_MAX];
+	char log_token[33], scratch[sizeof worker_options.state_dir + 8], scratch_path[PATH_MAX];
 	int code = EXIT_SYSTEM;
 
 	self_hide();
@@ -373,13 +374,13 @@ service_run(void)
 	if (!(folders = worker_health_open()) || !check_users())
 		return EXIT_CONFIG;
 	/* Tasks run in other directories, and get paths below this one: so it must be absolute. */
-	snprintf(logs, sizeof logs, "%s/logs", worker_options.state_dir);
-	if (!realpath(logs, logs_path)) {
-		log_error("worker %s: cannot use %s: %s", worker_options.name, logs, strerror(errno));
+	snprintf(scratch, sizeof scratch, "%s/scratch", worker_options.state_dir);
+	if (!realpath(scratch, scratch_path)) {
+		log_error("worker %s: cannot use %s: %s", worker_options.name, scratch, strerror(errno));
 		return EXIT_CONFIG;
 	}
 	random_word(log_token, sizeof log_token - 1);
-	if (open_runner(log_token, logs_path) && open_service() && loop_run(loop) == 0) {
+	if (open_runner(log_token, scratch_path) && open_service() && loop_run(loop) == 0) {
 		code = exit_code;
 		log_info("worker %s: ends", worker_options.name);
 	} else {

@@ -4,6 +4,7 @@
 #include "workerd/task_io.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,12 +21,14 @@
 #include "io/thread_call.h"
 #include "io/timer.h"
 #include "workerd/progress.h"
+#include "workerd/scratch.h"
 #include "workerd/secrets.h"
 #include "workerd/users.h"
 
 #define LOG_HEAD_BYTES (64ULL * 1024 * 1024) /* per stream */
 #define LOG_END_BYTES (1024 * 1024)
 #define MESSAGE_POLL_MS 1000
+#define NOWHERE "/dev/null"
 #define THREAD_STACK (1024 * 1024)
 
 enum request {
@@ -51,10 +54,15 @@ struct task_io {
 	struct owner owner_copy;
 	const struct owner *owner;
 	uid_t uid; /* (uid_t)-1 = unchanged */
+	gid_t gid;
+	uint64_t number;      /* of this task_io, in the names of the files that it reuses */
+	uint64_t task_number; /* unique in the runner, in the name of the scratch directory */
 	/* Written by the thread before the event that announces them. */
 	struct task_io_setup setup;
 	struct capture_result result;
 	char tail[TAIL_OTHER_BYTES];
+	char result_file[RESULT_FILE_BYTES + 1];
+	ssize_t result_file_len;
 	char *_Atomic new_message; /* the loop takes it; "" = there is no message any more */
 	/* Owned by the thread. */
 	struct event_base *base;
@@ -62,9 +70,11 @@ struct task_io {
 	struct arena arena;
 	struct capture *capture;
 	struct progress progress;
+	const char *result_name, *directory_name; /* in the directory scratch_fd; NULL = none */
 };
 
 static struct task_io *idle;
+static uint64_t last_number;
 
 static void
 ring(struct doorbell *bell, unsigned event)
@@ -120,6 +130,44 @@ read_secrets(struct task_io *io)
 	io->progress.secrets = secrets;
 }
 
+static const char *
+path_of(struct task_io *io, const char *name)
+{
+	return arena_printf(&io->arena, "%s/%s", io->conf.scratch_path, name);
+}
+
+/* Returns false with errno. A task can do without its message file, and notices if its result file is missing. */
+static bool
+open_scratch(struct task_io *io)
+{
+	const int fd = io->conf.scratch_fd;
+	const char *message = arena_printf(&io->arena, "%s-%" PRIu64 ".message", io->conf.inc, io->number);
+	const char *result = arena_printf(&io->arena, "%s-%" PRIu64 ".result", io->conf.inc, io->number);
+
+	io->setup.message_file = progress_begin(&io->progress, fd, message, io->uid) ? path_of(io, message) : NOWHERE;
+	io->result_name = scratch_prepare_file(fd, result, io->uid) ? result : NULL;
+	io->setup.result_file = path_of(io, result);
+	if (!io->conf.needs_directory)
+		return true;
+	io->directory_name = arena_printf(&io->arena, "%s-%" PRIu64, io->conf.inc, io->task_number);
+	io->setup.directory = path_of(io, io->directory_name);
+	return scratch_create_directory(fd, io->directory_name, io->uid, io->gid);
+}
+
+static void
+close_scratch(struct task_io *io)
+{
+	const int fd = io->conf.scratch_fd;
+
+	io->result_file_len =
+	    io->result_name ? scratch_take_file(fd, io->result_name, io->result_file, sizeof io->result_file) : 0;
+	if (io->result_file_len > 0)
+		secrets_mask(io->conf.secrets, io->result_file, (size_t)io->result_file_len);
+	if (io->directory_name)
+		scratch_remove_directory(fd, io->directory_name);
+	io->result_name = io->directory_name = NULL;
+}
+
 /* Returns false with errno. */
 static bool
 open_files(struct task_io *io)
@@ -149,10 +197,11 @@ open_files(struct task_io *io)
 		if (io->owner && fchown(io->setup.fds[stream], io->uid, (gid_t)-1) != 0)
 			return false;
 	}
-	io->setup.message_file = progress_begin(&io->progress, &io->arena, io->conf.logs_fd, io->conf.logs_path, io->id,
-	    io->conf.run, io->uid);
+	if (io->conf.returns_files &&
+	    (io->setup.archive_fd = capture_create_file(io->capture, CAPTURE_FILES_WORD, "")) < 0)
+		return false;
 	timer_set(io->poll, MESSAGE_POLL_MS);
-	return true;
+	return open_scratch(io);
 }
 
 /* The tail is stored in ZooKeeper. */
@@ -181,7 +230,10 @@ close_files(struct task_io *io)
 	mask_tail(io);
 	capture_free(io->capture);
 	io->capture = NULL;
-	progress_end(&io->progress, io->conf.logs_fd);
+	if (io->setup.archive_fd >= 0)
+		close(io->setup.archive_fd);
+	close_scratch(io);
+	progress_end(&io->progress, io->conf.scratch_fd);
 	if (had_message || io->progress.text)
 		publish_message(io);
 	progress_free(&io->progress);
@@ -196,6 +248,7 @@ on_request(void *context, int fd)
 	(void)fd;
 	if (requests & 1u << REQUEST_OPEN) {
 		arena_reset(&io->arena);
+		io->setup = (struct task_io_setup){ .archive_fd = -1 };
 		read_secrets(io);
 		io->setup.error = open_files(io) ? 0 : errno ? errno : ENOMEM;
 		ring(&io->to_loop, TASK_IO_READY);
@@ -248,6 +301,7 @@ create_task_io(struct event_base *base)
 {
 	struct task_io *io = xcalloc(1, sizeof *io);
 
+	io->number = ++last_number;
 	io->to_thread.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	io->to_loop.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (io->to_thread.fd >= 0 && io->to_loop.fd >= 0 && (io->base = loop_new()) &&
@@ -285,6 +339,8 @@ task_io_open(struct event_base *base, const struct task_io_conf *conf)
 		io->owner_copy = conf->user->owner;
 	io->owner = conf->user ? &io->owner_copy : NULL;
 	io->uid = conf->user ? conf->user->identity.uid : (uid_t)-1;
+	io->gid = conf->user ? conf->user->identity.gid : (gid_t)-1;
+	io->task_number = ++last_number;
 	ring(&io->to_thread, REQUEST_OPEN);
 	return io;
 }
@@ -313,6 +369,13 @@ const struct capture_result *
 task_io_result(const struct task_io *io)
 {
 	return &io->result;
+}
+
+ssize_t
+task_io_result_file(const struct task_io *io, const char **data)
+{
+	*data = io->result_file;
+	return io->result_file_len;
 }
 
 void

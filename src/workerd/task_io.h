@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_io.h: the pipes and files of one attempt: its output (io/capture.h) and its message file (progress.h).
+ * task_io.h: the pipes and files of one attempt: its output (io/capture.h), its message file (progress.h), its result
+ * file and its scratch directory (scratch.h).
  *
  * Every operation on them can block without limit, on a frozen file system or on a pipe whose lock the task holds. So
  * each attempt has a thread that performs these operations, and the runner's loop never waits for it. Threads are
@@ -30,14 +31,17 @@ enum task_io_event {
 };
 
 struct task_io_conf {
-	int logs_fd;           /* directory of the logs, or -1 */
-	const char *logs_path; /* its absolute path; borrowed for the life of the process */
-	const char *id;        /* of the task; copied */
+	int logs_fd; /* directory of the logs, or -1 */
+	int scratch_fd;
+	const char *scratch_path, *inc; /* borrowed for the life of the process */
+	bool needs_directory;           /* create a scratch directory, and remove it at the end */
+	bool returns_files;             /* create the file for their archive */
+	const char *id;                 /* of the task; copied */
 	uint32_t run;
 	bool service;            /* only the output of its last RESTART_LOGS_KEPT attempts is kept */
 	const struct user *user; /* who gets the files and pipes; copied. NULL = this process keeps them */
-	struct secrets
-	    *secrets; /* to read and mask; may be NULL. The task_io frees them, even if it cannot be opened */
+	/* To read and mask; may be NULL. The task_io frees them, even if it cannot be opened. */
+	struct secrets *secrets;
 	void (*on_event)(void *context, enum task_io_event event);
 	void *context;
 };
@@ -45,9 +49,11 @@ struct task_io_conf {
 struct task_io_setup {
 	int error;                /* errno if the pipes could not be created; then the other members are not set */
 	int fds[CAPTURE_STREAMS]; /* for the task to write to; open until the task_io is finished */
-	const char *message_file; /* path for ZKQ_MESSAGE_FILE */
 	const char *secret_error; /* why a secret could not be read, or NULL */
-	const char *const *secret_variables; /* "NAME=VALUE", ending with NULL; NULL without secrets */
+	const char *const *secret_variables;    /* "NAME=VALUE", ending with NULL; NULL without secrets */
+	const char *message_file, *result_file; /* their paths */
+	const char *directory;                  /* the path of the scratch directory, or NULL */
+	int archive_fd;                         /* for the returned files, or -1; open until the task_io is finished */
 };
 
 /* Starts to create the pipes and the message file. Returns NULL with errno if no thread can be started. */
@@ -58,5 +64,10 @@ const char *task_io_message(const struct task_io *io);
 /* The task's processes are gone: reads the rest of the output and closes everything. TASK_IO_FINISHED follows. */
 void task_io_finish(struct task_io *io);
 const struct capture_result *task_io_result(const struct task_io *io);
+/*
+ * Valid when task_io_result() is: sets *data to the contents of the result file. Returns their length, which exceeds
+ * RESULT_FILE_BYTES if the file is too large, or -1 if it cannot be read.
+ */
+ssize_t task_io_result_file(const struct task_io *io, const char **data);
 /* As task_io_finish(), but there are no more callbacks, and io must not be used again. io may be NULL. */
 void task_io_abandon(struct task_io *io);

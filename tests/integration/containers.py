@@ -122,10 +122,16 @@ class Runtime:
             "XDG_RUNTIME_DIR=/z", "--shell", 'cat; pwd; echo "$A|$DB|$CUDA_VISIBLE_DEVICES|$ZKQ_QUEUE|$PATH|$HOME|$XDG_RUNTIME_DIR"; '
             'ls "${ZKQ_MESSAGE_FILE%/*}/.."; test -e /etc/subuid || touch made; echo hello > "$ZKQ_MESSAGE_FILE"; exit 3', text="input\n")
         self.assertEqual((done.returncode, done.stdout),
-                         (3, "input\n%s\n$(x) 'y'|first $(line)\nsecond|3|default|/bin:/x|/y|/z\nlogs\n" % directory), done.stderr)
+                         (3, "input\n%s\n$(x) 'y'|first $(line)\nsecond|3|default|/bin:/x|/y|/z\nscratch\n" % directory), done.stderr)
         self.assertEqual(os.stat(directory + "/made").st_uid, self.uid)
         self.assertIn("hello", cluster.zkq("show", "last").stdout)
         self.assertEqual(self.run_task(self.image, "--shell", 'echo "${CUDA_VISIBLE_DEVICES-unset}"').stdout, "\n")
+        script = '#!/bin/sh\necho "$1" >out; echo "$1" >"$ZKQ_RESULT_FILE"'
+        for word, options in (("scratch", []), ("elsewhere", ["-C", directory])):
+            done = self.run_task(self.image, *options, "--return=out", "--script=-", word, text=script)
+            self.assertEqual((done.returncode, cluster.zkq("get", "--result", "last").stdout), (0, word + "\n"), done.stderr)
+            with open(cluster.folder + "/out", encoding="ascii") as file:
+                self.assertEqual(file.read(), word + "\n")
         self.assertNotEqual(self.run_task("--image=/no/such/image", "true").returncode, 0)
 
     def check_many(self):

@@ -35,6 +35,7 @@ EXTRA_DIST += \
 	%D%/faults \
 	%D%/faultstest.py \
 	%D%/faulttraffic.py \
+	%D%/files.py \
 	%D%/formats.py \
 	%D%/gpus.py \
 	%D%/guarantees.py \

@@ -58,11 +58,12 @@ class Secrets(unittest.TestCase):
     def test_value_stays_on_the_worker(self):
         with Cluster() as cluster:
             worker = self.start(cluster)
-            traced, = cluster.submit("--secret=DB", "--", "bash", "-xc", 'echo "uses $DB" > "$ZKQ_MESSAGE_FILE"; false "$DB"')
+            traced, = cluster.submit("--secret=DB", "--", "bash", "-xc", 'echo "uses $DB" | tee "$ZKQ_RESULT_FILE" > "$ZKQ_MESSAGE_FILE"; false "$DB"')
             # The tail has 4096 bytes, and so begins with the last five of the value.
             cut, = cluster.submit("--secret=DB", "--shell", 'printf "%s%4091s" "$DB" end; exit 1')
             self.assertIn("+ false '****", cluster.result(traced)["tail"])
             self.assertEqual(cluster.result(traced)["message"], "uses ****'********")
+            self.assertEqual(cluster.result(traced)["result"], "uses ****'********\n")
             self.assertTrue(cluster.result(cut)["tail"].endswith("end"))
             self.assertIn("Wm9v", cluster.zkq("logs", cut).stdout)
             cluster.judge([traced, cut], {"failed"})

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tasks run as the users that the worker's file names, and reach nothing but what these may reach. The worker has an /etc/passwd of its
 own, in a mount namespace. Needs root."""
+import glob
 import os
 import re
 import signal
@@ -163,7 +164,8 @@ class Users(unittest.TestCase):
         one = self.begin('MINE=berts-secret; export MINE; echo out; echo half $$ >"$ZKQ_MESSAGE_FILE"; exec sleep 1000', "default")
         folder = "%s/logs/%s" % (self.worker.state_dir, one)
         self.cluster.wait(lambda: self.cluster.zkq("logs", one).stdout, 10, "it has written")
-        message = folder + ":1.message"
+        message, = self.cluster.wait(lambda: [path for path in glob.glob(self.worker.state_dir + "/scratch/*.message")
+                                              if os.path.getsize(path)], 10, "it has written its message")
         _, pid = self.cluster.wait(stories.Ledger(*os.path.split(message)).lines, 10, "it has written its message")[0]
         text = self.run_task("cat /proc/%s/environ %s/1.stdout %s; ls %s; echo x >%s; kill %s; echo end" % (
             pid, folder, message, folder, message, pid))

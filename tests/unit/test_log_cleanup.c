@@ -112,27 +112,6 @@ START_TEST(by_age)
 }
 END_TEST
 
-static void
-put_file(const char *name, time_t ago)
-{
-	struct timespec times[2] = { { .tv_sec = time(NULL) - ago }, { .tv_sec = time(NULL) - ago } };
-
-	close(openat(logs, name, O_WRONLY | O_CREAT, 0600));
-	ck_assert_int_eq(utimensat(logs, name, times, 0), 0);
-}
-
-START_TEST(message_files)
-{
-	put_file("young:1.message", DAY);
-	put_file("old:1.message", 8 * DAY);
-	put_file("running:2.message", 9 * DAY);
-	put_file("running2:1.message", 9 * DAY);
-	ck_assert_int_eq(run((struct log_cleanup){ .bytes_max = 1 << 30 }), 2);
-	ck_assert(there("young:1.message") && there("running:2.message"));
-	ck_assert(!there("old:1.message") && !there("running2:1.message"));
-}
-END_TEST
-
 /* One every 50 minutes, the youngest first. */
 static void
 put_many(void)
@@ -207,7 +186,6 @@ main(void)
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, by_age);
-	tcase_add_test(tcase, message_files);
 	tcase_add_test(tcase, by_size);
 	tcase_add_test(tcase, by_room);
 	tcase_add_test(tcase, unread);

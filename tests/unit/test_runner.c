@@ -106,7 +106,8 @@ static void __attribute__((noreturn)) be_runner(int listener)
 		.work_dir = served ? "" : dir,
 		.log_token = "secret",
 		.logs_fd = open_directory(dir),
-		.logs_path = dir,
+		.scratch_fd = open_directory(dir),
+		.scratch_path = dir,
 		.without_cgroup = without_cgroup,
 		.finished = finished,
 		.users = users,
@@ -584,10 +585,10 @@ START_TEST(surroundings)
 	snprintf(expected, sizeof expected,
 	    "ZKQ_ATTEMPT=1\nZKQ_CPUS=2.5\nZKQ_FENCE=0000000000000001%016x\nZKQ_ID=default.4.%s\n"
 	    "ZKQ_INC=%s\nZKQ_INSTANT=2026-12-24T01:30:00Z\nZKQ_MARK=%llu\nZKQ_MEM=1073741824\nZKQ_MESSAGE_FILE=%s/"
-	    "default.4.%s:1.message\nZKQ_MISSED=2\nZKQ_NAME=label\nZKQ_QUEUE=default\n"
+	    "%s-1.message\nZKQ_MISSED=2\nZKQ_NAME=label\nZKQ_QUEUE=default\nZKQ_RESULT_FILE=%s/%s-1.result\n"
 	    "ZKQ_RES_GPU=0,2\nZKQ_RES_LICENCE=0.25\nZKQ_SCHEDULE=nightly\nZKQ_WORKER=w1\n",
 	    1, message.start.claim.task.token, own_inc,
-	    (unsigned long long)process_mark(own_inc, message.start.claim.n), dir, message.start.claim.task.token);
+	    (unsigned long long)process_mark(own_inc, message.start.claim.n), dir, own_inc, dir, own_inc);
 	ck_assert_msg(strstr(tail, expected) != NULL, "%s", tail);
 	/* PWD, OLDPWD, SHLVL and _ are the shell's own; HOME and others may be there or not. */
 	for (char *line = strtok(tail, "\n"); line; line = strtok(NULL, "\n")) {
@@ -597,7 +598,7 @@ START_TEST(surroundings)
 		    strstr(
 			" COLOR JAVA_TOOL_OPTIONS LANG PATH PWD OLDPWD SHLVL _ HOME USER LOGNAME SHELL TZ ZKQ_ATTEMPT "
 			"ZKQ_CPUS ZKQ_FENCE ZKQ_ID ZKQ_INC ZKQ_MARK"
-			" ZKQ_MEM ZKQ_MESSAGE_FILE ZKQ_NAME ZKQ_QUEUE ZKQ_RES_GPU ZKQ_RES_LICENCE "
+			" ZKQ_MEM ZKQ_MESSAGE_FILE ZKQ_NAME ZKQ_QUEUE ZKQ_RESULT_FILE ZKQ_RES_GPU ZKQ_RES_LICENCE "
 			"ZKQ_WORKER ZKQ_SCHEDULE ZKQ_INSTANT ZKQ_MISSED ",
 			name) != NULL,
 		    "%s", line);

@@ -25,6 +25,7 @@ struct settings settings;
 
 static const struct command *running;
 static struct options parsed;
+static struct option_list command_line; /* the words after the command's name, in their original order */
 static int64_t began_ms;
 static bool as_task;
 static bool accepted; /* what would be done twice if the command were repeated */
@@ -508,9 +509,54 @@ report_operand_error(const char *wanted, char **operands)
 	return operands[0] ? cli_usage("one %s at a time", wanted) : cli_usage("the name of a %s is missing", wanted);
 }
 
+/* Parses the words of both lists. The parser reorders its arguments, so it gets a copy. */
+static int
+parse_words(const struct options *options, const struct option_list *first, const struct option_list *second)
+{
+	const char **argv = xcalloc((size_t)(first->count + second->count) + 2, sizeof *argv);
+	int argc = 0;
+
+	argv[argc++] = options->program;
+	for (int i = 0; i < first->count + second->count; i++)
+		argv[argc++] = i < first->count ? first->items[i] : second->items[i - first->count];
+	/* The parser appends to lists. */
+	for (int table = 0; table < OPTION_TABLES_MAX && options->tables[table]; table++)
+		for (const struct option_row *row = options->tables[table]; row->name; row++)
+			if (row->kind == OPTION_LIST)
+				option_list_free(row->into);
+	int operand = options_parse(options, argc, (char **)argv);
+	if (operand > 0 && second->count == 0 && (operand < argc || strcmp(argv[argc - 1], "--") == 0))
+		operand = options_error(options, "'%s' is not an option", argv[operand < argc ? operand : argc - 1]);
+	free(argv);
+	return operand < 0 ? cli_own(EXIT_USAGE) : 0;
+}
+
+int
+cli_check_task_options(const char *where, const char **words, int count)
+{
+	char *program = xasprintf("%s: %s", parsed.program, where);
+	const struct options task_only = { .program = program,
+		.call = parsed.call,
+		.tables = { running->task_options, running->task_starts },
+		.hints = parsed.hints,
+		.wrong = parsed.wrong };
+	const int code = parse_words(&task_only, &(struct option_list){ words, count }, &(struct option_list){ 0 });
+
+	free(program);
+	return code;
+}
+
+int
+cli_prepend_options(const struct option_list *words)
+{
+	return parse_words(&parsed, words, &command_line);
+}
+
 int
 cli_run(const struct command *command, int argc, char **argv)
 {
+	for (int i = 1; i < argc; i++)
+		option_list_add(&command_line, argv[i]);
 	describe_options(command);
 	if (command->apart)
 		return exec_external_command(command, argv);
@@ -532,9 +578,7 @@ cli_run(const struct command *command, int argc, char **argv)
 	}
 	if (settings.fields && !command->lists)
 		return cli_usage("--output chooses the columns of lists, and this prints none%s",
-		    command->task_options ? "; what the task "
-					    "prints is kept: zkq logs shows it, --shell='COMMAND >FILE' writes it there"
-					  : "");
+		    command->task_options ? "; --stdout=FILE writes the output of the task to a file" : "");
 	if (command->operand && argc - first != (*command->operand ? 1 : 0))
 		return report_operand_error(command->operand, argv + first);
 	const int code = command->run(argc - first, argv + first);

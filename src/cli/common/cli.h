@@ -52,6 +52,13 @@ extern const struct option_row common_options[], connection_options[];
 
 /* Parses argv (argv[0] is not looked at) for command and runs it; returns the exit code. */
 int cli_run(const struct command *command, int argc, char **argv);
+/*
+ * Checks that count words are options that describe a task; where starts the error message. This invalidates the values
+ * of all options until cli_prepend_options() is called. Returns 0, or the exit code after printing an error.
+ */
+int cli_check_task_options(const char *where, const char **words, int count);
+/* Parses the command line again, with such words before it. They must stay valid. Returns as above. */
+int cli_prepend_options(const struct option_list *words);
 void cli_help(const struct command *command);
 /* Where zkq lies, and what belongs to it. False when that cannot be found out (errno). */
 bool cli_directory(char folder[PATH_MAX]);

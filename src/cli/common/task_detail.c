@@ -9,6 +9,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/common/selector.h"
+#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
 /* Characters that need no quotes in a shell. */
@@ -103,6 +104,9 @@ static const struct definition_row {
 	{ "Variables", "env", "" },
 	{ "Secrets", "secrets", "" },
 	{ "Image", "image", "" },
+	{ "Returns", "return", "" },
+	{ "Stdout", "stdout", "" },
+	{ "Stderr", "stderr", "" },
 	{ "By", "by", "" },
 	{ "Retry of", "retry_of", "" },
 	{ "Schedule", "schedule", "" },
@@ -155,6 +159,13 @@ task_print_definition(const json_t *definition)
 			print_value(value);
 		puts(json_is_number(value) ? row->unit : "");
 	}
+	json_t *sent = files_list_sent(definition);
+	if (json_array_size(sent)) {
+		printf("%-*s", LABEL_WIDTH, "Sends");
+		print_value(sent);
+		putchar('\n');
+	}
+	json_decref(sent);
 }
 
 /* ---- conditions ---- */

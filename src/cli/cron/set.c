@@ -108,6 +108,9 @@ print_warnings(const char *name, const json_t *reply)
 	if (cron_clock(get_string(reply, "dropped_since"), time))
 		cli_message("%s: the old times from %s (%s) until now %s made up for: no dispatcher led then", name,
 		    time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
+	if (task_options_sent_script() && get_bool(reply, "changed"))
+		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
+		    name, task_options_sent_script());
 	if (get_bool(reply, "paused"))
 		cli_message("%s: it is paused: zkq cron resume %s", name, name);
 	if (!get_bool(reply, "leader"))
@@ -194,10 +197,13 @@ cmd_cron_set(int argc, char **argv)
 		return cli_usage("the name of the schedule is missing, as in "
 				 "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh");
 	char **command = argv[1] && strcmp(argv[1], "--") == 0 ? argv + 2 : argv + 1;
+	int code = task_options_load_script(command);
+	if (code != EXIT_OK)
+		return code;
 	cron_queue = options_given("queue") ? task_options_queue() : NULL;
 	json_t *request = cron_request(argv[0]);
-	int code = add_times(request);
-	if (code == EXIT_OK && (command[0] || options_given("shell")))
+	code = add_times(request);
+	if (code == EXIT_OK && (command[0] || options_given("shell") || options_given("script")))
 		code = add_task(request, argv[0], command);
 	else if (code == EXIT_OK)
 		code = check_partial_change(argv[0]);

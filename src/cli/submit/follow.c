@@ -15,8 +15,10 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/output_stream.h"
+#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
+#define NAMES_SHOWN 5        /* of the files that were received */
 #define REASON_DELAY_MS 3000 /* after this time, the user is told why a task has not started */
 #define KILL_GRACE_MS 30000  /* the default of a task */
 
@@ -291,6 +293,26 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
+/* Returns code if the files have arrived, and otherwise the exit code of that failure. */
+static int
+receive_files(const json_t *patterns, int code)
+{
+	const struct receive_options options = { .directory = ".", .patterns = patterns, .overwrite = true };
+	json_t *names = json_array();
+
+	/* The task has ended, so there is nothing left to cancel. */
+	signal(SIGINT, SIG_DFL);
+	signal(SIGTERM, SIG_DFL);
+	const int failure = files_receive(state.id, &options, names);
+	const size_t count = settings.quiet ? 0 : json_array_size(names);
+	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
+		cli_message("received %s", json_string_value(json_array_get(names, i)));
+	if (count > NAMES_SHOWN)
+		cli_message("received %zu files in all", count);
+	json_decref(names);
+	return failure ? EXIT_OURS : code;
+}
+
 static int
 call_method(bool output, json_t **reply)
 {
@@ -338,5 +360,9 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 	}
 	if (!output)
 		return report_result(json_array_get(json_object_get(reply, "items"), 0));
-	return check_output(reply, report_result(json_object_get(reply, "task")));
+	const json_t *ended = json_object_get(reply, "task");
+	const int code = check_output(reply, report_result(ended));
+	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
+		return receive_files(json_object_get(task, "return"), code);
+	return code;
 }

@@ -13,6 +13,7 @@
  * If owner is set, SIGINT and SIGTERM cancel the task, and so does a reader of standard output that goes away.
  * Otherwise the signals end this process, and the task continues. If a cancel takes longer than the task's kill
  * grace plus the timeout for replies, the process exits. task is the definition that was submitted.
+ * An owner also receives the files that the task returns.
  */
 int follow_task(const char *id, bool output, bool owner, const json_t *task);
 /*

@@ -17,10 +17,14 @@ static const struct option_row options[] = {
 static int
 cmd_run(int argc, char **argv)
 {
+	int code = task_options_load_script(argv);
+
+	if (code)
+		return code;
 	if (no_stdin && options_given("stdin"))
 		return cli_usage("--stdin and --no-stdin contradict each other: use one of them");
 	json_t *task = json_object();
-	int code = task_options_make(argv, task);
+	code = task_options_make(argv, task);
 	if (code == 0 && !no_stdin)
 		code = task_options_pass_stdin(task);
 	if (code == 0)
@@ -32,7 +36,8 @@ cmd_run(int argc, char **argv)
 const struct command command_run = {
 	.name = "run",
 	.about = "run a command somewhere, show its output, and exit with its exit code",
-	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --shell=TEXT",
+	.usage =
+	    "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] [ARG]...\nzkq run [OPTIONS] --shell=TEXT",
 	.notes =
 	    "Prints the id on standard error. A file or pipe on standard input is sent with the task\n"
 	    "(at most 64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it.\n"

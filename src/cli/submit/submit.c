@@ -245,7 +245,7 @@ submit_one(json_t *task, char **operands, enum submit_then then)
 	json_t *reply;
 
 	warn_about_usage(task, then);
-	const int code = then == SUBMIT_DRY ? 0 : check_program(operands, then);
+	const int code = then == SUBMIT_DRY || task_options_sent_script() ? 0 : check_program(operands, then);
 	if (code)
 		return code;
 	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
@@ -336,7 +336,9 @@ cmd_submit(int argc, char **argv)
 	if (waits)
 		then = follow ? SUBMIT_FOLLOW : SUBMIT_WAIT;
 	json_t *task = json_object();
-	int code = task_options_make(argv, task);
+	int code = task_options_load_script(argv);
+	if (code == 0)
+		code = task_options_make(argv, task);
 	if (code == 0)
 		code = submit_one(task, argv, then);
 	json_decref(task);
@@ -347,6 +349,7 @@ const struct command command_submit = {
 	.name = "submit",
 	.about = "put tasks into a queue",
 	.usage = "zkq submit [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq submit [OPTIONS] --script=FILE [--] [ARG]...\n"
 		 "zkq submit [OPTIONS] --shell=TEXT\n"
 		 "zkq submit [OPTIONS] --file=FILE",
 	.notes =

@@ -12,12 +12,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/conf.h"
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/size.h"
 #include "base/timestamp.h"
 #include "cli/common/line_reader.h"
 #include "cli/common/selector.h"
+#include "cli/submit/files.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
 
@@ -32,8 +34,10 @@
 /* Adds one argument of an option to the member "key" of the task. Returns 0, or the exit code after an error. */
 typedef int convert_fn(json_t *task, const char *key, const char *text);
 
-static const char *queue, *env_file, *shell;
-static bool non_exclusive, at_most_once;
+static const char *queue, *env_file, *shell, *script_option;
+static bool non_exclusive, at_most_once, here;
+static struct option_list sent_paths;
+static struct script script;
 static bool bare_limit;            /* other schedulers read a number without a unit as minutes */
 static const char *current_option; /* that is being converted */
 
@@ -79,7 +83,8 @@ add_named_number(json_t *task, const char *key, const char *text, size_t len, do
 {
 	json_t *object = ensure_member(task, key, json_object);
 
-	if (json_object_getn(object, text, len))
+	/* The command line overrides the options in a script. */
+	if (json_object_getn(object, text, len) && !script.has_options)
 		return cli_usage("option '--%s': %.*s: given twice", current_option, (int)len, text);
 	return set_member(object, text, len, json_real(number));
 }
@@ -189,6 +194,42 @@ add_variable(json_t *task, const char *key, const char *text)
 	if (!value)
 		return cli_usage("option '--env': %s is not in your environment", text);
 	return set_member(ensure_member(task, key, json_object), text, len, json_string(value));
+}
+
+/* --here passes the environment, except for what describes this machine, session or user. */
+static int
+add_own_environment(json_t *task)
+{
+	static const char own[] =
+	    "_ DBUS_SESSION_BUS_ADDRESS DISPLAY HOME HOSTNAME LOGNAME OLDPWD PWD SHLVL TERM TMPDIR "
+	    "USER XDG_RUNTIME_DIR";
+
+	current_option = "here";
+	for (char **entry = environ; *entry; entry++) {
+		char *name = xstrndup(*entry, strcspn(*entry, "="));
+		const char *value = *entry + strlen(name);
+
+		if (*value && is_variable(name) && !has_word(own, name) && strncmp(name, "ZKQ_", 4) != 0 &&
+		    strncmp(name, "SSH_", 4) != 0 &&
+		    json_object_set_new(ensure_member(task, "env", json_object), name, json_string(value + 1)) != 0)
+			cli_message("warning: the variable %s is not passed, because it is not UTF-8", name);
+		free(name);
+	}
+	return add_directory(task, "cwd", ".");
+}
+
+/* Without a working directory, a relative path can only mean the current directory. */
+static int
+resolve_output_path(json_t *task, const char *key)
+{
+	const char *path = get_string(task, key);
+
+	if (!path || !path[0] || path[0] == '/' || strcmp(path, "-") == 0 || json_object_get(task, "cwd"))
+		return 0;
+	char *relative = xasprintf("./%s", path);
+	const int code = add_directory(task, key, relative);
+	free(relative);
+	return code;
 }
 
 static int
@@ -545,6 +586,12 @@ const struct option_row task_options[] = {
 	    .help = "read variables from a file, one NAME=VALUE a line" },
 	{ .name = "shell", .argument = "TEXT", .kind = OPTION_TEXT, .into = &shell,
 	    .help = "run TEXT with /bin/sh -c" },
+	{ .name = "script", .argument = "FILE", .kind = OPTION_TEXT, .into = &script_option,
+	    .help = "send this script and run it; '-' is standard input" },
+	{ .name = "send", .argument = "PATH", .kind = OPTION_LIST, .into = &sent_paths,
+	    .help = "send a file or directory; 64 KiB in all, compressed" },
+	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
+	    .help = "run in the current directory and environment, on a\nshared file system" },
 	{ .letter = 'Q', .name = "queue", .argument = "NAME", .kind = OPTION_TEXT, .into = &queue, .preset = "default",
 	    .help = "queue of the task" },
 	{ 0 },
@@ -585,8 +632,9 @@ const struct option_hint task_hints[] = {
 	{ "label l constraint on node host nodelist w nodename node-selector selector",
 	    "--where chooses workers by their labels: --where=gpu, --where=worker==node01" },
 	{ "exclude x", "--not-on=WORKER keeps it away from one" },
-	{ "stdout stderr merge error",
-	    "output is kept by its worker: zkq logs ID shows it, and --shell='COMMAND >FILE' writes a file there" },
+	{ "merge error", "--stdout and --stderr write its output to files; otherwise zkq logs ID shows it" },
+	{ "export V", "--here passes your directory and environment, and --env one variable" },
+	{ "upload input transfer", "--send sends a file with the task, and --return fetches one" },
 	{ "array", "--file takes many tasks, one on each line: see zkq-task(5)" },
 	{ "partition p namespace", "--queue names its queue" },
 	{ "job-name J", "--name is its label in lists" },
@@ -608,6 +656,34 @@ const struct option_hint task_hints[] = {
 	{ "license licenses L", "--limit=NAME:N lets N tasks with this limit run at once" },
 	{ 0 },
 };
+
+/* Returns the value of an option of the kind OPTION_TEXT, or NULL. */
+static const char *
+option_text(const char *name)
+{
+	const struct option_row *row = task_options;
+
+	while (strcmp(row->name, name) != 0)
+		row++;
+	return *(const char **)row->into;
+}
+
+int
+task_options_load_script(char **operands)
+{
+	const char *directory = option_text("chdir");
+
+	if (script_option && shell)
+		return cli_usage("--script and --shell both give the command: use one of them");
+	/* A path relative to another directory does not name a local file. */
+	return script_load(script_option, !directory || strcmp(directory, ".") == 0 ? operands[0] : NULL, &script);
+}
+
+const char *
+task_options_sent_script(void)
+{
+	return script.explicit || (!here && !options_given("chdir")) ? script.path : NULL;
+}
 
 const char *
 task_options_queue(void)
@@ -677,12 +753,34 @@ check_combinations(const json_t *task)
 	return 0;
 }
 
-int
-task_options_make(char **operands, json_t *task)
+static void
+set_script_command(json_t *task, char **arguments)
+{
+	char *program = xasprintf("./%s", script.name);
+	struct option_list argv = { 0 };
+
+	option_list_add(&argv, program);
+	do
+		option_list_add(&argv, *arguments);
+	while (*arguments++);
+	task_set_command(task, argv.items);
+	put_bool(task, "script", true);
+	option_list_free(&argv);
+	free(program);
+}
+
+static int
+add_command(json_t *task, char **operands)
 {
 	const char *shell_argv[] = { "/bin/sh", "-c", shell, NULL };
-	char limit[DURATION_SIZE];
+	const char *input = option_text("stdin");
 
+	if (input && script_option && strcmp(input, "-") == 0 && strcmp(script_option, "-") == 0)
+		return cli_usage("--script and --stdin cannot both read standard input");
+	if (task_options_sent_script() && !shell) {
+		set_script_command(task, script.explicit ? operands : operands + 1);
+		return 0;
+	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command: '%s' is one word too many", operands[0]);
 	if (!shell && !operands[0])
@@ -690,16 +788,44 @@ task_options_make(char **operands, json_t *task)
 	if (!shell && operands[0][0] == '\0')
 		return cli_usage("the command is empty");
 	task_set_command(task, shell ? shell_argv : (const char *const *)operands);
+	return 0;
+}
+
+static int
+add_files(json_t *task, char **operands)
+{
+	int code = resolve_output_path(task, "stdout");
+
+	if (code == 0)
+		code = resolve_output_path(task, "stderr");
+	if (code == 0)
+		code = files_send(task, task_options_sent_script() ? &script : NULL, &sent_paths);
+	if (code == 0 && operands[0])
+		files_warn_if_unsent(task, script.explicit ? operands : operands + 1);
+	return code;
+}
+
+int
+task_options_make(char **operands, json_t *task)
+{
+	char limit[DURATION_SIZE];
+	int code = add_command(task, operands);
+
 	if (non_exclusive || at_most_once)
 		put_string(task, "mode", non_exclusive ? "non-exclusive" : "at-most-once");
-	int code = cli_check_queue(queue);
-	/* The file comes first, so that --env overrides its variables. */
+	if (code == 0)
+		code = cli_check_queue(queue);
+	/* These come first, so that --env and --chdir override them. */
+	if (code == 0 && here)
+		code = add_own_environment(task);
 	if (code == 0 && env_file)
 		code = add_env_file(task);
 	for (const struct table_pair *table = tables; table->options; table++)
 		for (int i = 0; code == 0 && table->fields[i].key; i++)
 			if (options_given(table->options[i].name))
 				code = add_option(task, &table->options[i], &table->fields[i]);
+	if (code == 0)
+		code = add_files(task, operands);
 	if (code == 0 && bare_limit && !settings.quiet && isatty(STDERR_FILENO))
 		cli_message("its time limit is %s: a number alone is seconds",
 		    duration_exact(get_ms(task, "time_limit", 0), limit));

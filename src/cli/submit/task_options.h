@@ -13,6 +13,13 @@ extern const struct option_row task_starts[]; /* when one task starts */
 extern const struct option_hint task_hints[];
 #define TASK_START_HINTS 3
 
+/*
+ * Loads the local script that --script or the first of the NULL-terminated operands names, and applies its "#ZKQ" lines.
+ * Call this before using any option.
+ */
+int task_options_load_script(char **operands);
+/* Returns the path of the script that is sent with the task, or NULL. */
+const char *task_options_sent_script(void);
 /* Returns the value of --queue, or "default". */
 const char *task_options_queue(void);
 /* Returns the name of the first given option that describes a task, other than --queue, or NULL. */

@@ -156,23 +156,25 @@ print_usage(const json_t *task)
 	if (get_int(task, "dropped_bytes", 0) > 0 || (started && !complete))
 		printf("Output    %s dropped%s\n", format_size(task, "dropped_bytes", size[0]),
 		    complete ? "" : ", incomplete");
+	if (get_int(task, "files_bytes", 0) > 0)
+		printf("Files     %s returned; 'zkq get' fetches them\n", format_size(task, "files_bytes", size[0]));
 }
 
 static void
-print_tail(const json_t *task)
+print_block(const char *heading, const json_t *task, const char *key)
 {
 	struct terminal_stream out = { .out = stdout };
 	size_t len;
-	char *tail = get_bytes(task, "tail", &len);
+	char *text = get_bytes(task, key, &len);
 
-	if (tail && len > 0) {
-		puts("End of output:");
-		terminal_stream_write(&out, tail, len);
+	if (text && len > 0) {
+		puts(heading);
+		terminal_stream_write(&out, text, len);
 		terminal_stream_write(&out, NULL, 0);
-		if (tail[len - 1] != '\n')
+		if (text[len - 1] != '\n')
 			putchar('\n');
 	}
-	free(tail);
+	free(text);
 }
 
 static void
@@ -210,7 +212,8 @@ print_task(const json_t *task, bool first)
 	print_attempts(json_object_get(task, "attempts"));
 	print_time("Ended", task, "ended");
 	print_usage(task);
-	print_tail(task);
+	print_block("Result:", task, "result");
+	print_block("End of output:", task, "tail");
 }
 
 static int

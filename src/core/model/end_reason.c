@@ -12,6 +12,7 @@ static const struct {
 	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
 	[END_MEMORY_LIMIT] = { "MemoryLimit", "possibly out of memory" },
 	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
+	[END_RETURN_FAILED] = { "ReturnFailed", "its files or its result file could not be kept" },
 	[END_INVALID] = { "Invalid", "invalid" },
 	[END_QUEUE_FULL] = { "QueueFull", "the queue is full: submit it again later" },
 	[END_START_DEADLINE] = { "StartDeadline", "not started in time" },

@@ -156,6 +156,10 @@ struct outcome {
 	bool tail_masked;    /* secrets were overwritten, so the tail differs from the output */
 	const char *message; /* what it said of itself last, or NULL */
 	struct limit_change limit;
+	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
+	size_t result_len;
+	uint64_t files_bytes; /* of the archive of returned files on the worker; 0 = none */
+	uint32_t files_crc32;
 };
 
 /* How an attempt that gave no result ended; "failed", "timeout" ... in data. */

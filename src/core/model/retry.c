@@ -188,6 +188,8 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->message = arena_string(arena, result->message);
 	copy->attempts = copy_attempts(arena, result->attempts, copy->attempt_count);
 	copy->outcome.reason = arena_string(arena, result->outcome.reason);
+	if (result->outcome.result)
+		copy->outcome.result = arena_copy(arena, result->outcome.result, result->outcome.result_len);
 	if (result->outcome.tail)
 		copy->outcome.tail = arena_copy(arena, result->outcome.tail, result->outcome.tail_len);
 }

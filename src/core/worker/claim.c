@@ -144,6 +144,7 @@ claim_remove(struct worker *worker, struct claim *claim)
 	retry_history_free(claim->past);
 	free(claim->reason);
 	free(claim->tail);
+	free(claim->result);
 	free(claim->message);
 	free(claim->cancelled_by);
 	free(claim->cancel_reason);
@@ -195,9 +196,11 @@ claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 	size_t len = outcome->tail ? tail_length(outcome) : 0;
 	char *reason = xstrdup(outcome->reason), *message = xstrdup(outcome->message);
 	char *tail = len ? xmemdup(outcome->tail + (outcome->tail_len - len), len) : NULL;
+	char *result = outcome->result ? xmemdup(outcome->result, outcome->result_len) : NULL;
 
 	assert(claim->state != CLAIM_LEAVING && claim->state != CLAIM_DOOMED);
 	claim->outcome = *outcome;
+	free(claim->result);
 	free(claim->reason);
 	free(claim->message);
 	free(claim->tail);
@@ -205,6 +208,7 @@ claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 	claim->outcome.message = claim->message = message;
 	claim->outcome.tail = claim->tail = tail;
 	claim->outcome.tail_len = len;
+	claim->outcome.result = claim->result = result;
 }
 
 static struct effect *

@@ -92,7 +92,7 @@ struct claim {
 	double paused_seconds;     /* total of its pauses that have ended; written with the message */
 	struct limit_change limit; /* as reported by the runner; written with the message */
 	struct outcome outcome;    /* its strings are owned: message, and: */
-	char *reason, *tail;
+	char *reason, *tail, *result;
 
 	/* how it leaves, once it is OVER: outcome.c */
 	enum leave leave;

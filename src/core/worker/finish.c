@@ -54,6 +54,8 @@ estimate_size(const struct claim *claim, size_t *data)
 	if (claim->leave != LEAVE_DONE && claim->leave != LEAVE_DEAD)
 		return size;
 	*data = encoded_size(claim->outcome.tail, claim->outcome.tail_len);
+	if (claim->result)
+		*data += encoded_size(claim->result, claim->outcome.result_len);
 	if (claim->reason)
 		*data += encoded_size(claim->reason, strlen(claim->reason));
 	if (claim->message)

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <zlib.h>
 
 #include "base/terminal.h"
 #include "core/util/alloc.h"
@@ -21,7 +22,7 @@ emit(struct output_items *items, int stream, const char *data, size_t size)
 	if (size == 0)
 		return;
 	json_t *item = json_object();
-	put_string(item, "stream", output_stream_names[stream]);
+	put_string(item, "stream", items->files ? "files" : output_stream_names[stream]);
 	put_bytes(item, "data", data, size);
 	call_emit(items->call, item);
 }
@@ -67,6 +68,8 @@ incomplete_length(const char *data, size_t size)
 void
 output_items_add(struct output_items *items, int stream, const char *data, size_t size)
 {
+	if (items->files)
+		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
 	if (items->raw) {
 		emit(items, stream, data, size);
 		return;

@@ -13,7 +13,9 @@ extern const char *const output_stream_names[2];
 
 struct output_items {
 	struct zkq_call *call;
-	bool raw; /* emit each piece as it is, without looking at its characters */
+	bool files;     /* the data is the archive of returned files; requires raw */
+	uint32_t crc32; /* of that data */
+	bool raw;       /* emit each piece as it is, without looking at its characters */
 	/* For each stream, the start of a character whose rest has not arrived yet. */
 	char held[2][UTF8_SIZE_MAX];
 	size_t held_len[2];

@@ -580,6 +580,47 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without times" : "");
 }
 
+/* ---- returned files ---- */
+
+/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
+static enum source
+read_files(struct output *output, json_t *reply)
+{
+	read_task(output);
+	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	struct fetch *fetch = &output->fetch;
+	uint64_t before;
+
+	if (output->error != ZKQ_OK)
+		return SOURCE_NONE;
+	if (size == 0 || !worker) {
+		put_problem(reply, "NotFound", "%s",
+		    has_ended(output) ? "it has returned no files; --return names the files to keep"
+				      : "it has not ended yet");
+		return SOURCE_NONE;
+	}
+	output->final = true;
+	select_attempt(output, worker, last_attempt(output));
+	do
+		before = bytes_fetched(fetch);
+	while (!download(output) && output->error == ZKQ_OK && bytes_fetched(fetch) > before);
+	if (bytes_fetched(fetch) == size && output->items.crc32 == get_int(output->task, "files_crc32", 0))
+		return SOURCE_WORKER;
+	if (fetch_is_complete(fetch))
+		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
+	else if (fetch->http.status == 404)
+		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
+	else
+		put_problem(reply, "WorkerUnreachable",
+		    "its files are on worker %s, which cannot be reached; check it with 'zkq doctor', then run "
+		    "'zkq get %s'",
+		    worker, output->options.id);
+	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* ---- the method ---- */
+
 static int
 get_output(struct zkq_call *call, const json_t *request)
 {
@@ -588,31 +629,40 @@ get_output(struct zkq_call *call, const json_t *request)
 		[SOURCE_PARTIAL] = "partial",
 		[SOURCE_TAIL] = "tail",
 		[SOURCE_DROPPED] = "dropped" };
+	const bool files = has_string(request, "stream", "files");
 	struct output output = { .call = call,
 		.options = { .id = get_string(request, "id"),
-		    .wanted = { !has_string(request, "stream", "stderr"), !has_string(request, "stream", "stdout") },
+		    .wanted = { !has_string(request, "stream", "stderr"),
+			!files && !has_string(request, "stream", "stdout") },
 		    .follow = get_bool(request, "follow"),
 		    .timestamps = get_bool(request, "timestamps"),
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
 		.may_restart = !json_is_false(json_object_get(request, "service")),
-		.items = { .call = call, .raw = get_bool(request, "raw") } };
+		.items = { .call = call, .files = files, .raw = files || get_bool(request, "raw") } };
 	enum source source = SOURCE_NONE;
 
+	if (files &&
+	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
+		return call_fail(call, ZKQ_EINVAL,
+		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
 	/* The timeout applies to the whole call. */
 	call->polling = true;
 	if (!id_parse(output.options.id, &output.id))
 		output.error = ZKQ_ENOENT;
 	else if (output.options.follow && output.wanted_attempt)
 		follow_one_attempt(&output);
-	if (output.error == ZKQ_OK)
+	if (output.error == ZKQ_OK && files)
+		source = read_files(&output, call->reply);
+	else if (output.error == ZKQ_OK)
 		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
 	output_items_flush(&output.items);
 	if (output.error == ZKQ_ENOENT)
 		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
 	if (output.error == ZKQ_OK) {
 		put_string(call->reply, "source", source_words[source]);
-		explain_source(&output, source, call->reply);
+		if (!files)
+			explain_source(&output, source, call->reply);
 		put_value(call->reply, "task", json_incref(output.task));
 	}
 	put_string(call->error, "id", output.options.id);
@@ -630,7 +680,7 @@ const struct method method_task_output = {
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "raw", .type = PARAM_BOOLEAN },
 		{ "service", .type = PARAM_BOOLEAN },
-		{ "stream", PARAM_STRING, .words = "stdout stderr" },
+		{ "stream", PARAM_STRING, .words = "stdout stderr files" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },

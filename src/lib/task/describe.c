@@ -75,6 +75,12 @@ describe_outcome(json_t *task, const struct outcome *outcome)
 	put_bool(task, "log_complete", outcome->log_complete);
 	if (outcome->tail_masked)
 		put_bool(task, "tail_masked", true);
+	if (outcome->files_bytes) {
+		put_int(task, "files_bytes", (int64_t)outcome->files_bytes);
+		put_int(task, "files_crc32", outcome->files_crc32);
+	}
+	if (outcome->result)
+		put_bytes(task, "result", outcome->result, outcome->result_len);
 	if (outcome->tail)
 		put_bytes(task, "tail", outcome->tail, outcome->tail_len);
 }

@@ -78,13 +78,13 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	return NULL;
 }
 
-/* Standard input does not count, because JSON may need six bytes for each of its bytes. It has a limit of its own. */
+/* Standard input and sent files have limits of their own. */
 static size_t
 size_without_input(struct arena *arena, struct task_spec spec, size_t len)
 {
-	if (len <= PAYLOAD_DEFAULT_MAX || !spec.input)
+	if (len <= PAYLOAD_DEFAULT_MAX || (!spec.input && !spec.files))
 		return len;
-	spec.input = NULL;
+	spec.input = spec.files = NULL;
 	task_encode(arena, &spec, &len);
 	return len;
 }
@@ -173,7 +173,7 @@ submit_prepare(struct zkq_call *call, const json_t *task, enum task_source sourc
 	const size_t size = size_without_input(arena, spec, prepared->len);
 	if (size > PAYLOAD_DEFAULT_MAX && source != TASK_STORED)
 		return call_fail(call, ZKQ_ESIZE,
-		    "%zu bytes of JSON: at most 65536 are allowed, standard input not counted", size);
+		    "%zu bytes of JSON: at most 65536 are allowed, not counting standard input and sent files", size);
 	if (source == TASK_NEW && json_is_string(task) && !spec.by)
 		add_submitter(call, prepared);
 	spec.when.hold = spec.hold;

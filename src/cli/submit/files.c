@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/submit/files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/tarball.h"
+#include "core/util/alloc.h"
+
+#define ELF_MAGIC "\177ELF"
+
+static void
+on_file(void *names, const char *name)
+{
+	add_string(names, name);
+}
+
+/* ---- sending ---- */
+
+/* The kernel would refuse these scripts, but only after the task has waited for its turn. */
+static int
+check_script(const struct script *script)
+{
+	const size_t line_len = strcspn(script->data, "\n");
+
+	if (strncmp(script->data, ELF_MAGIC, strlen(ELF_MAGIC)) == 0)
+		return 0;
+	if (strncmp(script->data, "#!", 2) != 0)
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "%s: the first line must name an interpreter, as in #!/bin/sh or #!/usr/bin/env python3",
+		    script->path);
+	if (script->data[line_len - 1] == '\r')
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "%s: its lines end in a carriage return, as in files from Windows; remove it with sed -i 's/\\r$//'",
+		    script->path);
+	return 0;
+}
+
+static int
+report_packing_error(const struct tarball_report *report)
+{
+	if (report->status == TARBALL_TOO_LARGE)
+		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
+		    "cannot send the script and files: %s; use --here on a shared file system, or let the task download "
+		    "them (see FILES in zkq-submit(1))",
+		    report->message);
+	return cli_fail(report->status == TARBALL_INVALID ? EXIT_NO_INPUT : EXIT_IO, "Invalid", NULL, false,
+	    "cannot send the files: %s", report->message);
+}
+
+int
+files_send(json_t *task, const struct script *script, const struct option_list *paths)
+{
+	static char archive[TARBALL_SENT_MAX];
+	struct tarball_report report = { 0 };
+	int code = script ? check_script(script) : 0;
+
+	if (code || (!script && paths->count == 0))
+		return code;
+	const int fd = memfd_create("files", MFD_CLOEXEC);
+	struct tarball_writer *writer = tarball_create(fd, true, &report);
+	if (script)
+		tarball_add_program(writer, script->name, script->data, script->len);
+	for (int i = 0; i < paths->count; i++)
+		tarball_add(writer, paths->items[i]);
+	if (!tarball_finish(writer))
+		code = report_packing_error(&report);
+	else if (pread(fd, archive, report.bytes, 0) != (ssize_t)report.bytes)
+		code = cli_fail_file(EXIT_IO, "read", "the archive");
+	else
+		put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8 */
+	close(fd);
+	return code;
+}
+
+json_t *
+files_list_sent(const json_t *task)
+{
+	struct tarball_target target = {
+		.directory_fd = -1, .sent = true, .on_file = on_file, .context = json_array()
+	};
+	size_t len;
+	char *archive = get_bytes(task, "files", &len);
+	const int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
+
+	if (fd >= 0 && write(fd, archive, len) == (ssize_t)len)
+		tarball_unpack(fd, &target, &(struct tarball_report){ 0 });
+	if (fd >= 0)
+		close(fd);
+	free(archive);
+	return target.context;
+}
+
+/* Returns whether the array has the path, or a pattern that matches it. */
+static bool
+lists_path(const json_t *array, const char *path)
+{
+	char *name = tarball_name_of(path);
+	bool found = false;
+
+	for (size_t i = 0; i < json_array_size(array) && tarball_path_is_below(path); i++) {
+		const char *entry = json_string_value(json_array_get(array, i));
+
+		found |= strcmp(entry, name) == 0 || fnmatch(entry, name, FNM_PATHNAME | FNM_LEADING_DIR) == 0;
+	}
+	free(name);
+	return found;
+}
+
+void
+files_warn_if_unsent(const json_t *task, char *const *arguments)
+{
+	json_t *sent = NULL;
+	struct stat file;
+
+	for (; *arguments && !settings.quiet && !json_object_get(task, "cwd"); arguments++) {
+		const char *path = *arguments;
+
+		if (path[0] == '/' || stat(path, &file) != 0 || !S_ISREG(file.st_mode))
+			continue;
+		sent = sent ? sent : files_list_sent(task);
+		if (lists_path(sent, path) || lists_path(json_object_get(task, "return"), path))
+			continue;
+		cli_message(
+		    "warning: the task will not find your local file %s; send it with --send, or use --here on a "
+		    "shared file system",
+		    path);
+		break;
+	}
+	json_decref(sent);
+}
+
+/* ---- receiving ---- */
+
+static void
+on_data(void *archive, json_t *item)
+{
+	size_t len;
+	char *data = get_bytes(item, "data", &len);
+
+	fwrite(data, 1, len, archive);
+	free(data);
+}
+
+/* The archive may be large, and /tmp may be small. Returns NULL with errno. */
+static FILE *
+open_temporary(int directory_fd)
+{
+	const int fd = openat(directory_fd, ".", O_RDWR | O_TMPFILE | O_CLOEXEC, 0600);
+
+	return fd >= 0 ? fdopen(fd, "w+") : tmpfile();
+}
+
+static int
+download(const char *id, FILE *archive)
+{
+	json_t *request = json_pack("{ss ss}", "id", id, "stream", "files"), *reply;
+
+	if (settings.timeout_given)
+		put_ms(request, "timeout_seconds", cli_left());
+	if (cli_try("task.output", request, on_data, archive, &reply) != ZKQ_OK)
+		return cli_report(reply);
+	const json_t *problem = json_object_get(reply, "incomplete");
+	if (problem)
+		return cli_fail(has_string(problem, "code", "WorkerUnreachable") ? EXIT_UNAVAILABLE : EXIT_NO,
+		    get_string(problem, "code"), id, !cli_has_accepted(), "%s: %s", id, get_string(problem, "message"));
+	return fflush(archive) != 0 || ferror(archive) ? cli_fail_file(EXIT_IO, "write", "a temporary file") : 0;
+}
+
+static int
+unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
+{
+	const char **patterns = xcalloc(json_array_size(options->patterns) + 1, sizeof *patterns);
+	struct tarball_report report = { 0 };
+
+	for (size_t i = 0; i < json_array_size(options->patterns); i++)
+		patterns[i] = json_string_value(json_array_get(options->patterns, i));
+	target.patterns = options->patterns ? patterns : NULL;
+	target.keep_existing = !options->overwrite;
+	tarball_unpack(fileno(archive), &target, &report);
+	free(patterns);
+	if (report.status == TARBALL_EXISTS)
+		return cli_fail(EXIT_NO, "Exists", id, true,
+		    "%s: %s, so nothing was written; use --force to replace it, or -C to choose another directory", id,
+		    report.message);
+	if (report.status != TARBALL_OK)
+		return cli_fail(EXIT_IO, "OutputIncomplete", id, !cli_has_accepted(),
+		    "%s: %s; 'zkq get -C DIR %s' fetches the files again", id, report.message, id);
+	return 0;
+}
+
+int
+files_receive(const char *id, const struct receive_options *options, json_t *names)
+{
+	const char *directory = options->directory;
+
+	if (access(directory, F_OK) != 0 && mkdir(directory, 0777) != 0)
+		return cli_fail_file(EXIT_IO, "create", directory);
+	const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return cli_fail_file(EXIT_IO, "open", directory);
+	FILE *archive = open_temporary(fd);
+	int code = archive ? download(id, archive) : cli_fail_file(EXIT_IO, "create", "a temporary file");
+	if (code == 0)
+		code = unpack(id, archive, options,
+		    (struct tarball_target){ .directory_fd = fd, .on_file = on_file, .context = names });
+	if (archive)
+		fclose(archive);
+	close(fd);
+	return code;
+}

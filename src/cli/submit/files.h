@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * files.h: sends local files with a task, and receives the files that it returns. Functions that return an int return
+ * 0, or the exit code after printing an error.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+#include "cli/submit/script.h"
+
+/* Packs the paths and the script, which may be NULL, into the task. Does nothing if there is neither. */
+int files_send(json_t *task, const struct script *script, const struct option_list *paths);
+/* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
+void files_warn_if_unsent(const json_t *task, char *const *arguments);
+/* Returns a new array of the names of the files that are sent with a task. */
+json_t *files_list_sent(const json_t *task);
+
+struct receive_options {
+	const char *directory;  /* is created if it is missing */
+	const json_t *patterns; /* the field "return" of the task, if it is known; other files are refused */
+	bool overwrite;         /* replace files that have other contents */
+};
+
+/* Fetches the files that a task has returned, and appends their names to the array names. */
+int files_receive(const char *id, const struct receive_options *options, json_t *names);

@@ -1,0 +1,290 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Scripts, sent and returned files, result files and output files."""
+import base64
+import glob
+import io
+import json
+import os
+import subprocess
+import tarfile
+import unittest
+
+import conditions
+import diskimage
+import schema
+import stories
+import users
+from stories import Cluster
+
+ANALYSE = """#!/usr/bin/env python3
+#ZKQ --name 'count words' -e UNIT=words   # a comment
+#ZKQ --return counts.txt --res gpu=1
+import os, sys
+count = len(open(sys.argv[1]).read().split())
+print(count, os.environ["UNIT"], file=open("counts.txt", "w"))
+print('{"count":%d}' % count, file=open(os.environ["ZKQ_RESULT_FILE"], "w"))
+print(os.environ["ZKQ_NAME"], os.environ["ZKQ_WORKER"], os.getuid(), os.path.exists(sys.argv[2]))
+"""
+
+
+def archive(*entries):
+    """Returns the field files_base64 for (name, type, contents or target of a link) entries."""
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w:gz") as tar:
+        for name, kind, value in entries:
+            info = tarfile.TarInfo(name)
+            info.type, info.mode = kind, 0o6755
+            info.size, info.linkname = (len(value), "") if kind == tarfile.REGTYPE else (0, value)
+            tar.addfile(info, io.BytesIO(value) if kind == tarfile.REGTYPE else None)
+    return base64.b64encode(data.getvalue()).decode()
+
+
+class Client:
+    """A user's directory, in which zkq runs."""
+
+    def __init__(self, cluster, name):
+        self.cluster, self.directory = cluster, "%s/%s" % (cluster.folder, name)
+        os.makedirs(self.directory)
+
+    def path(self, name):
+        return os.path.join(self.directory, name)
+
+    def write(self, name, data):
+        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
+        with open(self.path(name), "wb") as file:
+            file.write(data if isinstance(data, bytes) else data.encode())
+
+    def read(self, name):
+        with open(self.path(name), encoding="utf-8") as file:
+            return file.read()
+
+    def zkq(self, *arguments, code=0, text="", env=None):
+        done = subprocess.run(self.cluster.program("zkq") + list(arguments), input=text, capture_output=True, text=True,
+                              errors="replace", cwd=self.directory, env={**self.cluster.environment, **(env or {})},
+                              timeout=120, check=False)
+        assert done.returncode == code, "zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr)
+        assert not schema.output_problems(done.stdout), schema.output_problems(done.stdout)
+        return done
+
+    def submit(self, *arguments):
+        return self.zkq("submit", *arguments).stdout.strip()
+
+
+class Files(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster().__enter__()
+        cls.cluster.dispatcher("d1")
+        cls.worker = cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def setUp(self):
+        self.client = Client(self.cluster, self.id())
+
+    def wait_until_scratch_is_removed(self):
+        self.cluster.wait(lambda: not glob.glob(self.worker.state_dir + "/scratch/*/"), 30, "no scratch directory is left")
+
+    @stories.sanitized
+    def test_scripts(self):
+        client = self.client
+        client.write("bin/job.sh", '#!/bin/sh\n#ZKQ -e A=script -e "B=two words"\necho "$0 $1 $A $B"\n#ZKQ --late\n')
+        done = client.zkq("run", "-e", "A=line", "bin/job.sh", "x")
+        self.assertEqual(done.stdout, "./bin/job.sh x line two words\n")
+        self.assertIn("line 4 is ignored", done.stderr)
+        self.assertEqual(client.zkq("run", "-C", "/", "--script", "-", "a", text="#!/bin/sh\necho $1; pwd").stdout, "a\n/\n")
+        # The limit applies after compression.
+        client.write("long.sh", "#!/bin/sh\n" + "# padding\n" * 50000 + "echo end")
+        self.assertEqual(client.zkq("run", "long.sh").stdout, "end\n")
+        client.zkq("cron", "set", "nightly", "--at", "@yearly", "./long.sh")
+        self.assertIn("unchanged", client.zkq("cron", "set", "nightly", "--at", "@yearly", "./long.sh").stderr)
+        self.assertEqual(client.zkq("cron", "run", "--follow", "nightly").stdout.splitlines()[-1], "end")
+        client.write("input.txt", "")
+        self.assertIn("send it with --send", client.zkq("run", "cat", "input.txt", code=1).stderr)
+        client.write("other.sh", "#!/no/interpreter\n")
+        self.assertIn("its first line names /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
+        self.wait_until_scratch_is_removed()
+
+    def test_wrong_input(self):
+        client = self.client
+        client.write("random", os.urandom(66000))
+        client.write("a/same", "a")
+        client.write("b/same", "b")
+        os.mkfifo(client.path("fifo"))
+        os.symlink(".", client.path("a/loop"))
+        for script, code, message in (
+                ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
+                ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: unknown option"),
+                ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
+                ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
+                ("#!/bin/sh\n#ZKQ --script x\n", 64, "cannot be used in a script")):
+            client.write("job", script)
+            self.assertIn(message, client.zkq("submit", "./job", code=code).stderr)
+        for options, code, message in (
+                (["--send", "random"], 65, "64 KiB after compression; use --here"), (["--send", "missing"], 66, "No such file"),
+                (["--send", "fifo"], 66, "neither a regular file"), (["--send", "a"], 66, "circular"),
+                (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
+                (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
+                (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
+                (["--stdout", "{job}"], 64, "{id}")):
+            self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
+
+    @stories.sanitized
+    def test_awkward_names_come_back(self):
+        client = self.client
+        names = ["-rf", "a b\n", "$(x)*", "é" * 120, "\udcff\udcfe", ".hidden", "deep/" * 40 + "file"]
+        for name in names:
+            client.write("in/" + name, os.fsencode(name))
+        client.write("target", "linked")
+        os.symlink("../target", client.path("in/link"))
+        client.zkq("run", "--send", "in", "--return", "o*", "cp", "-r", "in", "out")
+        self.assertEqual(subprocess.run(["diff", "-r", "in", "out"], cwd=client.directory, check=False).returncode, 0)
+        self.assertFalse(os.path.islink(client.path("out/link")))
+
+    def test_get(self):
+        client = self.client
+        task = client.submit("--hold", "--return", "*.txt", "--shell", 'echo a >a.txt; echo b >b.txt; printf "\\377" >$ZKQ_RESULT_FILE')
+        client.zkq("get", task, code=75)
+        client.zkq("release", task)
+        self.assertEqual(self.cluster.result(task)["result_base64"], "/w==")
+        client.write("b.txt", "mine")
+        self.assertIn("b.txt exists", client.zkq("get", task, code=1).stderr)
+        self.assertEqual(os.listdir(client.directory), ["b.txt"])
+        self.assertEqual(client.zkq("get", "--force", task).stdout, "a.txt\nb.txt\n")
+        self.assertEqual(json.loads(client.zkq("get", "--json", task).stdout.splitlines()[0])["file"], "a.txt")
+        os.makedirs(client.path("linked"))
+        os.symlink("../b.txt", client.path("linked/a.txt"))
+        self.assertIn("symbolic link", client.zkq("get", "-f", "-C", "linked", task, code=74).stderr)
+        self.assertEqual(client.read("b.txt"), "b\n")
+        # The files arrive whole or not at all.
+        with open("%s/logs/%s/1.files" % (self.worker.state_dir, task), "r+b") as stored:
+            for damage in (lambda: os.pwrite(stored.fileno(), b"X", 512), lambda: stored.truncate(1024), lambda: os.unlink(stored.name)):
+                damage()
+                self.assertIn("damaged on worker w1", client.zkq("get", "-C", "new", task, code=1).stderr)
+                self.assertEqual(os.listdir(client.path("new")), [])
+
+    def test_missing_products_fail_the_task(self):
+        client = self.client
+        for command, message in (("touch a", "no file matches 'b'"), ("touch a; mkfifo b", "neither a regular file"),
+                                 ("touch a; truncate -s 2G b", "limit of 1 GiB"),
+                                 ("touch a b; head -c 4097 /dev/zero >$ZKQ_RESULT_FILE", "more than 4096 bytes")):
+            self.assertIn(message, client.zkq("run", "--return", "a", "--return", "b", "--shell", command, code=125).stderr)
+            result = self.cluster.result(client.zkq("show", "--short", "last").stdout.split()[0].rstrip(":"))
+            self.assertEqual((result["state"], result["reason_code"]), ("failed", "ReturnFailed"))
+        # A task that fails keeps its exit code, and returns what it has.
+        client.zkq("run", "--return", "log", "--return", "none", "--shell", "echo failed >log; exit 3", code=3)
+        self.assertEqual(client.read("log"), "failed\n")
+        # The next task does not inherit the result file.
+        self.assertNotIn("result", self.cluster.result(client.submit("true")))
+
+    def test_only_dead_letters_keep_files(self):
+        client = self.client
+        client.write("job.sh", "#!/bin/sh\ntest -e %s" % client.path("fixed"))
+        failed, dead = client.submit("./job.sh"), client.submit("-r", "1", "--retry-delay=1ms", "./job.sh")
+        self.assertNotIn("files_base64", self.cluster.result(failed)["task"])
+        self.assertIn("results do not keep the script", client.zkq("retry", failed, code=1).stderr)
+        client.zkq("wait", dead, code=1)
+        client.write("fixed", "")
+        self.assertEqual(self.cluster.result(client.zkq("retry", dead).stdout.strip())["state"], "done")
+        self.assertNotIn("files_base64", json.dumps(self.cluster.result(dead)))
+
+    @stories.sanitized
+    def test_hostile_archives(self):
+        outside, regular = self.client.path("outside"), tarfile.REGTYPE
+        hostile = [
+            archive(("../" * 12 + outside, regular, b"x")), archive((outside, regular, b"x")),
+            archive(("l", tarfile.SYMTYPE, self.client.directory), ("l/outside", regular, b"x")),
+            archive(("l", tarfile.LNKTYPE, "/etc/passwd")), archive(("null", tarfile.CHRTYPE, "")),
+            archive(("a", regular, b""), ("a/b", regular, b"")), archive(("x" * 300, regular, b"")),
+            archive(*[("%d/" % i + "d/" * 1500, tarfile.DIRTYPE, "") for i in range(100)]),
+            archive(("a", regular, os.urandom(9000)))[:4000], base64.b64encode(b"not an archive").decode()]
+        tasks = [{"argv": ["touch", outside], "files_base64": files} for files in hostile]
+        for task in self.cluster.submit_many(tasks):
+            result = self.cluster.result(task)
+            self.assertEqual((result["state"], result["reason_code"]), ("failed", "Invalid"), result)
+        self.assertFalse(os.path.exists(outside))
+        task, = self.cluster.submit_many([{"argv": ["stat", "-c%a", "é"], "files_base64": archive(("./é", regular, b""))}])
+        self.assertEqual(self.cluster.result(task)["tail"], "755\n")
+
+    def test_hostile_scratch_directory_is_removed(self):
+        self.client.write("keep/file", "")
+        self.client.zkq("run", "--return", "done", "--shell",
+                        "touch done; ln -s %s link; mkdir -p closed/in; chmod 0 closed/in closed; mkdir -p %s"
+                        % (self.client.path("keep"), "d/" * 3000))
+        self.wait_until_scratch_is_removed()
+        self.assertTrue(os.path.exists(self.client.path("keep/file")))
+
+    def test_shared_file_system(self):
+        client = self.client
+        client.write("job.sh", '#!/bin/sh\n#ZKQ --name ../x\necho $MINE ${SSH_AUTH_SOCK-none}; pwd >&2; echo end\n')
+        os.chmod(client.path("job.sh"), 0o755)
+        done = client.zkq("run", "--here", "--stdout={name}-{attempt}.log", "--stderr=%x-1.log", "./job.sh",
+                          env={"MINE": "mine", "SSH_AUTH_SOCK": "/agent"})
+        self.assertEqual((done.stdout, client.read("_._x-1.log")), ("", "mine none\n%s\nend\n" % client.directory))
+        task = client.submit("--stdout", "{id}.out", "--shell", "echo out; echo err >&2")
+        self.assertEqual((self.cluster.result(task)["tail"], client.read(task + ".out")), ("err\n", "out\n"))
+        os.mkfifo(client.path("fifo"))
+        for path in ("missing/file", "fifo"):
+            self.assertIn("cannot create the output file", client.zkq("run", "--stderr", path, "true", code=126).stderr)
+
+    def test_dead_mount_harms_only_its_task(self):
+        with diskimage.mounted() as mount:
+            with diskimage.frozen(mount):
+                stuck = self.client.submit("--stdout", mount + "/out", "echo", "late")
+                self.cluster.wait(lambda: "RUNNING" in self.client.zkq("show", stuck).stdout, 30, "the task has a process")
+                self.client.write("job.sh", "#!/bin/sh\necho fine >out")
+                self.client.zkq("run", "--return", "out", "./job.sh")
+            self.assertEqual(self.cluster.result(stuck)["state"], "done")
+
+
+class Isolated(users.Machine):
+    """Each worker has private mounts for its state directory and in place of the client's directory."""
+
+    def program(self, name):
+        hide = 'for d in client workers; do mount -t tmpfs -o mode=755 tmpfs "$0/$d" || exit; done; exec "$@"'
+        before = ["unshare", "-m", "sh", "-c", hide, self.folder] if name == "zkq-worker" else []
+        return before + super().program(name)
+
+
+class Workers(unittest.TestCase):
+    def test_no_shared_directory(self):
+        conditions.require_other_users(users.ANNA)
+        conditions.require_mounts()
+        with Isolated() as cluster:
+            client = Client(cluster, "client")
+            os.mkdir(cluster.folder + "/workers")
+            client.zkq("admin", "init")
+            cluster.dispatcher("d1")
+            for name in ("w1", "w2"):
+                cluster.worker(name, extra=["--state-dir=%s/workers/%s" % (cluster.folder, name), "--resource=gpu(2)"])
+            cluster.ready(2)
+            client.write("analyse.py", ANALYSE)
+            for name, words in (("w1", 3), ("w2", 5)):
+                client.write("data/in.txt", "word " * words)
+                done = client.zkq("run", "--where=worker==" + name, "--res=gpu=2", "--send", "data/in.txt", "./analyse.py",
+                                  "data/in.txt", client.path("analyse.py"))
+                self.assertEqual(done.stdout, "count words %s %d False\n" % (name, users.BERT))
+                self.assertEqual(client.read("counts.txt"), "%d words\n" % words)
+                self.assertEqual(client.zkq("get", "--result", "last").stdout, '{"count":%d}\n' % words)
+            # Files are read and written with the rights of the task's user.
+            self.assertIn("Permission denied", client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
+            self.assertIn("Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr)
+
+    def test_crash_leaves_no_scratch_directory(self):
+        with Cluster(short_timeouts=True) as cluster:
+            client = Client(cluster, "client")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            cluster.ready(1)
+            client.write("job.sh", "#!/bin/sh\necho $ZKQ_ATTEMPT >>out; [ $ZKQ_ATTEMPT != 1 ] || exec sleep 1000")
+            task = client.submit("--return", "out", "./job.sh")
+            old, = cluster.wait(lambda: glob.glob(worker.state_dir + "/scratch/*/out"), 30, "the first attempt runs")
+            worker.crash()
+            cluster.worker("w1")
+            client.zkq("wait", task)
+            client.zkq("get", task)
+            self.assertEqual(client.read("out"), "2\n")
+            cluster.wait(lambda: not os.path.exists(os.path.dirname(old)), 30, "the old scratch directory is removed")
