@@ -64,7 +64,7 @@ struct tarball_target {
 };
 
 /*
- * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid. No symbolic link is
- * followed or replaced, and each file appears complete or not at all. Returns whether the report has no error.
+ * Unpacks the archive in the seekable file fd. Nothing is written unless the whole archive is valid. No symbolic link
+ * is followed or replaced, and each file appears complete or not at all. Returns whether the report has no error.
  */
 bool tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report);

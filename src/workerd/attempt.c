@@ -250,8 +250,8 @@ terminate_processes(struct attempt *attempt)
 	if (attempt->terminated || attempt->killed)
 		return;
 	/*
-	 * A container runtime forwards the signal. Signaling every process would deliver it several times, and would end
-	 * the helpers that provide the container's file system during the grace period.
+	 * A container runtime forwards the signal. Signaling every process would deliver it several times, and would
+	 * end the helpers that provide the container's file system during the grace period.
 	 */
 	if (attempt->in_container && attempt->phase == ATTEMPT_RUNNING) {
 		attempt->terminated = true;

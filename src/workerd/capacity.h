@@ -30,8 +30,8 @@ const char *capacity_check_labels(const char *text);
 const char *capacity_read(const struct option_list *resources, const struct option_list *labels,
     struct capacity *capacity);
 /*
- * Call once after capacity_read(). Adds the detected number of GPUs, unless the configuration names gpu; removes gpu(0).
- * Returns NULL, or a static phrase if the GPUs cannot be added.
+ * Call once after capacity_read(). Adds the detected number of GPUs, unless the configuration names gpu; removes
+ * gpu(0). Returns NULL, or a static phrase if the GPUs cannot be added.
  */
 const char *capacity_add_gpus(struct capacity *capacity, int detected);
 void capacity_free(struct capacity *capacity);

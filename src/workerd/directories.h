@@ -40,8 +40,8 @@ int directories_logs(const struct directories *folders);
 int directories_scratch(const struct directories *folders);
 
 /*
- * From now on seen() and the others are called, in the loop. inc is the incarnation of the runner, and is borrowed. False
- * when the system refuses.
+ * From now on seen() and the others are called, in the loop. inc is the incarnation of the runner, and is borrowed.
+ * False when the system refuses.
  */
 bool directories_begin(struct directories *folders, struct event_base *base, const char *inc);
 /*

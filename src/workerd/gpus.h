@@ -2,8 +2,8 @@
 /*
  * gpus.h: finds the GPUs of this machine, and selects those that a task may use.
  *
- * The runner finds the devices, because the coordinator's sandbox hides them (PrivateDevices=yes). Only /dev and /sys are
- * read, so these functions do not wait for a disk.
+ * The runner finds the devices, because the coordinator's sandbox hides them (PrivateDevices=yes). Only /dev and /sys
+ * are read, so these functions do not wait for a disk.
  */
 #pragma once
 

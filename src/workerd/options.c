@@ -192,8 +192,8 @@ static const struct option_row rows[] = {
 	    .section = "worker",
 	    .each = "queue",
 	    .live = true,
-	    .help =
-		"runs tasks that have an --image; the image and their command are appended\n(default: none, and such tasks run on other workers)" },
+	    .help = "runs tasks that have an --image; the image and their command are appended\n(default: "
+		    "none, and such tasks run on other workers)" },
 	{ .name = "lost-after",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -314,7 +314,10 @@ options_invalid(const char *option, const char *value, const char *why)
 	return EXIT_USAGE;
 }
 
-/* Applies one key of a section [queue NAME], which is served even if "queues" lacks it. context points to the key's offset. */
+/*
+ * Applies one key of a section [queue NAME], which is served even if "queues" lacks it. context points to the key's
+ * offset.
+ */
 static void
 on_queue_setting(void *context, const char *name, const char *text)
 {

@@ -18,7 +18,9 @@
  * failure.
  */
 bool scratch_prepare_file(int scratch_fd, const char *name, uid_t uid);
-/* Reads at most size bytes of such a file, and removes it unless it is empty. Returns their number, or -1 with errno. */
+/*
+ * Reads at most size bytes of such a file, and removes it unless it is empty. Returns their number, or -1 with errno.
+ */
 ssize_t scratch_take_file(int scratch_fd, const char *name, char *buffer, size_t size);
 
 /* Creates a private directory for a task. uid and gid may be -1. Returns false with errno. */

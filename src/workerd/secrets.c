@@ -119,7 +119,9 @@ read_value(const char *path, char value[VALUE_MAX + 1], char why[WHY_SIZE])
 	return len > 0 ? NULL : "the file is empty";
 }
 
-/* Copies text without IGNORED and NUL bytes, and returns the new length. origins, unless NULL, gets each byte's offset. */
+/*
+ * Copies text without IGNORED and NUL bytes, and returns the new length. origins, unless NULL, gets each byte's offset.
+ */
 static size_t
 strip_ignored(const char *text, size_t len, char *stripped, size_t *origins)
 {

@@ -2,7 +2,8 @@
 /*
  * secrets.h: variables whose values the worker reads from files, and keeps out of ZooKeeper.
  *
- * The configuration of a queue lists "NAME=FILE,...". A task only selects names from that list, so it cannot name a file.
+ * The configuration of a queue lists "NAME=FILE,...". A task only selects names from that list, so it cannot name a
+ * file.
  */
 #pragma once
 
@@ -21,7 +22,9 @@ struct secret_file {
 	char name[SECRET_NAME_MAX + 2], path[PATH_MAX]; /* a name that is too long stays too long */
 };
 
-/* Parses the first entry of *list, and advances *list. Returns false if *list is NULL, as it is after the last entry. */
+/*
+ * Parses the first entry of *list, and advances *list. Returns false if *list is NULL, as it is after the last entry.
+ */
 bool secrets_next(const char **list, struct secret_file *entry);
 /* For option tables: returns NULL, or a static phrase that describes what is wrong with the list. */
 const char *secrets_check(const char *list);
@@ -31,7 +34,10 @@ const char *secrets_check(const char *list);
  * with NULL. Returns NULL if a name is not in the list. Reads no file. The result may be handed to another thread.
  */
 struct secrets *secrets_select(const char *list, const char *const *names);
-/* Reads the files, which may block. Returns NULL, or an error message that contains no value and lives as long as secrets. */
+/*
+ * Reads the files, which may block. Returns NULL, or an error message that contains no value and lives as long as
+ * secrets.
+ */
 const char *secrets_read(struct secrets *secrets);
 /* After secrets_read() has succeeded: returns the "NAME=VALUE" entries, ending with NULL. */
 const char *const *secrets_variables(const struct secrets *secrets);

@@ -51,7 +51,9 @@ bool users_of(struct users *users, const char *queue, const struct user **user, 
  * NULL when the directory has not answered yet.
  */
 const char *const *users_queues(struct users *users, const char **unserved, const char **names);
-/* Returns the settings of a queue, which are all NULL if it is not served or users is NULL. Valid until users_serve(). */
+/*
+ * Returns the settings of a queue, which are all NULL if it is not served or users is NULL. Valid until users_serve().
+ */
 const struct served *users_settings(const struct users *users, const char *queue);
 
 pid_t users_pid(const struct users *users); /* of the child process; 0 = none runs */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Archives of sent and returned files. Whatever the input, unpacking creates only regular files and directories, and only
- * below its directory, which contains a symbolic link to the outside. The input is also packed as a file name.
+ * Archives of sent and returned files. Whatever the input, unpacking creates only regular files and directories, and
+ * only below its directory, which contains a symbolic link to the outside. The input is also packed as a file name.
  */
 #include "config.h"
 

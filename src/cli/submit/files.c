@@ -40,7 +40,8 @@ check_script(const struct script *script)
 		    script->path);
 	if (script->data[line_len - 1] == '\r')
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
-		    "%s: its lines end in a carriage return, as in files from Windows; remove it with sed -i 's/\\r$//'",
+		    "%s: its lines end in a carriage return, as in files from "
+		    "Windows; remove it with sed -i 's/\\r$//'",
 		    script->path);
 	return 0;
 }
@@ -50,7 +51,8 @@ report_packing_error(const struct tarball_report *report)
 {
 	if (report->status == TARBALL_TOO_LARGE)
 		return cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-		    "cannot send the script and files: %s; use --here on a shared file system, or let the task download "
+		    "cannot send the script and files: %s; use --here on a shared file "
+		    "system, or let the task download "
 		    "them (see FILES in zkq-submit(1))",
 		    report->message);
 	return cli_fail(report->status == TARBALL_INVALID ? EXIT_NO_INPUT : EXIT_IO, "Invalid", NULL, false,

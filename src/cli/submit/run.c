@@ -36,8 +36,8 @@ cmd_run(int argc, char **argv)
 const struct command command_run = {
 	.name = "run",
 	.about = "run a command somewhere, show its output, and exit with its exit code",
-	.usage =
-	    "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] [ARG]...\nzkq run [OPTIONS] --shell=TEXT",
+	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] "
+		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT",
 	.notes =
 	    "Prints the id on standard error. A file or pipe on standard input is sent with the task\n"
 	    "(at most 64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it.\n"

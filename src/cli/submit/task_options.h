@@ -14,8 +14,8 @@ extern const struct option_hint task_hints[];
 #define TASK_START_HINTS 3
 
 /*
- * Loads the local script that --script or the first of the NULL-terminated operands names, and applies its "#ZKQ" lines.
- * Call this before using any option.
+ * Loads the local script that --script or the first of the NULL-terminated operands names, and applies its "#ZKQ"
+ * lines. Call this before using any option.
  */
 int task_options_load_script(char **operands);
 /* Returns the path of the script that is sent with the task, or NULL. */
