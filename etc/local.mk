@@ -7,11 +7,13 @@ EXTRA_DIST += \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
 	%D%/systemd/zkq-worker.service.in \
-	%D%/systemd/zkq.sysusers
+	%D%/systemd/zkq.sysusers \
+	%D%/systemd/zkq.tmpfiles
 
 dist_doc_DATA += %D%/monitoring/zkq-alerts.yml
+dist_pkgdata_SCRIPTS = %D%/containers/run-apptainer %D%/containers/run-podman
 exampledir = $(docdir)/examples
-dist_example_DATA = %D%/zkq.conf
+dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 
 # The units contain installation directories, which are known only when make runs.
 systemdsystemunit_DATA = \
@@ -41,11 +43,13 @@ install-data-hook:
 install-data-local:
 	$(MKDIR_P) '$(DESTDIR)$(sysusersdir)'
 	$(INSTALL_DATA) '$(srcdir)/%D%/systemd/zkq.sysusers' '$(DESTDIR)$(sysusersdir)/zkq.conf'
+	$(MKDIR_P) '$(DESTDIR)$(tmpfilesdir)'
+	$(INSTALL_DATA) '$(srcdir)/%D%/systemd/zkq.tmpfiles' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
 	$(MKDIR_P) '$(DESTDIR)$(sysconfdir)/zkq'
 	test -e '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf' || \
 	    $(INSTALL_DATA) '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'
 uninstall-local:
-	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf'
+	rm -f '$(DESTDIR)$(sysusersdir)/zkq.conf' '$(DESTDIR)$(tmpfilesdir)/zkq.conf'
 	for c in $(ZKQ_LINKS) dispatcher worker; do rm -f '$(DESTDIR)$(bashcompletiondir)'/zkq-$$c; done
 	if cmp -s '$(srcdir)/%D%/packaging/debian/zkq.conf' '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; then \
 	    rm -f '$(DESTDIR)$(sysconfdir)/zkq/zkq.conf'; \

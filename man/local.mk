@@ -10,10 +10,12 @@ dist_man_MANS = \
 	%D%/zkq-dispatcher.8 \
 	%D%/zkq-doctor.1 \
 	%D%/zkq-explain.1 \
+	%D%/zkq-get.1 \
 	%D%/zkq-hold.1 \
 	%D%/zkq-limit.1 \
 	%D%/zkq-logs.1 \
 	%D%/zkq-migrate.1 \
+	%D%/zkq-notify.1 \
 	%D%/zkq-ping.1 \
 	%D%/zkq-queue.1 \
 	%D%/zkq-release.1 \

@@ -4,7 +4,7 @@
 # Options of a command, without those that all have.
 _zkq_own()
 {
-	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --shell='
+	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
@@ -33,7 +33,9 @@ _zkq_own()
 	'queue delete') echo '--force --yes' ;;
 	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
 	'queue pause') echo '--for= --reason=' ;;
+	get) echo '--directory= --force --result' ;;
 	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;
+	notify) echo '--test --dry-run' ;;
 	ping) echo '--wait' ;;
 	'admin init') echo '--keep-tree' ;;
 	'admin secure') echo '--dry-run --force' ;;
@@ -48,7 +50,7 @@ _zkq_own()
 	dev) echo '--dispatchers= --workers= --slots= --open --pids=' ;;
 	zkq-dispatcher) echo "--zk= --root= --auth-file= --name= --session-timeout= --max-rate= --tree-memory= --open --http-address= $log" ;;
 	zkq-worker) echo "--zk= --root= --auth-file= --name= --slots= --resource= --label= --weight= --location= --queues= --user=" \
-	    "--lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
+	    "--secrets= --image-command= --lost-after= --session-timeout= --state-dir= --work-dir= --open --drain-deadline= --idle-exit= --max-load= --min-memory= --min-disk= --health-command= --http-address= --runner= --attach= $log" ;;
 	'') echo '--check-config' ;;
 	esac
 }
@@ -59,7 +61,7 @@ _zkq_common()
 	case $1 in
 	zkq-*) ;;
 	audit) echo '--json --utc' ;;
-	dev | simulate) echo '--json --no-header --color= --utc' ;;
+	dev | notify | simulate) echo '--json --no-header --color= --utc' ;;
 	*) echo '--zk= --root= --auth-file= --timeout= --config= --json --no-header --color= --utc' ;;
 	esac
 	case $1 in
@@ -98,7 +100,7 @@ _zkq_operand()
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
 	discard) _zkq_ask "$2" status --state=dead --count=200 -o id ;;
 	cancel | update | hold | release | migrate) _zkq_ask "$2" status --state=waiting,held,blocked,delayed,running --count=200 -o id ;;
-	show | explain | logs | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
+	show | explain | logs | get | wait | retry | results) _zkq_ask "$2" status --all --count=200 -o id ;;
 	*) return 1 ;;
 	esac
 }
@@ -112,11 +114,12 @@ _zkq_value()
 	--mutex) _zkq_ask "$2" limit list -o name ;;
 	--policy) COMPREPLY=($(compgen -W 'random round-robin weighted least-loaded nearest hash pack' -- "$2")) ;;
 	--state) COMPREPLY=($(compgen -W 'waiting held blocked delayed running stopping done failed timeout cancelled expired skipped lost dead discarded' -- "$2")) ;;
+	--restart) COMPREPLY=($(compgen -W always -- "$2")) ;;
 	--on-lost) COMPREPLY=($(compgen -W 'requeue fail hold' -- "$2")) ;;
 	--priority) COMPREPLY=($(compgen -W '0 1 2 3 4 5 6 7 8 9' -- "$2")) ;;
 	--warn-signal | --signal) COMPREPLY=($(compgen -W 'USR1 USR2 INT HUP' -- "$2")) ;;
-	--auth-file | --config | --env-file | --file | --history | --ledger | --pids | --stdin | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
-	--chdir | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
+	--auth-file | --config | --env-file | --file | --history | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
+	--chdir | --directory | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
 	--color) COMPREPLY=($(compgen -W 'auto always never' -- "$2")) ;;
 	--log-level) COMPREPLY=($(compgen -W 'error warning info debug' -- "$2")) ;;
 	--mode) COMPREPLY=($(compgen -W 'finish requeue kill' -- "$2")) ;;
@@ -131,7 +134,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs cancel update hold release migrate cron retry discard results worker queue limit ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# "=" is a word of its own here: --color=al is "--color" "=" "al".
@@ -204,5 +207,5 @@ _zkq()
 	return 0
 }
 
-complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-hold zkq-limit zkq-logs zkq-migrate zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
+complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
     zkq-worker

@@ -19,12 +19,12 @@
 /* In the order in which the help lists them. */
 /* clang-format off */
 #define EACH_COMMAND(X) \
-	X(submit) X(run) X(status) X(show) X(explain) X(logs) \
+	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
 	X(wait) X(cancel) X(update) X(hold) X(release) X(migrate) \
 	X(cron_set) X(cron_list) X(cron_show) X(cron_logs) X(cron_run) X(cron_pause) \
 	X(cron_resume) X(cron_remove) X(cron_import) \
 	X(retry) X(discard) \
-	X(results) \
+	X(results) X(notify) \
 	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_delete) \

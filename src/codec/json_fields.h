@@ -250,7 +250,7 @@ void decode_labels(struct reader *reader, struct labels *labels);
 /* "key":["1-814","816"]: numbers of claims. */
 void write_ranges(struct text *text, const char *key, const struct range *ranges, int count);
 const struct range *read_ranges(struct reader *reader, const char *key, int *count);
-/* The fields of a task that say what the end of an attempt means, except for "retries", which must be read first. */
+/* The fields of a task that decide what follows an attempt. "retries" and "restart" must have been read before. */
 void encode_policy(struct text *text, const struct retry_policy *policy);
 void decode_policy(struct reader *reader, struct retry_policy *policy);
 /*
@@ -260,6 +260,8 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
 void decode_aim(struct reader *reader, struct placing *placing, const char *affinity);
 /* Marks every field that a task may have as known. */
 void request_task_fields(const struct reader *reader);
+/* Returns the text of a task without its sent files. Such a task is invalid, so it cannot run without them. */
+const char *task_text_without_files(struct arena *arena, const char *text);
 /* Sets task.invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /* The text of the task with its new time limit, and what its schedule says. */

@@ -21,7 +21,10 @@
 #define KEY_MAX_BYTES 1024 /* ZooKeeper keeps it for days */
 #define AFFINITY_MAX_BYTES 256
 #define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
+#define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
+#define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
+#define OUTPUT_PATH_PHRASE "must be a path, in which { may only begin {id}, {name} or {attempt}"
 
 static bool
 name_ok(const char *text)
@@ -41,10 +44,63 @@ affinity_ok(const char *text)
 	return text[0] && strlen(text) <= AFFINITY_MAX_BYTES;
 }
 
+/* The name is an argument of the worker's image-command, which must not mistake it for an option or expand it. */
+static bool
+image_ok(const char *text)
+{
+	const size_t len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-:/@+");
+
+	return len > 0 && len <= IMAGE_MAX_BYTES && !text[len] && text[0] != '-';
+}
+
+const char *
+task_output_path(struct arena *arena, const char *pattern, const char *id, const char *name, uint32_t attempt)
+{
+	char *safe_name = arena_string(arena, name ? name : "task");
+	const char *const values[][2] = { { "{id}", id }, { "{name}", safe_name },
+		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id },
+		{ "%x", safe_name } /* as in Slurm */ };
+	const size_t count = sizeof values / sizeof *values;
+	struct text path = { .arena = arena };
+
+	/* A name must not lead to another directory. */
+	for (char *at = safe_name; *at; at++)
+		if (*at == '/' || (*at == '.' && at == safe_name))
+			*at = '_';
+	while (*pattern) {
+		size_t i = 0;
+
+		while (i < count && strncmp(pattern, values[i][0], strlen(values[i][0])) != 0)
+			i++;
+		if (i == count && *pattern == '{')
+			return NULL;
+		text_raw(&path, i < count ? values[i][1] : pattern, i < count ? strlen(values[i][1]) : 1);
+		pattern += i < count ? strlen(values[i][0]) : 1;
+	}
+	return path.data;
+}
+
+static bool
+output_path_ok(const char *text)
+{
+	struct arena arena = { 0 };
+	const bool ok =
+	    strlen(text) <= CWD_MAX_BYTES && strcmp(text, "-") != 0 && task_output_path(&arena, text, "", "", 0);
+
+	arena_free(&arena);
+	return ok;
+}
+
 static bool
 umask_ok(const char *text)
 {
 	return text[0] && strspn(text, "01234567") == strlen(text) && strtoul(text, NULL, 8) <= 0777;
+}
+
+static bool
+restart_ok(const char *text)
+{
+	return strcmp(text, "always") == 0;
 }
 
 static const char *
@@ -134,6 +190,18 @@ write_env(struct text *text, const void *record)
 }
 
 static void
+write_secrets(struct text *text, const void *record)
+{
+	const char *const *secrets = ((const struct task_spec *)record)->secrets;
+	int count = 0;
+
+	while (secrets && secrets[count])
+		count++;
+	if (count > 0)
+		text_strings(text, "secrets", secrets, count);
+}
+
+static void
 write_input(struct text *text, const void *record)
 {
 	const char *input = ((const struct task_spec *)record)->input;
@@ -148,6 +216,29 @@ write_input(struct text *text, const void *record)
 		text_key(text, "stdin_base64");
 		text_base64(text, input, len);
 	}
+}
+
+static void
+write_files(struct text *text, const void *record)
+{
+	const struct task_spec *spec = record;
+
+	if (!spec->files)
+		return;
+	text_key(text, "files_base64");
+	text_base64(text, spec->files, spec->files_len);
+}
+
+static void
+write_returns(struct text *text, const void *record)
+{
+	const char *const *patterns = ((const struct task_spec *)record)->returns;
+	int count = 0;
+
+	while (patterns && patterns[count])
+		count++;
+	if (count > 0)
+		text_strings(text, "return", patterns, count);
 }
 
 static void
@@ -267,8 +358,6 @@ read_strings(struct reader *reader, const char *key, bool base64)
 			return NULL;
 		}
 	}
-	if (!strings[0][0])
-		reader_fail(reader, key, "the command is empty");
 	return strings;
 }
 
@@ -286,6 +375,8 @@ read_argv(struct reader *reader, void *record)
 		spec->argv = read_strings(reader, plain ? "argv" : "argv_base64", base64);
 	else if (!read_bool(reader, "noop", false))
 		reader_fail(reader, "argv", "missing");
+	if (spec->argv && !spec->argv[0][0])
+		reader_fail(reader, plain ? "argv" : "argv_base64", "the command is empty");
 }
 
 static bool
@@ -323,6 +414,41 @@ read_env(struct reader *reader, void *record)
 	spec->env = env;
 }
 
+static int
+compare_strings(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+bool
+secret_name_ok(const char *name)
+{
+	return env_name_ok(name) && strlen(name) <= SECRET_NAME_MAX;
+}
+
+/* The names are sorted, so that their order makes no difference to the class. */
+static void
+read_secrets(struct reader *reader, void *record)
+{
+	const char **names =
+	    read_field(reader, "secrets") ? (const char **)read_strings(reader, "secrets", false) : NULL;
+	size_t count = 0, unique = 0;
+
+	if (!names)
+		return;
+	for (; names[count]; count++)
+		if (!secret_name_ok(names[count]))
+			reader_fail(reader, "secrets", SECRET_NAME_PHRASE);
+	qsort(names, count, sizeof *names, compare_strings);
+	for (size_t i = 0; i < count; i++)
+		if (unique == 0 || strcmp(names[i], names[unique - 1]) != 0)
+			names[unique++] = names[i];
+	names[unique] = NULL;
+	if (unique > SECRETS_MAX)
+		reader_fail(reader, "secrets", "a task can have at most 16 secrets");
+	((struct task_spec *)record)->secrets = names;
+}
+
 static void
 read_input(struct reader *reader, void *record)
 {
@@ -339,6 +465,40 @@ read_input(struct reader *reader, void *record)
 	}
 	if (spec->input_len > INPUT_MAX)
 		reader_fail(reader, "stdin", "longer than 65536 bytes");
+}
+
+static void
+read_files(struct reader *reader, void *record)
+{
+	struct task_spec *spec = record;
+
+	spec->files = read_base64(reader, "files_base64", &spec->files_len);
+	if (read_field(reader, "files_removed"))
+		reader_fail(reader, "files_removed",
+		    "results do not keep the script or files of a task; submit it again");
+	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
+		reader_fail(reader, "files_base64", "must be a tar archive with gzip of at most 65536 bytes");
+	else if (!spec->files && read_bool(reader, "script", false))
+		reader_fail(reader, "script", "requires files_base64");
+}
+
+static void
+read_returns(struct reader *reader, void *record)
+{
+	const char *const *patterns = read_field(reader, "return") ? read_strings(reader, "return", false) : NULL;
+
+	for (int i = 0; patterns && patterns[i]; i++) {
+		const char *enclosed = arena_printf(reader->arena, "/%s/", patterns[i]);
+
+		if (i == RETURN_PATTERNS_MAX)
+			reader_fail(reader, "return", "at most 64 patterns are allowed");
+		else if (enclosed[1] == '/' || strstr(enclosed, "/../") || strlen(patterns[i]) > CWD_MAX_BYTES)
+			reader_fail(reader, "return", "must be a path below the task's working directory, without ..");
+		else if (strstr(enclosed, "**"))
+			reader_fail(reader, "return",
+			    "** is not supported; name a directory to return all that is below it");
+	}
+	((struct task_spec *)record)->returns = patterns;
 }
 
 static void
@@ -412,7 +572,10 @@ read_index(struct reader *reader, void *record)
 static void
 read_retry_rules(struct reader *reader, void *record)
 {
-	decode_policy(reader, &((struct task_spec *)record)->policy);
+	struct task_spec *spec = record;
+
+	spec->policy.restart = spec->restart != NULL;
+	decode_policy(reader, &spec->policy);
 }
 
 static void
@@ -492,6 +655,26 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 }
 
 static void
+check_service(struct reader *reader, const struct task_spec *spec)
+{
+	static const char *const hooks[] = { "on_fail", "on_done", "on_end", "notify" };
+
+	for (size_t i = 0; i < sizeof hooks / sizeof *hooks; i++)
+		if (read_field(reader, hooks[i]))
+			reader_fail(reader, hooks[i],
+			    "a service (restart always) ends only when it is cancelled, which runs no hook; omit "
+			    "one of the two");
+	if (spec->mode == MODE_AT_MOST_ONCE)
+		reader_fail(reader, "restart",
+		    "a task that runs at most once cannot be restarted; omit one of the two");
+	if (spec->on_lost != ON_LOST_REQUEUE)
+		reader_fail(reader, "on_lost",
+		    "a service (restart always) moves when its worker is lost; omit one of the two");
+	if (spec->noop)
+		reader_fail(reader, "restart", "a service needs a command; omit noop");
+}
+
+static void
 read_task(struct reader *reader, struct task_spec *spec)
 {
 	const struct start_rule *when = &spec->when;
@@ -504,6 +687,8 @@ read_task(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
 	if (when->by_ms && when->by_ms <= when->at_ms)
 		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
+	if (spec->restart)
+		check_service(reader, spec);
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		check_at_most_once(reader, spec);
 	decode_aim(reader, &spec->placing, spec->affinity);
@@ -589,12 +774,6 @@ task_command(struct arena *arena, const char *const *argv)
 	return arena_printf(arena, "%s...", head);
 }
 
-static int
-compare_strings(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 uint64_t
 task_fingerprint(struct arena *arena, const struct task_spec *spec)
 {
@@ -646,7 +825,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 		task->idempotency_hash = text_hash(spec.key, strlen(spec.key));
 		task->fingerprint = task_fingerprint(arena, &spec);
 	}
-	if (spec.policy.retries || spec.policy.snooze_count) {
+	if (spec.policy.retries || spec.policy.snooze_count || spec.policy.restart) {
 		struct retry_policy *policy = arena_alloc(arena, sizeof *policy);
 
 		*policy = spec.policy;
@@ -694,6 +873,23 @@ encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
 	} else {
 		*len = task->len;
 		text = arena_copy(arena, task->text, task->len);
+	}
+	json_decref(object);
+	return text;
+}
+
+const char *
+task_text_without_files(struct arena *arena, const char *text)
+{
+	/* Escapes may hide the name of the field. */
+	const bool must_parse = strstr(text, "files_base64") || strstr(text, "\\u00");
+	json_t *object = must_parse ? json_read_parse(arena, text, strlen(text), NULL) : NULL;
+	size_t len;
+
+	if (json_is_string(json_object_get(object, "files_base64"))) {
+		json_object_del(object, "files_base64");
+		jansson_set(object, "files_removed", json_true());
+		text = jansson_format(arena, object, &len);
 	}
 	json_decref(object);
 	return text;

@@ -40,9 +40,23 @@
 	CUSTOM("env", LIST, add_variable, (.write = write_env, .read = read_env), \
 	    .letter = 'e', .name = "env", .argument = "NAME[=VALUE]", \
 	    .help = "set a variable; without a value, pass your own") \
+	CUSTOM("secrets", LIST, add_words, (.write = write_secrets, .read = read_secrets), \
+	    .name = "secret", .argument = "NAME", \
+	    .help = "set the variable NAME to the secret that the\nworker has for the queue") \
+	PLAIN("image", TEXT, image, 0, 0, (.ok = image_ok, .phrase = IMAGE_PHRASE), \
+	    .name = "image", .argument = "NAME", .help = "run the command in a container of this image") \
 	CUSTOM("stdin", TEXT, add_input_file, (.write = write_input, .read = read_input), \
 	    .letter = 'i', .name = "stdin", .argument = "FILE", \
 	    .help = "standard input, at most 64 KiB; '-' is your own") \
+	INTERNAL("files_base64", (.write = write_files, .read = read_files)) \
+	INTERNAL("script", (MEMBER(FIELD_BOOL, script))) \
+	CUSTOM("return", LIST, add_word, (.write = write_returns, .read = read_returns), \
+	    .name = "return", .argument = "GLOB", .help = "keep the files that match, for zkq run and zkq get") \
+	PLAIN("stdout", TEXT, stdout_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	    .name = "stdout", .argument = "FILE", \
+	    .help = "write standard output to FILE on a shared file\nsystem: 'logs/{name}-{id}.out'") \
+	PLAIN("stderr", TEXT, stderr_path, 0, 0, (.ok = output_path_ok, .phrase = OUTPUT_PATH_PHRASE), \
+	    .name = "stderr", .argument = "FILE", .help = "the same for standard error") \
 	PLAIN("time_limit", DURATION, time_limit_ms, 1, TASK_DURATION_MAX, (), \
 	    .letter = 't', .name = "time-limit", .argument = "TIME", .check = note_bare_number, \
 	    .help = "stop it with SIGTERM after TIME") \
@@ -59,6 +73,10 @@
 	CUSTOM("warn_signal", TEXT, add_warning, (.write = write_warning, .read = read_warning), \
 	    .name = "warn-signal", .argument = "SIGNAL[@TIME]", \
 	    .help = "send it this signal TIME (60s) before the limit") \
+	PLAIN("restart", TEXT, restart, 0, 0, \
+	    (.ok = restart_ok, .phrase = "must be always; to run a task again only after a failure, use retries"), \
+	    .name = "restart", .argument = "always", \
+	    .help = "run it as a service: start it again whenever it\nends, until it is cancelled") \
 	BOUND("retries", INTEGER, policy.retries, 0, TASK_RETRIES_MAX, (), \
 	    .letter = 'r', .name = "retries", .argument = "N", .preset = "0", \
 	    .help = "number of retries after a failure") \
@@ -95,6 +113,8 @@
 	    .name = "mem", .argument = "SIZE", .help = "memory that it needs: 512M, 16G") \
 	CUSTOM("resources", LIST, add_resource, (), \
 	    .name = "res", .argument = "NAME[=N]", .help = "amount of another resource: gpu=2 (1)") \
+	CUSTOM("resources", TEXT, add_gpus, (), \
+	    .name = "gpus", .argument = "N", .help = "number of GPUs: 2, 0.5; the same as --res=gpu=N") \
 	CUSTOM("where", LIST, add_expression, (), \
 	    .name = "where", .argument = "EXPR", \
 	    .help = "run only on such workers: 'zone==eu && ssd'") \

@@ -24,6 +24,7 @@
 /* Sizes. A request above 1,048,575 bytes is cut off by the server and looks like connection loss. */
 #define PAYLOAD_DEFAULT_MAX (64 * 1024) /* one task, as JSON */
 #define PAYLOAD_HARD_MAX (512 * 1024)
+#define SENT_FILES_MAX (64 * 1024)  /* the archive of a task's script and files, in addition to that */
 #define BATCH_BYTES_MAX (64 * 1024) /* one b.<batch> znode: a worker reads it whole */
 #define REQUEST_BYTES_MAX 900000    /* one multi */
 /* what tasks and results say in it, unless one says more: servers keep the last 500 requests three times */
@@ -81,6 +82,8 @@
 #define LABELS_MAX 32        /* of a worker, configured */
 #define LABELS_ALWAYS 5      /* ... and what every worker has: core/placement/where.h */
 #define LABEL_VALUE_MAX 64
+#define SECRETS_MAX 16 /* of a task; its class lists their names */
+#define SECRET_NAME_MAX 64
 #define WHERE_MAX 256     /* bytes of an expression */
 #define NOT_ON_MAX 8      /* workers that a task is to keep away from */
 #define AFTER_MAX 100     /* tasks that one task waits for: each is a znode, and they come with it in one transaction */
@@ -131,16 +134,23 @@
 #define PAUSE_LIMIT_MS (15 * 60 * 1000)
 /* Processes that outlive the main one may finish for this long (at most the kill grace), as in "tee >(gzip >f)". */
 #define ORPHAN_GRACE_MS 3000
-#define COMMAND_BYTES 200     /* of the command line in a result: enough to recognize it, and results are numerous */
-#define MESSAGE_BYTES 1024    /* of ZKQ_MESSAGE_FILE: in a claim, then in the result */
-#define MESSAGE_EVERY_MS 5000 /* of one task at most; each is a write of the ensemble */
-#define WARN_BEFORE_MS 60000  /* as sbatch's --signal: time to write a checkpoint */
+#define COMMAND_BYTES 200      /* of the command line in a result: enough to recognize it, and results are numerous */
+#define MESSAGE_BYTES 1024     /* of ZKQ_MESSAGE_FILE: in a claim, then in the result */
+#define RESULT_FILE_BYTES 4096 /* of ZKQ_RESULT_FILE: it is stored in the result */
+#define RETURN_PATTERNS_MAX 64 /* of a task; a pattern can match any number of files */
+#define MESSAGE_EVERY_MS 5000  /* of one task at most; each is a write of the ensemble */
+#define WARN_BEFORE_MS 60000   /* as sbatch's --signal: time to write a checkpoint */
 #define RETRIES_MAX 1000
 #define RETRY_DELAY_MS 10000 /* before the first retry: what failed for a moment's reason has a chance */
 #define RETRY_MAX_DELAY_MS (3600LL * 1000)
-#define RETRY_JITTER_PERCENT 25             /* either way: tasks that failed together must not come back together */
-#define SNOOZE_RULES_MAX 8                  /* exit codes that mean "later" */
-#define SNOOZES_MAX 100                     /* of a task; one more counts as a failure: */
+/* A service should be back at once after a single crash, and within a minute after a lasting cause has been fixed. */
+#define RESTART_DELAY_MS 1000
+#define RESTART_MAX_DELAY_MS 60000
+#define RESTART_RESET_MS 60000  /* a run of this length is not part of a crash loop, and resets the backoff */
+#define RESTART_LOGS_KEPT 10    /* attempts of a service whose output a worker keeps: it may restart without end */
+#define RETRY_JITTER_PERCENT 25 /* either way: tasks that failed together must not come back together */
+#define SNOOZE_RULES_MAX 8      /* exit codes that mean "later" */
+#define SNOOZES_MAX 100         /* of a task; one more counts as a failure: */
 #define SNOOZED_MAX_MS (24LL * 3600 * 1000) /* nothing waits for ever for what never comes */
 #define ATTEMPTS_KEPT 8                     /* first and last attempts in a record: 16 of them are about 3 KB */
 #define TAIL_DONE_BYTES 512                 /* end of output in a result: a million results share a heap */

@@ -39,6 +39,7 @@ struct worker_conf {
 	int queue_count;
 	int64_t lost_after_ms;     /* at least lease_smallest_lost_after() */
 	int64_t drain_deadline_ms; /* after EV_STOP: running attempts are stopped then; < 0 = never */
+	int64_t idle_exit_ms;      /* it leaves after this long without a claim; 0 = never */
 	struct health_limits health;
 	bool health_command;   /* there is one: nothing is taken before the first EV_HEALTH */
 	const char *log;       /* address of the HTTP process, may be NULL */
@@ -53,6 +54,7 @@ struct worker_view {
 	bool registered, draining, disk_full;
 	const char *unfit; /* why it takes no new tasks; NULL = it is well. Valid until the next step */
 	int slots, running, unstarted, ending; /* ending: ended, not yet recorded */
+	int services;                          /* of the running tasks: those that restart always */
 	uint64_t started_total, finished_total, returned_total, revoked_total;
 	int64_t kill_by_ms;    /* the end of the lease */
 	struct histogram wait; /* from the first sight of a claim to its start */

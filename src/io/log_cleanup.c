@@ -5,9 +5,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -70,20 +68,29 @@ add_file(struct measure *measure, const struct stat *stat)
 		measure->newest_ms = ms_of(&stat->st_mtim);
 }
 
+/* Returns NULL if the directory cannot be opened. Follows no link. */
+static DIR *
+open_directory(int parent, const char *name)
+{
+	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+
+	if (!directory && fd >= 0)
+		close(fd);
+	return directory;
+}
+
 /* Calls for the folder and each file in it: sums it up, or removes it. False when it cannot be read now. */
 static bool
 walk_directory(int parent, const char *name, bool removing, struct measure *measure)
 {
 	struct dirent *entry;
 	struct stat stat;
-	int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
+	DIR *folder = open_directory(parent, name);
 
-	if (!folder) {
-		if (fd >= 0)
-			close(fd);
+	if (!folder)
 		return false;
-	}
+	const int fd = dirfd(folder);
 	if (!removing && fstat(fd, &stat) == 0)
 		add_file(measure, &stat);
 	while ((entry = readdir(folder))) {
@@ -98,22 +105,6 @@ walk_directory(int parent, const char *name, bool removing, struct measure *meas
 	return !removing || unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
-/* As walk_directory(), but name may also be a file of a task, which a crash has left behind. */
-static bool
-walk_entry(int parent, const char *name, bool removing, struct measure *measure)
-{
-	struct stat stat;
-
-	if (!strstr(name, LOG_FILE_SEPARATOR))
-		return walk_directory(parent, name, removing, measure);
-	if (removing)
-		return unlinkat(parent, name, 0) == 0;
-	if (fstatat(parent, name, &stat, AT_SYMLINK_NOFOLLOW) != 0)
-		return false;
-	add_file(measure, &stat);
-	return true;
-}
-
 static int
 compare_by_name(const void *a, const void *b)
 {
@@ -123,12 +114,8 @@ compare_by_name(const void *a, const void *b)
 static bool
 in_use(const struct log_cleanup *logs, const char *name)
 {
-	char directory[NAME_MAX + 1];
-	const char *key = directory;
-
-	snprintf(directory, sizeof directory, "%.*s", (int)strcspn(name, LOG_FILE_SEPARATOR), name);
 	return logs->in_use_count &&
-	    bsearch(&key, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
+	    bsearch(&name, logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 }
 
 /*
@@ -139,25 +126,22 @@ static void
 read_all(struct pass *pass, bool removing, int from)
 {
 	struct log_cleanup *logs = pass->logs;
-	int fd = openat(logs->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
+	DIR *folder = open_directory(logs->fd, ".");
 	const struct dirent *entry;
 
-	if (!folder && fd >= 0)
-		close(fd);
 	while (folder && (entry = readdir(folder))) {
 		struct measure measure = { 0 };
 
 		/* A folder that cannot be read now may be young, and stays. */
 		if (entry->d_name[0] == '.' || in_use(logs, entry->d_name) ||
-		    !walk_entry(logs->fd, entry->d_name, false, &measure) ||
+		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
 			continue;
 		int bucket = bucket_of(pass->now_ms - measure.newest_ms);
 		if (!removing) {
 			pass->sums[bucket].bytes += measure.sum.bytes;
 			pass->sums[bucket].inodes += measure.sum.inodes;
-		} else if (bucket >= from && walk_entry(logs->fd, entry->d_name, true, NULL)) {
+		} else if (bucket >= from && walk_directory(logs->fd, entry->d_name, true, NULL)) {
 			logs->removed++;
 			logs->removed_bytes += measure.sum.bytes;
 		}
@@ -198,4 +182,22 @@ log_cleanup_run(struct log_cleanup *logs)
 		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
 	read_all(&pass, false, 0);
 	read_all(&pass, true, first_bucket_to_remove(&pass));
+}
+
+void
+log_cleanup_attempts(int logs_fd, const char *id, uint32_t last)
+{
+	DIR *directory = open_directory(logs_fd, id);
+	const struct dirent *entry;
+
+	if (!directory)
+		return;
+	while ((entry = readdir(directory))) {
+		char *end;
+		const unsigned long attempt = strtoul(entry->d_name, &end, 10);
+
+		if (attempt > 0 && attempt <= last && *end == '.')
+			unlinkat(dirfd(directory), entry->d_name, 0);
+	}
+	closedir(directory);
 }

@@ -178,6 +178,7 @@ send_start(struct coordinator *c, const struct effect *effect)
 		    .claim = effect->start.claim,
 		    .grant = effect->start.grant,
 		    .exclusive = effect->start.exclusive,
+		    .has_gpus = worker_options.capacity.has_gpus,
 		} };
 	struct arena arena = { 0 };
 
@@ -494,14 +495,15 @@ measure_load(struct coordinator *c)
 
 /*
  * Runner and coordinator must be of one version. So after an upgrade both go on as they are until no task runs; then
- * they end, and the service manager starts the new version.
+ * they end, and the service manager starts the new version. Tasks that restart always are not waited for: the stop
+ * moves them.
  */
 static bool
 restart_when_idle(struct coordinator *c, const struct worker_view *view)
 {
 	if (!worker_options.attach || c->stopping || c->outdated || !self_outdated(worker_options.argv[0]))
 		return false;
-	if (!view->registered || view->running || view->unstarted || view->ending ||
+	if (!view->registered || view->running > view->services || view->unstarted || view->ending ||
 	    !notify_send("STATUS=" NEW_VERSION))
 		return true;
 	log_info("worker %s: " NEW_VERSION, c->name);
@@ -688,6 +690,7 @@ make_worker(struct coordinator *c, const struct message *hello)
 		.location = options->location,
 		.lost_after_ms = options->lost_after_ms,
 		.drain_deadline_ms = c->drain_deadline_ms,
+		.idle_exit_ms = options->idle_exit_ms,
 		.log = hello->hello.log,
 		.version = PACKAGE_VERSION,
 		.unenforced = hello->hello.unenforced,
@@ -755,6 +758,9 @@ coordinator_hello(struct coordinator *c, const struct message *message)
 		}
 		return;
 	}
+	const char *why = capacity_add_gpus(&worker_options.capacity, message->hello.gpus);
+	if (why)
+		log_warning("worker %s: cannot offer its %d GPUs: %s", c->name, message->hello.gpus, why);
 	make_worker(c, message);
 }
 

@@ -1,20 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
 #include "workerd/environment.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "codec/path.h"
 #include "io/process.h"
+#include "workerd/task_io.h"
 #include "workerd/users.h"
 
 #define JAVA_OPTIONS "JAVA_TOOL_OPTIONS"
+#define NAMES_VARIABLE "ZKQ_VARIABLES="
 #define PATH_DEFAULT "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define OF_USER 3 /* from here on they are the user's */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (14 + RESOURCES_MAX)
+#define OWN_COUNT (16 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -65,7 +72,7 @@ put_resource(struct arena *arena, const struct amount *amount, const char *thing
 
 const char *const *
 environment_of(struct arena *arena, const struct node *claim, const struct grant *grant, const struct task_spec *spec,
-    const struct user *user, const char *message_file, const char **path)
+    const struct user *user, const struct task_io_setup *files, const char **path)
 {
 	const char *name = user ? user->name : NULL;
 	const char *const of_user[] = { user ? user->home : NULL, name, name, user ? user->shell : NULL };
@@ -87,7 +94,10 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	list[count++] = arena_printf(arena, "ZKQ_QUEUE=%s", claim->queue);
 	list[count++] = arena_printf(arena, "ZKQ_WORKER=%s", claim->worker);
 	list[count++] = arena_printf(arena, "ZKQ_NAME=%s", spec->name ? spec->name : "");
-	list[count++] = arena_printf(arena, "ZKQ_MESSAGE_FILE=%s", message_file);
+	list[count++] = arena_printf(arena, "ZKQ_MESSAGE_FILE=%s", files->message_file);
+	list[count++] = arena_printf(arena, "ZKQ_RESULT_FILE=%s", files->result_file);
+	if (files->directory)
+		list[count++] = arena_printf(arena, "ZKQ_SCRATCH=%s", files->directory);
 	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", environment_number(arena, grant->need.slots));
 	if (spec->has_index)
 		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
@@ -117,22 +127,89 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	return list;
 }
 
+static size_t
+count_entries(const char *const *list)
+{
+	size_t count = 0;
+
+	while (list[count])
+		count++;
+	return count;
+}
+
+const char *const *
+environment_override(struct arena *arena, const char *const *environment, const char *const *entries)
+{
+	size_t count = count_entries(environment);
+	const char **list = arena_alloc(arena, (count + count_entries(entries) + 1) * sizeof *list);
+
+	memcpy(list, environment, count * sizeof *list);
+	for (; *entries; entries++)
+		environment_put(list, 0, &count, *entries);
+	return list;
+}
+
 const char *const *
 environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes)
 {
 	const char *own = "";
-	size_t count = 0;
 
-	for (; environment[count]; count++) {
-		if (same_name(environment[count], JAVA_OPTIONS))
-			own = environment[count] + sizeof JAVA_OPTIONS;
+	for (const char *const *entry = environment; *entry; entry++) {
+		if (same_name(*entry, JAVA_OPTIONS))
+			own = *entry + sizeof JAVA_OPTIONS;
 	}
-	const char **list = arena_alloc(arena, (count + 2) * sizeof *list);
 	/* The task's own options come last, so that they take precedence. */
 	const char *entry =
 	    arena_printf(arena, JAVA_OPTIONS "=-XX:MaxRAM=%llu%s%s", (unsigned long long)bytes, *own ? " " : "", own);
-	memcpy(list, environment, count * sizeof *list);
-	environment_put(list, 0, &count, entry);
-	list[count] = NULL;
-	return list;
+	return environment_override(arena, environment, (const char *[]){ entry, NULL });
+}
+
+/* Whether the entry is one of the inherited variables, and was not replaced by one that the task requested. */
+static bool
+is_inherited(const char *entry, const char *const *requested)
+{
+	for (; requested && *requested; requested++)
+		if (*requested == entry)
+			return false;
+	for (size_t i = 0; i < INHERITED_COUNT; i++)
+		if (same_name(entry, inherited[i]))
+			return true;
+	return false;
+}
+
+const char *const *
+environment_add_names(struct arena *arena, const char *const *environment, const char *const *requested)
+{
+	size_t size = sizeof NAMES_VARIABLE;
+
+	for (const char *const *entry = environment; *entry; entry++)
+		size += strcspn(*entry, "=") + 1;
+	char *names = arena_alloc(arena, size), *end = stpcpy(names, NAMES_VARIABLE);
+	for (const char *const *entry = environment; *entry; entry++)
+		if (!is_inherited(*entry, requested))
+			end += sprintf(end, "%.*s ", (int)strcspn(*entry, "="), *entry);
+	end[-1] = '\0';
+	return environment_override(arena, environment, (const char *[]){ names, NULL });
+}
+
+void
+environment_add_zkq_to_path(void)
+{
+	const char *path = getenv("PATH") ? getenv("PATH") : PATH_DEFAULT;
+	char own[PATH_MAX] = "", directory[PATH_MAX];
+	struct arena arena = { 0 };
+
+	if (realpath("/proc/self/exe", own))
+		*strrchr(own, '/') = '\0';
+	/* A build directory, an installation that may have been moved, and one with unusual directories. */
+	const char *const candidates[] = { own, arena_printf(&arena, "%s/../bin", own), BINDIR };
+	for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
+		if (access(arena_printf(&arena, "%s/zkq", candidates[i]), X_OK) != 0 ||
+		    !realpath(candidates[i], directory))
+			continue;
+		if (!strstr(arena_printf(&arena, ":%s:", path), arena_printf(&arena, ":%s:", directory)))
+			setenv("PATH", arena_printf(&arena, "%s:%s", path, directory), 1);
+		break;
+	}
+	arena_free(&arena);
 }

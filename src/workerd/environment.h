@@ -9,6 +9,7 @@
 #include "core/placement/resources.h"
 #include "core/util/arena.h"
 
+struct task_io_setup;
 struct user;
 
 /*
@@ -16,10 +17,27 @@ struct user;
  * ours when that is NULL. The ZKQ_ variables by which the task's processes are found stand first.
  */
 const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
-    const struct task_spec *spec, const struct user *user, const char *message_file, const char **path);
+    const struct task_spec *spec, const struct user *user, const struct task_io_setup *files, const char **path);
+/*
+ * Returns a copy of environment, in arena, in which the "NAME=VALUE" entries replace variables of the same name. Both
+ * lists end with NULL, and their strings are borrowed.
+ */
+const char *const *environment_override(struct arena *arena, const char *const *environment,
+    const char *const *entries);
 /*
  * Returns a copy of environment, in arena, that tells Java about a per-process memory limit of that many bytes. Java
  * detects a cgroup's limit by itself; otherwise it starts with a heap of 1/64 of the machine's memory, which may exceed
  * the limit.
  */
 const char *const *environment_add_memory_limit(struct arena *arena, const char *const *environment, uint64_t bytes);
+/*
+ * Returns a copy of environment, in arena, with ZKQ_VARIABLES: the names of the variables that belong in a container.
+ * These are all but the worker's defaults for PATH, HOME and the like. requested is the task's own list, or NULL.
+ */
+const char *const *environment_add_names(struct arena *arena, const char *const *environment,
+    const char *const *requested);
+/*
+ * Appends the directory of the zkq command to the PATH of this process, which tasks inherit, if it is missing.
+ * Notifications and hooks run that command. Reads the disk; call it before any thread is started.
+ */
+void environment_add_zkq_to_path(void);

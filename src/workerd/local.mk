@@ -4,16 +4,21 @@ librunner_a_SOURCES = \
 	%D%/attempt.c %D%/attempt.h \
 	%D%/attempts.c %D%/attempts.h \
 	%D%/capacity.c %D%/capacity.h \
+	%D%/container.c %D%/container.h \
 	%D%/counters.c %D%/counters.h \
 	%D%/directories.c %D%/directories.h \
 	%D%/environment.c %D%/environment.h \
+	%D%/gpus.c %D%/gpus.h \
 	%D%/health_command.c %D%/health_command.h \
 	%D%/log_server.c %D%/log_server.h \
 	%D%/message.c %D%/message.h \
 	%D%/progress.c %D%/progress.h \
 	%D%/runner.c %D%/runner.h \
+	%D%/scratch.c %D%/scratch.h \
+	%D%/secrets.c %D%/secrets.h \
 	%D%/task_io.c %D%/task_io.h \
 	%D%/terminate.c %D%/terminate.h \
+	%D%/transfer.c %D%/transfer.h \
 	%D%/users.c %D%/users.h \
 	%D%/watchdog.c %D%/watchdog.h \
 	%D%/watchdog_client.c %D%/watchdog_client.h

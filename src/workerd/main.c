@@ -14,10 +14,12 @@
 #include "io/self.h"
 #include "workerd/attach.h"
 #include "workerd/coordinator.h"
+#include "workerd/environment.h"
 #include "workerd/keeper.h"
 #include "workerd/log_server.h"
 #include "workerd/options.h"
 #include "workerd/service.h"
+#include "workerd/transfer.h"
 #include "workerd/watchdog.h"
 
 static int
@@ -38,6 +40,10 @@ start_worker(int argc, char **argv)
 	}
 	if (strcmp(become, HELPER_USERS) == 0)
 		return users_print(argc - 2, argv + 2);
+	if (strcmp(become, HELPER_TRANSFER) == 0) {
+		self_set_name("zkq-transfer");
+		transfer_run(argv + 2);
+	}
 	if (coordinator || attached || http) {
 		argv[1] = argv[0];
 		argv++;
@@ -55,6 +61,7 @@ start_worker(int argc, char **argv)
 		return log_server_run(worker_options.state_dir, HELPER_SOCKET, HELPER_LISTENER);
 	if (worker_options.attach && !attached)
 		return attach_exec(worker_options.attach, HELPER_ATTACHED, argv);
+	environment_add_zkq_to_path();
 	notify_open();
 	return attached ? coordinator_run(HELPER_SOCKET) : service_run();
 }

@@ -229,8 +229,12 @@ walk_outcome(struct walk *walk, struct outcome *out)
 	walk_flag(walk, &out->log_complete);
 	walk_flag(walk, &out->orphans_killed);
 	walk_blob(walk, &out->tail, &out->tail_len);
+	walk_flag(walk, &out->tail_masked);
 	walk_string(walk, &out->message);
 	walk_limit_change(walk, &out->limit);
+	walk_blob(walk, &out->result, &out->result_len);
+	FIELD(walk, out->files_bytes);
+	FIELD(walk, out->files_crc32);
 }
 
 #define WALK_FLAG walk_flag
@@ -246,7 +250,11 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_flag(walk, &task->noop);
 	walk_string(walk, &task->cwd);
 	walk_strings(walk, &task->env);
+	walk_strings(walk, &task->secrets);
 	walk_blob(walk, &task->input, &task->input_len);
+	walk_blob(walk, &task->files, &task->files_len);
+	walk_flag(walk, &task->script);
+	walk_strings(walk, &task->returns);
 	TASK_FIELDS(TASK_WALK, TASK_SKIP, TASK_SKIP, TASK_SKIP)
 	FIELD(walk, task->warn_signal);
 	FIELD(walk, task->warn_before_ms);
@@ -270,6 +278,7 @@ walk_hello(struct walk *walk, struct message *message)
 	walk_string(walk, &message->hello.log_token);
 	walk_string(walk, &message->hello.unenforced);
 	FIELD(walk, message->hello.free_bytes);
+	FIELD(walk, message->hello.gpus);
 	walk_flag(walk, &message->hello.stopping);
 	FIELD(walk, message->hello.count);
 	if (walk->failed)
@@ -321,6 +330,7 @@ walk_message(struct walk *walk, struct message *message)
 		walk_node(walk, &message->start.claim);
 		walk_grant_at(walk, &message->start.grant);
 		walk_flag(walk, &message->start.exclusive);
+		walk_flag(walk, &message->start.has_gpus);
 		walk_string(walk, &message->start.invalid);
 		walk_spec(walk, &message->start.spec);
 		break;
@@ -375,6 +385,7 @@ walk_message(struct walk *walk, struct message *message)
 		walk_strings(walk, &message->queues.names);
 		walk_string(walk, &message->queues.unserved);
 		walk_string(walk, &message->queues.users);
+		walk_string(walk, &message->queues.features);
 		walk->failed |= !message->queues.names;
 		break;
 	case MSG_SERVE:
@@ -439,7 +450,8 @@ is_valid_spec(const struct task_spec *spec)
 		if (!strchr(*entry, '='))
 			return false;
 	}
-	return (!spec->argv || spec->argv[0]) && spec->nice >= -20 && spec->nice <= 19 && spec->warn_signal >= 0 &&
+	return (!spec->argv || spec->argv[0]) && (!spec->returns || spec->returns[0]) &&
+	    (!spec->script || spec->files) && spec->nice >= -20 && spec->nice <= 19 && spec->warn_signal >= 0 &&
 	    spec->warn_signal < NSIG && is_valid_duration(spec->time_limit_ms) &&
 	    is_valid_duration(spec->kill_grace_ms) && is_valid_duration(spec->warn_before_ms);
 }

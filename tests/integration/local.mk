@@ -19,6 +19,7 @@ EXTRA_DIST += \
 	%D%/commands.py \
 	%D%/conditions.py \
 	%D%/config.py \
+	%D%/containers.py \
 	%D%/cron.py \
 	%D%/croncli.py \
 	%D%/debiancron.py \
@@ -34,7 +35,9 @@ EXTRA_DIST += \
 	%D%/faults \
 	%D%/faultstest.py \
 	%D%/faulttraffic.py \
+	%D%/files.py \
 	%D%/formats.py \
+	%D%/gpus.py \
 	%D%/guarantees.py \
 	%D%/guest.py \
 	%D%/history.py \
@@ -49,6 +52,7 @@ EXTRA_DIST += \
 	%D%/logs.py \
 	%D%/logtest.py \
 	%D%/many.py \
+	%D%/notify.py \
 	%D%/others.py \
 	%D%/outage.py \
 	%D%/packages.py \
@@ -61,6 +65,9 @@ EXTRA_DIST += \
 	%D%/rights.py \
 	%D%/run \
 	%D%/samples.py \
+	%D%/scaling.py \
+	%D%/secret.py \
+	%D%/services.py \
 	%D%/status.py \
 	%D%/stories.py \
 	%D%/strangers.py \

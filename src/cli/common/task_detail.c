@@ -9,6 +9,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/common/selector.h"
+#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
 /* Characters that need no quotes in a shell. */
@@ -101,6 +102,11 @@ static const struct definition_row {
 	{ "Command", "argv", "" },
 	{ "In", "cwd", "" },
 	{ "Variables", "env", "" },
+	{ "Secrets", "secrets", "" },
+	{ "Image", "image", "" },
+	{ "Returns", "return", "" },
+	{ "Stdout", "stdout", "" },
+	{ "Stderr", "stderr", "" },
 	{ "By", "by", "" },
 	{ "Retry of", "retry_of", "" },
 	{ "Schedule", "schedule", "" },
@@ -108,6 +114,7 @@ static const struct definition_row {
 	{ "Limit", "time_limit", " s" },
 	{ "Warning", "warn_signal", "" },
 	{ "Warned", "warn_before", " s" },
+	{ "Restart", "restart", "" },
 	{ "Retries", "retries", "" },
 	{ "Retry on", "retry_on", "" },
 	{ "Not on", "no_retry_on", "" },
@@ -152,6 +159,13 @@ task_print_definition(const json_t *definition)
 			print_value(value);
 		puts(json_is_number(value) ? row->unit : "");
 	}
+	json_t *sent = files_list_sent(definition);
+	if (json_array_size(sent)) {
+		printf("%-*s", LABEL_WIDTH, "Sends");
+		print_value(sent);
+		putchar('\n');
+	}
+	json_decref(sent);
 }
 
 /* ---- conditions ---- */

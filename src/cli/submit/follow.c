@@ -15,13 +15,17 @@
 #include "base/exit_codes.h"
 #include "base/output.h"
 #include "cli/common/output_stream.h"
+#include "cli/submit/files.h"
 #include "core/util/alloc.h"
 
+#define NAMES_SHOWN 5        /* of the files that were received */
 #define REASON_DELAY_MS 3000 /* after this time, the user is told why a task has not started */
+#define KILL_GRACE_MS 30000  /* the default of a task */
 
 static struct {
 	char id[ZKQ_ID_SIZE];
 	bool owner;
+	bool service;                      /* the output of all attempts is wanted */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
 	unsigned cancel_s;                 /* how long a cancel may take */
 	bool mixed;                        /* standard output also holds the output of an earlier attempt */
@@ -203,10 +207,13 @@ on_output(void *context, json_t *item)
 	const int attempt = (int)get_int(item, "attempt", 0);
 
 	if (attempt) {
-		const bool shown = bytes_shown() > 0;
+		const bool shown = bytes_shown() > 0 && !state.service;
 
 		output_stream_end();
-		state.mixed |= !output_stream_discard();
+		if (state.service)
+			output_stream_keep();
+		else
+			state.mixed |= !output_stream_discard();
 		cli_message("%s: started again, attempt %d%s", state.id, attempt,
 		    shown ? "; the output so far is of an earlier one" : "");
 	}
@@ -286,11 +293,32 @@ report_result(const json_t *task)
 	return task_exit_code(task);
 }
 
+/* Returns code if the files have arrived, and otherwise the exit code of that failure. */
+static int
+receive_files(const json_t *patterns, int code)
+{
+	const struct receive_options options = { .directory = ".", .patterns = patterns, .overwrite = true };
+	json_t *names = json_array();
+
+	/* The task has ended, so there is nothing left to cancel. */
+	signal(SIGINT, SIG_DFL);
+	signal(SIGTERM, SIG_DFL);
+	const int failure = files_receive(state.id, &options, names);
+	const size_t count = settings.quiet ? 0 : json_array_size(names);
+	for (size_t i = 0; i < count && i < NAMES_SHOWN; i++)
+		cli_message("received %s", json_string_value(json_array_get(names, i)));
+	if (count > NAMES_SHOWN)
+		cli_message("received %zu files in all", count);
+	json_decref(names);
+	return failure ? EXIT_OURS : code;
+}
+
 static int
 call_method(bool output, json_t **reply)
 {
 	json_t *ids = json_pack("[s]", state.id);
-	json_t *request = output ? json_pack("{ss sb sb}", "id", state.id, "follow", true, "raw", !settings.json)
+	json_t *request = output ? json_pack("{ss sb sb sb}", "id", state.id, "follow", true, "raw", !settings.json,
+				       "service", state.service)
 				 : json_pack("{sO sb}", "ids", ids, "literal_ids", true);
 
 	if (settings.timeout_given)
@@ -301,13 +329,14 @@ call_method(bool output, json_t **reply)
 }
 
 int
-follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms)
+follow_task(const char *id, bool output, bool owner, const json_t *task)
 {
-	const int64_t cancel_s = (kill_grace_ms + settings.timeout_ms) / 1000 + 1;
+	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
 	json_t *reply;
 
 	snprintf(state.id, sizeof state.id, "%s", id);
 	state.owner = owner;
+	state.service = get_string(task, "restart") != NULL;
 	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
 	output_stream_begin(false);
 	catch_signals();
@@ -331,5 +360,9 @@ follow_task(const char *id, bool output, bool owner, int64_t kill_grace_ms)
 	}
 	if (!output)
 		return report_result(json_array_get(json_object_get(reply, "items"), 0));
-	return check_output(reply, report_result(json_object_get(reply, "task")));
+	const json_t *ended = json_object_get(reply, "task");
+	const int code = check_output(reply, report_result(ended));
+	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
+		return receive_files(json_object_get(task, "return"), code);
+	return code;
 }

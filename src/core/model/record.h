@@ -70,6 +70,7 @@ struct retry_policy {
 	int64_t delay_ms, max_delay_ms;               /* before the first retry; doubled each time up to max_delay_ms */
 	struct snooze_rule snoozes[SNOOZE_RULES_MAX]; /* exit codes that only mean "later" */
 	int snooze_count;
+	bool restart; /* a service: it runs again after every end, with the delays above, until it is cancelled */
 };
 
 /* A task as its submitter wrote it. The core looks at the few fields below and passes the text on. */
@@ -155,8 +156,13 @@ struct outcome {
 	bool orphans_killed; /* the main process ended by itself, and other processes outlived their grace */
 	const char *tail;    /* end of output, any bytes */
 	size_t tail_len;
+	bool tail_masked;    /* secrets were overwritten, so the tail differs from the output */
 	const char *message; /* what it said of itself last, or NULL */
 	struct limit_change limit;
+	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
+	size_t result_len;
+	uint64_t files_bytes; /* of the archive of returned files on the worker; 0 = none */
+	uint32_t files_crc32;
 };
 
 /* How an attempt that gave no result ended; "failed", "timeout" ... in data. */
@@ -166,6 +172,7 @@ enum attempt_end {
 	ATTEMPT_SNOOZED,  /* it asked to be run later */
 	ATTEMPT_RETURNED, /* stopped by its worker and given back: drain, lapsed lease, order */
 	ATTEMPT_LOST,     /* its worker was */
+	ATTEMPT_DONE,     /* a service exited with 0 */
 	ATTEMPT_ENDS
 };
 
@@ -318,6 +325,8 @@ struct rec_worker {
 	 * user's
 	 */
 	const char *users;
+	/* What it provides to the tasks of each queue: "default:image,backup:secret:DB"; NULL = nothing. */
+	const char *features;
 	const char *unenforced; /* what the worker cannot enforce on its machine, and why; NULL = nothing */
 	const char *location;   /* "/eu/fr/par1/r7" or "48.85,2.35"; NULL = none */
 	int64_t at_wall_ms;
@@ -395,6 +404,7 @@ struct rec_retry {
 	bool hold;          /* the leader is to hold it before anything else */
 	uint32_t snoozes;   /* of the runs: that only asked to be run later */
 	int64_t snoozed_ms; /* the delays of these, in all */
+	uint32_t backoff;   /* of a service: its restarts since the last long run; each doubles the delay */
 	int64_t delay_ms;   /* it is not assigned before the record's own mtime + this, on the servers' clock */
 	const char *error;  /* last one, for people; may be NULL */
 	const struct rec_attempt *attempts; /* the runs, oldest first: at most the first and the last ATTEMPTS_KEPT */
@@ -459,6 +469,11 @@ struct limit {
 	int64_t max;
 };
 
+/* Features are what a worker's configuration provides to the tasks of a queue, and what a task may need of it. */
+#define FEATURE_IMAGE "image"    /* an image-command */
+#define FEATURE_SECRET "secret:" /* followed by the name of the secret */
+#define FEATURES_SIZE (sizeof FEATURE_IMAGE + SECRETS_MAX * (sizeof FEATURE_SECRET + SECRET_NAME_MAX))
+
 /* Where tasks may run, and beside what. All zero but need.slots = UNIT: anywhere. */
 struct placing {
 	struct need need;
@@ -471,9 +486,10 @@ struct placing {
 	char group[GROUP_MAX + 1];       /* groups of a queue take turns; "" = the group of all that name none */
 	struct limit limits[LIMITS_MAX]; /* in order of name */
 	int limit_count;
-	enum policy policy;          /* POLICY_UNSAID = as the queue says */
-	char near[LOCATION_MAX + 1]; /* for POLICY_NEAREST */
-	bool preemptible;            /* gives way to tasks of a higher priority */
+	enum policy policy;           /* POLICY_UNSAID = as the queue says */
+	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
+	bool preemptible;             /* gives way to tasks of a higher priority */
+	char features[FEATURES_SIZE]; /* of a class only: those that its tasks need, "image,secret:DB" */
 };
 
 /* What a task needs and how it is treated, without its priority. */
@@ -484,6 +500,7 @@ struct rec_class {
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
+	bool service; /* its tasks restart always, so they never become suspects or dead letters */
 	struct placing placing;
 };
 

@@ -24,6 +24,24 @@ stop_attempts(struct worker *worker, int64_t grace_ms)
 	}
 }
 
+/*
+ * A service never finishes, so a drain moves it. Its claim is returned only after its processes have ended. This runs
+ * in every step of a drain, because an adopted attempt is known to be a service only when its task has been read.
+ */
+static void
+move_services(struct worker *worker)
+{
+	for (int i = 0; i < worker->claims.count; i++) {
+		struct claim *claim = worker->claims.list[i];
+
+		if (claim->state != CLAIM_RUNNING || claim->killed || !claim_is_service(claim))
+			continue;
+		plan_note(worker->plan, NOTICE, "task %s: stopping this service to move it to another worker",
+		    claim_id(worker, claim));
+		claim_requeue(worker, claim, END_DRAINED);
+	}
+}
+
 /* Those that run are told when the drain will stop them. */
 static void
 warn_attempts(struct worker *worker, int64_t left_ms)
@@ -69,6 +87,31 @@ drain_stop(struct worker *worker)
 	warn_attempts(worker, worker->stop.deadline_ms);
 	plan_note(worker->plan, NOTICE, "worker %s: draining; waiting for %d running tasks, at most %lld s",
 	    worker->name, worker->claims.in_state[CLAIM_RUNNING], (long long)worker->stop.deadline_ms / 1000);
+}
+
+/*
+ * An idle worker leaves as after EV_STOP, so it returns a task that is assigned at that moment. It cannot tell whether
+ * it is needed while it is not registered, so that time does not count.
+ */
+void
+drain_idle_drive(struct worker *worker)
+{
+	struct stop *stop = &worker->stop;
+
+	if (!stop->idle_exit_ms || stop->wanted)
+		return;
+	if (worker->reg.state != REG_DONE || worker->claims.count > worker->claims.in_state[CLAIM_QUARANTINED]) {
+		stop->idle_until_ms = 0;
+		return;
+	}
+	if (!stop->idle_until_ms)
+		stop->idle_until_ms = worker->now_ms + stop->idle_exit_ms;
+	const bool up_to_date = worker->connected && !worker->listing.wanted && !worker->listing.busy;
+	if (!step_due(worker, stop->idle_until_ms) || !up_to_date || !recover_idle(worker))
+		return;
+	plan_note(worker->plan, NOTICE, "worker %s: no task for %lld s; exiting (idle-exit)", worker->name,
+	    (long long)stop->idle_exit_ms / 1000);
+	stop->wanted = worker->draining = true;
 }
 
 /* ---- wanted by somebody ---- */
@@ -257,6 +300,7 @@ drain_drive(struct worker *worker)
 {
 	if (!worker->draining)
 		return true;
+	move_services(worker);
 	keep_deadlines(worker);
 	if (worker->stop.wanted && !wait_for_zookeeper(worker))
 		return false;

@@ -227,7 +227,7 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 		.ended_wall_ms = worker->wall_ms };
 
 	record.retry.losses++;
-	record.retry.suspect = claim->past.suspect || lost_is_suspect(record.retry.losses);
+	record.retry.suspect = !claim->service && (claim->past.suspect || lost_is_suspect(record.retry.losses));
 	record.retry.delay_ms = 0;
 	retry_add(&plan->arena, &record.retry, &attempt, "its worker ended while it had the task",
 	    arena_printf(&plan->arena, "worker %s", worker->name), worker->wall_ms);
@@ -409,6 +409,14 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 }
 
 static void
+read_class(struct worker *worker, const struct recover_claim *claim, uint64_t arg)
+{
+	worker->earlier.waiting++;
+	plan_get(worker->plan, TAG_EARLIER_CLASS, arg,
+	    node_of_hash(NODE_CLASS, claim->node.queue, claim->node.task.class_hash), REC_CLASS, false);
+}
+
+static void
 on_claim_read(struct worker *worker, const struct zk_reply *reply)
 {
 	struct recovery *life = &worker->earlier;
@@ -422,11 +430,8 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 		claim->gone = reply->rc == RC_NONODE;
 		claim->leave_it = claim->leave_it || (reply->rc != RC_OK && reply->rc != RC_NONODE);
 		claim->version = reply->rc == RC_OK ? reply->stat.version : 0;
-		if (claim->version == 0)
-			break;
-		life->waiting++;
-		plan_get(worker->plan, TAG_EARLIER_CLASS, reply->arg,
-		    node_of_hash(NODE_CLASS, claim->node.queue, claim->node.task.class_hash), REC_CLASS, false);
+		if (claim->version != 0)
+			read_class(worker, claim, reply->arg);
 		break;
 	case TAG_EARLIER_RETRY:
 		claim->has_retry = reply->rc == RC_OK;
@@ -434,6 +439,9 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 			retry_copy(&life->arena, &reply->record.retry, &claim->past);
 		else if (reply->rc != RC_NONODE)
 			claim->leave_it = true;
+		/* This loss would make it a suspect, unless its class says that it is a service. */
+		if (!claim->past.suspect && lost_is_suspect(claim->past.losses + 1))
+			read_class(worker, claim, reply->arg);
 		break;
 	default:
 		if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CLASS ||
@@ -443,6 +451,7 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 		}
 		claim->mode = reply->record.class.mode;
 		claim->on_lost = reply->record.class.on_lost;
+		claim->service = reply->record.class.service;
 		if (reply->record.class.crash_limit)
 			claim->crash_limit = reply->record.class.crash_limit;
 		break;

@@ -29,10 +29,11 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	self->weight = conf->weight;
 	capacity_init(worker, conf);
 	if (conf->queues)
-		register_queues(worker, conf->queues, conf->queue_count, NULL, NULL);
+		register_queues(worker, conf->queues, conf->queue_count, NULL, NULL, NULL);
 	worker_set_keys(worker, conf->keys);
 	worker->lost_after_ms = conf->lost_after_ms;
 	worker->stop.deadline_ms = conf->drain_deadline_ms;
+	worker->stop.idle_exit_ms = conf->idle_exit_ms;
 	worker->health.limits = conf->health;
 	if (conf->health_command)
 		health_unheard(worker);
@@ -95,6 +96,9 @@ worker_view(const struct worker *worker, struct worker_view *view)
 	view->running = in_state[CLAIM_RUNNING] + in_state[CLAIM_DOOMED];
 	view->unstarted = in_state[CLAIM_SEEN] + in_state[CLAIM_READY] + in_state[CLAIM_MARKING];
 	view->ending = in_state[CLAIM_OVER] + in_state[CLAIM_LEAVING] + in_state[CLAIM_QUARANTINED];
+	for (int i = 0; i < worker->claims.count; i++)
+		view->services +=
+		    worker->claims.list[i]->state == CLAIM_RUNNING && claim_is_service(worker->claims.list[i]);
 	view->started_total = worker->total.started;
 	view->finished_total = worker->total.finished;
 	view->returned_total = worker->total.returned;
@@ -147,7 +151,8 @@ on_queues(struct worker *worker, const struct core_event *event)
 
 	while (event->queues.names[count])
 		count++;
-	register_queues(worker, event->queues.names, count, event->queues.unserved, event->queues.users);
+	register_queues(worker, event->queues.names, count, event->queues.unserved, event->queues.users,
+	    event->queues.features);
 }
 
 static void
@@ -265,6 +270,7 @@ drive_all(struct worker *worker)
 			step_exit(worker, 0);
 		return;
 	}
+	drain_idle_drive(worker);
 	pause_drive(worker);
 	if (!drain_drive(worker) || worker->exited)
 		return;

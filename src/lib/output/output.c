@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/model/retry.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
 #include "lib/handle/submission.h"
@@ -48,6 +49,7 @@ struct output {
 	struct task_id id;
 	struct fetch_options options;
 	int wanted_attempt; /* 0 = the last one, or with follow all of them */
+	bool may_restart;   /* the task may be a service */
 	struct fetch fetch;
 	struct output_items items;
 	struct claim_place claim;
@@ -275,7 +277,8 @@ deliver_rest(struct output *output, const char *tail, size_t len)
 	const uint64_t missing = stream_size(output, i) - stream->offset;
 
 	if (stream_size(output, 1 - i) || output->options.timestamps || dropped_bytes(output) || !tail ||
-	    !stream->positioned || stream->offset > stream_size(output, i) || missing > len)
+	    get_bool(output->task, "tail_masked") || !stream->positioned || stream->offset > stream_size(output, i) ||
+	    missing > len)
 		return false;
 	if (!stream->complete)
 		output_items_add(&output->items, i, tail + len - missing, (size_t)missing);
@@ -295,7 +298,8 @@ deliver_last_attempt(struct output *output, const char *tail, size_t len)
 	 */
 	for (int i = 0; i < 2 && !dropped_bytes(output); i++)
 		fetch->streams[i].complete = !wanted[i] || fetch->streams[i].offset >= sizes[i];
-	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1])) {
+	if (!fetch->delivered && !output->options.timestamps && sizes[0] + sizes[1] == len && !(sizes[0] && sizes[1]) &&
+	    !get_bool(output->task, "tail_masked")) {
 		deliver_tail(output, tail, len);
 		return SOURCE_WORKER;
 	}
@@ -413,6 +417,39 @@ bytes_fetched(const struct fetch *fetch)
 	return fetch->streams[0].offset + fetch->streams[1].offset;
 }
 
+static void
+on_retry(void *context, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OK && !reply->bad)
+		*(struct history **)context = history_new(&reply->record.retry);
+}
+
+/*
+ * The attempts of a service in a crash loop are too short to be found by their claims, so this takes them from the
+ * retry record. Of those that ended before the call, only the last one is delivered.
+ */
+static void
+deliver_missed_restarts(struct output *output)
+{
+	const struct task_id *id = &output->id;
+	struct history *history = NULL;
+
+	plan_get(&output->call->plan, 0, 0, node_of_token(NODE_RETRY, id->queue, id->seg, id->token), REC_RETRY, false);
+	set_error(output, call_read(output->call, on_retry, &history));
+	const struct rec_retry *retry = history_of(history);
+	const uint32_t first = output->fetch.attempt ? (uint32_t)output->fetch.attempt + 1 : retry->runs;
+	for (int i = 0; retry->backoff && i < retry->attempt_count && output->error == ZKQ_OK; i++) {
+		const struct rec_attempt *attempt = &retry->attempts[i];
+
+		/* The attempt that the caller has found by its claim may have ended since. */
+		if (output->claim.attempt && attempt->number >= (uint32_t)output->claim.attempt)
+			break;
+		if (attempt->number >= first && attempt->worker && attempt->end != ATTEMPT_LOST)
+			read_attempt(output, attempt->worker, (int)attempt->number);
+	}
+	retry_history_free(history);
+}
+
 /* Delivers the output of one attempt after another, until the result arrives. */
 static void
 follow_claims(struct output *output)
@@ -425,6 +462,9 @@ follow_claims(struct output *output)
 			find_new_claim(output);
 			search_ms = link_now_ms() + SEARCH_PAUSE_MS;
 		}
+		const bool skipped = fetch->attempt && output->claim.attempt > fetch->attempt + 1;
+		if (output->may_restart && (skipped || !output->claim.attempt))
+			deliver_missed_restarts(output);
 		if (output->error != ZKQ_OK || output->final)
 			return;
 		if (output->claim.attempt && output->claim.attempt != fetch->attempt) {
@@ -540,6 +580,47 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 		    output->options.timestamps ? ", without times" : "");
 }
 
+/* ---- returned files ---- */
+
+/* The result has the size and checksum of the archive, so nothing but the whole archive counts. */
+static enum source
+read_files(struct output *output, json_t *reply)
+{
+	read_task(output);
+	const uint64_t size = (uint64_t)get_int(output->task, "files_bytes", 0);
+	const char *worker = get_string(output->task, "worker");
+	struct fetch *fetch = &output->fetch;
+	uint64_t before;
+
+	if (output->error != ZKQ_OK)
+		return SOURCE_NONE;
+	if (size == 0 || !worker) {
+		put_problem(reply, "NotFound", "%s",
+		    has_ended(output) ? "it has returned no files; --return names the files to keep"
+				      : "it has not ended yet");
+		return SOURCE_NONE;
+	}
+	output->final = true;
+	select_attempt(output, worker, last_attempt(output));
+	do
+		before = bytes_fetched(fetch);
+	while (!download(output) && output->error == ZKQ_OK && bytes_fetched(fetch) > before);
+	if (bytes_fetched(fetch) == size && output->items.crc32 == get_int(output->task, "files_crc32", 0))
+		return SOURCE_WORKER;
+	if (fetch_is_complete(fetch))
+		put_problem(reply, "OutputIncomplete", "its files are missing or damaged on worker %s", worker);
+	else if (fetch->http.status == 404)
+		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
+	else
+		put_problem(reply, "WorkerUnreachable",
+		    "its files are on worker %s, which cannot be reached; check it with 'zkq doctor', then run "
+		    "'zkq get %s'",
+		    worker, output->options.id);
+	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
+}
+
+/* ---- the method ---- */
+
 static int
 get_output(struct zkq_call *call, const json_t *request)
 {
@@ -548,30 +629,40 @@ get_output(struct zkq_call *call, const json_t *request)
 		[SOURCE_PARTIAL] = "partial",
 		[SOURCE_TAIL] = "tail",
 		[SOURCE_DROPPED] = "dropped" };
+	const bool files = has_string(request, "stream", "files");
 	struct output output = { .call = call,
 		.options = { .id = get_string(request, "id"),
-		    .wanted = { !has_string(request, "stream", "stderr"), !has_string(request, "stream", "stdout") },
+		    .wanted = { !has_string(request, "stream", "stderr"),
+			!files && !has_string(request, "stream", "stdout") },
 		    .follow = get_bool(request, "follow"),
 		    .timestamps = get_bool(request, "timestamps"),
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
-		.items = { .call = call, .raw = get_bool(request, "raw") } };
+		.may_restart = !json_is_false(json_object_get(request, "service")),
+		.items = { .call = call, .files = files, .raw = files || get_bool(request, "raw") } };
 	enum source source = SOURCE_NONE;
 
+	if (files &&
+	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
+		return call_fail(call, ZKQ_EINVAL,
+		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
 	/* The timeout applies to the whole call. */
 	call->polling = true;
 	if (!id_parse(output.options.id, &output.id))
 		output.error = ZKQ_ENOENT;
 	else if (output.options.follow && output.wanted_attempt)
 		follow_one_attempt(&output);
-	if (output.error == ZKQ_OK)
+	if (output.error == ZKQ_OK && files)
+		source = read_files(&output, call->reply);
+	else if (output.error == ZKQ_OK)
 		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
 	output_items_flush(&output.items);
 	if (output.error == ZKQ_ENOENT)
 		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
 	if (output.error == ZKQ_OK) {
 		put_string(call->reply, "source", source_words[source]);
-		explain_source(&output, source, call->reply);
+		if (!files)
+			explain_source(&output, source, call->reply);
 		put_value(call->reply, "task", json_incref(output.task));
 	}
 	put_string(call->error, "id", output.options.id);
@@ -584,11 +675,12 @@ const struct method method_task_output = {
 	.params =
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
-		{ "attempt", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
 		{ "follow", .type = PARAM_BOOLEAN },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
 		{ "raw", .type = PARAM_BOOLEAN },
-		{ "stream", PARAM_STRING, .words = "stdout stderr" },
+		{ "service", .type = PARAM_BOOLEAN },
+		{ "stream", PARAM_STRING, .words = "stdout stderr files" },
 		{ "timestamps", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },

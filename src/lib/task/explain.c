@@ -109,6 +109,7 @@ put_refusal(json_t *object, struct arena *arena, const struct found_task *found,
 	static const char *const mismatches[REFUSALS] = { [REFUSAL_QUEUE] = "queue",
 		[REFUSAL_NOT_ON] = "not_on",
 		[REFUSAL_WHERE] = "where",
+		[REFUSAL_FEATURE] = "feature",
 		[REFUSAL_TOO_SMALL] = "too_small" };
 	const struct snapshot_record *record = tree_snapshot_record(found->snapshot, worker);
 	const char *text = refusal_text(arena, &worker->place, &found->task->class->round.place, refusal, resource);
@@ -377,9 +378,10 @@ static enum task_state
 state_if_lost(const struct found_task *found)
 {
 	const struct class *class = found->task->class;
-	const struct rec_class rules = {
-		.mode = class->mode, .on_lost = class->on_lost, .crash_limit = class->crash_limit
-	};
+	const struct rec_class rules = { .mode = class->mode,
+		.on_lost = class->on_lost,
+		.crash_limit = class->crash_limit,
+		.service = class->service };
 	const enum loss_action fate =
 	    loss_outcome(class->phase == CLASS_KNOWN ? &rules : NULL, &found->retry, found->started);
 
