@@ -6,6 +6,8 @@ EXTRA_DIST += \
 	%D%/bad \
 	%D%/first.log \
 	%D%/good \
+	%D%/job \
+	%D%/job-begun \
 	%D%/many \
 	%D%/start \
 	%D%/world

@@ -22,8 +22,10 @@ import txnlog
 from txnlog import CHECK, CREATE, DELETE, SET
 
 FOLDER_MAX = 4096
-TASK = re.compile(r"^([0-9])w?\.([0-9a-f]{16})\.(-|[0-9a-f]{16})\.([a-z0-9]{12}(?:x[0-9]{1,3})?)-([0-9]{10})$")
-CONDITION = re.compile(r"^c\.([a-z0-9]{12}(?:x[0-9]{1,3})?)\.(.+)$")
+TOKEN = r"[a-z0-9]{12}(?:x[0-9]{1,3}|_[0-9]{1,7})?"
+TASK = re.compile(r"^([0-9])[wj]?\.([0-9a-f]{16})\.(-|[0-9a-f]{16})\.(%s)-([0-9]{10})$" % TOKEN)
+CONDITION = re.compile(r"^c\.(%s)\.(.+)$" % TOKEN)
+AMONG_MEMBERS = ("needs", "needs-any", "final")     # conditions that zkq audit and faultjobs.py check
 WANTED = "a hold that its retry record asks for"
 CLAIM = claims.ONE      # claims of many tasks are judged as one of each
 
@@ -39,7 +41,7 @@ class Task:
         self.done = self.dead = False
         self.claims = set()     # paths
         self.assigned = self.finished = self.buried = self.returned = self.revoked = 0
-        self.removed = False    # by retention or as a discarded dead letter
+        self.removed = False    # by retention, as a discarded dead letter, or as a member of a job that was never accepted
         self.last_fence = ""
         self.state = self.created_ms = self.ended_ms = self.first_claim = self.name = None
 
@@ -262,11 +264,17 @@ class Verdict:
                 task.tasks.add(op.path)
             elif op.kind == DELETE:
                 task.tasks.discard(op.path)
+                task.removed |= self.is_abandoned(record, *key)
         elif place in ("done", "dead"):
             key = (queue, seg, name)
             known = key in self.tasks
             task = touched[key] = self.task(key)
             self.note_end(record, op, task, place, known)
+
+    def is_abandoned(self, record, queue, _seg, token):
+        """Whether the leader deletes a member of a job that has no record."""
+        job, member, _ = token.partition("_")
+        return bool(member) and self.is_leaders(record) and self.tree.get("%s/queues/%s/jobs/%s" % (self.root, queue, job)) is None
 
     def note_condition(self, key, word, there):
         """One that a person makes for a task that is there is not noted: the leader may not have seen it."""
@@ -344,9 +352,9 @@ class Verdict:
             if claim.fence <= task.last_fence:
                 self.fault(record, "fence", "claim on %s has fence %s after %s" % (task.id, claim.fence, task.last_fence))
             task.last_fence = claim.fence
-            here = "to." + folder.rpartition("/")[2].partition(".")[0]
-            for word in sorted(self.conditions.get(key, set()) - {here}):
-                if not is_time(word, claim.run, record.wall_ms):
+            worker = folder.rpartition("/")[2].partition(".")[0]
+            for word in sorted(self.conditions.get(key, set()) - {"to." + worker, "on." + worker}):
+                if word.partition(".")[0] not in AMONG_MEMBERS and not is_time(word, claim.run, record.wall_ms):
                     self.fault(record, "condition", "%s is made, and the task has the condition: %s" % (op.path, word))
             if claim.n <= self.highest_n.get(folder, 0):
                 self.fault(record, "claim", "number %d is used again in %s" % (claim.n, folder))
@@ -376,7 +384,7 @@ class Verdict:
                 self.fault(record, "claim", "%s claims a task that is not in tasks" % path)
 
     def note_waiting(self, task):
-        if task.tasks and not task.claims:
+        if task.tasks and not task.claims and task.name[1] != "j":      # no worker gets the entry of a job
             self.unclaimed.add(task.id)
         else:
             self.unclaimed.discard(task.id)

@@ -12,6 +12,7 @@
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"
 #include "tools/audit/inbox.h"
+#include "tools/audit/job.h"
 #include "tools/audit/ledger.h"
 #include "tools/audit/order.h"
 #include "tools/audit/queue.h"
@@ -64,6 +65,8 @@ ephemeral_gone(void *context, const char *path)
 		candidate_remove(step, path);
 	else if (node.kind == NODE_LIVE)
 		worker_remove_live(step, worker_get(step->audit, node.worker, node.inc), node.r);
+	else if (node.kind == NODE_JOB)
+		job_abandon(step->audit, &node);
 }
 
 /* A session ends, and with it the candidate or the worker that it stood for. */
@@ -184,6 +187,11 @@ audit_change(struct step *step, const struct change *change, const struct node *
 		session_sign(step, change);
 		task_state_ended(step, change, node);
 		break;
+	case NODE_JOB:
+	case NODE_JOB_DATA:
+	case NODE_MARK:
+		job_changed(step, change, node);
+		break;
 	case NODE_INBOX_TASK:
 	case NODE_MOVED_TASK:
 		inbox_changed(step, change, node);
@@ -215,7 +223,8 @@ note_long_dir(struct step *step, const struct change *change, const struct node 
 	const char *slash = strrchr(change->path, '/');
 	char folder[PATH_BUFFER];
 
-	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || !slash || slash - change->path >= PATH_BUFFER)
+	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_JOB ||
+	    node->kind == NODE_JOB_DATA || !slash || slash - change->path >= PATH_BUFFER)
 		return;
 	memcpy(folder, change->path, (size_t)(slash - change->path));
 	folder[slash - change->path] = '\0';
@@ -266,6 +275,7 @@ audit_forget(struct audit *audit)
 	candidate_forget_all(audit);
 	worker_forget_all(audit);
 	task_state_forget_all(audit);
+	job_forget_all(audit);
 	range_forget_all(audit);
 	order_forget_all(audit);
 	inbox_forget_all(audit);
@@ -406,6 +416,7 @@ audit_process(struct audit *audit, const struct txn *txn)
 			note_long_dir(&step, &txn->changes[i], &audit->nodes[i]);
 	if (step.session) {
 		queue_check(&step);
+		job_check(&step);
 		task_state_check(&step);
 		order_pause(&step);
 		task_state_forget_ended(&step);
@@ -476,6 +487,7 @@ audit_end(struct audit *audit)
 	if (audit->cut)
 		return;
 	if (audit->lowest && session_get(audit, audit->lowest->owner)->leads_from_ms <= audit->now_ms - LEFT_GRACE_MS) {
+		job_end(audit);
 		queue_end(audit);
 		claim_end(audit);
 	}

@@ -9,6 +9,7 @@
 #include "tools/audit/candidate.h"
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
+#include "tools/audit/job.h"
 #include "tools/audit/ledger.h"
 #include "tools/audit/order.h"
 #include "tools/audit/queue.h"
@@ -106,6 +107,7 @@ check_assigned(struct step *step, const struct change *change, const struct node
 		finding_fault(step, "I4", "task %s is assigned as attempt %u after %u recorded ones",
 		    audit_task_words(task), node->run, task->runs);
 	condition_check_claim(step, task, node);
+	job_check_claim(step, task, node);
 	check_delay(step, task);
 	check_fence(step, task, worker, node->fence);
 }
@@ -421,7 +423,7 @@ claim_check(struct step *step, struct task *task)
 	if (task->claims && task->held_now)
 		finding_fault(step, "I4", "task %s is held while it is claimed", audit_task_words(task));
 	if (task->in_tasks && task->made_now && !task->claims && !task->claims_ever && !task->by_hand &&
-	    !task->requested)
+	    !task->requested && !task->in_job)
 		order_wait(step->audit, task);
 	if (!task->in_tasks || task->claims || task->requested || task->by_hand)
 		order_leave(task);

@@ -33,6 +33,16 @@ condition_drop(struct task_condition **at)
 	free(condition);
 }
 
+const struct task_condition *
+condition_of_kind(const struct task *task, enum condition_kind kind)
+{
+	const struct task_condition *condition = task->conditions;
+
+	while (condition && condition->kind != kind)
+		condition = condition->next;
+	return condition;
+}
+
 void
 condition_forget_all(struct task *task)
 {
@@ -207,16 +217,37 @@ check_time(struct step *step, const struct task *task, const struct task_conditi
 		    audit_task_words(task), (double)left_ms / 1000);
 }
 
+static bool
+names_worker(const char *word, const char *worker)
+{
+	return (strncmp(word, "to.", 3) == 0 || strncmp(word, "on.", 3) == 0) && strcmp(word + 3, worker) == 0;
+}
+
+/* job.c checks these conditions. */
+static bool
+names_members(enum condition_kind kind)
+{
+	return kind == CONDITION_NEEDS || kind == CONDITION_NEEDS_ANY || kind == CONDITION_FINAL;
+}
+
+void
+condition_check_entry(struct step *step, const struct task *entry, const struct task *member, const struct node *claim)
+{
+	for (const struct task_condition *condition = entry->conditions; condition; condition = condition->next)
+		if (condition->time_ms)
+			check_time(step, member, condition, claim->run);
+		else if (condition->kind != CONDITION_MAX_RUNNING && condition->kind != CONDITION_MAX_FAILS)
+			finding_fault(step, "J1", "member %s is assigned while its job has the condition %s",
+			    audit_task_words(member), condition->word);
+}
+
 void
 condition_check_claim(struct step *step, const struct task *task, const struct node *node)
 {
-	char here[WORKER_NAME_MAX + 4];
-
-	snprintf(here, sizeof here, "to.%s", node->worker);
 	for (const struct task_condition *condition = task->conditions; condition; condition = condition->next)
 		if (condition->time_ms)
 			check_time(step, task, condition, node->run);
-		else if (strcmp(condition->word, here) != 0)
+		else if (!names_worker(condition->word, node->worker) && !names_members(condition->kind))
 			finding_fault(step, "I4", "task %s is assigned to worker %s while it has the condition %s",
 			    audit_task_words(task), node->worker, condition->word);
 	if (task->hold_wanted && !task->by_hand)

@@ -22,6 +22,11 @@ void condition_changed(struct step *step, const struct change *change, const str
 void condition_request(struct step *step, const struct change *change, const struct node *node);
 /* Whether the claim, which is made now, may be. */
 void condition_check_claim(struct step *step, const struct task *task, const struct node *claim);
+/* Checks a new claim of a member against the conditions of the entry of its job. */
+void condition_check_entry(struct step *step, const struct task *entry, const struct task *member,
+    const struct node *claim);
+/* Returns a condition of the task that has this kind, or NULL. */
+const struct task_condition *condition_of_kind(const struct task *task, enum condition_kind kind);
 /* Whether the leader holds the task now, as its retry record asked, so that this may forget it. */
 bool condition_takes_hold(const struct step *step, struct task *task, const struct node *retry);
 void condition_forget_all(struct task *task);

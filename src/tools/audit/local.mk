@@ -10,6 +10,7 @@ libaudit_a_SOURCES = \
 	%D%/finding.c %D%/finding.h \
 	%D%/history.c %D%/history.h \
 	%D%/inbox.c %D%/inbox.h \
+	%D%/job.c %D%/job.h \
 	%D%/ledger.c %D%/ledger.h \
 	%D%/order.c %D%/order.h \
 	%D%/queue.c %D%/queue.h \

@@ -118,7 +118,7 @@ void
 order_count(struct audit *audit, struct task *task)
 {
 	const bool waits = task->in_tasks && !task->claims && !task->conditions && !task->hold_wanted &&
-	    !(task->delay_ms && task->retry_ms + task->delay_ms > audit->now_ms);
+	    !task->in_job && !(task->delay_ms && task->retry_ms + task->delay_ms > audit->now_ms);
 
 	if (waits && !task->waiting_ms) {
 		task->waiting_ms = audit->now_ms;

@@ -123,6 +123,7 @@ print_tasks(const struct audit_totals *t)
 	print_part(&any, t->discarded, "discarded");
 	print_part(&any, t->dead, t->dead == 1 ? "dead letter" : "dead letters");
 	print_part(&any, t->with_queue, "removed with their queue");
+	print_part(&any, t->abandoned, "removed with an abandoned job");
 	print_part(&any, t->running, "running");
 	print_part(&any, t->waiting, "waiting");
 	print_part(&any, t->inbox, "in the inbox");

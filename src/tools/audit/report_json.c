@@ -44,6 +44,7 @@ json_totals(json_t *json, const struct audit_totals *t)
 		{ "dead", t->dead },
 		{ "results_removed", t->removed },
 		{ "removed_with_queue", t->with_queue },
+		{ "removed_with_job", t->abandoned },
 		{ "running", t->running },
 		{ "waiting", t->waiting },
 		{ "inbox", t->inbox },

@@ -140,7 +140,7 @@ check_task(struct step *step, const struct schedule *schedule, const struct chan
 	}
 	if (task &&
 	    (!record_string(record_read(step->audit, change), "id", text, sizeof text) || !id_parse(text, &id) ||
-		strcmp(id.token, task->task.token) != 0))
+		strncmp(id.token, task->task.token, TOKEN_LEN) != 0)) /* task may be a member of the job */
 		finding_fault(step, "I17", "schedule %s names another task than it makes", schedule->name);
 }
 

@@ -42,6 +42,7 @@ struct audit_totals {
 	int64_t done, failed, timeout, cancelled, expired, skipped, lost_worker, discarded, dead;
 	int64_t removed;                          /* of these by retention, or with their queue */
 	int64_t with_queue;                       /* tasks that had not ended when their queue was deleted */
+	int64_t abandoned;                        /* members of jobs that were never accepted */
 	int64_t waiting, running;                 /* at the end */
 	int64_t inbox;                            /* at the end */
 	int64_t withdrawn;                        /* inbox tasks that a person removed */
@@ -93,6 +94,7 @@ struct audit {
 	struct class *classes;
 	struct inbox_task *inbox;
 	struct schedule *schedules;
+	struct job *jobs;
 	struct finding *findings;
 	int finding_count;
 	struct effects *effects;     /* of the ledger, by task */

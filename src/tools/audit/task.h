@@ -34,6 +34,10 @@ struct task {
 	bool requested;   /* something was asked for, or it had a condition: its place in the order is not known */
 	int64_t asked_ms; /* since when the request with its name is there; 0 = there is none */
 	uint8_t results, letters;
+	bool in_job;               /* it is the entry or a member of a job, which decides when it may start */
+	bool final;                /* it is a final member */
+	bool takes_place;          /* it counts towards the max-running limit of its job */
+	uint8_t marked_now;        /* the state in a mark that this transaction creates for it, or 0 */
 	enum before before;        /* how the last claim ended */
 	bool made_now, unmade_now; /* in this transaction */
 	bool writes;               /* the history says that it writes to the ledger */

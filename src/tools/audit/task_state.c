@@ -8,6 +8,7 @@
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"
+#include "tools/audit/job.h"
 #include "tools/audit/ledger.h"
 #include "tools/audit/order.h"
 #include "tools/audit/queue.h"
@@ -78,7 +79,7 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 		    "made with a number below that of an earlier task");
 	else
 		segment->last_seq = (int64_t)node->task.seq + 1;
-	if (step->actor != ACTOR_IMPORT)
+	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
 		history_accepted(step, node, change, task);
 	if (!open_checked(step, node))
 		session_by_hand(step, &task->by_hand, "I4", change->path,
@@ -141,6 +142,13 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 		timeline_add(step, task, "removed with its queue");
 	} else if (step->actor == ACTOR_LEADER && queue_may_go(step->audit, node->queue)) {
 		task->removed = true;
+	} else if (step->actor == ACTOR_LEADER && job_is_abandoned(step->audit, task) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_TASK, node) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_RESULT, node) &&
+	    !step_find_same(step, CHANGE_CREATE, NODE_DEAD, node)) {
+		task->removed = true;
+		step->audit->totals.abandoned++;
+		timeline_add(step, task, "removed, because its job was never accepted");
 	} else if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER) {
 		session_by_hand(step, &task->by_hand, "I7", change->path, "deleted");
 		timeline_add(step, task, "deleted by hand");
