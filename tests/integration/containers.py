@@ -23,7 +23,7 @@ PRIVATE = ('for name in passwd group subuid subgid; do mount --bind "$1/$name" /
            "mount -t tmpfs none /dev/shm && mount -t tmpfs -o mode=755 none /run && "
            'install -d -m 700 -o {0} /run/user/{0} && {1} && mount --make-rshared / && exec "$@"')
 # Ignores SIGTERM, and has a process in another session.
-STUBBORN = 'trap "" TERM; setsid sleep 1000 & echo ready; while :; do sleep 0.1; done'
+STUBBORN = 'trap "" TERM; trap "echo warned" USR1; setsid sleep 1000 & echo ready; while :; do sleep 0.1; done'
 
 
 class Prefix(unittest.TestCase):
@@ -132,6 +132,8 @@ class Runtime:
             self.assertEqual((done.returncode, cluster.zkq("get", "--result", "last").stdout), (0, word + "\n"), done.stderr)
             with open(cluster.folder + "/out", encoding="ascii") as file:
                 self.assertEqual(file.read(), word + "\n")
+        write(cluster.folder + "/job.sh", '#!/bin/sh\ntest -e /etc/subuid || echo "$1"\n')
+        self.assertEqual(self.run_task(self.image, "./job.sh", "inside").stdout, "inside\n")
         self.assertNotEqual(self.run_task("--image=/no/such/image", "true").returncode, 0)
 
     def check_many(self):
@@ -145,11 +147,15 @@ class Runtime:
         self.wait_ready(task)
         cluster.zkq("cancel", task)
         self.assertRegex(cluster.result(task)["tail"], "ready\n/bin/sh\n$")
-        task, _ = self.start_stubborn()
+        task, _ = self.start_stubborn("--secret=DB")
+        for pid in self.processes():
+            with contextlib.suppress(OSError), open("/proc/%d/cmdline" % pid, "rb") as file:
+                self.assertNotIn(b"first $(line)", file.read())
         cluster.zkq("cancel", task)
         self.assertEqual((cluster.result(task)["state"], self.processes()), ("cancelled", {}))
-        task, _ = self.start_stubborn("--time-limit=20s")
+        task, _ = self.start_stubborn("--time-limit=20s", "--warn-signal=USR1@1s")
         self.assertEqual((cluster.result(task)["state"], self.processes()), ("timeout", {}))
+        self.assertIn("warned", cluster.result(task)["tail"])
 
     def check_lease(self):
         cluster = self.cluster
