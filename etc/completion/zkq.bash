@@ -31,7 +31,8 @@ _zkq_own()
 	'cron list' | 'cron resume' | 'cron remove') echo '--queue=' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;
-	'queue set') echo '--weight= --max-running= --policy= --keep=' ;;
+	'queue create') echo '--on-fail= --on-done= --on-end= --notify=' ;;
+	'queue set') echo '--weight= --max-running= --policy= --keep= --on-fail= --on-done= --on-end= --notify=' ;;
 	'queue pause') echo '--for= --reason=' ;;
 	get) echo '--directory= --force --result' ;;
 	logs | 'cron logs') echo "$choice --follow --lines= --tail= --attempt= --stdout --stderr --timestamps --raw" ;;

@@ -218,6 +218,7 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_SCHEDULE] = schedule_fields,
 	[REC_CURSOR] = cursor_fields,
 	[REC_CLOCK] = clock_fields,
+	[REC_HOOK] = hook_record_fields,
 };
 
 /* The value of the field "v" that is written, which is also the highest one that is accepted. */
@@ -270,6 +271,8 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 		*len = record->bytes.len;
 		return arena_copy(arena, record->bytes.data, record->bytes.len);
 	case REC_TASK:
+		if (record->task.hook_task)
+			return encode_hook_task(arena, record->task.hook_task, len);
 		if (record->task.set_time_limit || record->task.schedule)
 			return encode_changed(arena, &record->task, len);
 		*len = record->task.len;

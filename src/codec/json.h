@@ -62,6 +62,8 @@ struct task_spec {
 	const char *affinity;   /* NULL = none */
 	const char *by;         /* NULL = not said */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
+	/* Of a hook task: what it is for, NULL for other tasks; and the name and state of the task that has ended. */
+	const char *hook_of, *hook_name, *hook_state;
 	/* NULL = no schedule made it. */
 	const char *schedule, *instant; /* instant: "2026-12-24T01:30:00Z" */
 	int64_t missed;                 /* instants right before that for which there is no task */
@@ -139,7 +141,8 @@ const char *queue_text_paused(struct arena *arena, const char *text, bool paused
 const char *queue_text_deleting(struct arena *arena, const char *text, bool force, const char *by, int64_t wall_ms);
 /*
  * The same for weight, limit, policy and retain_age. weight 0, limit -1, POLICY_UNSAID and retain_age_ms 0 leave the
- * old value; limit 0 removes it. With a retain_age, number and size of the results have no limit any more.
+ * old value; limit 0 removes it. With a retain_age, number and size of the results have no limit any more. A hook
+ * command that is NULL and a notify_count of -1 leave the old value; "" and 0 remove it.
  */
 const char *queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by,
     int64_t wall_ms);

@@ -230,7 +230,7 @@ void fields_write(struct text *text, const struct field *fields, const void *rec
 void fields_read(struct reader *reader, const struct field *fields, void *record);
 
 extern const struct field result_fields[], retry_fields[], candidate_fields[], worker_fields[], report_fields[],
-    queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[];
+    queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[], hook_record_fields[];
 /* Of struct hooks, which is part of a task and of a queue. */
 extern const struct field hooks_fields[];
 /* Of rec_worker: what it has and serves. */
@@ -265,4 +265,5 @@ const char *task_text_without_files(struct arena *arena, const char *text);
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /* The text of the task with its new time limit, and what its schedule says. */
 const char *encode_changed(struct arena *arena, const struct rec_task *task, size_t *len);
+const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
 bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);

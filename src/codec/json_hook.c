@@ -1,13 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hooks of tasks and queues. */
+/* The hooks of tasks and queues, hook records, and hook tasks. */
 #include <jansson.h>
 #include <string.h>
 
+#include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/json_fields.h"
+#include "codec/path.h"
 #include "core/util/utf8.h"
 
-_Static_assert(HOOK_COMMAND_MAX == 4096 && NOTIFY_TARGET_MAX == 1024 && NOTIFY_MAX == 8, "messages name the limits");
+_Static_assert(HOOK_COMMAND_MAX == 4096 && NOTIFY_TARGET_MAX == 1024, "messages name the limits");
+
+/* What class_text_of() returns for a hook task. */
+static const char hook_class_text[] =
+    "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true}";
+
+/* Reads an array of at most max strings that satisfy ok. phrase describes such a string. Returns their number. */
+static int
+read_list(struct reader *reader, const char *key, const char **list, int max, bool (*ok)(const char *),
+    const char *phrase)
+{
+	json_t *array = read_field(reader, key), *item;
+	int count = 0;
+	size_t i;
+
+	if (array && (!json_is_array(array) || json_array_size(array) > (size_t)max)) {
+		reader_fail(reader, key, arena_printf(reader->arena, "must be an array of at most %d strings", max));
+		return 0;
+	}
+	json_array_foreach (array, i, item) {
+		const char *text = json_string_value(item);
+
+		if (text && ok(text))
+			list[count++] = arena_string(reader->arena, text);
+		else
+			reader_fail(reader, key, arena_printf(reader->arena, "must be %s", phrase));
+	}
+	return count;
+}
 
 /* ---- settings ---- */
 
@@ -44,7 +74,7 @@ write_targets(struct text *text, const void *record)
 {
 	const struct hooks *hooks = record;
 
-	if (hooks->notify_count)
+	if (hooks->notify_count > 0)
 		text_strings(text, "notify", hooks->notify, hooks->notify_count);
 }
 
@@ -52,24 +82,150 @@ static void
 read_targets(struct reader *reader, void *record)
 {
 	struct hooks *hooks = record;
-	json_t *array = read_field(reader, "notify"), *item;
-	size_t i;
 
-	if (array && (!json_is_array(array) || json_array_size(array) > NOTIFY_MAX)) {
-		reader_fail(reader, "notify", "must be an array of at most 8 targets");
-		return;
-	}
-	json_array_foreach (array, i, item) {
-		const char *target = json_string_value(item);
-
-		if (target && notify_target_ok(target))
-			hooks->notify[hooks->notify_count++] = arena_string(reader->arena, target);
-		else
-			reader_fail(reader, "notify", "must be " NOTIFY_TARGET_PHRASE);
-	}
+	hooks->notify_count =
+	    read_list(reader, "notify", hooks->notify, NOTIFY_MAX, notify_target_ok, NOTIFY_TARGET_PHRASE);
 }
 
 #define COMMAND(name) FIELD(hooks, #name, name, .ok = hook_command_ok, .phrase = "must be " HOOK_COMMAND_PHRASE)
 
 const struct field hooks_fields[] = { COMMAND(on_fail), COMMAND(on_done), COMMAND(on_end),
 	OWN(write_targets, read_targets), END };
+
+/* ---- hook records ---- */
+
+static void
+write_actions(struct text *text, const void *record)
+{
+	const struct rec_hook *hook = record;
+
+	if (hook->command_count)
+		text_strings(text, "commands", hook->commands, hook->command_count);
+	if (hook->target_count)
+		text_strings(text, "notify", hook->targets, hook->target_count);
+}
+
+static void
+read_actions(struct reader *reader, void *record)
+{
+	struct rec_hook *hook = record;
+
+	hook->command_count =
+	    read_list(reader, "commands", hook->commands, HOOK_COMMANDS_MAX, hook_command_ok, HOOK_COMMAND_PHRASE);
+	hook->target_count =
+	    read_list(reader, "notify", hook->targets, HOOK_TARGETS_MAX, notify_target_ok, NOTIFY_TARGET_PHRASE);
+	hook->class_text = hook_class_text;
+	hook->class_hash = text_hash(hook_class_text, strlen(hook_class_text));
+}
+
+static void
+write_ended(struct text *text, const struct rec_hook *hook)
+{
+	struct rec_result result = *hook->result;
+
+	result.task = NULL;
+	text_words(text, "{");
+	text_string(text, "event", "ended");
+	text_string(text, "queue", result.id.queue);
+	text_string(text, "schedule", hook->schedule);
+	fields_write(text, result_fields, &result);
+	text_words(text, "}");
+}
+
+static void
+write_missed(struct text *text, const struct missed_runs *missed)
+{
+	text_words(text, "{");
+	text_string(text, "event", "missed");
+	text_string(text, "queue", missed->queue);
+	text_string(text, "schedule", missed->schedule);
+	text_int(text, "missed", missed->count);
+	text_time(text, "instant", missed->last.at_ms);
+	text_string(text, "reason_code", no_task_code(missed->last.reason));
+	text_string(text, "reason", missed->last.why);
+	text_words(text, "}");
+}
+
+static void
+write_events(struct text *text, const void *record)
+{
+	const struct rec_hook *hook = record;
+
+	text_key(text, "events");
+	text_words(text, "[");
+	if (hook->result)
+		write_ended(text, hook);
+	if (hook->missed)
+		write_missed(text, hook->missed);
+	for (const char *line = hook->events, *end; line && (end = strchr(line, '\n')); line = end + 1) {
+		text_raw(text, line, (size_t)(end - line));
+		text_words(text, end[1] ? "," : "");
+	}
+	text_words(text, "]");
+}
+
+static const char *
+format_line(struct arena *arena, const json_t *event)
+{
+	size_t len;
+
+	return arena_printf(arena, "%s\n", jansson_format(arena, event, &len));
+}
+
+static void
+read_events(struct reader *reader, void *record)
+{
+	struct rec_hook *hook = record;
+	json_t *array = read_field(reader, "events"), *first = json_array_get(array, 0), *event;
+	const char *id = json_string_value(json_object_get(first, "id"));
+	const char *schedule = json_string_value(json_object_get(first, "schedule"));
+	struct text lines;
+	size_t i;
+
+	if (!id && !schedule) {
+		reader_fail(reader, "events", "must be an array that begins with the event of a task or schedule");
+		return;
+	}
+	text_open(&lines, reader->arena, 1);
+	lines.len = 0;
+	json_array_foreach (array, i, event)
+		text_words(&lines, format_line(reader->arena, event));
+	hook->events = lines.data;
+	hook->event_count = (int)json_array_size(array);
+	hook->subject = id ? arena_string(reader->arena, id) : arena_printf(reader->arena, "schedule %s", schedule);
+	hook->name = arena_string(reader->arena, json_string_value(json_object_get(first, "name")));
+	if (hook->state != STATE_DONE)
+		return;
+	jansson_set(first, "event", json_string("recovered"));
+	hook->recovered = format_line(reader->arena, first);
+}
+
+const struct field hook_record_fields[] = { OWN(write_actions, read_actions),
+	WORD(rec_hook, "state", state, task_state_word, STATES - 1, .least = STATE_DONE, .omit_default = true),
+	FIELD(rec_hook, "schedule", schedule, .ok = worker_name_ok, .phrase = "must be the name of a schedule"),
+	OWN(write_events, read_events), FIELD(rec_hook, "omitted", omitted, .most = INT64_MAX >> 20), END };
+
+/* ---- hook tasks ---- */
+
+const char *
+encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len)
+{
+	const char *const shell[] = { "/bin/sh", "-c", task->command, NULL };
+	const char *const notify[] = { "zkq", "notify", task->target, NULL };
+	const struct task_spec spec = {
+		.argv = task->target ? notify : shell,
+		.name = task->target ? "notify" : "hook",
+		.input = task->input,
+		.input_len = strlen(task->input),
+		.hook_of = task->subject,
+		.hook_name = task->name,
+		.hook_state = task->state,
+		.time_limit_ms = task->target ? NOTIFY_TIME_LIMIT_MS : 0,
+		.policy = { .retries = task->target ? NOTIFY_RETRIES : 0, .delay_ms = -1, .max_delay_ms = -1 },
+		.priority = PRIORITY_MAX,
+		.kill_grace_ms = -1,
+		.pause_limit_ms = -1,
+	};
+
+	return task_encode(arena, &spec, len);
+}

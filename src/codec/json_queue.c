@@ -52,6 +52,18 @@ keep_queue_text(struct reader *reader, void *record)
 	((struct rec_queue *)record)->text = one_line(reader->arena, reader->data, reader->len);
 }
 
+static void
+write_hooks(struct text *text, const void *record)
+{
+	fields_write(text, hooks_fields, &((const struct rec_queue *)record)->hooks);
+}
+
+static void
+read_hooks(struct reader *reader, void *record)
+{
+	fields_read(reader, hooks_fields, &((struct rec_queue *)record)->hooks);
+}
+
 const struct field queue_fields[] = { FIELD(rec_queue, "paused", paused),
 	SECONDS(rec_queue, "paused_for", paused_for_ms), FIELD(rec_queue, "paused_by", paused_by),
 	FIELD(rec_queue, "paused_reason", paused_reason),
@@ -61,9 +73,9 @@ const struct field queue_fields[] = { FIELD(rec_queue, "paused", paused),
 	FIELD(rec_queue, "waiting_max", waiting_max, .absent = WAITING_DEFAULT_MAX), FIELD(rec_queue, "limit", limit),
 	FIELD(rec_queue, "weight", weight, .least = 1, .most = WEIGHT_MAX, .absent = 1),
 	WORD(rec_queue, "policy", policy, policy_word, POLICIES - 1, .phrase = POLICY_PHRASE),
-	FIELD(rec_queue, "deleting", deleting), FIELD(rec_queue, "delete_force", delete_force),
-	FIELD(rec_queue, "deleted", deleted), FIELD(rec_queue, "next", next, .most = UINT32_MAX - 1),
-	OWN(NULL, keep_queue_text), END };
+	OWN(write_hooks, read_hooks), FIELD(rec_queue, "deleting", deleting),
+	FIELD(rec_queue, "delete_force", delete_force), FIELD(rec_queue, "deleted", deleted),
+	FIELD(rec_queue, "next", next, .most = UINT32_MAX - 1), OWN(NULL, keep_queue_text), END };
 
 /* ---- classes ---- */
 
@@ -102,7 +114,8 @@ class_text_of(struct arena *arena, const struct task_spec *spec)
 	size_t len;
 
 	list_features(spec, record.class.placing.features);
-	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->restart &&
+	record.class.placing.hook = spec->hook_of != NULL;
+	if (spec->mode == MODE_EXCLUSIVE && spec->on_lost == ON_LOST_REQUEUE && !spec->hook_of && !spec->restart &&
 	    placing_is_plain(&record.class.placing))
 		return class_default_text;
 	return record_encode(arena, &record, &len);
@@ -136,7 +149,8 @@ const struct field class_fields[] = { WORD(rec_class, "mode", mode, class_mode_w
 	WORD(rec_class, "on_lost", on_lost, on_lost_word, ON_LOST_HOLD),
 	FIELD(rec_class, "crash_limit", crash_limit, .least = 1, .most = CRASH_LIMIT_MAX, .absent = CRASH_LIMIT,
 	    .always = true),
-	FIELD(rec_class, "service", service), OWN(write_placing, read_placing), END };
+	FIELD(rec_class, "service", service), OWN(write_placing, read_placing), FIELD(rec_class, "hook", placing.hook),
+	END };
 
 /* ---- drains ---- */
 
@@ -241,6 +255,28 @@ queue_text_deleting(struct arena *arena, const char *text, bool force, const cha
 	return end_change(arena, object, by, wall_ms);
 }
 
+static void
+put_command(json_t *object, const char *key, const char *command)
+{
+	if (command)
+		put_string(object, key, *command ? command : NULL);
+}
+
+static void
+put_hooks(json_t *object, const struct hooks *hooks)
+{
+	put_command(object, "on_fail", hooks->on_fail);
+	put_command(object, "on_done", hooks->on_done);
+	put_command(object, "on_end", hooks->on_end);
+	if (hooks->notify_count == 0)
+		json_object_del(object, "notify");
+	else if (hooks->notify_count > 0)
+		jansson_set(object, "notify", json_array());
+	for (int i = 0; i < hooks->notify_count; i++)
+		if (json_array_append_new(json_object_get(object, "notify"), json_string(hooks->notify[i])) != 0)
+			out_of_memory();
+}
+
 const char *
 queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by, int64_t wall_ms)
 {
@@ -248,6 +284,7 @@ queue_text_set(struct arena *arena, const char *text, const struct rec_queue *se
 
 	if (!object)
 		return NULL;
+	put_hooks(object, &settings->hooks);
 	if (settings->weight != 0)
 		jansson_set(object, "weight", json_integer(settings->weight));
 	if (settings->limit == 0)

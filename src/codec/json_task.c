@@ -788,6 +788,12 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	task->class_hash = class_default_hash();
 	task->priority = PRIORITY_DEFAULT;
 	task->kill_grace_ms = KILL_GRACE_MS;
+	if (!ok)
+		spec.hooks = (struct hooks){ 0 };
+	/* Also for an invalid hook task, or the hooks of its queue would fire in a loop. */
+	spec.hooks.is_hook = spec.hook_of != NULL;
+	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
+	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)
 		return;
 	task->priority = spec.priority;

@@ -231,11 +231,20 @@ write_condition(struct out *out, const struct node *node)
 	out_text(out, argument_ok(word, text, &time_ms), text);
 }
 
+static const char *
+schedule_suffix(enum node_kind kind)
+{
+	return kind == NODE_CURSOR        ? ".cursor"
+	    : kind == NODE_SCHEDULE_PAUSE ? ".paused"
+	    : kind == NODE_FAILED         ? ".failed"
+					  : "";
+}
+
 static void
 write_schedule(struct out *out, const struct node *node)
 {
 	out_text(out, worker_name_ok(node->schedule), node->schedule);
-	out_word(out, node->kind == NODE_CURSOR ? ".cursor" : node->kind == NODE_SCHEDULE_PAUSE ? ".paused" : "");
+	out_word(out, schedule_suffix(node->kind));
 }
 
 static void
@@ -563,7 +572,7 @@ read_condition(struct in in, struct node *node)
 static bool
 read_schedule(struct in in, struct node *node)
 {
-	const char *end = node->kind == NODE_CURSOR ? ".cursor" : node->kind == NODE_SCHEDULE_PAUSE ? ".paused" : "";
+	const char *end = schedule_suffix(node->kind);
 	const size_t len = strlen(end);
 
 	return in.len > len && !memcmp(in.text + in.len - len, end, len) &&
@@ -697,6 +706,9 @@ static const struct {
 	[NODE_SCHEDULE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_CURSOR] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
 	[NODE_SCHEDULE_PAUSE] = { NODE_SCHEDULES, NULL, write_schedule, read_schedule },
+	[NODE_HOOKS] = { NODE_QUEUE, "hooks", NULL, NULL },
+	[NODE_HOOK] = { NODE_HOOKS, NULL, write_request, read_request },
+	[NODE_FAILED] = { NODE_HOOKS, NULL, write_schedule, read_schedule },
 	[NODE_RETIRED_ALL] = { NODE_ROOT, "retired", NULL, NULL },
 	[NODE_RETIRED] = { NODE_RETIRED_ALL, NULL, write_queue, read_queue },
 	[NODE_DRAIN] = { NODE_ROOT, "drain", NULL, NULL },

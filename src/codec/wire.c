@@ -139,7 +139,7 @@ set_znode_fields(const struct node *node, const struct znode_stat *stat, struct 
 static bool
 counts_as_created(enum record_kind kind)
 {
-	return kind == REC_DRAIN || kind == REC_LIMIT;
+	return kind == REC_DRAIN || kind == REC_LIMIT || kind == REC_HOOK;
 }
 
 static void

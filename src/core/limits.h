@@ -100,6 +100,11 @@
 #define HOOK_COMMAND_MAX 4096
 #define NOTIFY_TARGET_MAX 1024 /* URLs of webhooks contain long tokens */
 #define NOTIFY_MAX 8           /* targets of a task, and of a queue: one transaction creates a task for each */
+#define HOOK_TARGETS_MAX (2 * NOTIFY_MAX) /* for one event: those of the task and those of its queue */
+#define HOOK_COMMANDS_MAX 4               /* for one event: on_end and one other, of the task and of its queue */
+/* Notifications are retried for about a day, so that they outlast an outage of the receiver. */
+#define NOTIFY_RETRIES 30
+#define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* of one attempt: a receiver that hangs must not occupy a slot */
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)

@@ -14,6 +14,7 @@ libcore_a_SOURCES = \
 	%D%/leader/election.c %D%/leader/election.h \
 	%D%/leader/end_task.c \
 	%D%/leader/fence.c %D%/leader/fence.h \
+	%D%/leader/hook.c \
 	%D%/leader/inbox.c \
 	%D%/leader/leader.c %D%/leader/leader.h \
 	%D%/leader/memory_budget.c %D%/leader/memory_budget.h \
@@ -40,7 +41,7 @@ libcore_a_SOURCES = \
 	%D%/limits.h \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
-	%D%/model/hook.h \
+	%D%/model/hook.c %D%/model/hook.h \
 	%D%/model/lease.c %D%/model/lease.h \
 	%D%/model/node.c %D%/model/node.h \
 	%D%/model/plan.c %D%/model/plan.h \
@@ -126,6 +127,7 @@ libcore_a_SOURCES = \
 	%D%/worker/payload.c %D%/worker/payload.h \
 	%D%/worker/progress.c \
 	%D%/worker/quarantine.c \
+	%D%/worker/queue_hooks.c %D%/worker/queue_hooks.h \
 	%D%/worker/range.c \
 	%D%/worker/recover.c %D%/worker/recover.h \
 	%D%/worker/register.c %D%/worker/register.h \

@@ -21,7 +21,7 @@
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
 #define OF_USER 3 /* from here on they are the user's */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
-#define OWN_COUNT (15 + RESOURCES_MAX)
+#define OWN_COUNT (18 + RESOURCES_MAX)
 
 static bool
 same_name(const char *entry, const char *name)
@@ -103,6 +103,11 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 		list[count++] = arena_printf(arena, "ZKQ_SCHEDULE=%s", spec->schedule);
 		list[count++] = arena_printf(arena, "ZKQ_INSTANT=%s", spec->instant ? spec->instant : "");
 		list[count++] = arena_printf(arena, "ZKQ_MISSED=%lld", (long long)spec->missed);
+	}
+	if (spec->hook_of && spec->hook_state) {
+		list[count++] = arena_printf(arena, "ZKQ_HOOK_ID=%s", spec->hook_of);
+		list[count++] = arena_printf(arena, "ZKQ_HOOK_NAME=%s", spec->hook_name ? spec->hook_name : "");
+		list[count++] = arena_printf(arena, "ZKQ_HOOK_STATE=%s", spec->hook_state);
 	}
 	for (int i = 0; i < grant->need.resources.count; i++)
 		list[count++] = put_resource(arena, &grant->need.resources.list[i], grant->things[i]);

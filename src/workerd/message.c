@@ -261,6 +261,9 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->instant);
 	FIELD(walk, task->missed);
+	walk_string(walk, &task->hook_of);
+	walk_string(walk, &task->hook_name);
+	walk_string(walk, &task->hook_state);
 }
 
 static void

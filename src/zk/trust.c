@@ -157,14 +157,14 @@ bool
 trust_is_guarded(enum node_kind kind)
 {
 	return kind == NODE_SCHEDULE || kind == NODE_REQUEST || kind == NODE_QUEUE || kind == NODE_INBOX ||
-	    kind == NODE_SCHEDULES || kind == NODE_REQUESTS;
+	    kind == NODE_SCHEDULES || kind == NODE_REQUESTS || kind == NODE_HOOKS;
 }
 
 /* zkq never modifies these, so their readers reject any data version above 0 without looking at the ACL. */
 static bool
 is_immutable(enum node_kind kind)
 {
-	return kind == NODE_INBOX_TASK || kind == NODE_DRAIN_WORKER || kind == NODE_LIMIT;
+	return kind == NODE_INBOX_TASK || kind == NODE_DRAIN_WORKER || kind == NODE_LIMIT || kind == NODE_HOOK;
 }
 
 bool

@@ -222,6 +222,9 @@ left_below(const struct tree *tree, const struct znode *at, FILE *stream)
 		case NODE_SCHEDULE:
 			count = 1;
 			break;
+		case NODE_HOOK:
+			count = at->blob && strstr(at->blob->data, "\"commands\":"); /* a digest may wait for long */
+			break;
 		case NODE_RETRY: {
 			/* One whose task was removed by hand stays until its segment is deleted. */
 			char path[PATH_BUFFER];

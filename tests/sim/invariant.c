@@ -1300,6 +1300,7 @@ is_structure(enum node_kind kind)
 	case NODE_DEAD_SEG:
 	case NODE_REQUESTS:
 	case NODE_KEYS:
+	case NODE_HOOKS:
 		return true;
 	default:
 		return false;

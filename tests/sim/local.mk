@@ -22,6 +22,7 @@ check_LIBRARIES += %D%/libsim.a
 	%D%/cluster.c %D%/cluster.h \
 	%D%/cluster_parts.h \
 	%D%/fault.c \
+	%D%/hooks.c %D%/hooks.h \
 	%D%/instants.c %D%/instants.h \
 	%D%/invariant.c %D%/invariant.h \
 	%D%/needs.c %D%/needs.h \
@@ -64,6 +65,7 @@ endif
 	%D%/story_bridge.c \
 	%D%/story_faults.c \
 	%D%/story_hold.c \
+	%D%/story_hook.c \
 	%D%/story_later.c \
 	%D%/story_load.c \
 	%D%/story_move.c \

@@ -14,6 +14,7 @@ Suite *story_bridge(void);
 Suite *story_queue(void);
 Suite *story_update(void);
 Suite *story_hold(void);
+Suite *story_hook(void);
 Suite *story_later(void);
 Suite *story_after(void);
 Suite *story_move(void);
@@ -50,6 +51,7 @@ main(void)
 	srunner_add_suite(runner, story_queue());
 	srunner_add_suite(runner, story_update());
 	srunner_add_suite(runner, story_hold());
+	srunner_add_suite(runner, story_hook());
 	srunner_add_suite(runner, story_later());
 	srunner_add_suite(runner, story_after());
 	srunner_add_suite(runner, story_move());

@@ -7,6 +7,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "hooks.h"
 #include "instants.h"
 
 /* Incarnations by number, for traces. */
@@ -174,7 +175,11 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	case NODE_SCHEDULE:
 	case NODE_CURSOR:
 	case NODE_SCHEDULE_PAUSE:
+	case NODE_FAILED:
 		snprintf(to, size, " %c%s", sign, strrchr(change->path, '/') + 1);
+		break;
+	case NODE_HOOK:
+		snprintf(to, size, " %chook", sign);
 		break;
 	case NODE_KEY:
 		snprintf(to, size, " %ckey", sign);
@@ -194,6 +199,7 @@ trace_txn(void *context, const struct txn *txn)
 	invariant_txn(cluster->invariant, txn, actor && actor->kind == ACTOR_DISPATCHER);
 	instants_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn,
 	    invariant_has_jumped(cluster->invariant));
+	hooks_txn(cluster->invariant, ensemble_tree(cluster->ensemble), SIM_ROOT, txn);
 	if (actor && txn->rc == RC_OK && cluster->on_commit)
 		cluster->on_commit(cluster->commit_context, actor);
 	if (!cluster->on_line && !cluster->conf.verbose)

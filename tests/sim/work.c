@@ -51,7 +51,7 @@ static void
 submit(struct chaos *chaos, struct rng *rng, struct actor *actor)
 {
 	int most = chaos->conf->narrow.batch;
-	char asks[256] = "";
+	char asks[320] = "";
 	struct wanted wanted = { .count = (int)pick(rng, 1, chaos->swarm.batch_max),
 		.batch = odds(rng, 50),
 		.priority = odds(rng, 70) ? PRIORITY_DEFAULT : (int)pick(rng, 0, 9),
@@ -65,6 +65,8 @@ submit(struct chaos *chaos, struct rng *rng, struct actor *actor)
 		draw_asks(rng, asks, sizeof asks);
 	if (chaos->swarm.asks)
 		draw_times(chaos, asks + strlen(asks), sizeof asks - strlen(asks));
+	if (chaos->swarm.asks && chaos->tasks % 5 == 3)
+		strcat(asks, chaos->tasks % 2 ? ",\"on_end\":\"E\"" : ",\"on_fail\":\"F\",\"notify\":[\"mailto:t\"]");
 	if (chaos->swarm.crashes && odds(rng, 70))
 		wanted.class = CLASS_FRAGILE;
 	else if (chaos->swarm.classes && other)
@@ -147,7 +149,7 @@ configure(struct chaos *chaos, struct rng *rng)
 		"{\"v\":1,\"retain_age\":30,\"retain_count\":1000}",
 		"{\"v\":1,\"retain_age\":5,\"retain_count\":10}",
 		"{\"v\":1,\"retain_count\":5}",
-		"{\"v\":1,\"waiting_max\":20}",
+		"{\"v\":1,\"waiting_max\":20,\"notify\":[\"mailto:q\"]}",
 	};
 
 	person_configure(chaos->cluster, "default", configs[pick(rng, 0, 3)]);

@@ -1275,7 +1275,7 @@ START_TEST(bad_tasks)
 		{ "{\"argv\":[\"a\"],\"umask\":\"1000\"}", "umask: must be octal, from 000 to 777" },
 		{ "{\"argv\":[\"a\"],\"umask\":\"\"}", "umask: must be octal, from 000 to 777" },
 		{ "{\"argv\":[\"a\"],\"on_fail\":\"\"}", "on_fail: must be " HOOK_COMMAND_PHRASE },
-		{ "{\"argv\":[\"a\"],\"notify\":\"mailto:a\"}", "notify: must be an array of at most 8 targets" },
+		{ "{\"argv\":[\"a\"],\"notify\":\"mailto:a\"}", "notify: must be an array of at most 8 strings" },
 		{ "{\"argv\":[\"a\"],\"notify\":[\"ops@example.org\"]}", "notify: must be " NOTIFY_TARGET_PHRASE },
 		{ "{\"argv\":[\"a\"],\"notify\":[\"mailto:\"]}", "notify: must be " NOTIFY_TARGET_PHRASE },
 		{ "{\"argv\":[\"a\"],\"notify\":[\"mailto:-oQ\"]}", "notify: must be " NOTIFY_TARGET_PHRASE },

@@ -26,6 +26,21 @@ static struct plan *plan; /* of the last step */
 static struct pending pending[2000];
 static int pending_count;
 static int64_t now;
+static bool answers_queue; /* the test answers reads of the queue's record itself */
+
+static struct core_event reply_to(const struct pending *of, enum rc rc);
+
+/* Answers that the queue has no hooks. The effects join the current plan. */
+static void
+answer_plain_queue(const struct pending *of)
+{
+	struct core_event event = reply_to(of, RC_OK);
+
+	event.now_ms = now;
+	event.wall_ms = 1000000 + now;
+	event.reply.record.kind = REC_QUEUE;
+	worker_step(worker, &event, plan);
+}
 
 static void
 step(struct core_event *event)
@@ -36,9 +51,15 @@ step(struct core_event *event)
 	event->now_ms = now;
 	event->wall_ms = 1000000 + now;
 	worker_step(worker, event, plan);
-	for (int i = 0; i < plan->count; i++)
-		if (plan->effects[i].kind == FX_REQUEST)
-			pending[pending_count++] = (struct pending){ plan->effects[i].request, now };
+	for (int i = 0; i < plan->count; i++) {
+		if (plan->effects[i].kind != FX_REQUEST)
+			continue;
+		const struct pending sent = { plan->effects[i].request, now };
+		if (sent.request.kind == REQ_GET && sent.request.node.kind == NODE_QUEUE && !answers_queue)
+			answer_plain_queue(&sent);
+		else
+			pending[pending_count++] = sent;
+	}
 }
 
 static void
@@ -276,6 +297,7 @@ make_worker(void)
 
 	now = 1000;
 	plan_count = pending_count = 0;
+	answers_queue = false;
 	worker = worker_new(&conf);
 }
 

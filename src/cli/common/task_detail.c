@@ -109,6 +109,7 @@ static const struct definition_row {
 	{ "Stderr", "stderr", "" },
 	{ "By", "by", "" },
 	{ "Retry of", "retry_of", "" },
+	{ "Hook of", "hook_of", "" },
 	{ "Schedule", "schedule", "" },
 	{ "Instant", "instant", "" },
 	{ "Limit", "time_limit", " s" },

@@ -15,6 +15,25 @@ static const char *reason, *policy;
 static int64_t pause_ms, keep_ms;
 static int weight, max_running;
 static bool force, yes;
+static const char *on_fail, *on_done, *on_end;
+static struct option_list targets;
+
+/* clang-format off */
+#define HOOK_OPTIONS \
+	{ .name = "on-fail", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_fail, .once = true, \
+	    .help = "run this shell command for each task that fails" }, \
+	{ .name = "on-done", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_done, .once = true, \
+	    .help = "the same for each task that succeeds" }, \
+	{ .name = "on-end", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_end, .once = true, \
+	    .help = "the same in both cases" }, \
+	{ .name = "notify", .argument = "TARGET", .kind = OPTION_LIST, .into = &targets, \
+	    .help = "report failures to mailto:ADDRESS or https://URL" }
+/* clang-format on */
+
+static const struct option_row create_options[] = {
+	HOOK_OPTIONS,
+	{ 0 },
+};
 
 static const struct option_row pause_options[] = {
 	{ .name = "for",
@@ -54,6 +73,7 @@ static const struct option_row set_options[] = {
 	    .min = 60000,
 	    .max = 3660LL * 86400000,
 	    .help = "keep results and dead letters: 30d, 12h" },
+	HOOK_OPTIONS,
 	{ 0 },
 };
 
@@ -77,10 +97,26 @@ new_request(const char *queue)
 	return request;
 }
 
+/* An empty argument removes a hook. */
+static json_t *
+new_request_with_hooks(const char *queue)
+{
+	json_t *request = new_request(queue);
+	json_t *notify = targets.count ? put_value(request, "notify", json_array()) : NULL;
+
+	put_string(request, "on_fail", on_fail);
+	put_string(request, "on_done", on_done);
+	put_string(request, "on_end", on_end);
+	for (int i = 0; i < targets.count; i++)
+		if (*targets.items[i])
+			add_string(notify, targets.items[i]);
+	return request;
+}
+
 static int
 cmd_queue_create(int argc, char **argv)
 {
-	return cli_change("queue.create", new_request(argv[0]),
+	return cli_change("queue.create", new_request_with_hooks(argv[0]),
 	    "%s: created; to serve it, write [queue %s] into zkq.conf of workers, then systemctl reload zkq-worker",
 	    argv[0], argv[0]);
 }
@@ -109,9 +145,11 @@ cmd_queue_set(int argc, char **argv)
 {
 	char time[DURATION_SIZE];
 
-	if (!weight && !options_given("max-running") && !keep_ms && !policy)
-		return cli_usage("nothing to change: use --weight, --max-running, --policy or --keep");
-	json_t *request = new_request(argv[0]);
+	if (!weight && !options_given("max-running") && !keep_ms && !policy && !on_fail && !on_done && !on_end &&
+	    !targets.count)
+		return cli_usage(
+		    "nothing to change: use --weight, --max-running, --policy, --keep, --notify or an --on option");
+	json_t *request = new_request_with_hooks(argv[0]);
 	if (weight)
 		put_int(request, "weight", weight);
 	if (options_given("max-running"))
@@ -176,6 +214,7 @@ const struct command command_queue_create = {
 	.about = "make a queue",
 	.usage = "zkq queue create [OPTIONS] QUEUE",
 	.notes = "Workers only take tasks of the queues in their configuration.",
+	.options = create_options,
 	.operand = "queue",
 	.run = cmd_queue_create,
 };
@@ -202,7 +241,8 @@ const struct command command_queue_set = {
 	.name = "queue set",
 	.about = "change the settings of a queue",
 	.usage = "zkq queue set [OPTIONS] QUEUE",
-	.notes = "It also works when no dispatcher runs. Running tasks go on.",
+	.notes =
+	    "It also works when no dispatcher runs. Running tasks go on.\n--notify replaces all targets. An empty argument, as in --notify=, removes a hook.",
 	.options = set_options,
 	.hints = set_hints,
 	.operand = "queue",

@@ -51,7 +51,11 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 		txn_create(txn, segment_dir(segment, NODE_DONE_SEG), NULL);
 	segment->closing.done_missing = false;
 	add_task_end(d->plan, txn->multi,
-	    &(struct task_ending){ .source = task_node(task), .has_retry = task->retry_there, .result = &result });
+	    &(struct task_ending){ .source = task_node(task),
+		.has_retry = task->retry_there,
+		.result = &result,
+		.task_hooks = asked->text->hooks,
+		.queue_hooks = segment->queue->hooks });
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
 		txn_delete(txn, condition_node(task->conditions, znode), ANY_VERSION);

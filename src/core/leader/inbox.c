@@ -499,7 +499,8 @@ add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *
 	};
 
 	assert(task->invalid);
-	add_task_end(d->plan, txn->multi, &(struct task_ending){ .result = &result });
+	add_task_end(d->plan, txn->multi,
+	    &(struct task_ending){ .result = &result, .queue_hooks = task->queue->hooks });
 }
 
 static void

@@ -29,6 +29,7 @@ lead_queue(struct dispatcher *d, struct queue *queue)
 {
 	assert(queue->ready && !queue->deleted);
 	inbox_start(d, queue);
+	hook_start(d, queue);
 	retention_start(d, queue);
 	schedule_start(d, queue);
 	class_cleanup_start(d, queue);
@@ -58,6 +59,8 @@ leader_notify(struct dispatcher *d, const struct node *node)
 	repair_tree_notify(d, node);
 	if (queue && node->kind == NODE_INBOX)
 		inbox_notify(d, queue);
+	else if (queue && node->kind == NODE_HOOKS)
+		hook_notify(d, queue);
 	else if (queue && node->kind == NODE_CLASSES)
 		class_cleanup_notify(d, queue);
 	else if (queue && node->kind == NODE_SCHEDULES)
@@ -113,6 +116,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	request_apply_run(d, queue);
 	if (queue->deleting)
 		return;
+	hook_run(d, queue);
 	schedule_run(d, queue);
 	retention_run(d, queue);
 	class_cleanup_run(d, queue);

@@ -52,6 +52,7 @@ struct queue_rules {
 	struct segment_roll_tail segment_roll;
 	/* These are private to their files, and NULL while the rule is not active. */
 	struct class_cleanup *class_cleanup;
+	struct pending_hooks *hook;
 	struct inbox *inbox;
 	struct deletion *queue_delete;
 	struct queue_repair *repair_queue;
@@ -171,6 +172,14 @@ void inbox_run(struct dispatcher *d, struct queue *queue);
 int64_t inbox_bytes(const struct queue *queue);              /* estimated memory of the tasks not moved yet */
 bool inbox_idle(const struct queue *queue);                  /* no transaction of it is out */
 void inbox_again(struct dispatcher *d, struct queue *queue); /* what was quarantined is read again */
+
+/* hook.c: turns hook records into tasks */
+void hook_start(struct dispatcher *d, struct queue *queue);
+void hook_end(struct dispatcher *d, struct queue *queue);
+void hook_notify(struct dispatcher *d, struct queue *queue);
+void hook_run(struct dispatcher *d, struct queue *queue);
+/* If the schedule is marked as failed, adds the deletion of the marker to txn and returns true. */
+bool hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule);
 
 /* schedule.c: tasks that are made again and again */
 void schedule_start(struct dispatcher *d, struct queue *queue);

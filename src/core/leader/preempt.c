@@ -166,8 +166,8 @@ preempt_run(struct dispatcher *d)
 	for (int priority = PRIORITY_MAX; priority > PRIORITY_MIN; priority--)
 		for (struct round_queue *queue = d->tree->round.waiting[priority] ? d->tree->round.queues : NULL; queue;
 		     queue = queue->next)
-			for (struct round_class *class = queue->open ? queue->classes : NULL; class;
-			     class = class->next)
-				if (is_starving(d, class, priority) && find_room(d, class, priority))
+			for (struct round_class *class = queue->classes; class; class = class->next)
+				if (round_class_open(class) && is_starving(d, class, priority) &&
+				    find_room(d, class, priority))
 					return;
 }

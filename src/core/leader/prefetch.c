@@ -42,9 +42,8 @@ next_class(const struct dispatcher *d, int *at)
 
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && !next; priority--)
 		for (const struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
-			for (const struct class *class = queue->round.open ? queue->classes : NULL; class;
-			     class = class->hh.next) {
-				if (!class->round.waiting[priority])
+			for (const struct class *class = queue->classes; class; class = class->hh.next) {
+				if (!class->round.waiting[priority] || !round_class_open(&class->round))
 					continue;
 				if (next || !class->round.known || class->ready[priority][true].count)
 					return NULL;

@@ -220,6 +220,7 @@ void
 queue_delete_leave(struct dispatcher *d, struct queue *queue)
 {
 	inbox_end(d, queue);
+	hook_end(d, queue);
 	retention_end(d, queue);
 	schedule_end(d, queue);
 	class_cleanup_end(d, queue);
@@ -461,7 +462,7 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct dispatcher *d = tree->leader;
 	static const enum node_kind order[] = { NODE_DONE_ALL, NODE_DEAD_ALL, NODE_KEYS, NODE_REQUESTS, NODE_SCHEDULES,
-		NODE_RETRY_ALL, NODE_INBOX, NODE_MOVED, NODE_CLASSES, NODE_TASKS };
+		NODE_HOOKS, NODE_RETRY_ALL, NODE_INBOX, NODE_MOVED, NODE_CLASSES, NODE_TASKS };
 	struct deletion *deletion = read->owner;
 
 	assert(deletion->top == read && deletion->acting);

@@ -192,7 +192,11 @@ add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	result.worker = claim->worker->name;
 	result.by = d->by;
 	add_task_end(d->plan, txn->multi,
-	    &(struct task_ending){ .source = task_node(task), .has_retry = has_retry, .result = &result });
+	    &(struct task_ending){ .source = task_node(task),
+		.has_retry = has_retry,
+		.result = &result,
+		.task_hooks = claim->text.hooks,
+		.queue_hooks = task->segment->queue->hooks });
 }
 
 /* beside: it has one znode with the claim before. */
@@ -389,7 +393,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 			break;
 		}
 		txn_item(txn, picked[i]);
-		bytes += REVOKE_BYTES + picked[i]->text.len * 2 +
+		bytes += REVOKE_BYTES + picked[i]->text.len * 3 +
 		    (size_t)history_of(picked[i]->past)->attempt_count * ATTEMPT_BYTES;
 		add_claim(d, txn, picked[i], beside);
 		before = node;

@@ -240,6 +240,28 @@ add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedu
 }
 
 static void
+add_missed(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, const struct rec_schedule *record,
+    const struct schedule_run_decision *decided)
+{
+	const struct queue *queue = schedule->queue;
+	struct arena *arena = &d->plan->arena;
+	struct missed_runs *missed = arena_alloc(arena, sizeof *missed);
+	struct record hook = { .kind = REC_HOOK, .hook.missed = missed };
+	struct node node = node_of_token(NODE_HOOK, queue->name, queue->tail_seg, "");
+
+	hooks_add_targets(arena, record->task.hooks, &hook.hook);
+	hooks_add_targets(arena, queue->hooks, &hook.hook);
+	if (!hook.hook.target_count)
+		return;
+	*missed = (struct missed_runs){ .queue = arena_string(arena, queue->name),
+		.schedule = arena_string(arena, schedule->name),
+		.count = decided->newly_missed,
+		.last = decided->last_missed };
+	rng_token(&d->rng, node.task.token, TOKEN_LEN);
+	txn_create(txn, node, &hook);
+}
+
+static void
 send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply,
     const struct schedule_run_decision *decided)
 {
@@ -259,6 +281,8 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 		txn_create(txn, node, &cursor);
 	else
 		txn_set(txn, node, schedule->cursor_version, &cursor);
+	if (decided->newly_missed)
+		add_missed(d, txn, schedule, record, decided);
 	if (decided->made_ms)
 		add_instant(d, txn, schedule, record, decided);
 	schedule->sent = decided->cursor.id;
@@ -441,6 +465,7 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
 	if (schedule->paused)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
+	hook_clear_failure(d, txn, schedule->queue, schedule->name);
 	schedule->look = LOOK_SENT;
 }
 

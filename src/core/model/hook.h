@@ -1,16 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * hook.h: what is to happen when a task ends. A task, the task of a schedule and a queue have the same settings.
+ *
+ * The transaction that ends a task also creates a hook record (task_end.h). The leader replaces that record with hook
+ * tasks (leader/hook.c). All strings in these structs are borrowed.
  */
 #pragma once
 
 #include <stdbool.h>
 
 #include "core/limits.h"
+#include "core/util/arena.h"
 
-/* Strings are borrowed. */
+struct rec_hook;
+
 struct hooks {
 	const char *on_fail, *on_done, *on_end; /* shell commands; NULL = none */
 	const char *notify[NOTIFY_MAX];         /* targets: "mailto:ADDRESS" or a URL */
 	int notify_count;
+	/* Only for a task: */
+	const char *schedule; /* the schedule that created it, or NULL */
+	bool is_hook;         /* it is a hook task, whose end fires nothing */
 };
+
+/* The contents of a hook task, from which the codec makes its JSON. */
+struct hook_task {
+	const char *command, *target; /* exactly one is set */
+	const char *input;            /* the events as JSON Lines */
+	const char *subject;          /* the id of the task that has ended, or a summary of the events */
+	const char *name, *state;     /* of that task, for a command; else NULL */
+};
+
+/* Whether anything is set. */
+bool hooks_any(const struct hooks *hooks);
+/* Returns a deep copy in arena, or NULL if hooks is NULL or nothing is set. */
+const struct hooks *hooks_copy(struct arena *arena, const struct hooks *hooks);
+/* Adds the targets of hooks, which may be NULL, to record. Copies them into arena, and omits duplicates. */
+void hooks_add_targets(struct arena *arena, const struct hooks *hooks, struct rec_hook *record);
+/* The same for the commands that run after a failure, or else after a success. */
+void hooks_add_commands(struct arena *arena, const struct hooks *hooks, bool failed, struct rec_hook *record);

@@ -59,6 +59,9 @@ enum node_kind {
 	NODE_SCHEDULE,       /* .../schedules/<schedule> */
 	NODE_CURSOR,         /* .../schedules/<schedule>.cursor: how far the leader has come with it */
 	NODE_SCHEDULE_PAUSE, /* .../schedules/<schedule>.paused: a person has paused it */
+	NODE_HOOKS,          /* R/queues/<queue>/hooks */
+	NODE_HOOK,           /* .../hooks/<seg>.<token>: events for which hook tasks are to be created */
+	NODE_FAILED,         /* .../hooks/<schedule>.failed: the last task of the schedule has failed */
 	NODE_RETIRED_ALL,    /* R/retired */
 	NODE_RETIRED,        /* R/retired/<queue>: data = the first segment that a queue of this name may have */
 	NODE_DRAIN,          /* R/drain */
@@ -130,11 +133,11 @@ struct node {
 	char queue[QUEUE_NAME_MAX + 1];
 	union {
 		char worker[WORKER_NAME_MAX + 1];
-		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE */
+		char schedule[SCHEDULE_NAME_MAX + 1]; /* SCHEDULE CURSOR SCHEDULE_PAUSE FAILED */
 	};
 	char inc[INC_MAX + 1];
 	char batch[TOKEN_LEN + 1]; /* NODE_BATCH */
-	/* NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM; token alone: CONDITION RETRY RESULT DEAD REQUEST */
+	/* NODE_TASK, NODE_TASK_CHILD, NODE_CLAIM; token alone: CONDITION RETRY RESULT DEAD REQUEST HOOK */
 	struct task_name task;
 	uint32_t r;                 /* NODE_LIVE: registration number, from 1 */
 	uint32_t run;               /* NODE_CLAIM: 1 + runs recorded */
@@ -152,7 +155,7 @@ struct node {
 #define TREE_PARTS 9
 struct node tree_part(int part);
 /* What a queue has besides tasks; all of it is made with the queue. */
-#define QUEUE_PARTS 9
+#define QUEUE_PARTS 10
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
@@ -185,12 +188,12 @@ bool claim_same_znode(const struct node *a, const struct node *b);
 struct node node_of_queue(enum node_kind kind, const char *queue);
 struct node node_of_segment(enum node_kind kind, const char *queue, uint32_t seg); /* *_SEG SEGMENT SHARD */
 struct node node_task(const char *queue, uint32_t seg, const struct task_name *task);
-/* RETRY RESULT DEAD REQUEST */
+/* RETRY RESULT DEAD REQUEST HOOK */
 struct node node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *token);
 struct node node_condition(const char *queue, uint32_t seg, const char *token, struct condition condition);
 struct node node_hold(const char *queue, uint32_t seg, const char *token);                   /* CONDITION_HOLD */
 struct node node_to(const char *queue, uint32_t seg, const char *token, const char *worker); /* CONDITION_TO */
-/* SCHEDULE CURSOR SCHEDULE_PAUSE */
+/* SCHEDULE CURSOR SCHEDULE_PAUSE FAILED */
 struct node node_schedule(enum node_kind kind, const char *queue, const char *schedule);
 struct node node_batch(const char *queue, uint32_t seg, const char *batch);
 struct node node_of_hash(enum node_kind kind, const char *queue, uint64_t hash); /* CLASS KEY KEY_DIR */

@@ -43,6 +43,7 @@ enum record_kind {
 	REC_SCHEDULE,  /* NODE_SCHEDULE */
 	REC_CURSOR,    /* NODE_CURSOR; what pauses a schedule is a REC_REMARK */
 	REC_CLOCK,     /* NODE_CANDIDATES */
+	REC_HOOK,      /* NODE_HOOK */
 	REC_KINDS
 };
 
@@ -97,6 +98,8 @@ struct rec_task {
 	const struct retry_policy *policy; /* what the end of an attempt means; NULL = the first end is the task's */
 	/* as it was submitted: what counts is its conditions, but for by_ms, which its worker looks at */
 	struct start_rule when;
+	const struct hooks *hooks;         /* decoded only; NULL = nothing is set */
+	const struct hook_task *hook_task; /* encoding: if not NULL, the text is made from this */
 };
 
 struct rec_batch {
@@ -409,6 +412,7 @@ struct rec_queue {
 	int64_t limit;      /* at most so many of its tasks with workers at once; 0 = no limit */
 	int weight;         /* its share of the workers beside other queues; 1 when absent */
 	enum policy policy; /* POLICY_UNSAID = the default */
+	struct hooks hooks; /* fire for each task of the queue, in addition to its own */
 	bool deleting;      /* takes no more tasks; deleted when those that it has have ended */
 	bool delete_force;  /* ... these are not waited for */
 	bool deleted;       /* nothing of it counts any more; what is left in it is being removed */
@@ -458,6 +462,7 @@ struct placing {
 	enum policy policy;           /* POLICY_UNSAID = as the queue says */
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
 	bool preemptible;             /* gives way to tasks of a higher priority */
+	bool hook;                    /* of hook tasks: the pause and the limit of the queue do not apply */
 	char features[FEATURES_SIZE]; /* of a class only: those that its tasks need, "image,secret:DB" */
 };
 
@@ -668,6 +673,30 @@ struct rec_cursor {
 	int last_count;
 };
 
+/* Events, and the commands and targets that are to get them. */
+struct rec_hook {
+	const char *commands[HOOK_COMMANDS_MAX], *targets[HOOK_TARGETS_MAX];
+	int command_count, target_count;
+	/* Only for the end of a task: its state, and its schedule or NULL. */
+	enum task_state state;
+	const char *schedule;
+	const char *events; /* JSON Lines, see zkq-hooks(7) */
+	int64_t omitted;    /* further events that a digest had no room for */
+	/* Encoding: instead of events, the end of a task or the missed runs of a schedule. */
+	const struct rec_result *result;
+	const struct missed_runs {
+		const char *queue, *schedule;
+		int64_t count;
+		struct rec_instant last;
+	} * missed;
+	/* Decoded only: */
+	int event_count;
+	const char *subject, *name; /* of the first event: the id or "schedule NAME", and the task's name or NULL */
+	const char *recovered;      /* the first event as a recovery */
+	const char *class_text;     /* of hook tasks; static */
+	uint64_t class_hash;
+};
+
 struct record {
 	enum record_kind kind;
 	union {
@@ -697,6 +726,7 @@ struct record {
 		struct rec_schedule schedule;
 		struct rec_cursor cursor;
 		struct rec_clock clock;
+		struct rec_hook hook;
 	};
 };
 

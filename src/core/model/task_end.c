@@ -3,6 +3,35 @@
 
 #include <assert.h>
 
+static void
+add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
+    const struct rec_result *result)
+{
+	const struct hooks *const both[] = { end->task_hooks, end->queue_hooks };
+	const enum task_state state = result->outcome.state;
+	/* A discarded task has fired its hooks when it became a dead letter. */
+	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
+	struct arena *arena = &plan->arena;
+
+	if ((!failed && state != STATE_DONE) || (end->task_hooks && end->task_hooks->is_hook))
+		return;
+	struct record record = { .kind = REC_HOOK, .hook.state = state };
+	struct rec_hook *hook = &record.hook;
+	hook->schedule = arena_string(arena, end->task_hooks ? end->task_hooks->schedule : NULL);
+	for (int i = 0; i < 2; i++) {
+		/* The tasks of commands would make a queue grow that has just rejected a task for lack of room. */
+		if (result->outcome.reason_code != END_QUEUE_FULL)
+			hooks_add_commands(arena, both[i], failed, hook);
+		/* Only the leader knows whether the success of a schedule's task is a recovery. */
+		if (failed || hook->schedule)
+			hooks_add_targets(arena, both[i], hook);
+	}
+	if (!hook->command_count && !hook->target_count)
+		return;
+	hook->result = (const struct rec_result *)arena_copy(arena, result, sizeof *result);
+	add_create(plan, multi, node_of_token(NODE_HOOK, result->queue, result->seg, result->token), 0, &record);
+}
+
 void
 add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end)
 {
@@ -27,4 +56,6 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 	assert(outcome->state >= STATE_DONE && outcome->state < STATES);
 	outcome->reason = end_reason_text(outcome->reason_code, outcome->reason);
 	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
+	if (end->task_hooks || end->queue_hooks)
+		add_hook_record(plan, multi, end, &record.result);
 }

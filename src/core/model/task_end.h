@@ -21,11 +21,13 @@ struct task_ending {
 	 * be written, because one exists already or its parent znode has expired.
 	 */
 	const struct rec_result *result;
+	const struct hooks *task_hooks, *queue_hooks; /* NULL = none */
 };
 
 /*
  * Appends to multi the deletion of the source and of the retry record, and the creation of the result: below dead/ for
  * STATE_DEAD, otherwise below done/. The deletion of the source fails if the task has ended already, so a task gets
- * only one result. The caller adds the checks that entitle it to end the task, and deletes the claim if there is one.
+ * only one result. If a hook fires, it also appends the creation of the hook record. The caller adds the checks that
+ * entitle it to end the task, and deletes the claim if there is one.
  */
 void add_task_end(struct plan *plan, struct zk_request *multi, const struct task_ending *end);

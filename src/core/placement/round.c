@@ -119,6 +119,12 @@ round_class_known(struct round_class *class, const struct placing *placing)
 	return true;
 }
 
+bool
+round_class_open(const struct round_class *class)
+{
+	return class->queue->open && (!class->queue->paused || class->place.placing.hook);
+}
+
 void
 round_took(struct round_class *class, int priority, struct place_worker *worker)
 {
@@ -202,7 +208,7 @@ int64_t
 round_limit_room(const struct round *round, const struct round_class *class, int64_t queue_claims)
 {
 	const struct placing *placing = &class->place.placing;
-	int64_t room = class->queue->limit > 0 ? class->queue->limit - queue_claims : INT64_MAX;
+	int64_t room = class->queue->limit > 0 && !placing->hook ? class->queue->limit - queue_claims : INT64_MAX;
 
 	for (int i = 0; i < placing->limit_count; i++) {
 		const struct round_use *use = &round->uses[class->uses[i]];
@@ -601,14 +607,15 @@ visit_begin(struct round *round, struct round_queue *queue, int priority)
 
 	assert(queue->open && queue->waiting[priority] > 0);
 	for (struct round_class *class = queue->classes; class; class = class->next) {
-		classes += class->known && class->waiting[priority];
+		classes += class->known && class->waiting[priority] && round_class_open(class);
 		class->visit = NULL;
 	}
 	if (!classes)
 		return;
 	visit->groups = arena_alloc(round->arena, classes * sizeof *visit->groups);
 	for (struct round_class *class = queue->classes; class; class = class->next)
-		for (int suspect = 1; suspect >= 0 && class->known && class->waiting[priority]; suspect--) {
+		for (int suspect = 1;
+		     suspect >= 0 && class->known && class->waiting[priority] && round_class_open(class); suspect--) {
 			struct round_line *line = &class->lines[suspect];
 
 			line->stage = LINE_IDLE;
@@ -644,7 +651,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	struct round_class *class = line->class;
 	int64_t slots = class->place.placing.need.slots;
 
-	assert(class->queue->open && round_within_limits(round, class));
+	assert(round_class_open(class) && round_within_limits(round, class));
 	assert(class->queue->deficit[priority] >= slots);
 	assert(!worker->lost && !worker->draining && !worker->unfit && !worker->closed);
 	assert(!line->suspect || !worker->claims); /* a suspect runs alone */
@@ -839,9 +846,9 @@ find_starving(struct round *round, struct reservation *keeping)
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN; priority--)
 		for (struct round_queue *queue = round->waiting[priority] ? round->queues : NULL; queue;
 		     queue = queue->next)
-			for (struct round_class *class = queue->open ? queue->classes : NULL; class;
-			     class = class->next)
-				for (int i = 0; i < 2 && class->known && class->waiting[priority]; i++)
+			for (struct round_class *class = queue->classes; class; class = class->next)
+				for (int i = 0;
+				     i < 2 && class->known && class->waiting[priority] && round_class_open(class); i++)
 					if (round_starves(round, keeping, &class->lines[i], priority, &one))
 						add_starving(round, keeping, &one);
 	if (keeping->count)
@@ -1012,7 +1019,7 @@ place_bound(struct round *round)
 		struct place_worker *worker = bound->worker;
 		const struct place_kind kind = { &bound->class->place, bound->priority, bound->suspect };
 
-		assert(bound->class->known && bound->class->queue->open);
+		assert(bound->class->known && round_class_open(bound->class));
 		bound->booked = false;
 		worker->reserved = false; /* reserve_workers() looks at it after this */
 		round_survey(round, bound->class);

@@ -72,7 +72,8 @@ struct round_queue {
 	const char *name;
 	struct round_queue *next;
 	struct round_class *classes;
-	bool open; /* takes part: neither paused nor being deleted */
+	bool open;   /* takes part: it has been read, and is not being deleted */
+	bool paused; /* only its hook tasks are assigned */
 	enum policy policy;
 	int weight;    /* 1 to WEIGHT_MAX */
 	int64_t limit; /* 0 = none */
@@ -183,6 +184,9 @@ void round_class_remove(struct round_class *class);
  * False when it makes no sense: the class stays as it was.
  */
 bool round_class_known(struct round_class *class, const struct placing *placing);
+
+/* Whether the state of its queue allows tasks of the class to be assigned. */
+bool round_class_open(const struct round_class *class);
 
 /*
  * A task of that class and priority is with the worker, or no longer. While the class is not known each counts as one

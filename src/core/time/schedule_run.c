@@ -207,6 +207,9 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 		record_no_task(decided, due[at] * 1000, reason, why);
 	cursor->missed += missed;
 	cursor->missed_since += missed;
+	decided->newly_missed = missed;
+	if (missed)
+		decided->last_missed = cursor->last[cursor->last_count - 1];
 	if (at == count || (missed && more))
 		return at;
 	if (!paused && runs_in_sequence(instants->schedule) &&

@@ -41,7 +41,9 @@ struct schedule_run_decision {
 	bool changed;    /* it is to be written */
 	int64_t made_ms; /* the instant for which a task is to be made; 0 = none. And before it so many were: */
 	int64_t missed;
-	int64_t next_ms; /* when it is to be decided again, which may be now; NEVER */
+	int newly_missed;               /* runs that this decision counts as missed, */
+	struct rec_instant last_missed; /* and the last of them */
+	int64_t next_ms;                /* when it is to be decided again, which may be now; NEVER */
 	/* > 0: a late run waits for the previous task. Only its end changes anything before this time */
 	int64_t waits_until_ms;
 	bool ahead; /* the cursor is far in the future: set_back is to be found out */

@@ -81,7 +81,8 @@ add_tasks(struct demand *demand, const struct class *class, int priority, bool s
 static bool
 may_start(const struct class *class)
 {
-	return class->round.known && match_queue_open(class->queue);
+	return class->round.known && match_queue_open(class->queue) &&
+	    (!class->queue->paused || class->round.place.placing.hook);
 }
 
 /* Claims beyond the slots of a worker wait there, and the leader recalls them when another worker is idle. */

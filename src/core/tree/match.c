@@ -75,7 +75,7 @@ match_pick(struct tree *tree, struct worker *worker, struct task *task)
 	assert(tree->workers_ready); /* else the task might have a claim that has not been read */
 	assert(task->phase == TASK_WAITING || task->phase == TASK_BOUND);
 	assert(task->retry_known && !request_queue_left(task));
-	assert(task->class->round.known && task->segment->queue->round.open);
+	assert(task->class->round.known && round_class_open(&task->class->round));
 	assert(worker->live != LIVE_MISSING && takes_tasks(tree, worker));
 	assert(worker->picked_count < MULTI_TASKS_MAX);
 
@@ -204,7 +204,7 @@ gather_bound(struct tree *tree)
 	DL_FOREACH (tree->moves, conditions) {
 		struct task *task = conditions->out ? NULL : conditions->task;
 		struct worker *to = task && request_queue_allows_move(task) && !condition_holds(task) &&
-			!condition_blocks(task) && task->segment->queue->round.open && task->class->round.known
+			!condition_blocks(task) && round_class_open(&task->class->round) && task->class->round.known
 		    ? match_worker(tree, condition_to(task))
 		    : NULL;
 
@@ -226,8 +226,7 @@ gather_bound(struct tree *tree)
 bool
 match_queue_open(const struct queue *queue)
 {
-	return queue->ready && queue->requests.read && !queue->gone && !queue->burying && !queue->delete_force &&
-	    !queue->paused;
+	return queue->ready && queue->requests.read && !queue->gone && !queue->burying && !queue->delete_force;
 }
 
 bool
@@ -257,8 +256,10 @@ match_run(struct tree *tree, struct rng *rng, int most)
 		match_inspect(tree, worker);
 		round->workers[round->worker_count++] = &worker->place;
 	}
-	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
+	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
 		queue->round.open = match_queue_open(queue);
+		queue->round.paused = queue->paused;
+	}
 	gather_bound(tree);
 	round->now_ms = tree->now_ms;
 	round->rng = rng;

@@ -23,7 +23,7 @@ bool match_prepare(struct tree *tree);
  */
 int match_run(struct tree *tree, struct rng *rng, int most);
 
-/* Whether tasks of the queue may be assigned. */
+/* Whether tasks of the queue may be assigned, apart from its pause. */
 bool match_queue_open(const struct queue *queue);
 /* The number of claims of the class that a worker has. place must be that of a struct worker; context is unused. */
 int match_count(void *context, const struct round_class *class, const struct place_worker *place);

@@ -31,6 +31,8 @@ set_defaults(struct queue *queue)
 	queue->round.limit = 0;
 	queue->round.weight = 1;
 	queue->round.policy = POLICY_UNSAID;
+	queue->hooks = NULL;
+	arena_free(&queue->hooks_arena);
 }
 
 struct queue *
@@ -89,6 +91,7 @@ queue_free(struct tree *tree, struct queue *queue)
 	forget_contents(tree, queue);
 	read_free(tree, queue->config);
 	round_queue_remove(&tree->round, &queue->round);
+	arena_free(&queue->hooks_arena);
 	HASH_DEL(tree->queues, queue);
 	free(queue);
 }
@@ -192,6 +195,7 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		queue->retain_age_ms = record->retain_age_ms;
 		queue->retain_count = record->retain_count;
 		queue->retain_bytes = record->retain_bytes;
+		queue->hooks = hooks_copy(&queue->hooks_arena, &record->hooks);
 	} else {
 		if (queue->ours || !queue->config_read)
 			plan_note(tree->plan, NOTE_WARNING,

@@ -29,6 +29,8 @@ struct queue {
 	bool paused;
 	int64_t pause_end_ms; /* NEVER = when it is resumed */
 	int64_t waiting_max, retain_age_ms, retain_count, retain_bytes;
+	const struct hooks *hooks; /* in hooks_arena; NULL = none */
+	struct arena hooks_arena;
 	bool deleting, delete_force;
 	bool to_bury;   /* the record says that it is deleted */
 	bool deleted;   /* ... and what was in it is forgotten: queue_forget() */

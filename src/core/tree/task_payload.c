@@ -49,6 +49,7 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		text->name = xstrdup(task->name);
 		text->submitter = xstrdup(task->submitter);
 		text->command = xstrdup(task->command);
+		text->hooks = hooks_copy(&text->arena, task->hooks);
 	}
 	if (rc == RC_NONODE || !text->task->retry_there) {
 		notify_owner(tree, text);
@@ -174,6 +175,7 @@ task_payload_free(struct tree *tree, struct task_payload *text)
 	free(text->name);
 	free(text->submitter);
 	free(text->command);
+	arena_free(&text->arena);
 	retry_history_free(text->past);
 	memset(text, 0, sizeof *text);
 }

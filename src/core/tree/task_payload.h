@@ -33,6 +33,8 @@ struct task_payload {
 	char *name;                /* label, or NULL */
 	char *submitter, *command; /* as in struct rec_task */
 	struct history *past;      /* its retry record, or NULL */
+	const struct hooks *hooks; /* in arena; NULL = none */
+	struct arena arena;
 };
 
 /*

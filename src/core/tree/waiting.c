@@ -128,12 +128,12 @@ find_next(struct tree *tree)
 			worker->next_room[priority] = INT64_MAX;
 	}
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
-		for (struct class *class = queue->round.open ? queue->classes : NULL; class; class = class->hh.next) {
+		for (struct class *class = queue->classes; class; class = class->hh.next) {
 			int priority = PRIORITY_MAX;
 
 			while (priority > PRIORITY_MIN && !heap_first(&class->ready[priority][false]))
 				priority--;
-			if (priority > PRIORITY_MIN && class->round.known &&
+			if (priority > PRIORITY_MIN && class->round.known && round_class_open(&class->round) &&
 			    round_within_limits(&tree->round, &class->round))
 				add_next(tree, class, priority);
 		}
@@ -324,7 +324,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 	/* nothing of a queue is assigned before all of it is known */
 	if (task->phase == TASK_QUARANTINED || !queue->ready)
 		return REASON_UNREADABLE;
-	if (queue->paused)
+	if (queue->paused && !task->class->round.place.placing.hook)
 		return REASON_QUEUE_PAUSED;
 	if (request_queue_left(task))
 		return REASON_READY; /* the leader fulfils a request about it first */

@@ -74,9 +74,10 @@ struct claim {
 	bool gone, whole_task; /* no such task; whole_task: read the task itself, not its batch */
 	struct class_known *class;
 	struct batch *batch;
-	struct payload own;   /* of a task without batch: see payload_of() */
-	bool has_retry;       /* there is a retry record: deleted when the task ends */
-	struct history *past; /* it; NULL = none */
+	struct payload own;     /* of a task without batch: see payload_of() */
+	struct arena own_arena; /* of own.hooks */
+	bool has_retry;         /* there is a retry record: deleted when the task ends */
+	struct history *past;   /* it; NULL = none */
 
 	/* its attempt */
 	bool adopted;              /* from an earlier coordinator of this life */

@@ -13,15 +13,6 @@
 
 #define READS_MAX 256 /* of payloads and retry records in flight */
 
-/* Whether a reply does not answer the request. Reads pause for a while after a server has shed load. */
-static bool
-is_inconclusive(struct worker *worker, const struct zk_reply *reply)
-{
-	if (reply->rc == RC_OTHER)
-		worker->reading.at_ms = worker->now_ms + step_pause(worker);
-	return reply->rc == RC_OTHER || step_unanswered(reply);
-}
-
 bool
 fetch_done(const struct claim *claim)
 {
@@ -111,7 +102,7 @@ fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
 		return;
 	struct class_known *class = worker->classes.list[reply->arg];
 	assert(class->reading == READ_ASKED);
-	if (is_inconclusive(worker, reply)) {
+	if (step_inconclusive(worker, reply)) {
 		class->reading = READ_NOT;
 		worker->reading.wanted = true;
 		return;
@@ -189,7 +180,7 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 			batch = worker->batches.list[i];
 	if (!batch || batch->reading != READ_ASKED)
 		return;
-	bool lost = is_inconclusive(worker, reply);
+	bool lost = step_inconclusive(worker, reply);
 	if (lost) {
 		batch->reading = READ_NOT;
 		worker->reading.wanted = true;
@@ -221,7 +212,7 @@ task_reply(struct worker *worker, const struct zk_reply *reply)
 
 	if (!claim || claim->payload != READ_ASKED || claim->batch)
 		return;
-	if (is_inconclusive(worker, reply)) {
+	if (step_inconclusive(worker, reply)) {
 		claim->payload = READ_NOT;
 		worker->reading.wanted = true;
 		return;
@@ -256,7 +247,7 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 
 	if (!claim || claim->retry != READ_ASKED)
 		return;
-	if (is_inconclusive(worker, reply)) {
+	if (step_inconclusive(worker, reply)) {
 		claim->retry = READ_NOT;
 		worker->reading.wanted = true;
 		return;
@@ -314,6 +305,7 @@ fetch_drive(struct worker *worker)
 				worker->reading.wanted = true;
 				return;
 			}
+			queue_hooks_known(worker, wanted[i]->node.queue); /* early, so that the result need not wait */
 			read_class(worker, wanted[i]);
 			read_retry(worker, wanted[i]);
 			read_payload(worker, wanted[i]); /* may settle the claim: last */

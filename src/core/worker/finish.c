@@ -124,6 +124,8 @@ add_finish(struct worker *worker, struct zk_request *multi, const struct claim *
 		.source = node_task(node->queue, node->seg, &node->task),
 		.has_retry = claim->has_retry,
 		.result = claim->leave == LEAVE_UNRECORDED ? NULL : &result,
+		.task_hooks = payload_of(claim)->hooks,
+		.queue_hooks = queue_hooks_of(worker, node->queue),
 	};
 
 	add_task_end(worker->plan, multi, &end);
@@ -264,7 +266,11 @@ finish_gather(struct worker *worker)
 		if (claim->state != CLAIM_OVER || !can_leave(claim) || task_leaves(finish, claim))
 			continue;
 		outcome_leave(worker, claim);
+		if (claim->leave != LEAVE_RETURN && !queue_hooks_known(worker, claim->node.queue))
+			continue;
 		size_t its_data = 0, size = estimate_size(claim, &its_data);
+		if (payload_of(claim)->hooks || queue_hooks_of(worker, claim->node.queue))
+			size *= 2; /* a hook record repeats the result */
 		if (finish->count && (bytes + size > REQUEST_BYTES_MAX || data + its_data > MULTI_DATA_MAX))
 			break;
 		bytes += size;

@@ -32,6 +32,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->text = memcpy(xcalloc(own->len + 1, 1), task->text ? task->text : "", own->len);
 	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
 	own->noop = task->noop;
+	own->hooks = hooks_copy(&claim->own_arena, task->hooks);
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
 	own->submitter = xstrdup(task->submitter);
@@ -126,6 +127,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.command = arena_string(arena, task->command),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
+			.hooks = hooks_copy(arena, task->hooks),
 			.start_by_ms = task->when.by_ms,
 			.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
 	}
@@ -142,6 +144,7 @@ payload_drop(struct worker *worker, struct claim *claim)
 	free((char *)claim->own.command);
 	free((char *)claim->own.invalid);
 	free((void *)claim->own.policy);
+	arena_free(&claim->own_arena);
 	memset(&claim->own, 0, sizeof claim->own);
 	if (!claim->batch)
 		return;

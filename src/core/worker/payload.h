@@ -23,6 +23,7 @@ struct payload {
 	const char *submitter, *command;   /* may be NULL */
 	bool noop;                         /* it starts nothing */
 	const struct retry_policy *policy; /* NULL = the first end is the task's */
+	const struct hooks *hooks;         /* NULL = none */
 	int64_t start_by_ms; /* it must not begin later, by the servers' clock, unless it has run before; 0 = it may */
 };
 

@@ -12,6 +12,7 @@
  *	fetch.c		what must be read before a claim can start
  *	start.c		the next start chosen
  *	finish.c	results and returned claims leave in batches; quarantine.c: those that cannot
+ *	queue_hooks.c	the hooks of queues, which results need
  *	outcome.c		what the end of an attempt means
  *	progress.c	what running tasks say of themselves
  *	order.c		what the leader wants of claims that it has given
@@ -35,6 +36,7 @@
 #include "core/worker/claim.h"
 #include "core/worker/drain.h"
 #include "core/worker/finish.h"
+#include "core/worker/queue_hooks.h"
 #include "core/worker/recover.h"
 #include "core/worker/register.h"
 #include "core/worker/report.h"
@@ -110,6 +112,10 @@ struct worker {
 		struct class_known **list;
 		int count, room;
 	} classes;
+	struct {
+		struct queue_hooks **list;
+		int count, room;
+	} queue_hooks;
 	struct {
 		uint32_t round;
 		int64_t mark_at_ms; /* not before: pause after an odd refusal */

@@ -71,3 +71,11 @@ step_probe(struct worker *worker, const struct process_id *process)
 	effect->probe.process.host = arena_string(&worker->plan->arena, process->host);
 	effect->probe.process.boot = arena_string(&worker->plan->arena, process->boot);
 }
+
+bool
+step_inconclusive(struct worker *worker, const struct zk_reply *reply)
+{
+	if (reply->rc == RC_OTHER)
+		worker->reading.at_ms = worker->now_ms + step_pause(worker);
+	return reply->rc == RC_OTHER || step_unanswered(reply);
+}

@@ -47,6 +47,7 @@ enum {
 	TAG_PROGRESS,
 	TAG_DRAIN,
 	TAG_ORDER,
+	TAG_QUEUE,
 };
 
 /* Appends item to a list of pointers; see core/util/array.h. */
@@ -60,5 +61,7 @@ bool step_due(struct worker *worker, int64_t at_ms);
 struct zk_request *step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg);
 /* Whether a reply says only that the connection broke: what was asked must be asked again. */
 bool step_unanswered(const struct zk_reply *reply);
+/* Whether a read must be repeated. Reads pause for a while (worker.reading.at_ms) after a server has shed load. */
+bool step_inconclusive(struct worker *worker, const struct zk_reply *reply);
 /* FX_PROBE: is that process provably dead? The answer comes as EV_PROBED. */
 void step_probe(struct worker *worker, const struct process_id *process);

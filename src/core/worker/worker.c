@@ -68,6 +68,7 @@ worker_free(struct worker *worker)
 		claim_remove(worker, worker->claims.list[worker->claims.count - 1]);
 	free(worker->claims.list);
 	payload_free(worker);
+	queue_hooks_free(worker);
 	capacity_clear(worker);
 	recover_free(worker);
 	resolved_free(&worker->resolved);
@@ -180,6 +181,7 @@ on_connected(struct worker *worker, const struct core_event *event)
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->listing.wanted = worker->drain.wanted = true;
 	worker->drain.told_ms = 0;
+	queue_hooks_invalidate(worker, NULL);
 	if (worker->reg.state == REG_NEEDED)
 		worker->reg.at_ms = worker->now_ms;
 	else if (worker->reg.state == REG_BLOCKED)
@@ -229,6 +231,9 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 	case TAG_ORDER:
 		order_reply(worker, reply);
 		break;
+	case TAG_QUEUE:
+		queue_hooks_reply(worker, reply);
+		break;
 	case TAG_DRAIN:
 		drain_reply(worker, reply);
 		break;
@@ -255,6 +260,8 @@ on_watch(struct worker *worker, const struct core_event *event)
 		register_holder_gone(worker);
 	else if (node->kind == NODE_WORKER)
 		worker->reg.name_wanted = true;
+	else if (node->kind == NODE_QUEUE)
+		queue_hooks_invalidate(worker, node->queue);
 	else if (node->kind == NODE_DRAIN_WORKER) {
 		worker->drain.wanted = true;
 		worker->drain.told_ms = worker->now_ms;

@@ -88,6 +88,8 @@ record_kind_of(enum node_kind kind)
 		return REC_KEY;
 	case NODE_REQUEST:
 		return REC_REQUEST;
+	case NODE_HOOK:
+		return REC_HOOK;
 	default:
 		return REC_BYTES;
 	}

@@ -193,14 +193,19 @@ emit_lost(struct restore *restore, int index, const struct node *claim)
 	};
 	struct plan plan = { 0 };
 	struct zk_request *creates = plan_multi(&plan, "end", 0, 0); /* never sent */
-	struct record task;
+	const struct ref *queue = refs_find(&restore->refs, node->queue, SEG_QUEUE, "/", NODE_QUEUE);
+	struct task_ending end = { .result = &result };
+	struct record task, config;
 
+	if (queue && dump_record(&restore->arena, &restore->znodes[queue->index], REC_QUEUE, &config))
+		end.queue_hooks = &config.queue.hooks;
 	if (dump_record(&restore->arena, &restore->znodes[index], REC_TASK, &task) && !task.task.invalid) {
+		end.task_hooks = task.task.hooks;
 		result.name = task.task.name;
 		result.task = restore->znodes[index].data;
 	}
 	/* The task was never created in this tree, so its end consists of creates only. */
-	add_task_end(&plan, creates, &(struct task_ending){ .result = &result });
+	add_task_end(&plan, creates, &end);
 	for (int i = 0; i < creates->op_count; i++)
 		emit_node(restore, creates->ops[i].node, creates->ops[i].record);
 	plan_free(&plan);

@@ -14,7 +14,7 @@ enum param_type {
 	PARAM_OBJECT,
 	PARAM_SECONDS, /* a duration; from min to max milliseconds if max is not 0, else not negative */
 	PARAM_STRING,
-	PARAM_STRINGS, /* an array of strings */
+	PARAM_STRINGS, /* an array of strings; at most max of them if max is not 0 */
 	PARAM_TIME,    /* RFC 3339 */
 };
 

@@ -63,6 +63,8 @@ validate_value(struct zkq_call *call, const struct param *param, const json_t *v
 	case PARAM_STRINGS:
 		if (!json_is_array(value))
 			return call_fail(call, ZKQ_EREQUEST, "%s: expected an array", name);
+		if (param->max && json_array_size(value) > (size_t)param->max)
+			return call_fail(call, ZKQ_EREQUEST, "%s: expected at most %d items", name, (int)param->max);
 		for (size_t i = 0; param->type == PARAM_STRINGS && !error && i < json_array_size(value); i++)
 			error = validate_string(call, param, json_array_get(value, i));
 		return error;

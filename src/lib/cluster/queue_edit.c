@@ -24,6 +24,40 @@
 		"queue", PARAM_STRING, .required = true, .check = check_queue_name \
 	}
 
+#define HOOK_PARAMS \
+	{ "on_fail", PARAM_STRING, .check = check_command }, { "on_done", PARAM_STRING, .check = check_command }, \
+	    { "on_end", PARAM_STRING, .check = check_command }, \
+	{ \
+		"notify", PARAM_STRINGS, .max = NOTIFY_MAX, .check = check_target \
+	}
+
+static const char *
+check_command(const char *text)
+{
+	return !*text || hook_command_ok(text) ? NULL : HOOK_COMMAND_PHRASE;
+}
+
+static const char *
+check_target(const char *text)
+{
+	return notify_target_ok(text) ? NULL : NOTIFY_TARGET_PHRASE;
+}
+
+/* Returns the hooks of a request in the form of queue_text_set(). */
+static struct hooks
+requested_hooks(const json_t *request)
+{
+	const json_t *targets = json_object_get(request, "notify");
+	struct hooks hooks = { .on_fail = get_string(request, "on_fail"),
+		.on_done = get_string(request, "on_done"),
+		.on_end = get_string(request, "on_end"),
+		.notify_count = targets ? (int)json_array_size(targets) : -1 };
+
+	for (int i = 0; i < hooks.notify_count; i++)
+		hooks.notify[i] = json_string_value(json_array_get(targets, (size_t)i));
+	return hooks;
+}
+
 /* The znode of a queue. */
 struct config {
 	struct arena *arena;
@@ -109,11 +143,13 @@ on_remains(void *context, const struct zk_reply *reply)
 
 /* One transaction creates the whole queue, so that no client sees a part of it. */
 static void
-plan_creation(struct plan *plan, const char *name, const struct config *config, const struct remains *remains)
+plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct config *config,
+    const struct remains *remains)
 {
 	static const enum node_kind segments[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
-	static const struct record defaults = { .kind = REC_QUEUE,
-		.queue = { .retain_age_ms = RETAIN_AGE_MS,
+	const struct record defaults = { .kind = REC_QUEUE,
+		.queue = { .hooks = *hooks,
+		    .retain_age_ms = RETAIN_AGE_MS,
 		    .retain_count = RETAIN_COUNT,
 		    .retain_bytes = RETAIN_BYTES,
 		    .waiting_max = WAITING_DEFAULT_MAX } };
@@ -154,8 +190,8 @@ read_remains(struct zkq_call *call, const char *name, const struct config *confi
 	return error != ZKQ_OK || remains->retired_rc == RC_NONODE ? error : error_of_rc(remains->retired_rc);
 }
 
-int
-queue_create(struct zkq_call *call, const char *name)
+static int
+create_with_hooks(struct zkq_call *call, const char *name, const struct hooks *hooks)
 {
 	struct config config;
 	struct remains remains;
@@ -170,7 +206,7 @@ queue_create(struct zkq_call *call, const char *name)
 			error = read_remains(call, name, &config, &remains);
 		if (error != ZKQ_OK)
 			return error;
-		plan_creation(&call->plan, name, &config, &remains);
+		plan_creation(&call->plan, name, hooks, &config, &remains);
 		if ((error = call_result(call, &rc)) != ZKQ_OK)
 			return error;
 		/* Start over if a record has changed, or if our server did not know the queue yet. */
@@ -180,12 +216,28 @@ queue_create(struct zkq_call *call, const char *name)
 	return rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(rc);
 }
 
+int
+queue_create(struct zkq_call *call, const char *name)
+{
+	return create_with_hooks(call, name, &(struct hooks){ 0 });
+}
+
+static const char *
+null_if_empty(const char *text)
+{
+	return text && *text ? text : NULL;
+}
+
 static int
 create_queue(struct zkq_call *call, const json_t *request)
 {
 	const char *name = get_string(request, "queue");
-	const int error = queue_create(call, name);
+	struct hooks hooks = requested_hooks(request);
 
+	hooks.on_fail = null_if_empty(hooks.on_fail);
+	hooks.on_done = null_if_empty(hooks.on_done);
+	hooks.on_end = null_if_empty(hooks.on_end);
+	const int error = create_with_hooks(call, name, &hooks);
 	put_string(call->reply, "name", name);
 	if (error == ZKQ_EBUSY) {
 		put_string(call->error, "code", "Deleting");
@@ -263,7 +315,8 @@ edit_settings(struct zkq_call *call, const struct config *config)
 {
 	struct rec_queue settings = { .weight = (int)get_int(call->request, "weight", 0),
 		.limit = get_int(call->request, "max_running", -1),
-		.retain_age_ms = get_ms(call->request, "keep_seconds", 0) };
+		.retain_age_ms = get_ms(call->request, "keep_seconds", 0),
+		.hooks = requested_hooks(call->request) };
 
 	policy_parse(get_string(call->request, "policy"), &settings.policy);
 	return queue_text_set(&call->arena, config->text, &settings, call->handle->by, link_wall_ms());
@@ -272,7 +325,8 @@ edit_settings(struct zkq_call *call, const struct config *config)
 static int
 set_queue(struct zkq_call *call, const json_t *request)
 {
-	static const char *const members[] = { "weight", "max_running", "policy", "keep_seconds" };
+	static const char *const members[] = { "weight", "max_running", "policy", "keep_seconds", "on_fail", "on_done",
+		"on_end", "notify" };
 	int given = 0;
 
 	put_string(call->reply, "name", get_string(request, "queue"));
@@ -280,7 +334,7 @@ set_queue(struct zkq_call *call, const json_t *request)
 		given += json_object_set(call->reply, members[i], json_object_get(request, members[i])) == 0;
 	if (!given)
 		return call_fail(call, ZKQ_EREQUEST,
-		    "nothing to change: set the weight, policy, retention or maximum of running tasks");
+		    "nothing to change: set the weight, policy, retention, hooks or maximum of running tasks");
 	return edit_config(call, edit_settings);
 }
 
@@ -387,7 +441,7 @@ delete_queue(struct zkq_call *call, const json_t *request)
 
 const struct method method_queue_create = {
 	.name = "queue.create",
-	.params = (const struct param[]){ QUEUE_PARAM, { 0 } },
+	.params = (const struct param[]){ QUEUE_PARAM, HOOK_PARAMS, { 0 } },
 	.run = create_queue,
 };
 
@@ -430,6 +484,7 @@ const struct method method_queue_set = {
 		{ "max_running", PARAM_INTEGER, .max = RUNNING_MAX },
 		{ "policy", PARAM_STRING, .words = "random round-robin weighted least-loaded nearest hash pack" },
 		{ "keep_seconds", PARAM_SECONDS, .min = KEEP_MIN_MS, .max = KEEP_MAX_MS },
+		HOOK_PARAMS,
 		{ 0 },
 	    },
 	.run = set_queue,

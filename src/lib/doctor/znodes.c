@@ -262,6 +262,7 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 			fetch(doctor, REQ_GET, path, on_report, 0);
 			break;
 		case NODE_INBOX:
+		case NODE_HOOKS:
 		case NODE_SEGMENT:
 		case NODE_DONE_SEG:
 		case NODE_DEAD_SEG:

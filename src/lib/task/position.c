@@ -102,7 +102,7 @@ count_queue(const struct tree *tree, const struct task *task, const struct queue
 	for (const struct class *other = queue->classes; other; other = other->hh.next) {
 		if (own && competes_in_queue(tree, task->class, other, scope))
 			count_in_queue(task, other, position);
-		if (!queue->round.open || !competes_for_workers(tree, task->class, other, scope))
+		if (!round_class_open(&other->round) || !competes_for_workers(tree, task->class, other, scope))
 			continue;
 		for (int priority = task->priority + 1; priority <= PRIORITY_MAX; priority++)
 			position->higher += other->round.waiting[priority];

@@ -215,7 +215,8 @@ note_long_dir(struct step *step, const struct change *change, const struct node 
 	const char *slash = strrchr(change->path, '/');
 	char folder[PATH_BUFFER];
 
-	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || !slash || slash - change->path >= PATH_BUFFER)
+	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_HOOK || !slash ||
+	    slash - change->path >= PATH_BUFFER)
 		return;
 	memcpy(folder, change->path, (size_t)(slash - change->path));
 	folder[slash - change->path] = '\0';

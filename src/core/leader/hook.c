@@ -1,0 +1,631 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * hook.c: replaces the records in a queue's "hooks" with hook tasks.
+ *
+ * One transaction deletes records and creates what they ask for, so each record takes effect exactly once. After any
+ * answer other than success, the leader forgets what it knew and lists the records again.
+ *
+ * A command gets one task for each event. Messages to a target are spaced by a growing interval. Events that arrive in
+ * between are merged into a digest, which is stored as a record with that single target. The intervals exist only in
+ * memory, so a new leader sends a stored digest at once.
+ *
+ * The marker <schedule>.failed exists from a failure of a schedule's task to the next success, which is then reported
+ * as a recovery.
+ */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "core/leader/txn.h"
+#include "core/tree/class.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/util/alloc.h"
+
+#define PAGE_MIN 250           /* records that are read together */
+#define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
+#define DIGEST_MAX (24 * 1024) /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
+#define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
+#define FIRST_INTERVAL_MS 2000 /* between the first two messages to a target */
+#define INTERVAL_FACTOR 4      /* an hour of failures gives about ten messages */
+#define INTERVAL_MAX_MS (15 * 60 * 1000)
+#define QUIET_MS 60000 /* without an event for this long after an interval, the intervals start over */
+
+/* A child of "hooks": a record or a marker. */
+struct entry {
+	char *name;
+	UT_hash_handle hh;
+	struct node node;
+	struct entry **list; /* the list that contains it; NULL for markers, stored digests and quarantined records */
+	struct entry *prev, *next;
+	struct pending_hooks *hooks;
+	bool quarantined;
+	struct read *read; /* NULL unless it is being read */
+	int64_t czxid;
+	int32_t version;
+	struct rec_hook record; /* in arena */
+	struct arena arena;
+};
+
+struct digest {
+	char *subject; /* of the first event */
+	char *events;  /* JSON Lines; NULL = the digest is empty */
+	size_t len;
+	int64_t count, omitted; /* all events, and those for which there was no room */
+	struct entry *stored;   /* the record that holds it, or NULL */
+};
+
+struct target {
+	char *address;
+	UT_hash_handle hh;
+	int64_t next_ms, interval_ms; /* when the next message may be sent, and the interval after that one */
+	struct digest digest;
+	bool changed, sent; /* by the current transaction */
+};
+
+struct pending_hooks {
+	struct queue *queue;
+	struct read *list;
+	struct entry *entries; /* hash by name */
+	struct entry *unread;  /* list of records, oldest first */
+	struct entry *page;    /* list of records that are read, or being read */
+	int reading;
+	struct target *targets; /* hash by address */
+	const char *class_text; /* of hook tasks; static */
+	uint64_t class_hash;
+	bool sending;
+	int64_t not_before_ms;     /* of the next transaction */
+	int64_t quarantine_end_ms; /* NEVER = no record is quarantined */
+};
+
+/* ---- entries ---- */
+
+static const char *
+name_of(struct dispatcher *d, const struct node *node)
+{
+	if (node->kind == NODE_FAILED)
+		return node->schedule;
+	return arena_printf(&d->plan->arena, "%u.%s", (unsigned)node->seg, node->task.token);
+}
+
+static struct entry *
+find_entry(struct dispatcher *d, const struct pending_hooks *hooks, const struct node *node)
+{
+	const char *name = name_of(d, node);
+	struct entry *entry;
+
+	HASH_FIND_STR(hooks->entries, name, entry);
+	return entry;
+}
+
+static struct entry *
+add_entry(struct dispatcher *d, struct pending_hooks *hooks, const struct node *node)
+{
+	struct entry *entry = xcalloc(1, sizeof *entry);
+
+	entry->name = xstrdup(name_of(d, node));
+	entry->node = *node;
+	entry->hooks = hooks;
+	HASH_ADD_KEYPTR(hh, hooks->entries, entry->name, strlen(entry->name), entry);
+	return entry;
+}
+
+/* list may be NULL. */
+static void
+move_entry(struct entry *entry, struct entry **list)
+{
+	if (entry->list)
+		DL_DELETE(*entry->list, entry);
+	entry->list = list;
+	if (list)
+		DL_APPEND(*list, entry);
+}
+
+static void
+drop_entry(struct dispatcher *d, struct entry *entry)
+{
+	entry->hooks->reading -= entry->read != NULL;
+	read_free(d->tree, entry->read);
+	move_entry(entry, NULL);
+	HASH_DEL(entry->hooks->entries, entry);
+	arena_free(&entry->arena);
+	free(entry->name);
+	free(entry);
+}
+
+/* One record that cannot be read or deleted must not block the others. */
+static void
+quarantine_entry(struct dispatcher *d, struct entry *entry, enum rc rc)
+{
+	struct pending_hooks *hooks = entry->hooks;
+
+	plan_note(d->plan, NOTE_WARNING, "queue %s: hook record %s cannot be processed: %s; trying again within %d s",
+	    hooks->queue->name, entry->name, rc_word(rc), STRANGER_PAUSE_MS / 1000);
+	move_entry(entry, NULL);
+	entry->quarantined = true;
+	if (hooks->quarantine_end_ms == NEVER)
+		hooks->quarantine_end_ms = d->now_ms + STRANGER_PAUSE_MS;
+}
+
+static void
+clear_digest(struct digest *digest)
+{
+	free(digest->subject);
+	free(digest->events);
+	*digest = (struct digest){ 0 };
+}
+
+/* Only the intervals remain. Stored digests come back with the next listing, as ordinary records. */
+static void
+forget_records(struct dispatcher *d, struct pending_hooks *hooks, bool keep_quarantined)
+{
+	struct entry *entry, *next;
+
+	HASH_ITER (hh, hooks->entries, entry, next)
+		if (!entry->quarantined || !keep_quarantined)
+			drop_entry(d, entry);
+	for (struct target *target = hooks->targets; target; target = target->hh.next)
+		clear_digest(&target->digest);
+	read_want(d->tree, hooks->list);
+}
+
+/* ---- reading ---- */
+
+static int
+compare_by_segment(const void *a, const void *b)
+{
+	const struct node *x = a, *y = b;
+
+	return x->seg != y->seg ? (x->seg < y->seg ? -1 : 1) : strcmp(x->task.token, y->task.token);
+}
+
+/* Only adds entries. The absence of a znode shows when it is read or deleted. */
+static void
+on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct dispatcher *d = tree->leader;
+	struct pending_hooks *hooks = read->owner;
+
+	if (reply->rc != RC_OK) {
+		if (reply->rc == RC_NONODE)
+			queue_incomplete(hooks->queue, false);
+		else
+			plan_note(d->plan, NOTE_WARNING, "queue %s: its hooks cannot be listed: %s", hooks->queue->name,
+			    rc_word(reply->rc));
+		read_want_at(tree, read, d->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : CLASS_PAUSE_MS));
+		return;
+	}
+	if (hooks->sending || !reply->child_count)
+		return; /* another listing follows the transaction */
+	struct node *children =
+	    (struct node *)arena_copy(&d->plan->arena, reply->children, (size_t)reply->child_count * sizeof *children);
+	qsort(children, (size_t)reply->child_count, sizeof *children, compare_by_segment);
+	for (const struct node *child = children; child < children + reply->child_count; child++)
+		if (child->kind != NODE_STRANGER && !find_entry(d, hooks, child))
+			move_entry(add_entry(d, hooks, child), child->kind == NODE_HOOK ? &hooks->unread : NULL);
+}
+
+static void
+keep_record(struct entry *entry, const struct rec_hook *record)
+{
+	struct rec_hook *copy = &entry->record;
+	struct arena *arena = &entry->arena;
+
+	*copy = *record;
+	for (int i = 0; i < record->command_count; i++)
+		copy->commands[i] = arena_string(arena, record->commands[i]);
+	for (int i = 0; i < record->target_count; i++)
+		copy->targets[i] = arena_string(arena, record->targets[i]);
+	copy->schedule = arena_string(arena, record->schedule);
+	copy->events = arena_string(arena, record->events);
+	copy->recovered = arena_string(arena, record->recovered);
+	copy->subject = arena_string(arena, record->subject);
+	copy->name = arena_string(arena, record->name);
+}
+
+static void
+on_record_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct entry *entry = read->owner;
+	struct pending_hooks *hooks = entry->hooks;
+
+	assert(entry->read == read && entry->list == &hooks->page);
+	read_free(tree, read);
+	entry->read = NULL;
+	hooks->reading--;
+	entry->czxid = reply->stat.czxid;
+	entry->version = reply->stat.version;
+	if (reply->rc == RC_NONODE) {
+		drop_entry(tree->leader, entry);
+	} else if (reply->rc != RC_OK) {
+		quarantine_entry(tree->leader, entry, reply->rc);
+	} else if (reply->bad) {
+		plan_note(tree->plan, NOTE_WARNING, "queue %s: hook record %s is invalid or was modified; deleting it",
+		    hooks->queue->name, entry->name);
+	} else {
+		keep_record(entry, &reply->record.hook);
+		hooks->class_text = reply->record.hook.class_text;
+		hooks->class_hash = reply->record.hook.class_hash;
+	}
+}
+
+/* A page ends only between segments, because names do not show the order in which the tasks of a segment ended. */
+static void
+read_page(struct dispatcher *d, struct pending_hooks *hooks)
+{
+	assert(!hooks->page && !hooks->reading);
+	while (hooks->unread && (hooks->reading < PAGE_MIN || hooks->unread->node.seg == hooks->page->prev->node.seg)) {
+		struct entry *entry = hooks->unread;
+
+		move_entry(entry, &hooks->page);
+		entry->read = read_start(d->tree, REQ_GET, entry->node, REC_HOOK, false, on_record_read, entry);
+		hooks->reading++;
+	}
+}
+
+/* ---- targets ---- */
+
+static struct target *
+target_of(struct pending_hooks *hooks, const char *address)
+{
+	struct target *target;
+
+	HASH_FIND_STR(hooks->targets, address, target);
+	if (target)
+		return target;
+	target = xcalloc(1, sizeof *target);
+	target->address = xstrdup(address);
+	target->interval_ms = FIRST_INTERVAL_MS;
+	HASH_ADD_KEYPTR(hh, hooks->targets, target->address, strlen(target->address), target);
+	return target;
+}
+
+static void
+drop_target(struct pending_hooks *hooks, struct target *target)
+{
+	assert(!target->digest.events);
+	HASH_DEL(hooks->targets, target);
+	free(target->address);
+	free(target);
+}
+
+/* Returns whether a stored digest is due, and plans the wake-up for the others. Forgets the quiet targets. */
+static bool
+check_targets(struct dispatcher *d, struct pending_hooks *hooks)
+{
+	struct target *target, *next;
+	bool due = false;
+
+	HASH_ITER (hh, hooks->targets, target, next) {
+		if (target->digest.events && d->now_ms < target->next_ms)
+			plan_wake(d->plan, target->next_ms);
+		else if (target->digest.events)
+			due = true;
+		else if (d->now_ms >= target->next_ms + QUIET_MS)
+			drop_target(hooks, target);
+	}
+	return due;
+}
+
+/* events are those of the record, or its recovery. */
+static void
+extend_digest(struct target *target, const struct rec_hook *record, const char *events)
+{
+	struct digest *digest = &target->digest;
+	const size_t len = strlen(events);
+
+	target->changed = true;
+	digest->count += record->event_count + record->omitted;
+	digest->omitted += record->omitted;
+	if (digest->events && digest->len + len > DIGEST_MAX) {
+		digest->omitted += record->event_count;
+		return;
+	}
+	if (!digest->events)
+		digest->subject = xstrdup(record->subject);
+	digest->events = xrealloc(digest->events, digest->len + len + 1);
+	memcpy(digest->events + digest->len, events, len + 1);
+	digest->len += len;
+}
+
+/* ---- the transaction ---- */
+
+static void
+add_task(struct dispatcher *d, struct txn *txn, const struct hook_task *contents)
+{
+	const struct pending_hooks *hooks = txn->owner;
+	const struct rec_task task = { .priority = PRIORITY_MAX,
+		.class_hash = hooks->class_hash,
+		.hook_task = (const struct hook_task *)arena_copy(&d->plan->arena, contents, sizeof *contents) };
+	char token[TOKEN_LEN + 1];
+
+	rng_token(&d->rng, token, TOKEN_LEN);
+	create_task(txn, hooks->queue, token, &task, 0);
+}
+
+/* Creates or deletes the marker of the record's schedule. Returns the events for its targets, or NULL if none. */
+static const char *
+track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *record)
+{
+	struct pending_hooks *hooks = txn->owner;
+
+	if (!record->schedule || !record->target_count)
+		return record->events;
+	const struct node node = node_schedule(NODE_FAILED, hooks->queue->name, record->schedule);
+	struct entry *marker = find_entry(d, hooks, &node);
+	if (record->state == STATE_DONE)
+		return hook_clear_failure(d, txn, hooks->queue, record->schedule) ? record->recovered : NULL;
+	if (!marker) {
+		txn_create(txn, node, NULL);
+		add_entry(d, hooks, &node);
+	}
+	return record->events;
+}
+
+/* The entry is kept until the reply, which may blame it. */
+static void
+add_record(struct dispatcher *d, struct txn *txn, struct entry *entry)
+{
+	const struct rec_hook *record = &entry->record;
+	struct arena *arena = &d->plan->arena;
+
+	move_entry(entry, NULL);
+	txn_item(txn, entry);
+	txn_delete(txn, entry->node, entry->version);
+	for (int i = 0; i < record->command_count; i++)
+		add_task(d, txn,
+		    &(struct hook_task){ .command = arena_string(arena, record->commands[i]),
+			.input = arena_string(arena, record->events),
+			.subject = arena_string(arena, record->subject),
+			.name = arena_string(arena, record->name),
+			.state = task_state_word(record->state) });
+	const char *events = track_schedule(d, txn, record);
+	for (int i = 0; events && i < record->target_count; i++)
+		extend_digest(target_of(entry->hooks, record->targets[i]), record, events);
+}
+
+static void
+send_digest(struct dispatcher *d, struct txn *txn, struct target *target)
+{
+	const struct digest *digest = &target->digest;
+	struct arena *arena = &d->plan->arena;
+	const char *omitted =
+	    arena_printf(arena, "{\"event\":\"omitted\",\"count\":%lld}\n", (long long)digest->omitted);
+	const char *more = arena_printf(arena, " and %lld more", (long long)digest->count - 1);
+
+	add_task(d, txn,
+	    &(struct hook_task){ .target = arena_string(arena, target->address),
+		.input = arena_printf(arena, "%s%s", digest->events, digest->omitted ? omitted : ""),
+		.subject = arena_printf(arena, "%s%s", digest->subject, digest->count > 1 ? more : "") });
+	clear_digest(&target->digest);
+	target->sent = true;
+}
+
+/* The record is named after segment 0, so that a new leader reads it before later events. */
+static void
+store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
+{
+	struct pending_hooks *hooks = txn->owner;
+	struct node node = node_of_token(NODE_HOOK, hooks->queue->name, 0, "");
+	const struct record record = { .kind = REC_HOOK,
+		.hook = { .targets = { arena_string(&d->plan->arena, target->address) },
+		    .target_count = 1,
+		    .events = arena_string(&d->plan->arena, target->digest.events),
+		    .omitted = target->digest.omitted } };
+
+	rng_token(&d->rng, node.task.token, TOKEN_LEN);
+	txn_create(txn, node, &record);
+	target->digest.stored = add_entry(d, hooks, &node);
+	txn->flag = true;
+}
+
+/* Sends or stores the digest of each target that has new events, and sends the due ones as far as room allows. */
+static void
+add_digests(struct dispatcher *d, struct txn *txn, size_t bytes)
+{
+	const struct pending_hooks *hooks = txn->owner;
+
+	txn_no_item(txn);
+	for (struct target *target = hooks->targets; target; target = target->hh.next) {
+		const bool due = target->digest.events && d->now_ms >= target->next_ms;
+
+		if (!target->changed && (!due || bytes > TXN_BYTES))
+			continue;
+		bytes += target->digest.len;
+		target->changed = false;
+		if (target->digest.stored) {
+			txn_delete(txn, target->digest.stored->node, 0);
+			drop_entry(d, target->digest.stored);
+		}
+		if (due)
+			send_digest(d, txn, target);
+		else
+			store_digest(d, txn, target);
+	}
+}
+
+/* Estimates what the record adds to the transaction. */
+static size_t
+estimate_size(struct pending_hooks *hooks, const struct rec_hook *record)
+{
+	size_t bytes = 0;
+
+	for (int i = 0; i < record->command_count; i++)
+		bytes += ZNODE_BYTES + strlen(record->commands[i]) + strlen(record->events);
+	for (int i = 0; i < record->target_count; i++)
+		bytes += target_of(hooks, record->targets[i])->changed ? 0 : DIGEST_MAX;
+	return bytes;
+}
+
+static void
+handle_failure(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	struct pending_hooks *hooks = txn->owner;
+	struct class *class = class_find(hooks->queue, hooks->class_hash);
+	const bool stale = reply->rc == RC_NONODE || reply->rc == RC_NODEEXISTS || reply->rc == RC_BADVERSION;
+	const bool final = reply->rc == RC_INVALID || (multi_outcome(reply) == MULTI_REFUSED && !stale);
+
+	if (reply->refused.node == NODE_SEGMENT)
+		read_want(d->tree, hooks->queue->tail); /* the segment was closed */
+	if (reply->refused.node == NODE_CLASS && class)
+		read_want(d->tree, class->read);
+	if (final && txn->item_count && (reply->refused.item >= 0 || reply->rc == RC_INVALID))
+		quarantine_entry(d, txn->items[reply->rc == RC_INVALID ? 0 : reply->refused.item], reply->rc);
+	else if (final)
+		plan_note(d->plan, NOTE_WARNING, "queue %s: hook tasks cannot be created: %s; trying again",
+		    hooks->queue->name, rc_word(reply->rc));
+	hooks->not_before_ms = d->now_ms + (final ? RETRY_PAUSE_MS : ASK_AGAIN_PAUSE_MS);
+	forget_records(d, hooks, true);
+}
+
+static void
+on_fired(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	struct pending_hooks *hooks = txn->owner;
+
+	assert(hooks->sending);
+	hooks->sending = false;
+	for (struct target *target = hooks->targets; target; target = target->hh.next) {
+		if (target->sent && reply->rc == RC_OK) {
+			target->next_ms = d->now_ms + target->interval_ms;
+			target->interval_ms *= INTERVAL_FACTOR;
+			if (target->interval_ms > INTERVAL_MAX_MS)
+				target->interval_ms = INTERVAL_MAX_MS;
+		}
+		target->sent = false;
+	}
+	if (reply->rc != RC_OK) {
+		handle_failure(d, txn, reply);
+		return;
+	}
+	for (int i = 0; i < txn->item_count; i++)
+		drop_entry(d, txn->items[i]);
+	if (txn->flag && !hooks->page && !hooks->unread)
+		hooks->not_before_ms = d->now_ms + DIGEST_REWRITE_MS;
+	read_want(d->tree, hooks->list);
+	create_done(d, hooks->queue, reply);
+}
+
+static int
+compare_by_age(const struct entry *a, const struct entry *b)
+{
+	return a->czxid < b->czxid ? -1 : a->czxid > b->czxid;
+}
+
+static void
+fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
+{
+	const struct queue *queue = hooks->queue;
+	struct txn *txn = txn_new(d, "hook", on_fired, hooks);
+	size_t bytes = 0;
+
+	assert(!hooks->sending && !hooks->reading);
+	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, queue->tail_seg), 0);
+	if (hooks->class_text)
+		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, hooks->class_hash), 0);
+	DL_SORT(hooks->page, compare_by_age);
+	while (hooks->page && txn->item_count < MULTI_TASKS_MAX) {
+		const size_t size = estimate_size(hooks, &hooks->page->record);
+
+		if (bytes && size && bytes + size > TXN_BYTES)
+			break;
+		bytes += size;
+		add_record(d, txn, hooks->page);
+	}
+	add_digests(d, txn, bytes);
+	hooks->sending = true;
+}
+
+/* Whether the class of hook tasks exists. It is not known, and not needed, until a valid record has been read. */
+static bool
+prepare_class(struct dispatcher *d, struct pending_hooks *hooks)
+{
+	const char *why = NULL;
+
+	if (!hooks->class_text ||
+	    create_prepare(d, hooks->queue, hooks->class_hash, hooks->class_text, &why) == CREATE_NOW)
+		return true;
+	if (why) {
+		plan_note(d->plan, NOTE_WARNING, "queue %s: hook tasks cannot be created: %s; see 'zkq admin fsck'",
+		    hooks->queue->name, why);
+		hooks->not_before_ms = d->now_ms + CLASS_PAUSE_MS;
+		plan_wake(d->plan, hooks->not_before_ms);
+	}
+	return false;
+}
+
+/* ---- the rule ---- */
+
+void
+hook_run(struct dispatcher *d, struct queue *queue)
+{
+	struct pending_hooks *hooks = queue->rules->hook;
+
+	if (hooks->sending)
+		return;
+	if (d->now_ms >= hooks->quarantine_end_ms) {
+		hooks->quarantine_end_ms = NEVER;
+		forget_records(d, hooks, false);
+	}
+	plan_wake(d->plan, hooks->quarantine_end_ms);
+	if (!hooks->page)
+		read_page(d, hooks);
+	if ((!check_targets(d, hooks) && !hooks->page) || hooks->reading || queue->rules->segment_roll.pending)
+		return;
+	if (d->now_ms < hooks->not_before_ms)
+		plan_wake(d->plan, hooks->not_before_ms);
+	else if (prepare_class(d, hooks))
+		fire_hooks(d, hooks);
+}
+
+bool
+hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule)
+{
+	const struct node node = node_schedule(NODE_FAILED, queue->name, schedule);
+	struct entry *marker = find_entry(d, queue->rules->hook, &node);
+
+	if (!marker)
+		return false;
+	txn_delete(txn, node, ANY_VERSION);
+	drop_entry(d, marker);
+	return true;
+}
+
+void
+hook_notify(struct dispatcher *d, struct queue *queue)
+{
+	if (queue->rules->hook)
+		read_want(d->tree, queue->rules->hook->list);
+}
+
+void
+hook_start(struct dispatcher *d, struct queue *queue)
+{
+	struct pending_hooks *hooks = xcalloc(1, sizeof *hooks);
+
+	assert(!queue->rules->hook);
+	hooks->queue = queue;
+	hooks->quarantine_end_ms = NEVER;
+	hooks->list =
+	    read_start(d->tree, REQ_LIST, node_of_queue(NODE_HOOKS, queue->name), REC_NONE, true, on_listed, hooks);
+	queue->rules->hook = hooks;
+}
+
+void
+hook_end(struct dispatcher *d, struct queue *queue)
+{
+	struct pending_hooks *hooks = queue->rules->hook;
+
+	if (!hooks)
+		return;
+	if (queue->to_bury && (hooks->unread || hooks->page))
+		plan_note(d->plan, NOTE_WARNING, "queue %s: is deleted; its pending hooks do not run", queue->name);
+	txn_disown(d, hooks);
+	forget_records(d, hooks, false);
+	while (hooks->targets)
+		drop_target(hooks, hooks->targets);
+	read_free(d->tree, hooks->list);
+	free(hooks);
+	queue->rules->hook = NULL;
+}

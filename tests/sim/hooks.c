@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "hooks.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/json.h"
+#include "codec/path.h"
+
+#define OMITTED "{\"event\":\"omitted\",\"count\":"
+
+struct check {
+	struct invariant *invariant;
+	const struct tree *tree;
+	const char *root;
+	const struct txn *txn;
+	struct arena arena;
+	int64_t commands, events; /* that deleted records ask for, minus those that are created */
+	int64_t successes;        /* events for targets that count only if they are recoveries */
+	bool consumes, recovers;  /* a record, a marker is deleted */
+};
+
+int64_t
+hooks_count_events(const char *input)
+{
+	int64_t count = 0;
+
+	for (const char *line = input; *line; line = strchr(line, '\n') + 1)
+		count += strncmp(line, OMITTED, strlen(OMITTED)) == 0 ? atoll(line + strlen(OMITTED)) : 1;
+	return count;
+}
+
+static bool
+decode(struct check *check, const struct blob *blob, enum record_kind kind, struct record *record)
+{
+	const char *why;
+
+	return blob && record_decode(&check->arena, kind, blob->data, blob->len, record, &why);
+}
+
+static const struct change *
+find_change(const struct check *check, int kind, enum node_kind node_kind, const struct node *task)
+{
+	struct node node;
+
+	for (int i = 0; i < check->txn->change_count; i++) {
+		const struct change *change = &check->txn->changes[i];
+
+		if ((int)change->kind == kind && strstr(change->path, task->task.token) &&
+		    path_parse(check->root, change->path, &node) && node.kind == node_kind && node.seg == task->seg &&
+		    strcmp(node.task.token, task->task.token) == 0)
+			return change;
+	}
+	return NULL;
+}
+
+static const struct blob *
+find_blob(const struct check *check, struct node node)
+{
+	char path[PATH_BUFFER];
+
+	path_write(check->root, &node, false, path, sizeof path);
+	const struct znode *znode = tree_find(check->tree, path);
+	return znode ? znode->blob : NULL;
+}
+
+/* The hooks of the task that the transaction ends; NULL if it has none, or was not in a segment. */
+static const struct hooks *
+hooks_of(struct check *check, const struct node *node)
+{
+	const struct change *deleted = find_change(check, CHANGE_DELETE, NODE_TASK, node);
+	char token[TOKEN_LEN + 1];
+	struct record record;
+	uint32_t index;
+
+	if (deleted && deleted->old && deleted->old->len)
+		return decode(check, deleted->old, REC_TASK, &record) ? record.task.hooks : NULL;
+	if (!deleted || !token_is_batch(node->task.token, token, &index))
+		return NULL;
+	const struct blob *batch = find_blob(check, node_batch(node->queue, node->seg, token));
+	if (!batch || (!strstr(batch->data, "\"on_") && !strstr(batch->data, "\"notify\"")) ||
+	    !decode(check, batch, REC_BATCH, &record) || (int)index >= record.batch.count)
+		return NULL;
+	return record.batch.tasks[index].hooks;
+}
+
+static void
+check_end(struct check *check, const struct change *change, const struct node *node)
+{
+	const struct hooks *hooks = hooks_of(check, node);
+	const bool recorded = find_change(check, CHANGE_CREATE, NODE_HOOK, node);
+	struct record record;
+
+	if ((!hooks && !recorded) || !decode(check, change->blob, REC_RESULT, &record))
+		return;
+	const enum task_state state = record.result.outcome.state;
+	const bool silent =
+	    state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED || (hooks && hooks->is_hook);
+	const bool fires = hooks && !silent &&
+	    (hooks->on_end || (state == STATE_DONE ? hooks->on_done != NULL : hooks->on_fail || hooks->notify_count));
+
+	if (fires && !recorded)
+		invariant_break(check->invariant, "%s is created without its hook record", change->path);
+	if (silent && recorded)
+		invariant_break(check->invariant, "%s fires a hook, although it must not", change->path);
+}
+
+static void
+count_record(struct check *check, const struct blob *blob, int sign)
+{
+	struct record record;
+
+	if (!decode(check, blob, REC_HOOK, &record))
+		return;
+	const int64_t events = (record.hook.event_count + record.hook.omitted) * record.hook.target_count;
+	check->commands += sign * record.hook.command_count;
+	*(record.hook.state == STATE_DONE ? &check->successes : &check->events) += sign * events;
+}
+
+static void
+count_task(struct check *check, const struct blob *blob)
+{
+	struct task_spec spec;
+	const char *why;
+
+	if (!blob || !strstr(blob->data, "\"hook_of\":"))
+		return;
+	if (!task_decode(&check->arena, blob->data, blob->len, &spec, &why))
+		invariant_break(check->invariant, "a hook task is invalid: %s", why);
+	else if (spec.hook_state)
+		check->commands--;
+	else
+		check->events -= hooks_count_events(spec.input);
+}
+
+static bool
+is_deleted(const struct check *check, const char *queue)
+{
+	const struct blob *config = find_blob(check, node_of_queue(NODE_QUEUE, queue));
+
+	return !config || strstr(config->data, "\"deleted\":true");
+}
+
+void
+hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn)
+{
+	struct check check = { .invariant = invariant, .tree = tree, .root = root, .txn = txn };
+	const bool by_leader =
+	    txn->request && txn->request->op_count && strstr(txn->request->ops[0].path, "/candidates/");
+	struct node node;
+
+	for (int i = 0; txn->rc == RC_OK && i < txn->change_count; i++) {
+		const struct change *change = &txn->changes[i];
+
+		if (change->kind == CHANGE_SET || !path_parse(root, change->path, &node))
+			continue;
+		if (change->kind == CHANGE_DELETE) {
+			check.recovers |= node.kind == NODE_FAILED;
+			if (node.kind == NODE_HOOK && by_leader && !is_deleted(&check, node.queue)) {
+				check.consumes = true;
+				count_record(&check, change->old, 1);
+			}
+		} else if (node.kind == NODE_RESULT || node.kind == NODE_DEAD) {
+			check_end(&check, change, &node);
+		} else if (node.kind == NODE_HOOK && check.consumes) {
+			count_record(&check, change->blob, -1);
+		} else if (node.kind == NODE_TASK && !find_change(&check, CHANGE_DELETE, NODE_TASK, &node) &&
+		    by_leader) {
+			count_task(&check, change->blob);
+		}
+	}
+	if (check.commands || check.events > 0 || -check.events > (check.recovers ? check.successes : 0))
+		invariant_break(invariant, "hook records and hook tasks differ by %lld commands and %lld events",
+		    (long long)check.commands, (long long)check.events);
+	arena_free(&check.arena);
+}

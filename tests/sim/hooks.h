@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * hooks.h: the invariants of hooks, checked for each transaction.
+ *
+ * 1. The transaction that ends a task creates its hook record if one of the task's own hooks fires. It creates none
+ *    for a task that is cancelled or skipped, or that is a hook task.
+ * 2. Events are conserved: whatever the deleted records ask for, the same transaction creates as tasks or digests.
+ */
+#ifndef ZKQ_SIM_HOOKS_H
+#define ZKQ_SIM_HOOKS_H
+
+#include "invariant.h"
+
+/* tree already contains the changes of txn. */
+void hooks_txn(struct invariant *invariant, const struct tree *tree, const char *root, const struct txn *txn);
+/* How many events the standard input of a hook task reports, including the omitted ones. */
+int64_t hooks_count_events(const char *input);
+
+#endif

@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scenarios with hooks. hooks.h checks each transaction; these check which hook tasks are created, and when. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/json.h"
+#include "codec/path.h"
+#include "codec/time.h"
+#include "hooks.h"
+#include "story.h"
+
+#define HOOKS SIM_ROOT "/queues/default/hooks"
+#define FAILS "\"ends\":\"1\","
+#define SCHEDULE(fields) "{\"v\":1,\"times\":\"@every 10s\",\"task\":{\"argv\":[\"true\"]," fields "}}"
+#define SEEN_MAX 64
+
+static struct cluster_conf conf;
+static struct story *story;
+static struct cluster *cluster;
+static struct actor *user;
+/* The hook tasks that have been created. */
+static struct arena arena;
+static struct seen {
+	const char *path;
+	struct task_spec spec;
+} seen[SEEN_MAX];
+static int seen_count;
+
+static void
+note_task(const struct znode *task)
+{
+	const char *why;
+
+	if (!task->blob || !strstr(task->blob->data, "\"hook_of\":"))
+		return;
+	for (int i = 0; i < seen_count; i++)
+		if (strcmp(seen[i].path, task->path) == 0)
+			return;
+	ck_assert_int_lt(seen_count, SEEN_MAX);
+	seen[seen_count].path = arena_string(&arena, task->path);
+	ck_assert(task_decode_strict(&arena, task->blob->data, task->blob->len, &seen[seen_count++].spec, &why));
+}
+
+static void
+on_commit(void *context, struct actor *actor)
+{
+	const struct znode *tasks = tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default/tasks");
+
+	(void)context;
+	if (actor_kind(actor) != ACTOR_DISPATCHER || !tasks)
+		return;
+	for (const struct znode *segment = tasks->children; segment; segment = segment->next)
+		for (const struct znode *task = segment->children; task; task = task->next)
+			if (task->name[0] == '9')
+				note_task(task);
+}
+
+static void
+begin(void)
+{
+	story_conf(&conf);
+	conf.task_min_us = conf.task_max_us = 100000;
+	story = story_begin(&conf);
+	cluster = story_cluster(story);
+	cluster->on_commit = on_commit;
+	user = story_actor(story, "s1");
+	seen_count = 0;
+}
+
+static void
+end(void)
+{
+	story_end(story);
+	arena_free(&arena);
+}
+
+/* Counts the hook tasks for that command or target whose input contains text. */
+static int
+count_tasks(const char *action, const char *text)
+{
+	int count = 0;
+
+	for (int i = 0; i < seen_count; i++)
+		count += strcmp(seen[i].spec.argv[2], action) == 0 && strstr(seen[i].spec.input, text);
+	return count;
+}
+
+static int64_t
+count_events(const char *action)
+{
+	int64_t count = 0;
+
+	for (int i = 0; i < seen_count; i++)
+		count += strcmp(seen[i].spec.argv[2], action) == 0 ? hooks_count_events(seen[i].spec.input) : 0;
+	return count;
+}
+
+static bool
+has_records(void)
+{
+	const struct znode *hooks = tree_find(ensemble_tree(cluster->ensemble), HOOKS);
+
+	return hooks && hooks->children;
+}
+
+static bool
+has_hook_task(void)
+{
+	return seen_count > 0;
+}
+
+/* Stops at the moment of the commit, before anyone has a reply. */
+static void
+run_until(bool (*condition)(void))
+{
+	for (int64_t limit_us = cluster->agenda.now_us + 200 * SECOND_US; !condition(); agenda_step(&cluster->agenda))
+		ck_assert(cluster->agenda.now_us < limit_us && !cluster_broken(cluster));
+}
+
+START_TEST(each_end_fires_its_hooks)
+{
+	const char *hooks = "\"on_fail\":\"F\",\"on_done\":\"D\",\"on_end\":\"E\"";
+	char past[25];
+
+	begin();
+	time_write(ensemble_time_ms(cluster->ensemble) + 1000, past);
+	user_submit_fields(user, 2, true, hooks);
+	user_submit_fields(user, 1, false, arena_printf(&arena, FAILS "%s", hooks));
+	user_submit_fields(user, 1, false, arena_printf(&arena, FAILS "\"retries\":2,%s", hooks));
+	user_submit_fields(user, 1, false, arena_printf(&arena, "\"ends\":\"t\",\"time_limit\":1.0,%s", hooks));
+	const uint64_t cancelled =
+	    user_submit_fields(user, 1, false, arena_printf(&arena, "\"start_in\":50,%s", hooks));
+	user_submit_as(user,
+	    &(struct wanted){
+		.count = 1, .hold = true, .asks = arena_printf(&arena, ",\"start_by\":\"%s\",%s", past, hooks) });
+	story_run_ms(story, 3000);
+	ck_assert(user_cancel(user, cancelled));
+	story_drain(story);
+	ck_assert_int_eq(count_tasks("D", "\"state\":\"done\""), 2);
+	ck_assert_int_eq(count_tasks("F", "\"state\":\"dead\""), 1);
+	ck_assert_int_eq(count_tasks("F", "\"state\":\"timeout\""), 1);
+	ck_assert_int_eq(count_tasks("F", "\"state\":\"expired\""), 1);
+	ck_assert_int_eq(count_tasks("F", ""), 4);
+	ck_assert_int_eq(count_tasks("E", ""), 6);
+	ck_assert_int_eq(seen_count, 12);
+	end();
+}
+END_TEST
+
+START_TEST(lost_worker_fires_the_hook)
+{
+	begin();
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 20 * SECOND_US;
+	user_submit_as(user, &(struct wanted){ .count = 1, .class = CLASS_ONCE, .asks = ",\"on_fail\":\"F\"" });
+	story_run_ms(story, 1000);
+	actor_kill_both(story_actor(story, story_count(story, "w1: starts t1") ? "w1" : "w2"));
+	story_run_ms(story, 90000);
+	ck_assert_int_eq(count_tasks("F", "\"state\":\"lost\""), 1);
+	end();
+}
+END_TEST
+
+/* The leader is killed or loses its connection, right after the record or right after the hook task was created. */
+START_TEST(hook_task_is_created_once)
+{
+	begin();
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\",\"notify\":[\"mailto:a\"]");
+	run_until(_i & 1 ? has_hook_task : has_records);
+	if (_i & 2)
+		actor_kill(cluster_leader(cluster));
+	else
+		client_cut(actor_client(cluster_leader(cluster)));
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(count_tasks("F", ""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", ""), 1);
+	ck_assert(!has_records());
+	end();
+}
+END_TEST
+
+/* Both the setting and its removal reach the workers. Hook tasks that fail fire nothing. */
+START_TEST(queue_hooks_cover_all_tasks)
+{
+	begin();
+	user_submit_fields(user, 4, false, FAILS "\"name\":\"before\"");
+	story_drain(story);
+	person_configure(cluster, "default", "{\"on_fail\":\"Q\"}");
+	story_run_ms(story, 100);
+	cluster->conf.fail_ppm = 1000000;
+	user_submit_fields(user, 3, true, FAILS "\"on_fail\":\"F\"");
+	story_run_ms(story, 60000);
+	person_configure(cluster, "default", "{}");
+	story_run_ms(story, 100);
+	user_submit_fields(user, 4, false, FAILS "\"name\":\"after\"");
+	story_drain(story);
+	ck_assert_int_eq(count_tasks("Q", ""), 3);
+	ck_assert_int_eq(count_tasks("F", ""), 3);
+	ck_assert_int_eq(seen_count, 6);
+	end();
+}
+END_TEST
+
+START_TEST(hook_runs_in_a_paused_and_full_queue)
+{
+	begin();
+	cluster->conf.task_min_us = cluster->conf.task_max_us = 5 * SECOND_US;
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
+	user_submit_fields(user, 1, false, "\"start_in\":3");
+	story_run_ms(story, 1000);
+	person_configure(cluster, "default", "{\"paused\":true,\"waiting_max\":1}");
+	story_run_ms(story, 20000);
+	ck_assert_int_eq(seen_count, 1);
+	ck_assert_ptr_null(tree_find(ensemble_tree(cluster->ensemble), seen[0].path));
+	ck_assert_str_eq(user_knows(user, 2), "accepted");
+	person_configure(cluster, "default", "{}");
+	story_drain(story);
+	end();
+}
+END_TEST
+
+/* In the second run, the leader is killed while it holds a digest. */
+START_TEST(storm_gives_a_digest)
+{
+	begin();
+	for (int i = 0; i < 4; i++)
+		user_submit_fields(user, 100, true, FAILS "\"notify\":[\"mailto:a\",\"https://b\"]");
+	run_until(has_records);
+	story_run_ms(story, 100);
+	ck_assert_int_eq(seen_count, 2);
+	story_run_ms(story, 5000);
+	ck_assert(has_records());
+	if (_i)
+		actor_kill(cluster_leader(cluster));
+	story_run_ms(story, 300000);
+	ck_assert(!has_records());
+	ck_assert_int_eq(count_events("mailto:a"), 400);
+	ck_assert_int_eq(count_events("https://b"), 400);
+	ck_assert_int_ge(count_tasks("mailto:a", "\"omitted\""), 1);
+	ck_assert_int_le(count_tasks("mailto:a", ""), _i ? 7 : 5);
+	/* After a quiet time, the next failure is sent at once. */
+	story_run_ms(story, 900000);
+	user_submit_fields(user, 1, false, FAILS "\"notify\":[\"mailto:a\"]");
+	story_run_ms(story, 1000);
+	ck_assert_int_eq(count_events("mailto:a"), 401);
+	end();
+}
+END_TEST
+
+static void
+end_schedule(void)
+{
+	person_schedule(cluster, "s", "{\"times\":\"@yearly\",\"task\":{\"argv\":[\"true\"]},\"removed\":true}");
+	story_run_ms(story, 300000);
+	ck_assert(!has_records());
+	end();
+}
+
+/* The failure is remembered across a change of the leader, and removed with the schedule. */
+START_TEST(schedule_reports_recovery)
+{
+	begin();
+	person_schedule(cluster, "s", SCHEDULE("\"notify\":[\"mailto:a\"]"));
+	story_run_ms(story, 25000);
+	ck_assert_int_eq(seen_count, 0);
+	person_schedule(cluster, "s", SCHEDULE(FAILS "\"notify\":[\"mailto:a\"]"));
+	run_until(has_hook_task);
+	person_schedule(cluster, "s", SCHEDULE("\"notify\":[\"mailto:a\"]"));
+	actor_stop(cluster_leader(cluster));
+	story_run_ms(story, 60000);
+	ck_assert_int_eq(count_tasks("mailto:a", "\"state\":\"failed\""), 1);
+	ck_assert_int_eq(count_tasks("mailto:a", "{\"event\":\"recovered\",\"queue\":\"default\",\"schedule\":\"s\""),
+	    1);
+	ck_assert_int_eq(count_events("mailto:a"), 2);
+	person_schedule(cluster, "s", SCHEDULE(FAILS "\"notify\":[\"mailto:a\"]"));
+	story_run_ms(story, 11000);
+	run_until(has_records);
+	story_run_ms(story, 1000);
+	ck_assert_ptr_nonnull(tree_find(ensemble_tree(cluster->ensemble), HOOKS "/s.failed"));
+	end_schedule();
+}
+END_TEST
+
+START_TEST(schedule_reports_missed_runs)
+{
+	begin();
+	person_configure(cluster, "default", "{\"notify\":[\"mailto:q\"]}");
+	story_run_ms(story, 15000 - ensemble_time_ms(cluster->ensemble) % 10000);
+	person_schedule(cluster, "s", SCHEDULE("\"on_fail\":\"F\""));
+	story_run_ms(story, 10000);
+	actor_kill(story_actor(story, "d1"));
+	actor_kill(story_actor(story, "d2"));
+	story_run_ms(story, 40000);
+	actor_start(story_actor(story, "d1"));
+	story_run_ms(story, 4000);
+	ck_assert_int_eq(count_tasks("mailto:q",
+			     "\"event\":\"missed\",\"queue\":\"default\",\"schedule\":\"s\",\"missed\":3,"),
+	    1);
+	ck_assert_int_eq(seen_count, 1);
+	end_schedule();
+}
+END_TEST
+
+/* A record that is invalid or cannot be deleted, and a missing parent, only delay the others. */
+START_TEST(damaged_hooks_do_not_block)
+{
+	begin();
+	person_make(cluster, HOOKS "/0.aaaaaaaaaaaa", "nonsense");
+	story_run_ms(story, 1000);
+	ck_assert(!has_records());
+	person_delete(cluster, HOOKS);
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
+	story_run_ms(story, 70000);
+	ck_assert_int_eq(count_tasks("F", ""), 1);
+	actor_freeze(cluster_leader(cluster), cluster->agenda.now_us + 2 * SECOND_US);
+	person_make(cluster, HOOKS "/0.bbbbbbbbbbbb", "{\"commands\":[\"B\"],\"events\":[{\"id\":\"x\"}]}");
+	person_make(cluster, HOOKS "/0.bbbbbbbbbbbb/child", "");
+	user_submit_fields(user, 1, false, FAILS "\"on_fail\":\"F\"");
+	story_run_ms(story, 10000);
+	ck_assert_int_eq(count_tasks("F", ""), 2);
+	person_delete(cluster, HOOKS "/0.bbbbbbbbbbbb/child");
+	story_run_ms(story, 61000);
+	ck_assert_int_eq(count_tasks("B", ""), 1);
+	end();
+}
+END_TEST
+
+START_TEST(queue_with_hooks_is_deleted)
+{
+	begin();
+	user_submit_fields(user, 20, true, FAILS "\"notify\":[\"mailto:a\"]");
+	run_until(has_hook_task);
+	person_delete_queue(cluster, "default", _i);
+	story_run_ms(story, 120000);
+	ck_assert_ptr_null(tree_find(ensemble_tree(cluster->ensemble), SIM_ROOT "/queues/default"));
+	end();
+}
+END_TEST
+
+Suite *story_hook(void);
+
+Suite *
+story_hook(void)
+{
+	Suite *suite = suite_create("hook");
+	TCase *tcase = tcase_create("hook");
+
+	tcase_set_timeout(tcase, 60);
+	tcase_add_test(tcase, each_end_fires_its_hooks);
+	tcase_add_test(tcase, lost_worker_fires_the_hook);
+	tcase_add_loop_test(tcase, hook_task_is_created_once, 0, 4);
+	tcase_add_test(tcase, queue_hooks_cover_all_tasks);
+	tcase_add_test(tcase, hook_runs_in_a_paused_and_full_queue);
+	tcase_add_loop_test(tcase, storm_gives_a_digest, 0, 2);
+	tcase_add_test(tcase, schedule_reports_recovery);
+	tcase_add_test(tcase, schedule_reports_missed_runs);
+	tcase_add_test(tcase, damaged_hooks_do_not_block);
+	tcase_add_loop_test(tcase, queue_with_hooks_is_deleted, 0, 2);
+	suite_add_tcase(suite, tcase);
+	return suite;
+}
