@@ -86,7 +86,7 @@ judged(const struct script *script, const char *path)
 START_TEST(test_scripts)
 {
 	static const char *const rules[] = { "I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12",
-		"I13", "I14", "I15", "I16", "I17", "I18", "I19", "I20", "I21", "server" };
+		"I13", "I14", "I15", "I16", "I17", "I18", "I19", "I20", "I21", "I26", "server" };
 	const int rule_count = sizeof rules / sizeof rules[0];
 	char *paths[FILES_MAX];
 	int count = files_of("bad", paths), bad = 0;

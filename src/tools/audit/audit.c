@@ -11,6 +11,7 @@
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"
+#include "tools/audit/hook.h"
 #include "tools/audit/inbox.h"
 #include "tools/audit/ledger.h"
 #include "tools/audit/order.h"
@@ -178,11 +179,16 @@ audit_change(struct step *step, const struct change *change, const struct node *
 	case NODE_TASK:
 		session_sign(step, change);
 		task_state_changed(step, change, node);
+		hook_task_changed(step, change, node);
 		break;
 	case NODE_RESULT:
 	case NODE_DEAD:
 		session_sign(step, change);
 		task_state_ended(step, change, node);
+		hook_result_changed(step, change, node);
+		break;
+	case NODE_HOOK:
+		hook_record_changed(step, change, node);
 		break;
 	case NODE_INBOX_TASK:
 	case NODE_MOVED_TASK:

@@ -279,8 +279,9 @@ note_name(const struct step *step, const json_t *payload, struct task *task)
 	struct wanted *wanted = wanted_find(step->audit->history, name);
 	if (wanted && task)
 		task->writes = wanted->writes;
-	if (json_object_get(payload, "retry_of") || json_object_get(payload, "schedule"))
-		return; /* a person retried it, or a schedule made it: no operation of a client */
+	if (json_object_get(payload, "retry_of") || json_object_get(payload, "schedule") ||
+	    json_object_get(payload, "hook_of"))
+		return; /* a retry, or the task of a schedule or hook: no operation of a client */
 	if (wanted) {
 		wanted->seen++;
 		return;

@@ -9,6 +9,7 @@ libaudit_a_SOURCES = \
 	%D%/condition.c %D%/condition.h \
 	%D%/finding.c %D%/finding.h \
 	%D%/history.c %D%/history.h \
+	%D%/hook.c %D%/hook.h \
 	%D%/inbox.c %D%/inbox.h \
 	%D%/ledger.c %D%/ledger.h \
 	%D%/order.c %D%/order.h \

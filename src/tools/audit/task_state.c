@@ -86,8 +86,9 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 	const bool again = record_string(record_read(audit, change), "retry_of", of, sizeof of);
 	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority,
 	    step->actor == ACTOR_LEADER
-		? (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL) ? ", out of the inbox"
-											   : ", of a schedule")
+		? (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL)    ? ", out of the inbox"
+			  : step_find(step, CHANGE_DELETE, NODE_HOOK, NULL, UINT32_MAX, NULL) ? ", for a hook"
+											      : ", of a schedule")
 		: step->actor == ACTOR_IMPORT ? ", from an export"
 					      : "",
 	    again ? ", a retry of " : "", again ? of : "");
