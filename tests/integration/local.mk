@@ -42,6 +42,7 @@ EXTRA_DIST += \
 	%D%/guest.py \
 	%D%/history.py \
 	%D%/holds.py \
+	%D%/hooks.py \
 	%D%/keys.py \
 	%D%/kills.py \
 	%D%/later.py \

@@ -303,6 +303,13 @@ next_serial(const char **at)
 	return serial;
 }
 
+/* The text of a task in which to look for its serial number. A hook task only quotes that of another task. */
+static const char *
+own_text(const struct blob *blob)
+{
+	return blob && !strstr(blob->data, "\"hook_of\":") ? blob->data : "";
+}
+
 static void
 set_serial(struct invariant *invariant, struct itask *task, uint64_t serial)
 {
@@ -449,7 +456,7 @@ retry_written(struct invariant *invariant, struct itask *task, const struct chan
 static void
 task_changed(struct invariant *invariant, struct itask *task, const struct blob *blob)
 {
-	const char *at = blob ? blob->data : "";
+	const char *at = own_text(blob);
 	uint64_t serial = next_serial(&at);
 
 	if (blob) /* else its payload stays in its batch */
@@ -504,7 +511,7 @@ task_created(struct invariant *invariant, struct itask *task, const struct node 
 		invariant_break(invariant, "task %s is put into a closed segment", task->key);
 	invariant->counts.accepted++;
 	if (blob) {
-		const char *at = blob->data;
+		const char *at = own_text(blob);
 
 		set_serial(invariant, task, next_serial(&at));
 		look_at_key(invariant, task, at);

@@ -10,6 +10,8 @@
 #include "core/model/deadlines.h"
 #include "needs.h"
 
+/* A notification fails once and then succeeds, also on a broken worker, where it would be retried for a day. */
+#define NOTIFY_ENDS "1,0,0,0,0"
 #define OVER_QUOTA_PPM 10000 /* of the attempts */
 #define GRACE_MS 3000        /* the kill grace of every task */
 
@@ -676,7 +678,8 @@ start(struct runner *runner, const struct effect *effect, int64_t limit_ms, cons
 	if (agenda_chance(agenda, cluster->conf.fail_ppm))
 		fail(runner, attempt);
 	plan_outcome(&attempt->outcome, ends, attempt->claim.run);
-	if (!trivial && cluster->conf.broken && strstr(cluster->conf.broken, actor_name(runner->actor))) {
+	if (!trivial && strcmp(ends, NOTIFY_ENDS) != 0 && cluster->conf.broken &&
+	    strstr(cluster->conf.broken, actor_name(runner->actor))) {
 		took_us = cluster->conf.broken_us ? cluster->conf.broken_us : 1000;
 		attempt->outcome.run_seconds = (double)took_us / SECOND_US;
 		attempt->outcome.state = STATE_FAILED;
@@ -799,6 +802,8 @@ runner_effect(struct runner *runner, const struct effect *effect)
 		invariant_begins(cluster->invariant, &effect->start.claim, ensemble_time_ms(cluster->ensemble));
 		if (ends)
 			snprintf(message->ends, sizeof message->ends, "%.*s", (int)strcspn(ends + 8, "\""), ends + 8);
+		else if (strstr(text, "[\"zkq\",\"notify\","))
+			strcpy(message->ends, NOTIFY_ENDS);
 		free(text);
 	}
 

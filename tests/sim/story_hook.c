@@ -156,6 +156,8 @@ START_TEST(lost_worker_fires_the_hook)
 	actor_kill_both(story_actor(story, story_count(story, "w1: starts t1") ? "w1" : "w2"));
 	story_run_ms(story, 90000);
 	ck_assert_int_eq(count_tasks("F", "\"state\":\"lost\""), 1);
+	cluster_heal(cluster);
+	story_drain(story);
 	end();
 }
 END_TEST

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Hook commands of tasks, queues and schedules, and the tasks that notifications become."""
+import base64
+import json
+import unittest
+
+from stories import QUEUE, Cluster, Ledger
+
+
+def record_event(ledger):
+    """A hook command that appends its variables and its standard input to the ledger, as one line."""
+    return 'echo "$ZKQ_HOOK_ID $ZKQ_HOOK_NAME $ZKQ_HOOK_STATE $ZKQ_ID $(cat | base64 -w0)" >> ' + ledger.path
+
+
+class Hooks(unittest.TestCase):
+    def events(self, cluster, ledger, count):
+        """Waits for count hook commands; returns {name of the task: (id of the hook task, event)}."""
+        cluster.wait(lambda: len(ledger.lines()) >= count, 30, "%d hooks" % count)
+        found = {}
+        for task_id, name, state, hook_id, data in ledger.lines():
+            event = json.loads(base64.b64decode(data))
+            self.assertEqual((event["event"], event["id"], event["name"], event["state"]), ("ended", task_id, name, state))
+            self.assertNotIn(name, found)
+            found[name] = hook_id, event
+        return found
+
+    def test_commands(self):
+        """One task kills the leader as it fails. The others end in a paused queue, which also limits its running tasks."""
+        with Cluster() as cluster:
+            ledger = Ledger(cluster.folder)
+            hook = record_event(ledger)
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 2)
+            cluster.ready(1)
+            cluster.submit("--name=killer", "--on-fail=" + hook, "--shell=echo last words; kill -9 %d; exit 3" % cluster.leader_pid())
+            hook_id, event = self.events(cluster, ledger, 1)["killer"]
+            self.assertEqual((event["exit"], event["tail"], event["queue"], "task" in event), (3, "last words\n", "default", False))
+            self.assertEqual(cluster.result(hook_id)["state"], "done")
+
+            self.assertEqual(cluster.zkq("queue", "set", "--max-running=1", "--on-end=" + hook, "default").returncode, 0)
+            self.assertIn("on_end=echo", cluster.zkq("queue", "show", "default").stdout)
+            cluster.submit("--name=good", "true")
+            cluster.submit("--name=slow", "--time-limit=100ms", "sleep", "60")
+            found = self.events(cluster, ledger, 3)
+            self.assertEqual((found["good"][1]["state"], found["slow"][1]["state"]), ("done", "timeout"))
+
+            self.assertEqual(cluster.zkq("queue", "pause", "default").returncode, 0)
+            cancelled, = cluster.submit("--name=cancelled", "--hold", "true")
+            self.assertEqual(cluster.zkq("cancel", cancelled).returncode, 0)
+            cluster.submit("--name=late", "--hold", "--start-by=1s", "--where=gpu", "true")
+            self.assertEqual(self.events(cluster, ledger, 4)["late"][1]["state"], "expired")
+
+            self.assertEqual(cluster.zkq("queue", "set", "--on-end=", "default").returncode, 0)
+            self.assertNotIn("on_end", cluster.zkq("queue", "show", "default").stdout)
+            cluster.wait_ended(9, 30)
+            self.assertEqual((cluster.live(), cluster.children(QUEUE + "/hooks"), len(ledger.lines())), ([], [], 4))
+            cluster.judge()
+
+    def test_notification_tasks(self):
+        """No worker serves the queue, so its tasks expire and the hook tasks stay for inspection."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            self.assertEqual(cluster.zkq("queue", "create", "--notify=ops@example.org", "other").returncode, 64)
+            self.assertEqual(cluster.zkq("queue", "create", "--notify=mailto:ops", "other").returncode, 0)
+            task, = cluster.submit("--queue=other", "--start-by=1s", "--cpus=64", "--notify=mailto:ops", "--notify=https://host/x", "true")
+
+            def waiting():
+                items = json.loads(cluster.zkq("status", "--json", "--name=notify").stdout)["items"]
+                return len(items) == 2 and [item["id"] for item in items]
+            shown = cluster.zkq("show", *cluster.wait(waiting, 30, "two hook tasks")).stdout
+            for text, count in (("zkq notify mailto:ops", 1), ("zkq notify https://host/x", 1), ("Hook of   " + task, 2), ("CPUs", 0)):
+                self.assertEqual(shown.count(text), count, shown)
+            self.assertEqual(cluster.zkq("admin", "fsck").returncode, 0)
+            self.assertEqual(cluster.zkq("queue", "delete", "--force", "other").returncode, 0)
