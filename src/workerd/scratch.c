@@ -95,8 +95,8 @@ remove_entry(int parent, const char *name, int top, int depth)
 	/* A mount point gives EBUSY, and its contents are not the task's. */
 	if (errno != ENOTEMPTY && errno != EEXIST)
 		return false;
-	if (geteuid() != 0)
-		fchmodat(parent, name, 0700, 0);
+	if (geteuid() != 0 && fchmodat(parent, name, 0700, 0) != 0)
+		return false;
 	if (depth == DEPTH_MAX) {
 		random_word(moved, sizeof moved - 1);
 		return renameat(parent, name, top, moved) == 0;
