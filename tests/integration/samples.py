@@ -52,6 +52,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-admin.1", "$ sudo zkq admin init"): ETC,
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
+    ("zkq-submit.1", "#!/bin/sh"): "part of a script; files.py runs such scripts",
     ("zkq-worker.8", "zkq-worker   "): DRAWING,
     ("zkq-znodes.7", '"keys":'): NOTATION,
     ("zkq-znodes.7", "R      "): DRAWING,
