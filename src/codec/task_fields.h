@@ -151,6 +151,9 @@
 	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
+	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of))) \
+	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
+	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
 	INTERNAL("instant", (MEMBER(FIELD_STRING, instant))) \
 	INTERNAL("missed", (MEMBER(FIELD_INT64, missed)))

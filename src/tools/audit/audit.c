@@ -11,6 +11,7 @@
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"
+#include "tools/audit/hook.h"
 #include "tools/audit/inbox.h"
 #include "tools/audit/job.h"
 #include "tools/audit/ledger.h"
@@ -181,11 +182,16 @@ audit_change(struct step *step, const struct change *change, const struct node *
 	case NODE_TASK:
 		session_sign(step, change);
 		task_state_changed(step, change, node);
+		hook_task_changed(step, change, node);
 		break;
 	case NODE_RESULT:
 	case NODE_DEAD:
 		session_sign(step, change);
 		task_state_ended(step, change, node);
+		hook_result_changed(step, change, node);
+		break;
+	case NODE_HOOK:
+		hook_record_changed(step, change, node);
 		break;
 	case NODE_JOB:
 	case NODE_JOB_DATA:
@@ -223,8 +229,8 @@ note_long_dir(struct step *step, const struct change *change, const struct node 
 	const char *slash = strrchr(change->path, '/');
 	char folder[PATH_BUFFER];
 
-	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_JOB ||
-	    node->kind == NODE_JOB_DATA || !slash || slash - change->path >= PATH_BUFFER)
+	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_HOOK ||
+	    node->kind == NODE_JOB || node->kind == NODE_JOB_DATA || !slash || slash - change->path >= PATH_BUFFER)
 		return;
 	memcpy(folder, change->path, (size_t)(slash - change->path));
 	folder[slash - change->path] = '\0';
