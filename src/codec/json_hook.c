@@ -122,7 +122,11 @@ static void
 write_ended(struct text *text, const struct rec_hook *hook)
 {
 	struct rec_result result = *hook->result;
+	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
 
+	/* An event becomes the standard input of a task, which is limited. */
+	job.data.part_count = job.has_members = 0;
+	result.job = result.job ? &job : NULL;
 	result.task = NULL;
 	text_words(text, "{");
 	text_string(text, "event", "ended");

@@ -199,6 +199,8 @@ struct compiler {
 	struct arena scratch; /* of one member */
 	int64_t submitted_ms;
 	uint64_t fingerprint;
+	bool has_shared;
+	struct number_list regular; /* from 0 to the last member that is not final */
 	struct job_member *members;
 	struct job_block *blocks;
 	struct job_part *parts;
@@ -400,10 +402,14 @@ make_conditions(struct compiler *c, const struct stage *stage, struct job_stage 
 	when.hold = spec->hold;
 	common->condition_count = start_rule_conditions(c->arena, &when, c->submitted_ms, &own);
 	struct condition *list =
-	    arena_alloc(c->arena, ((size_t)common->condition_count + needs / NEEDS_NAME_MAX + 3) * sizeof *list);
+	    arena_alloc(c->arena, ((size_t)common->condition_count + needs / NEEDS_NAME_MAX + 4) * sizeof *list);
 	common->conditions = memcpy(list, own, (size_t)common->condition_count * sizeof *list);
 	if (spec->final)
 		list[common->condition_count++].kind = CONDITION_FINAL;
+	else
+		numbers_add(c->arena, &c->regular, c->regular.text ? c->regular.last + 1 : 0, stage->last);
+	if (spec->final && c->regular.text && (!spec->needs_any || strcmp(spec->needs_any, c->regular.text) != 0))
+		list[common->condition_count++] = (struct condition){ CONDITION_NEEDS_ANY, 0, c->regular.text };
 	const char *why = add_needs(c->arena, stage, common, CONDITION_NEEDS, spec->needs);
 	return why ? why : add_needs(c->arena, stage, common, CONDITION_NEEDS_ANY, spec->needs_any);
 }
@@ -467,6 +473,8 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 		why = read_stage(c->arena, json_array_get(stages, i), &stage);
 		if (!why && c->member_count && stage.first <= c->members[c->member_count - 1].number)
 			why = "numbers: must be above those of the previous stage";
+		else if (!why && stage.spec.job_files && !c->has_shared)
+			why = "job_files: requires the member \"shared\" of the job";
 		else if (!why && !stage.spec.final && json_array_size(final))
 			why = "final: only final tasks can follow a final task";
 		if (!why && stage.spec.final && json_array_append(final, json_array_get(stages, i)) != 0)
@@ -555,6 +563,7 @@ job_compile(struct arena *arena, json_t *job, int64_t submitted_ms, struct job_p
 	struct compiler c = { .arena = arena, .submitted_ms = submitted_ms, .block = -1, .items.arena = arena };
 	const json_t *stages = json_object_get(job, "stages");
 
+	c.has_shared = json_object_size(json_object_get(job, "shared")) > 0;
 	*plan = (struct job_plan){ 0 };
 	*index = -1;
 	const char *why = allocate_lists(&c, stages, plan);

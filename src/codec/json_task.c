@@ -478,7 +478,7 @@ read_files(struct reader *reader, void *record)
 		    "results do not keep the script or files of a task; submit it again");
 	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
 		reader_fail(reader, "files_base64", "must be a tar archive with gzip of at most 65536 bytes");
-	else if (!spec->files && read_bool(reader, "script", false))
+	else if (!spec->files && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
 		reader_fail(reader, "script", "requires files_base64");
 }
 
@@ -717,6 +717,7 @@ decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec
 		return false;
 	}
 	if (reader_open(&reader, arena, data, len, 1)) {
+		json_object_update_missing(reader.object, json_object_get(reader.object, "job_shared"));
 		reader.asked = asked;
 		read_task(&reader, spec);
 		if (asked)

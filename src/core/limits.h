@@ -108,8 +108,9 @@
 #define NOTIFY_TIME_LIMIT_MS (5 * 60 * 1000) /* of one attempt: a receiver that hangs must not occupy a slot */
 
 /* Jobs. */
-#define JOB_SIZE_MAX 1000000      /* members of one job: they take about 400 MB of each server's heap */
-#define MEMBER_NUMBER_MAX 9999999 /* seven digits in a token */
+#define JOB_SIZE_MAX 1000000         /* members of one job: they take about 400 MB of each server's heap */
+#define MEMBER_NUMBER_MAX 9999999    /* seven digits in a token */
+#define MEMBER_LISTS_MAX (64 * 1024) /* bytes of numbers in the result of a job; longer lists are left out */
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)

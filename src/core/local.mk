@@ -16,6 +16,7 @@ libcore_a_SOURCES = \
 	%D%/leader/fence.c %D%/leader/fence.h \
 	%D%/leader/hook.c \
 	%D%/leader/inbox.c \
+	%D%/leader/job.c %D%/leader/job.h \
 	%D%/leader/leader.c %D%/leader/leader.h \
 	%D%/leader/memory_budget.c %D%/leader/memory_budget.h \
 	%D%/leader/migrate.c %D%/leader/migrate.h \
@@ -88,6 +89,8 @@ libcore_a_SOURCES = \
 	%D%/tree/counters.c %D%/tree/counters.h \
 	%D%/tree/demand.c %D%/tree/demand.h \
 	%D%/tree/heap.c %D%/tree/heap.h \
+	%D%/tree/job.c %D%/tree/job.h \
+	%D%/tree/job_gate.c %D%/tree/job_gate.h \
 	%D%/tree/limit.c %D%/tree/limit.h \
 	%D%/tree/listing.c %D%/tree/listing.h \
 	%D%/tree/match.c %D%/tree/match.h \

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * condition.c: what has to stand after a request was fulfilled: znodes beside the task (core/tree/condition.h). A task
- * is held, released, bound to a worker, or freed from its dependencies.
+ * is held, released, bound to a worker, or freed from its dependencies; a job gets another limit.
  *
  * One that a worker gave back to be held says so in its retry record. Its condition is made, and the record set without
  * that, in one transaction: else it would be held again after its release.
@@ -20,7 +20,7 @@
 struct condition_diff {
 	struct node hold;           /* NODE_STRANGER = as it is */
 	bool held;                  /* hold is there, and is to go */
-	struct node old[2], new[2]; /* of the others: those that go, those that come */
+	struct node old[3], new[3]; /* of the others: those that go, those that come */
 	int old_count, new_count;
 };
 
@@ -32,7 +32,7 @@ want_condition(struct condition_diff *difference, const struct task *task, enum 
 	const struct condition *old = condition_find(task->conditions, kind);
 	const char *queue = task->segment->queue->name;
 
-	assert(difference->old_count < 2 && difference->new_count < 2);
+	assert(difference->old_count < 3 && difference->new_count < 3);
 	assert(!wanted || wanted->kind == kind);
 	if (old && wanted && condition_same(old, wanted))
 		return;
@@ -51,6 +51,7 @@ difference_of(const struct request_item *asked)
 	const struct task *task = asked->task;
 	const struct condition to = { CONDITION_TO, 0, wanted->worker },
 			       at = { CONDITION_AT, wanted->start_at_ms, NULL };
+	const struct condition limit = { CONDITION_MAX_RUNNING, 0, asked->request->max_running };
 	struct condition_diff difference = { .held = condition_find(task->conditions, CONDITION_HOLD) != NULL };
 
 	if (wanted->hold >= 0 && (wanted->hold > 0) != difference.held)
@@ -59,6 +60,8 @@ difference_of(const struct request_item *asked)
 		want_condition(&difference, task, to.kind, wanted->worker[0] ? &to : NULL);
 	if (wanted->start_at_ms >= 0 && task->phase != TASK_CLAIMED && !task->runs)
 		want_condition(&difference, task, at.kind, wanted->start_at_ms ? &at : NULL);
+	if (wanted->max_running && task->is_job)
+		want_condition(&difference, task, limit.kind, wanted->max_running > 0 ? &limit : NULL);
 	return difference;
 }
 

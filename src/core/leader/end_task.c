@@ -1,25 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* end_task.c: a task that no worker has ends: somebody cancelled it, or it can never start any more. */
+/* end_task.c: a task that no worker has ends: somebody cancelled it, it can never start, or it is a job. */
 #include <assert.h>
 
 #include "core/leader/request_apply.h"
+#include "core/model/job.h"
 #include "core/model/retry.h"
 #include "core/model/task_end.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
 #include "core/tree/counters.h"
+#include "core/tree/job.h"
 #include "core/tree/quarantine.h"
 #include "core/tree/queue.h"
+#include "core/tree/read.h"
 
 static uint64_t *
 number_ended(struct queue_counts *counts, enum task_state state)
 {
-	return state == STATE_EXPIRED ? &counts->expired
-	    : state == STATE_SKIPPED  ? &counts->skipped
-				      : &counts->cancelled;
+	return state == STATE_DONE   ? &counts->done
+	    : state == STATE_FAILED  ? &counts->failed
+	    : state == STATE_EXPIRED ? &counts->expired
+	    : state == STATE_SKIPPED ? &counts->skipped
+				     : &counts->cancelled;
 }
 
 static const enum end_reason reason_by_state[STATES] = {
+	[STATE_FAILED] = END_MEMBERS,
 	[STATE_CANCELLED] = END_CANCELLED,
 	[STATE_EXPIRED] = END_START_DEADLINE,
 	[STATE_SKIPPED] = END_DEPENDENCY,
@@ -31,31 +37,78 @@ end_begin(struct dispatcher *d, txn_done *done)
 	return txn_new(d, "end", done, NULL);
 }
 
+/* Adds the summary to the result of a job, and deletes its records. */
+static void
+add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *asked, struct rec_result *result)
+{
+	const struct job *job = asked->task->job;
+	struct arena *arena = &d->plan->arena;
+	struct rec_job *summary = job_result(arena, job);
+	struct outcome *outcome = &result->outcome;
+
+	summary->data = job_data_copy(arena, &asked->text->job_data);
+	result->job = summary;
+	if (outcome->state == STATE_DONE)
+		result->task = summary->data.shared = summary->data.final = NULL;
+	else if (outcome->state == STATE_FAILED)
+		outcome->reason = arena_printf(arena, "%d of %d tasks did not succeed",
+		    summary->size - summary->counts[STATE_DONE], summary->size);
+	if (summary->started_ms) {
+		outcome->started_wall_ms = summary->started_ms;
+		outcome->run_seconds = (double)clock_age(d->tree, summary->started_ms) / 1000;
+		outcome->ended_wall_ms = summary->started_ms + clock_age(d->tree, summary->started_ms);
+		outcome->log_complete = true;
+	}
+	if (job->standing == JOB_ACCEPTED)
+		txn_delete(txn, node_job(NODE_JOB, job->queue->name, job->token), ANY_VERSION);
+	if (asked->text->has_job_data)
+		txn_delete(txn, node_job(NODE_JOB_DATA, job->queue->name, job->token), ANY_VERSION);
+}
+
 /* The task goes into the result, so that it can be retried; what cannot be read keeps nobody from ending it. */
+static struct rec_result
+build_result(struct dispatcher *d, const struct request_item *asked)
+{
+	const struct task *task = asked->task;
+	const struct request *request = asked->request;
+	const struct job_stop *stop =
+	    request->own && task->job && !task->is_job && request->end == task->job->stop.state ? &task->job->stop
+												: NULL;
+	struct rec_result result = task_payload_result(d->tree, asked->text, task);
+
+	result.outcome.state = request->end;
+	result.outcome.reason_code = stop && !request->wanted.reason ? stop->code : reason_by_state[request->end];
+	result_set_remark(&d->plan->arena, &result, stop ? stop->by : request->wanted.by, request->wanted.reason);
+	result.attempt = task->runs;
+	result.held = result.outcome.state == STATE_SKIPPED && condition_holds(task);
+	result.by = d->by;
+	return result;
+}
+
 static void
 end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 {
 	const struct task *task = asked->task;
 	struct segment *segment = task->segment;
-	struct rec_result result = task_payload_result(d->tree, asked->text, task);
+	struct task_ending end = { .source = task_node(task), .has_retry = task->retry_there };
+	struct rec_result result;
 
-	assert(reason_by_state[asked->request->end] != END_NONE);
 	assert(asked->out);
-	result.outcome.state = asked->request->end;
-	result.outcome.reason_code = reason_by_state[result.outcome.state];
-	result_set_remark(&d->plan->arena, &result, asked->request->wanted.by, asked->request->wanted.reason);
-	result.attempt = task->runs;
-	result.held = result.outcome.state == STATE_SKIPPED && condition_holds(task);
-	result.by = d->by;
+	/* The members of an abandoned job were never accepted, so they get no result. */
+	if (asked->request->end != STATE_DISCARDED) {
+		result = build_result(d, asked);
+		end.result = &result;
+		end.task_hooks = asked->text->hooks;
+		end.queue_hooks = segment->queue->hooks;
+	}
+	if (task->is_job && task->job)
+		add_job_end(d, txn, asked, &result);
 	if (segment->closing.done_missing)
 		txn_create(txn, segment_dir(segment, NODE_DONE_SEG), NULL);
-	segment->closing.done_missing = false;
-	add_task_end(d->plan, txn->multi,
-	    &(struct task_ending){ .source = task_node(task),
-		.has_retry = task->retry_there,
-		.result = &result,
-		.task_hooks = asked->text->hooks,
-		.queue_hooks = segment->queue->hooks });
+	if (segment->closing.retry_missing)
+		txn_create(txn, segment_dir(segment, NODE_RETRY_SEG), NULL);
+	segment->closing.done_missing = segment->closing.retry_missing = false;
+	add_task_end(d->plan, txn->multi, &end);
 	for (const struct condition_znode *znode = task->conditions ? task->conditions->znodes : NULL; znode;
 	     znode = znode->next)
 		txn_delete(txn, condition_node(task->conditions, znode), ANY_VERSION);
@@ -67,7 +120,11 @@ end_made(struct dispatcher *d, struct request_item *asked)
 	const enum task_state state = asked->request->end;
 	struct task *task = asked->task;
 
-	plan_note(d->plan, NOTE_INFO, "task %s: %s while it waited", task_words(d->tree, task), task_state_word(state));
+	if (task->is_job)
+		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_words(d->tree, task), task_state_word(state));
+	else if (!task->job) /* a job may have a million members */
+		plan_note(d->plan, NOTE_INFO, "task %s: %s while it waited", task_words(d->tree, task),
+		    task_state_word(state));
 	counters_end(d->tree, number_ended(&task->segment->queue->counts, state));
 	asked->request->cancelled++;
 	condition_forget(d->tree, task->conditions);
@@ -83,8 +140,18 @@ end_refused(struct dispatcher *d, struct request_item *asked, const struct zk_re
 		task->segment->closing.done_missing = true;
 		return false;
 	}
-	if (reply_refused(reply, OP_CREATE, NODE_DONE_SEG, RC_NODEEXISTS))
+	if (reply_refused(reply, OP_CREATE, NODE_MARK, RC_NONODE)) {
+		task->segment->closing.retry_missing = true;
 		return false;
+	}
+	if (reply_refused(reply, OP_CREATE, NODE_DONE_SEG, RC_NODEEXISTS) ||
+	    reply_refused(reply, OP_CREATE, NODE_RETRY_SEG, RC_NODEEXISTS))
+		return false;
+	if (reply_refused(reply, OP_DELETE, NODE_JOB, RC_NONODE)) {
+		read_want(d->tree, task->job->read); /* somebody has deleted it, or an answer was lost */
+		task_doubt(d->tree, task);
+		return true;
+	}
 	task_quarantine(d->tree, task, arena_printf(&d->plan->arena, "it cannot be ended: %s", rc_word(reply->rc)));
 	return true;
 }

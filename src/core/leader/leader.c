@@ -136,6 +136,7 @@ leader_run(struct dispatcher *d)
 		retry_unreadable(d);
 		for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 			run_queue(d, queue);
+		job_run(d);
 		memory_budget_run(d);
 		candidate_record_run(d);
 		checkpoint_run(d);

@@ -34,7 +34,8 @@ segment_bytes(const struct segment *segment)
 		bytes += ZNODE_BYTES + segment->batches[i].bytes;
 	}
 	assert(shared <= segment->task_count);
-	bytes += segment->condition_count * (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
+	bytes += (segment->condition_count + (segment->pins ? segment->mark_count : 0)) *
+	    (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
 	return bytes + segment->retry_bytes + segment->task_count * (int64_t)ZNODE_BYTES +
 	    (segment->task_count - shared) * mean(segment->looked_bytes, segment->looked);
 }

@@ -19,6 +19,7 @@
 
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/quarantine.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -106,7 +107,7 @@ on_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 static size_t
 bytes_of(const struct request_item *asked)
 {
-	size_t bytes = asked->text ? asked->text->len : 0;
+	size_t bytes = asked->text ? asked->text->len + asked->text->job_bytes : 0;
 
 	for (const struct condition_znode *znode = asked->task->conditions ? asked->task->conditions->znodes : NULL;
 	     znode; znode = znode->next)
@@ -191,7 +192,8 @@ static void
 start_task_change(struct dispatcher *d, struct request_item *asked, const struct request_action *work)
 {
 	struct task *task = asked->task;
-	const bool reads = work == &end_work || (work == &update_work && update_wants_text(asked));
+	const bool reads = (work == &end_work && asked->request->end != STATE_DISCARDED) ||
+	    (work == &update_work && update_wants_text(asked));
 
 	asked->text = reads ? xcalloc(1, sizeof *asked->text) : NULL;
 	if (task->phase != TASK_CLAIMED)
@@ -293,8 +295,8 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 
 	if (!acquire_task(d, task))
 		return;
-	if (wanted->wrong) {
-		request_queue_stand(asked);
+	if (wanted->wrong || (wanted->cancel && task->is_job && task->job && !job_is_drained(task->job))) {
+		request_queue_stand(asked); /* the members of a job end before it */
 	} else if (wanted->cancel) {
 		start_task_change(d, asked, &end_work);
 	} else if (wants_change(asked)) {

@@ -156,8 +156,6 @@ add_retry(struct dispatcher *d, struct txn *txn, struct claim *claim)
 	record.retry.suspect = suspect_after(claim);
 	record.retry.delay_ms = 0;
 	retry_add(&d->plan->arena, &record.retry, &attempt, "its worker was lost", d->by, d->wall_ms);
-	if (claim->retry_folder)
-		txn_create(txn, node_of_segment(NODE_RETRY_SEG, task->segment->queue->name, task->segment->seg), NULL);
 	if (create)
 		txn_create(txn, task_retry_node(task), &record);
 	else
@@ -209,6 +207,8 @@ add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool besid
 	assert(claim->phase == CLAIM_REVOKING);
 	if (!beside)
 		txn_delete(txn, claim_node(claim), unmarked ? 0 : ANY_VERSION);
+	if (claim->retry_folder)
+		txn_create(txn, segment_dir(claim->task->segment, NODE_RETRY_SEG), NULL);
 	if (claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD)
 		add_retry(d, txn, claim);
 	else if (claim->fate != FATE_CLAIM_ONLY)
@@ -283,7 +283,8 @@ handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_
 		claim->retry_set = true;
 	} else if (reply_refused(reply, OP_DELETE, NODE_RETRY, RC_NONODE))
 		claim->retry_gone = true;
-	else if (reply_refused(reply, OP_CREATE, NODE_RETRY, RC_NONODE))
+	else if (reply_refused(reply, OP_CREATE, NODE_RETRY, RC_NONODE) ||
+	    reply_refused(reply, OP_CREATE, NODE_MARK, RC_NONODE))
 		claim->retry_folder = true;
 	else if (reply_refused(reply, OP_SET, NODE_RETRY, RC_NONODE)) {
 		claim->retry_create = true;

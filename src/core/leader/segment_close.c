@@ -179,7 +179,7 @@ report_stuck(struct dispatcher *d, struct segment *segment, const char *why)
 	retry_after(d, segment, STRANGER_PAUSE_MS);
 }
 
-/* ---- retry records whose tasks are gone ---- */
+/* ---- retry records whose tasks are gone, and marks whose jobs are ---- */
 
 static void
 on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -192,6 +192,13 @@ on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 		plan_note(d->plan, NOTE_WARNING, "queue %s: retry records of segment %u cannot be deleted: %s",
 		    segment->queue->name, segment->seg, rc_word(reply->rc));
 	retry_after(d, segment, RETRY_PAUSE_MS);
+}
+
+/* A segment is closed only when no job needs its marks any more. */
+static bool
+is_orphan(const struct node *node)
+{
+	return node->kind == NODE_RETRY || node->kind == NODE_MARK;
 }
 
 static void
@@ -210,14 +217,14 @@ on_orphans_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		return;
 	}
 	for (int i = 0; i < reply->child_count; i++)
-		count += reply->children[i].kind == NODE_RETRY;
+		count += is_orphan(&reply->children[i]);
 	if (!count) {
 		report_stuck(d, segment, "znodes among its retry records that are not zkq's");
 		return;
 	}
 	struct txn *txn = txn_new(d, "delete-retries", on_orphans_deleted, segment);
 	for (int i = 0; i < reply->child_count && count > 0; i++)
-		if (reply->children[i].kind == NODE_RETRY && count-- <= DELETES_MAX)
+		if (is_orphan(&reply->children[i]) && count-- <= DELETES_MAX)
 			txn_delete(txn, reply->children[i], ANY_VERSION);
 	segment->refs += txn != NULL;
 }
@@ -378,7 +385,7 @@ process_segment(struct dispatcher *d, struct segment *segment)
 		return;
 	}
 	if (!segment->final || segment->task_count || segment->doubts || batches_left(segment) ||
-	    segment->seg >= queue->tail_seg || segment->conditions)
+	    segment->seg >= queue->tail_seg || segment->conditions || segment->pins || segment->exit_count)
 		return;
 	assert(!closing->results);
 	closing->under_way = true;

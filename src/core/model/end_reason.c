@@ -17,6 +17,8 @@ static const struct {
 	[END_QUEUE_FULL] = { "QueueFull", "the queue is full: submit it again later" },
 	[END_START_DEADLINE] = { "StartDeadline", "not started in time" },
 	[END_DEPENDENCY] = { "DependencyNotMet", "a dependency can no longer be met" },
+	[END_MAX_FAILS] = { "MaxFails", "too many tasks of its job have failed" },
+	[END_MEMBERS] = { "MembersFailed", "not all tasks of the job succeeded" },
 	[END_RETRIES_EXHAUSTED] = { "RetriesExhausted", "retries used up" },
 	[END_CRASH_LIMIT] = { "CrashLimit", "crash limit" },
 	[END_WORKER_LOST] = { "WorkerLost", "worker lost" },

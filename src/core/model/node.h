@@ -90,7 +90,7 @@ enum condition_kind {
 	/* Of a member of a job: */
 	CONDITION_NEEDS,     /* the members with these numbers have ended as done */
 	CONDITION_NEEDS_ANY, /* ... have ended */
-	CONDITION_FINAL,     /* all members without this condition have ended */
+	CONDITION_FINAL,     /* always met: the member runs even if its job is cancelled or stopped by max-fails */
 	/* Of the entry of a job. They apply to the start of each member: */
 	CONDITION_MAX_RUNNING, /* fewer members than this have a claim */
 	CONDITION_MAX_FAILS,   /* no more members than this have failed */

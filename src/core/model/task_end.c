@@ -33,7 +33,9 @@ static void
 add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
     const struct rec_result *result)
 {
-	const struct hooks *const both[] = { end->task_hooks, end->queue_hooks };
+	/* For the queue, a job ends once. */
+	const struct hooks *const both[] = { end->task_hooks,
+		token_is_member(result->token, NULL, NULL) ? NULL : end->queue_hooks };
 	const enum task_state state = result->outcome.state;
 	/* A discarded task has fired its hooks when it became a dead letter. */
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;

@@ -12,6 +12,7 @@ enum reason {
 	REASON_CANCELLING,  /* somebody asked for its end */
 	REASON_HELD,        /* somebody wants it to wait */
 	REASON_DEPENDENCY,  /* another task must end first */
+	REASON_SUBMITTING,  /* its job has not been accepted */
 	REASON_NO_LEADER,   /* nobody leads: nothing is assigned */
 	REASON_TAKING_OVER, /* ... or a new leader is still reading the tree */
 	REASON_INBOX,       /* not taken over from the inbox yet */
@@ -20,6 +21,7 @@ enum reason {
 	REASON_DELAYED,     /* its last attempt failed or asked for it: not before a time */
 	REASON_UNREADABLE,  /* a part of it cannot be read */
 	REASON_QUEUE_PAUSED,
+	REASON_JOB_LIMIT,     /* as many members run as its job allows */
 	REASON_CLASS_UNKNOWN, /* the class in its name is not in the tree */
 	REASON_CLASS_INVALID, /* ... cannot be read, or is not what its name says */
 	REASON_NO_WORKER,     /* none is registered that serves the queue */

@@ -6,6 +6,7 @@
 #include "core/tree/awaited.h"
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -214,6 +215,7 @@ on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		if (task && task->phase == TASK_UNREAD)
 			task->retry_known = false;
 	}
+	job_marks_listed(tree, segment, reply, true);
 	segment->retries_listed = true;
 	read_free(tree, read);
 	segment->retries = NULL;
@@ -252,6 +254,7 @@ listing_vanished(struct tree *tree, struct segment *segment)
 	struct queue *queue = segment->queue;
 
 	segment->gone = true;
+	job_marks_listed(tree, segment, NULL, false);
 	segment->refs++; /* not to be freed while its tasks go */
 	for (uint32_t i = segment->task_count; i-- > 0;) {
 		struct task *task = segment->tasks[i];
@@ -277,6 +280,7 @@ void
 listing_forget(struct tree *tree, struct segment *segment)
 {
 	condition_free_all(tree, segment); /* they point to the tasks */
+	job_marks_listed(tree, segment, NULL, false);
 	while (segment->task_count) {
 		struct task *task = segment->tasks[--segment->task_count];
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/tree/class.h"
+#include "core/tree/job.h"
 #include "core/tree/listing.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -61,6 +62,8 @@ forget_contents(struct tree *tree, struct queue *queue)
 	assert(!queue->claimed && !queue->requests.all);
 	while (queue->segments) /* from the end: who waits last leaves a heap at once */
 		listing_forget(tree, ELMT_FROM_HH(queue->segments->hh.tbl, queue->segments->hh.tbl->tail));
+	while (queue->jobs)
+		job_free(tree, queue->jobs);
 	HASH_ITER (hh, queue->classes, class, next_class)
 		class_free(tree, class);
 	assert(!queue->waiting && !queue->delayed);
@@ -505,8 +508,14 @@ void
 queue_notify(struct tree *tree, struct queue *queue, const struct node *node)
 {
 	struct segment *segment;
+	const struct job *job;
 
 	switch (node->kind) {
+	case NODE_JOB:
+		job = job_find(queue, node->task.token);
+		if (job && job->standing != JOB_ACCEPTED)
+			read_want(tree, job->read);
+		break;
 	case NODE_QUEUE:
 		read_want(tree, queue->config);
 		break;

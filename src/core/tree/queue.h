@@ -52,6 +52,7 @@ struct queue {
 	bool tail_lost;                         /* ... the open segment, too */
 	struct segment *segments;
 	struct class *classes;
+	struct job *jobs; /* hash by token */
 	struct requests requests;
 	/* tasks by phase, and how they ended */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;

@@ -2,10 +2,12 @@
 #include "core/tree/request.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/request_queue.h"
@@ -144,6 +146,8 @@ find_task(struct tree *tree, struct request_item *asked)
 	if (task) {
 		set_stage(asked, ASKED_TASK);
 		request_queue_attach(asked, task);
+		if (task->is_job && task->job)
+			job_changed(tree, task->job);
 		/* Not to be assigned while its request waits for its turn; task_proceed() comes back to the request. */
 		if (task->phase == TASK_WAITING)
 			task_move(tree, task, TASK_UNREAD);
@@ -232,6 +236,7 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 	request->wanted.worker = arena_string(&request->arena, wanted->worker);
 	request->wanted.wrong = arena_string(&request->arena, wanted->wrong);
 	request->wanted.tasks = NULL;
+	snprintf(request->max_running, sizeof request->max_running, "%d", wanted->max_running);
 	request->wanted.task_count = 0;
 	request->count = request->left = request->written = count;
 	for (int i = 0; (token = request_token(wanted, request->key.token, i)); i++) {

@@ -55,6 +55,7 @@ struct request {
 	struct read *get;
 	struct arena arena; /* of: */
 	struct rec_request wanted;
+	char max_running[12];       /* that of wanted, as the text of a condition */
 	struct request_item *asked; /* one for each task */
 	int count, left;            /* left: not over */
 	int standing;  /* of these: that wait until a worker gives the task back, or for an earlier request */

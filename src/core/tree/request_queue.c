@@ -69,7 +69,8 @@ replaces(const struct request_item *later, const struct request_item *earlier)
 	    (old->hold < 0 || new->hold >= 0) && (!old->worker || new->worker) &&
 	    (changed || old->priority < 0 || new->priority >= 0) &&
 	    (changed || old->time_limit_ms < 0 || new->time_limit_ms >= 0) &&
-	    (old->start_at_ms < 0 || new->start_at_ms >= 0) && (!old->no_deps || new->no_deps);
+	    (old->start_at_ms < 0 || new->start_at_ms >= 0) && (!old->no_deps || new->no_deps) &&
+	    (!old->max_running || new->max_running);
 }
 
 void
@@ -224,7 +225,7 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 void
 request_queue_end(struct task *task, enum task_state state, const char *reason)
 {
-	assert(state == STATE_EXPIRED || state == STATE_SKIPPED);
+	assert(state == STATE_EXPIRED || state == STATE_SKIPPED || task->job);
 	if (task->segment->queue->requests.over)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)

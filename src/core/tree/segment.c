@@ -226,7 +226,7 @@ segment_next_changed(struct tree *tree)
 void
 segment_free(struct tree *tree, struct segment *segment)
 {
-	assert(segment->task_count == 0);
+	assert(segment->task_count == 0 && segment->exit_count == 0);
 	assert(segment->doubts == 0);
 	assert(tree->segments > 0);
 	looked_at(tree, segment);
@@ -235,6 +235,8 @@ segment_free(struct tree *tree, struct segment *segment)
 	read_free(tree, segment->closing.results);
 	read_free(tree, segment->list);
 	read_free(tree, segment->retries);
+	read_free(tree, segment->marks);
+	free(segment->exits);
 	HASH_DEL(segment->queue->segments, segment);
 	tree->segments--;
 	free(segment->tasks);

@@ -10,6 +10,7 @@
 #include "core/tree/tree.h"
 
 struct conditions;
+struct member_exit;
 struct task;
 
 #define SAMPLES_MAX 4 /* results looked at to estimate the bytes of a segment: only the sum of many segments matters */
@@ -64,6 +65,12 @@ struct segment {
 	struct conditions *conditions; /* hash by token */
 	uint32_t condition_count;      /* znodes */
 	int refs;                      /* transactions that are out and point here */
+	/* Members of jobs: job.h */
+	struct read *marks;        /* of retry/<seg>; NULL until a member ends */
+	struct member_exit *exits; /* the unsettled ones */
+	int exit_count, exit_room;
+	int pins;            /* jobs that need its marks */
+	uint32_t mark_count; /* in the last listing */
 	struct closing closing;
 };
 

@@ -9,6 +9,7 @@
 #include "core/tree/awaited.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/quarantine.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -83,12 +84,14 @@ ready_list(const struct task *task)
 
 /* Counts the task in its phase: one more or one less. */
 static void
-count_task(struct tree *tree, const struct task *task, int more)
+count_task(struct tree *tree, struct task *task, int more)
 {
 	struct segment *segment = task->segment;
 	struct queue *queue = segment->queue;
 
 	assert(more == 1 || more == -1);
+	if (task->job)
+		job_task_count(tree, task, more);
 	switch ((enum phase)task->phase) {
 	case TASK_WAITING:
 		assert(more > 0 || (queue->waiting > 0 && tree->waiting >= queue->waiting));
@@ -115,6 +118,7 @@ count_task(struct tree *tree, const struct task *task, int more)
 		tree->held += (uint64_t)more;
 		break;
 	case TASK_BLOCKED:
+	case TASK_GATED:
 		assert(more > 0 || queue->blocked > 0);
 		queue->blocked += (uint32_t)more;
 		break;
@@ -131,6 +135,7 @@ count_task(struct tree *tree, const struct task *task, int more)
 	case TASK_UNREAD:
 	case TASK_READING:
 	case TASK_ENDING:
+	case TASK_JOB:
 		break;
 	}
 }
@@ -145,7 +150,8 @@ task_leave(struct tree *tree, struct task *task)
 		heap_remove(&tree->delayed, task, &by_delay);
 	else if (task->phase == TASK_READING)
 		read_free(tree, task->aux.fetch);
-	else if ((task->phase == TASK_HELD || task->phase == TASK_BLOCKED) && task->seen_ms < tree->now_ms)
+	else if ((task->phase == TASK_HELD || task->phase == TASK_BLOCKED || task->phase == TASK_GATED) &&
+	    task->seen_ms < tree->now_ms)
 		task->seen_ms = tree->now_ms; /* it waits from now on, or when its delay is over */
 	task->phase = TASK_UNREAD;
 	task->aux.fetch = NULL;
@@ -195,21 +201,30 @@ task_new(struct tree *tree, struct segment *segment, const struct task_name *nam
 	task->seen_ms = tree->now_ms;
 	segment_put(tree, segment, task);
 	condition_task_known(task);
+	job_task_new(tree, task);
 	if (!class->tasks++ && class->phase != CLASS_KNOWN)
 		read_want(tree, class->read);
 	return task;
 }
 
-void
-task_free(struct tree *tree, struct task *task)
+static void
+release_task(struct tree *tree, struct task *task, bool ended)
 {
 	assert(task->phase != TASK_CLAIMED);
 	assert(!task->asked);
 	assert(task->class->tasks > 0);
 	task_move(tree, task, TASK_UNREAD);
 	task->class->tasks--;
+	if (task->job)
+		job_task_gone(tree, task, ended);
 	free(task->avoid);
 	segment_release(task->segment, task);
+}
+
+void
+task_free(struct tree *tree, struct task *task)
+{
+	release_task(tree, task, false);
 }
 
 void
@@ -223,7 +238,7 @@ task_gone(struct tree *tree, struct task *task)
 	awaited_gone(tree, task);
 	condition_task_ended(task);
 	segment_drop(tree, segment, task);
-	task_free(tree, task);
+	release_task(tree, task, true);
 	segment_changed(tree, segment);
 }
 
@@ -342,6 +357,31 @@ task_park(struct tree *tree, struct task *task, enum phase phase)
 	read_want(tree, list);
 }
 
+/*
+ * Returns the phase in which a member must wait for its job, or TASK_UNREAD if the job admits it. If it can never
+ * start, this also asks for its end; an observer only shows it as waiting.
+ */
+static enum phase
+consult_job(struct tree *tree, struct task *task)
+{
+	const struct job *job = task->job;
+	uint32_t failed;
+
+	job_admit(tree, task, false);
+	if (job_stops(task)) {
+		if (!tree->once)
+			request_queue_end(task, job->stop.state, job->stop.reason);
+		return TASK_GATED;
+	}
+	const enum needs needs = job->known ? job_check_needs(tree, task, &failed) : NEEDS_MET;
+	if (needs == NEEDS_FAILED && !tree->once)
+		request_queue_end(task, STATE_SKIPPED,
+		    arena_printf(&tree->plan->arena, "member %u of its job did not succeed", failed));
+	if (needs != NEEDS_MET)
+		return TASK_BLOCKED;
+	return job->open && job->admitted < job->limit ? TASK_UNREAD : TASK_GATED;
+}
+
 void
 task_proceed(struct tree *tree, struct task *task)
 {
@@ -361,7 +401,9 @@ task_proceed(struct tree *tree, struct task *task)
 		    read_start(tree, REQ_GET, task_retry_node(task), REC_RETRY, false, on_retry_read, task);
 		return;
 	}
-	const int64_t missed_ms = condition_missed_ms(tree, task);
+	const enum phase job_phase = task->is_job ? TASK_JOB : task->job ? consult_job(tree, task) : TASK_UNREAD;
+	/* The deadline of a job applies only until a member has started: job_gate.c. */
+	const int64_t missed_ms = task->is_job ? 0 : condition_missed_ms(tree, task);
 	if (missed_ms)
 		request_queue_end(task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
 	set_start(tree, task);
@@ -377,6 +419,8 @@ task_proceed(struct tree *tree, struct task *task)
 		else
 			task_move(tree, task, TASK_DELAYED);
 		plan_wake(tree->plan, task->seen_ms);
+	} else if (job_phase != TASK_UNREAD) {
+		task_move(tree, task, job_phase);
 	} else if (condition_to(task)) {
 		task_park(tree, task, TASK_BOUND);
 	} else {
@@ -388,7 +432,7 @@ bool
 task_is_parked(const struct task *task)
 {
 	return task->phase == TASK_HELD || task->phase == TASK_BLOCKED || task->phase == TASK_BOUND ||
-	    (task->phase == TASK_DELAYED && task->conditions);
+	    task->phase == TASK_GATED || task->phase == TASK_JOB || (task->phase == TASK_DELAYED && task->conditions);
 }
 
 void

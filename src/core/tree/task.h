@@ -16,6 +16,7 @@ struct request_item;
 struct claim;
 struct class;
 struct conditions;
+struct job;
 
 enum phase {
 	TASK_UNREAD,      /* in no list: something about it must be read first, or decided in this step */
@@ -28,6 +29,8 @@ enum phase {
 	TASK_HELD,        /* a condition of it is never met by itself: condition.h */
 	TASK_BLOCKED,     /* it waits for the end of another task */
 	TASK_BOUND,       /* it is for one worker, which gets it from leader/migrate.c */
+	TASK_GATED,       /* a member that its job does not admit yet: job_gate.h */
+	TASK_JOB,         /* the entry of a job, which waits for its members */
 	TASK_QUARANTINED, /* cannot be read or checked: quarantine.h */
 };
 
@@ -43,6 +46,7 @@ struct task {
 	uint64_t key_hash;
 	int64_t seen_ms; /* it waits since then, as far as is known; later than now: it is not to be started before */
 	uint32_t seq;
+	uint32_t number;     /* of a member of a job */
 	uint32_t runs;       /* of the retry record, when retry_known */
 	uint16_t retry_size; /* of that record, as it was read */
 	uint8_t priority;
@@ -53,12 +57,14 @@ struct task {
 	bool back : 1;            /* a worker gave it back: what its retry record tells beyond runs is to be counted */
 	bool whole : 1;           /* as in its name */
 	bool is_job : 1;          /* it is the entry of a job */
+	bool admitted : 1;        /* it counts against the limit of its job */
 	bool quarantine_said : 1; /* that it is quarantined */
 	bool awaited : 1;         /* others wait for its end: awaited.h */
 	bool aged : 1;            /* it was asked for how long it had waited before */
 	char token[TOKEN_MAX + 1];
 	struct request_item *asked;    /* what people ask of it: request_queue.h */
 	struct conditions *conditions; /* what must be so before it starts; NULL = nothing */
+	struct job *job;               /* of which it is the entry or a member; else NULL */
 	char *avoid;                   /* the worker on which its last attempt did not end well, or NULL */
 };
 
@@ -81,7 +87,7 @@ void task_proceed(struct tree *tree, struct task *task);
 /* Requests about it have come or gone: the first of them is looked at; without any it goes on. */
 void task_check_requests(struct tree *tree, struct task *task);
 /*
- * It can or may never start any more: whoever leads ends it in that state, STATE_EXPIRED or STATE_SKIPPED, also if it
+ * It can or may never start any more: whoever leads ends it in that state, such as STATE_SKIPPED, also if it
  * is held or its queue is paused; tasks that are told so in one step end together. Its result has the reason, which is
  * copied. Nothing becomes of this if a worker turns out to have the task, so say it again when the task has come back.
  */

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "core/model/job.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -37,6 +38,18 @@ on_history_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 }
 
 static void
+on_job_data_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct task_payload *text = read->owner;
+
+	text->has_job_data = reply->rc != RC_NONODE;
+	if (reply->rc == RC_OK && !reply->bad)
+		text->job_data = job_data_copy(&text->arena, &reply->record.job_data);
+	text->job_bytes = (size_t)reply->stat.length + MEMBER_LISTS_MAX;
+	notify_owner(tree, text);
+}
+
+static void
 keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const struct rec_task *task)
 {
 	assert(!text->known && !text->text);
@@ -50,6 +63,13 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		text->submitter = xstrdup(task->submitter);
 		text->command = xstrdup(task->command);
 		text->hooks = hooks_copy(&text->arena, task->hooks);
+	}
+	if (text->task->is_job) {
+		read_free(tree, text->out);
+		text->out = read_start(tree, REQ_GET,
+		    node_job(NODE_JOB_DATA, text->task->segment->queue->name, text->task->token), REC_JOB_DATA, false,
+		    on_job_data_read, text);
+		return;
 	}
 	if (rc == RC_NONODE || !text->task->retry_there) {
 		notify_owner(tree, text);

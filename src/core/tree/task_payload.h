@@ -35,6 +35,10 @@ struct task_payload {
 	struct history *past;      /* its retry record, or NULL */
 	const struct hooks *hooks; /* in arena; NULL = none */
 	struct arena arena;
+	/* Of the entry of a job: */
+	bool has_job_data;
+	struct rec_job_data job_data; /* in arena */
+	size_t job_bytes;             /* an upper bound for what the job adds to its result */
 };
 
 /*

@@ -7,6 +7,7 @@
 
 #include "core/tree/age.h"
 #include "core/tree/awaited_lookup.h"
+#include "core/tree/job_gate.h"
 #include "core/tree/limit.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -73,7 +74,7 @@ tree_stop(struct tree *tree)
 	assert(!tree->delayed.count && !tree->times.count);
 	assert(!tree->moves && !tree->unsettled && !tree->awaited);
 	assert(!tree->segments && !tree->changed && !tree->batches);
-	assert(!tree->round.queues);
+	assert(!tree->round.queues && !tree->jobs_due && !tree->job_count);
 	*tree = (struct tree){ .plan = tree->plan,
 		.now_ms = tree->now_ms,
 		.wall_ms = tree->wall_ms,
@@ -202,5 +203,6 @@ tree_run(struct tree *tree)
 	request_run(tree);
 	awaited_lookup_run(tree);
 	task_run_delayed(tree);
+	job_gate_run(tree);
 	age_run(tree);
 }

@@ -36,6 +36,7 @@ struct limit_set;
 struct awaited;
 struct lost_numbers;
 struct conditions;
+struct job;
 struct queue;
 struct read;
 struct segment;
@@ -77,6 +78,8 @@ struct tree {
 	struct awaited *awaited;  /* hash by id: tasks that others wait for; */
 	struct awaited *awaited_new, *awaited_sought, *awaited_ended; /* ... lists */
 	struct conditions *unsettled; /* list of those of which something has ended, or that have come back */
+	struct job *jobs_due;         /* list of those that have changed: job.h */
+	uint32_t job_count;
 	struct heap delayed;
 	struct heap times;          /* conditions with a time that is still to come: condition.h */
 	struct batch_text *batches; /* hash: being read, task_payload.c */
@@ -97,6 +100,7 @@ struct tree {
 	bool record_due;
 	bool known_due;         /* ... something that may change often: what is reserved, what cannot be read */
 	bool aged;              /* a task has waited for longer than was known */
+	bool job_recall_due;    /* a job no longer wants some of the members that workers have */
 	bool no_queue;          /* there is none at all */
 	enum node_kind missing; /* a part of the tree that was to be listed; NODE_STRANGER = none is missing */
 	const char *over;       /* why nothing that is known counts any more: all must be read anew, in a new session */

@@ -7,6 +7,7 @@
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/match.h"
 #include "core/tree/queue.h"
 #include "core/tree/request_queue.h"
@@ -248,6 +249,8 @@ is_cancelled(const struct task *task)
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->wanted.cancel && !asked->request->own && asked->stage != ASKED_OVER)
 			return true;
+	if (task->job && !task->is_job && job_stops(task) && task->job->stop.state == STATE_CANCELLED)
+		return true;
 	return task->segment->queue->delete_force ||
 	    (task->phase == TASK_CLAIMED && task->aux.claim->orders & 1 << VERB_KILL);
 }
@@ -268,6 +271,20 @@ is_held(const struct task *task)
 	return condition_holds(task);
 }
 
+/* Returns the entry of a job that keeps the task from starting, or NULL. */
+static const struct task *
+closed_entry(const struct task *task)
+{
+	return task->phase == TASK_GATED && task->job->known && !task->job->open ? task->job->entry : NULL;
+}
+
+/* By another task, or by members of its job. */
+static bool
+is_blocked(const struct task *task)
+{
+	return condition_blocks(task) || task->phase == TASK_BLOCKED;
+}
+
 enum task_state
 waiting_state(const struct task *task)
 {
@@ -275,10 +292,14 @@ waiting_state(const struct task *task)
 
 	if (task->phase == TASK_CLAIMED && !waiting_is_next(task))
 		return cancelled ? STATE_STOPPING : STATE_RUNNING;
+	if (task->is_job && task->job && task->job->started_ms && (cancelled || task->job->open))
+		return cancelled ? STATE_STOPPING : STATE_RUNNING;
+	if (closed_entry(task) && !cancelled && !is_cancelled(closed_entry(task)))
+		return waiting_state(closed_entry(task));
 	if (cancelled)
 		return STATE_WAITING;
 	return is_held(task)              ? STATE_HELD
-	    : condition_blocks(task)      ? STATE_BLOCKED
+	    : is_blocked(task)            ? STATE_BLOCKED
 	    : task->phase == TASK_DELAYED ? STATE_DELAYED
 					  : STATE_WAITING;
 }
@@ -315,8 +336,14 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return claimed_reason(tree, task);
 	if (is_held(task))
 		return REASON_HELD;
-	if (condition_blocks(task))
+	if (is_blocked(task))
 		return REASON_DEPENDENCY;
+	if (closed_entry(task) && closed_entry(task)->phase != TASK_JOB)
+		return waiting_reason(tree, closed_entry(task));
+	if (task->job && !task->job->entry && task->job->standing != JOB_ACCEPTED)
+		return REASON_SUBMITTING;
+	if (task->phase == TASK_JOB && task->job && task->job->started_ms && task->job->claimed)
+		return REASON_NONE;
 	if (!tree->leads.there || tree->leads.reading)
 		return waiting_in_inbox(tree);
 	if (task->phase == TASK_DELAYED)
@@ -333,6 +360,10 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return claimed_reason(tree, task);
 	case TASK_BOUND:
 		return bound_reason(tree, task);
+	case TASK_GATED:
+		return task->job->stop.state ? REASON_CANCELLING : task->job->open ? REASON_JOB_LIMIT : REASON_UNKNOWN;
+	case TASK_JOB:
+		return task->job && task->job->live ? waiting_reason(tree, job_first_member(task->job)) : REASON_READY;
 	case TASK_WAITING:
 		return waiting_line(tree, task->class, task->priority, task->suspect);
 	default:

@@ -74,6 +74,7 @@ struct claim {
 	bool gone, whole_task; /* no such task; whole_task: read the task itself, not its batch */
 	struct class_known *class;
 	struct batch *batch;
+	struct batch *shared;   /* the fields that the members of its job share, as the only item; NULL = not needed */
 	struct payload own;     /* of a task without batch: see payload_of() */
 	struct arena own_arena; /* of own.hooks */
 	bool has_retry;         /* there is a retry record: deleted when the task ends */

@@ -20,6 +20,28 @@ fetch_done(const struct claim *claim)
 	    claim->class->reading == READ_HAVE;
 }
 
+static bool
+lacks_shared(const struct claim *claim)
+{
+	return claim->state == CLAIM_SEEN && claim->payload == READ_HAVE && payload_of(claim)->job_files &&
+	    (!claim->shared || claim->shared->reading != READ_HAVE);
+}
+
+/* The script and the sent files of a job are read once for all of its members. */
+static void
+read_shared(struct worker *worker, struct claim *claim)
+{
+	char job[TOKEN_LEN + 1] = "";
+
+	memcpy(job, claim->node.task.token, TOKEN_LEN);
+	struct batch *shared = payload_shared(worker, claim, job);
+	if (shared->reading != READ_NOT)
+		return;
+	shared->reading = READ_ASKED;
+	worker->reading.busy++;
+	plan_get(worker->plan, TAG_BATCH, shared->id, node_job(NODE_JOB_DATA, shared->queue, job), REC_JOB_DATA, false);
+}
+
 /* Something was read that the claim waits for: if it was the last, the claim gets on. */
 static void
 check_complete(struct worker *worker, struct claim *claim)
@@ -32,7 +54,11 @@ check_complete(struct worker *worker, struct claim *claim)
 		claim_leave(worker, claim, LEAVE_TASKLESS);
 		return;
 	}
-	const char *invalid = payload_of(claim)->invalid;
+	worker->reading.wanted |= lacks_shared(claim) && !claim->shared;
+	if (lacks_shared(claim))
+		return;
+	const char *invalid = claim->shared && claim->shared->gone ? "the script and files of its job cannot be read"
+								   : payload_of(claim)->invalid;
 	if (invalid) {
 		struct outcome outcome = { .state = STATE_DEAD, .reason_code = END_INVALID, .log_complete = true };
 
@@ -171,6 +197,20 @@ read_payload(struct worker *worker, struct claim *claim)
 }
 
 static void
+keep_batch(struct batch *batch, const struct zk_reply *reply)
+{
+	const enum record_kind kind = reply->rc == RC_OK && !reply->bad ? reply->record.kind : REC_NONE;
+	const char *shared = kind == REC_JOB_DATA ? reply->record.job_data.shared : NULL;
+
+	batch->gone = kind != REC_BATCH && !shared;
+	if (shared)
+		payload_keep_batch(batch,
+		    &(struct rec_batch){ &(struct rec_task){ .text = shared, .len = strlen(shared) }, 1 });
+	else if (!batch->gone)
+		payload_keep_batch(batch, &reply->record.batch);
+}
+
+static void
 batch_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	struct batch *batch = NULL;
@@ -186,14 +226,16 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->reading.wanted = true;
 	} else {
 		batch->reading = READ_HAVE;
-		batch->gone = reply->rc != RC_OK || reply->bad || reply->record.kind != REC_BATCH;
-		if (!batch->gone)
-			payload_keep_batch(batch, &reply->record.batch);
+		keep_batch(batch, reply);
 	}
 	batch->refs++; /* so that it outlives the loop */
 	for (int i = worker->claims.count - 1; i >= 0; i--) {
 		struct claim *claim = worker->claims.list[i];
 
+		if (claim->shared == batch) {
+			check_complete(worker, claim);
+			continue;
+		}
 		if (claim->batch != batch || claim->payload != READ_ASKED)
 			continue;
 		if (lost)
@@ -270,7 +312,8 @@ wants_reading(const struct claim *claim)
 	if (claim->state != CLAIM_SEEN && !claim->adopted)
 		return false;
 	return claim->payload == READ_NOT || claim->retry == READ_NOT || !claim->class ||
-	    claim->class->reading == READ_NOT;
+	    claim->class->reading == READ_NOT ||
+	    (lacks_shared(claim) && (!claim->shared || claim->shared->reading == READ_NOT));
 }
 
 static int
@@ -306,6 +349,8 @@ fetch_drive(struct worker *worker)
 				return;
 			}
 			queue_hooks_known(worker, wanted[i]->node.queue); /* early, so that the result need not wait */
+			if (lacks_shared(wanted[i]))
+				read_shared(worker, wanted[i]);
 			read_class(worker, wanted[i]);
 			read_retry(worker, wanted[i]);
 			read_payload(worker, wanted[i]); /* may settle the claim: last */

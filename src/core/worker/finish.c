@@ -45,7 +45,7 @@ carries_task(const struct claim *claim)
 static size_t
 estimate_size(const struct claim *claim, size_t *data)
 {
-	size_t size = CLAIM_BYTES + (2 + VERBS) * PATH_BYTES;
+	size_t size = CLAIM_BYTES + (3 + VERBS) * PATH_BYTES;
 
 	if (claim->past)
 		size += (size_t)claim->past->retry.attempt_count * ATTEMPT_BYTES;
@@ -414,6 +414,10 @@ repair_claim(struct worker *worker, struct claim *claim, const struct op_name *o
 		if (missing || there)
 			claim->has_retry = there;
 		return missing || there;
+	case NODE_MARK:
+		if (missing)
+			quarantine_repair(worker, claim, NODE_RETRY);
+		return missing;
 	case NODE_ORDER:
 		if (missing)
 			claim->orders &= ~(1u << op->verb);

@@ -32,6 +32,7 @@ payload_keep(struct claim *claim, const struct rec_task *task)
 	own->text = memcpy(xcalloc(own->len + 1, 1), task->text ? task->text : "", own->len);
 	own->policy = task->policy ? xmemdup(task->policy, sizeof *task->policy) : NULL;
 	own->noop = task->noop;
+	own->job_files = task->job_files;
 	own->hooks = hooks_copy(&claim->own_arena, task->hooks);
 	own->start_by_ms = task->when.by_ms;
 	own->name = xstrdup(task->name);
@@ -69,43 +70,73 @@ payload_trim(struct worker *worker)
 }
 
 static struct batch *
-new_batch(struct worker *worker, const struct node *claim, const char *token)
+new_batch(struct worker *worker, const char *queue, uint32_t seg, const char *token)
 {
 	struct batch *batch = xcalloc(1, sizeof *batch);
 
 	assert(strlen(token) <= TOKEN_MAX);
 	step_add(&worker->batches.list, &worker->batches.count, &worker->batches.room, batch);
 	batch->id = ++worker->batches.ids;
-	strcpy(batch->queue, claim->queue);
+	strcpy(batch->queue, queue);
 	strcpy(batch->token, token);
-	batch->seg = claim->seg;
+	batch->seg = seg;
+	return batch;
+}
+
+/* Returns a new reference to the batch, and makes it the most recently used one. */
+static struct batch *
+use_batch(struct worker *worker, const char *queue, uint32_t seg, const char *token)
+{
+	struct batch **list = worker->batches.list, *batch = NULL;
+	int place = worker->batches.count;
+
+	while (!batch && place > 0) {
+		struct batch *other = list[--place];
+
+		if (other->seg == seg && !strcmp(other->token, token) && !strcmp(other->queue, queue))
+			batch = other;
+	}
+	if (!batch) {
+		place = worker->batches.count;
+		batch = new_batch(worker, queue, seg, token);
+		list = worker->batches.list;
+	}
+	memmove(list + place, list + place + 1, (size_t)(worker->batches.count - 1 - place) * sizeof(struct batch *));
+	list[worker->batches.count - 1] = batch;
+	batch->refs++;
 	return batch;
 }
 
 struct batch *
 payload_batch(struct worker *worker, struct claim *claim, const char *token)
 {
-	struct batch **list = worker->batches.list, *batch = NULL;
-	int place = worker->batches.count;
+	if (!claim->batch)
+		claim->batch = use_batch(worker, claim->node.queue, claim->node.seg, token);
+	return claim->batch;
+}
 
-	if (claim->batch)
-		return claim->batch;
-	while (!batch && place > 0) {
-		struct batch *other = list[--place];
+/* They are kept like a batch in a segment that no queue can have. */
+struct batch *
+payload_shared(struct worker *worker, struct claim *claim, const char *job)
+{
+	if (!claim->shared)
+		claim->shared = use_batch(worker, claim->node.queue, UINT32_MAX, job);
+	return claim->shared;
+}
 
-		if (other->seg == claim->node.seg && !strcmp(other->token, token) &&
-		    !strcmp(other->queue, claim->node.queue))
-			batch = other;
-	}
-	if (!batch) {
-		place = worker->batches.count;
-		batch = new_batch(worker, &claim->node, token);
-		list = worker->batches.list;
-	}
-	memmove(list + place, list + place + 1, (size_t)(worker->batches.count - 1 - place) * sizeof(struct batch *));
-	list[worker->batches.count - 1] = batch;
-	batch->refs++;
-	return claim->batch = batch;
+const char *
+payload_text(struct worker *worker, const struct claim *claim, size_t *len)
+{
+	const struct payload *payload = payload_of(claim);
+
+	*len = payload->len;
+	if (!payload->job_files)
+		return payload->text;
+	/* task_decode() takes the fields that the task lacks from this object. */
+	const char *text = arena_printf(&worker->plan->arena, "%.*s,\"job_shared\":%s}", (int)payload->len - 1,
+	    payload->text, claim->shared->items[0].text);
+	*len = strlen(text);
+	return text;
 }
 
 void
@@ -127,6 +158,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 			.command = arena_string(arena, task->command),
 			.invalid = arena_string(arena, task->invalid),
 			.noop = task->noop,
+			.job_files = task->job_files,
 			.hooks = hooks_copy(arena, task->hooks),
 			.start_by_ms = task->when.by_ms,
 			.policy = task->policy ? (void *)arena_copy(arena, task->policy, sizeof *task->policy) : NULL };
@@ -146,11 +178,13 @@ payload_drop(struct worker *worker, struct claim *claim)
 	free((void *)claim->own.policy);
 	arena_free(&claim->own_arena);
 	memset(&claim->own, 0, sizeof claim->own);
-	if (!claim->batch)
+	if (!claim->batch && !claim->shared)
 		return;
-	assert(claim->batch->refs > 0);
-	claim->batch->refs--;
-	claim->batch = NULL;
+	if (claim->batch)
+		claim->batch->refs--;
+	if (claim->shared)
+		claim->shared->refs--;
+	claim->batch = claim->shared = NULL;
 	payload_trim(worker);
 }
 

@@ -22,6 +22,7 @@ struct payload {
 	const char *name, *invalid;        /* label; why it is no task; or NULL */
 	const char *submitter, *command;   /* may be NULL */
 	bool noop;                         /* it starts nothing */
+	bool job_files;                    /* it cannot start without claim.shared */
 	const struct retry_policy *policy; /* NULL = the first end is the task's */
 	const struct hooks *hooks;         /* NULL = none */
 	int64_t start_by_ms; /* it must not begin later, by the servers' clock, unless it has run before; 0 = it may */
@@ -66,6 +67,10 @@ void payload_keep(struct claim *claim, const struct rec_task *task);
 void payload_drop(struct worker *worker, struct claim *claim); /* what the claim holds of it */
 /* Points the claim to its batch, which is made if it is not there. */
 struct batch *payload_batch(struct worker *worker, struct claim *claim, const char *token);
+/* The same for the shared fields of its job. */
+struct batch *payload_shared(struct worker *worker, struct claim *claim, const char *job);
+/* Returns the complete JSON of the task, in the arena of the plan if it has shared fields. */
+const char *payload_text(struct worker *worker, const struct claim *claim, size_t *len);
 void payload_keep_batch(struct batch *batch, const struct rec_batch *record);
 void payload_trim(struct worker *worker); /* frees batches that no claim needs, but for a few */
 void payload_free(struct worker *worker);

@@ -96,8 +96,7 @@ start_claim(struct worker *worker, struct claim *claim)
 	assert(claim->payload == READ_HAVE && !claim->gone && !payload_of(claim)->invalid);
 	effect->start.claim = claim->node;
 	effect->start.exclusive = is_exclusive(claim);
-	effect->start.task = payload_of(claim)->text;
-	effect->start.task_len = payload_of(claim)->len;
+	effect->start.task = payload_text(worker, claim, &effect->start.task_len);
 	effect->start.grant = claim->grant;
 	claim->in_runner = true;
 	claim->started_ms = worker->report.started_ms = worker->now_ms;

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job.c: core/tree/job_gate.c decides about the members that wait. This rule applies the same decisions to members that
+ * workers have, and publishes the progress of jobs. Nothing depends on the progress; it saves clients from listing
+ * every segment of a job.
+ */
+#include <string.h>
+
+#include "core/leader/txn.h"
+#include "core/tree/job.h"
+#include "core/tree/job_gate.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/worker.h"
+
+#define LOOK_EVERY_MS 500 /* often enough for a progress bar */
+#define RECORDS_MAX 250   /* in one transaction */
+
+/* ---- members that workers have ---- */
+
+static void
+order_member(struct dispatcher *d, struct claim *claim)
+{
+	const struct job *job = claim->task->job;
+	const bool stopped = job_stops(claim->task);
+	const enum verb verb = stopped && job->stop.state == STATE_CANCELLED ? VERB_KILL : VERB_RELEASE;
+
+	if (!job->known || claim->phase != CLAIM_HELD || claim->worker->unsettled ||
+	    claim->orders & (1 << verb | 1 << VERB_KILL))
+		return;
+	if (verb == VERB_KILL)
+		order_claim_for(d, claim, verb, job->stop.by, job->stop.reason);
+	else if (stopped || !job->open || job->claimed > job->limit)
+		order_claim(d, claim, verb, "job");
+}
+
+/* Also counts the members that run. */
+static void
+look_at_claims(struct dispatcher *d)
+{
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
+		for (struct job *job = queue->jobs; job; job = job->hh.next)
+			job->running = 0;
+	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
+		for (struct claim *claim = worker->claims; claim; claim = claim->hh.next) {
+			if (!claim->task->job)
+				continue;
+			claim->task->job->running += !worker_reports_unstarted(claim);
+			if (!worker->gone && !claim->task->job->queue->burying)
+				order_member(d, claim);
+		}
+}
+
+/* ---- progress ---- */
+
+static void
+on_progress_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	(void)txn;
+	d->rules.job.unwritten |= reply->rc != RC_OK;
+}
+
+static bool
+is_same_progress(const struct rec_job *a, const struct rec_job *b)
+{
+	return memcmp(a->counts, b->counts, sizeof a->counts) == 0 && a->started_ms == b->started_ms &&
+	    a->max_running == b->max_running && a->max_fails == b->max_fails;
+}
+
+static void
+write_progress(struct dispatcher *d, struct job *job, struct txn **txn)
+{
+	struct record record = { .kind = REC_JOB, .job = job_summary(job) };
+
+	record.job.counts[STATE_RUNNING] = job->running;
+	if (is_same_progress(&record.job, &job->record))
+		return;
+	if (!*txn || (*txn)->multi->op_count > RECORDS_MAX)
+		*txn = txn_new(d, "progress", on_progress_written, NULL);
+	txn_set(*txn, job->read->node, ANY_VERSION, &record);
+	job->record = record.job;
+}
+
+static void
+look_at_jobs(struct dispatcher *d)
+{
+	struct txn *txn = NULL;
+
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
+		for (struct job *job = queue->jobs; job && !queue->burying; job = job->hh.next) {
+			if (d->rules.job.unwritten)
+				read_want(d->tree, job->read);
+			else if (job->known && job->standing == JOB_ACCEPTED && job->entry && !job_is_drained(job))
+				write_progress(d, job, &txn);
+		}
+	d->rules.job.unwritten = false;
+}
+
+void
+job_run(struct dispatcher *d)
+{
+	struct tree *tree = d->tree;
+
+	if (!tree->job_count)
+		return;
+	job_gate_run(tree);
+	if (tree->job_recall_due || d->now_ms >= d->rules.job.look_ms)
+		look_at_claims(d);
+	tree->job_recall_due = false;
+	if (d->now_ms >= d->rules.job.look_ms) {
+		look_at_jobs(d);
+		d->rules.job.look_ms = d->now_ms + LOOK_EVERY_MS;
+	}
+	plan_wake(d->plan, d->rules.job.look_ms);
+}

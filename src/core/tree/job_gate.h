@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_gate.h: decides for each job whether its members may start, how many of them, or whether they must end.
+ *
+ * Everything is derived from what the tree shows: the conditions of the entry, the requests about it, and the marks.
+ * So a new leader comes to the same decisions. task_proceed() applies them to each member.
+ */
+#pragma once
+
+#include "core/tree/tree.h"
+
+/* Looks at the jobs that have changed. It must run between any change of an entry and the next placement round. */
+void job_gate_run(struct tree *tree);
