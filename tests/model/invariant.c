@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "invariant.h"
+#include "model.h"
 
 #include "tree.h"
 

@@ -1,20 +1,30 @@
-# A model checker for the protocol. It contains no product code.
-check_PROGRAMS += %D%/protocol
+# A model checker and two models of the protocol. They contain no product code.
+check_PROGRAMS += %D%/jobs %D%/protocol
+MODEL_CHECKER = \
+	%D%/main.c \
+	%D%/model.h \
+	%D%/search.c %D%/search.h \
+	%D%/store.c %D%/store.h
+%C%_jobs_SOURCES = \
+	$(MODEL_CHECKER) \
+	%D%/jobs.c %D%/jobs.h \
+	%D%/jobs_clients.c \
+	%D%/jobs_leader.c
+%C%_jobs_LDADD =
 %C%_protocol_SOURCES = \
+	$(MODEL_CHECKER) \
 	%D%/assign.c \
 	%D%/canonical.c %D%/canonical.h \
 	%D%/dispatchers.c %D%/dispatchers.h \
 	%D%/folders.c \
 	%D%/inbox.c \
-	%D%/invariant.c %D%/invariant.h \
+	%D%/invariant.c \
 	%D%/protocol.c \
 	%D%/requests.c \
-	%D%/search.c %D%/search.h \
 	%D%/segments.c \
 	%D%/setup.c %D%/setup.h \
 	%D%/state.h \
-	%D%/steps.c %D%/steps.h \
-	%D%/store.c %D%/store.h \
+	%D%/steps.h \
 	%D%/submitters.c \
 	%D%/tree.c %D%/tree.h \
 	%D%/workers.c

@@ -13,6 +13,8 @@
  *                  them, canonical.c says which are the same
  *   setup.c        faults, sizes, and the protections that can be taken away
  *
+ * Jobs have a model of their own, jobs.c.
+ *
  * Time is only an order: kill_by comes before lost_after is over (core/model/lease.h), a session ends some time after
  * its process, retention comes at any time. Stale reads: a read is a step, and what it saw is used any number of steps
  * later; so a read from a lagging follower is one made earlier, as long as one session's reads and writes are in order,
@@ -35,84 +37,122 @@
  * The core also lists a closed segment again that it cannot delete because something is left in it. The model does
  * without: here a leader that forgets a waiting task is found as a state from which not all can drain.
  */
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
+#include "canonical.h"
+#include "steps.h"
+#include "tree.h"
 
-#include "search.h"
-#include "setup.h"
-#include "store.h"
+_Static_assert((sizeof(struct state) + 1) / 2 <= PACKED_MAX, "a state must fit");
 
-#define MILLION 1000000u
+/* Which bytes of a state this setup uses: two of them make a packed one. */
+static uint16_t used[sizeof(struct state)];
+static int used_count;
+static size_t packed_size;
 
 static void
-usage(void)
+use(size_t offset, size_t size)
 {
-	fprintf(stderr,
-	    "usage: protocol [-qS] [-b NAME=NUMBER]... [-p NAME]... [-m MILLIONS] [-t SECONDS]\n"
-	    "-b sets a number, -p removes a protection, -S counts symmetric states once, -m limits the states, -t the "
-	    "time,\n"
-	    "-q prints no trace. Exit: 0 nothing found, 1 a promise is broken, 2 not all visited, 3 a state is "
-	    "stuck.\n");
-	setup_help();
-	exit(64);
+	for (size_t i = 0; i < size; i++)
+		used[used_count++] = (uint16_t)(offset + i);
 }
 
-static int
-report(const struct finding *finding)
-{
-	static const char *const words[] = { "exhausted, no violation, no stuck state", "VIOLATION: ", "not exhausted",
-		"STUCK: there is a state from which not all can drain" };
+#define USE(member) use(offsetof(struct state, member), sizeof((struct state *)0)->member)
+#define USE_SOME(member, n) use(offsetof(struct state, member), sizeof((struct state *)0)->member[0] * (size_t)(n))
 
-	printf("%s%s: %u states, %llu transitions, depth %d, %u drained, %zu bytes a state, %.1f s%s\n",
-	    words[finding->verdict], finding->broken ? finding->broken : "", finding->states,
-	    (unsigned long long)finding->transitions, finding->depth, finding->drained, store_state_size(),
-	    finding->seconds, finding->bounds ? "; bounds touched" : "");
-	return finding->verdict;
+static void
+choose_used(void)
+{
+	used_count = 0;
+	USE_SOME(segment, setup.segments);
+	USE_SOME(creates, setup.segments);
+	USE_SOME(results, setup.segments);
+	USE_SOME(task, setup.tasks);
+	USE_SOME(folder, setup_folders());
+	USE_SOME(request, setup_requests());
+	USE(candidate);
+	USE(newest);
+	USE(term);
+	USE(queue);
+	USE(inbox);
+	USE(inbox_read);
+	USE(leader);
+	USE(phase);
+	USE_SOME(memory, setup.tasks);
+	USE_SOME(reading, setup.segments);
+	USE_SOME(given, setup_folders());
+	USE_SOME(missing, setup_folders());
+	USE_SOME(sight, setup_folders());
+	USE(worker);
+	USE(unsettled);
+	USE(assign);
+	USE(assign_task);
+	USE(assign_claim);
+	USE(late);
+	USE(late_task);
+	USE(late_claim);
+	USE(life);
+	USE(process);
+	for (int worker = 0; worker < WORKERS; worker++) {
+		USE_SOME(attempt[worker], setup.tasks);
+		USE_SOME(held[worker], setup.tasks);
+	}
+	USE(step);
+	USE(tail);
+	USE(submitted);
+	USE(flight);
+	USE(reads_letter);
+	USE(budget);
+	if (used_count % 2)
+		used[used_count] = used[used_count - 1]; /* packed twice */
+	packed_size = (size_t)(used_count + 1) / 2;
 }
 
-int
-main(int argc, char **argv)
+size_t
+model_open(bool symmetry)
 {
-	unsigned long millions = 4;
-	double seconds = 3600;
-	bool trace = true;
-	int option;
+	if (!setup_fits())
+		return 0;
+	setup.symmetry = symmetry;
+	choose_used();
+	return packed_size;
+}
 
-	while ((option = getopt(argc, argv, "b:m:p:qSt:")) != -1) {
-		switch (option) {
-		case 'b':
-			if (!setup_set(optarg))
-				usage();
-			break;
-		case 'm':
-			millions = strtoul(optarg, NULL, 10);
-			break;
-		case 'p':
-			if (!setup_remove(optarg))
-				usage();
-			break;
-		case 'q':
-			trace = false;
-			break;
-		case 'S':
-			setup.symmetry = true;
-			break;
-		case 't':
-			seconds = strtod(optarg, NULL);
-			break;
-		default:
-			usage();
-		}
+void
+model_pack(const struct state *state, uint8_t packed[PACKED_MAX])
+{
+	struct state same = *state;
+	const uint8_t *bytes = (const uint8_t *)&same;
+
+	canonical(&same);
+	for (size_t i = 0; i < packed_size; i++)
+		packed[i] = (uint8_t)(bytes[used[2 * i]] | bytes[used[2 * i + 1]] << 4);
+}
+
+const struct state *
+model_unpack(const uint8_t *packed)
+{
+	static struct state state; /* the bytes that are not used stay zero */
+	uint8_t *bytes = (uint8_t *)&state;
+
+	for (size_t i = 0; i < packed_size; i++) {
+		bytes[used[2 * i]] = packed[i] & 15;
+		bytes[used[2 * i + 1]] = packed[i] >> 4;
 	}
-	if (optind != argc || !setup_fits() || millions == 0 || millions >= STORE_NONE / MILLION)
-		usage();
-	if (!store_open((uint32_t)millions * MILLION)) {
-		perror("protocol: memory for the states");
-		return 1;
-	}
-	struct finding finding = search_run(seconds, trace);
-	int exit_code = report(&finding);
-	store_close();
-	return exit_code;
+	return &state;
+}
+
+void
+model_pack_initial(uint8_t packed[PACKED_MAX])
+{
+	struct state state;
+
+	tree_init(&state);
+	model_pack(&state, packed);
+}
+
+void
+model_steps(const struct state *state, struct steps *steps)
+{
+	submitters_step(state, steps);
+	dispatchers_step(state, steps);
+	workers_step(state, steps);
 }

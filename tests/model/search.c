@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "search.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "invariant.h"
-#include "steps.h"
+#include "model.h"
 #include "store.h"
-#include "tree.h"
 
 #define CLOCK_EVERY 0x4000 /* states between two looks at the clock */
 
@@ -20,6 +19,27 @@ now(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &ts);
 	return (double)ts.tv_sec + (double)ts.tv_nsec / 1e9;
+}
+
+static const struct state *
+state_at(uint32_t index)
+{
+	return model_unpack(store_get(index));
+}
+
+void
+steps_take(struct steps *steps, const struct state *next, bool fault, const char *format, ...)
+{
+	va_list args;
+
+	if (steps->wants_words) {
+		va_start(args, format);
+		vsnprintf(steps->words, sizeof steps->words, format, args);
+		va_end(args);
+	}
+	steps->fault = fault;
+	steps->take(steps, next);
+	steps->broken = NULL;
 }
 
 /* ---- forward ---- */
@@ -52,7 +72,7 @@ visit(struct steps *steps, const struct state *next)
 	forward->finding->transitions++;
 	if (forward->finding->verdict == VERDICT_VIOLATION)
 		return;
-	store_pack(next, packed);
+	model_pack(next, packed);
 	if (steps->broken) {
 		found(forward, steps->broken, forward->from);
 		forward->by_step = true;
@@ -70,16 +90,14 @@ go_forward(struct forward *forward, double until)
 {
 	struct finding *finding = forward->finding;
 	uint32_t end_of_depth = 1;
-	struct state state;
 
 	for (uint32_t i = 0; i < store_count() && finding->verdict == VERDICT_OK; i++) {
 		if (i == end_of_depth) {
 			finding->depth++;
 			end_of_depth = store_count();
 		}
-		store_unpack(i, &state);
 		forward->from = i;
-		steps_all(&state, &forward->steps);
+		model_steps(state_at(i), &forward->steps);
 		if (finding->verdict == VERDICT_OK && (store_full() || (i % CLOCK_EVERY == 0 && now() > until)))
 			finding->verdict = VERDICT_CUT;
 	}
@@ -104,7 +122,7 @@ compare(struct steps *steps, const struct state *next)
 
 	if (retrace->done || (retrace->breaks && !steps->broken))
 		return;
-	store_pack(next, packed);
+	model_pack(next, packed);
 	if (memcmp(packed, retrace->wanted, store_state_size()) != 0)
 		return;
 	printf("   %s%s\n", steps->words, steps->fault ? "   [fault]" : "");
@@ -115,24 +133,17 @@ static void
 print_step(uint32_t from, const uint8_t *to, bool breaks)
 {
 	struct retrace retrace = { .steps = { .take = compare, .wants_words = true }, .wanted = to, .breaks = breaks };
-	struct state state;
 
-	store_unpack(from, &state);
-	steps_all(&state, &retrace.steps);
+	model_steps(state_at(from), &retrace.steps);
 }
 
 static void
 print_way(uint32_t to)
 {
-	uint8_t packed[PACKED_MAX];
-	struct state state;
-
 	if (store_parent(to) == STORE_NONE)
 		return;
 	print_way(store_parent(to));
-	store_unpack(to, &state);
-	store_pack(&state, packed);
-	print_step(store_parent(to), packed, false);
+	print_step(store_parent(to), store_get(to), false);
 }
 
 /* ---- back: from where all can drain ---- */
@@ -157,7 +168,7 @@ ask(struct steps *steps, const struct state *next)
 
 	if (steps->fault || back->reaches)
 		return;
-	store_pack(next, packed);
+	model_pack(next, packed);
 	uint32_t index = store_find(packed);
 	back->reaches = index != STORE_NONE && bit(back->drains, index);
 }
@@ -166,15 +177,13 @@ static bool
 pass(uint8_t *drains)
 {
 	bool changed = false;
-	struct state state;
 
 	for (uint32_t i = store_count(); i-- > 0;) {
 		struct back back = { .steps = { .take = ask }, .drains = drains };
 
 		if (bit(drains, i))
 			continue;
-		store_unpack(i, &state);
-		steps_all(&state, &back.steps);
+		model_steps(state_at(i), &back.steps);
 		if (back.reaches) {
 			drains[i / 8] |= (uint8_t)(1 << i % 8);
 			changed = true;
@@ -187,15 +196,13 @@ static void
 go_back(struct finding *finding, bool trace)
 {
 	uint8_t *drains = calloc(store_count() / 8 + 1, 1);
-	struct state state;
 
 	if (!drains) {
-		perror("protocol");
+		perror("model");
 		exit(1);
 	}
 	for (uint32_t i = 0; i < store_count(); i++) {
-		store_unpack(i, &state);
-		if (invariant_drained(&state)) {
+		if (invariant_drained(state_at(i))) {
 			drains[i / 8] |= (uint8_t)(1 << i % 8);
 			finding->drained++;
 		}
@@ -219,11 +226,9 @@ search_run(double seconds_max, bool trace)
 	struct forward forward = { .steps = { .take = visit }, .finding = &finding };
 	double begin = now();
 	uint8_t packed[PACKED_MAX];
-	struct state state;
 	bool is_new;
 
-	tree_init(&state);
-	store_pack(&state, packed);
+	model_pack_initial(packed);
 	store_add(packed, STORE_NONE, &is_new);
 	go_forward(&forward, begin + seconds_max);
 	if (finding.verdict == VERDICT_OK)

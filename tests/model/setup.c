@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "setup.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+#include "model.h"
 
 struct setup setup = {
 #define X(name, text) .name = true,
@@ -14,22 +12,14 @@ struct setup setup = {
 #undef X
 };
 
-static const struct protection {
-	const char *name;
-	bool *force;
-	const char *text;
-} protections[] = {
+const struct protection model_protections[] = {
 #define X(name, text) { #name, &setup.name, text },
 	PROTECTIONS(X)
 #undef X
+	    { 0 },
 };
-#define PROTECTION_COUNT (int)(sizeof protections / sizeof protections[0])
 
-static const struct number {
-	const char *name;
-	int *value;
-	const char *text;
-} numbers[] = {
+const struct number model_numbers[] = {
 #define X(name, value, text) { #name, &setup.name, text },
 	NUMBERS(X)
 #undef X
@@ -52,38 +42,8 @@ static const struct number {
 	{ "move", &setup.budget[FAULT_MOVE], "somebody asks that a task runs on a certain worker" },
 	{ "delete", &setup.budget[FAULT_DELETE], "somebody asks to delete the queue" },
 	{ "spoil", &setup.budget[FAULT_SPOIL], "a stranger changes the task in the inbox" },
+	{ 0 },
 };
-#define NUMBER_COUNT (int)(sizeof numbers / sizeof numbers[0])
-
-bool
-setup_remove(const char *name)
-{
-	for (int i = 0; i < PROTECTION_COUNT; i++) {
-		if (strcmp(protections[i].name, name) == 0) {
-			*protections[i].force = false;
-			return true;
-		}
-	}
-	return false;
-}
-
-bool
-setup_set(const char *assignment)
-{
-	const char *equals = strchr(assignment, '=');
-	size_t len = equals ? (size_t)(equals - assignment) : 0;
-
-	for (int i = 0; i < NUMBER_COUNT && equals; i++) {
-		char *end;
-		long value = strtol(equals + 1, &end, 10);
-
-		if (strlen(numbers[i].name) != len || strncmp(numbers[i].name, assignment, len) != 0)
-			continue;
-		*numbers[i].value = (int)value;
-		return !*end && end > equals + 1 && value >= 0 && value < 16;
-	}
-	return false;
-}
 
 bool
 setup_fits(void)
@@ -92,17 +52,6 @@ setup_fits(void)
 	    (setup.boxed == NO_TASK || (setup.boxed == setup.tasks - 1 && setup.slot == NO_TASK)) && setup.tasks >= 1 &&
 	    setup.tasks <= TASKS_MAX && setup.last <= setup.tasks && setup.lives >= 1 && setup.lives <= LIVES_MAX &&
 	    setup.segment >= 1 && setup.segments >= 1 && setup.segments <= SEGMENTS_MAX;
-}
-
-void
-setup_help(void)
-{
-	fprintf(stderr, "protections (-p NAME removes one):\n");
-	for (int i = 0; i < PROTECTION_COUNT; i++)
-		fprintf(stderr, "  %-13s %s\n", protections[i].name, protections[i].text);
-	fprintf(stderr, "numbers (-b NAME=NUMBER):\n");
-	for (int i = 0; i < NUMBER_COUNT; i++)
-		fprintf(stderr, "  %-13s %s (%d)\n", numbers[i].name, numbers[i].text, *numbers[i].value);
 }
 
 int

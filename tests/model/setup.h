@@ -103,14 +103,8 @@ struct setup {
 
 extern struct setup setup;
 
-/* Removes a protection. False: there is none of that name. */
-bool setup_remove(const char *name);
-/* NAME=NUMBER: a number of the world or the budget of a fault. False: no such name, or out of range. */
-bool setup_set(const char *assignment);
 /* Whether the numbers fit each other. */
 bool setup_fits(void);
-/* All names with their meanings, to standard error. */
-void setup_help(void);
 
 /* The nth task of a submitter, or NO_TASK. */
 int setup_task(int submitter, int n);

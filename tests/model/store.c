@@ -4,12 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "canonical.h"
-#include "setup.h"
-
-/* Which bytes of a state this setup uses: two of them make a packed one. */
-static uint16_t used[sizeof(struct state)];
-static int used_count;
 static size_t packed_size;
 
 static uint8_t *states;
@@ -18,70 +12,12 @@ static uint32_t *table; /* index + 1; open addressing */
 static uint32_t count, most;
 static uint64_t table_mask;
 
-static void
-use(size_t offset, size_t size)
-{
-	for (size_t i = 0; i < size; i++)
-		used[used_count++] = (uint16_t)(offset + i);
-}
-
-#define USE(member) use(offsetof(struct state, member), sizeof((struct state *)0)->member)
-#define USE_SOME(member, n) use(offsetof(struct state, member), sizeof((struct state *)0)->member[0] * (size_t)(n))
-
-static void
-choose_used(void)
-{
-	used_count = 0;
-	USE_SOME(segment, setup.segments);
-	USE_SOME(creates, setup.segments);
-	USE_SOME(results, setup.segments);
-	USE_SOME(task, setup.tasks);
-	USE_SOME(folder, setup_folders());
-	USE_SOME(request, setup_requests());
-	USE(candidate);
-	USE(newest);
-	USE(term);
-	USE(queue);
-	USE(inbox);
-	USE(inbox_read);
-	USE(leader);
-	USE(phase);
-	USE_SOME(memory, setup.tasks);
-	USE_SOME(reading, setup.segments);
-	USE_SOME(given, setup_folders());
-	USE_SOME(missing, setup_folders());
-	USE_SOME(sight, setup_folders());
-	USE(worker);
-	USE(unsettled);
-	USE(assign);
-	USE(assign_task);
-	USE(assign_claim);
-	USE(late);
-	USE(late_task);
-	USE(late_claim);
-	USE(life);
-	USE(process);
-	for (int worker = 0; worker < WORKERS; worker++) {
-		USE_SOME(attempt[worker], setup.tasks);
-		USE_SOME(held[worker], setup.tasks);
-	}
-	USE(step);
-	USE(tail);
-	USE(submitted);
-	USE(flight);
-	USE(reads_letter);
-	USE(budget);
-	if (used_count % 2)
-		used[used_count] = used[used_count - 1]; /* packed twice */
-	packed_size = (size_t)(used_count + 1) / 2;
-}
-
 bool
-store_open(uint32_t room)
+store_open(uint32_t room, size_t size)
 {
 	uint64_t slots = 1;
 
-	choose_used();
+	packed_size = size;
 	while (slots < (uint64_t)room * 3 / 2)
 		slots <<= 1;
 	most = room;
@@ -99,30 +35,6 @@ store_close(void)
 	free(states);
 	free(parents);
 	free(table);
-}
-
-void
-store_pack(const struct state *state, uint8_t packed[PACKED_MAX])
-{
-	struct state same = *state;
-	const uint8_t *bytes = (const uint8_t *)&same;
-
-	canonical(&same);
-	for (size_t i = 0; i < packed_size; i++)
-		packed[i] = (uint8_t)(bytes[used[2 * i]] | bytes[used[2 * i + 1]] << 4);
-}
-
-void
-store_unpack(uint32_t index, struct state *state)
-{
-	const uint8_t *packed = states + (size_t)index * packed_size;
-	uint8_t *bytes = (uint8_t *)state;
-
-	memset(state, 0, sizeof *state);
-	for (size_t i = 0; i < packed_size; i++) {
-		bytes[used[2 * i]] = packed[i] & 15;
-		bytes[used[2 * i + 1]] = packed[i] >> 4;
-	}
 }
 
 static uint64_t
@@ -179,6 +91,12 @@ bool
 store_equals(uint32_t index, const uint8_t packed[PACKED_MAX])
 {
 	return memcmp(states + (size_t)index * packed_size, packed, packed_size) == 0;
+}
+
+const uint8_t *
+store_get(uint32_t index)
+{
+	return states + (size_t)index * packed_size;
 }
 
 uint32_t
