@@ -32,6 +32,7 @@ dist_man_MANS = \
 	%D%/zkq-worker.1 \
 	%D%/zkq-worker.8 \
 	%D%/zkq-api.7 \
+	%D%/zkq-jobs.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.1 \
 	%D%/zkq.3 \

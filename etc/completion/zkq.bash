@@ -6,12 +6,13 @@ _zkq_own()
 {
 	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
+	local job='--array= --each= --null --colsep= --commands= --file= --max-running= --max-fails='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until='
 	local log='--log-level= --log-format= --config= --check-config'
 
 	case $1 in
-	submit) echo "$task $start --file= --wait --follow --hold --dry-run" ;;
-	run) echo "$task $start --no-stdin" ;;
+	submit) echo "$task $start $job --stream= --wait --follow --hold --dry-run" ;;
+	run) echo "$task $start $job --no-stdin --tag --keep-order" ;;
 	status) echo "$choice --all --failed --count= --watch" ;;
 	show) echo "$choice --short" ;;
 	explain) echo "$choice" ;;
@@ -118,7 +119,7 @@ _zkq_value()
 	--on-lost) COMPREPLY=($(compgen -W 'requeue fail hold' -- "$2")) ;;
 	--priority) COMPREPLY=($(compgen -W '0 1 2 3 4 5 6 7 8 9' -- "$2")) ;;
 	--warn-signal | --signal) COMPREPLY=($(compgen -W 'USR1 USR2 INT HUP' -- "$2")) ;;
-	--auth-file | --config | --env-file | --file | --history | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
+	--auth-file | --commands | --config | --each | --env-file | --file | --history | --ledger | --pids | --script | --send | --stderr | --stdout | --stdin | --stream | --tasks | --workers) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -f -- "$2")) ;;
 	--chdir | --directory | --state-dir | --work-dir) compopt -o filenames 2>/dev/null; COMPREPLY=($(compgen -d -- "$2")) ;;
 	--color) COMPREPLY=($(compgen -W 'auto always never' -- "$2")) ;;
 	--log-level) COMPREPLY=($(compgen -W 'error warning info debug' -- "$2")) ;;

@@ -173,7 +173,7 @@ def batch(scratch):
     say("                 in the middle of it, two things are killed")
     say()
     began = time.monotonic()
-    if shown("zkq submit --file=%s > %s" % (short("tasks.jsonl"), short("ids"))) != 0:
+    if shown("zkq submit --stream=%s > %s" % (short("tasks.jsonl"), short("ids"))) != 0:
         fail("zkq submit failed")
     say("$ zkq wait - < %s" % short("ids"))
     with open(os.path.join(BUILD, "ids"), encoding="ascii") as ids:

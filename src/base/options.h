@@ -69,7 +69,7 @@ struct option_hint {
 	const char *text; /* what to do instead: "--queue names it" */
 };
 
-#define OPTION_TABLES_MAX 5
+#define OPTION_TABLES_MAX 6
 
 struct options {
 	const char *program; /* "zkq-submit": begins every message */

@@ -42,10 +42,15 @@ libcli_a_SOURCES = \
 	%D%/queue/list.c \
 	%D%/submit/files.c %D%/submit/files.h \
 	%D%/submit/follow.c %D%/submit/follow.h \
+	%D%/submit/follow_job.c %D%/submit/follow_job.h \
+	%D%/submit/job_input.c %D%/submit/job_input.h \
+	%D%/submit/job_options.c %D%/submit/job_options.h \
+	%D%/submit/job_preview.c %D%/submit/job_preview.h \
+	%D%/submit/job_progress.c %D%/submit/job_progress.h \
 	%D%/submit/run.c \
 	%D%/submit/script.c %D%/submit/script.h \
 	%D%/submit/submit.c %D%/submit/submit.h \
-	%D%/submit/submit_file.c \
+	%D%/submit/submit_stream.c \
 	%D%/submit/task_options.c %D%/submit/task_options.h \
 	%D%/task/cancel.c \
 	%D%/task/discard.c \

@@ -318,6 +318,7 @@ print_options(void)
 	for (int i = 0; i < COMMANDS; i++) {
 		cli_print_options(commands[i]->name, commands[i]->task_options);
 		cli_print_options(commands[i]->name, commands[i]->task_starts);
+		cli_print_options(commands[i]->name, commands[i]->job_options);
 		cli_print_options(commands[i]->name, commands[i]->options);
 	}
 }

@@ -124,6 +124,10 @@ struct json_t;
  */
 const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitted_ms, struct job_plan *plan,
     int *index);
+/* item is the member's item with spaces between its columns, or NULL. The arguments are valid only during the call. */
+typedef void job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
+/* Calls visit for each member of a stage that job_compile() has accepted, in the order of their numbers. */
+void job_stage_visit(struct json_t *stage, job_member_fn *visit, void *context);
 /* Returns a new object with those members of a job in its numbered form that make up the task of its entry. */
 struct json_t *job_entry_of(const struct json_t *job);
 

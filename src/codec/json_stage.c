@@ -103,6 +103,7 @@ read_item(struct arena *arena, const json_t *item, struct template_values *value
 	}
 	values->columns = columns;
 	values->column_count = (int)count;
+	values->has_columns = json_is_array(item);
 	return count > 0;
 }
 
@@ -126,9 +127,9 @@ omit_defaults(struct task_spec *spec)
 	spec->priority = -1;
 }
 
-/* Returns the task of the member at this position of the stage, or NULL if its item is malformed. */
+/* Returns the task of the member at this position of the stage, or NULL after setting *why. */
 static const char *
-member_text(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number)
+member_text(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number, const char **why)
 {
 	struct template_values values = { .index = (int)number - stage->offset };
 	struct task_spec spec = stage->spec;
@@ -136,13 +137,54 @@ member_text(struct arena *arena, const struct stage *stage, uint32_t position, u
 
 	if (!stage->expand)
 		return stage->text;
-	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values))
+	if (stage->items && !read_item(arena, json_array_get(stage->items, position), &values)) {
+		*why = "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
 		return NULL;
+	}
 	omit_defaults(&spec);
 	spec.has_index = true;
 	spec.index = values.index;
-	template_expand(arena, &spec, &values);
-	return task_encode(arena, &spec, &len);
+	*why = template_expand(arena, &spec, &values);
+	return *why ? NULL : task_encode(arena, &spec, &len);
+}
+
+/* Returns the columns of a valid item, separated by spaces. */
+static const char *
+join_columns(struct arena *arena, const json_t *item)
+{
+	struct template_values values = { 0 };
+	struct text joined = { .arena = arena };
+
+	read_item(arena, item, &values);
+	for (int i = 0; i < values.column_count; i++) {
+		text_words(&joined, i ? " " : "");
+		text_words(&joined, values.columns[i]);
+	}
+	return joined.data;
+}
+
+void
+job_stage_visit(json_t *object, job_member_fn *visit, void *context)
+{
+	struct arena arena = { 0 }, scratch = { 0 };
+	struct stage stage;
+	const char *why = read_stage(&arena, object, &stage);
+	struct numbers numbers = { .rest = stage.numbers };
+	uint32_t number;
+
+	for (uint32_t position = 0; !why && numbers_next(&numbers, &number); position++) {
+		const char *text = member_text(&scratch, &stage, position, number, &why);
+		struct rec_task task = { 0 };
+
+		if (!text)
+			break;
+		decode_task(&scratch, text, strlen(text), &task);
+		visit(context, number, &task,
+		    stage.items ? join_columns(&scratch, json_array_get(stage.items, position)) : NULL);
+		arena_reset(&scratch);
+	}
+	arena_free(&scratch);
+	arena_free(&arena);
 }
 
 /* ---- blocks ---- */
@@ -160,11 +202,11 @@ decode_stage(struct arena *arena, json_t *object, struct rec_batch *batch)
 	if (stage.first / MULTI_TASKS_MAX != stage.last / MULTI_TASKS_MAX)
 		return "numbers: not all of one block";
 	for (uint32_t position = 0; numbers_next(&numbers, &number); position++) {
-		const char *text = member_text(arena, &stage, position, number);
+		const char *text = member_text(arena, &stage, position, number, &why);
 		struct rec_task *task = &batch->tasks[number % MULTI_TASKS_MAX];
 
 		if (!text || task->text)
-			return text ? "numbers: a member is in two stages" : "items: malformed";
+			return text ? "numbers: a member is in two stages" : why;
 		decode_task(arena, text, strlen(text), task);
 	}
 	return NULL;
@@ -323,11 +365,11 @@ static const char *
 check_member(struct compiler *c, const struct stage *stage, uint32_t position, uint32_t number)
 {
 	struct task_spec spec;
-	const char *why = "items: must be strings, {\"base64\":...} or arrays of these, without NUL";
+	const char *why;
 
 	if (!stage->expand || (!stage->items && number != stage->first && number != stage->last))
 		return NULL;
-	const char *text = member_text(&c->scratch, stage, position, number);
+	const char *text = member_text(&c->scratch, stage, position, number, &why);
 	if (text && task_decode(&c->scratch, text, strlen(text), &spec, &why))
 		return NULL;
 	return arena_printf(c->arena, "%s (member %u)", why, number);
@@ -356,7 +398,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 	/* A block has one name and one segment, so its remaining members get their own texts once it is full. */
 	if (!c->text.data || !add_to_block(c, stage, &member, item)) {
 		close_unit(c);
-		member.text = arena_string(c->arena, member_text(&c->scratch, stage, position, number));
+		member.text = arena_string(c->arena, member_text(&c->scratch, stage, position, number, &why));
 		c->unit = member_size(common, strlen(member.text));
 	}
 	c->unit_creates += 1 + common->condition_count;

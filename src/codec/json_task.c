@@ -58,8 +58,9 @@ task_output_path(struct arena *arena, const char *pattern, const char *id, const
 {
 	char *safe_name = arena_string(arena, name ? name : "task");
 	const char *const values[][2] = { { "{id}", id }, { "{name}", safe_name },
-		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id },
-		{ "%x", safe_name } /* as in Slurm */ };
+		{ "{attempt}", arena_printf(arena, "%u", attempt) }, { "%j", id }, { "%x", safe_name },
+		{ "%%", "%" }, /* as in Slurm */
+		{ "{{}", "{" } };
 	const size_t count = sizeof values / sizeof *values;
 	struct text path = { .arena = arena };
 
@@ -72,7 +73,8 @@ task_output_path(struct arena *arena, const char *pattern, const char *id, const
 
 		while (i < count && strncmp(pattern, values[i][0], strlen(values[i][0])) != 0)
 			i++;
-		if (i == count && *pattern == '{')
+		/* The template of an array also has replacement strings such as {} and {#}. */
+		if (i == count && *pattern == '{' && pattern[1 + strspn(pattern + 1, "0123456789./#")] != '}')
 			return NULL;
 		text_raw(&path, i < count ? values[i][1] : pattern, i < count ? strlen(values[i][1]) : 1);
 		pattern += i < count ? strlen(values[i][0]) : 1;
@@ -478,7 +480,7 @@ read_files(struct reader *reader, void *record)
 		    "results do not keep the script or files of a task; submit it again");
 	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
 		reader_fail(reader, "files_base64", "must be a tar archive with gzip of at most 65536 bytes");
-	else if (!spec->files && read_bool(reader, "script", false))
+	else if (!spec->files && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
 		reader_fail(reader, "script", "requires files_base64");
 }
 

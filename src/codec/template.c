@@ -1,24 +1,429 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * template.c: expands the replacement strings in the task of an array; see zkq-jobs(7).
+ *
+ * Items are untrusted data. Each text is scanned once, so an item is never searched for replacement strings, and an
+ * item is escaped for whatever interprets the field later: a shell, glob(3), or task_output_path().
+ */
 #include "codec/template.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-void
-template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values)
+#include "codec/json_fields.h"
+#include "core/util/array.h"
+#include "core/util/utf8.h"
+
+#define LITERAL_BRACE "{{}"
+#define NAME_MAX_BYTES 128 /* of the field "name" */
+#define NESTING_MAX 32     /* of quotes and parentheses in a script; deeper levels are not tracked */
+#define COLUMN_DIGITS_MAX 3
+#define REFERENCE_BYTES 32 /* that a value may need in addition to its own */
+
+/* How the expanded text will be interpreted. */
+enum syntax {
+	SYNTAX_PLAIN,
+	SYNTAX_SCRIPT,    /* by a POSIX shell */
+	SYNTAX_UNGUARDED, /* by a shell for which the quoting is unknown, so only harmless items are allowed */
+	SYNTAX_GLOB,
+	SYNTAX_OUTPUT_PATH,
+};
+
+struct replacement {
+	size_t len;       /* of its text; 0 = this is no replacement string */
+	bool number;      /* {#} */
+	int column;       /* from 1; 0 = all columns */
+	char modifier[3]; /* "", ".", "/", "//" or "/." */
+};
+
+struct expansion {
+	struct arena *arena;
+	const char *index;          /* in decimal */
+	const char *const *columns; /* of the item; without an item, the index */
+	int column_count;
+	bool has_item;
+	bool has_columns;        /* the item is an array */
+	int replaced;            /* counts the replacement strings that were expanded */
+	size_t bytes;            /* of their values */
+	struct text assignments; /* of the shell variables for the current script */
+	const char *why;
+};
+
+struct arguments {
+	const char **words;
+	int count, room;
+};
+
+/* The quoting state at a position in a shell script. */
+struct quoting {
+	char open[NESTING_MAX]; /* ', ", ( or # for each construct that is open; open[0] is 0 */
+	int depth;
+	bool escaped; /* after a backslash */
+};
+
+/* ---- replacement strings ---- */
+
+/* ${#} and ${1} belong to the shell, and {3} is more likely a regular expression unless the item has columns. */
+static struct replacement
+parse_replacement(const struct expansion *expansion, const char *text, const char *at)
 {
-	const char *index = arena_printf(arena, "%d", values->index);
+	static const char *const modifiers[] = { "", ".", "/", "//", "/." };
+	struct replacement found = { 0 };
+
+	if (*at != '{' || (at > text && at[-1] == '$'))
+		return found;
+	if (strncmp(at, "{#}", 3) == 0)
+		return (struct replacement){ .len = 3, .number = true };
+	const size_t digits = strspn(at + 1, "0123456789"), len = strspn(at + 1 + digits, "./");
+	if (at[1] == '0' || digits > COLUMN_DIGITS_MAX || at[1 + digits + len] != '}')
+		return found;
+	found.column = digits ? atoi(at + 1) : 0;
+	if (!expansion->has_columns && found.column > (expansion->has_item ? 1 : 0))
+		return found;
+	for (size_t i = 0; i < sizeof modifiers / sizeof *modifiers; i++)
+		if (strlen(modifiers[i]) == len && strncmp(at + 1 + digits, modifiers[i], len) == 0) {
+			strcpy(found.modifier, modifiers[i]);
+			found.len = digits + len + 2;
+		}
+	return found;
+}
+
+/* Works like basename(1) and dirname(1). The dot at the start of a hidden file's name does not begin an extension. */
+static const char *
+apply_modifier(struct arena *arena, const char *value, const char *modifier)
+{
+	size_t end = strlen(value);
+
+	if (!*modifier)
+		return value;
+	while (end > 1 && value[end - 1] == '/')
+		end--;
+	size_t base = end;
+	while (base > 0 && value[base - 1] != '/')
+		base--;
+	if (strcmp(modifier, "//") == 0) {
+		while (base > 1 && value[base - 1] == '/')
+			base--;
+		return base ? arena_copy(arena, value, base) : ".";
+	}
+	const size_t start = modifier[0] == '/' && base < end ? base : 0;
+	const size_t stem = base + strspn(value + base, ".");
+	for (size_t i = end; strchr(modifier, '.') && i > stem; i--)
+		if (value[i - 1] == '.')
+			return arena_copy(arena, value + start, i - 1 - start);
+	return arena_copy(arena, value + start, end - start);
+}
+
+/* Returns the value for a replacement string. A template that repeats a long item must not exhaust the memory. */
+static const char *
+use_value(struct expansion *expansion, const char *value, const struct replacement *found)
+{
+	expansion->replaced++;
+	expansion->bytes += strlen(value) + REFERENCE_BYTES;
+	if (expansion->bytes > PAYLOAD_DEFAULT_MAX)
+		expansion->why = "items: the values for the replacement strings are larger than 64 KiB together";
+	return apply_modifier(expansion->arena, value, found->modifier);
+}
+
+/* ---- shell scripts ---- */
+
+/* Advances the state over the character at. A wrong guess can garble an item, but cannot make the shell execute it. */
+static void
+track_quoting(struct quoting *quoting, const char *script, const char *at)
+{
+	const char open = quoting->open[quoting->depth], before = at > script ? at[-1] : '\n';
+	const bool escaped = quoting->escaped, literal = open == '\'' || open == '#';
+
+	quoting->escaped = !escaped && !literal && *at == '\\';
+	if (escaped)
+		return;
+	if (*at == (open == '(' ? ')' : open == '#' ? '\n' : open)) {
+		quoting->depth--;
+		return;
+	}
+	const bool opens =
+	    open == '"' ? *at == '(' && before == '$' : strchr("'\"(", *at) || (*at == '#' && strchr(" \t\n;", before));
+	if (opens && !literal && quoting->depth < NESTING_MAX - 1)
+		quoting->open[++quoting->depth] = *at;
+}
+
+/*
+ * The value becomes a variable that is assigned before the script, where the quoting is certain. The script only refers
+ * to it, with a form that yields one unchanged word both inside and outside double quotes.
+ */
+static void
+append_reference(struct expansion *expansion, struct text *out, const char *value, const struct quoting *quoting)
+{
+	const char *name = arena_printf(expansion->arena, "zkq_%d", expansion->replaced);
+	const char *quote = quoting->open[quoting->depth] == '\'' ? "'" : "";
+
+	text_words(&expansion->assignments, arena_printf(expansion->arena, "%s='", name));
+	for (; *value; value++)
+		text_raw(&expansion->assignments, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
+	text_words(&expansion->assignments, "'; ");
+	text_words(out, arena_printf(expansion->arena, "%s${%s+\"$%s\"}%s", quote, name, name, quote));
+}
+
+static bool
+is_one_of(const char *program, const char *names)
+{
+	const char *base = strrchr(program, '/') ? strrchr(program, '/') + 1 : program;
+	const size_t len = strlen(base);
+
+	for (const char *at = names; *at; at += strcspn(at, " "), at += *at == ' ')
+		if (strcspn(at, " ") == len && strncmp(at, base, len) == 0)
+			return true;
+	return false;
+}
+
+/* Returns the position of the script if argv[0] is a program that is given one with -c, or else 0. */
+static int
+find_script(const char *const *argv)
+{
+	/* These take a user, a group or a lock file, too. */
+	int operands = is_one_of(argv[0], "su runuser sg flock") ? 1 : 0;
+	bool has_c = false;
+
+	if (!operands && !is_one_of(argv[0], "sh ash bash dash ksh mksh zsh csh tcsh fish"))
+		return 0;
+	for (int i = 1; argv[i]; i++) {
+		const char *word = argv[i];
+
+		if (word[0] != '-' && word[0] != '+') {
+			if (has_c || operands-- == 0)
+				return has_c ? i : 0;
+			continue;
+		}
+		has_c |= word[1] == '-' ? strcmp(word, "--command") == 0 : strchr(word, 'c') != NULL;
+		/* Skip the argument of "-o pipefail", "su -s SHELL" or "flock -w SECONDS". */
+		if (word[1] != '-' && strchr(operands ? "swE" : "oO", word[strlen(word) - 1]) && argv[i + 1] &&
+		    argv[i + 1][0] != '-')
+			i++;
+	}
+	return 0;
+}
+
+/* Returns a new array with the syntax of each word. A shell may follow another program, such as env or timeout. */
+static enum syntax *
+classify_words(struct arena *arena, const char *const *argv, int count)
+{
+	enum syntax *syntax = arena_alloc(arena, (size_t)count * sizeof *syntax);
+
+	for (int i = 0; i < count; i++) {
+		const int script = strchr("-+", argv[i][0]) ? 0 : find_script(argv + i);
+
+		if (i > 0 && is_one_of(argv[0], "ssh"))
+			syntax[i] = SYNTAX_UNGUARDED;
+		else if (script)
+			syntax[i + script] = is_one_of(argv[i], "csh tcsh fish") ? SYNTAX_UNGUARDED : SYNTAX_SCRIPT;
+	}
+	return syntax;
+}
+
+/* ---- one text ---- */
+
+static bool
+is_harmless(const char *value)
+{
+	static const char allowed[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_./@:+-";
+
+	return value[0] && value[0] != '-' && !value[strspn(value, allowed)];
+}
+
+static void
+append_escaped(struct expansion *expansion, struct text *out, const char *value, enum syntax syntax)
+{
+	if (syntax == SYNTAX_UNGUARDED && !is_harmless(value))
+		expansion->why = "argv: this command passes the item to a shell that would interpret it; "
+				 "use a script that takes the item as an argument and quotes it";
+	for (; *value; value++) {
+		if (syntax == SYNTAX_GLOB && strchr("*?[\\", *value))
+			text_words(out, "\\");
+		text_raw(out, value, 1);
+		if (syntax == SYNTAX_OUTPUT_PATH && strchr("{%", *value))
+			text_words(out, *value == '{' ? "{}" : "%");
+	}
+}
+
+/* next is the character after the replacement string. */
+static void
+append_replacement(struct expansion *expansion, struct text *out, const struct replacement *found, enum syntax syntax,
+    const struct quoting *quoting, char next)
+{
+	const int first = found->column ? found->column - 1 : 0;
+	const int end = found->column || found->number ? first + 1 : expansion->column_count;
+	/* An index is safe in a script, except that it would be a file descriptor before a redirection. */
+	const bool is_number = (found->number || !expansion->has_item) && next != '<' && next != '>';
+
+	if (end > expansion->column_count) {
+		expansion->why =
+		    arena_printf(expansion->arena, "items: {%d} is used, but the item has only %d column%s", end,
+			expansion->column_count, expansion->column_count == 1 ? "" : "s");
+		return;
+	}
+	for (int i = first; i < end && !expansion->why; i++) {
+		const char *value =
+		    use_value(expansion, found->number ? expansion->index : expansion->columns[i], found);
+
+		text_words(out, i > first ? " " : "");
+		if (syntax == SYNTAX_SCRIPT && !is_number)
+			append_reference(expansion, out, value, quoting);
+		else
+			append_escaped(expansion, out, value, syntax);
+	}
+}
+
+static const char *
+expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
+{
+	const bool is_path = syntax == SYNTAX_OUTPUT_PATH;
+	struct text out = { .arena = expansion->arena };
+	struct quoting quoting = { .depth = 0 };
+
+	if (!strpbrk(text, "{%"))
+		return text;
+	expansion->assignments = out;
+	text_words(&out, "");
+	for (const char *at = text; *at && !expansion->why;) {
+		struct replacement found = parse_replacement(expansion, text, at);
+		size_t len = is_path && strncmp(at, "%%", 2) == 0 ? 2 : 1;
+
+		if (is_path && strncmp(at, "%a", 2) == 0)
+			found = (struct replacement){ .len = 2, .number = true }; /* as in Slurm */
+		if (strncmp(at, LITERAL_BRACE, strlen(LITERAL_BRACE)) == 0) {
+			len = strlen(LITERAL_BRACE);
+			append_escaped(expansion, &out, "{", is_path ? syntax : SYNTAX_PLAIN);
+			quoting.escaped = false;
+		} else if (found.len && !quoting.escaped) {
+			len = found.len;
+			append_replacement(expansion, &out, &found, syntax, &quoting, at[len]);
+		} else {
+			text_raw(&out, at, len);
+			if (syntax == SYNTAX_SCRIPT)
+				track_quoting(&quoting, text, at);
+		}
+		at += len;
+	}
+	return expansion->assignments.len
+	    ? arena_printf(expansion->arena, "%s%s", expansion->assignments.data, out.data)
+	    : out.data;
+}
+
+/* ---- the fields ---- */
+
+static size_t
+count_strings(const char *const *strings)
+{
 	size_t count = 0;
 
-	while (spec->argv && spec->argv[count])
+	while (strings && strings[count])
 		count++;
-	if (count == 0)
-		return;
-	const char **argv = arena_alloc(arena, (count + 1) * sizeof *argv);
-	for (size_t i = 0; i < count; i++) {
-		if (strcmp(spec->argv[i], "{}") == 0)
-			argv[i] = values->column_count ? values->columns[0] : index;
-		else
-			argv[i] = strcmp(spec->argv[i], "{#}") == 0 ? index : spec->argv[i];
+	return count;
+}
+
+/* Adds the expansion of a word to argv. A word that is only {}, {.} or the like gives one argument per column. */
+static void
+expand_word(struct expansion *expansion, const char *word, enum syntax syntax, struct arguments *argv)
+{
+	const struct replacement found = parse_replacement(expansion, word, word);
+	const bool splits = found.len && !word[found.len] && !found.column && !found.number && syntax == SYNTAX_PLAIN;
+
+	for (int i = 0; i < (splits ? expansion->column_count : 1) && !expansion->why; i++) {
+		const char *value =
+		    splits ? use_value(expansion, expansion->columns[i], &found) : expand_text(expansion, word, syntax);
+
+		*(const char **)array_add(&argv->words, &argv->count, &argv->room, sizeof value) = value;
 	}
-	spec->argv = argv;
+}
+
+static const char *const *
+expand_argv(struct expansion *expansion, const char *const *template)
+{
+	const size_t size = count_strings(template);
+	struct arguments argv = { 0 };
+
+	if (size == 0)
+		return template;
+	const char **words =
+	    memcpy(arena_alloc(expansion->arena, (size + 2) * sizeof *words), template, size * sizeof *words);
+	words[size] = "{}"; /* in case the item is appended */
+	const enum syntax *syntax = classify_words(expansion->arena, words, (int)size + 1);
+	for (size_t i = 0; i < size; i++)
+		expand_word(expansion, words[i], syntax[i], &argv);
+	if (expansion->has_item && !expansion->replaced) {
+		/* The item would become $0, and the script would succeed without having seen it. */
+		if (syntax[size - 1] == SYNTAX_SCRIPT)
+			expansion->why = "argv: the shell command does not use the item; write {} where it belongs";
+		else if (syntax[size] == SYNTAX_SCRIPT)
+			expansion->why = "argv: the shell would run the item as a script; use --commands for that";
+		expand_word(expansion, words[size], syntax[size], &argv);
+	}
+	const char **result = arena_alloc(expansion->arena, ((size_t)argv.count + 1) * sizeof *result);
+	for (int i = 0; i < argv.count; i++)
+		result[i] = argv.words[i];
+	free(argv.words);
+	return result;
+}
+
+/* Only the command of a task can hold bytes that are not UTF-8. path may be NULL. */
+static const char *
+expand_path(struct expansion *expansion, const char *key, const char *path, enum syntax syntax)
+{
+	const char *expanded = path ? expand_text(expansion, path, syntax) : NULL;
+
+	if (expanded != path && !utf8_ok(expanded, strlen(expanded)))
+		expansion->why = arena_printf(expansion->arena, "%s: the item is not UTF-8; use {#} here instead", key);
+	return expanded;
+}
+
+static const char *const *
+expand_patterns(struct expansion *expansion, const char *const *patterns)
+{
+	const size_t count = count_strings(patterns);
+	const char **result = count ? arena_alloc(expansion->arena, (count + 1) * sizeof *result) : NULL;
+
+	for (size_t i = 0; i < count; i++)
+		result[i] = expand_path(expansion, "return", patterns[i], SYNTAX_GLOB);
+	return result;
+}
+
+/* A name is only for display, so it is shortened and made printable instead of being refused. */
+static const char *
+expand_name(struct expansion *expansion, const char *pattern)
+{
+	if (!pattern || !strchr(pattern, '{'))
+		return pattern;
+	const char *text = expand_text(expansion, pattern, SYNTAX_PLAIN);
+	char *name = arena_alloc(expansion->arena, NAME_MAX_BYTES + 1);
+	const size_t len = utf8_copy(text, strlen(text), name, NAME_MAX_BYTES + 1);
+
+	for (size_t i = 0, size; i < len; i += size) {
+		char character[5] = "";
+		uint32_t code;
+
+		size = utf8_read(name + i, len - i, &code);
+		if (!utf8_printable(memcpy(character, name + i, size)))
+			memset(name + i, '?', size);
+	}
+	return name;
+}
+
+const char *
+template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values)
+{
+	struct expansion expansion = { .arena = arena,
+		.index = arena_printf(arena, "%d", values->index),
+		.has_item = values->column_count > 0,
+		.has_columns = values->has_columns };
+
+	expansion.columns = expansion.has_item ? values->columns : &expansion.index;
+	expansion.column_count = expansion.has_item ? values->column_count : 1;
+	/* The order matters: the item is appended unless the directory or the command uses a replacement string. */
+	spec->cwd = expand_path(&expansion, "cwd", spec->cwd, SYNTAX_PLAIN);
+	spec->argv = expand_argv(&expansion, spec->argv);
+	spec->name = expand_name(&expansion, spec->name);
+	spec->stdout_path = expand_path(&expansion, "stdout", spec->stdout_path, SYNTAX_OUTPUT_PATH);
+	spec->stderr_path = expand_path(&expansion, "stderr", spec->stderr_path, SYNTAX_OUTPUT_PATH);
+	spec->returns = expand_patterns(&expansion, spec->returns);
+	return expansion.why;
 }

@@ -11,10 +11,11 @@ struct template_values {
 	int index;
 	const char *const *columns; /* of the item: any bytes but NUL */
 	int column_count;           /* 0 = the array has no items */
+	bool has_columns;           /* the item was split, so {2}, {3} ... are replacement strings */
 };
 
 /*
  * Turns the template *spec into the task of one member. New strings are in arena, and the old ones are not changed.
- * The result is not validated.
+ * Returns NULL, or why the item cannot be used with this template. The result is not validated otherwise.
  */
-void template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values);
+const char *template_expand(struct arena *arena, struct task_spec *spec, const struct template_values *values);

@@ -298,7 +298,7 @@ for text in ("", "=x", "1A=x", "A-B=x", "\u00e9=x"):
     Command("a variable %r" % text, ["$ZKQ", "submit", "--dry-run", "-e", text, "true"], 64, "not of the form NAME or NAME=VALUE; try")
 for text in ("x", "/" + "x" * 5000):
     Command("a directory %s" % text[:8], ["$ZKQ", "submit", "--dry-run", "-C", text, "true"], 64, "option '--chdir': .*absolute path")
-for option in ("--begin=tomorrow", "--deadline=1h", "--array=5-1", "--label=\x1b"):
+for option in ("--begin=tomorrow", "--deadline=1h", "--jobs=5", "--label=\x1b"):
     Command("what there is instead of " + option.partition("=")[0], ["$ZKQ", "submit", "--dry-run", option, "true"], 64,
             "there is no option '%s': .+; try 'zkq submit --help'" % option.partition("=")[0])
 
@@ -310,14 +310,14 @@ NotApplicable("reserved names of queues (pending, dead, zookeeper)", "none is re
 
 section("command line: options")
 Command("an unknown option", ["$ZKQ", "status", "--bogus"], 64, "unknown option '--bogus'; try 'zkq status --help'")
-Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--m", "x", "true"], 64, "option '--m' may be --mem or --mutex: write more of it")
+Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--max", "x", "true"], 64, "option '--max' may be --max-running or --max-fails: write more of it")
 Command("an abbreviation", ["$ZKQ", "submit", "--dry-r", "--time-l", "5s", "true"], 0, None, out='"time_limit":5.0')
 Command("an option twice: the later one", ["$ZKQ", "submit", "--dry-run", "-t", "5s", "-t", "6s", "true"], 0, None, out='"time_limit":6.0')
 Command("options behind the command are the command's", ["$ZKQ", "submit", "--dry-run", "ls", "--bogus", "-l"], 0, None, out='"ls","--bogus","-l"')
 Command("-- before the command", ["$ZKQ", "submit", "--dry-run", "--", "-x", "--y"], 0, None, out='"argv":\\["-x","--y"\\]')
 Command("- is a command", ["$ZKQ", "submit", "--dry-run", "-"], 0, None, out='"argv":\\["-"\\]')
 Command("-- and nothing", ["$ZKQ", "wait", "--"], 125, "an id is missing")
-Command("a flag with a value", ["$ZKQ", "submit", "--dry-run=1", "true"], 64, "option '--dry-run' takes no argument")
+Command("a flag with a value", ["$ZKQ", "submit", "--hold=1", "true"], 64, "option '--hold' takes no argument")
 Command("a value that is missing", ["$ZKQ", "status", "--timeout"], 64, "option '--timeout' needs an argument")
 Command("an option of one letter that is no letter", ["$ZKQ", "submit", "-\u00e9"], 64, "unknown option '-\\\\xc3'")
 Command("an option with ESC", ["$ZKQ", "submit", "--\x1b[2J"], 64, "option '--\\\\x1b\\[2J'")
@@ -479,11 +479,11 @@ Command("input of 64 KiB of NUL", ["$ZKQ", "submit", "--dry-run", "-i", "-", "tr
 Command("input that comes slowly", "(printf a; sleep 0.2; printf b) | $ZKQ submit --dry-run -i - true", 0, None, out='"stdin":"ab"')
 Command("input that is a directory", ["$ZKQ", "submit", "--dry-run", "-i", "/", "true"], 74, "cannot read /: Is a directory")
 Command("input that is missing", ["$ZKQ", "submit", "--dry-run", "-i", "/nonexistent", "true"], 66, "cannot open /nonexistent: No such file")
-Command("tasks from /dev/zero", "exec $ZKQ submit --dry-run --file=- < /dev/zero", 65, "line 1: longer than any task may be")
-Command("tasks from a closed input", "exec $ZKQ submit --dry-run --file=- <&-", 74, "cannot read standard input")
-Command("tasks from a directory", ["$ZKQ", "submit", "--dry-run", "--file=/"], 74, "cannot read /: Is a directory")
-Command("tasks from a missing file", ["$ZKQ", "submit", "--dry-run", "--file=/nonexistent"], 66, "cannot open /nonexistent")
-Command("tasks: one bad line in a thousand, nothing is sent", "exec $ZKQ submit --file=$DIR/tasks", 65,
+Command("tasks from /dev/zero", "exec $ZKQ submit --dry-run --stream=- < /dev/zero", 65, "line 1: longer than any task may be")
+Command("tasks from a closed input", "exec $ZKQ submit --dry-run --stream=- <&-", 74, "cannot read standard input")
+Command("tasks from a directory", ["$ZKQ", "submit", "--dry-run", "--stream=/"], 74, "cannot read /: Is a directory")
+Command("tasks from a missing file", ["$ZKQ", "submit", "--dry-run", "--stream=/nonexistent"], 66, "cannot open /nonexistent")
+Command("tasks: one bad line in a thousand, nothing is sent", "exec $ZKQ submit --stream=$DIR/tasks", 65,
         "tasks, line 700: argv: missing\n.*tasks: nothing was sent\n", lines=2,
         files={"tasks": '{"argv":["true"]}\n' * 699 + "{}\n" + '{"argv":["true"]}\n' * 300})
 Command("ids from a closed input", "exec $ZKQ wait - <&-", 125, "cannot read standard input")
@@ -737,11 +737,11 @@ Situation("a root of a newer format", acts.newer_format)
 Situation("a root that may only be read", acts.read_only)
 Situation("names of queues that sound reserved", acts.queue_names)
 UNKNOWN = "default.0.zzzzzzzzzzzz"
-for words in ("status", "show " + UNKNOWN, "results " + UNKNOWN, "cancel " + UNKNOWN, "logs " + UNKNOWN, "queue list", "worker list", "submit true", "submit --file=-",
+for words in ("status", "show " + UNKNOWN, "results " + UNKNOWN, "cancel " + UNKNOWN, "logs " + UNKNOWN, "queue list", "worker list", "submit true", "submit --stream=-",
               "queue create x", "queue pause x", "queue show x"):
     Command("zkq %s: no tree at this root" % words.split(" default")[0], "exec $ZKQ %s --root=/nowhere" % words if words != "submit true" else
             "exec $ZKQ submit --root=/nowhere true", 78, "no zkq tree here: make it with zkq admin init --zk ", real=True, out=None,
-            stdin=b'{"argv":["true"]}\n', lines=2 if words == "submit --file=-" else 1)
+            stdin=b'{"argv":["true"]}\n', lines=2 if words == "submit --stream=-" else 1)
 Command("zkq wait: no tree at this root", ["$ZKQ", "wait", "--root=/nowhere", UNKNOWN], 125, "no zkq tree here", real=True)
 Command("zkq run: no tree at this root", ["$ZKQ", "run", "--root=/nowhere", "true"], 125, "no zkq tree here", real=True)
 Command("a chroot that is not there", "exec $ZKQ status --zk=$ZKQ_ZK/none", 78, "no zkq tree here", real=True)

@@ -48,7 +48,7 @@ def pauses_after_kills(arena):
     pause between two results after each kill, in seconds, in order of length."""
     killed, begun = [], time.monotonic()
     with open(arena.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
-            arena.program("zkq") + ["submit", "--quiet", "--file=-"], stdin=subprocess.PIPE, stdout=ids, text=True, env=arena.environment) as submit:
+            arena.program("zkq") + ["submit", "--quiet", "--stream=-"], stdin=subprocess.PIPE, stdout=ids, text=True, env=arena.environment) as submit:
         for count in range(1, STREAM_RATE * KILL_EVERY_S * (KILLS + 1)):
             submit.stdin.write(STREAM_TASK)
             submit.stdin.flush()

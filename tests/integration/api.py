@@ -113,6 +113,8 @@ class Api(unittest.TestCase):
                  {"argv": ["sleep", "600"]}, {"argv": ["true"], "start_in": 600}]
         done, dead, running, delayed = [item["id"] for item in call("task.submit", tasks=tasks)["items"]]
         call("task.submit", tasks=[{"argv": ["true"], "where": "("}], error="Invalid")
+        members = call("job.submit", job={"tasks": [{"argv": ["echo"], "items": ["a"]}]}, dry_run=True, members=True)["items"]
+        self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
         call("cluster.watch", ids=[running], interval_seconds=0.1, until=lambda update: any(

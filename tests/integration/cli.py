@@ -179,7 +179,7 @@ def last_task():
                err_has="last: this user has submitted nothing to HOSTS")
         expect("last of another root", run(["show", "--root=/zkq2", "last"], tree=here, env=last), 1,
                err_has="with root /zkq2")
-        expect("submit elsewhere", run(["submit", "--file=-"], tree=elsewhere, env=last, stdin='{"argv":["a"]}\n' * 3),
+        expect("submit elsewhere", run(["submit", "--stream=-"], tree=elsewhere, env=last, stdin='{"argv":["a"]}\n' * 3),
                0)
         expect("last elsewhere", run(["status", "-q", "--no-header", "-o", "id", "last"], tree=elsewhere, env=last), 0,
                out="default.1.tok000000003\n")
@@ -307,7 +307,7 @@ def submitting():
     expect("no queue, nearest", run(["submit", "-Q", "defualt", "true"]), 65,
            err_has="defualt: no such queue; is 'default' meant?")
     expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="is 'default' meant?")
-    expect("file: no queue", run(["submit", "-Q", "defualt", "--file=-"], stdin='{"argv":["true"]}\n'), 65,
+    expect("file: no queue", run(["submit", "-Q", "defualt", "--stream=-"], stdin='{"argv":["true"]}\n'), 65,
            err_has="defualt: no such queue; is 'default' meant?")
     expect("no tree", run(["submit", "true"], more={"/zkq": None}), 78)
     expect("too large", run(["submit", "-i", "-", "true"], stdin="x" * 70000), 65)
@@ -337,18 +337,18 @@ def files():
                 file.write(text.encode() if isinstance(text, str) else text)
 
         write(line * 1300)
-        expect("file", run(["submit", "--file", path]), 0, out=ids, err_has="zkq-submit: 1,300 tasks accepted in ")
+        expect("file", run(["submit", "--stream", path]), 0, out=ids, err_has="zkq-submit: 1,300 tasks accepted in ")
         with open(path, "rb") as file:
-            done = run(["submit", "--file=-"], stdin=file)
+            done = run(["submit", "--stream=-"], stdin=file)
         expect("file as stdin", done, 0, out=ids)
         with open(path, "rb", buffering=0) as file:
             file.seek(len(line) * 1299)
-            expect("the rest of a file as stdin", run(["submit", "--file=-"], stdin=file), 0, err_has=" 1 task accepted")
+            expect("the rest of a file as stdin", run(["submit", "--stream=-"], stdin=file), 0, err_has=" 1 task accepted")
         write(line + "\n  \n" + line.strip())
-        expect("empty lines, no last newline", run(["submit", "--file", path]), 0, err_has="2 tasks accepted")
+        expect("empty lines, no last newline", run(["submit", "--stream", path]), 0, err_has="2 tasks accepted")
         write(line * 1300)
         write(line * 4000)
-        done = run(["submit", "--file", path], "task.submit.each=EFULL from=601")
+        done = run(["submit", "--stream", path], "task.submit.each=EFULL from=601")
         expect("full on the way", done, 75, err_has=["lines 601-1000: not accepted: the queue is full for now",
             "600 tasks accepted"])
         totals = re.search(rb"; ([\d,]+) not accepted, 0 unknown; nothing after line (\d+) was sent", done.stderr)
@@ -357,33 +357,33 @@ def files():
         write(line * 1000)
         if done.stdout.decode() != "".join("default.1.tok%09d\n" % i for i in range(1, 601)):
             failures.append("full on the way: other ids than those accepted")
-        expect("unreachable on the way", run(["submit", "--file", path], "task.submit.each=EUNREACHABLE from=601"), 75,
+        expect("unreachable on the way", run(["submit", "--stream", path], "task.submit.each=EUNREACHABLE from=601"), 75,
                err_has=["600 tasks accepted", "400 not accepted"])
-        expect("unreachable from the first", run(["submit", "--file", path], "task.submit.each=EUNREACHABLE"), 69,
+        expect("unreachable from the first", run(["submit", "--stream", path], "task.submit.each=EUNREACHABLE"), 69,
                err_has="0 tasks accepted")
         write(line * 1300)
-        expect("unknown on the way", run(["submit", "--file", path], "task.submit.each=EUNKNOWN from=1300"), 75,
+        expect("unknown on the way", run(["submit", "--stream", path], "task.submit.each=EUNKNOWN from=1300"), 75,
                err_has=["line 1300: outcome unknown", "1,299 tasks accepted", "1 unknown"])
-        done = run(["submit", "--json", "--file", path])
+        done = run(["submit", "--json", "--stream", path])
         lines = [json.loads(text) for text in done.stdout.splitlines()]
         if len(lines) != 1300 or lines[7] != {"schema": "zkq.task.submit.item/1", "index": 7, "line": 8,
                                               "id": "default.1.tok000000008", "existed": False} or \
                 lines[-1]["index"] != 1299:
-            failures.append("submit --json --file: %s" % lines[:2])
-        expect("empty file", run(["submit", "--file", "/dev/null"]), 0, out="", err_has="0 tasks accepted")
-        expect("directory", run(["submit", "--file", folder]), 74, err_has="cannot read")
-    expect("stream", run(["submit", "--file=-"], stdin=line * 1300), 0, out=ids)
-    expect("bad line in a stream", run(["submit", "--file=-"], stdin=line * 700 + "{}\n" + line), 65,
+            failures.append("submit --json --stream: %s" % lines[:2])
+        expect("empty file", run(["submit", "--stream", "/dev/null"]), 0, out="", err_has="0 tasks accepted")
+        expect("directory", run(["submit", "--stream", folder]), 74, err_has="cannot read")
+    expect("stream", run(["submit", "--stream=-"], stdin=line * 1300), 0, out=ids)
+    expect("bad line in a stream", run(["submit", "--stream=-"], stdin=line * 700 + "{}\n" + line), 65,
            err_has=["standard input, line 701: argv: missing", "700 tasks accepted",
                     "; nothing after line 700 was sent\n"])
-    expect("bad first line in a stream", run(["submit", "--file=-"], stdin="{}\n" + line), 65,
+    expect("bad first line in a stream", run(["submit", "--stream=-"], stdin="{}\n" + line), 65,
            err_has=["0 tasks accepted", "; nothing was sent\n"])
     # A stream that breaks: the lines before it are sent, so it is not safe to repeat; without any it is.
     for text, accepted, safe in ((line * 2, 2, False), ("", 0, True)):
         master, slave = pty.openpty()
         os.write(slave, text.encode())
         os.close(slave)
-        done = run(["submit", "--json", "--file=-"], stdin=master)
+        done = run(["submit", "--json", "--stream=-"], stdin=master)
         os.close(master)
         expect("stream that breaks", done, 74, err_has=["cannot read standard input", "%d tasks accepted" % accepted])
         answers = [json.loads(text) for text in done.stdout.splitlines()]
@@ -391,7 +391,7 @@ def files():
                 len(answers) != accepted + 1:
             failures.append("stream that breaks behind %d lines: %s" % (accepted, answers))
     # What a slow writer has written is sent before it goes on.
-    with start(["submit", "--file=-"], Tree(CLUSTER), subprocess.PIPE) as slow:
+    with start(["submit", "--stream=-"], Tree(CLUSTER), subprocess.PIPE) as slow:
         slow.stdin.write(line.encode())
         slow.stdin.flush()
         ready, _, _ = select.select([slow.stdout], [], [], 60)
@@ -1879,12 +1879,12 @@ def broken_output():
         expect("full disk, " + command, done, 74, err_has=[one + ": retried as default.1.tok" for one in ids])
         if done.stderr.count(b"retried as") != 261 or len(set(re.findall(rb"tok\d+", done.stderr))) != 261:
             failures.append("full disk, %s: not every new id is reported once: %r" % (command, done.stderr))
-    expect("full disk, one line", full("submit --file=-", stdin='{"argv":["true"]}\n'), 74,
+    expect("full disk, one line", full("submit --stream=-", stdin='{"argv":["true"]}\n'), 74,
            err_has="line 1: accepted as default.1.tok000000001")
-    expect("full disk, file", full("submit --file=-", stdin='{"argv":["true"]}\n' * 2), 74,
+    expect("full disk, file", full("submit --stream=-", stdin='{"argv":["true"]}\n' * 2), 74,
            err_has="lines 1-2: accepted as default.1.")
     # Nor is an id lost when the reader of a pipe has exited.
-    for command, more, err in (("submit --file=-", {"stdin": '{"argv":["true"]}\n' * 3000},
+    for command, more, err in (("submit --stream=-", {"stdin": '{"argv":["true"]}\n' * 3000},
                                 ["lines 1-250: accepted as default.", "-3000: accepted as default."]),
                                ("retry --timeout=100s -", failed, [one + ": retried as default.1.tok" for one in ids]),
                                ("submit x", {}, ["accepted as default.1.tok000000001\n"])):

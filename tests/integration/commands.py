@@ -172,7 +172,7 @@ class Commands(unittest.TestCase):
         with Dev() as dev:
             lines = "".join(json.dumps({"argv": ["sh", "-c", "echo %d; exit %d" % (i, i % 100 == 7)]}) + "\n"
                             for i in range(TASKS))
-            done = dev.run("submit", "--file=-", input=lines)
+            done = dev.run("submit", "--stream=-", input=lines)
             self.assertIn("%d tasks accepted" % TASKS, done.stderr)
             ids = done.stdout
             self.assertEqual(len(set(ids.split())), TASKS)
@@ -330,7 +330,7 @@ class Commands(unittest.TestCase):
             dev.run("queue", "delete", "render")
             dev.run("queue", "create", "render")
             lines = "".join(json.dumps({"argv": ["true"]}) + "\n" for _ in range(TASKS))
-            ids = dev.run("submit", "-Q", "render", "--file=-", input=lines).stdout.split()
+            ids = dev.run("submit", "-Q", "render", "--stream=-", input=lines).stdout.split()
             self.assertEqual(ids[0].split(".")[1], "1")
             done = dev.run("queue", "delete", "render", code=1)
             self.assertIn("%d waiting, 0 running" % TASKS, done.stderr)

@@ -29,7 +29,7 @@ class Failover(unittest.TestCase):
             cluster.ready(2)
             killed, begun = [], time.monotonic()
             with open(cluster.folder + "/ids", "w+", encoding="ascii") as ids, subprocess.Popen(
-                    cluster.program("zkq") + ["submit", "--file=-"], stdin=subprocess.PIPE, stdout=ids, text=True,
+                    cluster.program("zkq") + ["submit", "--stream=-"], stdin=subprocess.PIPE, stdout=ids, text=True,
                     env=cluster.environment, cwd=cluster.folder) as submit:
                 for count in range(RATE * 2 * (kills + 1)):
                     submit.stdin.write(TASK)

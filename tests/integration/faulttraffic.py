@@ -130,7 +130,7 @@ class Traffic:
             n = self.history.number()
             drawn = [self.draw_special(rng, n, i, 0.07) for i in range(rng.randint(10, 50))]
             self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn])
-            done = self.zkq("submit", "--file=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
+            done = self.zkq("submit", "--stream=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
             self.answer_of_submit(who, n, done, len(drawn))
             if self.pause(max(0, 2 * self.pace_s * len(drawn) / self.goal - (time.monotonic() - began))):
                 break
@@ -141,7 +141,7 @@ class Traffic:
             says = [{"name": "%d-%d" % (n, i), "noop": False, "exit": 0} for i in range(self.long_ones)]
             self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=says)
             lines = [json.dumps({"argv": self.effect + ["%.1f" % LONG_S, "0"], "name": say["name"], "priority": 9}) for say in says]
-            self.answer_of_submit(who, n, self.zkq("submit", "--file=-", text="\n".join(lines) + "\n"), len(says))
+            self.answer_of_submit(who, n, self.zkq("submit", "--stream=-", text="\n".join(lines) + "\n"), len(says))
 
     def singles(self, who, rng):
         while not self.closing.is_set():
@@ -230,7 +230,7 @@ class Traffic:
         say = {"name": "%d-0" % n, "noop": False, "exit": 3, **({"retries": 1, "retry_delay": 0.1} if rng.random() < 0.5 else {})}
         task = {"argv": self.process(rng, "3"), **{field: value for field, value in say.items() if field not in ("noop", "exit")}}
         self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say])
-        done = self.zkq("submit", "--file=-", text=json.dumps(task) + "\n")
+        done = self.zkq("submit", "--stream=-", text=json.dumps(task) + "\n")
         self.answer_of_submit(who, n, done, 1)
         if done.returncode != OK:
             return
@@ -274,7 +274,7 @@ class Traffic:
             for task, _ in drawn:
                 task.update(self.draw_when(rng))
             self.history.tell(who, "submit", "invoke", n, door="batch", queue="default", tasks=[say for _, say in drawn])
-            done = self.zkq("submit", "--file=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
+            done = self.zkq("submit", "--stream=-", text="".join(json.dumps(task) + "\n" for task, _ in drawn))
             self.answer_of_submit(who, n, done, len(drawn))
 
     def draw_when(self, rng):

@@ -20,7 +20,7 @@ class Format(unittest.TestCase):
         """Every command that uses the tree."""
         keys = " --auth-file=" + folder + "/keys"
         return [line.split() for line in (
-            "submit true", "submit --file=" + folder + "/tasks", "run true", "status", "status " + task, "show " + task,
+            "submit true", "submit --stream=" + folder + "/tasks", "run true", "status", "status " + task, "show " + task,
             "explain " + task, "logs " + task, "wait " + task, "cancel " + task, "update --priority=9 " + task,
             "hold " + task, "release " + task, "migrate --to=w1 " + task, "retry " + task,
             "results " + task,

@@ -286,7 +286,7 @@ class Keys(unittest.TestCase):
                 self.admin(cluster, "key", "--new")
                 self.reload(cluster)
                 cluster.client.add_auth("digest", self.keys()[0])
-                hung = subprocess.Popen(cluster.program("zkq") + ["submit", "--hold", "--file=-"], env=cluster.environment, text=True,
+                hung = subprocess.Popen(cluster.program("zkq") + ["submit", "--hold", "--stream=-"], env=cluster.environment, text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=1)
                 hung.stdin.write('{"argv":["true"]}\n')
                 self.assertTrue(hung.stdout.readline())

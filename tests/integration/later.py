@@ -89,14 +89,14 @@ class Later(unittest.TestCase):
                 self.assertEqual(done.returncode, code, done.stderr)
                 self.assertIn(message, done.stderr)
 
-            small = cluster.submit("--hold", "--file=-", text='{"noop":true}\n' * 2)
-            large = cluster.submit("--hold", "--file=-", text='{"noop":true}\n' * 101)[0][:-2]
+            small = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 2)
+            large = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 101)[0][:-2]
             cleanup, = cluster.submit_many([{"noop": True, "after_any": [small[0][:-2]]}])
             self.assertEqual(json.loads(cluster.zkq("show", "--json", cleanup).stdout)["items"][0]["task"]["after_any"], small)
-            refused(1, "line 1: after: default.0.zzzzzzzzzzzz: no such task", "submit", "--file=-",
+            refused(1, "line 1: after: default.0.zzzzzzzzzzzz: no such task", "submit", "--stream=-",
                     text='{"noop":true,"after":["default.0.zzzzzzzzzzzz"]}')
             refused(65, "has 101 tasks, but a task can wait for at most 100; use 'zkq wait %s && " % large, "submit", "--after", large, "true")
-            refused(65, "has 101 tasks", "submit", "--file=-", text=json.dumps({"noop": True, "after": [large]}))
+            refused(65, "has 101 tasks", "submit", "--stream=-", text=json.dumps({"noop": True, "after": [large]}))
             refused(1, "still waits for other tasks", "update", "--start-at=now", cleanup)
             self.assertEqual(cluster.zkq("update", "--no-deps", cleanup).returncode, 0)
             self.assertEqual(cluster.result(cleanup)["state"], "done")
@@ -107,10 +107,10 @@ class Later(unittest.TestCase):
             third, = cluster.submit("--after", second, "--hold", "--shell=echo load >> " + ledger.path)
             self.assertEqual(cluster.result(third)["state"], "skipped")
             refused(0, "%s: the task with this key has already ended as FAILED" % first, "submit", "-q", *extract)
-            refused(0, "has already ended as FAILED", "submit", "--file=-",
+            refused(0, "has already ended as FAILED", "submit", "--stream=-",
                     text=json.dumps({"idempotency_key": "extract", "argv": ["/bin/sh", "-c", extract[1][len("--shell="):]]}))
             refused(65, "task %s has this key, but a different command" % first, "submit", "--idempotency-key=extract", "true")
-            refused(65, "task %s has this key" % first, "submit", "--file=-", text='{"idempotency_key":"extract","noop":true}')
+            refused(65, "task %s has this key" % first, "submit", "--stream=-", text='{"idempotency_key":"extract","noop":true}')
             refused(1, "it requires %s to succeed" % first, "retry", second)
             with open(ledger.path + ".ok", "w", encoding="utf-8"):
                 pass

@@ -8,6 +8,7 @@ EXTRA_DIST += \
 	%D%/RESULTS.md \
 	%D%/admin.py \
 	%D%/api.py \
+	%D%/arrays.py \
 	%D%/bad.py \
 	%D%/blocked.py \
 	%D%/cancel.py \

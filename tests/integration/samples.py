@@ -5,7 +5,7 @@ A sample is a literal display (.Bd, .Dl, or between ``` in README). What it is s
 
     $ command, output       run by bash with a cluster of its own behind ZKQ_ZK; output is compared
     a command               run, must succeed; a daemon must stand up
-    {"argv":...}            tasks: zkq submit --file=- --dry-run takes them
+    {"argv":...}            tasks: zkq submit --stream=- --dry-run takes them
     create ..., get ...     typed into zkCli; output is compared
     #include ...            C, compiled, linked with libzkq and run
     [section]               configuration: --check-config takes it; of systemd: systemd-analyze does
@@ -361,7 +361,7 @@ class Place:
             raise AssertionError("%s: %s: exit %d: %s" % (sample, command, process.returncode, "".join(said)))
 
     def tasks(self, sample):
-        code, output = self.bash("zkq submit --file=- --dry-run", sample.text + "\n")
+        code, output = self.bash("zkq submit --stream=- --dry-run", sample.text + "\n")
         if code != 0:
             raise AssertionError("%s: %s" % (sample, output))
 

@@ -460,7 +460,7 @@ class Cluster:
         return done.stdout.split()
 
     def submit_many(self, tasks):
-        ids = self.submit("--file=-", text="".join(json.dumps(task) + "\n" for task in tasks))
+        ids = self.submit("--stream=-", text="".join(json.dumps(task) + "\n" for task in tasks))
         if len(set(ids)) != len(tasks):
             raise AssertionError("%d tasks, %d ids" % (len(tasks), len(set(ids))))
         return ids

@@ -138,7 +138,7 @@ class Room(unittest.TestCase):
             # One large submission races with the leader, which must notice that the queue is full.
             portion, ids = 300 if stories.OPTIONS.all else 10, []
             for _ in range(300 // portion):
-                done = cluster.zkq("submit", "--file=-", text=(json.dumps(large) + "\n") * portion)
+                done = cluster.zkq("submit", "--stream=-", text=(json.dumps(large) + "\n") * portion)
                 ids += done.stdout.split()
                 if done.returncode != 0:
                     break

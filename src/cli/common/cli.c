@@ -370,6 +370,10 @@ describe_options(const struct command *command)
 		parsed.titles[n] = "Start:";
 		parsed.tables[n++] = command->task_starts;
 	}
+	if (command->job_options) {
+		parsed.titles[n] = "Job:";
+		parsed.tables[n++] = command->job_options;
+	}
 	if (!command->local) {
 		parsed.titles[n] = "Connection:";
 		parsed.tables[n++] = connection_options;
@@ -537,7 +541,9 @@ cli_check_task_options(const char *where, const char **words, int count)
 	char *program = xasprintf("%s: %s", parsed.program, where);
 	const struct options task_only = { .program = program,
 		.call = parsed.call,
-		.tables = { running->task_options, running->task_starts },
+		/* The list ends at the first NULL, and some commands have no task_starts. */
+		.tables = { running->task_options, running->job_options ? running->job_options : no_options,
+		    running->task_starts },
 		.hints = parsed.hints,
 		.wrong = parsed.wrong };
 	const int code = parse_words(&task_only, &(struct option_list){ words, count }, &(struct option_list){ 0 });

@@ -22,6 +22,7 @@ struct command {
 	const struct option_row *options; /* its own; may be NULL */
 	const struct option_row *task_options; /* that describe a task; may be NULL */
 	const struct option_row *task_starts;  /* that say when it starts; may be NULL */
+	const struct option_row *job_options;  /* that describe a job; may be NULL */
 	const struct option_hint *hints;       /* see struct options */
 	const struct option_hint *more_hints;  /* see struct options */
 	bool runs;                             /* its operands are a command, whose options are not ours */

@@ -16,6 +16,7 @@
 #include "base/output.h"
 #include "cli/common/output_stream.h"
 #include "cli/submit/files.h"
+#include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
 #define NAMES_SHOWN 5        /* of the files that were received */
@@ -24,6 +25,7 @@
 
 static struct {
 	char id[ZKQ_ID_SIZE];
+	const char *noun; /* "task" or "job" */
 	bool owner;
 	bool service;                      /* the output of all attempts is wanted */
 	volatile sig_atomic_t interrupted; /* the signal because of which the task is being cancelled */
@@ -64,37 +66,37 @@ request_cancel(const char *reason)
 	_exit(EXIT_SOFTWARE);
 }
 
+/* Prints a message with the noun in its middle. This is async-signal-safe. */
+static void
+write_message(const char *before, const char *after)
+{
+	char text[256];
+	const char *end = stpcpy(stpcpy(stpcpy(text, before), state.noun), after);
+
+	if (write(STDERR_FILENO, text, (size_t)(end - text)) < 0)
+		return; /* there is no other place to report it */
+}
+
 /* The cancel has had no effect, because the dispatchers or the worker are down. */
 static void
 on_alarm(int signal_number)
 {
-	static const char late[] =
-	    "zkq: the task has not ended: it is cancelled when a dispatcher and its worker are back\n";
-
-	if (write(STDERR_FILENO, late, sizeof late - 1) < 0)
-		_exit(EXIT_OURS);
+	write_message("zkq: the ", " has not ended: it is cancelled when a dispatcher and its worker are back\n");
 	_exit(EXIT_OURS);
 }
 
 static void
 on_signal(int signal_number)
 {
-	static const char cancelling[] =
-	    "zkq: cancelling the task; press Ctrl-C again to exit without waiting for its end\n";
-	static const char goes_on[] = "zkq: the task goes on\n";
-	static const char ending[] = "zkq: the task is being cancelled; it ends within its kill grace\n";
-	int saved = errno;
+	const int saved = errno;
 
 	if (!state.owner || state.interrupted) {
-		bool asked = state.interrupted;
-
-		if (write(STDERR_FILENO, asked ? ending : goes_on, (asked ? sizeof ending : sizeof goes_on) - 1) < 0)
-			saved = errno;
+		write_message("zkq: the ",
+		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " goes on\n");
 		_exit(EXIT_SIGNAL + signal_number);
 	}
 	state.interrupted = signal_number;
-	if (write(STDERR_FILENO, cancelling, sizeof cancelling - 1) < 0)
-		saved = errno;
+	write_message("zkq: cancelling the ", "; press Ctrl-C again to exit without waiting for its end\n");
 	request_cancel("interrupted");
 	errno = saved;
 }
@@ -175,8 +177,10 @@ on_tasks_read(void *context, int error, json_t *reply)
 	json_array_foreach (json_object_get(reply, "items"), index, task) {
 		const char *id = get_string(task, "id"), *reason = get_string(task, "reason");
 
-		if (!reason || task_has_ended(task) || get_string(task, "worker") || state.interrupted)
+		if (!reason || task_has_ended(task) || get_string(task, "worker") ||
+		    has_string(task, "state", "running") || state.interrupted)
 			continue;
+		job_progress_erase();
 		cli_message("%s waits: %s; zkq explain %s tells why", id, reason, id);
 		return;
 	}
@@ -199,6 +203,63 @@ follow_waiting(json_t *ids)
 		cli_set_timer(REASON_DELAY_MS, read_reasons);
 }
 
+void
+follow_begin(const char *id, const char *noun, bool owner, const json_t *task)
+{
+	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
+	json_t *ids = json_pack("[s]", id);
+
+	snprintf(state.id, sizeof state.id, "%s", id);
+	state.noun = noun;
+	state.owner = owner;
+	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
+	output_stream_begin(false);
+	catch_signals();
+	follow_waiting(ids);
+	json_decref(ids);
+}
+
+/* A local command would die of SIGPIPE at this point, as yes(1) does before head(1). */
+void
+follow_check_reader(void)
+{
+	if (!output_broken() || state.interrupted)
+		return;
+	state.interrupted = SIGPIPE;
+	cli_message("%s: nobody reads its output any more: cancelling the %s", state.id, state.noun);
+	request_cancel("nobody reads its output");
+}
+
+int
+follow_interrupted(void)
+{
+	return state.interrupted;
+}
+
+int
+follow_end(int error, json_t *reply)
+{
+	const char *id = state.id;
+
+	output_stream_end();
+	while (waitpid(-1, NULL, WNOHANG) > 0)
+		continue;
+	if (error == ZKQ_OK)
+		return 0;
+	if (error == ZKQ_ETIMEOUT)
+		return cli_fail_timeout(id, "%s: not ended in time; the %s goes on", id, state.noun);
+	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
+		return cli_fail_timeout(id, "%s: the time is over, and ZooKeeper cannot be reached; the %s goes on", id,
+		    state.noun);
+	/* The standard message says that nothing was sent, but the task has been accepted. */
+	if (error == ZKQ_EUNREACHABLE)
+		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
+	put_string(json_object_get(reply, "error"), "id", id);
+	cli_report(reply);
+	cli_message("the %s goes on: zkq wait %s", state.noun, id);
+	return EXIT_OURS;
+}
+
 /* ---- one task ---- */
 
 static void
@@ -218,12 +279,7 @@ on_output(void *context, json_t *item)
 		    shown ? "; the output so far is of an earlier one" : "");
 	}
 	output_stream_show(item);
-	/* A local command would die of SIGPIPE at this point, as yes(1) does before head(1). */
-	if (output_broken() && !state.interrupted) {
-		state.interrupted = SIGPIPE;
-		cli_message("%s: nobody reads its output any more: cancelling the task", state.id);
-		request_cancel("nobody reads its output");
-	}
+	follow_check_reader();
 }
 
 /* Returns why the output that was shown is not what the task wrote, or NULL. The caller frees the text. */
@@ -316,48 +372,26 @@ receive_files(const json_t *patterns, int code)
 static int
 call_method(bool output, json_t **reply)
 {
-	json_t *ids = json_pack("[s]", state.id);
 	json_t *request = output ? json_pack("{ss sb sb sb}", "id", state.id, "follow", true, "raw", !settings.json,
 				       "service", state.service)
-				 : json_pack("{sO sb}", "ids", ids, "literal_ids", true);
+				 : json_pack("{s[s] sb}", "ids", state.id, "literal_ids", true);
 
 	if (settings.timeout_given)
 		put_ms(request, "timeout_seconds", cli_left());
-	follow_waiting(ids);
-	json_decref(ids);
 	return cli_try(output ? "task.output" : "task.wait", request, output ? on_output : NULL, NULL, reply);
 }
 
 int
 follow_task(const char *id, bool output, bool owner, const json_t *task)
 {
-	const int64_t cancel_s = (get_ms(task, "kill_grace", KILL_GRACE_MS) + settings.timeout_ms) / 1000 + 1;
 	json_t *reply;
 
-	snprintf(state.id, sizeof state.id, "%s", id);
-	state.owner = owner;
+	follow_begin(id, "task", owner, task);
 	state.service = get_string(task, "restart") != NULL;
-	state.cancel_s = cancel_s < INT_MAX ? (unsigned)cancel_s : INT_MAX;
-	output_stream_begin(false);
-	catch_signals();
 	const int error = call_method(output, &reply);
-	output_stream_end();
-	while (waitpid(-1, NULL, WNOHANG) > 0)
-		continue;
-	if (error == ZKQ_ETIMEOUT)
-		return cli_fail_timeout(id, "%s: not ended in time; the task goes on", id);
-	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
-		return cli_fail_timeout(id, "%s: the time is over, and ZooKeeper cannot be reached; the task goes on",
-		    id);
-	/* The standard message says that nothing was sent, but the task has been accepted. */
-	if (error == ZKQ_EUNREACHABLE)
-		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
-	if (error != ZKQ_OK) {
-		put_string(json_object_get(reply, "error"), "id", id);
-		cli_report(reply);
-		cli_message("the task goes on: zkq wait %s", id);
-		return EXIT_OURS;
-	}
+	const int failure = follow_end(error, reply);
+	if (failure)
+		return failure;
 	if (!output)
 		return report_result(json_array_get(json_object_get(reply, "items"), 0));
 	const json_t *ended = json_object_get(reply, "task");

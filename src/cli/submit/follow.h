@@ -22,6 +22,17 @@ int follow_task(const char *id, bool output, bool owner, const json_t *task);
  */
 void follow_waiting(json_t *ids);
 
+/* The steps of follow_task(), for jobs. */
+
+/* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
+void follow_begin(const char *id, const char *noun, bool owner, const json_t *task);
+/* Cancels the task or job if standard output has lost its reader. */
+void follow_check_reader(void);
+/* Returns the signal because of which it is being cancelled, or 0. */
+int follow_interrupted(void);
+/* Takes the outcome of the wait. Returns 0, or the exit code after printing the error. */
+int follow_end(int error, json_t *reply);
+
 /* The following functions print messages about an ended task on standard error. */
 
 /* Prints its id, name, state, outcome and last line of output. */

@@ -4,40 +4,45 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/cli.h"
+#include "cli/submit/job_options.h"
 #include "cli/submit/submit.h"
 #include "cli/submit/task_options.h"
 
-static bool no_stdin;
+static bool no_stdin, tag, keep_order;
 
 static const struct option_row options[] = {
 	{ .name = "no-stdin", .kind = OPTION_FLAG, .into = &no_stdin, .help = "do not read standard input" },
+	{ .name = "tag", .kind = OPTION_FLAG, .into = &tag, .help = "start each line of a job's output with its item" },
+	{ .letter = 'k',
+	    .name = "keep-order",
+	    .kind = OPTION_FLAG,
+	    .into = &keep_order,
+	    .help = "show the output of a job in the order of its input" },
 	{ 0 },
 };
 
 static int
 cmd_run(int argc, char **argv)
 {
-	int code = task_options_load_script(argv);
+	const int code = task_options_load_script(argv);
 
 	if (code)
 		return code;
 	if (no_stdin && options_given("stdin"))
 		return cli_usage("--stdin and --no-stdin contradict each other: use one of them");
-	json_t *task = json_object();
-	code = task_options_make(argv, task);
-	if (code == 0 && !no_stdin)
-		code = task_options_pass_stdin(task);
-	if (code == 0)
-		code = submit_one(task, argv, SUBMIT_RUN);
-	json_decref(task);
-	return code;
+	if ((tag || keep_order) && !job_options_used())
+		return cli_usage("--%s requires a job: add --array, --each, --commands or --file",
+		    tag ? "tag" : "keep-order");
+	return submit_command(argv, SUBMIT_RUN, !no_stdin);
 }
 
 const struct command command_run = {
 	.name = "run",
 	.about = "run a command somewhere, show its output, and exit with its exit code",
 	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] "
-		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT",
+		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT\n"
+		 "zkq run [OPTIONS] --array=RANGES|--each=FILE [--] COMMAND [ARG]...\n"
+		 "zkq run [OPTIONS] --commands=FILE|--file=FILE",
 	.notes =
 	    "Prints the id on standard error. A file or pipe on standard input is sent with the task\n"
 	    "(at most 64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it.\n"
@@ -46,6 +51,7 @@ const struct command command_run = {
 	.options = options,
 	.task_options = task_options,
 	.task_starts = task_starts,
+	.job_options = job_options,
 	.hints = task_hints,
 	.as_task = true,
 	.runs = true,

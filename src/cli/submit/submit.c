@@ -11,22 +11,32 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "base/last_id.h"
+#include "cli/common/number.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
+#include "cli/submit/follow_job.h"
+#include "cli/submit/job_options.h"
+#include "cli/submit/job_preview.h"
 #include "cli/submit/task_options.h"
 
 #define EXPLAIN_MS 2000        /* a warning is not worth a longer wait */
 #define LONG_TIMEOUT_MS 300000 /* nobody waits this long for ZooKeeper on purpose */
 
-static const char *file;
-static bool wait_for, follow, hold, dry;
+static const char *stream, *dry;
+static bool wait_for, follow, hold;
+
+static const char *
+check_format(const char *format)
+{
+	return has_word("text dot", format) ? NULL : "must be text or dot";
+}
 
 static const struct option_row options[] = {
-	{ .name = "file",
+	{ .name = "stream",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
-	    .into = &file,
-	    .help = "submit each line of FILE as a task in JSON; '-' = stdin" },
+	    .into = &stream,
+	    .help = "submit each line of FILE as a separate task in JSON,\nas it arrives; '-' is standard input" },
 	{ .letter = 'w',
 	    .name = "wait",
 	    .kind = OPTION_FLAG,
@@ -39,9 +49,12 @@ static const struct option_row options[] = {
 	    .help = "like --wait, and show its output" },
 	{ .name = "hold", .kind = OPTION_FLAG, .into = &hold, .help = "hold it until zkq release" },
 	{ .name = "dry-run",
-	    .kind = OPTION_FLAG,
+	    .argument = "FORMAT",
+	    .bare = "text",
+	    .kind = OPTION_TEXT,
 	    .into = &dry,
-	    .help = "check everything, print the task, send nothing" },
+	    .check = check_format,
+	    .help = "check everything, print the task or job, send nothing;\ndot prints a job for Graphviz" },
 	{ 0 },
 };
 
@@ -77,8 +90,9 @@ submit_warn_if_failed(const json_t *item)
 	if (!result)
 		return;
 	const char *outcome = task_outcome(result, buffer);
-	cli_message("%s: the task with this key has already ended as %s%s%s%s; %s", id, task_state_title(result, state),
-	    *outcome ? " (" : "", outcome, *outcome ? ")" : "",
+	cli_message("%s: the %s with this key has already ended as %s%s%s%s; %s", id,
+	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
+	    outcome, *outcome ? ")" : "",
 	    get_string(result, "retried_as") ? "nothing was added" : "to run it again, use zkq retry or a new key");
 }
 
@@ -186,10 +200,11 @@ warn_about_usage(const json_t *task, enum submit_then then)
 		task_options_warn_unsent_input(waits);
 }
 
-/* ---- one task ---- */
+/* ---- tasks and jobs ---- */
 
+/* task may be a job. report prints the errors that concern its definition. */
 static int
-report_failure(const json_t *task, json_t *reply)
+report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
 {
 	json_t *error = json_object_get(reply, "error");
 	const char *id = get_string(error, "id"), *hint = get_string(error, "hint");
@@ -204,7 +219,7 @@ report_failure(const json_t *task, json_t *reply)
 		put_format(error, "hint",
 		    "look for token %s, or use --idempotency-key next time: then it cannot be added twice",
 		    strrchr(id, '.') + 1);
-	return task_options_report(reply);
+	return report(reply);
 }
 
 static void
@@ -212,7 +227,6 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 {
 	const char *id = get_string(item, "id");
 
-	submit_warn_if_failed(item);
 	if (settings.json)
 		cli_print_json(reply);
 	else if (then != SUBMIT_RUN)
@@ -223,7 +237,7 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 	if (fflush(stdout) != 0)
 		cli_message("accepted as %s", id);
 	if (get_bool(item, "existed") && !settings.quiet)
-		cli_message("the key stands for this task already; nothing was added");
+		cli_message("the key stands for this %s already; nothing was added", item == reply ? "job" : "task");
 }
 
 /* Prints the start time so that a wrong date is noticed. */
@@ -238,26 +252,12 @@ print_start_time(const json_t *task)
 		cli_message("it starts at %s, in %s", cli_format_time(at_ms, time), duration_age(at_ms - now_ms, left));
 }
 
-int
-submit_one(json_t *task, char **operands, enum submit_then then)
+/* Prints the id, and what the user should know before the wait begins. task may be a job. */
+static void
+announce(const json_t *task, const json_t *reply, const json_t *item, enum submit_then then)
 {
 	char id[ZKQ_ID_SIZE];
-	json_t *reply;
 
-	warn_about_usage(task, then);
-	const int code = then == SUBMIT_DRY || task_options_sent_script() ? 0 : check_program(operands, then);
-	if (code)
-		return code;
-	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
-	    "dry_run", then == SUBMIT_DRY);
-	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
-		return report_failure(task, reply);
-	submit_print_warnings(reply);
-	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
-	if (then == SUBMIT_DRY) {
-		cli_print_json(settings.json ? reply : json_object_get(item, "task"));
-		return EXIT_OK;
-	}
 	snprintf(id, sizeof id, "%s", get_string(item, "id"));
 	print_accepted(reply, item, then);
 	last_id_save(settings.zk, settings.root, id);
@@ -265,11 +265,116 @@ submit_one(json_t *task, char **operands, enum submit_then then)
 		cli_accepted();
 	print_start_time(task);
 	submit_warn_if_stuck(id);
-	if (then == SUBMIT_ONLY)
-		return EXIT_OK;
-	if (hold && !settings.quiet)
+	if (hold && !settings.quiet && then != SUBMIT_ONLY)
 		cli_message("it is held until it is released: zkq release %s", id);
-	return follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, task);
+}
+
+static int
+submit_task(json_t *task, enum submit_then then)
+{
+	char id[ZKQ_ID_SIZE];
+	json_t *reply;
+	json_t *request = json_pack("{ss s[O] sb sb}", "queue", task_options_queue(), "tasks", task, "hold", hold,
+	    "dry_run", then == SUBMIT_DRY);
+
+	if (cli_try("task.submit", request, NULL, NULL, &reply) != ZKQ_OK)
+		return report_failure(task, reply, task_options_report);
+	submit_print_warnings(reply);
+	const json_t *item = json_array_get(json_object_get(reply, "items"), 0);
+	if (then == SUBMIT_DRY) {
+		cli_print_json(settings.json ? reply : json_object_get(item, "task"));
+		return EXIT_OK;
+	}
+	snprintf(id, sizeof id, "%s", get_string(item, "id"));
+	submit_warn_if_failed(item);
+	announce(task, reply, item, then);
+	return then == SUBMIT_ONLY ? EXIT_OK : follow_task(id, then != SUBMIT_WAIT, then == SUBMIT_RUN, task);
+}
+
+/* A repeated idempotency key may stand for a job that has failed since. */
+static void
+warn_if_job_failed(const char *id)
+{
+	json_t *reply;
+
+	cli_try("task.get", json_pack("{s[s] sb}", "ids", id, "literal_ids", true), NULL, NULL, &reply);
+	json_t *job = json_array_get(json_object_get(reply, "items"), 0);
+	json_t *item = json_pack("{ss sb ss* sO*}", "id", id, "existed", true, "state", get_string(job, "state"),
+	    "result", task_has_ended(job) && !has_string(job, "state", "done") ? job : NULL);
+	submit_warn_if_failed(item);
+	json_decref(item);
+}
+
+static int
+preview_job(json_t *job)
+{
+	const bool dot = strcmp(dry, "dot") == 0;
+	char number[NUMBER_SIZE];
+	json_t *reply;
+	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "dry_run", true,
+	    "members", !dot && !settings.quiet);
+
+	if (cli_try("job.submit", request, job_preview_member, NULL, &reply) != ZKQ_OK)
+		return job_options_report(reply);
+	submit_print_warnings(reply);
+	if (dot)
+		job_preview_dot(job);
+	fflush(stdout);
+	const int64_t size = get_int(reply, "size", 0);
+	if (!settings.quiet)
+		cli_message("a job of %s task%s; nothing was sent", number_grouped(size, number), size == 1 ? "" : "s");
+	return EXIT_OK;
+}
+
+int
+submit_job(json_t *job, enum submit_then then)
+{
+	const struct follow_options watch = { .output = then == SUBMIT_FOLLOW || then == SUBMIT_RUN,
+		.owner = then == SUBMIT_RUN,
+		.tag = options_given("tag"),
+		.keep_order = options_given("keep-order") };
+	static char id[ZKQ_ID_SIZE];
+	json_t *reply;
+
+	/* As for xargs -r and GNU parallel, having nothing to do is a success. */
+	if (json_array_size(json_object_get(job, "tasks")) == 0) {
+		if (!settings.quiet)
+			cli_message("the input is empty, so no job was submitted");
+		return EXIT_OK;
+	}
+	if (then == SUBMIT_DRY)
+		return preview_job(job);
+	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "hold", hold, "members",
+	    follow_job_needs_members(job, &watch));
+	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
+		return report_failure(job, reply, job_options_report);
+	submit_print_warnings(reply);
+	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
+	const bool existed = get_bool(reply, "existed");
+	announce(job, reply, reply, then);
+	if (existed)
+		warn_if_job_failed(id);
+	return then == SUBMIT_ONLY ? EXIT_OK : follow_job(id, job, &watch);
+}
+
+int
+submit_command(char **operands, enum submit_then then, bool pass_stdin)
+{
+	const bool is_job = job_options_used() != NULL;
+	json_t *definition = json_object();
+	int code = (is_job ? job_options_make : task_options_make)(operands, definition);
+	json_t *task = is_job ? json_object_get(definition, "defaults") : definition;
+
+	if (code == 0 && pass_stdin)
+		code = task_options_pass_stdin(task);
+	if (code == 0)
+		warn_about_usage(task, then);
+	if (code == 0 && then != SUBMIT_DRY && !task_options_sent_script())
+		code = check_program(operands, then);
+	if (code == 0)
+		code = (is_job ? submit_job : submit_task)(definition, then);
+	json_decref(definition);
+	return code;
 }
 
 /* ---- the command ---- */
@@ -311,38 +416,40 @@ has_wait_option(char **argv)
 }
 
 static int
+run_stream(char **operands)
+{
+	const char *other = task_options_used() ? task_options_used() : job_options_used();
+
+	if (operands[0])
+		return cli_usage("--stream reads the commands from the file: '%s' is one word too many", operands[0]);
+	if (!other && (wait_for || follow))
+		other = follow ? "follow" : "wait";
+	if (other)
+		return cli_usage("--%s cannot be combined with --stream; use --file, which makes one job", other);
+	const int code = cli_check_queue(task_options_queue());
+	return code ? code : submit_stream(stream, task_options_queue(), hold, dry != NULL);
+}
+
+static int
 cmd_submit(int argc, char **argv)
 {
 	const bool waits = wait_for || follow;
 
-	if (file) {
-		if (argc > 0)
-			return cli_usage("--file reads the commands from the file: '%s' is one word too many", argv[0]);
-		if (task_options_used())
-			return cli_usage(
-			    "--%s cannot be combined with --file: write it into each line of the file, see "
-			    "zkq-task(5)",
-			    task_options_used());
-		if (waits)
-			return cli_usage("--wait, --follow: not with --file; pass the ids to zkq wait");
-		int code = cli_check_queue(task_options_queue());
-		return code ? code : submit_file(file, task_options_queue(), hold, dry);
-	}
 	if (waits && dry)
 		return cli_usage("--dry-run sends nothing: there is nothing to wait for");
-	if (waits)
+	if (waits && !stream)
 		cli_set_as_task();
+	const int code = stream ? 0 : task_options_load_script(argv);
+	if (code)
+		return code;
+	if (dry && strcmp(dry, "dot") == 0 && (!job_options_used() || settings.json))
+		return cli_usage("--dry-run=dot prints the graph of a job: use it with --file, and without --json");
+	if (stream)
+		return run_stream(argv);
 	enum submit_then then = dry ? SUBMIT_DRY : SUBMIT_ONLY;
 	if (waits)
 		then = follow ? SUBMIT_FOLLOW : SUBMIT_WAIT;
-	json_t *task = json_object();
-	int code = task_options_load_script(argv);
-	if (code == 0)
-		code = task_options_make(argv, task);
-	if (code == 0)
-		code = submit_one(task, argv, then);
-	json_decref(task);
-	return code;
+	return submit_command(argv, then, false);
 }
 
 const struct command command_submit = {
@@ -351,7 +458,8 @@ const struct command command_submit = {
 	.usage = "zkq submit [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq submit [OPTIONS] --script=FILE [--] [ARG]...\n"
 		 "zkq submit [OPTIONS] --shell=TEXT\n"
-		 "zkq submit [OPTIONS] --file=FILE",
+		 "zkq submit [OPTIONS] --array=RANGES|--each=FILE [--] COMMAND [ARG]...\n"
+		 "zkq submit [OPTIONS] --commands=FILE|--file=FILE|--stream=FILE",
 	.notes =
 	    "Prints only the id on standard output. The command gets its arguments as you give them, without a "
 	    "shell.\nExit code: "
@@ -359,6 +467,7 @@ const struct command command_submit = {
 	.options = options,
 	.task_options = task_options,
 	.task_starts = task_starts,
+	.job_options = job_options,
 	.hints = task_hints,
 	.as_task_by = has_wait_option,
 	.runs = true,

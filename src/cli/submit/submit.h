@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.h: putting tasks into a queue: one, or a file of them.
+ * submit.h: submits a task, a job, or a stream of tasks.
  */
 #pragma once
 
@@ -14,10 +14,15 @@ enum submit_then {
 	SUBMIT_DRY,    /* check and print it, send nothing */
 };
 
-/* Submits a task that task_options_make() has made of these operands. Returns the exit code. */
-int submit_one(json_t *task, char **operands, enum submit_then then);
-/* Submits each line of file ("-" = standard input) as a task in JSON. dry: only checks. Returns the exit code. */
-int submit_file(const char *file, const char *queue, bool hold, bool dry);
+/*
+ * Submits the task or job that the options and the NULL-terminated operands describe. pass_stdin: send a file or pipe on
+ * standard input with it. These three functions return the exit code.
+ */
+int submit_command(char **operands, enum submit_then then, bool pass_stdin);
+/* Submits a job that was made with job_options.h. */
+int submit_job(json_t *job, enum submit_then then);
+/* Submits each line of file ("-" = standard input) as a separate task in JSON. dry: only checks. */
+int submit_stream(const char *file, const char *queue, bool hold, bool dry);
 
 /* If standard error is a terminal, warns when no worker could run the accepted task, or the cluster cannot start it. */
 void submit_warn_if_stuck(const char *id);

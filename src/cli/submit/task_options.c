@@ -117,8 +117,8 @@ parse_number(const char *text, double *number)
 
 /* ---- the command and its environment ---- */
 
-static json_t *
-encode_base64(const char *data, size_t len)
+json_t *
+task_encode_base64(const char *data, size_t len)
 {
 	char *text = xcalloc(1, BASE64_ENCODE_RAW_LENGTH(len) + 1);
 
@@ -136,7 +136,7 @@ task_set_command(json_t *task, const char *const *argv)
 
 	for (; *argv; argv++) {
 		is_utf8 &= json_array_append_new(plain, json_string(*argv)) == 0;
-		add_value(encoded, encode_base64(*argv, strlen(*argv)));
+		add_value(encoded, task_encode_base64(*argv, strlen(*argv)));
 	}
 	put_value(task, is_utf8 ? "argv" : "argv_base64", is_utf8 ? plain : encoded);
 	json_object_del(task, is_utf8 ? "argv_base64" : "argv");
@@ -149,7 +149,7 @@ task_set_input(json_t *task, const char *data, size_t len)
 	json_t *text = memchr(data, '\0', len) ? NULL : json_stringn(data, len);
 
 	json_object_del(task, text ? "stdin_base64" : "stdin");
-	put_value(task, text ? "stdin" : "stdin_base64", text ? text : encode_base64(data, len));
+	put_value(task, text ? "stdin" : "stdin_base64", text ? text : task_encode_base64(data, len));
 }
 
 /* "." and ".." refer to the current directory, as on a shared file system. Other relative paths are ambiguous. */
@@ -225,6 +225,11 @@ resolve_output_path(json_t *task, const char *key)
 	const char *path = get_string(task, key);
 
 	if (!path || !path[0] || path[0] == '/' || strcmp(path, "-") == 0 || json_object_get(task, "cwd"))
+		return 0;
+	/* A path that starts with the item is resolved on the worker, like the item itself. */
+	const char *modifier = path + 1 + strspn(path + 1, DIGITS);
+	if (options_given("each") && path[0] == '{' &&
+	    (*modifier == '}' || strncmp(modifier, ".}", 2) == 0 || strncmp(modifier, "//}", 3) == 0))
 		return 0;
 	char *relative = xasprintf("./%s", path);
 	const int code = add_directory(task, key, relative);
@@ -635,7 +640,10 @@ const struct option_hint task_hints[] = {
 	{ "merge error", "--stdout and --stderr write its output to files; otherwise zkq logs ID shows it" },
 	{ "export V", "--here passes your directory and environment, and --env one variable" },
 	{ "upload input transfer", "--send sends a file with the task, and --return fetches one" },
-	{ "array", "--file takes many tasks, one on each line: see zkq-task(5)" },
+	{ "a arg-file", "--array takes a range of indices, and --each a file of items" },
+	{ "jobs max-procs P", "-j is the number of members of a job that run at once" },
+	{ "halt halt-on-error", "--max-fails=0 stops a job at its first failure" },
+	{ "I replace", "the replacement string is always {}; write {{} for a literal {" },
 	{ "partition p namespace", "--queue names its queue" },
 	{ "job-name J", "--name is its label in lists" },
 	{ "time", "--time-limit ends it, --timeout limits only how long you wait" },
@@ -689,6 +697,16 @@ const char *
 task_options_queue(void)
 {
 	return queue;
+}
+
+const char *
+task_options_reads_stdin(void)
+{
+	const char *input = option_text("stdin");
+
+	if (script_option && strcmp(script_option, "-") == 0)
+		return "script";
+	return input && strcmp(input, "-") == 0 ? "stdin" : NULL;
 }
 
 const char *
@@ -783,8 +801,8 @@ add_command(json_t *task, char **operands)
 	}
 	if (shell && operands[0])
 		return cli_usage("--shell takes the whole command: '%s' is one word too many", operands[0]);
-	if (!shell && !operands[0])
-		return cli_usage("a command is missing");
+	if (!shell && !operands[0]) /* the lines of a file have their own */
+		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
 	if (!shell && operands[0][0] == '\0')
 		return cli_usage("the command is empty");
 	task_set_command(task, shell ? shell_argv : (const char *const *)operands);

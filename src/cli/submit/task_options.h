@@ -22,6 +22,8 @@ int task_options_load_script(char **operands);
 const char *task_options_sent_script(void);
 /* Returns the value of --queue, or "default". */
 const char *task_options_queue(void);
+/* Returns the name of an option that reads standard input, or NULL. */
+const char *task_options_reads_stdin(void);
 /* Returns the name of the first given option that describes a task, other than --queue, or NULL. */
 const char *task_options_used(void);
 /*
@@ -29,6 +31,8 @@ const char *task_options_used(void);
  * only the syntax of the options; the methods validate the task.
  */
 int task_options_make(char **operands, json_t *task);
+/* Returns a new string. */
+json_t *task_encode_base64(const char *data, size_t len);
 /* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
 void task_set_command(json_t *task, const char *const *argv);
 void task_set_input(json_t *task, const char *data, size_t len);

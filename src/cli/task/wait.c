@@ -10,6 +10,7 @@
 #include "cli/common/number.h"
 #include "cli/common/selector.h"
 #include "cli/submit/follow.h"
+#include "cli/submit/job_progress.h"
 
 #define SHOW_MS 200       /* between two updates of the line on a terminal */
 #define FAILURES_SHOWN 20 /* without --verbose */
@@ -54,7 +55,10 @@ static struct {
 	int64_t began_ms, shown_ms, workers_ms;
 	int shown_tenth;
 	bool terminal;
-	json_t *reply; /* NULL until the call has ended */
+	bool shows_jobs;    /* their progress is requested */
+	bool has_jobs;      /* their progress replaces that of the tasks */
+	json_t *ended_jobs; /* that were not reported yet */
+	json_t *reply;      /* NULL until the call has ended */
 } state = { .selected = -1, .running = -1 };
 
 static void
@@ -63,17 +67,44 @@ count(const char *key)
 	put_int(state.counts, key, get_int(state.counts, key, 0) + 1);
 }
 
+static bool
+prints_failures(void)
+{
+	return !settings.quiet && (state.unsuccessful < FAILURES_SHOWN || settings.verbose);
+}
+
+static void
+count_failure(int code)
+{
+	state.code = !state.unsuccessful || state.code == code ? code : EXIT_NO;
+	state.unsuccessful++;
+}
+
 static void
 report_failure(const json_t *task)
 {
-	const int code = task_exit_code(task);
-
-	state.code = !state.unsuccessful || state.code == code ? code : EXIT_NO;
-	if ((++state.unsuccessful > FAILURES_SHOWN && !settings.verbose) || settings.quiet)
-		return;
-	if (progress && state.terminal)
+	if (prints_failures() && progress && state.terminal)
 		fputs("\r\x1b[K", stderr);
-	follow_report_failure(task);
+	if (prints_failures())
+		follow_report_failure(task);
+	count_failure(task_exit_code(task));
+}
+
+static void
+report_jobs(void)
+{
+	/* More jobs may end while the failures of one are read. */
+	for (size_t i = 0; i < json_array_size(state.ended_jobs); i++) {
+		const json_t *job = json_array_get(state.ended_jobs, i);
+		const bool done = has_string(job, "state", "done");
+		const bool print = done ? progress || settings.verbose || (state.shows_jobs && state.selected == 1)
+					: prints_failures();
+		const int code = job_report_end(job, print);
+
+		if (!done)
+			count_failure(code);
+	}
+	json_array_clear(state.ended_jobs);
 }
 
 static void
@@ -86,6 +117,14 @@ on_item(void *context, json_t *item)
 			follow_waiting(json_object_get(item, "first_ids"));
 		return;
 	}
+	const bool is_progress = json_object_get(item, "progress"), is_job = json_object_get(item, "job");
+	if (state.shows_jobs && (is_progress || is_job)) {
+		state.has_jobs = true;
+		job_progress_update(item);
+	}
+	if (is_progress)
+		return;
+	job_progress_erase();
 	state.ended++;
 	if (settings.json) {
 		cli_print_item("task.wait", item);
@@ -100,7 +139,9 @@ on_item(void *context, json_t *item)
 	count(get_bool(item, "dead") ? "dead" : get_string(item, "state"));
 	if (get_int(item, "attempt", 1) > 1)
 		count("again");
-	if (task_exit_code(item) != EXIT_OK)
+	if (is_job)
+		json_array_append(state.ended_jobs, item);
+	else if (task_exit_code(item) != EXIT_OK)
 		report_failure(item);
 	else if (settings.verbose)
 		follow_report_end(item);
@@ -179,7 +220,8 @@ report_end(bool ids_given)
 {
 	const json_t *error = json_object_get(state.reply, "error");
 
-	if (progress && state.selected > 0)
+	job_progress_erase();
+	if (progress && state.selected > (state.has_jobs ? 1 : 0))
 		show_progress(true);
 	if (state.unsuccessful && state.selected > 1 && !any && !settings.quiet)
 		cli_message("%d of %d tasks did not succeed%s", state.unsuccessful, state.selected,
@@ -203,23 +245,31 @@ cmd_wait(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
+	state.terminal = isatty(STDERR_FILENO);
+	state.shows_jobs = progress || (state.terminal && !settings.quiet);
 	json_t *request = json_pack("{sb sb}", "any", any, "announce", true);
+	if (state.shows_jobs)
+		put_bool(request, "progress", true);
 	int code = selector_request(argv, request);
 	if (code) {
 		json_decref(request);
 		return code;
 	}
 	state.counts = json_object();
-	state.terminal = isatty(STDERR_FILENO);
+	state.ended_jobs = json_array();
 	cli_start("task.wait", request, on_item, on_reply, NULL);
 	while (!state.reply) {
-		cli_poll(progress && state.terminal ? SHOW_MS : -1, -1);
-		if (progress && state.selected > 0 && !state.reply)
+		cli_poll((progress || state.has_jobs) && state.terminal ? SHOW_MS : -1, -1);
+		report_jobs();
+		if (state.has_jobs && !state.reply)
+			job_progress_show();
+		else if (progress && state.selected > 0 && !state.reply)
 			show_progress(false);
 	}
 	code = report_end(argc > 0);
 	json_decref(state.reply);
 	json_decref(state.counts);
+	json_decref(state.ended_jobs);
 	return code;
 }
 

@@ -286,6 +286,30 @@ job_submit(struct zkq_call *call, const char *queue, const struct job_plan *plan
 
 /* ---- the method ---- */
 
+static void
+emit_member(void *call, uint32_t number, const struct rec_task *task, const char *item)
+{
+	json_t *member = json_object();
+
+	put_int(member, "member", number);
+	if (item)
+		put_bytes(member, "item", item, strlen(item));
+	put_string(member, "command", task->command);
+	put_json(member, "task", task->text, task->len);
+	call_emit(call, member);
+}
+
+static void
+emit_members(struct zkq_call *call, const json_t *numbered)
+{
+	json_t *stage;
+	size_t i;
+
+	json_array_foreach (json_object_get(numbered, "stages"), i, stage)
+		job_stage_visit(stage, emit_member, call);
+	call_progress(call);
+}
+
 static int
 run_submit(struct zkq_call *call, const json_t *request)
 {
@@ -296,6 +320,8 @@ run_submit(struct zkq_call *call, const json_t *request)
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
 	int error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+	if (error == ZKQ_OK && get_bool(request, "members"))
+		emit_members(call, numbered);
 	if (error == ZKQ_OK && get_bool(request, "dry_run")) {
 		put_int(call->reply, "size", plan.size);
 		put_value(call->reply, "job", json_incref(numbered));
@@ -315,8 +341,10 @@ const struct method method_job_submit = {
 		{ "job", PARAM_OBJECT, .required = true },
 		{ "hold", .type = PARAM_BOOLEAN },
 		{ "dry_run", .type = PARAM_BOOLEAN },
+		{ "members", .type = PARAM_BOOLEAN },
 		{ 0 },
 	    },
 	.run = run_submit,
+	.items = true,
 	.offline = true,
 };

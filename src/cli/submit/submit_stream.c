@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit_file.c: submits a file of tasks, one JSON object per line, in batches. A regular file is validated completely
- * before anything is sent; a stream is sent as it arrives. Ids are printed in the order of the lines.
+ * submit_stream.c: submits independent tasks, one JSON object per line. A regular file is validated completely before
+ * anything is sent; a pipe is sent as it arrives. Ids are printed in the order of the lines.
  */
 #include "config.h"
 
@@ -131,7 +131,7 @@ struct batch {
 
 /* Accepted lines whose ids differ only in the number at their end. */
 struct run {
-	char id[ZKQ_ID_SIZE]; /* without that number */
+	char first_id[ZKQ_ID_SIZE], last_id[ZKQ_ID_SIZE];
 	int64_t first_line, last_line;
 };
 
@@ -261,10 +261,11 @@ remember_id(const char *id, int64_t line)
 		/* The array grows whenever its length reaches a power of two. */
 		if ((state.run_count & (state.run_count - 1)) == 0)
 			state.runs = xreallocarray(state.runs, 2 * state.run_count + 1, sizeof *state.runs);
-		snprintf(state.runs[state.run_count].id, ZKQ_ID_SIZE, "%.*s", (int)stem, id);
+		snprintf(state.runs[state.run_count].first_id, ZKQ_ID_SIZE, "%s", id);
 		state.runs[state.run_count++].first_line = line;
 	}
 	state.runs[state.run_count - 1].last_line = line;
+	snprintf(state.runs[state.run_count - 1].last_id, ZKQ_ID_SIZE, "%s", id);
 	snprintf(state.last_id, sizeof state.last_id, "%s", id);
 }
 
@@ -343,9 +344,13 @@ print_unread_ids(void)
 
 	if (!state.accepted || !output_unread())
 		return;
-	for (const struct run *run = state.runs; run < state.runs + state.run_count; run++)
-		cli_message("%s, %s: accepted as %s", state.name, format_lines(run->first_line, run->last_line, lines),
-		    run->id);
+	for (const struct run *run = state.runs; run < state.runs + state.run_count; run++) {
+		const bool several = run->last_line > run->first_line;
+
+		cli_message("%s, %s: accepted as %s%s%s", state.name,
+		    format_lines(run->first_line, run->last_line, lines), run->first_id, several ? " to " : "",
+		    several ? run->last_id : "");
+	}
 }
 
 static void
@@ -493,7 +498,7 @@ submit_lines(struct lines *lines, bool dry)
 }
 
 int
-submit_file(const char *file, const char *queue, bool hold, bool dry)
+submit_stream(const char *file, const char *queue, bool hold, bool dry)
 {
 	const bool is_stdin = strcmp(file, "-") == 0;
 	struct lines lines = { .fd = is_stdin ? STDIN_FILENO : open(file, O_RDONLY | O_CLOEXEC),

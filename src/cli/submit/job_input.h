@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_input.h: reads the file from which a job is made.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+enum job_input_kind {
+	INPUT_ITEMS,    /* any bytes; gives the items of an array */
+	INPUT_COMMANDS, /* shell commands; gives tasks */
+	INPUT_TASKS,    /* JSON objects; gives tasks */
+};
+
+struct job_input {
+	enum job_input_kind kind;
+	const char *path;   /* "-" is standard input */
+	bool null;          /* items end with a NUL byte instead of a newline */
+	const char *colsep; /* splits items into columns; may be NULL */
+
+	/* Set by job_input_read(): */
+	const char *name; /* for messages */
+	json_t *lines;    /* the line number of each value; never freed */
+};
+
+/* Returns whether the path stands for standard input. */
+bool job_input_is_stdin(const char *path);
+/* Appends a value for each line that is not empty. Returns 0, or the exit code after printing an error. */
+int job_input_read(struct job_input *input, json_t *values);

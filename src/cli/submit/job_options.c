@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/submit/job_options.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/exit_codes.h"
+#include "cli/submit/files.h"
+#include "cli/submit/job_input.h"
+#include "cli/submit/task_options.h"
+#include "core/util/alloc.h"
+#include "core/util/utf8.h"
+
+#define DIGITS "0123456789"
+#define MEMBERS_MAX 9999999
+#define COUNT_DIGITS_MAX 7 /* of MEMBERS_MAX */
+#define NAME_BYTES_MAX 128
+
+static const char *array, *each, *commands, *file, *max_fails;
+static int max_running;
+static struct job_input input;
+
+static bool
+is_count(const char *text, const char *suffix)
+{
+	const size_t len = strspn(text, DIGITS);
+
+	return len > 0 && len <= COUNT_DIGITS_MAX && strcmp(text + len, suffix) == 0;
+}
+
+static const char *
+check_array(const char *text)
+{
+	const char *rest = text + strspn(text, DIGITS ",-:");
+
+	if (rest > text && (!*rest || (*rest == '%' && is_count(rest + 1, ""))))
+		return NULL;
+	return "must be numbers and ranges, such as 0-999, 1,5-9, 0-100:5 or 0-999%8";
+}
+
+static const char *
+check_max_fails(const char *text)
+{
+	return is_count(text, "") || (is_count(text, "%") && atoi(text) <= 100)
+	    ? NULL
+	    : "must be a number or a percentage, such as 3 or 10%";
+}
+
+/* clang-format off */
+const struct option_row job_options[] = {
+	{ .name = "array", .argument = "RANGES", .kind = OPTION_TEXT, .into = &array, .check = check_array,
+	    .help = "run the command for each index, which replaces {}:\n0-999, 1,5-9, 0-100:5; 0-999%8 implies -j 8" },
+	{ .name = "each", .argument = "FILE", .kind = OPTION_TEXT, .into = &each, .once = true,
+	    .help = "run it for each line of FILE ('-' is standard input),\nwhich replaces {} or is appended" },
+	{ .letter = '0', .name = "null", .kind = OPTION_FLAG, .into = &input.null,
+	    .help = "the items of --each end with NUL, not with a newline" },
+	{ .name = "colsep", .argument = "REGEX", .kind = OPTION_TEXT, .into = &input.colsep,
+	    .help = "split the items of --each into {1}, {2} ..." },
+	{ .name = "commands", .argument = "FILE", .kind = OPTION_TEXT, .into = &commands, .once = true,
+	    .help = "run each line of FILE as a shell command" },
+	{ .name = "file", .argument = "FILE", .kind = OPTION_TEXT, .into = &file, .once = true,
+	    .help = "run each line of FILE as a task in JSON; other\noptions are defaults for every line" },
+	{ .letter = 'j', .name = "max-running", .argument = "N", .kind = OPTION_NUMBER, .into = &max_running,
+	    .max = MEMBERS_MAX, .help = "run at most N members at once (0, no limit)" },
+	{ .name = "max-fails", .argument = "N|P%", .kind = OPTION_TEXT, .into = &max_fails, .check = check_max_fails,
+	    .help = "start no more members when more than this many\nhave failed" },
+	{ 0 },
+};
+/* clang-format on */
+
+const char *
+job_options_used(void)
+{
+	for (const struct option_row *row = job_options; row->name; row++)
+		if (options_given(row->name))
+			return row->name;
+	return NULL;
+}
+
+static int
+check_combinations(char **operands)
+{
+	const int sources = !!array + !!each + !!commands + !!file;
+
+	if (sources == 0)
+		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
+	if (sources > 1)
+		return cli_usage("--array, --each, --commands and --file exclude each other: use one of them");
+	if (!each && (input.null || input.colsep))
+		return cli_usage("--%s requires --each", input.null ? "null" : "colsep");
+	if ((commands || file) && operands[0] && !options_given("script"))
+		return cli_usage("--%s reads the commands from the file: '%s' is one word too many",
+		    file ? "file" : "commands", operands[0]);
+	if (commands && (options_given("shell") || options_given("script")))
+		return cli_usage("--commands cannot be combined with --shell or --script; use --send for a script");
+	if (each && !operands[0] && !options_given("shell") && !options_given("script"))
+		return cli_usage("a command is missing; to run the lines themselves as commands, use --commands");
+	if (job_input_is_stdin(input.path) && task_options_reads_stdin())
+		return cli_usage("--%s and the input of the job cannot both come from standard input",
+		    task_options_reads_stdin());
+	return 0;
+}
+
+/* Every member would truncate the file. */
+static int
+check_output_path(const json_t *defaults, const char *key)
+{
+	const char *path = get_string(defaults, key);
+
+	if (!path || strpbrk(path, "{%") || strncmp(path, "/dev/", strlen("/dev/")) == 0 ||
+	    (path[0] != '/' && strchr(get_string(defaults, "cwd") ? get_string(defaults, "cwd") : "", '{')))
+		return 0;
+	return cli_usage("option '--%s': all members would overwrite the same file; put %s into its name", key,
+	    array || each ? "{#} or {id}" : "{id}");
+}
+
+int
+job_options_from_command(char **operands, json_t *job)
+{
+	static const char *const job_keys[] = { "after", "after_any", "after_fail", "start_at", "start_in",
+		"idempotency_key", "on_fail", "on_done", "on_end", "notify" };
+	json_t *defaults = put_value(job, "defaults", json_object());
+	const int code = task_options_make(operands, defaults);
+
+	for (size_t i = 0; i < sizeof job_keys / sizeof *job_keys; i++) {
+		if (json_object_get(defaults, job_keys[i]))
+			json_object_set(job, job_keys[i], json_object_get(defaults, job_keys[i]));
+		json_object_del(defaults, job_keys[i]);
+	}
+	put_string(job, "name", get_string(defaults, "name"));
+	if (max_running)
+		put_int(job, "max_running", max_running);
+	if (max_fails)
+		put_value(job, "max_fails",
+		    strchr(max_fails, '%') ? json_string(max_fails) : json_integer(atoi(max_fails)));
+	return code;
+}
+
+static void
+add_array(json_t *job, json_t *tasks)
+{
+	const size_t len = strcspn(array, "%");
+
+	add_value(tasks, json_pack("{ss#}", "array", array, (int)len));
+	if (array[len] && !options_given("max-running"))
+		put_int(job, "max_running", atoi(array + len + 1));
+}
+
+/* A command cannot distinguish a file name that starts with a dash from an option. */
+static void
+warn_about_dashes(const json_t *items, char **operands)
+{
+	bool guarded = !operands[0];
+	json_t *item;
+	size_t i;
+
+	for (; *operands; operands++)
+		guarded |= strcmp(*operands, "--") == 0 || strchr(*operands + (**operands != '\0'), '{');
+	json_array_foreach (guarded || settings.quiet ? NULL : items, i, item) {
+		const char *text = json_string_value(item);
+
+		if (!text || text[0] != '-')
+			continue;
+		cli_message("warning: the command may take the item '%s' for an option; if it is a file name, write "
+			    "'-- {}' or './{}'",
+		    text);
+		return;
+	}
+}
+
+static int
+add_items(char **operands, const json_t *defaults, json_t *tasks)
+{
+	json_t *items = json_array();
+	const int code = job_input_read(&input, items);
+
+	if (code == 0 && json_array_size(items)) {
+		add_value(tasks, json_pack("{sO}", "items", items));
+		files_warn_if_unsent(defaults, (char *[]){ (char *)json_string_value(json_array_get(items, 0)), NULL });
+		warn_about_dashes(items, operands);
+	}
+	json_decref(items);
+	return code;
+}
+
+static int
+add_lines(json_t *job, json_t *tasks)
+{
+	const char *base = basename(input.path);
+
+	if (!get_string(job, "name") && !job_input_is_stdin(input.path) && strncmp(input.path, "/dev/", 5) != 0 &&
+	    strlen(base) <= NAME_BYTES_MAX && utf8_printable(base))
+		put_string(job, "name", base);
+	/* An invalid option must not be reported as an error in the first line. */
+	json_t *probe = json_copy(json_object_get(job, "defaults"));
+	if (!json_object_get(probe, "argv") && !json_object_get(probe, "argv_base64"))
+		task_set_command(probe, (const char *[]){ "true", NULL });
+	const int code = task_options_check(probe);
+	json_decref(probe);
+	return code ? code : job_input_read(&input, tasks);
+}
+
+int
+job_options_make(char **operands, json_t *job)
+{
+	input.kind = each ? INPUT_ITEMS : commands ? INPUT_COMMANDS : INPUT_TASKS;
+	input.path = each ? each : commands ? commands : file;
+	int code = check_combinations(operands);
+
+	if (code == 0)
+		code = job_options_from_command(operands, job);
+	const json_t *defaults = json_object_get(job, "defaults");
+	if (code == 0)
+		code = check_output_path(defaults, "stdout");
+	if (code == 0)
+		code = check_output_path(defaults, "stderr");
+	if (code)
+		return code;
+	json_t *tasks = put_value(job, "tasks", json_array());
+	if (!array)
+		return each ? add_items(operands, defaults, tasks) : add_lines(job, tasks);
+	add_array(job, tasks);
+	return 0;
+}
+
+int
+job_options_report(json_t *reply)
+{
+	json_t *error = json_object_get(reply, "error");
+	const char *message = get_string(error, "message");
+	const json_t *line = each ? NULL : json_array_get(input.lines, (size_t)get_int(error, "index", -1));
+
+	if (array && has_string(error, "field", "array"))
+		return cli_usage("option '--array'%s", strchrnul(message, ':'));
+	if (!line)
+		return task_options_report(reply);
+	if (has_string(error, "field", "queue"))
+		message = "queue: all members of a job are in one queue; name it with --queue";
+	put_format(error, "message", "%s, line %lld: %s", input.name, (long long)json_integer_value(line), message);
+	return cli_report(reply);
+}

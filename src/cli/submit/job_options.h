@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_options.h: the options that describe a job, shared by submit, run and cron. Functions that return an int return 0,
+ * or the exit code after printing an error.
+ */
+#pragma once
+
+#include "cli/common/call.h"
+
+extern const struct option_row job_options[];
+
+/* Returns the name of the first job option that was given, or NULL. */
+const char *job_options_used(void);
+/*
+ * Fills in job, a JSON object as for job.submit, from the options, the NULL-terminated operands and the input file. Its
+ * "tasks" are empty if the input is. This checks only the syntax; the method validates the job.
+ */
+int job_options_make(char **operands, json_t *job);
+/* Like job_options_make(), but leaves "tasks" to the caller. The command is in "defaults". */
+int job_options_from_command(char **operands, json_t *job);
+/* Prints the error reply of a method that was given the job, with the option or input line that is at fault. */
+int job_options_report(json_t *reply);

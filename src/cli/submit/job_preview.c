@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/submit/job_preview.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+
+static void
+print_field(const char *title, const json_t *object, const char *key)
+{
+	if (!get_string(object, key))
+		return;
+	fputs(title, stdout);
+	terminal_print(get_string(object, key));
+}
+
+void
+job_preview_member(void *context, json_t *member)
+{
+	const json_t *task = json_object_get(member, "task");
+
+	if (settings.json) {
+		cli_print_item("job.submit", member);
+		return;
+	}
+	printf("[%lld]", (long long)get_int(member, "member", 0));
+	print_field(" ", task, "label");
+	print_field(" after ", task, "needs");
+	print_field(" after any of ", task, "needs_any");
+	fputs(get_bool(task, "final") ? " final" : "", stdout);
+	print_field("  ", member, "command");
+	putchar('\n');
+}
+
+/* Prints text for a quoted string of DOT. */
+static void
+print_escaped(const char *text)
+{
+	char *safe = terminal_cut(text, 0);
+
+	for (const char *at = safe; *at; at++)
+		printf("%s%c", strchr("\"\\", *at) ? "\\" : "", *at);
+	free(safe);
+}
+
+static void
+print_node(const json_t *task, const char *node)
+{
+	const char *program = json_string_value(json_array_get(json_object_get(task, "argv"), 0));
+	const char *title = get_string(task, get_string(task, "label") ? "label" : "name");
+
+	printf("\t\"%s\" [label=\"", node);
+	print_escaped(title ? title : program ? program : node);
+	print_field("\\n", task, "array");
+	if (json_object_get(task, "items"))
+		printf("\\n%zu items", json_array_size(json_object_get(task, "items")));
+	printf("%s];\n", get_bool(task, "final") ? "\\nfinal\", peripheries=2" : "\"");
+}
+
+/* Labels and ids contain no character that needs an escape. */
+static void
+print_edges(const json_t *task, const char *node, const char *key, const char *attributes)
+{
+	json_t *source;
+	size_t i;
+
+	json_array_foreach (json_object_get(task, key), i, source)
+		printf("\t\"%s\" -> \"%s\"%s;\n", json_string_value(source), node, attributes);
+}
+
+void
+job_preview_dot(const json_t *job)
+{
+	json_t *task;
+	size_t i;
+
+	puts("digraph job {\n\trankdir=LR;\n\tnode [shape=box];");
+	json_array_foreach (json_object_get(job, "tasks"), i, task) {
+		const char *label = get_string(task, "label");
+		char *node = label ? xstrdup(label) : xasprintf("task %zu", i + 1);
+
+		print_node(task, node);
+		print_edges(task, node, "after", "");
+		print_edges(task, node, "after_any", " [style=dashed]");
+		print_edges(task, node, "after_fail", " [style=dotted]");
+		free(node);
+	}
+	puts("}");
+}

@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "cli/submit/job_progress.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/duration.h"
+#include "base/exit_codes.h"
+#include "cli/common/number.h"
+#include "core/util/alloc.h"
+
+#define BAR_COLUMNS_MAX 30
+#define BAR_COLUMNS_MIN 5
+#define LINE_SIZE 256
+#define GROUPS_SHOWN 10 /* without --verbose */
+#define NUMBERS_SHOWN 8 /* of the members of a group */
+#define HOURS_IN_MS (3600 * 1000)
+
+/* The states of members that have ended. */
+static const struct {
+	const char *key, *label;
+	bool failure;
+} end_states[] = {
+	{ "done", "done", false },
+	{ "failed", "failed", true },
+	{ "timeout", "timed out", true },
+	{ "lost", "lost", true },
+	{ "dead", "dead", true },
+	{ "expired", "expired", true },
+	{ "cancelled", "cancelled", false },
+	{ "skipped", "skipped", false },
+};
+#define END_STATES (sizeof end_states / sizeof *end_states)
+
+struct totals {
+	int64_t size, ended, done, failed, running;
+	int64_t started_ms; /* of the earliest job; 0 = none has started */
+};
+
+static struct {
+	json_t *jobs; /* the latest counts, by id */
+	int64_t shown_ms;
+	int64_t shown_tenth;
+	bool drawn;
+} state;
+
+static void
+add_totals(struct totals *totals, const json_t *progress)
+{
+	const json_t *counts = json_object_get(progress, "counts");
+	const int64_t started_ms = get_time(progress, "started");
+
+	totals->size += get_int(progress, "size", 0);
+	totals->done += get_int(counts, "done", 0);
+	totals->running += get_int(counts, "running", 0);
+	for (size_t i = 0; i < END_STATES; i++) {
+		const int64_t count = get_int(counts, end_states[i].key, 0);
+
+		totals->ended += count;
+		totals->failed += end_states[i].failure ? count : 0;
+	}
+	if (started_ms && (!totals->started_ms || started_ms < totals->started_ms))
+		totals->started_ms = started_ms;
+}
+
+/* ---- the bar ---- */
+
+void
+job_progress_update(const json_t *item)
+{
+	if (!state.jobs)
+		state.jobs = json_object();
+	json_object_set(state.jobs, get_string(item, "id"),
+	    json_object_get(item, json_object_get(item, "progress") ? "progress" : "job"));
+}
+
+void
+job_progress_erase(void)
+{
+	if (state.drawn)
+		fputs("\r\x1b[K", stderr);
+	state.drawn = false;
+}
+
+/* Assumes that the remaining members take as long as those that have run. */
+static void
+format_expected_end(const struct totals *totals, char *text, size_t size)
+{
+	const int64_t now_ms = cli_wall(), ran = totals->done + totals->failed;
+	char left[DURATION_SIZE], time[32];
+
+	if (ran == 0 || totals->ended >= totals->size || !totals->started_ms || now_ms <= totals->started_ms)
+		return;
+	const int64_t left_ms =
+	    (int64_t)((double)(now_ms - totals->started_ms) * (double)(totals->size - totals->ended) / (double)ran);
+	const char *clock = strchr(cli_format_time(now_ms + left_ms, time), ' ');
+	if (left_ms < 12 * HOURS_IN_MS && clock)
+		snprintf(text, size, "  ends %.5s (%s)", clock + 1, duration_age(left_ms, left));
+	else
+		snprintf(text, size, "  ends in %s", duration_age(left_ms, left));
+}
+
+/* A line that wraps could not be erased, so the bar gets only the columns that the text leaves. */
+static void
+draw_bar(const struct totals *totals, const char *text)
+{
+	const int known = terminal_columns(stderr), columns = (known > 0 ? known : 80) - 1;
+	const int room = columns - (int)strlen(text) - (int)strlen("[] ");
+	const int width = room > BAR_COLUMNS_MAX ? BAR_COLUMNS_MAX : room;
+	char bar[BAR_COLUMNS_MAX + 1] = "";
+
+	for (int i = 0; i < width; i++)
+		bar[i] = i < width * totals->ended / totals->size ? '#' : '-';
+	if (width >= BAR_COLUMNS_MIN)
+		fprintf(stderr, "\r[%s] %s\x1b[K", bar, text);
+	else
+		fprintf(stderr, "\r%.*s\x1b[K", columns, text);
+	state.drawn = true;
+}
+
+void
+job_progress_show(void)
+{
+	char text[LINE_SIZE], number[4][NUMBER_SIZE];
+	struct totals totals = { 0 };
+	const json_t *progress;
+	const char *id;
+
+	if (!state.jobs || cli_now() - state.shown_ms < JOB_PROGRESS_MS)
+		return;
+	state.shown_ms = cli_now();
+	json_object_foreach (state.jobs, id, progress)
+		add_totals(&totals, progress);
+	if (totals.size <= 0)
+		return;
+	const int len = snprintf(text, sizeof text, "%3d%% of %s  %s done  %s running  %s failed",
+	    (int)(100 * totals.ended / totals.size), number_grouped(totals.size, number[0]),
+	    number_grouped(totals.done, number[1]), number_grouped(totals.running, number[2]),
+	    number_grouped(totals.failed, number[3]));
+	format_expected_end(&totals, text + len, sizeof text - (size_t)len);
+	if (isatty(STDERR_FILENO))
+		draw_bar(&totals, text);
+	else if (10 * totals.ended / totals.size > state.shown_tenth)
+		fprintf(stderr, "%s\n", text);
+	state.shown_tenth = 10 * totals.ended / totals.size;
+}
+
+/* ---- failures ---- */
+
+struct failures {
+	json_t *groups; /* by signature: {"count", "first", "numbers"} */
+	int code;       /* that the failed members share, or else EXIT_NO; 0 = none was read */
+};
+
+/*
+ * Reduces an error message to what is the same for all items. It drops the object in "program: object: problem", and
+ * all words that may be names or numbers.
+ */
+static void
+print_message_words(FILE *out, char *line)
+{
+	char *first = strstr(line, ": "), *last = first, *word;
+
+	for (char *at = first; at; at = strstr(at + 1, ": "))
+		last = at;
+	if (first)
+		memmove(first, last, strlen(last) + 1);
+	while ((word = strsep(&line, " "))) {
+		size_t len = 0;
+
+		while (isalpha((unsigned char)word[len]))
+			len++;
+		if (len && !word[len + strspn(word + len, ":,.!")])
+			fprintf(out, " %.*s", (int)len, word);
+	}
+}
+
+/* Returns a new string that is equal for members with the same error. */
+static char *
+make_signature(const json_t *member)
+{
+	char *signature, *line = task_last_line(member);
+	const char *reason = get_string(member, "reason_code");
+	const char *label = get_string(json_object_get(member, "task"), "label");
+	size_t size;
+	FILE *out = xcheck(open_memstream(&signature, &size));
+
+	fprintf(out, "%s %s %d %s", get_string(member, "state"), reason ? reason : "", task_exit_code(member),
+	    label ? label : "");
+	print_message_words(out, line);
+	if (fclose(out) != 0)
+		out_of_memory();
+	free(line);
+	return signature;
+}
+
+static void
+on_failure(void *context, json_t *member)
+{
+	struct failures *failures = context;
+
+	if (json_object_get(member, "error"))
+		return; /* its result was removed by retention */
+	const int code = task_exit_code(member);
+	char *signature = make_signature(member);
+	json_t *group = json_object_get(failures->groups, signature);
+
+	failures->code = !failures->code || failures->code == code ? code : EXIT_NO;
+	if (!group) {
+		group = json_pack("{sO s[]}", "first", member, "numbers");
+		json_object_set_new_nocheck(failures->groups, signature, group);
+	}
+	put_int(group, "count", get_int(group, "count", 0) + 1);
+	if (get_int(group, "count", 0) <= NUMBERS_SHOWN)
+		add_value(json_object_get(group, "numbers"), json_integer(get_int(member, "member", 0)));
+	free(signature);
+}
+
+static void
+read_failures(const char *id, struct failures *failures)
+{
+	json_t *request = json_pack("{s[s+] s[]}", "ids", id, "[*]", "states"), *reply;
+
+	for (size_t i = 0; i < END_STATES; i++)
+		if (end_states[i].failure)
+			add_string(json_object_get(request, "states"), end_states[i].key);
+	if (cli_try("task.get", request, on_failure, failures, &reply) == ZKQ_OK)
+		return;
+	cli_message("%s: cannot read all failures: %s", id, get_string(json_object_get(reply, "error"), "message"));
+	failures->code = EXIT_NO;
+}
+
+static void
+print_group(const json_t *group)
+{
+	const json_t *first = json_object_get(group, "first"), *numbers = json_object_get(group, "numbers");
+	const int64_t count = get_int(group, "count", 0);
+	char title[32], outcome[TASK_TEXT_SIZE], grouped[NUMBER_SIZE], list[LINE_SIZE] = "";
+	char *line = task_last_line(first);
+
+	for (size_t i = 0; i < json_array_size(numbers); i++)
+		snprintf(list + strlen(list), sizeof list - strlen(list), "%s%lld", i ? "," : "",
+		    (long long)json_integer_value(json_array_get(numbers, i)));
+	task_outcome(first, outcome);
+	cli_message("  %s %s%s%s%s: [%s%s]", number_grouped(count, grouped), task_state_title(first, title),
+	    *outcome ? " (" : "", outcome, *outcome ? ")" : "", list, count > NUMBERS_SHOWN ? ",..." : "");
+	if (get_string(first, "command"))
+		cli_message("    [%lld]%s%s $ %s", (long long)get_int(first, "member", 0),
+		    get_string(first, "worker") ? " on " : "",
+		    get_string(first, "worker") ? get_string(first, "worker") : "", get_string(first, "command"));
+	if (*line)
+		cli_message("    %.200s", line);
+	free(line);
+}
+
+static int
+compare_groups(const void *a, const void *b)
+{
+	const json_t *left = *(json_t *const *)a, *right = *(json_t *const *)b;
+	const int64_t larger = get_int(right, "count", 0) - get_int(left, "count", 0);
+
+	return (int)(larger ? larger
+			    : get_int(json_object_get(left, "first"), "member", 0) -
+		    get_int(json_object_get(right, "first"), "member", 0));
+}
+
+/* Prints the largest groups first. */
+static void
+print_failures(const char *id, json_t *groups)
+{
+	json_t **sorted = xcalloc(json_object_size(groups), sizeof *sorted), *group;
+	const char *signature;
+	size_t count = 0, shown = 0;
+
+	json_object_foreach (groups, signature, group)
+		sorted[count++] = group;
+	qsort(sorted, count, sizeof *sorted, compare_groups);
+	while (shown < count && (shown < GROUPS_SHOWN || settings.verbose))
+		print_group(sorted[shown++]);
+	if (shown < count)
+		cli_message("  and %zu other errors; 'zkq wait --verbose %s' lists all", count - shown, id);
+	if (count)
+		cli_message("to see the output of a member: zkq logs '%s[%lld]'", id,
+		    (long long)get_int(json_object_get(sorted[0], "first"), "member", 0));
+	free(sorted);
+}
+
+/* "default.4.p8f3k2m9q1za (gzip): FAILED: 1,990 done, 10 failed in 12s" */
+static void
+print_counts(const json_t *job, const struct totals *totals)
+{
+	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
+	const char *name = get_string(job, "name"), *reason = get_string(job, "reason");
+	char text[LINE_SIZE] = "", title[32], number[NUMBER_SIZE], time[DURATION_SIZE];
+
+	for (size_t i = 0; i < END_STATES; i++) {
+		const int64_t count = get_int(counts, end_states[i].key, 0);
+
+		if (count || i == 0)
+			snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s %s", i ? ", " : "",
+			    number_grouped(count, number), end_states[i].label);
+	}
+	cli_message("%s (%s): %s: %s%s%s%s%s", get_string(job, "id"), name ? name : "job", task_state_title(job, title),
+	    text, totals->started_ms ? " in " : "",
+	    totals->started_ms ? duration_age(get_time(job, "ended") - totals->started_ms, time) : "",
+	    reason ? "; " : "", reason ? reason : "");
+}
+
+int
+job_report_end(const json_t *job, bool print)
+{
+	const char *id = get_string(job, "id"), *retried_as = get_string(job, "retried_as");
+	const bool done = has_string(job, "state", "done");
+	struct failures failures = { .groups = json_object() };
+	struct totals totals = { 0 };
+
+	add_totals(&totals, json_object_get(job, "job"));
+	job_progress_erase();
+	if (totals.failed)
+		read_failures(id, &failures);
+	if (print) {
+		print_counts(job, &totals);
+		print_failures(id, failures.groups);
+	}
+	if (print && retried_as)
+		cli_message("it was retried as %s", retried_as);
+	else if (print && !done)
+		cli_message("to run the members that are not done: zkq retry %s", id);
+	json_decref(failures.groups);
+	return failures.code && has_string(job, "state", "failed") ? failures.code : task_exit_code(job);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_progress.h: shows the progress of jobs, and how they ended, on standard error.
+ */
+#pragma once
+
+#include "cli/common/task_view.h"
+
+/* How often job_progress_show() should be called. */
+#define JOB_PROGRESS_MS 200
+
+/* Records an item of task.wait: the progress of a job, or a job that has ended. */
+void job_progress_update(const json_t *item);
+/* Shows the sum of all recorded jobs: on a terminal as a bar, and otherwise as a line for each tenth. */
+void job_progress_show(void);
+/* Removes the bar. Call this before printing anything else. */
+void job_progress_erase(void);
+/*
+ * Returns the exit code for a job that has ended. With print, it also prints the counts, the failures grouped by error,
+ * and how to retry. This calls a method, so it must not be used in a callback.
+ */
+int job_report_end(const json_t *job, bool print);
