@@ -62,6 +62,7 @@ libcore_a_SOURCES = \
 	%D%/placement/round.c %D%/placement/round.h \
 	%D%/placement/where.c %D%/placement/where.h \
 	%D%/submitter.h \
+	%D%/submitter/abandon.c \
 	%D%/submitter/answer.c %D%/submitter/answer.h \
 	%D%/submitter/group.c %D%/submitter/group.h \
 	%D%/submitter/outcome.c \

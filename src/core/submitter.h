@@ -46,6 +46,8 @@ enum call_kind {
 	 * ANSWER_NOTASK
 	 */
 	CALL_DISCARD,
+	/* Gives up the job whose JOB_BEGIN was answered with the one id, unless it is accepted. There is no answer. */
+	CALL_ABANDON,
 	/*
 	 * the caller of call.id gave up. In the same step each task and request of the call gets its last answer:
 	 * REFUSED_NOTSENT if it is certainly not in the tree, else ANSWER_UNKNOWN. Calls that only wait get none
@@ -56,7 +58,8 @@ enum call_kind {
 /*
  * A job is submitted in steps, each of which is one submit_task and one transaction. The caller waits until JOB_BEGIN
  * is answered with the token of the job, then submits a JOB_PART for each part, and when all of these are accepted,
- * JOB_COMMIT. Only then is the job accepted. If the session ends before that, the leader removes the parts.
+ * JOB_COMMIT. Only then is the job accepted. After any other outcome, the caller uses CALL_ABANDON; the leader then
+ * removes the parts, as it does if the session ends.
  */
 enum job_step_kind {
 	JOB_NONE, /* an ordinary task */

@@ -261,6 +261,8 @@ walk_spec(struct walk *walk, struct task_spec *task)
 	walk_string(walk, &task->schedule);
 	walk_string(walk, &task->instant);
 	FIELD(walk, task->missed);
+	walk_flag(walk, &task->has_index);
+	FIELD(walk, task->index);
 	walk_string(walk, &task->hook_of);
 	walk_string(walk, &task->hook_name);
 	walk_string(walk, &task->hook_state);

@@ -484,13 +484,17 @@ static void
 group_submitted(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
+	const struct item *first = group->items[0];
 
 	assert(group->state == GROUP_SENT);
+	/* Nobody will use the token of this beginning. */
+	if (first->job.kind == JOB_BEGIN && (reply->rc == RC_UNKNOWN || first->forgotten))
+		abandon_job(s, group->queue->name, first->token);
 	if (reply->rc == RC_OK) {
 		group_accepted(s, group, reply, plan);
 	} else if (!series_unanswered(s, event)) {
 		group_refused(s, group, event, plan);
-	} else if (reply->rc == RC_NOTSENT || group->items[0]->job.kind == JOB_BEGIN) {
+	} else if (reply->rc == RC_NOTSENT || first->job.kind == JOB_BEGIN) {
 		group_set_state(s, group, GROUP_WAITING);
 	} else {
 		group_set_state(s, group, GROUP_UNKNOWN);

@@ -12,6 +12,7 @@
  *     submission.c    the tasks of one call
  *     task_request.c  requests about tasks, and discarding dead letters
  *     wait.c          waiting for results
+ *     abandon.c       jobs whose submission has failed
  *     answer.c, series.c             what all of them need
  */
 #pragma once
@@ -56,6 +57,7 @@ enum {
 	TAG_REQUEST_DATA,
 	TAG_REQUEST_RESULT,
 	TAG_REQUEST_DISCARD,
+	TAG_ABANDON,
 };
 
 #define WAIT_SEGMENT_BUCKETS 256
@@ -75,6 +77,7 @@ struct submitter {
 	int result_watches;  /* that this session holds, at most */
 	int64_t wait_due_ms; /* wait_pump() has nothing to do before */
 	struct task_request *requests;
+	struct abandoned *abandoned;
 };
 
 /* ---- series.c ---- */
@@ -102,6 +105,11 @@ void submit_reply(struct submitter *s, const struct core_event *event, struct pl
 void submit_pump(struct submitter *s, const struct core_event *event, struct plan *plan);
 void submit_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
 void submit_free(struct submitter *s);
+
+void abandon_job(struct submitter *s, const char *queue, const char *token);
+void abandon_pump(struct submitter *s, struct plan *plan);
+void abandon_reply(struct submitter *s, const struct core_event *event);
+void abandon_free(struct submitter *s);
 
 void wait_call(struct submitter *s, const struct core_event *event);
 /* For count tasks of a call; indexes: where each stands in it, NULL = in this order. */

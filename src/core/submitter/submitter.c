@@ -22,6 +22,7 @@ submitter_free(struct submitter *s)
 	submit_free(s);
 	wait_free(s);
 	task_request_free(s);
+	abandon_free(s);
 	free(s);
 }
 
@@ -36,6 +37,9 @@ take_call(struct submitter *s, const struct core_event *event, struct plan *plan
 		break;
 	case CALL_WAIT:
 		wait_call(s, event);
+		break;
+	case CALL_ABANDON:
+		abandon_job(s, call->ids.ids->queue, call->ids.ids->token);
 		break;
 	case CALL_FORGET:
 		submit_forget(s, call->id, plan);
@@ -56,6 +60,8 @@ take_reply(struct submitter *s, const struct core_event *event, struct plan *pla
 		submit_reply(s, event, plan);
 	else if (tag <= TAG_WAIT_TASKS)
 		wait_reply(s, event, plan);
+	else if (tag == TAG_ABANDON)
+		abandon_reply(s, event);
 	else
 		task_request_reply(s, event, plan);
 }
@@ -69,6 +75,7 @@ pump(struct submitter *s, const struct core_event *event, struct plan *plan)
 		plan_wake(plan, s->pause_until_ms);
 		return;
 	}
+	abandon_pump(s, plan);
 	submit_pump(s, event, plan);
 	wait_pump(s, event, plan);
 	task_request_pump(s, event, plan);

@@ -232,7 +232,7 @@ set_end(struct tree *tree, struct job *job, uint32_t number, enum task_state end
 
 	block->ends[number % MULTI_TASKS_MAX] = (uint8_t)end;
 	DL_FOREACH_SAFE (block->watchers, barrier, next) {
-		if (barrier->range_count && barrier->ranges[barrier->range_count - 1].last < number)
+		if (barrier->range_count && barrier->ranges[barrier->range_count - 1].last != number)
 			continue;
 		DL_DELETE(block->watchers, barrier);
 		DL_APPEND(job->woken, barrier);

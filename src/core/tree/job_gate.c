@@ -211,6 +211,9 @@ final_state(const struct job *job)
 		return STATE_CANCELLED;
 	if (summary.counts[STATE_DONE] == summary.size)
 		return STATE_DONE;
+	/* A previous leader has skipped the members because of a dependency of the job. */
+	if (summary.counts[STATE_SKIPPED] == summary.size)
+		return STATE_SKIPPED;
 	return summary.counts[STATE_CANCELLED] && !job_failures(job) ? STATE_CANCELLED : STATE_FAILED;
 }
 

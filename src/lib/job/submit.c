@@ -16,8 +16,6 @@
 
 /* Parts that are passed to the submitter together. After a refusal, the rest of them is sent in vain. */
 #define PARTS_TOGETHER 64
-/* How long a call that has failed or was cancelled tries to abandon its job. The end of its session does so too. */
-#define ABANDON_MS 1000
 
 /* ---- validating ---- */
 
@@ -226,19 +224,6 @@ run_steps(struct job_submission *job, enum job_step_kind kind, int first, int co
 	return error;
 }
 
-/* The transaction "abandon-job". It is refused if the job was accepted after all. */
-static void
-abandon_job(struct job_submission *job, const char *token)
-{
-	struct zkq_call *call = job->call;
-	enum rc rc;
-
-	call->cancelled = false;
-	call_set_timeout(call, ABANDON_MS);
-	add_delete(&call->plan, plan_multi(&call->plan, "abandon-job", 0, 0), node_job(NODE_JOB, job->queue, token), 0);
-	call_result(call, &rc);
-}
-
 static int
 create_job(struct job_submission *job)
 {
@@ -253,8 +238,13 @@ create_job(struct job_submission *job)
 		    run_steps(job, JOB_PART, first, parts - first < PARTS_TOGETHER ? parts - first : PARTS_TOGETHER);
 	if (error == ZKQ_OK)
 		error = run_steps(job, JOB_COMMIT, 0, 1);
-	if (error != ZKQ_OK || job->existed)
-		abandon_job(job, begun.token);
+	if (error != ZKQ_OK || job->existed) {
+		struct submission submission;
+
+		submission_start(job->call, &submission,
+		    (struct call){ .kind = CALL_ABANDON, .ids = { .ids = &begun, .count = 1 } }, NULL, NULL);
+		submission_stop(&submission);
+	}
 	return error;
 }
 
