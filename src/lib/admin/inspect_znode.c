@@ -31,7 +31,7 @@ check_owner(const struct inspection *state, const struct tree_node *node)
 		struct violation *one = violation_add(state, VIOLATION_NOT_EPHEMERAL, node->path,
 		    "stays though nobody's session holds it: it keeps others waiting for ever", "delete it");
 		violation_delete(one, node);
-	} else if (!must && node->stat.owner && kind != NODE_INBOX_TASK) {
+	} else if (!must && node->stat.owner && kind != NODE_INBOX_TASK && kind != NODE_JOB) {
 		struct violation *one = violation_add(state, VIOLATION_EPHEMERAL, node->path,
 		    "will vanish with the session that made it", "make it stay");
 		violation_delete(one, node);
@@ -88,6 +88,10 @@ record_kind_of(enum node_kind kind)
 		return REC_KEY;
 	case NODE_REQUEST:
 		return REC_REQUEST;
+	case NODE_JOB:
+		return REC_JOB;
+	case NODE_JOB_DATA:
+		return REC_JOB_DATA;
 	default:
 		return REC_BYTES;
 	}
@@ -147,6 +151,10 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 	case NODE_BATCH:
 		one->advice = "nothing: its tasks become dead letters when their turn comes";
 		break;
+	case NODE_JOB:
+	case NODE_JOB_DATA:
+		one->advice = "cancel the job, and submit it again";
+		break;
 	case NODE_RETRY:
 		one->advice = "write one that counts one attempt";
 		violation_set(one, node, retry, strlen(retry));
@@ -187,6 +195,8 @@ check_record(const struct inspection *state, const struct tree_node *node)
 	const char *why = NULL;
 	enum record_kind kind = record_kind_of(node->node.kind);
 
+	if (kind == REC_JOB && node->stat.owner)
+		return; /* the job is being submitted */
 	if (kind == REC_BYTES || kind == REC_TAIL || node->denied)
 		return; /* inspect_queue() checks tails */
 	if (!violation_decode(&arena, node, kind, &record, &why))
@@ -316,6 +326,39 @@ check_inbox(const struct inspection *state, const struct tree_node *node)
 	violation_delete(one, node);
 }
 
+/* A job is created and ended by one transaction each, so its entry and its two records exist together. */
+static void
+check_job_part(const struct inspection *state, const struct tree_node *node)
+{
+	const char *queue = node->node.queue, *token = node->node.task.token;
+	const struct tree_node *job = violation_find(state, queue, SEG_JOBS, token, NODE_JOB);
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (node->node.kind == NODE_TASK && (!job || !violation_find(state, queue, SEG_JOBS, token, NODE_JOB_DATA)))
+		violation_add(state, VIOLATION_INCOMPLETE_JOB, node->path,
+		    "is a job, but a record of it in jobs/ is missing", "cancel the job, and submit it again");
+	else if (!job ||
+	    (violation_decode(&arena, job, REC_JOB, &record, &why) &&
+		!violation_find(state, queue, record.job.id.seg, token, NODE_TASK)))
+		violation_add_drastic(state, VIOLATION_INCOMPLETE_JOB, node, "is of a job that has no entry in tasks/",
+		    "delete it: the leader then removes the members of the job");
+	arena_free(&arena);
+}
+
+/* Each block is reported, and not each of its members. */
+static void
+check_block(const struct inspection *state, const struct tree_node *block)
+{
+	char job[TOKEN_LEN + 1];
+
+	if (token_is_member(block->node.batch, job, NULL) &&
+	    !violation_find(state, block->node.queue, SEG_JOBS, job, NODE_JOB))
+		violation_add(state, VIOLATION_ORPHANED_MEMBER, block->path,
+		    "holds members of a job that has ended or was never accepted", "nothing: the leader removes them");
+}
+
 bool
 inspect_lives(const struct inspection *state, const struct node *claim)
 {
@@ -368,7 +411,11 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 	check_trust(state, node);
 	check_owner(state, node);
 	check_record(state, node);
-	if (node->node.kind == NODE_TASK) {
+	if (node->node.kind == NODE_JOB || node->node.kind == NODE_JOB_DATA || node->node.task.job)
+		check_job_part(state, node);
+	if (node->node.kind == NODE_BATCH) {
+		check_block(state, node);
+	} else if (node->node.kind == NODE_TASK) {
 		check_payload(state, node);
 		check_class_of(state, node);
 	} else if (node->node.kind == NODE_CONDITION && node->node.condition.kind == CONDITION_UNKNOWN) {

@@ -54,6 +54,10 @@ refs_add(struct refs *refs, const struct node *node, int index)
 	case NODE_CONDITION:
 	case NODE_REQUEST:
 		break;
+	case NODE_JOB:
+	case NODE_JOB_DATA:
+		ref.seg = SEG_JOBS;
+		break;
 	case NODE_BATCH:
 		ref.token = node->batch;
 		break;

@@ -12,6 +12,7 @@
 #define SEG_INBOX (UINT32_MAX - 2)  /* inbox/, and itself as "/" */
 #define SEG_HASHED (UINT32_MAX - 3) /* classes/, keys/: token is the hash */
 #define SEG_QUEUE (UINT32_MAX - 4)  /* the queue itself: token is "/" */
+#define SEG_JOBS (UINT32_MAX - 5)   /* jobs/: token is that of the job */
 
 struct ref {
 	const char *queue;

@@ -79,17 +79,25 @@ emit_same(struct restore *restore, int index, int sets)
 
 /*
  * Whether the segment still had live tasks. If its folder of results has a stamp, the segment was empty, and tasks that
- * were still seen in it have ended since.
+ * were still seen in it have ended since. But retention also stamps it when it thins out the results of a segment that
+ * stays.
  */
 static bool
 has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
 {
 	const struct ref *segment = refs_find(&restore->refs, queue, seg, "", NODE_SEGMENT);
 	const struct ref *done = refs_find(&restore->refs, queue, seg, "", NODE_DONE_SEG);
+	const struct dump *stamp = done ? &restore->znodes[done->index] : NULL;
+	struct arena arena = { 0 };
+	struct record record;
 
-	return segment &&
-	    !(done && restore->znodes[done->index].stat.version > 0 &&
-		restore->znodes[done->index].stat.mzxid > restore->znodes[segment->index].stat.czxid);
+	if (!segment || !stamp || stamp->stat.version == 0 ||
+	    stamp->stat.mzxid <= restore->znodes[segment->index].stat.czxid)
+		return segment != NULL;
+	const bool thinned = dump_record(&arena, stamp, REC_STAMP, &record) && record.stamp.thinned;
+
+	arena_free(&arena);
+	return thinned;
 }
 
 /* The number of the new open segment: above all that were ever used. */
@@ -163,6 +171,85 @@ emit_done(struct restore *restore, int index)
 	emit(restore, restore->znodes[index].path, NODE_DONE_SEG, data, len, 1);
 }
 
+/* ---- jobs ---- */
+
+/* Whether the export has the task, and no result of it. */
+static bool
+is_live(const struct restore *restore, const char *queue, uint32_t seg, const char *token)
+{
+	return has_live_tasks(restore, queue, seg) && refs_find(&restore->refs, queue, seg, token, NODE_TASK) &&
+	    !refs_find(&restore->refs, queue, seg, token, NODE_RESULT) &&
+	    !refs_find(&restore->refs, queue, seg, token, NODE_DEAD);
+}
+
+/* Whether the job of an entry, a member or a record is live in the new tree. */
+static bool
+is_job_kept(const struct restore *restore, const char *queue, const char *token)
+{
+	char job[TOKEN_LEN + 1] = "";
+
+	strncat(job, token, TOKEN_LEN);
+	const struct ref *ref = refs_find(&restore->refs, queue, SEG_JOBS, job, NODE_JOB);
+	struct arena arena = { 0 };
+	struct record record;
+	const bool kept = ref && refs_find(&restore->refs, queue, SEG_JOBS, job, NODE_JOB_DATA) &&
+	    dump_record(&arena, &restore->znodes[ref->index], REC_JOB, &record) &&
+	    is_live(restore, queue, record.job.id.seg, job);
+
+	arena_free(&arena);
+	return kept;
+}
+
+/* Without its mark, a member that has not succeeded would count as done. */
+static void
+emit_mark(struct restore *restore, struct node mark)
+{
+	const struct node segment = node_of_segment(NODE_SEGMENT, mark.queue, mark.seg);
+
+	mark.kind = NODE_MARK;
+	emit_node(restore, mark, NULL);
+	if (!has_live_tasks(restore, mark.queue, mark.seg))
+		emit_segment(restore, &segment);
+}
+
+static void
+emit_mark_of_result(struct restore *restore, int index)
+{
+	struct node mark = restore->nodes[index];
+	struct arena arena = { 0 };
+	struct record record;
+
+	if (!token_is_member(mark.task.token, NULL, &mark.last) || !is_job_kept(restore, mark.queue, mark.task.token))
+		return;
+	mark.state = dump_record(&arena, &restore->znodes[index], REC_RESULT, &record) ? record.result.outcome.state
+										       : STATE_DEAD;
+	if (mark.state == STATE_DISCARDED)
+		mark.state = STATE_DEAD;
+	if (mark.state != STATE_DONE)
+		emit_mark(restore, mark);
+	arena_free(&arena);
+}
+
+/* Keeps the marks of those members whose results retention has removed. */
+static void
+emit_old_marks(struct restore *restore, const struct node *old)
+{
+	static const enum node_kind places[] = { NODE_TASK, NODE_RESULT, NODE_DEAD };
+	struct node mark = *old;
+
+	if (!token_is_member(old->task.token, NULL, &mark.last) || !is_job_kept(restore, old->queue, old->task.token))
+		return;
+	for (; mark.last <= old->last; mark.last++) {
+		bool found = false;
+
+		token_of_member(old->task.token, mark.last, mark.task.token);
+		for (size_t i = 0; i < sizeof places / sizeof *places; i++)
+			found |= refs_find(&restore->refs, mark.queue, mark.seg, mark.task.token, places[i]) != NULL;
+		if (!found)
+			emit_mark(restore, mark);
+	}
+}
+
 /* ---- tasks ---- */
 
 static bool
@@ -229,10 +316,12 @@ is_waiting(const struct restore *restore, const struct node *node)
 {
 	const char *token = node->task.token;
 
-	return has_live_tasks(restore, node->queue, node->seg) &&
-	    refs_find(&restore->refs, node->queue, node->seg, token, NODE_TASK) &&
-	    !refs_find(&restore->refs, node->queue, node->seg, token, NODE_RESULT) &&
-	    !refs_find(&restore->refs, node->queue, node->seg, token, NODE_DEAD);
+	if (!is_live(restore, node->queue, node->seg, token))
+		return false;
+	const struct node *task =
+	    &restore->nodes[refs_find(&restore->refs, node->queue, node->seg, token, NODE_TASK)->index];
+
+	return (!task->task.job && !token_is_member(token, NULL, NULL)) || is_job_kept(restore, node->queue, token);
 }
 
 static void
@@ -322,6 +411,8 @@ merge_request(struct rec_request *all, const struct rec_request *next)
 		all->time_limit_ms = next->time_limit_ms;
 	if (next->start_at_ms >= 0)
 		all->start_at_ms = next->start_at_ms;
+	if (next->max_running)
+		all->max_running = next->max_running;
 	if (next->worker)
 		all->worker = next->worker;
 }
@@ -448,7 +539,7 @@ emit_one(struct restore *restore, int index)
 			emit_segment(restore, node);
 		break;
 	case NODE_DONE_SEG:
-		if (!has_live_tasks(restore, node->queue, node->seg))
+		if (!has_live_tasks(restore, node->queue, node->seg) || restore->znodes[index].stat.version >= 2)
 			emit_done(restore, index);
 		break;
 	case NODE_DEAD_SEG:
@@ -461,6 +552,14 @@ emit_one(struct restore *restore, int index)
 	case NODE_BATCH:
 		if (has_live_tasks(restore, node->queue, node->seg))
 			emit_same(restore, index, 0);
+		break;
+	case NODE_JOB:
+	case NODE_JOB_DATA:
+		if (is_job_kept(restore, node->queue, node->task.token))
+			emit_same(restore, index, node->kind == NODE_JOB);
+		break;
+	case NODE_MARK:
+		emit_old_marks(restore, node);
 		break;
 	case NODE_RETRY:
 		if (is_waiting(restore, node) &&
@@ -482,10 +581,12 @@ emit_one(struct restore *restore, int index)
 	case NODE_RESULT:
 		restore->counts.results++;
 		emit_same(restore, index, 0);
+		emit_mark_of_result(restore, index);
 		break;
 	case NODE_DEAD:
 		restore->counts.dead++;
 		emit_same(restore, index, 0);
+		emit_mark_of_result(restore, index);
 		break;
 	case NODE_SHARD:
 		if (node->seg == SHARD_OTHER)

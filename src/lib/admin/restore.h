@@ -6,7 +6,8 @@
  * folders of workers are left out. A task that is in two places is in the later one. A task that had been assigned
  * waits again, with the next number for its next attempt; or it is lost, if it had started and must not run twice. All
  * segments are closed, and a new one is open. Znodes of one transaction have no order; so all that was asked of a task
- * becomes one request.
+ * becomes one request. A job is kept only if it was accepted when the export began, and had not ended when it was read.
+ * Its marks are made anew from the results of its members, so that the two agree.
  */
 #pragma once
 

@@ -17,6 +17,7 @@
 enum {
 	WAVE_ASSIGN,
 	WAVE_INBOX,
+	WAVE_JOBS,
 	WAVE_TASKS,
 	WAVE_REST,
 	WAVES
@@ -48,7 +49,8 @@ tree_wanted(const struct tree *tree, const struct node *child)
 		return child->kind != NODE_STRANGER;
 	if (tree->wave < WAVE_REST)
 		return true; /* we are inside the part that this wave reads */
-	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_TASKS;
+	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_JOBS &&
+	    child->kind != NODE_TASKS;
 }
 
 static void
@@ -249,6 +251,7 @@ end_reading(const struct tree *tree, int error)
 int
 tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 {
+	static const char *const parts[] = { [WAVE_INBOX] = "inbox", [WAVE_JOBS] = "jobs", [WAVE_TASKS] = "tasks" };
 	int error = ZKQ_OK;
 
 	*tree = (struct tree){ .call = call, .handle = call->handle, .want_acl = want_acl };
@@ -258,7 +261,7 @@ tree_read(struct tree *tree, struct zkq_call *call, bool want_acl)
 		else if (tree->wave == WAVE_REST)
 			visit(tree, call->handle->root);
 		else
-			error = visit_queues(tree, tree->wave == WAVE_INBOX ? "inbox" : "tasks");
+			error = visit_queues(tree, parts[tree->wave]);
 		if (error == ZKQ_OK)
 			error = run_wave(tree);
 	}

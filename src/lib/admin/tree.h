@@ -4,7 +4,8 @@
  *
  * This gives no snapshot, as tasks move meanwhile. But the places are read in the order in which tasks pass them:
  * claims, inbox, tasks, and then the rest with done and dead. So a task that existed when the reading began is found in
- * one place, or in two if it moved, but never in none.
+ * one place, or in two if it moved, but never in none. The records of jobs are read before the tasks, so a job that is
+ * found as accepted had all its members by then.
  */
 #pragma once
 
