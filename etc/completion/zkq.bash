@@ -7,7 +7,7 @@ _zkq_own()
 	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
 	local job='--array= --each= --null --colsep= --commands= --file= --max-running= --max-fails='
-	local choice='--queue= --name= --state= --worker= --user= --since= --until='
+	local choice='--queue= --name= --state= --worker= --user= --since= --until= --members'
 	local log='--log-level= --log-format= --config= --check-config'
 
 	case $1 in
@@ -23,7 +23,7 @@ _zkq_own()
 	release | results) echo "$choice" ;;
 	retry) echo "$choice --failed --reason-contains= --again --no-deps" ;;
 	discard) echo "$choice --all --reason-contains= --yes" ;;
-	update) echo "$choice --priority= --time-limit= --start-at= --no-deps" ;;
+	update) echo "$choice --priority= --time-limit= --start-at= --no-deps --max-running=" ;;
 	'cron set') echo "$task --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
 	'cron show') echo '--count= --queue=' ;;
 	'cron pause') echo '--reason= --queue=' ;;

@@ -26,6 +26,7 @@ struct table {
 	int *widths;
 	int *shown, shown_count; /* the columns that are printed */
 	bool chosen;             /* by somebody: none of them is left out */
+	bool continued;          /* earlier rows have been printed */
 };
 
 struct table *
@@ -76,12 +77,20 @@ table_choose(struct table *table, const char *fields, const char **wrong, int *l
 }
 
 void
+table_clear(struct table *table)
+{
+	for (int i = 0; i < table->row_count * table->column_count; i++)
+		free(table->cells[i].text);
+	table->row_count = 0;
+	table->continued = true;
+}
+
+void
 table_free(struct table *table)
 {
 	if (!table)
 		return;
-	for (int i = 0; i < table->row_count * table->column_count; i++)
-		free(table->cells[i].text);
+	table_clear(table);
 	free(table->cells);
 	free(table->widths);
 	free(table->shown);
@@ -205,6 +214,7 @@ table_print(struct table *table, FILE *out, bool header, bool color, int width)
 {
 	int room = 0, over = 0;
 
+	header &= !table->continued;
 	if (width > 0) {
 		fit_to_width(table, width);
 		room = last_column_width(table, width);

@@ -31,6 +31,8 @@ void table_row(struct table *table, const char *const *cells);
 /* Shows a cell of the last row in a colour: an SGR number such as 31. */
 void table_color(struct table *table, int column, int sgr);
 int table_rows(const struct table *table);
+/* Removes the rows, after they were printed. Further rows continue the table: its header is not printed again. */
+void table_clear(struct table *table);
 /*
  * width: columns of the terminal: the last column is cut there, after others have made room for it; 0 = nothing is cut.
  */

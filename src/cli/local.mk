@@ -20,6 +20,7 @@ libcli_a_SOURCES = \
 	%D%/common/output_stream.c %D%/common/output_stream.h \
 	%D%/common/request.c %D%/common/request.h \
 	%D%/common/selector.c %D%/common/selector.h \
+	%D%/common/spill.c %D%/common/spill.h \
 	%D%/common/task_detail.c %D%/common/task_detail.h \
 	%D%/common/task_view.c %D%/common/task_view.h \
 	%D%/cron/compare.c %D%/cron/compare.h \

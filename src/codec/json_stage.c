@@ -20,6 +20,7 @@
 #define NUMBER_BYTES 8         /* of a number in a block, at most */
 #define PART_CREATES_MAX 1000  /* keeps the listing of a segment short */
 #define FINAL_BYTES_MAX 262144 /* the final stages are copied into the result of the job */
+#define STAGES_BYTES_MAX 65536 /* so are all stages, if they are no larger than this */
 #define NEEDS_NAME_MAX 100     /* bytes of numbers in the name of one condition */
 #define NEEDS_CONDITIONS_MAX 200
 
@@ -241,6 +242,7 @@ struct compiler {
 	struct arena scratch; /* of one member */
 	int64_t submitted_ms;
 	uint64_t fingerprint;
+	size_t stage_bytes; /* about the size of all stages as JSON */
 	struct job_member *members;
 	struct job_block *blocks;
 	struct job_part *parts;
@@ -387,6 +389,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 		return why;
 	const char *item =
 	    stage->items ? jansson_format(&c->scratch, json_array_get(stage->items, position), &len) : NULL;
+	c->stage_bytes += item ? len + 1 : 0;
 	if (item)
 		c->fingerprint = c->fingerprint * 31 + text_hash(item, len);
 	if (number - number % MULTI_TASKS_MAX != c->block) {
@@ -460,6 +463,7 @@ add_stage(struct compiler *c, const struct stage *stage)
 	const char *why = make_conditions(c, stage, common);
 	uint32_t number;
 
+	c->stage_bytes += STAGE_BYTES + strlen(stage->text) + strlen(stage->numbers);
 	common->priority = stage->spec.priority;
 	common->class_text = class_text_of(c->arena, &stage->spec);
 	common->class_hash = text_hash(common->class_text, strlen(common->class_text));
@@ -516,7 +520,9 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 		why = why ? why : add_stage(c, &stage);
 		*index = why ? (int)i : -1;
 	}
-	plan->final = json_array_size(final) ? jansson_format(c->arena, final, &len) : NULL;
+	const json_t *kept = !why && c->stage_bytes <= STAGES_BYTES_MAX ? stages : final;
+
+	plan->final = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
 	json_decref(final);
 	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
 }

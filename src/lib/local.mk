@@ -47,6 +47,8 @@ libclient_a_SOURCES = \
 	%D%/handle/snapshot.c %D%/handle/snapshot.h \
 	%D%/handle/submission.c %D%/handle/submission.h \
 	%D%/job/graph.c %D%/job/graph.h \
+	%D%/job/members.c %D%/job/members.h \
+	%D%/job/retry.c %D%/job/retry.h \
 	%D%/job/submit.c %D%/job/submit.h \
 	%D%/output/fetch.c %D%/output/fetch.h \
 	%D%/output/http.c %D%/output/http.h \

@@ -9,6 +9,7 @@ LIBRARY_TESTS = \
 	%D%/test_cluster \
 	%D%/test_doctor \
 	%D%/test_get \
+	%D%/test_job \
 	%D%/test_limit \
 	%D%/test_list \
 	%D%/test_output \
@@ -26,6 +27,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_doctor_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_job_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_list_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_output_LDADD = %D%/libfixture.a $(LDADD)

@@ -132,7 +132,6 @@ START_TEST(unusual_records)
 }
 END_TEST
 
-/* It costs only the three listings that show whether it is the id of a batch. */
 START_TEST(complete_id_is_not_searched_for)
 {
 	submit_one();
@@ -141,7 +140,7 @@ START_TEST(complete_id_is_not_searched_for)
 	const int literal_reads = reads_sent;
 	reads_sent = 0;
 	ck_assert_int_eq(invoke("task.get", "{'ids':['%s']}", id), ZKQ_OK);
-	ck_assert_int_eq(reads_sent, literal_reads + 3);
+	ck_assert_int_eq(reads_sent, literal_reads);
 }
 END_TEST
 

@@ -41,8 +41,6 @@ START_TEST(prefixes)
 
 	submit_many(100); /* one batch: the tokens differ only after the x */
 	snprintf(text, sizeof text, "%.12s", strrchr(ids[0], '.') + 1);
-	ck_assert_int_eq(resolve(text), 100);
-	text[11] = '\0'; /* this may be meant for one of them */
 	ck_assert_int_eq(resolve(text), ZKQ_EAMBIGUOUS);
 	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "100 ids begin like this"));
 	ck_assert_int_eq(resolve(strrchr(ids[1], '.') + 1), 1); /* x1, not x10 */
@@ -77,9 +75,9 @@ START_TEST(prefix_of_a_task_from_another_server)
 }
 END_TEST
 
-START_TEST(batch_ids)
+START_TEST(task_that_ends_is_listed_once)
 {
-	char batch[ZKQ_ID_SIZE], path[PATH_BUFFER];
+	char path[PATH_BUFFER];
 
 	submit_one();
 	submit_many(120);
@@ -90,13 +88,6 @@ START_TEST(batch_ids)
 	const struct node result = node_of_token(NODE_RESULT, task.queue, task.seg, task.task.token);
 	path_write("/zkq", &result, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_CREATE, path, "{}", 0), RC_OK);
-	snprintf(batch, sizeof batch, "%.*s", (int)(strrchr(ids[0], 'x') - ids[0]), ids[0]);
-	ck_assert_int_eq(invoke("task.select", "{'ids':['%s','%s','%s','no id']}", batch, batch, ids[3]), ZKQ_OK);
-	ck_assert_uint_eq(item_count(), 2 * 120 + 2);
-	for (size_t i = 0; i < 2 * 120; i++)
-		ck_assert_str_eq(get_string(item_at(i), "id"), ids[i % 120]);
-	ck_assert_int_eq(invoke("task.select", "{'ids':['%s'],'literal_ids':true}", batch), ZKQ_OK);
-	ck_assert_str_eq(items_as("error.code"), "NotFound");
 	ck_assert_int_eq(invoke("task.list", "{'scope':'all','brief':true}"), ZKQ_OK);
 	ck_assert_uint_eq(item_count(), 121);
 }
@@ -374,8 +365,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, batch_ids, conditions, time_bounds,
-	    ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once,
+	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, task_that_ends_is_listed_once,
+	    conditions, time_bounds, ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once,
 	    watch_delivers_only_changes, watch_has_a_bounded_read_rate, watch_reads_a_result_once,
 	    watch_moves_sliding_bounds, watch_reports_an_outage, watch_survives_an_expired_session);
 }

@@ -165,28 +165,27 @@ END_TEST
 
 START_TEST(dependencies)
 {
-	char batch[ZKQ_ID_SIZE], members[12 * ZKQ_ID_SIZE] = "[";
+	char expected[3 * ZKQ_ID_SIZE], many[101 * (ZKQ_ID_SIZE + 3)] = "";
 
 	submit_many(12);
 	finish(ids[3], STATE_DONE, 0, "", 1, false);
-	snprintf(batch, sizeof batch, "%.*s", (int)strlen(ids[0]) - 2, ids[0]);
-	for (int i = 0; i < 12; i++)
-		sprintf(members + strlen(members), "\"%.40s\"%s", ids[i], i < 11 ? "," : "]");
-	ck_assert_int_eq(invoke("task.submit", "{'tasks':['{\\'noop\\':true,\\'after\\':[\\'%s\\']}']}", batch),
+	snprintf(expected, sizeof expected, "[\"%.40s\",\"%.40s\"]", ids[3], ids[4]);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':['{\\'noop\\':true,\\'after\\':[\\'%s\\',\\'%s\\']}']}",
+			     ids[3], ids[4]),
 	    ZKQ_OK);
-	ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.after"), members);
+	ck_assert_str_eq(select_as(strcpy(id, get_string(item_at(0), "id")), "task.after"), expected);
 	ck_assert_int_eq(submit("{'noop':true},{'noop':true,'after':['" UNKNOWN_ID "']}"), ZKQ_ENOENT);
 	ck_assert_str_eq(error_as("index id"), "1:" UNKNOWN_ID);
 	submit_json("'after_any':['" UNKNOWN_ID "']");
 	ck_assert_str_eq(members_of(json_object_get(reply, "warnings"), "code index"), "DependencyGone:0");
-	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%s'],'after_fail':['%s']}]}", batch,
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%s'],'after_fail':['%s']}]}", ids[5],
 			     ids[5]),
 	    ZKQ_EINVAL);
 	submit_many(101);
-	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%.*s']}]}", (int)strlen(ids[0]) - 2,
-			     ids[0]),
-	    ZKQ_EINVAL);
-	ck_assert_ptr_nonnull(strstr(error_as("message"), "has 101 tasks"));
+	for (int i = 0; i < 101; i++)
+		sprintf(many + strlen(many), "%s'%.40s'", i ? "," : "", ids[i]);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':[%s]}]}", many), ZKQ_EINVAL);
+	ck_assert_ptr_nonnull(strstr(error_as("message"), "at most 100"));
 }
 END_TEST
 

@@ -15,6 +15,7 @@
 
 #define COLUMNS_MAX 32
 #define NUMBER_SIZE 32
+#define TABLE_ROWS_MAX 10000 /* in memory; the columns of later rows may be wider */
 
 volatile sig_atomic_t cli_signal;
 
@@ -258,21 +259,22 @@ cli_print_item(const char *method, const json_t *item)
 void
 json_stream_add(struct json_stream *stream, const json_t *item)
 {
-	if (stream->out)
-		putc(',', stream->out);
-	else
-		stream->out = xcheck(open_memstream(&stream->text, &stream->size));
-	output_json(stream->out, item);
+	const bool first = !stream->items.file;
+	FILE *out = spill_file(&stream->items);
+
+	if (!first)
+		putc(',', out);
+	output_json(out, item);
 }
 
 void
 json_stream_print(struct json_stream *stream, json_t *reply)
 {
+	FILE *items = reply && stream->items.file ? spill_rewind(&stream->items) : NULL;
+	char buffer[BUFSIZ];
 	const char *key;
 	const json_t *value;
 
-	if (stream->out && fclose(stream->out) != 0)
-		out_of_memory();
 	if (reply) {
 		putchar('{');
 		json_object_foreach (reply, key, value) {
@@ -280,10 +282,12 @@ json_stream_print(struct json_stream *stream, json_t *reply)
 			output_json(stdout, value);
 			putchar(',');
 		}
-		printf("\"items\":[%s]}\n", stream->text ? stream->text : "");
+		fputs("\"items\":[", stdout);
+		for (size_t len; items && (len = fread(buffer, 1, sizeof buffer, items)) > 0;)
+			fwrite(buffer, 1, len, stdout);
+		puts("]}");
 	}
-	free(stream->text);
-	*stream = (struct json_stream){ 0 };
+	spill_free(&stream->items);
 }
 
 int
@@ -303,13 +307,28 @@ cli_table_new(const struct table_column *columns, int count, struct table **tabl
 	return cli_usage("option '--output': no field '%.*s'; there are: %s", len, wrong, names);
 }
 
+static void
+print_rows(struct table *table)
+{
+	table_print(table, stdout, !settings.no_header, terminal_color(stdout, settings.color),
+	    terminal_columns(stdout));
+}
+
 void
 cli_table_print(struct table *table)
 {
 	if (table && table_rows(table))
-		table_print(table, stdout, !settings.no_header, terminal_color(stdout, settings.color),
-		    terminal_columns(stdout));
+		print_rows(table);
 	table_free(table);
+}
+
+void
+cli_table_limit(struct table *table)
+{
+	if (table_rows(table) < TABLE_ROWS_MAX)
+		return;
+	print_rows(table);
+	table_clear(table);
 }
 
 static const char *

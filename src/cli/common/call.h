@@ -11,6 +11,7 @@
 #include "base/members.h"
 #include "base/table.h"
 #include "cli/common/cli.h"
+#include "cli/common/spill.h"
 
 /* Runs a method. Returns 0, or the exit code after printing the error. reply may be NULL. */
 int cli_call(const char *method, json_t *request, json_t **reply);
@@ -46,11 +47,9 @@ void cli_print_json(const json_t *value);
 /* Prints a streamed item like that, with the schema "zkq.METHOD.item/1". */
 void cli_print_item(const char *method, const json_t *item);
 
-/* Collects streamed items as text, which needs a tenth of the memory of JSON values. Initialize it with zeros. */
+/* Collects streamed items as text, because the reply comes last but is printed first. Initialize it with zeros. */
 struct json_stream {
-	FILE *out;
-	char *text;
-	size_t size;
+	struct spill items;
 };
 void json_stream_add(struct json_stream *stream, const json_t *item);
 /* Prints the reply with the items, unless reply is NULL, and frees the stream. */
@@ -71,6 +70,8 @@ struct item_table {
 int cli_table_new(const struct table_column *columns, int count, struct table **table);
 /* Prints the table on standard output unless it is empty, and frees it. */
 void cli_table_print(struct table *table);
+/* Prints and removes the rows if there are very many. Call it after adding a row to a table of unbounded length. */
+void cli_table_limit(struct table *table);
 void cli_table_add(struct table *table, const struct item_table *layout, const json_t *item);
 /* A complete command: runs a method, and prints its items as a table, or its reply with --json. */
 int cli_list(const char *method, json_t *request, const struct item_table *layout);

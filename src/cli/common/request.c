@@ -40,7 +40,7 @@ request_print(const json_t *item, const char *format, ...)
 	va_start(list, format);
 	char *text = terminal_message(format, list);
 	va_end(list);
-	printf("%s  %s\n", get_string(item, "id"), text);
+	printf("%s  %s\n", TASK_ID(item), text);
 	free(text);
 }
 
@@ -60,7 +60,7 @@ int
 request_report(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
-	const char *id = get_string(item, "id"), *message = get_string(error, "message");
+	const char *id = TASK_ID(item), *message = get_string(error, "message");
 	const char *warning = get_string(json_object_get(item, "warning"), "message");
 
 	if (request_has_error(item, "Unreachable") || request_has_error(item, "OutcomeUnknown")) {

@@ -10,12 +10,13 @@
 #include "base/last_id.h"
 #include "base/timestamp.h"
 #include "cli/common/line_reader.h"
+#include "cli/common/task_view.h"
 #include "core/util/alloc.h"
 
 #define ID_LINE_MAX 256
 /* The lengths of a token, or of a prefix of one that can stand for an id. */
 #define TOKEN_LEAST 4
-#define TOKEN_MOST 16
+#define TOKEN_MOST 20
 #define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789"
 
 struct choice choice;
@@ -53,7 +54,7 @@ is_plausible_id(const char *text, bool inbox)
 	if (!strchr(text, '.') && inbox)
 		return len > 0 && len <= 2 * ZKQ_ID_SIZE && !strchr(text, '/');
 	if (!strchr(text, '.'))
-		return len >= TOKEN_LEAST && len <= TOKEN_MOST && strspn(text, TOKEN_CHARACTERS) == len;
+		return len >= TOKEN_LEAST && len <= TOKEN_MOST && strspn(text, TOKEN_CHARACTERS "_") == len;
 	const char *segment = text + queue_len + 1;
 	const size_t digits = strspn(segment, "0123456789");
 	if (queue_len == 0 || text[queue_len] != '.' || digits == 0 || segment[digits] != '.' || len >= ZKQ_ID_SIZE)
@@ -64,10 +65,17 @@ is_plausible_id(const char *text, bool inbox)
 	return *token && token[strspn(token, TOKEN_CHARACTERS "_-")] == '\0';
 }
 
+/* Returns whether the id is "last", perhaps with members in brackets. */
+static bool
+is_last(const char *text)
+{
+	return strcmp(text, "last") == 0 || strncmp(text, "last[", strlen("last[")) == 0;
+}
+
 static int
 reject_id(const char *text)
 {
-	if (strcmp(text, "last") == 0)
+	if (is_last(text))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
 		    "last: this user has submitted nothing to %s with root %s from this host: give the id", settings.zk,
 		    settings.root);
@@ -85,11 +93,16 @@ add_id(json_t *ids, const char *text)
 	/* Commands that only show tasks also take those that are still in an inbox. */
 	const bool inbox = cli_only_reads() && cli_own(EXIT_NO) == EXIT_NO && !choice.no_inbox_names;
 	char last[ZKQ_ID_SIZE];
-	const bool is_last = strcmp(text, "last") == 0;
-	const bool found = is_last && last_id_read(settings.zk, settings.root, last, sizeof last);
+	char *stem = xasprintf("%.*s", (int)strcspn(text, "["), text);
+	const char *members = text + strlen(stem);
+	const bool found = is_last(text) && last_id_read(settings.zk, settings.root, last, sizeof last);
+	const bool plausible = is_last(text) ? found : is_plausible_id(stem, inbox && !*members);
+	char *id = xasprintf("%s%s", found ? last : stem, members);
 
-	add_string(ids, found ? last : text);
-	return is_last ? found : is_plausible_id(text, inbox);
+	add_string(ids, id);
+	free(id);
+	free(stem);
+	return plausible;
 }
 
 static int
@@ -152,6 +165,8 @@ selector_request(char **operands, json_t *request)
 	put_string(request, "name", choice.name);
 	put_string(request, "worker", choice.worker);
 	put_string(request, "submitter", choice.user);
+	if (choice.members)
+		put_bool(request, "members", true);
 	if (choice.states) {
 		json_t *states = put_value(request, "states", json_array());
 		char *copy = xstrdup(choice.states);
@@ -174,15 +189,50 @@ selector_missing(void)
 	return cli_usage("an id is missing ('-' reads ids from standard input); or choose tasks with -Q, --name or -s");
 }
 
+struct spool {
+	struct spill spill;
+	int64_t *count;
+};
+
+static void
+spool_item(void *context, json_t *item)
+{
+	struct spool *spool = context;
+
+	json_dumpf(item, spill_file(&spool->spill), JSON_COMPACT);
+	++*spool->count;
+}
+
+int
+selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count)
+{
+	struct spool spool = { .count = count };
+	json_t *reply;
+
+	*count = 0;
+	int code = cli_try(method, request, spool_item, &spool, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
+	FILE *items = code == EXIT_OK && *count ? spill_rewind(&spool.spill) : NULL;
+
+	for (int64_t i = 0; items && i < *count; i++) {
+		json_t *item = json_loadf(items, JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL, NULL);
+		const int own_code = item ? each(item) : cli_fail_file(EXIT_IO, "read", "a temporary file");
+
+		code = code ? code : own_code;
+		if (!item)
+			break;
+		json_decref(item);
+	}
+	spill_free(&spool.spill);
+	return code;
+}
+
 int
 selector_report_item(const json_t *item)
 {
 	const json_t *error = json_object_get(item, "error");
-	const char *id = get_string(item, "id");
+	const char *id = TASK_ID(item);
 
-	if (has_string(error, "code", "NotFound"))
-		cli_message("%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
-	else
-		cli_message("%s: %s", id, get_string(error, "message"));
+	cli_message("%s: %s%s", id, get_string(error, "message"),
+	    has_string(error, "message", CLI_NO_TASK) ? cli_name_hint(id) : "");
 	return cli_exit_code(error);
 }

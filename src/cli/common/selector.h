@@ -14,6 +14,7 @@ extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
 	const char *user;    /* the submitter, "anna" or "anna@desk3" */
+	bool members;        /* the members of jobs in place of the jobs */
 	bool failed;         /* the option --failed of status and retry */
 	bool no_inbox_names; /* set by a command that only reads, but needs a task with an id */
 } choice;
@@ -30,7 +31,9 @@ extern struct choice {
 	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that this worker has or had"), \
 	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \
 	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
-	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time")
+	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time"), \
+	{ .name = "members", .kind = OPTION_FLAG, .into = &choice.members, \
+	    .help = "the members of jobs, in place of the jobs" }
 /* clang-format on */
 
 /*
@@ -43,5 +46,11 @@ int selector_request(char **operands, json_t *request);
 bool selector_has_filter(void);
 /* Prints the usage error for a command line that selects nothing, and returns the exit code. */
 int selector_missing(void);
+/*
+ * Calls a method with items, and then passes each item to a function that may call other methods. Meanwhile, the items
+ * are kept in a temporary file, because there may be millions. Takes ownership of request. Returns the exit code of the
+ * method, or the first one of each that is not 0. *count receives the number of items, before the first is passed on.
+ */
+int selector_each(const char *method, json_t *request, int (*each)(const json_t *item), int64_t *count);
 /* Prints the message for an item that has the member "error", and returns its exit code. */
 int selector_report_item(const json_t *item);

@@ -168,6 +168,44 @@ task_print_definition(const json_t *definition)
 	json_decref(sent);
 }
 
+/* ---- jobs ---- */
+
+/* Bytes of a list of member numbers that are shown. */
+#define RANGES_SHOWN 200
+
+static void
+print_unsuccessful(json_t *members)
+{
+	const json_t *value;
+	const char *state;
+
+	json_object_foreach (members, state, value) {
+		const char *ranges = json_is_string(value) ? json_string_value(value) : "";
+		size_t len = strnlen(ranges, RANGES_SHOWN);
+
+		len += strcspn(ranges + len, ",");
+		print_labelled("", "%s: %.*s%s", state, (int)len, ranges, ranges[len] ? ",..." : "");
+		putchar('\n');
+	}
+}
+
+void
+task_print_job(const json_t *task)
+{
+	const json_t *job = json_object_get(task, "job");
+	char counts[TASK_TEXT_SIZE];
+
+	if (!job)
+		return;
+	if (*task_member_counts(task, counts))
+		printf("Members   %s\n", counts);
+	print_unsuccessful(json_object_get(job, "members"));
+	if (json_object_get(job, "max_running"))
+		printf("Running   at most %lld at a time\n", (long long)get_int(job, "max_running", 0));
+	if (json_object_get(job, "max_fails"))
+		printf("Stops     when more than %lld have failed\n", (long long)get_int(job, "max_fails", 0));
+}
+
 /* ---- conditions ---- */
 
 static void
@@ -226,6 +264,8 @@ task_print_conditions(const json_t *task)
 		puts(running ? ", when there is room for it" : " and nowhere else");
 	}
 	print_start_times(task);
+	print_dependencies(get_string(task, "needs"), "these members are done");
+	print_dependencies(get_string(task, "needs_any"), "these members have ended");
 	print_dependencies(get_string(task, "after"), "this is done");
 	print_dependencies(get_string(task, "after_any"), "this is ended");
 	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");

@@ -17,6 +17,8 @@ void print_value(const json_t *value);
 
 /* Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. */
 void task_print_definition(const json_t *definition);
+/* Prints the counts, limits and unsuccessful members of a job. Does nothing for another task. */
+void task_print_job(const json_t *task);
 /* Prints the hold, move, start times and dependencies of a live task, as far as it has them. */
 void task_print_conditions(const json_t *task);
 

@@ -49,6 +49,15 @@ is_in_state(const json_t *task, const char *states)
 	return state && has_word(states, state);
 }
 
+const char *
+task_label_id(const json_t *task, char buffer[TASK_ID_SIZE])
+{
+	if (!get_string(task, "job_id"))
+		return get_string(task, "id");
+	snprintf(buffer, TASK_ID_SIZE, "%s[%lld]", get_string(task, "job_id"), (long long)get_int(task, "member", 0));
+	return buffer;
+}
+
 bool
 task_has_ended(const json_t *task)
 {
@@ -70,6 +79,8 @@ task_exit_code(const json_t *task)
 		return EXIT_OK;
 	if (!task_has_ended(task) || is_in_state(task, "discarded lost"))
 		return EXIT_OURS;
+	if (json_object_get(task, "job") && is_in_state(task, "failed"))
+		return EXIT_NO;
 	if (signal > 0)
 		return EXIT_SIGNAL + signal;
 	if (code > 0)
@@ -84,6 +95,26 @@ append_clause(char buffer[TASK_TEXT_SIZE], const char *prefix, const char *text)
 	const size_t len = strlen(buffer);
 
 	snprintf(buffer + len, TASK_TEXT_SIZE - len, "%s%s%s", len ? ", " : "", prefix, text);
+}
+
+const char *
+task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE])
+{
+	const json_t *job = json_object_get(task, "job"), *count;
+	json_t *counts = json_object_get(job, "counts");
+	const char *state;
+	char prefix[32];
+
+	buffer[0] = '\0';
+	if (counts)
+		snprintf(buffer, TASK_TEXT_SIZE, "%lld of %lld done", (long long)get_int(counts, "done", 0),
+		    (long long)get_int(job, "size", 0));
+	json_object_foreach (counts, state, count) {
+		snprintf(prefix, sizeof prefix, "%lld ", (long long)json_integer_value(count));
+		if (json_integer_value(count) > 0 && strcmp(state, "done") != 0)
+			append_clause(buffer, prefix, state);
+	}
+	return buffer;
 }
 
 const char *
@@ -156,7 +187,7 @@ task_print_line(const json_t *task)
 	char state[32], outcome[TASK_TEXT_SIZE];
 	char *line = task_last_line(task);
 
-	terminal_print(get_string(task, "id"));
+	terminal_print(TASK_ID(task));
 	fputs("  ", stdout);
 	terminal_print(name ? name : "-");
 	printf("  %s", task_state_title(task, state));
@@ -164,6 +195,8 @@ task_print_line(const json_t *task)
 		fputs("  ", stdout);
 		terminal_print(outcome);
 	}
+	if (*task_member_counts(task, outcome))
+		printf("  %s", outcome);
 	if (task_has_ended(task) && get_string(task, "started"))
 		printf("  %.3f s", get_real(task, "run_seconds"));
 	if (worker) {
@@ -223,12 +256,31 @@ describe_waiting(const json_t *task, const char *reason)
 	return *reason ? xasprintf("(%s)", reason) : xstrdup("-");
 }
 
+static char *
+summarize_job(const json_t *task, const char *outcome)
+{
+	const char *retried_as = get_string(task, "retried_as");
+	char counts[TASK_TEXT_SIZE];
+
+	task_member_counts(task, counts);
+	if (retried_as)
+		append_clause(counts, "retried as ", retried_as);
+	if (task_has_ended(task) || !*outcome)
+		return xstrdup(counts);
+	char *reason = describe_waiting(task, outcome), *summary = xasprintf("%s %s", counts, reason);
+
+	free(reason);
+	return summary;
+}
+
 /* The most informative column: the worker of a running task, the reason of a waiting one, the end of a failed one. */
 static char *
 summarize(const json_t *task, const char *outcome, const char *line, const char *message)
 {
 	const char *worker = get_string(task, "worker");
 
+	if (json_object_get(task, "job"))
+		return summarize_job(task, outcome);
 	if (is_in_state(task, "done") && worker && get_bool(task, "orphans_killed"))
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
@@ -273,7 +325,7 @@ task_add_row(struct table *table, const json_t *task)
 	char *summary = summarize(task, outcome, line, message);
 	table_row(table,
 	    (const char *[TASK_COLUMNS]){
-		get_string(task, "id"),
+		TASK_ID(task),
 		get_string(task, "name"),
 		get_string(task, "queue"),
 		task_state_title(task, text[0]),
@@ -296,6 +348,7 @@ task_add_row(struct table *table, const json_t *task)
 		get_string(task, "command"),
 	    });
 	table_color(table, STATE_COLUMN, task_color(task));
+	cli_table_limit(table);
 	free(line);
 	free(message);
 	free(summary);

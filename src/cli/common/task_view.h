@@ -8,10 +8,15 @@
 
 /* A reason can name files and directories. */
 #define TASK_TEXT_SIZE 768
+#define TASK_ID_SIZE (ZKQ_ID_SIZE + 16)
 #define TASK_COLUMNS 21
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 
+/* Returns the id of a task, or of any item about one, as people see it: "JOB[17]" for a member whose job is known. */
+const char *task_label_id(const json_t *task, char buffer[TASK_ID_SIZE]);
+/* The same, valid until the end of the block. */
+#define TASK_ID(task) task_label_id(task, (char[TASK_ID_SIZE]){ 0 })
 bool task_has_ended(const json_t *task);
 /* Returns whether the task ended in a way that no user asked for: not done, cancelled, skipped or discarded. */
 bool task_has_failed(const json_t *task);
@@ -19,6 +24,8 @@ bool task_has_failed(const json_t *task);
 int task_exit_code(const json_t *task);
 /* Describes how the task ended or why it waits: "exit 2", "signal 9 (Killed)", "exit 143, time limit". */
 const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);
+/* Describes the members of a job: "310 of 2000 done, 8 running, 2 failed, 1680 waiting". "" for any other task. */
+const char *task_member_counts(const json_t *task, char buffer[TASK_TEXT_SIZE]);
 /* Returns the state in upper case. */
 const char *task_state_title(const json_t *task, char buffer[32]);
 /* Returns the SGR number for the state, or 0. */

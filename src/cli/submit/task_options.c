@@ -516,13 +516,14 @@ add_selected(json_t *ids, json_t *request)
 		const char *id = get_string(item, "id");
 
 		if (json_object_get(item, "error"))
-			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
+			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s%s", id,
+			    get_string(json_object_get(item, "error"), "message"), cli_name_hint(id));
 		add_string(ids, id);
 	}
 	return 0;
 }
 
-/* The method looks up complete ids, so only "last" and prefixes are resolved here. */
+/* The method looks up complete ids, so only "last", prefixes and members of jobs are resolved here. */
 static int
 add_dependency(json_t *task, const char *key, const char *text)
 {
@@ -532,7 +533,7 @@ add_dependency(json_t *task, const char *key, const char *text)
 	const char *id = json_string_value(json_array_get(json_object_get(request, "ids"), 0));
 	const char *dot = code == 0 ? strrchr(id, '.') : NULL;
 
-	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && strcmp(dot + 1 + TOKEN_LENGTH, "x") != 0)
+	if (dot && strlen(dot + 1) >= TOKEN_LENGTH && !strchr(id, '['))
 		add_string(ids, id);
 	else if (code == 0)
 		code = add_selected(ids, request);

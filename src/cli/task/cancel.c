@@ -69,6 +69,7 @@ cmd_cancel(int argc, char **argv)
 
 	if (signal_name && reason)
 		return cli_usage("--reason has no effect with --signal, which does not end the task");
+	choice.members |= signal_name != NULL;
 	/* The confirmation must count only the tasks that would be signalled. */
 	if (signal_name && argc == 0 && selector_has_filter() && !choice.states)
 		choice.states = "running";

@@ -6,6 +6,7 @@
 
 #include "base/exit_codes.h"
 #include "cli/common/request.h"
+#include "cli/common/task_view.h"
 
 static bool all, yes;
 
@@ -31,7 +32,7 @@ report_discard(const json_t *item)
 {
 	if (settings.json || !request_has_error(item, "Ended"))
 		return request_report(item);
-	cli_message("%s: not a dead letter: %s", get_string(item, "id"), request_result_text(item));
+	cli_message("%s: not a dead letter: %s", TASK_ID(item), request_result_text(item));
 	return EXIT_NO;
 }
 

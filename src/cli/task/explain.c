@@ -196,7 +196,7 @@ print_heading(const json_t *task)
 	const char *name = get_string(task, "name");
 	char state[32];
 
-	terminal_print(get_string(task, "id"));
+	terminal_print(TASK_ID(task));
 	print_optional("  ", name ? name : "-");
 	printf("  %s", task_state_title(task, state));
 	if (get_string(task, "reason"))
@@ -232,6 +232,7 @@ static void
 print_live(const json_t *task)
 {
 	print_heading(task);
+	task_print_job(task);
 	task_print_conditions(task);
 	if (get_string(json_object_get(task, "task"), "restart"))
 		print_service(task);
@@ -252,7 +253,7 @@ print_live(const json_t *task)
 static void
 print_explanation(const json_t *task, bool first)
 {
-	const char *id = get_string(task, "id");
+	const char *id = TASK_ID(task);
 	const json_t *path;
 	size_t index;
 
@@ -269,6 +270,10 @@ print_explanation(const json_t *task, bool first)
 	json_array_foreach (json_object_get(task, "paths"), index, path) {
 		print_labelled(index ? "" : "In tree", "%s", json_string_value(path));
 		putchar('\n');
+	}
+	if (json_object_get(task, "next_member")) {
+		puts("\nThe member that is next:");
+		print_explanation(json_object_get(task, "next_member"), true);
 	}
 }
 

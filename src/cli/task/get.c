@@ -3,15 +3,25 @@
 #include "config.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "cli/common/selector.h"
 #include "cli/common/task_view.h"
 #include "cli/submit/files.h"
+#include "core/util/alloc.h"
 
 static struct receive_options receive;
 static bool result;
+
+static struct {
+	int64_t selected;
+	bool many; /* the operand is a job, or any number of its members */
+	/* Of these: */
+	int64_t fetched, live, unsuccessful; /* the last two have nothing to fetch */
+} state;
 
 static const struct option_row options[] = {
 	{ .letter = 'C',
@@ -45,7 +55,7 @@ print_data(const char *data, size_t len)
 static int
 print_result(const json_t *task)
 {
-	const char *id = get_string(task, "id");
+	const char *id = TASK_ID(task);
 	size_t len;
 	char *data = get_bytes(task, "result", &len);
 
@@ -55,6 +65,8 @@ print_result(const json_t *task)
 		cli_print_item("task.get", task);
 	else
 		print_data(data, len);
+	if (state.many && !settings.json && len > 0 && data[len - 1] != '\n')
+		putchar('\n');
 	free(data);
 	return EXIT_OK;
 }
@@ -62,30 +74,40 @@ print_result(const json_t *task)
 static int
 fetch_files(const json_t *task)
 {
+	/* Members usually return files of the same names, so each gets a directory. */
+	char *prefix = state.many ? xasprintf("%lld/", (long long)get_int(task, "member", 0)) : xstrdup("");
+	char *directory = xasprintf("%s%s%s", receive.directory, state.many ? "/" : "", prefix);
+	struct receive_options own = receive;
 	json_t *names = json_array(), *name;
 	size_t i;
-	const int code = files_receive(get_string(task, "id"), &receive, names);
+
+	own.directory = directory;
+	if (state.many)
+		mkdir(receive.directory, 0777); /* if this fails, so does the next step */
+	const int code = files_receive(get_string(task, "id"), &own, names);
 
 	json_array_foreach (names, i, name) {
-		json_t *item = json_pack("{sO}", "file", name);
+		json_t *item = json_pack("{so}", "file", json_sprintf("%s%s", prefix, json_string_value(name)));
 
 		if (settings.json) {
 			cli_print_item("task.output", item);
 		} else if (!settings.quiet) {
-			terminal_print(json_string_value(name));
+			terminal_print(get_string(item, "file"));
 			putchar('\n');
 		}
 		json_decref(item);
 	}
 	json_decref(names);
+	free(directory);
+	free(prefix);
 	return code;
 }
 
 static int
 get_from(const json_t *task)
 {
-	const char *id = get_string(task, "id");
-	char state[32], outcome[TASK_TEXT_SIZE];
+	const char *id = TASK_ID(task);
+	char title[32], outcome[TASK_TEXT_SIZE];
 
 	if (json_object_get(task, "error"))
 		return selector_report_item(task);
@@ -93,9 +115,43 @@ get_from(const json_t *task)
 		return cli_fail(EXIT_TEMPORARY, "NotEnded", id, true,
 		    "%s: it has not ended yet; run 'zkq wait %s' first", id, id);
 	if (!has_string(task, "state", "done"))
-		cli_message("warning: %s did not succeed: %s%s%s", id, task_state_title(task, state),
+		cli_message("warning: %s did not succeed: %s%s%s", id, task_state_title(task, title),
 		    *task_outcome(task, outcome) ? ", " : "", outcome);
 	return result ? print_result(task) : fetch_files(task);
+}
+
+/* A member that is done need not have returned anything, because the stages of a job can differ. */
+static int
+get_from_selected(const json_t *task)
+{
+	state.many &= get_string(task, "job_id") || state.selected > 1;
+	if (!state.many || json_object_get(task, "error"))
+		return get_from(task);
+	if (json_object_get(task, result ? "result" : "files_bytes") ||
+	    (result && json_object_get(task, "result_base64"))) {
+		state.fetched++;
+		return get_from(task);
+	}
+	state.live += !task_has_ended(task);
+	state.unsuccessful += task_has_ended(task) && !has_string(task, "state", "done");
+	return EXIT_OK;
+}
+
+static int
+report_members(const char *id)
+{
+	if (state.live)
+		return cli_fail(EXIT_TEMPORARY, "NotEnded", NULL, true,
+		    "%s: %lld of %lld members have not ended yet; run 'zkq wait' first", id, (long long)state.live,
+		    (long long)state.selected);
+	if (state.unsuccessful)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true,
+		    "%s: %lld of %lld members did not succeed and have returned nothing", id,
+		    (long long)state.unsuccessful, (long long)state.selected);
+	if (!state.fetched)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s: no member has %s", id,
+		    result ? "written to $ZKQ_RESULT_FILE" : "returned files; --return names the files to keep");
+	return EXIT_OK;
 }
 
 static int
@@ -103,30 +159,31 @@ cmd_get(int argc, char **argv)
 {
 	if (argc != 1)
 		return cli_usage("%s",
-		    argc ? "name one task at a time, and its directory with -C" : "a task id is missing");
-	json_t *request = json_object(), *reply;
+		    argc ? "name one task or job at a time, and its directory with -C" : "a task id is missing");
+	json_t *request = json_pack("{sb}", "members", true);
 	int code = selector_request(argv, request);
+	const json_t *ids = json_object_get(request, "ids");
 
-	if (code == EXIT_OK)
-		code = cli_call("task.get", json_incref(request), &reply);
+	if (code == EXIT_OK && json_array_size(ids) != 1)
+		code = cli_usage("%s names %zu tasks; name exactly one", argv[0], json_array_size(ids));
+	if (code == EXIT_OK) {
+		const char *brackets = strchr(json_string_value(json_array_get(ids, 0)), '[');
+
+		/* Where files go must not depend on how many members a range happens to have. */
+		state.many = !brackets || strpbrk(brackets, "*,-");
+		code = selector_each("task.get", json_incref(request), get_from_selected, &state.selected);
+	}
 	json_decref(request);
-	if (code != EXIT_OK)
-		return code;
-	json_t *items = json_incref(json_object_get(reply, "items"));
-	if (json_array_size(items) == 1)
-		code = get_from(json_array_get(items, 0));
-	else
-		code = cli_usage("%s names %zu tasks; name exactly one", argv[0], json_array_size(items));
-	json_decref(items);
-	return code;
+	return code == EXIT_OK && state.many ? report_members(argv[0]) : code;
 }
 
 const struct command command_get = {
 	.name = "get",
 	.about = "fetch the files that a task has returned",
-	.usage = "zkq get [OPTIONS] ID",
+	.usage = "zkq get [OPTIONS] ID\n"
+		 "zkq get [OPTIONS] JOB",
 	.notes = "Prints the names of the files. They come from the worker that ran the task, which must have been\n"
-		 "submitted with --return.",
+		 "submitted with --return. Each member of a job gets a directory that is named after its number.",
 	.options = options,
 	.reads = true,
 	.run = cmd_get,

@@ -10,6 +10,7 @@
 #include "base/output.h"
 #include "cli/common/output_stream.h"
 #include "cli/common/selector.h"
+#include "cli/common/task_view.h"
 #include "cli/submit/follow.h"
 
 #define LINES_MAX 1000000
@@ -115,43 +116,39 @@ logs_show(const char *id)
 	    get_string(problem, "code"), id, true, "%s: %s", id, get_string(problem, "message"));
 }
 
-static void
-print_heading(const char *id, bool first)
-{
-	json_t *heading = json_object();
+static struct {
+	int64_t selected, shown;
+	int64_t waiting; /* members that are left out because they have not started yet */
+} state;
 
-	put_string(heading, "id", id);
+static void
+print_heading(const json_t *task)
+{
+	json_t *heading = json_pack("{ss}", "id", get_string(task, "id"));
+
 	if (settings.json)
 		output_stream_show(heading);
 	else if (!settings.no_header)
-		printf("%s==> %s <==\n", first ? "" : "\n", id);
+		printf("%s==> %s <==\n", state.shown ? "\n" : "", TASK_ID(task));
 	fflush(stdout);
 	json_decref(heading);
 }
 
-static void
-keep_id(void *context, json_t *task)
-{
-	add_string(context, get_string(task, "id"));
-}
-
 static int
-select_ids(char **operands, json_t *ids)
+show_selected(const json_t *task)
 {
-	json_t *request = json_object(), *reply;
-
-	if (!operands[0] && !choice.states)
-		choice.states = STARTED_STATES;
-	choice.no_inbox_names = true;
-	const int code = selector_request(operands, request);
-	if (code != EXIT_OK) {
-		json_decref(request);
-		return code;
+	if (json_object_get(task, "error") && !has_string(json_object_get(task, "error"), "message", CLI_NO_TASK))
+		return selector_report_item(task);
+	/* Most members of a large job may never have started, and a message for each would hide the output. */
+	if (state.selected > 1 && get_string(task, "job_id") && get_string(task, "state") &&
+	    !get_int(task, "attempt", 0) && (task_has_ended(task) || !follow)) {
+		state.waiting += !task_has_ended(task);
+		return EXIT_OK;
 	}
-	put_string(request, "scope", "all");
-	if (cli_try("task.select", request, keep_id, ids, &reply) != ZKQ_OK)
-		return cli_report(reply);
-	return json_array_size(ids) ? EXIT_OK : cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
+	if (state.selected > 1)
+		print_heading(task);
+	state.shown++;
+	return logs_show(get_string(task, "id"));
 }
 
 static int
@@ -159,20 +156,26 @@ cmd_logs(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
-	json_t *ids = json_array();
-	int code = select_ids(argv, ids);
-	const size_t count = code == EXIT_OK ? json_array_size(ids) : 0;
+	json_t *request = json_pack("{ss}", "scope", "all");
 
-	for (size_t i = 0; i < count; i++) {
-		const char *id = json_string_value(json_array_get(ids, i));
+	if (argc == 0 && !choice.states)
+		choice.states = STARTED_STATES;
+	choice.no_inbox_names = choice.members = true;
+	int code = selector_request(argv, request);
 
-		if (count > 1)
-			print_heading(id, i == 0);
-		const int own_code = logs_show(id);
-		code = code ? code : own_code;
-	}
-	json_decref(ids);
-	return code;
+	if (code == EXIT_OK)
+		code = selector_each("task.select", json_incref(request), show_selected, &state.selected);
+	json_decref(request);
+	if (code != EXIT_OK)
+		return code;
+	if (state.waiting)
+		return cli_fail(EXIT_NO, "NotStarted", NULL, true,
+		    "%lld member%s not started yet; zkq logs -f waits for them", (long long)state.waiting,
+		    state.waiting == 1 ? " has" : "s have");
+	if (!state.shown)
+		return cli_fail(EXIT_NO, "NotFound", NULL, true, "%s",
+		    state.selected ? "no member has started, so there is no output" : "no task matches");
+	return EXIT_OK;
 }
 
 const struct command command_logs = {

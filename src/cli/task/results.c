@@ -40,8 +40,10 @@ static void
 write_csv(FILE *out, const json_t *task)
 {
 	const int64_t signal = get_int(task, "signal", 0), code = get_int(task, "exit", -1);
+	const char *id = TASK_ID(task);
 
-	write_text(out, task, "id");
+	output_csv(out, id, strlen(id));
+	putc(',', out);
 	write_text(out, task, "name");
 	write_text(out, task, "state");
 	if (signal > 0 || code >= 0)
@@ -134,6 +136,8 @@ cmd_results(int argc, char **argv)
 {
 	struct printer printer = { 0 };
 	json_t *request = json_object();
+
+	choice.members = true;
 	int code = argc > 0 || selector_has_filter() ? selector_request(argv, request) : selector_missing();
 
 	if (code == EXIT_OK && settings.fields && !settings.json)

@@ -6,6 +6,7 @@
 #include "base/last_id.h"
 #include "base/output.h"
 #include "cli/common/request.h"
+#include "cli/common/task_view.h"
 
 static bool again, no_deps;
 
@@ -33,7 +34,7 @@ static struct {
 static void
 print_failure(const json_t *item)
 {
-	const char *id = get_string(item, "id"), *message = get_string(json_object_get(item, "error"), "message");
+	const char *id = TASK_ID(item), *message = get_string(json_object_get(item, "error"), "message");
 
 	if (get_string(item, "perhaps"))
 		cli_message("%s: outcome unknown: %s; look for %s", id, message, get_string(item, "perhaps"));
@@ -73,8 +74,8 @@ report_retry(const json_t *item)
 	}
 	state.before++;
 	if (!state.by_options && !settings.json)
-		cli_message("%s: was retried before as %s; zkq retry --again retries it once more",
-		    get_string(item, "id"), new_id);
+		cli_message("%s: was retried before as %s; zkq retry --again retries it once more", TASK_ID(item),
+		    new_id);
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 

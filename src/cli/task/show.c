@@ -54,8 +54,8 @@ print_heading(const json_t *task)
 	size_t len;
 	char *name = get_bytes(task, "name", &len);
 
-	print_labelled("Task", "%s  %s  queue %s", get_string(task, "id"), name ? name : "-",
-	    get_string(task, "queue"));
+	print_labelled(json_object_get(task, "job") ? "Job" : "Task", "%s  %s  queue %s", TASK_ID(task),
+	    name ? name : "-", get_string(task, "queue"));
 	print_number("  priority ", task, "priority");
 	putchar('\n');
 	free(name);
@@ -89,7 +89,7 @@ print_state(const json_t *task)
 	/* The reason "Held" would only repeat the state. */
 	if (*task_outcome(task, outcome) && strcasecmp(outcome, state) != 0)
 		print_optional("  ", outcome);
-	if (get_time(task, "started"))
+	if (task_has_ended(task) && get_time(task, "started"))
 		printf("  after %.3f s", get_real(task, "run_seconds"));
 	print_optional("  on ", get_string(task, "worker"));
 	print_number("  attempt ", task, "attempt");
@@ -200,6 +200,7 @@ print_task(const json_t *task, bool first)
 		puts("New limit none, removed while it was running");
 	print_state(task);
 	print_text("Cancelled", "by ", task, "cancelled_by");
+	task_print_job(task);
 	task_print_conditions(task);
 	print_text("Message", "", task, "message");
 	print_time("Submitted", task, "submitted");
@@ -211,7 +212,8 @@ print_task(const json_t *task, bool first)
 		puts("Orphans   processes that outlived the main process were killed");
 	print_attempts(json_object_get(task, "attempts"));
 	print_time("Ended", task, "ended");
-	print_usage(task);
+	if (!json_object_get(task, "job"))
+		print_usage(task);
 	print_block("Result:", task, "result");
 	print_block("End of output:", task, "tail");
 }

@@ -244,6 +244,8 @@ finish_view(struct view *view, json_t *summary)
 		json_stream_print(&view->stream, summary);
 	else if (!view->named && wants_summary())
 		print_summary(view, summary);
+	if (get_bool(summary, "truncated") && !settings.json)
+		cli_message("there are more members; --count=0 shows all");
 	if (!view->shown && json_is_false(json_object_get(summary, "worker_known")))
 		cli_message("no worker %s is registered now, and no task names it", choice.worker);
 	return view->code;

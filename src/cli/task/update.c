@@ -7,7 +7,7 @@
 #include "base/timestamp.h"
 #include "cli/common/request.h"
 
-static int priority = -1;
+static int priority = -1, max_running = -1;
 static int64_t time_limit_ms = -1;
 static const char *start_at;
 static bool no_deps;
@@ -35,6 +35,13 @@ static const struct option_row options[] = {
 	    .into = &start_at,
 	    .help = "start it at this time, if it has not started yet:\n18:00, tomorrow 03:00, 2h (from now), now" },
 	{ .name = "no-deps", .kind = OPTION_FLAG, .into = &no_deps, .help = "stop waiting for other tasks" },
+	{ .letter = 'j',
+	    .name = "max-running",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &max_running,
+	    .max = 1000000,
+	    .help = "run at most N members of a job at a time; 0 = no limit" },
 	{ 0 },
 };
 
@@ -50,9 +57,15 @@ cmd_update(int argc, char **argv)
 
 	if (problem)
 		return cli_usage("option '--start-at': '%s': %s", start_at, problem);
-	if (priority < 0 && time_limit_ms < 0 && !start_at && !no_deps)
-		return cli_usage("nothing to change: --priority, --time-limit, --start-at or --no-deps is needed");
+	const bool of_tasks = priority >= 0 || time_limit_ms >= 0 || start_at || no_deps;
+
+	if (!of_tasks && max_running < 0)
+		return cli_usage("nothing to change: --priority, --time-limit, --start-at, --no-deps or -j is needed");
+	if (of_tasks && max_running >= 0)
+		return cli_usage("-j cannot be combined with other changes; use two commands");
 	json_t *request = json_object();
+	if (max_running >= 0)
+		put_int(request, "max_running", max_running);
 	if (priority >= 0)
 		put_int(request, "priority", priority);
 	if (time_limit_ms >= 0)
@@ -69,7 +82,8 @@ const struct command command_update = {
 	.name = "update",
 	.about = "change priority, time limit or start of tasks",
 	.usage = "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] ID...\n"
-		 "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
+		 "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]\n"
+		 "zkq update -j N JOB...",
 	.notes = "'-' reads ids from standard input. Exit code: 0 all are changed, 1 some cannot be changed or are "
 		 "unknown,\n75 "
 		 "requested, but not done yet.",

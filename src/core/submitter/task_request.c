@@ -61,6 +61,7 @@ struct asked_task {
 	 */
 	bool live, held, bound, blocked;
 	int64_t start_at_ms; /* as last listed; 0 = no time is named */
+	int max_running;     /* of a job, as last listed; -1 = no limit */
 };
 
 struct task_request {
@@ -352,6 +353,7 @@ request_list(struct task_request *request, struct plan *plan)
 	EACH_OPEN (request, task) {
 		task->live = task->held = task->bound = task->blocked = false;
 		task->start_at_ms = 0;
+		task->max_running = -1;
 	}
 	if (sync)
 		plan_sync(plan, TAG_REQUEST_SYNC, request->series, node);
@@ -507,6 +509,8 @@ read_listing(struct task_request *request, const struct zk_reply *listing)
 				task->held = true;
 			} else if (child->condition.kind == CONDITION_AT) {
 				task->start_at_ms = child->condition.time_ms;
+			} else if (child->condition.kind == CONDITION_MAX_RUNNING) {
+				task->max_running = (int)strtol(child->condition.text, NULL, 10);
 			} else if (condition_is_dependency(&child->condition)) {
 				task->blocked = true;
 			} else if (child->condition.kind == CONDITION_TO) {
@@ -529,6 +533,7 @@ task_listed(struct task_request *request, struct asked_task *task, struct plan *
 		task_request_finish(request, task, ANSWER_MOVED, plan);
 	else if (request->kind == CALL_SETTLE &&
 	    ((wanted->priority >= 0 && wanted->priority != task->name.priority) || (wanted->no_deps && task->blocked) ||
+		(wanted->max_running && wanted->max_running != task->max_running) ||
 		(wanted->start_at_ms > 0 && wanted->start_at_ms != task->start_at_ms)))
 		task_request_finish(request, task, ANSWER_BUSY, plan);
 	else if (request->kind == CALL_SETTLE && wanted->time_limit_ms < 0)
@@ -739,7 +744,7 @@ task_request_ended(struct task_request *request, struct asked_task *task, const 
 	}
 	const struct rec_request *wanted = &request->wanted;
 	if (request->kind == CALL_SETTLE && wanted->start_at_ms <= 0 && wanted->priority < 0 &&
-	    wanted->time_limit_ms < 0 && !reply->bad && reply->record.result.attempt > 0) {
+	    wanted->time_limit_ms < 0 && !wanted->max_running && !reply->bad && reply->record.result.attempt > 0) {
 		/* it has started, as it was to */
 		task_request_finish(request, task, ANSWER_UPDATED, plan);
 		return;

@@ -86,7 +86,8 @@ add_queue(struct queue_list *list, const struct queue *queue, const struct snaps
 	*counts = (struct queue_summary){ .queue = queue, .record = record, .reason = REASON_NONE };
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		for (uint32_t i = 0; i < segment->task_count; i++)
-			count_task(counts, segment->tasks[i]);
+			if (!segment->tasks[i]->is_job)
+				count_task(counts, segment->tasks[i]);
 	plan_exists(plan, 0, index, node_of_queue(NODE_INBOX, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DONE_ALL, queue->name), false);
 	plan_list(plan, 0, index, node_of_queue(NODE_DEAD_ALL, queue->name), false);

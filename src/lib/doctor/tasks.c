@@ -45,7 +45,7 @@ find_misfits(const struct tree_snapshot *snapshot, json_t *item)
 			const struct task *task = segment->tasks[i];
 			const struct task_id id = id_of(task);
 
-			if (waiting_state(task) != STATE_WAITING)
+			if (task->is_job || waiting_state(task) != STATE_WAITING)
 				continue;
 			checked++;
 			if (tree_snapshot_reason(snapshot, task) == REASON_NO_MATCH && misfits++ == 0)

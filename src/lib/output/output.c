@@ -22,6 +22,7 @@
 #include "lib/output/fetch.h"
 #include "lib/task/describe.h"
 #include "lib/task/get.h"
+#include "lib/task/resolve.h"
 
 #define PAUSE_MIN_MS 25        /* most short tasks have ended by then, so their claim is never searched for */
 #define SEARCH_PAUSE_MS 2000   /* the longest pause between searches for the claim, which cost a listing per worker */
@@ -536,7 +537,9 @@ explain_no_output(const struct output *output, json_t *reply)
 {
 	const int wanted = output->wanted_attempt, last = last_attempt(output);
 
-	if (wanted > last && has_ended(output) && last > 0)
+	if (json_object_get(output->task, "job"))
+		put_problem(reply, "NotFound", "it is a job, and only its members have output");
+	else if (wanted > last && has_ended(output) && last > 0)
 		put_problem(reply, "NotFound", "there was no attempt %d: it ended with attempt %d", wanted, last);
 	else if (wanted > last && !has_ended(output))
 		put_problem(reply, "NotFound", "there is no attempt %d yet", wanted);
@@ -641,6 +644,7 @@ get_output(struct zkq_call *call, const json_t *request)
 		.may_restart = !json_is_false(json_object_get(request, "service")),
 		.items = { .call = call, .files = files, .raw = files || get_bool(request, "raw") } };
 	enum source source = SOURCE_NONE;
+	char complete_id[ID_MAX + 1];
 
 	if (files &&
 	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
@@ -648,9 +652,12 @@ get_output(struct zkq_call *call, const json_t *request)
 		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
 	/* The timeout applies to the whole call. */
 	call->polling = true;
-	if (!id_parse(output.options.id, &output.id))
-		output.error = ZKQ_ENOENT;
-	else if (output.options.follow && output.wanted_attempt)
+	output.error = resolve_one(call, output.options.id, &output.id);
+	if (output.error == ZKQ_OK) {
+		id_write(&output.id, complete_id);
+		output.options.id = complete_id;
+	}
+	if (output.error == ZKQ_OK && output.options.follow && output.wanted_attempt)
 		follow_one_attempt(&output);
 	if (output.error == ZKQ_OK && files)
 		source = read_files(&output, call->reply);

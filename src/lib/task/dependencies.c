@@ -11,6 +11,7 @@
 #include "lib/handle/error.h"
 #include "lib/handle/requests.h"
 #include "lib/task/get.h"
+#include "lib/task/resolve.h"
 
 #define KINDS (sizeof kinds / sizeof *kinds)
 
@@ -38,38 +39,51 @@ copy_as_object(json_t *task)
 
 /* ---- looking ids up ---- */
 
-/* Adds an id to found, and plans the listings of its segment unless segments has it already. */
+/* Adds the complete id of a dependency to found, with the value false, and also maps text to it if that differs. */
+static int
+add_dependency(struct zkq_call *call, const char *text, json_t *found)
+{
+	char complete[ID_MAX + 1];
+	struct task_id id;
+
+	if (!text || json_object_get(found, text))
+		return ZKQ_OK;
+	const bool of_member = strchr(text, '[') != NULL;
+	int error = of_member ? call_connect(call) : ZKQ_OK;
+
+	if (error == ZKQ_OK)
+		error = resolve_one(call, text, &id);
+	if (error == ZKQ_ENOENT && of_member)
+		return call_fail(call, error, "%s: not one member of a known job", text);
+	if (error != ZKQ_OK)
+		return error == ZKQ_ENOENT ? ZKQ_OK : error;
+	id_write(&id, complete);
+	put_string(found, text, complete);
+	put_bool(found, complete, false);
+	return ZKQ_OK;
+}
+
 static void
-plan_lookup(struct zkq_call *call, const char *text, json_t *found, json_t *segments)
+plan_listings(struct zkq_call *call, json_t *found)
 {
 	/* A task only moves forward in this order, so the listings cannot miss it. */
 	static const enum node_kind parents[] = { NODE_SEGMENT, NODE_DEAD_SEG, NODE_DONE_SEG };
+	json_t *segments = json_object();
+	const json_t *unused;
+	const char *text;
 	struct task_id id;
 
-	if (!text || !id_parse(text, &id) || json_object_get(found, text))
-		return;
-	put_value(found, text, json_array());
-	const char *segment = arena_copy(&call->arena, text, (size_t)(strrchr(text, '.') - text));
-	if (json_object_get(segments, segment))
-		return;
-	if (json_object_size(segments) == 0)
-		plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
-	put_bool(segments, segment, true);
-	for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
-		plan_list(&call->plan, 0, 0, node_of_segment(parents[i], id.queue, id.seg), false);
-}
+	plan_sync(&call->plan, 0, 0, node_plain(NODE_ROOT));
+	json_object_foreach (found, text, unused) {
+		if (!id_parse(text, &id))
+			continue;
+		const size_t len = (size_t)(strrchr(text, '.') - text);
 
-/* Keeps the tasks of a batch in the order of their numbers, and without duplicates. */
-static void
-insert_id(json_t *ids, const char *id)
-{
-	size_t at = json_array_size(ids);
-	int order = 1;
-
-	while (at > 0 && (order = strverscmp(json_string_value(json_array_get(ids, at - 1)), id)) > 0)
-		at--;
-	if (ids && order != 0)
-		json_array_insert_new(ids, at, json_string(id));
+		for (size_t i = 0; i < sizeof parents / sizeof *parents && !json_object_getn(segments, text, len); i++)
+			plan_list(&call->plan, 0, 0, node_of_segment(parents[i], id.queue, id.seg), false);
+		json_object_setn_new(segments, text, len, json_true());
+	}
+	json_decref(segments);
 }
 
 struct lookup {
@@ -94,9 +108,8 @@ on_listing(void *context, const struct zk_reply *reply)
 		memcpy(id.queue, reply->node.queue, sizeof id.queue);
 		memcpy(id.token, child->task.token, sizeof id.token);
 		id_write(&id, text);
-		insert_id(json_object_get(lookup->found, text), text);
-		if (token_is_batch(id.token, NULL, NULL) && !token_is_member(id.token, NULL, NULL))
-			insert_id(json_object_getn(lookup->found, text, (size_t)(strrchr(text, 'x') - text)), text);
+		if (json_object_get(lookup->found, text))
+			put_bool(lookup->found, text, true);
 	}
 }
 
@@ -104,7 +117,8 @@ int
 dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 {
 	struct lookup lookup = { .found = found };
-	json_t *segments = json_object(), *task, *id;
+	json_t *task, *id;
+	int error = ZKQ_OK;
 	size_t i, k;
 
 	json_array_foreach (tasks, i, task) {
@@ -112,13 +126,15 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 
 		for (const struct kind *kind = kinds; kind < kinds + KINDS; kind++)
 			json_array_foreach (json_object_get(object, kind->field), k, id)
-				plan_lookup(call, json_string_value(id), found, segments);
+				if (error == ZKQ_OK)
+					error = add_dependency(call, json_string_value(id), found);
 		json_decref(object);
 	}
-	json_decref(segments);
-	if (json_object_size(found) == 0)
-		return ZKQ_OK;
-	int error = call_connect(call);
+	if (error != ZKQ_OK || json_object_size(found) == 0)
+		return error;
+	error = call_connect(call);
+	if (error == ZKQ_OK)
+		plan_listings(call, found);
 	if (error == ZKQ_OK)
 		error = call_read(call, on_listing, &lookup);
 	return error != ZKQ_OK ? error : lookup.error;
@@ -127,15 +143,10 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 /* ---- expanding ---- */
 
 static int
-reject_too_many(struct zkq_call *call, const struct kind *kind, const char *id, size_t count)
+reject_too_many(struct zkq_call *call, const struct kind *kind)
 {
-	const bool batch = count > AFTER_MAX;
-
-	put_format(call->error, "hint", "use 'zkq wait %s%s zkq submit ...' instead", batch ? id : "ID...",
-	    kind->shell_operator);
-	if (batch)
-		return call_fail(call, ZKQ_EINVAL, "%s: batch %s has %zu tasks, but a task can wait for at most %d",
-		    kind->field, id, count, AFTER_MAX);
+	put_format(call->error, "hint",
+	    "submit them as one job and wait for that, or use 'zkq wait ID...%s zkq submit ...'", kind->shell_operator);
 	return call_fail(call, ZKQ_EINVAL, "%s: a task can wait for at most %d others", kind->field, AFTER_MAX);
 }
 
@@ -167,23 +178,20 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 	json_t *expanded = put_value(task, kind->field, json_array());
 	json_array_foreach (given, i, id) {
 		const char *text = json_string_value(id);
-		json_t *members = text ? json_object_get(found, text) : NULL;
-		const size_t count = json_array_size(members);
+		const char *complete = text && get_string(found, text) ? get_string(found, text) : text;
+		const bool gone = complete && json_is_false(json_object_get(found, complete));
 
-		if (count)
-			json_array_extend(expanded, members);
-		else
-			json_array_append(expanded, id);
+		add_value(expanded, complete ? json_string(complete) : json_incref(id));
 		if (*total + json_array_size(expanded) > AFTER_MAX) {
-			error = reject_too_many(call, kind, text, count);
+			error = reject_too_many(call, kind);
 			break;
 		}
-		if (members && !count && !kind->may_be_gone) {
+		if (gone && !kind->may_be_gone) {
 			put_string(call->error, "id", text);
 			error = call_fail(call, ZKQ_ENOENT, "%s: %s: " NO_TASK_MESSAGE, kind->field, text);
 			break;
 		}
-		if (members && !count)
+		if (gone)
 			warn_gone(call, index, text);
 	}
 	*total += json_array_size(expanded);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dependencies.h: checks that the dependencies of new tasks exist, and replaces the id of a batch by those of its
- * tasks. Tasks are objects or strings, as for submit_prepare(), which reports whatever is malformed.
+ * dependencies.h: checks that the dependencies of new tasks exist, and replaces "JOB[17]" by the id of that
+ * member. Tasks are objects or strings, as for submit_prepare(), which reports whatever is malformed.
  */
 #pragma once
 
 #include "lib/handle/call.h"
 
 /*
- * Looks up all dependencies of an array of tasks, and records in the object "found" which tasks each id stands for.
+ * Looks up all dependencies of an array of tasks, and records in the object "found" what each id stands for.
  * Connects only if there are dependencies. Returns ZKQ_OK or an error of call_connect() or call_read().
  */
 int dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found);

@@ -30,6 +30,17 @@ put_id(json_t *object, const char *key, const struct task_id *id)
 	put_string(object, key, text);
 }
 
+bool
+describe_member(json_t *task, const struct task_id *id)
+{
+	uint32_t number;
+
+	if (!token_is_member(id->token, NULL, &number))
+		return false;
+	put_int(task, "member", number);
+	return true;
+}
+
 json_t *
 describe_task(const struct task_id *id, const char *state)
 {
@@ -39,7 +50,58 @@ describe_task(const struct task_id *id, const char *state)
 	put_string(task, "queue", id->queue);
 	put_string(task, "state", state);
 	put_value(task, "reason", json_null());
+	describe_member(task, id);
 	return task;
+}
+
+json_t *
+describe_progress(const struct rec_job *job)
+{
+	static const enum task_state states[] = { STATE_RUNNING, STATE_DONE, STATE_FAILED, STATE_TIMEOUT, STATE_LOST,
+		STATE_DEAD, STATE_EXPIRED, STATE_CANCELLED, STATE_SKIPPED };
+	json_t *progress = json_pack("{si}", "size", job->size), *counts = put_value(progress, "counts", json_object());
+	int waiting = job->size;
+
+	for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
+		put_int(counts, task_state_word(states[i]), job->counts[states[i]]);
+		waiting -= job->counts[states[i]];
+	}
+	put_int(counts, "waiting", waiting > 0 ? waiting : 0);
+	put_time(progress, "started", job->started_ms);
+	return progress;
+}
+
+void
+describe_live_job(json_t *task, const struct rec_job *job)
+{
+	const bool cancelling = has_string(task, "reason", reason_word(REASON_CANCELLING));
+
+	json_object_update_new(json_object_get(task, "job"), describe_progress(job));
+	put_time(task, "started", job->started_ms);
+	if (!job->started_ms || !has_string(task, "state", "waiting"))
+		return;
+	put_string(task, "state", task_state_word(cancelling ? STATE_STOPPING : STATE_RUNNING));
+	if (job->counts[STATE_RUNNING] && !cancelling) {
+		put_value(task, "reason", json_null());
+		json_object_del(task, "reason_code");
+	}
+}
+
+static void
+describe_ended_job(json_t *task, const struct rec_job *job)
+{
+	json_t *object = put_value(task, "job", describe_progress(job));
+	json_t *members = job->has_members ? put_value(object, "members", json_object()) : NULL;
+
+	if (job->max_running > 0)
+		put_int(object, "max_running", job->max_running);
+	if (job->max_fails >= 0)
+		put_int(object, "max_fails", job->max_fails);
+	for (unsigned state = 0; members && state < STATES; state++)
+		put_string(members, task_state_word(state), job->members[state]);
+	put_time(task, "started", job->started_ms);
+	if (job->started_ms && get_time(task, "ended") > job->started_ms)
+		put_ms(task, "run_seconds", get_time(task, "ended") - job->started_ms);
 }
 
 void
@@ -111,6 +173,8 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	put_string(task, "message", result->message);
 	put_string(task, "cancelled_by", result->cancelled_by);
 	describe_outcome(task, outcome);
+	if (result->job)
+		describe_ended_job(task, result->job);
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
 	put_string(task, "submitter",
@@ -142,6 +206,15 @@ put_dependencies(json_t *object, const char *key, const struct task *task, enum 
 	}
 }
 
+static void
+put_job_limit(json_t *job, const char *key, const struct task *entry, enum condition_kind kind)
+{
+	const struct condition *limit = condition_find(entry->conditions, kind);
+
+	if (limit)
+		put_int(job, key, strtol(limit->text, NULL, 10));
+}
+
 json_t *
 describe_live(const struct task *task, enum reason reason)
 {
@@ -151,7 +224,16 @@ describe_live(const struct task *task, enum reason reason)
 
 	put_string(object, "reason", reason_word(reason));
 	put_string(object, "reason_code", reason_word(reason));
-	put_int(object, "priority", task->priority);
+	if (task->is_job) {
+		json_t *job = put_value(object, "job", json_object());
+
+		put_job_limit(job, "max_running", task, CONDITION_MAX_RUNNING);
+		put_job_limit(job, "max_fails", task, CONDITION_MAX_FAILS);
+	} else {
+		put_int(object, "priority", task->priority);
+	}
+	put_dependencies(object, "needs", task, CONDITION_NEEDS);
+	put_dependencies(object, "needs_any", task, CONDITION_NEEDS_ANY);
 	put_dependencies(object, "after", task, CONDITION_AFTER);
 	put_dependencies(object, "after_any", task, CONDITION_AFTER_ANY);
 	put_dependencies(object, "after_fail", task, CONDITION_AFTER_FAIL);

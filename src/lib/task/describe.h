@@ -26,6 +26,12 @@ json_t *describe_live(const struct task *task, enum reason reason);
 void describe_definition(json_t *task, const char *json, size_t len, int64_t created_ms);
 /* Adds "attempts" and "attempts_missing", unless count is 0. */
 void describe_attempts(json_t *task, const struct rec_attempt *attempts, int count);
+/* Adds the number of a member of a job as "member". Returns whether the task is one. */
+bool describe_member(json_t *task, const struct task_id *id);
+/* Returns a new object with the "size" of a job, the "counts" of its members, and when it "started". */
+json_t *describe_progress(const struct rec_job *job);
+/* Completes the object of describe_live() for the entry of a job, whose state depends on its members. */
+void describe_live_job(json_t *task, const struct rec_job *job);
 /* Adds a member whose value is a task id, unless the token of the id is empty. */
 void put_id(json_t *object, const char *key, const struct task_id *id);
 /* Adds what became of changes to the time limit of the running or last attempt, if there were any. */

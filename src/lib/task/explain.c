@@ -20,9 +20,10 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
-#include "lib/task/get.h"
+#include "lib/task/describe.h"
 #include "lib/task/position.h"
 #include "lib/task/refusal_text.h"
+#include "lib/task/select.h"
 
 #define PATHS_MAX 8
 /* Dependencies that were written by hand can form a cycle. */
@@ -55,6 +56,8 @@ add_live_paths(json_t *paths, const char *root, const struct found_task *found)
 	add_path(paths, root, task_node(task));
 	if (!task->whole && token_is_batch(task->token, batch, NULL))
 		add_path(paths, root, node_batch(queue, task->segment->seg, batch));
+	if (task->is_job)
+		add_path(paths, root, node_job(NODE_JOB, queue, task->token));
 	if (task->phase == TASK_CLAIMED)
 		add_path(paths, root, claim_node(task->aux.claim));
 	if (found->retry.runs > 0)
@@ -243,14 +246,15 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 	    get_string(found->object, "id"));
 }
 
+/* Returns NULL for a member of a job that is blocked only by its job or by other members. */
 static const struct condition *
 first_dependency(const struct task *blocked)
 {
-	const struct condition_znode *znode = blocked->conditions->znodes;
+	const struct condition_znode *znode = blocked->conditions ? blocked->conditions->znodes : NULL;
 
-	while (!condition_is_dependency(&znode->is))
+	while (znode && !condition_is_dependency(&znode->is))
 		znode = znode->next;
-	return &znode->is;
+	return znode ? &znode->is : NULL;
 }
 
 /* Names the first dependency and, if that is blocked too, the task at the end of the chain. */
@@ -261,7 +265,11 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 	const struct task *other = found->task;
 	const char *needed = "end", *state = "has ended, but nobody leads";
 
-	for (int i = 0; i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED); i++) {
+	if (!first)
+		return "the members that it waits for must end, or what its job waits for";
+	for (int i = 0;
+	     i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED) && first_dependency(other);
+	     i++) {
 		last = first_dependency(other);
 		const struct task_id id = awaited_task(last->text);
 		other = tree_snapshot_task(found->snapshot, &id);
@@ -425,6 +433,27 @@ explain_live_task(const struct found_task *found)
 	arena_free(&arena);
 }
 
+/* A job that nothing else keeps waiting is explained by its next member, whose reason it has. */
+static void
+explain_job(const struct found_task *job)
+{
+	struct found_task member = { .snapshot = job->snapshot, .reason = job->reason };
+	struct arena arena = { 0 };
+
+	if (waiting_state(job->task) != STATE_WAITING || job->reason == REASON_CANCELLING)
+		put_string_or_null(job->object, "remedy", find_remedy(&arena, job));
+	else
+		member.task = tree_snapshot_next_member(job->task);
+	arena_free(&arena);
+	if (!member.task)
+		return;
+	member.object = put_value(job->object, "next_member", describe_live(member.task, member.reason));
+	put_string(member.object, "job_id", get_string(job->object, "id"));
+	put_time(member.object, "submitted", get_time(job->object, "submitted"));
+	put_bool(member.object, "leads", tree_of(job)->leads.there);
+	explain_live_task(&member);
+}
+
 static void
 explain_task(struct zkq_call *call, const struct found_task *found, void *context)
 {
@@ -435,7 +464,7 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 		put_bool(found->object, "leads", tree_of(found)->leads.there);
 	if (found->task) {
 		add_live_paths(paths, call->handle->root, found);
-		explain_live_task(found);
+		(found->task->is_job ? explain_job : explain_live_task)(found);
 	} else {
 		add_path(paths, call->handle->root, found->node);
 		put_string_or_null(found->object, "remedy", in_inbox ? reason_remedy(found->reason) : NULL);
@@ -443,9 +472,17 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 }
 
 static int
+explain_page(void *call, const struct selection *page)
+{
+	return select_read_page(call, page, explain_task, emit_task, call);
+}
+
+static int
 explain_selected(struct zkq_call *call, const json_t *request)
 {
-	return emit_selected_tasks(call, SELECT_LIVE, explain_task);
+	const struct filter filter = filter_parse(request, SELECT_LIVE);
+
+	return select_tasks(call, &filter, explain_page, call);
 }
 
 const struct method method_task_explain = {

@@ -24,11 +24,13 @@ enum {
 	DEAD = 1 << 13,
 	DISCARDED = 1 << 14,
 	UNREADABLE = 1 << 15, /* a result that cannot be decoded */
+	RUNNING_JOB = 1 << 16,
 
 	ANY_WAITING = WAITING | HELD | BLOCKED | DELAYED,
-	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING,
+	ANY_LIVE = ANY_WAITING | RUNNING | STOPPING | RUNNING_JOB,
 	ANY_FAILURE = FAILED | TIMEOUT | EXPIRED | LOST | DEAD | UNREADABLE,
-	ANY_STATE = (UNREADABLE << 1) - 1,
+	ANY_STATE = (RUNNING_JOB << 1) - 1,
+	NEVER_OF_JOB = TIMEOUT | LOST | DEAD | DISCARDED,
 };
 
 static const struct {
@@ -112,12 +114,27 @@ filter_parse(const json_t *request, enum select_scope scope)
 
 	for (size_t i = 0; i < json_array_size(states); i++)
 		filter.states |= parse_state(json_string_value(json_array_get(states, i)));
+	filter.member_states = states ? filter.states : scopes[scope].states;
 	if (!states)
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
+	/* A condition that no job can meet is meant for its members. */
+	filter.members =
+	    get_bool(request, "members") || filter.worker || !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
 	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);
 	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
 	    filter.until_ms;
 	return filter;
+}
+
+void
+filter_narrow_scope(struct filter *filter, const json_t *request, const char *const *states)
+{
+	if (!*states || json_object_get(request, "states"))
+		return;
+	for (filter->member_states = 0; *states; states++)
+		filter->member_states |= strcmp(*states, RUNNING_JOB_STATE) == 0 ? RUNNING_JOB : parse_state(*states);
+	if (!json_object_get(request, "ids"))
+		filter->states = filter->member_states;
 }
 
 void
@@ -135,6 +152,12 @@ filter_allows_state(const struct filter *filter, const char *state)
 }
 
 bool
+filter_allows_waiting(const struct filter *filter)
+{
+	return filter->states & ANY_WAITING;
+}
+
+bool
 filter_allows_live(const struct filter *filter)
 {
 	return filter->states & ANY_LIVE;
@@ -149,7 +172,8 @@ filter_allows_ended(const struct filter *filter)
 bool
 filter_allows_all_results(const struct filter *filter)
 {
-	return filter->states == ANY_STATE && !filter->worker && !filter->since_ms && !filter_needs_definition(filter);
+	return filter->states == ANY_STATE && !filter->members && !filter->not_retried && !filter->since_ms &&
+	    !filter_needs_definition(filter);
 }
 
 bool
@@ -186,12 +210,23 @@ matches_time(const struct filter *filter, const json_t *task)
 	return time_ms >= filter->since_ms || (live && !filter->since_submitted);
 }
 
+static bool
+matches_state(const struct filter *filter, const json_t *task)
+{
+	if (filter->states & RUNNING_JOB && json_object_get(task, "job") && has_string(task, "state", "running"))
+		return true;
+	return filter_allows_state(filter, get_string(task, "state"));
+}
+
 bool
 filter_matches(const struct filter *filter, const json_t *task)
 {
 	const char *name = get_string(task, "name");
 
-	if (!filter_allows_state(filter, get_string(task, "state")))
+	if (!matches_state(filter, task))
+		return false;
+	if ((filter->members && json_object_get(task, "job")) ||
+	    (filter->not_retried && get_string(task, "retried_as")))
 		return false;
 	if (filter->queue && !has_string(task, "queue", filter->queue))
 		return false;

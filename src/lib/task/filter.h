@@ -11,6 +11,7 @@
 #define SELECTOR_PARAMS \
 	{ "ids", PARAM_STRINGS, .selects = true }, \
 	{ "literal_ids", .type = PARAM_BOOLEAN }, \
+	{ "members", .type = PARAM_BOOLEAN }, \
 	{ "name", PARAM_STRING, .selects = true }, \
 	{ "queue", PARAM_STRING, .check = check_queue_name, .selects = true }, \
 	{ "since", PARAM_TIME, .selects = true }, \
@@ -30,11 +31,18 @@ enum select_scope {
 };
 #define SCOPE_WORDS "waiting live all failed dead"
 
+/* A state for filter_narrow_scope(): a job that is running. Unlike a running task, it can be held. */
+#define RUNNING_JOB_STATE "running job"
+
 struct filter {
 	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
 	int64_t since_ms, until_ms;                    /* 0 = no bound */
 	bool since_submitted;                          /* since_ms applies to live tasks too */
 	unsigned states;                               /* a bit for each allowed state */
+	unsigned member_states;                        /* those of the members that the id of a job stands for */
+	bool members;                                  /* select the members of jobs in place of the jobs */
+	int64_t max_members;                           /* if not 0, an id stands for at most this many members */
+	bool not_retried;                              /* leave out tasks that were retried */
 	bool given;                                    /* the request has a condition */
 };
 
@@ -43,9 +51,13 @@ const char *check_state(const char *text);
 enum select_scope filter_scope(const json_t *request, enum select_scope absent);
 /* Reads the conditions of a validated request. The scope limits the states unless the request has ids or states. */
 struct filter filter_parse(const json_t *request, enum select_scope scope);
+/* Replaces the states of the scope by a NULL-terminated array of states, unless the request has states itself. */
+void filter_narrow_scope(struct filter *filter, const json_t *request, const char *const *states);
 /* Extends a filter for live tasks to the failures since the given time. */
 void filter_add_failures(struct filter *filter, int64_t since_ms);
 bool filter_allows_state(const struct filter *filter, const char *state);
+/* Returns whether the filter allows a state of a task that no worker has. */
+bool filter_allows_waiting(const struct filter *filter);
 bool filter_allows_live(const struct filter *filter);
 bool filter_allows_ended(const struct filter *filter);
 /* Returns whether every result of the selected queues matches. */

@@ -12,6 +12,7 @@
 
 #include <string.h>
 
+#include "core/model/job.h"
 #include "core/model/retry.h"
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
@@ -44,6 +45,7 @@ struct lookup {
 	int64_t created_ms;
 	int64_t delayed_until_ms; /* by its retry record */
 	struct rec_remark hold;
+	const struct rec_job *job; /* of the entry of a job */
 };
 
 struct chunk {
@@ -51,7 +53,7 @@ struct chunk {
 	struct lookup *lookups;
 	int count;
 	struct arena arena;
-	struct tree_snapshot snapshot;
+	struct tree_snapshot *snapshot;
 	inspect_fn *inspect;
 	void *context;
 	bool denied;
@@ -150,7 +152,7 @@ describe_inbox_task(struct chunk *chunk, struct lookup *lookup)
 {
 	json_t *object = lookup->found.object = json_object();
 
-	lookup->found.reason = waiting_in_inbox(tree_snapshot_tree(&chunk->snapshot));
+	lookup->found.reason = waiting_in_inbox(tree_snapshot_tree(chunk->snapshot));
 	put_string(object, "id", lookup->text);
 	put_string(object, "queue", lookup->found.node.queue);
 	put_string(object, "state", "waiting");
@@ -277,7 +279,8 @@ keep_batch(struct chunk *chunk, const struct node *node, const struct rec_batch 
 	uint32_t index;
 
 	EACH_LOOKUP (lookup, chunk)
-		if (!lookup->definition && is_in_batch(lookup, node, &index) && index < (uint32_t)batch->count)
+		if (!lookup->definition && is_in_batch(lookup, node, &index) && index < (uint32_t)batch->count &&
+		    batch->tasks[index].text)
 			keep_definition(chunk, lookup, batch->tasks[index].text, batch->tasks[index].len);
 }
 
@@ -305,6 +308,8 @@ on_definition(void *context, const struct zk_reply *reply)
 		return;
 	if (reply->node.kind == NODE_BATCH) {
 		keep_batch(chunk, &reply->node, &record->batch);
+	} else if (reply->node.kind == NODE_JOB) {
+		lookup->job = job_record_copy(&chunk->arena, &record->job);
 	} else if (reply->node.kind == NODE_RETRY) {
 		keep_retry(chunk, lookup, &record->retry, reply->stat.mtime_ms);
 	} else {
@@ -323,6 +328,8 @@ read_definitions(struct chunk *chunk)
 
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
+		if (lookup->name.job)
+			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, id->token), REC_JOB);
 		fetch(chunk, lookup, node_task(id->queue, id->seg, &lookup->name), REC_BYTES);
 		if (token_is_batch(id->token, batch, NULL))
 			fetch_batch(chunk, lookup, node_batch(id->queue, id->seg, batch));
@@ -369,9 +376,9 @@ find_in_snapshot(void *context)
 
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
-		found->task = tree_snapshot_task(&chunk->snapshot, &lookup->id);
+		found->task = tree_snapshot_task(chunk->snapshot, &lookup->id);
 		if (found->task)
-			found->reason = tree_snapshot_reason(&chunk->snapshot, found->task);
+			found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
 		else
 			lookup->place = PLACE_UNKNOWN;
 	}
@@ -411,14 +418,14 @@ read_cluster(struct chunk *chunk)
 	if (!live && !any_in_place(chunk, PLACE_INBOX))
 		return ZKQ_OK;
 	/* The reason of a task in an inbox depends only on the leader. */
-	chunk->snapshot.conf = (struct observer_conf){ .no_queues = !live,
+	chunk->snapshot->conf = (struct observer_conf){ .no_queues = !live,
 		.segments_max = chunk->inspect ? 0 : HEAD_SEGMENTS,
 		.wants = wants_segment,
 		.context = chunk };
-	const int error = tree_snapshot_load(chunk->call, &chunk->snapshot);
+	const int error = chunk->snapshot->observer ? ZKQ_OK : tree_snapshot_load(chunk->call, chunk->snapshot);
 	if (error != ZKQ_OK)
 		return error;
-	observer_evaluate(chunk->snapshot.observer, find_in_snapshot, chunk);
+	observer_evaluate(chunk->snapshot->observer, find_in_snapshot, chunk);
 	/* During the evaluation, the tasks that would start next appear to be claimed. */
 	EACH_LOOKUP (lookup, chunk) {
 		if (lookup->place != PLACE_SEGMENT)
@@ -484,13 +491,15 @@ describe_live_task(struct chunk *chunk, struct lookup *lookup)
 	describe_requests(chunk, lookup);
 	describe_attempts(found->object, found->retry.attempts, found->retry.attempt_count);
 	describe_definition(found->object, lookup->definition, lookup->definition_len, lookup->created_ms);
+	if (lookup->job)
+		describe_live_job(found->object, lookup->job);
 	if (found->task->phase == TASK_CLAIMED)
 		return;
 	if (found->retry.runs > 0)
 		put_int(found->object, "attempt", found->retry.runs);
 	put_time(found->object, "delayed_until",
 	    lookup->delayed_until_ms ? lookup->delayed_until_ms
-				     : condition_start_ms(tree_snapshot_tree(&chunk->snapshot), found->task));
+				     : condition_start_ms(tree_snapshot_tree(chunk->snapshot), found->task));
 }
 
 /* ---- rounds ---- */
@@ -508,7 +517,7 @@ complete(struct chunk *chunk, struct lookup *lookup)
 		describe_inbox_task(chunk, lookup);
 	else if (lookup->place == PLACE_SEGMENT)
 		describe_live_task(chunk, lookup);
-	lookup->found.snapshot = &chunk->snapshot;
+	lookup->found.snapshot = chunk->snapshot;
 	if (chunk->inspect)
 		chunk->inspect(chunk->call, &lookup->found, chunk->context);
 	lookup->place = PLACE_FINAL;
@@ -525,7 +534,9 @@ run_round(struct chunk *chunk)
 	EACH_LOOKUP (lookup, chunk)
 		if (error == ZKQ_OK)
 			complete(chunk, lookup);
-	tree_snapshot_free(&chunk->snapshot);
+	/* A snapshot of all queues is expensive, so it serves the next chunk too, unless it lacks a task. */
+	if (!chunk->inspect || chunk->snapshot->conf.no_queues || any_in_place(chunk, PLACE_UNKNOWN))
+		tree_snapshot_free(chunk->snapshot);
 	/* A task that was not found may be in a part of the tree that we cannot read. */
 	return error == ZKQ_OK && chunk->denied && any_in_place(chunk, PLACE_UNKNOWN) ? ZKQ_ENOAUTH : error;
 }
@@ -550,11 +561,14 @@ int
 inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
     void *context)
 {
+	struct tree_snapshot snapshot = { 0 };
 	int error = ZKQ_OK;
 
 	for (int first = 0; error == ZKQ_OK && first < count; first += CHUNK_SIZE) {
 		const int size = count - first < CHUNK_SIZE ? count - first : CHUNK_SIZE;
-		struct chunk chunk = { .call = call, .count = size, .inspect = inspect, .context = context };
+		struct chunk chunk = {
+			.call = call, .count = size, .snapshot = &snapshot, .inspect = inspect, .context = context
+		};
 
 		chunk.lookups = arena_alloc(&chunk.arena, (size_t)size * sizeof *chunk.lookups);
 		for (int i = 0; i < size; i++) {
@@ -574,6 +588,7 @@ inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_
 		}
 		arena_free(&chunk.arena);
 	}
+	tree_snapshot_free(&snapshot);
 	return error;
 }
 

@@ -40,5 +40,3 @@ typedef void inspect_fn(struct zkq_call *call, const struct found_task *found, v
 /* Like get_tasks(), but reads the whole of every queue, and passes each task that exists to inspect first. */
 int inspect_tasks(struct zkq_call *call, const char *const *ids, int count, inspect_fn *inspect, task_fn *each,
     void *context);
-/* Emits an item for each task that the selector of the request names. inspect may be NULL. */
-int emit_selected_tasks(struct zkq_call *call, enum select_scope scope, inspect_fn *inspect);

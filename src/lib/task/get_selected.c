@@ -7,28 +7,21 @@
 #include "lib/task/get.h"
 #include "lib/task/select.h"
 
-static void
-emit_indexed(void *context, int index, json_t *task)
+static int
+emit_page(void *call, const struct selection *page)
 {
-	call_emit(context, json_incref(task));
-}
-
-int
-emit_selected_tasks(struct zkq_call *call, enum select_scope scope, inspect_fn *inspect)
-{
-	struct selection selection;
-	const int error = select_tasks(call, scope, &selection);
-	const char **ids = arena_alloc(&call->arena, (size_t)selection.count * sizeof *ids);
-
-	for (int i = 0; i < selection.count; i++)
-		ids[i] = selection.tasks[i].text;
-	return error == ZKQ_OK ? inspect_tasks(call, ids, selection.count, inspect, emit_indexed, call) : error;
+	return select_read_page(call, page, NULL, emit_task, call);
 }
 
 static int
 get_selected(struct zkq_call *call, const json_t *request)
 {
-	return emit_selected_tasks(call, SELECT_ALL, NULL);
+	const struct filter filter = filter_parse(request, SELECT_ALL);
+
+	/* With ids, the conditions are applied to complete objects, which need not be read again. */
+	if (json_object_get(request, "ids"))
+		return select_objects(call, &filter, false, emit_task, call);
+	return select_tasks(call, &filter, emit_page, call);
 }
 
 const struct method method_task_get = {

@@ -7,7 +7,7 @@
 #include "lib/handle/snapshot.h"
 #include "lib/task/filter.h"
 
-/* The task is borrowed. The function runs on the thread of the call, but must not block. */
+/* The task is borrowed. The function may block, for example to send requests. */
 typedef void listed_fn(void *context, json_t *task);
 
 struct task_list {

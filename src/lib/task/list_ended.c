@@ -126,6 +126,8 @@ on_result_names(void *context, const struct zk_reply *reply)
 
 		if (child->kind != NODE_RESULT && child->kind != NODE_DEAD)
 			continue;
+		if (!scan->list->filter.members && token_is_member(child->task.token, NULL, NULL))
+			continue;
 		struct row *row = array_add(&scan->rows, &scan->row_count, &scan->row_room, sizeof *row);
 		row->id = task_id_of(child->queue, child->seg, child->task.token);
 		row->dead = child->kind == NODE_DEAD;

@@ -31,12 +31,18 @@ struct candidates {
 	struct task_list *list;
 	struct candidate *items;
 	int count, room;
+	int certain; /* how many of them match for certain, unless the filter needs definitions */
 	int page_end;
 };
 
 static bool
 may_match(const struct filter *filter, const struct task *task)
 {
+	/* The state of a job depends on its record, which has not been read yet. */
+	if (task->is_job)
+		return !filter->members;
+	if (!filter->members && token_is_member(task->token, NULL, NULL))
+		return false;
 	if (filter->worker &&
 	    (task->phase != TASK_CLAIMED || strcmp(task->aux.claim->worker->name, filter->worker) != 0))
 		return false;
@@ -58,8 +64,9 @@ add_candidate(struct candidates *candidates, const struct task *task)
 	struct task_list *list = candidates->list;
 
 	list->matching++;
-	if (list->max && candidates->count >= list->max && !filter_needs_definition(&list->filter))
+	if (list->max && candidates->certain >= list->max && !filter_needs_definition(&list->filter) && !task->is_job)
 		return;
+	candidates->certain += !task->is_job;
 	struct candidate *added = array_add(&candidates->items, &candidates->count, &candidates->room, sizeof *added);
 	added->task = task;
 }
@@ -104,20 +111,26 @@ is_in_batch(const struct task *task, char batch[TOKEN_MAX + 1], uint32_t *index)
 	return !task->whole && token_is_batch(task->token, batch, index);
 }
 
-/* The batch is parsed as plain JSON, because a list does not need decoded and validated tasks. */
+/* A batch is parsed as plain JSON, because a list does not need validated tasks. The block of a job is decoded. */
 static void
 take_batch(struct candidates *candidates, int first, const struct zk_reply *reply)
 {
-	json_t *definitions = json_loadb(reply->record.bytes.data, reply->record.bytes.len, JSON_ALLOW_NUL, NULL);
+	const struct record *record = &reply->record;
+	json_t *definitions =
+	    record->kind == REC_BYTES ? json_loadb(record->bytes.data, record->bytes.len, JSON_ALLOW_NUL, NULL) : NULL;
 	char batch[TOKEN_MAX + 1];
 	uint32_t index;
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct candidate *candidate = &candidates->items[i];
 
-		if (candidate->task->segment == candidates->items[first].task->segment &&
-		    is_in_batch(candidate->task, batch, &index) && strcmp(batch, reply->node.batch) == 0 &&
-		    index < json_array_size(definitions)) {
+		if (candidate->task->segment != candidates->items[first].task->segment ||
+		    !is_in_batch(candidate->task, batch, &index) || strcmp(batch, reply->node.batch) != 0)
+			continue;
+		if (record->kind == REC_BATCH && index < (uint32_t)record->batch.count) {
+			describe_definition(candidate->object, record->batch.tasks[index].text,
+			    record->batch.tasks[index].len, reply->stat.ctime_ms);
+		} else if (index < json_array_size(definitions)) {
 			put_value(candidate->object, "task", json_incref(json_array_get(definitions, index)));
 			describe_definition(candidate->object, NULL, 0, reply->stat.ctime_ms);
 		}
@@ -136,7 +149,9 @@ on_details(void *context, const struct zk_reply *reply)
 	if (reply->node.kind == NODE_CLAIM) {
 		put_time(object, "claimed", reply->stat.ctime_ms);
 		put_string(object, "message", reply->bad ? NULL : reply->record.started.message);
-	} else if (reply->node.kind == NODE_BATCH) {
+	} else if (reply->node.kind == NODE_JOB && !reply->bad) {
+		describe_live_job(object, &reply->record.job);
+	} else if (reply->node.kind == NODE_BATCH && !reply->bad) {
 		take_batch(candidates, (int)reply->arg, reply);
 	} else if (reply->node.kind == NODE_TASK && reply->record.bytes.len) {
 		describe_definition(object, reply->record.bytes.data, reply->record.bytes.len, reply->stat.ctime_ms);
@@ -147,12 +162,18 @@ static int
 read_details(struct candidates *candidates, int first)
 {
 	struct zkq_call *call = candidates->list->call;
+	const bool brief = candidates->list->brief && !filter_needs_definition(&candidates->list->filter);
 	json_t *batches = json_object(); /* a set: each batch is read once */
 	char batch[TOKEN_MAX + 1];
 
 	for (int i = first; i < candidates->page_end; i++) {
 		const struct task *task = candidates->items[i].task;
 
+		if (task->is_job)
+			plan_get(&call->plan, 0, (uint64_t)i,
+			    node_job(NODE_JOB, task->segment->queue->name, task->token), REC_JOB, false);
+		if (brief)
+			continue;
 		if (task->phase == TASK_CLAIMED)
 			plan_get(&call->plan, 0, (uint64_t)i, claim_node(task->aux.claim), REC_STARTED, false);
 		if (!is_in_batch(task, batch, NULL)) {
@@ -160,7 +181,8 @@ read_details(struct candidates *candidates, int first)
 		} else if (!json_object_get(batches, batch)) {
 			put_bool(batches, batch, true);
 			plan_get(&call->plan, 0, (uint64_t)i,
-			    node_batch(task->segment->queue->name, task->segment->seg, batch), REC_BYTES, false);
+			    node_batch(task->segment->queue->name, task->segment->seg, batch),
+			    token_is_member(task->token, NULL, NULL) ? REC_BATCH : REC_BYTES, false);
 		}
 	}
 	json_decref(batches);
@@ -204,7 +226,7 @@ list_page(struct candidates *candidates, int first)
 	candidates->page_end = candidates->count - first > PAGE_TASKS ? first + PAGE_TASKS : candidates->count;
 	for (int i = first; i < candidates->page_end; i++)
 		items[i].object = describe_candidate(&list->snapshot, &items[i]);
-	if (error == ZKQ_OK && (!list->brief || filter_needs_definition(&list->filter)))
+	if (error == ZKQ_OK)
 		error = read_details(candidates, first);
 	for (int i = first; i < candidates->page_end; i++) {
 		if (error == ZKQ_OK)

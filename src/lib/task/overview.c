@@ -144,6 +144,7 @@ overview_read(struct zkq_call *call, const struct overview *overview)
 		list.filter.since_ms += overview->elapsed_ms;
 	if (list.filter.until_ms && get_bool(request, "until_slides"))
 		list.filter.until_ms += overview->elapsed_ms;
+	list.filter.max_members = list.filter.given ? 0 : list.max;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
 	if (has_string(request, "scope", "recent")) {

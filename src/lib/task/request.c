@@ -5,6 +5,9 @@
  * A method first writes the requests for all selected tasks, and then waits for their effect. Each task gets exactly
  * one item, as soon as its outcome is known. If the method has to stop early, the stage of a task shows whether its
  * request was written, was not written, or may have been.
+ *
+ * A job is cancelled, held, released or delayed by one request about its entry. Other changes are made to its members,
+ * a page at a time, and the job gets one item that counts them.
  */
 #include "config.h"
 
@@ -56,10 +59,17 @@ typedef void review_fn(struct change *change, struct target *target, json_t *tas
 struct change {
 	struct zkq_call *call;
 	const struct request_kind *kind;
-	struct call work;    /* for the submitter; run_step() adds the kind and the tasks */
-	enum call_kind wait; /* initially that of the kind */
-	review_fn *poll;     /* for requests that stay open while their task runs, or NULL */
-	int64_t timeout_ms;  /* for the effect */
+	struct call work;        /* for the submitter; run_step() adds the kind and the tasks */
+	enum call_kind wait;     /* initially that of the kind */
+	review_fn *poll;         /* for requests that stay open while their task runs, or NULL */
+	int64_t timeout_ms;      /* for the effect */
+	enum select_scope scope; /* initially that of the kind */
+	bool members;            /* it applies to the members of a job, whatever the request says */
+	inspect_fn *inspect;     /* for check, or NULL */
+	review_fn *check;  /* if not NULL, the tasks are read first, and it may finish those that need no request */
+	json_t *totals;    /* by the id of a job that stands for its members: how many had which outcome */
+	int64_t processed; /* tasks of earlier pages */
+	/* The current page: */
 	struct target *targets;
 	int count, unfinished, unbound;
 	struct target **step; /* the targets of the current submission, by the index of its answers */
@@ -75,7 +85,7 @@ struct request_kind {
 	int batch_max;        /* tasks that are passed to the submitter at once; 0 = all */
 	/* The tasks that a selector without ids and states means. states, if set, narrows the scope. */
 	enum select_scope scope;
-	const char *states[4];
+	const char *states[5];
 	/* Messages; those that cannot occur are NULL. */
 	const char *applied;
 	const char *unchanged;     /* there was nothing to do */
@@ -112,7 +122,7 @@ static const struct request_kind kind_hold = {
 	.write = CALL_HOLD,
 	.wait = CALL_HELD,
 	.scope = SELECT_WAITING,
-	.states = { "waiting", "blocked", "delayed" },
+	.states = { "waiting", "blocked", "delayed", RUNNING_JOB_STATE },
 	.applied = "held",
 	.superseded = "not held: it was released in the meantime",
 	.busy = "runs already; it is held if it waits again",
@@ -186,16 +196,55 @@ struct task_verdict {
 	json_t *task;        /* owned; may be NULL */
 };
 
-/* Emits the item of the target, unless it has one already. */
+/*
+ * Counts the outcome of a member that was named by the id of its job. Returns false if it needs an item of its own. It
+ * is normal for a job that some members are running or have ended, so that is no error.
+ */
+static bool
+count_member(struct change *change, const struct target *target, const struct task_verdict *verdict)
+{
+	const bool left = verdict->error == ZKQ_EENDED ||
+	    (verdict->code && (strcmp(verdict->code, "NotWaiting") == 0 || strcmp(verdict->code, "NotRunning") == 0));
+	const bool requested = verdict->applied || target->stage >= STAGE_REQUESTED;
+	const char *outcome = left ? "unchanged" : verdict->pending ? "pending" : requested ? "changed" : "unchanged";
+
+	if (!target->selected->implied || (verdict->error && !left) || get_bool(change->call->request, "dry_run"))
+		return false;
+	json_t *total = json_object_get(change->totals, target->selected->job_id);
+
+	if (!total)
+		total = put_value(change->totals, target->selected->job_id,
+		    json_pack("{si si si}", "changed", 0, "pending", 0, "unchanged", 0));
+	put_int(total, outcome, get_int(total, outcome, 0) + 1);
+	return true;
+}
+
 static void
-finish(struct change *change, struct target *target, struct task_verdict verdict)
+emit_total(const struct change *change, const char *id, json_t *total)
+{
+	const long long changed = get_int(total, "changed", 0), pending = get_int(total, "pending", 0),
+			unchanged = get_int(total, "unchanged", 0);
+	const char *message =
+	    arena_printf(&change->call->arena, "%lld member%s %s%s%s", changed, changed == 1 ? "" : "s",
+		change->wait == NO_WAIT && change->work.ids.to ? "will move" : change->kind->member,
+		pending ? arena_printf(&change->call->arena, "; %lld requested, but not done yet", pending) : "",
+		unchanged ? arena_printf(&change->call->arena, "; %lld not, because of their state", unchanged) : "");
+	json_t *item = changed || pending ? json_pack("{ss ss}", "id", id, "message", message)
+					  : error_item(change->call->handle, id, ZKQ_EBUSY, message);
+
+	put_bool(item, "requested", changed || pending);
+	put_bool(item, change->kind->member, changed && !pending && !(change->wait == NO_WAIT && change->work.ids.to));
+	put_string(item, "to", change->work.ids.to);
+	if (pending)
+		put_bool(item, "pending", true);
+	put_value(item, "members", json_incref(total));
+	call_emit(change->call, item);
+}
+
+static json_t *
+describe_verdict(const struct change *change, const struct target *target, struct task_verdict verdict)
 {
 	const char *id = target->selected->text;
-
-	if (target->stage == STAGE_FINISHED) {
-		json_decref(verdict.task);
-		return;
-	}
 	json_t *item = verdict.error ? error_item(change->call->handle, id, verdict.error, verdict.message)
 				     : json_pack("{ss}", "id", id);
 	if (verdict.error)
@@ -211,11 +260,27 @@ finish(struct change *change, struct target *target, struct task_verdict verdict
 	if (verdict.warning)
 		put_value(item, "warning", json_pack("{ss ss}", "code", "Blocked", "message", verdict.warning));
 	if (verdict.task)
-		put_value(item, "task", verdict.task);
+		put_value(item, "task", json_incref(verdict.task));
+	describe_selected(item, target->selected);
+	return item;
+}
+
+/* Emits the item of the target, unless it has one already. */
+static void
+finish(struct change *change, struct target *target, struct task_verdict verdict)
+{
+	if (target->stage == STAGE_FINISHED) {
+		json_decref(verdict.task);
+		return;
+	}
+	json_t *item = count_member(change, target, &verdict) ? NULL : describe_verdict(change, target, verdict);
+
+	json_decref(verdict.task);
 	target->stage = STAGE_FINISHED;
 	change->unfinished--;
 	call_progress(change->call);
-	call_emit(change->call, item);
+	if (item)
+		call_emit(change->call, item);
 }
 
 static struct task_verdict
@@ -225,10 +290,11 @@ refusal(const char *code, const char *message)
 }
 
 static struct task_verdict
-verdict_of_missing(const struct change *change)
+verdict_of_missing(const struct change *change, const struct target *target)
 {
-	return (struct task_verdict){ .error = ZKQ_ENOENT,
-		.message = change->kind->missing ? change->kind->missing : NO_TASK_MESSAGE };
+	const char *message = target->selected->problem ? target->selected->problem : change->kind->missing;
+
+	return (struct task_verdict){ .error = ZKQ_ENOENT, .message = message ? message : NO_TASK_MESSAGE };
 }
 
 /* Takes ownership of task, which has ended. */
@@ -281,10 +347,12 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 	case ANSWER_CANCELLED:
 		return verdict_of_result(change, target, describe_task(&answer->task_id, "cancelled"));
 	case ANSWER_NOTASK:
-		return verdict_of_missing(change);
+		return verdict_of_missing(change, target);
 	case ANSWER_REFUSED:
 		return (struct task_verdict){ .error = error_of_refusal(answer), .message = answer->text };
 	case ANSWER_BUSY:
+		if (change->work.ids.max_running)
+			return refusal("Superseded", "not changed: another request has set a different limit since");
 		return refusal("NotWaiting", kind->busy);
 	case ANSWER_FREE:
 		return kind->unchanged ? (struct task_verdict){ .message = kind->unchanged }
@@ -326,7 +394,7 @@ on_task(void *context, int index, json_t *task)
 	struct target *target = review->targets[index];
 
 	if (json_object_get(task, "error"))
-		finish(change, target, verdict_of_missing(change));
+		finish(change, target, verdict_of_missing(change, target));
 	else if (json_object_get(task, "dead")) /* only a result has this member */
 		finish(change, target, verdict_of_result(change, target, json_incref(task)));
 	else
@@ -396,6 +464,26 @@ check_time_limit(struct change *change, struct target *target, json_t *task)
 		finish(change, target,
 		    refusal("Stopping",
 			"too late: the task is already being stopped; the new limit applies only to a later attempt"));
+}
+
+static void
+check_is_job(struct change *change, struct target *target, json_t *task)
+{
+	if (!json_object_get(task, "job"))
+		finish(change, target,
+		    (struct task_verdict){ .error = ZKQ_EINVAL,
+			.message = "not changed: it is not a job, and only a job has a limit on running members" });
+}
+
+/* A priority and a time limit belong to the members, but a start time and dependencies to the job. */
+static void
+check_is_no_job(struct change *change, struct target *target, json_t *task)
+{
+	if (json_object_get(task, "job"))
+		finish(change, target,
+		    (struct task_verdict){ .error = ZKQ_EINVAL,
+			.message =
+			    "not changed: for a job, change the start separately from the priority and time limit" });
 }
 
 /* Explains why the worker can never take the task, or returns NULL. A worker that is lost may come back. */
@@ -614,6 +702,9 @@ send_requests(struct change *change, int dispatchers)
 		error = run_step(change, STAGE_REQUESTED);
 	if (change->unfinished)
 		finish_remaining(change, dispatchers);
+	/* The effect of later pages would be late as well. */
+	if (error == ZKQ_ETIMEOUT && change->timeout_ms > NO_DISPATCHER_TIMEOUT_MS)
+		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
 	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
 }
 
@@ -625,51 +716,77 @@ new_change(struct zkq_call *call, const struct request_kind *kind)
 	return (struct change){ .call = call,
 		.kind = kind,
 		.wait = kind->wait,
+		.scope = kind->scope,
 		.timeout_ms = call->timeout_ms,
 		.work.ids = { .by = call->handle->by, .reason = get_string(call->request, "reason") } };
 }
 
 static int
-select_targets(struct change *change)
+change_targets(struct change *change)
 {
-	struct zkq_call *call = change->call;
-	json_t *request = call->request;
-	const char *const *states = change->kind->states;
-	struct selection selection;
+	int error = ZKQ_OK;
 
-	/* The default states must not turn a request without conditions, which is invalid, into one for all tasks. */
-	if (states[0] && filter_parse(request, SELECT_ALL).given && !json_object_get(request, "ids") &&
-	    !json_object_get(request, "states"))
-		for (json_t *list = put_value(request, "states", json_array()); *states; states++)
-			add_string(list, *states);
-	const int error = select_tasks(call, change->kind->scope, &selection);
-	if (error != ZKQ_OK)
-		return error;
-	change->count = change->unfinished = selection.count;
-	change->targets = arena_alloc(&call->arena, (size_t)selection.count * sizeof *change->targets);
-	for (int i = 0; i < selection.count; i++) {
-		change->targets[i].selected = &selection.tasks[i];
-		if (!selection.tasks[i].valid)
-			finish(change, &change->targets[i], verdict_of_missing(change));
-	}
-	return ZKQ_OK;
-}
-
-/* If check is not NULL, the tasks are read first, and it may finish those that need no request. */
-static int
-run_change(struct change *change, inspect_fn *inspect, review_fn *check)
-{
-	int error = select_targets(change);
-
-	if (error == ZKQ_OK && check && change->unfinished)
-		error = review_tasks(change, STAGE_NEW, change->count, inspect, check);
+	if (change->check && change->unfinished)
+		error = review_tasks(change, STAGE_NEW, change->count, change->inspect, change->check);
 	const int dispatchers = error == ZKQ_OK && change->unfinished ? count_dispatchers(change->call) : 0;
+
 	if (dispatchers < 0)
 		error = dispatchers;
 	/* Nothing has been written so far, which only ZKQ_EUNREACHABLE promises. */
 	if (error != ZKQ_OK)
 		return error == ZKQ_ETIMEOUT ? ZKQ_EUNREACHABLE : error;
 	return send_requests(change, dispatchers);
+}
+
+static int
+change_page(void *context, const struct selection *page)
+{
+	struct change *change = context;
+	struct zkq_call *call = change->call;
+	const int64_t timeout_ms = call->timeout_ms;
+
+	change->count = change->unfinished = page->count;
+	change->targets = xcalloc((size_t)page->count, sizeof *change->targets);
+	for (int i = 0; i < page->count; i++) {
+		struct target *target = &change->targets[i];
+
+		target->selected = &page->tasks[i];
+		if (!target->selected->valid)
+			finish(change, target, verdict_of_missing(change, target));
+	}
+	const int error = change_targets(change);
+
+	free(change->targets);
+	change->processed += error == ZKQ_OK ? page->count : 0;
+	/* Finding the next page is an ordinary query again. */
+	call->polling = false;
+	call_set_timeout(call, timeout_ms == NEVER ? -1 : timeout_ms);
+	return error;
+}
+
+static int
+run_change(struct change *change, inspect_fn *inspect, review_fn *check)
+{
+	struct zkq_call *call = change->call;
+	struct filter filter = filter_parse(call->request, change->scope);
+	const char *id;
+	json_t *total;
+
+	filter_narrow_scope(&filter, call->request, change->kind->states);
+	filter.members |= change->members;
+	change->inspect = inspect;
+	change->check = check;
+	change->totals = json_object();
+	const int error = select_tasks(call, &filter, change_page, change);
+
+	json_object_foreach (change->totals, id, total)
+		emit_total(change, id, total);
+	json_decref(change->totals);
+	if (change->processed && (error == ZKQ_EUNREACHABLE || error == ZKQ_ETIMEOUT))
+		return call_fail(call, ZKQ_ETIMEOUT,
+		    "no answer from ZooKeeper after the first %lld tasks; nothing was requested for the others",
+		    (long long)change->processed);
+	return error;
 }
 
 static int
@@ -687,6 +804,7 @@ signal_tasks(struct zkq_call *call, const json_t *request)
 {
 	struct change change = new_change(call, &kind_signal);
 
+	change.members = true;
 	change.work.ids.signal = signal_parse(get_string(request, "signal"));
 	return run_change(&change, NULL, check_running);
 }
@@ -726,14 +844,27 @@ update_tasks(struct zkq_call *call, const json_t *request)
 	work->ids.time_limit_ms = get_ms(request, "time_limit_seconds", -1);
 	work->ids.start_at_ms = get_string(request, "start_at") ? get_time(request, "start_at") : -1;
 	work->ids.no_deps = get_bool(request, "no_deps");
+	if (get_int(request, "max_running", -1) >= 0)
+		work->ids.max_running =
+		    get_int(request, "max_running", 0) ? (int)get_int(request, "max_running", 0) : -1;
+	const bool of_members = work->ids.priority >= 0 || work->ids.time_limit_ms >= 0;
+	const bool of_start = work->ids.start_at_ms >= 0 || work->ids.no_deps;
+
 	if (work->ids.start_at_ms == 0 && !has_string(request, "start_at", "now"))
 		return call_fail(call, ZKQ_EREQUEST, "start_at: expected 'now' or a time such as 2026-11-20T08:30:00Z");
-	if (work->ids.priority < 0 && work->ids.time_limit_ms < 0 && work->ids.start_at_ms < 0 && !work->ids.no_deps)
+	if (work->ids.max_running && (of_members || of_start))
+		return call_fail(call, ZKQ_EREQUEST, "max_running cannot be combined with other changes");
+	if (work->ids.max_running) {
+		change.scope = SELECT_LIVE;
+		return run_change(&change, NULL, check_is_job);
+	}
+	if (!of_members && !of_start)
 		return call_fail(call, ZKQ_EREQUEST,
-		    "task.update requires priority, time_limit_seconds, start_at or no_deps");
-	if (work->ids.priority < 0 && work->ids.start_at_ms < 0 && !work->ids.no_deps)
+		    "task.update requires priority, time_limit_seconds, start_at, no_deps or max_running");
+	if (work->ids.priority < 0 && !of_start)
 		change.poll = check_time_limit;
-	return run_change(&change, NULL, NULL);
+	change.members = !of_start;
+	return run_change(&change, NULL, of_members && of_start ? check_is_no_job : NULL);
 }
 
 static int
@@ -744,6 +875,7 @@ migrate_tasks(struct zkq_call *call, const json_t *request)
 
 	if (!to == !get_bool(request, "anywhere"))
 		return call_fail(call, ZKQ_EREQUEST, "task.migrate requires either 'to' or 'anywhere'");
+	change.members = true;
 	if (!to)
 		return run_change(&change, NULL, NULL);
 	change.work.ids.to = to;
@@ -831,6 +963,7 @@ const struct method method_task_update = {
 		{ "time_limit_seconds", PARAM_SECONDS, .max = TIME_LIMIT_MAX_MS },
 		{ "start_at", .type = PARAM_STRING },
 		{ "no_deps", .type = PARAM_BOOLEAN },
+		{ "max_running", PARAM_INTEGER, .max = JOB_SIZE_MAX },
 		{ 0 },
 	    },
 	.run = update_tasks,

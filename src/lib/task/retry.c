@@ -7,6 +7,8 @@
  *
  * These keys also preserve the order: a dependency on a retried task becomes a dependency on its latest retry, whether
  * this call or an earlier one created that. Tasks are therefore submitted in waves, each after its dependencies.
+ *
+ * A job takes part like any task; lib/job/retry.c builds the new job.
  */
 #include "config.h"
 
@@ -21,6 +23,7 @@
 #include "core/util/array.h"
 #include "lib/api/method.h"
 #include "lib/handle/submission.h"
+#include "lib/job/retry.h"
 #include "lib/task/get.h"
 #include "lib/task/list.h"
 #include "lib/task/retry_key.h"
@@ -46,12 +49,16 @@ struct retry {
 	int reported;                   /* named tasks whose items have been emitted */
 	struct retry_task **dependents; /* the other tasks that are answered, in that order */
 	int dependent_count, dependent_room;
+	/* The job of the member that was checked last: */
+	char job_token[TOKEN_LEN + 1];
+	struct job_info job;
+	struct task_id job_retried_as;
 };
 
 /* ---- items ---- */
 
 static void
-emit_item(struct zkq_call *call, struct retry_task *task)
+emit_item(struct zkq_call *call, struct retry_task *task, const struct selected *named)
 {
 	const char *why = task->error == ZKQ_ENOENT && !task->why ? NO_TASK_MESSAGE : task->why;
 	json_t *item =
@@ -60,7 +67,9 @@ emit_item(struct zkq_call *call, struct retry_task *task)
 	if (task->new_id[0])
 		put_string(item, task->error == ZKQ_EUNKNOWN ? "perhaps" : "retried_as", task->new_id);
 	put_bool(item, "existed", task->existed);
-	if (!task->named)
+	if (named)
+		describe_selected(item, named);
+	else
 		put_bool(item, "dependent", true);
 	if (task->error == ZKQ_EBUSY)
 		put_string(json_object_get(item, "error"), "code", "NotEnded");
@@ -79,9 +88,11 @@ emit_named(struct retry *retry)
 		struct retry_task *task = named->valid ? retry_set_find(&retry->set, &named->id) : NULL;
 
 		if (!task)
-			call_emit(call, error_item(call->handle, named->text, ZKQ_ENOENT, NO_TASK_MESSAGE));
+			call_emit(call,
+			    error_item(call->handle, named->text, ZKQ_ENOENT,
+				named->problem ? named->problem : NO_TASK_MESSAGE));
 		else if (task->answered)
-			emit_item(call, task);
+			emit_item(call, task, named);
 		else
 			break;
 	}
@@ -207,8 +218,9 @@ select_dependents(struct retry *retry)
 	for (bool more = true; more;) {
 		more = false;
 		EACH_RETRY_TASK (set, task) {
-			if (!is_skipped(task) || task->retried_by || task->selected || task->answered ||
-			    task->error != ZKQ_OK || !depends_on_retried(retry, &task->when, false))
+			if (!is_skipped(task) || token_is_member(task->id.token, NULL, NULL) || task->retried_by ||
+			    task->selected || task->answered || task->error != ZKQ_OK ||
+			    !depends_on_retried(retry, &task->when, false))
 				continue;
 			task->retried_by = task;
 			task->selected = more = true;
@@ -454,6 +466,26 @@ on_submitted(void *context, const struct answer *reply)
 	answer(wave->retry, task, error, reply->text);
 }
 
+static void
+submit_job(struct retry *retry, struct retry_task *task, const struct submit_task *entry)
+{
+	struct zkq_call *call = retry->set.call;
+	const struct job_retry job = { .id = &task->id,
+		.entry = entry->text,
+		.key = entry->key,
+		.hold = entry->condition_count && entry->conditions[0].kind == CONDITION_HOLD,
+		.no_deps = retry->no_deps };
+	json_t *reply = json_object();
+	const int error = job_retry(call, &job, reply);
+	const char *id = get_string(error == ZKQ_EUNKNOWN ? call->error : reply, "id");
+
+	snprintf(task->new_id, sizeof task->new_id, "%s", id ? id : "");
+	task->existed = get_bool(reply, "existed");
+	answer(retry, task, error, get_string(call->error, "message"));
+	json_object_clear(call->error);
+	json_decref(reply);
+}
+
 static int
 submit_wave(struct retry *retry, struct wave *wave)
 {
@@ -466,9 +498,14 @@ submit_wave(struct retry *retry, struct wave *wave)
 		    .by = call->handle->by,
 		    .at_wall_ms = link_wall_ms() } };
 
-	for (int i = 0; i < wave->count; i++)
-		if (make_task(retry, wave->tasks[i], &arena, &tasks[work.submit.count]))
+	for (int i = 0; i < wave->count; i++) {
+		if (!make_task(retry, wave->tasks[i], &arena, &tasks[work.submit.count]))
+			continue;
+		if (wave->tasks[i]->result.job)
+			submit_job(retry, wave->tasks[i], &tasks[work.submit.count]);
+		else
 			wave->tasks[work.submit.count++] = wave->tasks[i];
+	}
 	const int error = submission_run(call, work, on_submitted, wave);
 	arena_free(&arena);
 	return error;
@@ -502,6 +539,65 @@ submit_all(struct retry *retry)
 	return error;
 }
 
+/* ---- members of jobs ---- */
+
+static void
+on_job_key(void *context, const struct zk_reply *reply)
+{
+	struct retry *retry = context;
+
+	retry->job_retried_as = retry_key_read(reply, &retry->job.id);
+}
+
+static int
+read_job(struct retry *retry, const struct retry_task *member)
+{
+	struct zkq_call *call = retry->set.call;
+
+	if (strncmp(retry->job_token, member->id.token, TOKEN_LEN) == 0)
+		return ZKQ_OK;
+	memcpy(retry->job_token, member->id.token, TOKEN_LEN);
+	retry->job_retried_as = (struct task_id){ 0 };
+	const int error = job_read_of_member(call, &member->id, &retry->job);
+
+	if (error != ZKQ_OK)
+		return error == ZKQ_ENOENT ? ZKQ_OK : error;
+	retry_key_fetch(&call->plan, 0, &retry->job.id);
+	return call_read(call, on_job_key, retry);
+}
+
+/* Makes the task of a member independent of its job. Returns NULL, or why it cannot be retried alone. */
+static const char *
+detach_member(struct retry *retry, struct retry_task *task)
+{
+	struct arena *arena = &retry->set.call->arena;
+	char id[ID_MAX + 1];
+
+	if (retry->job_retried_as.token[0] && !task->again) {
+		id_write(&retry->job_retried_as, id);
+		return arena_printf(arena, "its job was retried as %s; to run it once more anyway, use --again", id);
+	}
+	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
+		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
+	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
+	return task->result.task ? NULL : "its files were removed with its job: submit it again";
+}
+
+static int
+detach_members(struct retry *retry)
+{
+	int error = ZKQ_OK;
+
+	for (struct retry_task *task = retry->set.tasks; task && error == ZKQ_OK; task = task->hh.next) {
+		if (task->error != ZKQ_OK || !token_is_member(task->id.token, NULL, NULL))
+			continue;
+		error = read_job(retry, task);
+		if (error == ZKQ_OK && (task->why = detach_member(retry, task)))
+			task->error = ZKQ_EINVAL;
+	}
+	return error;
+}
+
 /* ---- the method ---- */
 
 /* Selects the named tasks that can be retried, and answers for the others. Returns whether any was selected. */
@@ -526,14 +622,16 @@ select_named(struct retry *retry)
 
 /* Returns ZKQ_OK after a timeout, too, because each task that was not retried has an item with the error. */
 static int
-retry_tasks(struct zkq_call *call, const json_t *request)
+retry_page(void *context, const struct selection *page)
 {
-	struct retry retry = { .set.call = call, .no_deps = get_bool(request, "no_deps") };
+	struct zkq_call *call = context;
+	const json_t *request = call->request;
+	struct retry retry = { .set.call = call, .no_deps = get_bool(request, "no_deps"), .named = *page };
 	const char *why = NULL;
-	int error = select_tasks(call, SELECT_FAILED, &retry.named);
 
-	if (error != ZKQ_OK)
-		return error;
+	if (page->more)
+		return call_fail(call, ZKQ_EINVAL,
+		    "more than %d members of jobs are selected; retry their jobs instead", PAGE_MEMBERS);
 	for (int i = 0; i < retry.named.count; i++) {
 		if (!retry.named.tasks[i].valid)
 			continue;
@@ -541,7 +639,10 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 		task->named = true;
 		task->again = get_bool(request, "again");
 	}
-	error = retry_set_read(&retry.set);
+	int error = retry_set_read(&retry.set);
+
+	if (error == ZKQ_OK)
+		error = detach_members(&retry);
 	if (error == ZKQ_OK && select_named(&retry))
 		error = retry.no_deps ? read_related(&retry.set) : find_dependents(&retry, &why);
 	if (error == ZKQ_OK)
@@ -551,10 +652,19 @@ retry_tasks(struct zkq_call *call, const json_t *request)
 			answer(&retry, task, error, why);
 	emit_named(&retry);
 	for (int i = 0; i < retry.dependent_count; i++)
-		emit_item(call, retry.dependents[i]);
+		emit_item(call, retry.dependents[i], NULL);
 	free(retry.dependents);
+	job_info_free(&retry.job);
 	HASH_CLEAR(hh, retry.set.tasks);
 	return error == ZKQ_ETIMEOUT || error == ZKQ_EUNREACHABLE ? ZKQ_OK : error;
+}
+
+static int
+retry_tasks(struct zkq_call *call, const json_t *request)
+{
+	const struct filter filter = filter_parse(request, SELECT_FAILED);
+
+	return select_tasks(call, &filter, retry_page, call);
 }
 
 const struct method method_task_retry = {

@@ -80,6 +80,7 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 		task->result.priority = spec.priority >= 0 ? spec.priority : PRIORITY_DEFAULT;
 	task->error = ZKQ_OK;
 	task->when = spec.when;
+	task->has_needs = spec.needs || spec.needs_any || spec.final;
 	task->submitted_ms = spec.at_wall_ms;
 	task->key_hash = affinity_hash(spec.affinity);
 	task->class_text = class_text_of(arena, &spec);

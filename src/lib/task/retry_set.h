@@ -22,12 +22,13 @@ struct retry_task {
 	struct task_id retried_as; /* by an earlier call; token "" = none. If set, nothing below is. */
 	bool live, ended, dead;
 	struct rec_result result; /* if ended; its state is STATES if it cannot be decoded */
-	int error;                /* why it cannot be retried, or ZKQ_OK; then the next five are set */
+	int error;                /* why it cannot be retried, or ZKQ_OK; then the next six are set */
 	const char *why;          /* details of error, or NULL */
 	struct start_rule when;
 	int64_t submitted_ms;
 	const char *class_text;
 	uint64_t class_hash, key_hash;
+	bool has_needs; /* it is a member of a job that waits for other members */
 
 	/* For retry.c. */
 	bool named, selected, answered;

@@ -4,25 +4,32 @@
  */
 #pragma once
 
-#include "lib/task/filter.h"
+#include "lib/task/get.h"
+#include "lib/task/resolve.h"
 
-struct selected {
-	const char *text;  /* the complete id, or else what the request had */
-	struct task_id id; /* if valid */
-	bool valid;        /* text is a well-formed id; the task may still be unknown */
-};
+/* A job may have millions of members, so they are handled in pages of this size. Other tasks do not count. */
+#define PAGE_MEMBERS 10000
 
-/* Allocated in the arena of the call. */
+/* One page of the selected tasks. */
 struct selection {
 	struct selected *tasks;
 	int count;
+	bool more; /* another page follows */
 };
 
+/* The page is borrowed. The function may block. An error that it returns ends the selection. */
+typedef int page_fn(void *context, const struct selection *page);
+
 /*
- * Resolves the ids of call->request and applies its conditions. Without ids, lists the tasks of the scope that meet
- * the conditions. A request that has neither is invalid (ZKQ_EREQUEST); no match gives an empty selection.
+ * Resolves the ids of call->request and applies the filter. Without ids, lists the tasks that match it. A request that
+ * has neither ids nor conditions is invalid (ZKQ_EREQUEST). If nothing matches, the only page is empty.
  */
-int select_tasks(struct zkq_call *call, enum select_scope scope, struct selection *selection);
+int select_tasks(struct zkq_call *call, const struct filter *filter, page_fn *each, void *context);
+/* Like inspect_tasks() for a page, but adds what describe_selected() does. */
+int select_read_page(struct zkq_call *call, const struct selection *page, inspect_fn *inspect,
+    void (*each)(void *context, json_t *task), void *context);
+/* Adds "member" and "job_id" to an item about the task, as far as they are known. */
+void describe_selected(json_t *item, const struct selected *task);
 /*
  * Applies a filter to the ids of call->request, or else to all tasks, and passes on the task objects, borrowed and in
  * order. An id that names no task gives an error_item(). With brief, members that would cost a read may be missing.

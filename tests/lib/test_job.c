@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Jobs and their members in the methods that take ids. */
+#include "config.h"
+
+#include <stdlib.h>
+
+#include "core/model/job.h"
+#include "core/model/numbers.h"
+#include "tests/lib/fixture.h"
+
+#define QUEUE "/zkq/queues/default"
+#define check_contains(text, part) ck_assert_msg(strstr(text, part), "'%s' is not in '%s'", part, text)
+
+static char job[ZKQ_ID_SIZE];
+static struct task_id job_id;
+static struct arena arena;
+static struct rec_job summary;
+static struct number_list ended[STATES];
+
+static struct record
+read_record(struct node node, enum record_kind kind)
+{
+	char path[PATH_BUFFER];
+	struct record record;
+	const char *why;
+
+	path_write("/zkq", &node, false, path, sizeof path);
+	const struct znode *znode = tree_find(ensemble_tree(ensemble), path);
+
+	ck_assert_msg(znode, "%s is missing", path);
+	ck_assert(record_decode(&arena, kind, znode->blob->data, znode->blob->len, &record, &why));
+	return record;
+}
+
+static void
+delete_node(struct node node)
+{
+	char path[PATH_BUFFER];
+
+	path_write("/zkq", &node, false, path, sizeof path);
+	ck_assert_int_eq(do_op(OP_DELETE, path, NULL, 0), RC_OK);
+}
+
+/* Makes the job with this id the one that the other functions work on. */
+static void
+adopt(const char *text)
+{
+	snprintf(job, sizeof job, "%s", text);
+	ck_assert(id_parse(job, &job_id));
+	summary = read_record(node_job(NODE_JOB, "default", job_id.token), REC_JOB).job;
+	summary.data = read_record(node_job(NODE_JOB_DATA, "default", job_id.token), REC_JOB_DATA).job_data;
+	memset(ended, 0, sizeof ended);
+}
+
+static void
+submit_job(const char *members)
+{
+	ck_assert_int_eq(invoke("job.submit", "{'job':{%s}}", members), ZKQ_OK);
+	adopt(get_string(reply, "id"));
+}
+
+static struct task_id
+member_id(uint32_t number)
+{
+	struct task_id member = task_id_of("default", job_segment_of(&summary.data, number), "");
+
+	token_of_member(job_id.token, number, member.token);
+	return member;
+}
+
+/* Members that end in the same state must do so in ascending order. */
+static void
+end_member(uint32_t number, enum task_state state)
+{
+	const struct task_id member = member_id(number);
+	char text[ID_MAX + 1];
+
+	id_write(&member, text);
+	kept_task = arena_printf(&arena, "{\"argv\":[\"stored\",\"%u\"],\"index\":%u}", number, number);
+	finish(text, state, state != STATE_DONE, "", state != STATE_SKIPPED, state == STATE_DEAD);
+	summary.counts[state]++;
+	if (state == STATE_DONE)
+		return;
+	make(QUEUE "/retry/%u/e.%s.%s", NULL, member.seg, member.token, task_state_word(state));
+	numbers_add(&arena, &ended[state], number, number);
+}
+
+static void
+end_job(bool has_members)
+{
+	const struct node result = node_of_token(NODE_RESULT, "default", job_id.seg, job_id.token);
+
+	summary.has_members = has_members;
+	summary.max_running = 2;
+	for (unsigned state = 0; state < STATES; state++)
+		summary.members[state] = ended[state].text;
+	make_record(&result,
+	    &(struct record){ .kind = REC_RESULT,
+		.result = { .id = job_id,
+		    .outcome.state = STATE_FAILED,
+		    .task = "{\"noop\":true,\"name\":\"nightly\"}",
+		    .priority = -1,
+		    .job = &summary } });
+	delete_node(find_task(job));
+	delete_node(node_job(NODE_JOB, "default", job_id.token));
+	delete_node(node_job(NODE_JOB_DATA, "default", job_id.token));
+}
+
+static void
+remove_result(uint32_t number)
+{
+	const struct task_id member = member_id(number);
+	const char *path = arena_printf(&arena, QUEUE "/done/%u", member.seg);
+
+	for (int version = 0; version < 2; version++)
+		do_op(OP_SET, path, "{\"v\":1,\"thinned\":true}", 0);
+	delete_node(node_of_token(NODE_RESULT, "default", member.seg, member.token));
+}
+
+static const char *
+get(const char *suffix, const char *more, const char *paths)
+{
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%s%s']%s}", job, suffix, more), ZKQ_OK);
+	return items_as(paths);
+}
+
+START_TEST(members_by_number)
+{
+	submit_job("'tasks':[{'argv':['echo','{}'],'array':'0-4,10-1200:10'}]");
+	end_member(2, STATE_DONE);
+	end_member(10, STATE_DEAD);
+	ck_assert_str_eq(get("[3]", "", "member command"), "3:echo 3");
+	ck_assert_str_eq(get_string(item_at(0), "job_id"), job);
+	ck_assert_str_eq(get("[1-2,4-15,1200-5000]", "", "member state"),
+	    "1:waiting 2:done 4:waiting 10:dead 1200:waiting");
+	get("[*]", "", "member");
+	ck_assert_uint_eq(item_count(), 125);
+	get("", ",'members':true", "member");
+	ck_assert_uint_eq(item_count(), 125);
+	static const char *const wrong[] = { "[5]", "[5-9]", "[3,1]", "[", "[]", "[x]", "[1]x", "[99999999]" };
+	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+		ck_assert_str_eq(get(wrong[i], "", "error.code"), "NotFound");
+	ck_assert_int_eq(invoke("task.get", "{'ids':['%.5s[4]','%.5s']}", job_id.token, job_id.token), ZKQ_OK);
+	ck_assert_str_eq(items_as("member job.size"), "4:- -:125");
+	submit_one();
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s[*]']}", id), ZKQ_OK);
+	check_contains(items_as("error.message"), "no such job");
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%s[4]']}]}", job), ZKQ_OK);
+	ck_assert_int_eq(invoke("task.submit", "{'tasks':[{'noop':true,'after':['%s[5]']}]}", job), ZKQ_ENOENT);
+}
+END_TEST
+
+START_TEST(a_job_is_one_item)
+{
+	submit_job("'max_running':2,'tasks':[{'argv':['true','{}'],'array':'1-5'}]");
+	end_member(1, STATE_DONE);
+	end_member(2, STATE_DEAD);
+	ck_assert_int_eq(invoke("task.list", "{'scope':'all','summary':true}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("state job.size job.max_running"), "waiting:5:2");
+	ck_assert_int_eq(get_int(reply, "waiting", 0), 3);
+	ck_assert_int_eq(invoke("task.list", "{'members':true}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("member command"), "3:true 3 4:true 4 5:true 5");
+	ck_assert_int_eq(invoke("task.list", "{'states':['dead']}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("member"), "2");
+	ck_assert_int_eq(invoke("task.list", "{'ids':['%s[*]'],'count':2}", job), ZKQ_OK);
+	ck_assert(item_count() == 2 && get_bool(reply, "truncated"));
+	const char *record = arena_printf(&arena,
+	    "{\"v\":1,\"id\":\"%s\",\"size\":5,\"counts\":{\"done\":1,\"dead\":1},"
+	    "\"started\":\"2026-01-01T00:00:00Z\"}",
+	    job);
+	do_op(OP_SET, arena_printf(&arena, QUEUE "/jobs/%s", job_id.token), record, 0);
+	ck_assert_int_eq(invoke("task.select", "{'states':['running']}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("job.counts.waiting"), "3");
+	ck_assert_int_eq(invoke("task.select", "{'states':['waiting']}"), ZKQ_OK);
+	ck_assert_uint_eq(item_count(), 0);
+	ck_assert_int_eq(invoke("task.hold", "{'queue':'default'}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("id"), job);
+}
+END_TEST
+
+START_TEST(failures_are_found_without_reading_other_results)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-600'}]");
+	for (uint32_t number = 1; number <= 600; number++)
+		end_member(number, number % 290 ? STATE_DONE : STATE_FAILED);
+	for (int over = 0; over < 2; over++) {
+		if (over)
+			end_job(true);
+		reads_sent = 0;
+		ck_assert_str_eq(get("[*]", ",'states':['failed']", "member"), "290 580");
+		ck_assert_int_lt(reads_sent, 40);
+	}
+}
+END_TEST
+
+START_TEST(removed_results_are_reported)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-3'}]");
+	end_member(1, STATE_DONE);
+	end_member(2, STATE_FAILED);
+	end_member(3, STATE_DONE);
+	end_job(true);
+	remove_result(2);
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s[1-3]']}", job), ZKQ_OK);
+	check_contains(items_as("error.message"), "removed by retention");
+	ck_assert_str_eq(get("[*]", ",'states':['failed']", "error.code"), "NotFound");
+	ck_assert_str_eq(get("[*]", ",'states':['timeout']", "error.code"), "");
+}
+END_TEST
+
+static void
+advance_job(void)
+{
+	static int ticks;
+
+	if (++ticks == 1000)
+		do_op(OP_SET, arena_printf(&arena, QUEUE "/jobs/%s", job_id.token),
+		    arena_printf(&arena, "{\"v\":1,\"id\":\"%s\",\"size\":2,\"counts\":{\"running\":1}}", job), 0);
+	if (ticks == 20000) {
+		end_member(1, STATE_FAILED);
+		end_member(2, STATE_DONE);
+		end_job(true);
+	}
+}
+
+START_TEST(wait_reports_progress)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-2'}]");
+	world = advance_job;
+	reads_sent = 0;
+	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s'],'progress':true}", job), ZKQ_OK);
+	ck_assert_str_eq(items_as("progress.counts.running state job.members.failed"), "0:-:- 1:-:- -:failed:1");
+	ck_assert_int_lt(reads_sent, 20);
+}
+END_TEST
+
+START_TEST(changes_go_to_the_job_or_to_its_members)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-4'}]");
+	end_member(1, STATE_DONE);
+	ck_assert_int_eq(invoke("task.update", "{'ids':['%s'],'priority':9}", job), ZKQ_OK);
+	ck_assert_str_eq(items_as("changed pending members.pending"), "false:true:3");
+	ck_assert_ptr_null(strstr(asked_of(job), arena_printf(&arena, "%s\"", job_id.token)));
+	ck_assert_int_eq(invoke("task.update", "{'ids':['%s'],'priority':9,'no_deps':true}", job), ZKQ_OK);
+	ck_assert_str_eq(items_as("error.code"), "Invalid");
+	ck_assert_int_eq(invoke("task.signal", "{'ids':['%s'],'signal':'USR1'}", job), ZKQ_OK);
+	ck_assert_str_eq(items_as("signalled error.code"), "false:NotFound");
+	ck_assert_int_eq(invoke("task.update", "{'ids':['%s[2]','%s'],'max_running':3}", job, job), ZKQ_OK);
+	ck_assert_str_eq(items_as("error.code pending"), "Invalid:- -:true");
+	check_contains(asked_of(job), "\"max_running\":3");
+	writes_sent = 0;
+	ck_assert_int_eq(invoke("task.cancel", "{'ids':['%s']}", job), ZKQ_OK);
+	ck_assert_int_eq(writes_sent, 2); /* the first name is taken by the update */
+}
+END_TEST
+
+#define GRAPH \
+	"'stages':[{'task':{'argv':['a','{}']},'numbers':'1-4','expand':true,'items':['w','x','y','z']}," \
+	"{'task':{'argv':['merge'],'needs':'1-4'},'numbers':'5'}," \
+	"{'task':{'argv':['cleanup'],'final':true},'numbers':'6'}]"
+
+static void
+fail_graph(bool has_members)
+{
+	submit_job(GRAPH);
+	end_member(1, STATE_DONE);
+	end_member(2, STATE_FAILED);
+	end_member(3, STATE_DONE);
+	end_member(4, STATE_DEAD);
+	end_member(5, STATE_SKIPPED);
+	end_member(6, STATE_DONE);
+	end_job(has_members);
+}
+
+static const char *
+retry(const char *suffix, const char *paths)
+{
+	ck_assert_int_eq(invoke("task.retry", "{'ids':['%s%s']}", job, suffix), ZKQ_OK);
+	return items_as(paths);
+}
+
+START_TEST(retry_repeats_what_is_not_done)
+{
+	char retried_as[ZKQ_ID_SIZE];
+
+	fail_graph(true);
+	remove_result(2);
+	ck_assert_str_eq(retry("", "existed error.message"), "false:-");
+	strcpy(retried_as, get_string(item_at(0), "retried_as"));
+	ck_assert_str_eq(retry("", "existed"), "true");
+	ck_assert_str_eq(get("[4]", "", "state"), "discarded");
+	check_contains(retry("[4]", "error.message"), "its job was retried as");
+	adopt(retried_as);
+	ck_assert_str_eq(get("[*]", "", "member command needs"), "2:a x:- 4:a z:- 5:merge:1-4 6:cleanup:-");
+	ck_assert_str_eq(get("", "", "name job.max_running"), "nightly:2");
+}
+END_TEST
+
+START_TEST(retry_from_the_results_of_members)
+{
+	fail_graph(false);
+	adopt(retry("", "retried_as"));
+	ck_assert_str_eq(get("[*]", "", "member command"), "2:stored 2 4:stored 4 5:stored 5 6:cleanup");
+	fail_graph(false);
+	remove_result(2);
+	check_contains(retry("", "error.message"), "1 of its 3 unsuccessful members");
+}
+END_TEST
+
+START_TEST(retry_respects_the_retry_of_a_member)
+{
+	fail_graph(true);
+	strcpy(id, retry("[2]", "retried_as"));
+	check_contains(retry("", "error.message"), "member 2 is being retried");
+	finish(id, STATE_DONE, 0, "", 1, false);
+	adopt(retry("", "retried_as"));
+	ck_assert_str_eq(get("[*]", "", "member"), "4 5 6");
+}
+END_TEST
+
+static void
+export_and_import(void)
+{
+	json_t *lines = json_array();
+
+	ck_assert_int_eq(invoke("admin.export", "{}"), ZKQ_OK);
+	for (size_t i = 0; i < item_count(); i++)
+		add_string(lines, get_string(item_at(i), "line"));
+	json_t *request = json_pack("{so}", "lines", lines);
+	char *text = json_dumps(request, 0);
+
+	zkq_close(handle);
+	handle = open_handle("/copy");
+	ck_assert_int_eq(zkq_call_sync(handle, "admin.import", text, 0, NULL), ZKQ_OK);
+	json_decref(request);
+	free(text);
+}
+
+START_TEST(import_keeps_jobs_and_their_failures)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-2'}]");
+	/* This job was submitted after the export had read jobs/, so some of its members may be missing. */
+	delete_node(node_job(NODE_JOB, "default", job_id.token));
+	ck_assert_int_eq(invoke("admin.fsck", "{}"), ZKQ_OK);
+	check_contains(items_as("code"), "IncompleteJob");
+	submit_job(GRAPH);
+	end_member(1, STATE_DONE);
+	end_member(2, STATE_FAILED);
+	end_member(3, STATE_FAILED);
+	remove_result(3);
+	/* This member ended after the export had read retry/. */
+	ck_assert_int_eq(do_op(OP_DELETE, arena_printf(&arena, QUEUE "/retry/0/e.%s_2.failed", job_id.token), NULL, 0),
+	    RC_OK);
+	export_and_import();
+	for (int number = 1; number <= 3; number++)
+		ck_assert_int_eq(!tree_find(ensemble_tree(ensemble),
+				     arena_printf(&arena, "/copy/queues/default/retry/0/e.%s_%d.failed", job_id.token,
+					 number)),
+		    number == 1);
+	ck_assert_int_eq(invoke("task.list", "{'members':true}"), ZKQ_OK);
+	ck_assert_str_eq(items_as("member"), "4 5 6");
+	ck_assert_str_eq(get("[5]", "", "command"), "merge");
+	ck_assert_int_eq(invoke("admin.fsck", "{}"), ZKQ_OK);
+	ck_assert_int_eq(get_int(reply, "errors", -1), 0);
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("job", members_by_number, a_job_is_one_item, failures_are_found_without_reading_other_results,
+	    removed_results_are_reported, wait_reports_progress, changes_go_to_the_job_or_to_its_members,
+	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_respects_the_retry_of_a_member,
+	    import_keeps_jobs_and_their_failures);
+}
