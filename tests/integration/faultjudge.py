@@ -9,6 +9,7 @@ import json
 import os
 import sys
 
+import faultjobs
 import places
 import timing
 import txnlog
@@ -64,6 +65,12 @@ def joined(spans):
     return found
 
 
+def job_of(one):
+    """The token of the job if the id or token is that of a member, else None."""
+    job, member, _ = one.rpartition(".")[2].partition("_")
+    return job if member else None
+
+
 def read_history(path):
     with open(path, encoding="utf-8") as file:
         return [json.loads(line) for line in file]
@@ -107,6 +114,7 @@ class Judge:
         self.check_holds()
         self.check_retries()
         self.check_timing()
+        self.check_jobs()
 
     def fault(self, text):
         self.wrong.append(text)
@@ -142,7 +150,7 @@ class Judge:
                 if place == "tasks" and name.startswith("b."):
                     batches[queue, seg, name[2:]] = json.loads(op.data)
                 match = verdict.TASK.match(name) if place == "tasks" else None
-                if match:
+                if match and not job_of(match[4]):
                     self.note_name("%s.%s.%s" % (queue, seg, match[4]), op.data, batches)
                 elif place in ("done", "dead"):
                     self.note_result("%s.%s.%s" % (queue, seg, name), op.data, record)
@@ -202,7 +210,7 @@ class Judge:
 
     def check_ends(self):
         for task in self.tasks.values():
-            if not task.finished and not task.buried:
+            if not task.finished and not task.buried and not task.removed:
                 self.fault("stuck: %s has not ended" % task.id)
         self.wrong += ["stuck: %s is in the inbox" % path for path in self.verdict.inbox if STRANGE not in path]
 
@@ -287,8 +295,13 @@ class Judge:
             if self.results.get(one, {}).get("state") != "cancelled":
                 self.fault("cancel: %s was cancelled, and is %s" % (one, self.results.get(one, {}).get("state")))
             for attempt in self.attempts.values():
-                if attempt.id == one and attempt.last > line["boottime"] and not self.excused(attempt, line["boottime"]):
+                if self.is_cancelled_with(attempt.id, one) and attempt.last > line["boottime"] and not self.excused(attempt, line["boottime"]):
                     self.fault("cancel: %s lived on after it was cancelled" % one)
+
+    @staticmethod
+    def is_cancelled_with(one, cancelled):
+        """A cancel of a job is confirmed when all its members have ended, the final ones too."""
+        return one == cancelled or job_of(one) == cancelled.rpartition(".")[2]
 
     def excused(self, attempt, when):
         return any(begin <= when and end >= attempt.began for begin, end in self.stops.get(attempt.worker.split(".")[0], ()))
@@ -306,9 +319,10 @@ class Judge:
             elif (line["op"], line["type"]) == ("release", "invoke") and line["id"] in held:
                 held[line["id"]][1] = held[line["id"]][1] or line
         self.held = len(held)
+        held_jobs = {one.rpartition(".")[2]: span for one, span in held.items()}
         for claim in self.verdict.claimed:
             one = "%s.%s.%s" % (claim.queue, claim.seg, claim.token)
-            since, until = held.get(one, (None, None))
+            since, until = held.get(one) or held_jobs.get(job_of(one), (None, None))
             if since and claim.wall_ms > since["walltime"] // 1000000 + CLOCK_SLACK_MS and (
                     until is None or claim.wall_ms < until["walltime"] // 1000000 - CLOCK_SLACK_MS):
                 self.fault("hold: %s was assigned while it was held" % one)
@@ -330,6 +344,24 @@ class Judge:
         self.timed = {one: timing.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
                       for one, payload in self.payloads.items() if one in self.tasks}
         self.wrong += timing.judge(self.timed)
+
+    def check_jobs(self):
+        claims, members = collections.defaultdict(list), collections.defaultdict(dict)
+        for claim in self.verdict.claimed:
+            claims[claim.token].append((claim.zxid, claim.ended_zxid))
+        for one in filter(job_of, self.tasks):
+            token = one.rpartition(".")[2]
+            members[job_of(one)][int(token.partition("_")[2])] = faultjobs.Member(claims[token], self.ends.get(one))
+        asked = {submit.name: submit.say["job"] for submit in self.submits if "job" in submit.say}
+        self.jobs = [self.job(one, asked[name], members.pop(one.rpartition(".")[2], {})) for one, name in self.names.items() if name in asked]
+        self.jobs += [faultjobs.Job(token, None, None, None, None, parts, [], False) for token, parts in members.items()]
+        self.wrong += [text for job in self.jobs for text in faultjobs.judge(job)]
+
+    def job(self, one, asked, members):
+        requests = [line for line in self.history if line["type"] == "invoke" and line.get("id") == one]
+        limits = [int(option[2:]) for line in requests for option in line.get("options", ()) if option.startswith("-j")]
+        return faultjobs.Job(one, asked, self.tasks[one].created_zxid, self.ends.get(one), self.results.get(one), members,
+                             [asked.get("max_running", 0)] + limits, any(line["op"] == "cancel" for line in requests))
 
     # ---- figures ----
 
@@ -355,6 +387,7 @@ class Judge:
                 "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
                 "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
                 "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
+                "jobs": sum(job.accepted is not None for job in self.jobs), "abandoned": sum(job.accepted is None for job in self.jobs),
                 **timing.figures(self.timed),
                 **{name.replace(" ", "_"): summary[name] for name in ("claims", "assigned twice", "revoked", "returned", "leaders",
                                                                       "refused leader multis", "refused worker multis")}}

@@ -16,6 +16,7 @@ import unittest.mock
 import zlib
 
 import faultarena
+import faultjobs
 import faultjudge
 import places
 import stories
@@ -110,6 +111,35 @@ class TimingTest(unittest.TestCase):
                 ("schedule", [task(one, created=9, schedule=each, instant=at % second) for one, second in (("a", 1), ("b", 3))])):
             wrong = timing.judge({one.id: one for one in tasks})
             self.assertEqual([text.partition(":")[0] for text in wrong], word.split(), (tasks, wrong))
+
+
+class JobTest(unittest.TestCase):
+    @staticmethod
+    def job(*members, accepted=1, state=None, counts=None, limit=0, **asked):
+        """Each member is (zxid of its claim or None, zxid of its end, state)."""
+        made = {number: faultjobs.Member([(claimed, ended)] if claimed else [], timing.End(outcome, ended, 0))
+                for number, (claimed, ended, outcome) in enumerate(members, 1)}
+        return faultjobs.Job("j", {"size": len(members), **asked}, accepted, state and timing.End(state, 20, 0), {"job": {"counts": counts}},
+                             made, [limit], False)
+
+    def test_each_rule(self):
+        job, done, failed, second, beside = self.job, (2, 4, "done"), (2, 4, "failed"), (5, 6, "done"), (3, 6, "done")
+        skipped = (None, 5, "skipped")
+        for word, one in (
+                ("", job(done, second, limit=1, needs={"2": [1]}, state="done", counts={"done": 2})),
+                ("", job(failed, skipped, (6, 7, "done"), limit=1, max_fails=0, final=3)),
+                ("", job(failed, skipped, needs={"2": [1]})),
+                ("job", job(done, accepted=None)),
+                ("job", job(done, size=2)),
+                ("limit", job(done, beside, limit=1)),
+                ("limit", job(failed, second, limit=1, max_fails=0)),
+                ("order", job(failed, second, needs={"2": [1]})),
+                ("order", job(done, beside, needs_any={"2": [1]})),
+                ("order", job(done, beside, final=2)),
+                ("order", job(done, skipped, needs={"2": [1]})),
+                ("result", job(failed, state="failed", counts={"done": 1})),
+                ("result", job(failed, state="done", counts={"failed": 1}))):
+            self.assertEqual([text.partition(":")[0] for text in faultjobs.judge(one)], word.split(), one)
 
 
 class JudgeTest(unittest.TestCase):

@@ -11,6 +11,7 @@ import time
 import stories
 import timing
 from faultarena import WORKERS
+from proxy import DOWN, UP, Forwarder
 from stories import KazooException
 from verdict import CONDITION
 
@@ -25,6 +26,8 @@ WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sle
 REQUESTS = ({"cpus": 2}, {"cpus": 0.5}, {"resources": {"licence": 1}}, {"cpus": 2, "resources": {"licence": 0.5}},
           {"where": "zone==a"}, {"where": "zone==b"}, {"not_on": ["w1"]}, {"limits": {"db": 2}}, {"limits": {"net": 3}},
           {"spread": {"zone": 3}}, {"group": "one"}, {"group": "two"})
+LARGE_JOB = 300         # members: two parts
+LARGE_JOB_BYTES = 40000 # about what its submitter sends
 CHANGED_LIMIT = "db"    # while the run lasts; the others are as the tasks say, and judged
 
 
@@ -46,7 +49,7 @@ class Traffic:
         self.effect = [effect, arena.ledger]
         self.threads = [threading.Thread(target=self.guarded, args=(work, "s%d" % (number + 1)), daemon=True) for number, work in enumerate(
             (self.batches, self.batches, self.singles, self.singles, self.inbox, self.cancels, self.persons, self.longest, self.operator,
-             self.waiters, self.schedules))]
+             self.waiters, self.schedules, self.jobs, self.broken_submitters))]
 
     def start(self):
         for thread in self.threads:
@@ -309,6 +312,82 @@ class Traffic:
         for name in names:
             self.ask("run", "cron remove", name)
         return not names
+
+    # ---- jobs: faultjobs.py checks them ----
+
+    def jobs(self, who, rng):
+        """Submits arrays and graphs, and cancels, holds or changes some of them while they run."""
+        while not self.closing.is_set():
+            n = self.history.number()
+            options, text, job = rng.choice((self.draw_array, self.draw_graph))(rng)
+            if rng.random() < 0.7:
+                job["max_running"] = rng.choice((1, 1, 2, 3))
+                options.insert(0, "-j%d" % job["max_running"])
+            if rng.random() < 0.4:
+                job["max_fails"] = rng.choice((0, 0, 1))
+                options.insert(0, "--max-fails=%d" % job["max_fails"])
+            name = self.tell_job(who, n, job)
+            done = self.zkq("submit", "--name=" + name, *options, text=text)
+            self.answer_of_submit(who, n, done, 1)
+            self.pause(rng.uniform(0.1, 0.6))
+            if done.returncode == OK:
+                self.disturb_job(who, rng, done.stdout.strip())
+
+    def tell_job(self, who, n, job):
+        """Returns its name."""
+        self.history.tell(who, "submit", "invoke", n, door="job", queue="default", tasks=[{"name": "%d-0" % n, "noop": True, "job": job}])
+        return "%d-0" % n
+
+    def draw_array(self, rng):
+        """(options, standard input, what the history says of the job). The items are exit codes."""
+        codes = [rng.choice("000003") for _ in range(rng.randint(3, 10))]
+        return ["--each=-", "--", *self.effect, "%.3f" % rng.uniform(0, 0.3), "{}"], "\n".join(codes) + "\n", {"size": len(codes)}
+
+    def draw_graph(self, rng):
+        """An array of three, two tasks in a row, one that runs however the array ends, and a final one."""
+        stages = [{"label": "a", "array": "1-3"}, {"label": "b", "after": ["a"]}, {"label": "c", "after": ["b"]},
+                  {"label": "d", "after_any": ["a"]}, {"final": True}]
+        for stage in stages:
+            stage["argv"] = self.effect + ["%.3f" % rng.uniform(0, 0.3), rng.choice("0000003")]
+        job = {"size": 7, "needs": {"4": [1, 2, 3], "5": [4]}, "needs_any": {"6": [1, 2, 3]}, "final": 7}
+        return ["--file=-"], "".join(json.dumps(stage) + "\n" for stage in stages), job
+
+    def disturb_job(self, who, rng, one):
+        if rng.random() < 0.25:
+            self.ask(who, "update", one, "-j%d" % rng.randint(1, 3))
+        held = rng.random() < 0.25 and self.ask(who, "hold", one) == OK
+        if rng.random() < 0.25:
+            self.ask(who, "cancel", one)
+        elif held:
+            self.pause(rng.uniform(0, 0.5))
+            self.ask(who, "release", one)       # if that fails it is released at the end
+
+    def broken_submitters(self, who, rng):
+        """Submits large jobs. In the middle of each the submitter is killed, or it loses its connection once."""
+        while not self.pause(rng.uniform(0.5, 2.5)):
+            n, server = self.history.number(), rng.choice(self.arena.ensemble.servers)
+            with Forwarder((server.address, server.port), server.address) as forwarder:
+                if rng.random() < 0.7:
+                    forwarder.swallow_after(rng.randrange(LARGE_JOB_BYTES // 2, LARGE_JOB_BYTES), UP)
+                else:
+                    forwarder.reset_after(rng.randrange(LARGE_JOB_BYTES), rng.choice((UP, DOWN)))
+                done = self.submit_until_swallowed(forwarder, self.tell_job(who, n, {"size": LARGE_JOB}))
+            self.answer_of_submit(who, n, done, 1)
+
+    def submit_until_swallowed(self, forwarder, name):
+        command = self.arena.program("zkq") + ["submit", "--zk=" + forwarder.endpoint, "--timeout=%ds" % ANSWER_S, "--name=" + name, "--file=-"]
+        text, deadline = json.dumps({"noop": True, "array": "1-%d" % LARGE_JOB}) + "\n", time.monotonic() + PROCESS_MAX_S
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                              env=self.arena.environment, cwd=self.arena.folder) as process:
+            while not forwarder.swallowed and time.monotonic() < deadline:
+                try:
+                    out, err = process.communicate(text, timeout=0.05)
+                    return subprocess.CompletedProcess(command, process.returncode, out, err)
+                except subprocess.TimeoutExpired:
+                    text = None
+            process.kill()
+        assert forwarder.swallowed, "zkq submit hangs"
+        return subprocess.CompletedProcess(command, UNKNOWN, "", "killed")
 
     # ---- who runs the cluster ----
 

@@ -30,6 +30,7 @@ EXTRA_DIST += \
 	%D%/drain.py \
 	%D%/failover.py \
 	%D%/faultarena.py \
+	%D%/faultjobs.py \
 	%D%/faultjudge.py \
 	%D%/faultkinds.py \
 	%D%/faultresults.py \

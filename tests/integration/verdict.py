@@ -33,7 +33,7 @@ CLAIM = claims.ONE      # claims of many tasks are judged as one of each
 class Task:
     """What is known of one task: where it is now, and how often what happened to it."""
     __slots__ = ("id", "tasks", "done", "dead", "claims", "assigned", "finished", "buried", "returned", "revoked",
-                 "removed", "last_fence", "state", "created_ms", "ended_ms", "first_claim", "name")
+                 "removed", "last_fence", "state", "created_ms", "created_zxid", "ended_ms", "first_claim", "name")
 
     def __init__(self, task_id):
         self.id = task_id
@@ -43,7 +43,7 @@ class Task:
         self.assigned = self.finished = self.buried = self.returned = self.revoked = 0
         self.removed = False    # by retention, as a discarded dead letter, or as a member of a job that was never accepted
         self.last_fence = ""
-        self.state = self.created_ms = self.ended_ms = self.first_claim = self.name = None
+        self.state = self.created_ms = self.created_zxid = self.ended_ms = self.first_claim = self.name = None
 
 
 def is_time(condition, run, wall_ms):
@@ -57,7 +57,7 @@ def is_time(condition, run, wall_ms):
 
 
 class Claim:
-    __slots__ = ("path", "folder", "n", "queue", "seg", "name", "token", "run", "fence", "zxid", "wall_ms", "session")
+    __slots__ = ("path", "folder", "n", "queue", "seg", "name", "token", "run", "fence", "zxid", "wall_ms", "session", "ended_zxid")
 
     def __init__(self, path, folder, match, record):
         self.path, self.folder = path, folder
@@ -66,6 +66,7 @@ class Claim:
         task = TASK.match(self.name)
         self.token = task[4] if task else self.name
         self.zxid, self.wall_ms, self.session = record.zxid, record.wall_ms, record.session
+        self.ended_zxid = None
 
 
 class Verdict:
@@ -258,6 +259,7 @@ class Verdict:
             task = touched[key] = self.task(key)
             if op.kind == CREATE:
                 task.created_ms = task.created_ms or record.wall_ms
+                task.created_zxid = task.created_zxid or record.zxid
                 task.name = name
                 if task.finished or task.buried:
                     self.fault(record, "resurrected", "task %s is created though it has ended" % task.id)
@@ -364,6 +366,7 @@ class Verdict:
             if claim is None:
                 self.fault(record, "claim", "%s is deleted and was never made" % op.path)
             else:
+                claim.ended_zxid = record.zxid
                 key = (claim.queue, claim.seg, claim.token)
                 task = touched[key] = self.task(key)
                 task.claims.discard(op.path)
