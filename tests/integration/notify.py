@@ -14,6 +14,7 @@ import threading
 import unittest
 
 import stories
+from stories import Cluster
 
 try:
     from aiosmtpd.smtp import SMTP
@@ -147,3 +148,73 @@ class Delivery(unittest.TestCase):
             self.assertEqual(to.mails[0]["Subject"], "zkq: 1000 notifications from queue q")
             for text in ("99 x failed: exit 2", "and 94 more", "1 x failed: exit 3\r\n  backup  q.0.t7", "900 more are not listed"):
                 self.assertIn(text, to.mails[0].get_content())
+
+
+class Alerts(unittest.TestCase):
+    def start(self, cluster, to, slots=4):
+        cluster.environment.update(PATH=to.path)
+        cluster.dispatcher("d1")
+        cluster.worker("w1", slots)
+        cluster.ready(1)
+        return ["--notify=mailto:ops@example.org", "--notify=" + to.url]
+
+    def zkq(self, cluster, *arguments):
+        done = cluster.zkq(*arguments)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout.strip()
+
+    def wait_until_idle(self, cluster):
+        """The leader replaces hook records with tasks in one transaction, so nothing can follow."""
+        def records():
+            return [name for name in cluster.children(stories.QUEUE + "/hooks") if not name.endswith(".failed")]
+        cluster.wait(lambda: not records() and not cluster.live(), 60, "all hooks have run")
+
+    def test_timeout_of_a_schedule_while_the_leader_is_killed(self):
+        """The task kills the leader when it gets SIGTERM at its time limit. The next run succeeds."""
+        with Receivers() as to, Cluster(session_s=stories.SESSION_S) as cluster:
+            targets = self.start(cluster, to)
+            cluster.dispatcher("d2")
+            leader = cluster.leader_pid()
+            script = '[ -e fixed ] && exit; trap "kill -9 %d; exit 1" TERM; touch fixed; echo copying /home; sleep 1000 & wait' % leader
+            self.zkq(cluster, "cron", "set", "backup", "--at=0 3 29 2 *", "-t2s", *targets, "--", "sh", "-c", script)
+            task = self.zkq(cluster, "cron", "run", "backup")
+            cluster.wait(lambda: to.mails and to.posts, 60, "both notifications")
+            self.wait_until_idle(cluster)
+            self.assertNotEqual(cluster.leader_pid(), leader)
+            (mail,), (post,) = to.mails, to.posts
+            self.assertEqual(mail["Subject"], "zkq: backup exceeded its time limit")
+            for text in ("  copying /home", "zkq logs " + task, "zkq cron show -Q default backup"):
+                self.assertIn(text, mail.get_content())
+            self.assertEqual([(event["id"], event["state"], event["schedule"]) for event in post["events"]], [(task, "timeout", "backup")])
+            self.assertEqual(cluster.result(post["id"])["state"], "done")
+            self.zkq(cluster, "cron", "run", "backup")
+            cluster.wait(lambda: to.mails[1:], 60, "the notification of the recovery")
+            self.wait_until_idle(cluster)
+            self.assertEqual([mail["Subject"] for mail in to.mails[1:]], ["zkq: backup has recovered"])
+            cluster.judge()
+
+    @stories.slow
+    def test_retries_keep_the_message_id(self):
+        with Receivers() as to, Cluster() as cluster:
+            to.status = 503
+            self.zkq(cluster, "submit", *self.start(cluster, to), "--", "false")
+            cluster.wait(lambda: len(set(to.refused)) == 2, 30, "both deliveries have failed")
+            to.status = 200
+            self.wait_until_idle(cluster)
+            (mail,), (post,) = to.mails, to.posts
+            self.assertEqual({mail["Message-ID"], post["id"]}, set(to.refused))
+
+    @stories.slow
+    def test_storm(self):
+        with Receivers() as to, Cluster() as cluster:
+            count = 1000
+            self.zkq(cluster, "queue", "set", "default", *self.start(cluster, to))
+            cluster.submit_many([{"argv": ["sh", "-c", "echo disk full; exit 3"]}] * count)
+
+            def reported():
+                return sum(event.get("count", 1) for post in list(to.posts) for event in post["events"])
+            cluster.wait(lambda: reported() >= count, 200, "all failures are reported")
+            self.wait_until_idle(cluster)
+            self.assertEqual((reported(), len(to.mails)), (count, len(to.posts)))
+            self.assertLess(len(to.mails), 20)
+            self.assertTrue(any("x failed: exit 3" in mail.get_content() and "disk full" in mail.get_content() for mail in to.mails))
