@@ -214,6 +214,8 @@ left_below(const struct tree *tree, const struct znode *at, FILE *stream)
 		switch (node.kind) {
 		case NODE_TASK:
 		case NODE_BATCH:
+		case NODE_JOB:
+		case NODE_JOB_DATA:
 		case NODE_CLAIM:
 		case NODE_ORDER:
 		case NODE_CONDITION:

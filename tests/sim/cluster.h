@@ -201,6 +201,11 @@ uint64_t user_submit_key(struct actor *actor, const char *key);
 uint64_t user_submit_fields(struct actor *actor, int count, bool batch, const char *fields);
 /* The same: the tasks are held from the beginning. */
 uint64_t user_submit_held(struct actor *actor, int count, bool batch);
+/*
+ * Submits a job in its numbered form, in which single quotes stand for double quotes and the tasks have no argv.
+ * Returns the serial number of its entry; those of its members follow in order.
+ */
+uint64_t user_submit_job(struct actor *actor, const char *job);
 /* A new task in the place of a dead letter. */
 uint64_t user_retry(struct actor *actor, const char *dead_id);
 /* Cancels the task with that serial number, if its id is known. */
@@ -224,6 +229,8 @@ const char *user_migrate_knows(struct actor *actor, uint64_t serial);
 bool user_discard(struct actor *actor, uint64_t serial);
 /* One of the tasks that are accepted and not known to have ended, or 0. */
 uint64_t user_pick(struct actor *actor, struct rng *rng);
+/* One of the last jobs that it has begun to submit, or 0. */
+uint64_t user_pick_job(struct actor *actor, struct rng *rng);
 /* Gives up one of the calls, if any is open. */
 void user_give_up(struct actor *actor, struct rng *rng);
 /* What was refused must not be in the tree after all. */

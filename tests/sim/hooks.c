@@ -69,7 +69,7 @@ static const struct hooks *
 hooks_of(struct check *check, const struct node *node)
 {
 	const struct change *deleted = find_change(check, CHANGE_DELETE, NODE_TASK, node);
-	char token[TOKEN_LEN + 1];
+	char token[TOKEN_MAX + 1];
 	struct record record;
 	uint32_t index;
 

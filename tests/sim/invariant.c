@@ -10,6 +10,7 @@
 
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/model/numbers.h"
 #include "needs.h"
 
 #define KEY_MAX 80
@@ -29,6 +30,15 @@ struct wait {
 	enum condition_kind kind;
 	bool gone_now; /* in this transaction */
 	char key[KEY_MAX];
+};
+
+struct ijob {
+	char token[TOKEN_LEN + 1];
+	struct itask *entry; /* NULL until it is accepted */
+	struct itask *members;
+	bool abandoned;             /* a member was removed without a result */
+	int max_running, max_fails; /* of its conditions; 0 and -1 = none */
+	UT_hash_handle hh;
 };
 
 struct itask {
@@ -69,7 +79,13 @@ struct itask {
 	bool ended_failed;              /* in a state that satisfies after-fail */
 	int64_t judged_zxid;            /* the next was found out in that transaction: */
 	bool hopeless;                  /* something that it waits for can never be */
-	struct itask *touched;          /* next in this transaction */
+	struct ijob *job;               /* of which it is the entry or a member */
+	struct itask *next_member;
+	uint32_t number;
+	bool final;
+	char needs[2][NAME_MAX_BYTES]; /* the numbers in its conditions needs and needs-any */
+	enum task_state end;           /* in its first result; STATE_WAITING = it has none */
+	struct itask *touched;         /* next in this transaction */
 	bool is_touched;
 	UT_hash_handle hh, hh_serial;
 };
@@ -108,6 +124,7 @@ struct invariant {
 	int order_count, order_room;
 	struct folder *folders;
 	struct waiting_batch *batches;
+	struct ijob *jobs;
 	struct itask *touched;
 	char queues[16][QUEUE_NAME_MAX + 1]; /* touched in this transaction */
 	int queue_count;
@@ -176,6 +193,11 @@ invariant_free(struct invariant *invariant)
 		HASH_DEL(invariant->batches, batch);
 		free(batch->tasks);
 		free(batch);
+	}
+	struct ijob *job, *next_job;
+	HASH_ITER (hh, invariant->jobs, job, next_job) {
+		HASH_DEL(invariant->jobs, job);
+		free(job);
 	}
 	free(invariant->order);
 	while (invariant->debt_head < invariant->debt_count)
@@ -393,6 +415,26 @@ said_by(const char *text, uint64_t serial, const char *end)
 	return said;
 }
 
+/* The members of a block are found by their numbers, and may be made from a template. */
+static void
+block_created(struct waiting_batch *batch, const struct blob *blob)
+{
+	struct arena arena = { 0 };
+	struct record record;
+	const char *why;
+
+	if (record_decode(&arena, REC_BATCH, blob->data, blob->len, &record, &why))
+		batch->count = record.batch.count;
+	batch->tasks = need(calloc((size_t)batch->count + 1, sizeof *batch->tasks));
+	for (int i = 0; i < batch->count; i++) {
+		const char *at = record.batch.tasks[i].text ? record.batch.tasks[i].text : "";
+		const uint64_t serial = next_serial(&at);
+
+		batch->tasks[i] = said_by(at, serial, at + strlen(at));
+	}
+	arena_free(&arena);
+}
+
 static void
 batch_created(struct invariant *invariant, const struct node *node, const struct blob *blob)
 {
@@ -401,7 +443,9 @@ batch_created(struct invariant *invariant, const struct node *node, const struct
 	uint64_t serial = next_serial(&at), next;
 
 	snprintf(batch->key, sizeof batch->key, "%s.%u.%s", node->queue, node->seg, node->batch);
-	for (; serial; serial = next) {
+	if (token_is_member(node->batch, NULL, NULL))
+		block_created(batch, blob);
+	for (; serial && !token_is_member(node->batch, NULL, NULL); serial = next) {
 		from = at;
 		next = next_serial(&at);
 		batch->tasks = need(realloc(batch->tasks, (size_t)(batch->count + 1) * sizeof *batch->tasks));
@@ -483,6 +527,53 @@ take_said(struct invariant *invariant, struct itask *task, const struct said *sa
 	memcpy(task->limit, said->limit, sizeof task->limit);
 }
 
+static struct ijob *
+job_of(struct invariant *invariant, const char *token)
+{
+	struct ijob *job;
+
+	HASH_FIND(hh, invariant->jobs, token, TOKEN_LEN, job);
+	if (job)
+		return job;
+	job = need(calloc(1, sizeof *job));
+	memcpy(job->token, token, TOKEN_LEN);
+	job->max_fails = -1;
+	HASH_ADD(hh, invariant->jobs, token, TOKEN_LEN, job);
+	return job;
+}
+
+static const struct znode *
+find_job_record(const struct invariant *invariant, const struct itask *task)
+{
+	const struct node node = node_job(NODE_JOB, task->queue, task->job->token);
+
+	return find_node(invariant, &node);
+}
+
+/* J2: a job is accepted with each of its members, once. */
+static void
+join_job(struct invariant *invariant, struct itask *task)
+{
+	struct ijob *job = task->job = job_of(invariant, task->name.token);
+	const struct znode *record = find_job_record(invariant, task);
+	int count = 0;
+
+	if (job->entry || job->abandoned || !record)
+		invariant_break(invariant, "task %s is added to a job that is accepted or abandoned", task->key);
+	for (const struct itask *member = job->members; member; member = member->next_member, count++)
+		if (strcmp(member->name.token, task->name.token) == 0)
+			invariant_break(invariant, "member %s exists a second time", task->key);
+	if (!task->name.job) {
+		task->next_member = job->members;
+		job->members = task;
+		return;
+	}
+	job->entry = task;
+	if (record && (record->stat.owner || count != number_of(record->blob->data, "size")))
+		invariant_break(invariant, "job %s is accepted with %d members: %s", task->key, count,
+		    record->blob->data);
+}
+
 static void
 task_created(struct invariant *invariant, struct itask *task, const struct node *node, const struct blob *blob)
 {
@@ -510,6 +601,8 @@ task_created(struct invariant *invariant, struct itask *task, const struct node 
 	if (segment && segment->stat.version != 0)
 		invariant_break(invariant, "task %s is put into a closed segment", task->key);
 	invariant->counts.accepted++;
+	if (node->task.job || token_is_member(node->task.token, NULL, &task->number))
+		join_job(invariant, task);
 	if (blob) {
 		const char *at = own_text(blob);
 
@@ -914,8 +1007,15 @@ slack_of(const struct invariant *invariant, int64_t time_ms)
 static void
 look_at_expired(struct invariant *invariant, const struct itask *task, int64_t time_ms)
 {
-	if (!task->start_by_ms || (!invariant->jumped && time_ms < task->start_by_ms - slack_of(invariant, time_ms)))
+	const int64_t by_ms =
+	    task->start_by_ms || !task->job || !task->job->entry ? task->start_by_ms : task->job->entry->start_by_ms;
+
+	if (!by_ms || (!invariant->jumped && time_ms < by_ms - slack_of(invariant, time_ms)))
 		invariant_break(invariant, "task %s expires before its time", task->key);
+	for (const struct itask *member = task->name.job ? task->job->members : NULL; member;
+	     member = member->next_member)
+		if (member->starts)
+			invariant_break(invariant, "job %s expires, and %s has started", task->key, member->key);
 	if (task->starts)
 		invariant_break(invariant, "task %s expires, and it has started", task->key);
 }
@@ -1035,6 +1135,147 @@ is_hopeless(const struct invariant *invariant, const struct itask *task, const s
 	return other->hopeless;
 }
 
+/* ---- jobs ---- */
+
+static bool
+has_number(const char *numbers, uint32_t number)
+{
+	struct number_range range;
+
+	while (*numbers && numbers_read(&numbers, &range))
+		if (number >= range.first && number <= range.last)
+			return true;
+	return false;
+}
+
+static int
+count_failures(const struct ijob *job)
+{
+	int count = 0;
+
+	for (const struct itask *member = job->members; member; member = member->next_member)
+		count += member->end && task_state_is_failure(member->end);
+	return count;
+}
+
+/* Whether a member needs one that has not succeeded, or never can. */
+static bool
+lacks_needs(const struct itask *task)
+{
+	for (const struct itask *other = task->job->members; other; other = other->next_member)
+		if (has_number(task->needs[0], other->number) &&
+		    (other->end ? other->end != STATE_DONE : lacks_needs(other)))
+			return true;
+	return false;
+}
+
+/* Whether something about its job justifies skipping an entry or a member. */
+static bool
+job_skips(const struct invariant *invariant, const struct itask *task)
+{
+	const struct ijob *job = task->job;
+	bool all_skipped = true;
+
+	if (!job || !job->entry)
+		return false;
+	for (const struct wait *wait = job->entry->waits; wait; wait = wait->next)
+		if (is_hopeless(invariant, job->entry, wait))
+			return true;
+	for (const struct itask *member = job->members; member; member = member->next_member)
+		all_skipped &= member->end == STATE_SKIPPED;
+	if (task == job->entry)
+		return all_skipped;
+	return lacks_needs(task) || (!task->final && job->max_fails >= 0 && count_failures(job) > job->max_fails);
+}
+
+/* J1, J3 and J4. */
+static void
+look_at_member_claim(struct invariant *invariant, const struct itask *task)
+{
+	const struct ijob *job = task->job;
+	const struct itask *entry = job->entry;
+	int claims = 0, regular = 0;
+
+	if (!entry || task == entry || !entry->in_tasks || entry->held || entry->waits ||
+	    (!invariant->jumped && invariant->time_ms < entry->start_ms - slack_of(invariant, invariant->time_ms))) {
+		invariant_break(invariant, "task %s is assigned, and its job does not allow that", task->key);
+		return;
+	}
+	if (!task->final && is_asked(invariant, entry, "\"end\":", invariant->led_zxid))
+		invariant_break(invariant, "task %s is assigned, and its job was cancelled before its leader led",
+		    task->key);
+	for (const struct itask *other = job->members; other; other = other->next_member) {
+		claims += other->claims;
+		regular += other->final ? 0 : other->claims;
+		if ((has_number(task->needs[0], other->number) && other->end != STATE_DONE) ||
+		    ((has_number(task->needs[1], other->number) || (task->final && !other->final)) && other->in_tasks))
+			invariant_break(invariant, "task %s is assigned, and still needs %s", task->key, other->key);
+	}
+	if (job->max_running && claims > job->max_running)
+		invariant_break(invariant, "job %s has %d claims, and a limit of %d", entry->key, claims,
+		    job->max_running);
+	if (job->max_running && job->max_fails >= 0 && !task->final &&
+	    count_failures(job) + regular > job->max_fails + job->max_running)
+		invariant_break(invariant, "task %s is assigned after too many failures of its job", task->key);
+}
+
+static void
+job_condition_changed(struct invariant *invariant, const struct node *node, bool create)
+{
+	const struct condition *condition = &node->condition;
+
+	if (condition->kind == CONDITION_NEEDS || condition->kind == CONDITION_NEEDS_ANY)
+		snprintf(task_touch(invariant, node)->needs[condition->kind == CONDITION_NEEDS_ANY], NAME_MAX_BYTES,
+		    "%s", condition->text);
+	else if (condition->kind == CONDITION_FINAL)
+		task_touch(invariant, node)->final = true;
+	else if (condition->kind == CONDITION_MAX_RUNNING)
+		job_of(invariant, node->task.token)->max_running = create ? atoi(condition->text) : 0;
+	else if (condition->kind == CONDITION_MAX_FAILS)
+		job_of(invariant, node->task.token)->max_fails = atoi(condition->text);
+}
+
+/* Notes how a member has ended. J5: a job ends after its members, and its result tells the truth about them. */
+static void
+job_task_ended(struct invariant *invariant, struct itask *task, const struct blob *blob)
+{
+	struct arena arena = { 0 };
+	int counts[STATES] = { 0 };
+	struct record record;
+	const char *why;
+
+	if (!task->job || task->end || !record_decode(&arena, REC_RESULT, blob->data, blob->len, &record, &why)) {
+		arena_free(&arena);
+		return;
+	}
+	task->end = record.result.outcome.state;
+	if (task->name.job) {
+		const struct rec_job *told = record.result.job;
+
+		for (const struct itask *member = task->job->members; member; member = member->next_member) {
+			counts[member->end]++;
+			if (told && member->end > STATE_DONE &&
+			    !has_number(told->members[member->end] ? told->members[member->end] : "", member->number))
+				invariant_break(invariant, "the result of job %s omits %s", task->key, member->key);
+		}
+		if (!told || memcmp(counts, told->counts, sizeof counts) != 0 ||
+		    (task->end == STATE_DONE && counts[STATE_DONE] != told->size) ||
+		    (task->end == STATE_FAILED && counts[STATE_DONE] == told->size) || find_job_record(invariant, task))
+			invariant_break(invariant, "the result of job %s is not true: %s", task->key, blob->data);
+	}
+	arena_free(&arena);
+}
+
+/* J2: only the members of a job that can never be accepted are removed without a result. */
+static void
+look_at_job_task(struct invariant *invariant, struct itask *task)
+{
+	if (task->claimed_now && task->claims)
+		look_at_member_claim(invariant, task);
+	if (!task->in_tasks && !task->results && !task->job->entry && !find_job_record(invariant, task))
+		task->by_hand = task->job->abandoned = true;
+}
+
 /* Only the leader deletes such conditions: when they are met, or with their task. */
 static void
 look_at_waits(struct invariant *invariant, struct itask *task)
@@ -1049,7 +1290,7 @@ look_at_waits(struct invariant *invariant, struct itask *task)
 	}
 	if (task->waits && task->claims > 0 && task->claimed_now && !task->waits->gone_now)
 		invariant_break(invariant, "task %s waits for %s, and it has a claim", task->key, task->waits->key);
-	if (task->ended_skipped && task->deleted_now && !hopeless)
+	if (task->ended_skipped && task->deleted_now && !hopeless && !job_skips(invariant, task))
 		invariant_break(invariant, "task %s is skipped, and could have started", task->key);
 	for (struct wait **at = &task->waits, *wait; (wait = *at);) {
 		if (!wait->gone_now) {
@@ -1104,6 +1345,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			task->ended_done = strstr(change->blob->data, "\"state\":\"done\"");
 			task->ended_skipped = strstr(change->blob->data, "\"state\":\"skipped\"");
 			task->ended_failed = !task->ended_done && !task->ended_skipped && !task->ended_cancelled;
+			job_task_ended(invariant, task, change->blob);
 		} else if (delete) {
 			task->in_done = false;
 			invariant->counts.retention++;
@@ -1123,6 +1365,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 				set_serial(invariant, task, next_serial(&at));
 			}
 			task->in_dead = task->ended_failed = true;
+			job_task_ended(invariant, task, change->blob);
 			invariant->counts.dead++;
 			if (task->results++)
 				invariant_break(invariant, "a second result of %s", task->key);
@@ -1150,6 +1393,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 	case NODE_CONDITION:
 		if (create || delete)
 			task_touch(invariant, &node)->freed_ms = txn->time_ms;
+		job_condition_changed(invariant, &node, create);
 		if (node.condition.kind == CONDITION_HOLD && (create || delete))
 			task_touch(invariant, &node)->held = create;
 		if (node.condition.kind == CONDITION_AT)
@@ -1195,6 +1439,8 @@ look_at_task(struct invariant *invariant, struct itask *task, const struct txn *
 {
 	int places = task->in_tasks + task->in_done + task->in_dead;
 
+	if (task->job)
+		look_at_job_task(invariant, task);
 	/* its end alone takes it out of there */
 	if (task->claims == 1 && *task->znode && !task->in_tasks && !task->claimed_now) {
 		task->claims = 0;
@@ -1308,6 +1554,7 @@ is_structure(enum node_kind kind)
 	case NODE_REQUESTS:
 	case NODE_KEYS:
 	case NODE_HOOKS:
+	case NODE_JOBS:
 		return true;
 	default:
 		return false;
@@ -1556,6 +1803,8 @@ invariant_text(struct invariant *invariant, const struct node *claim, const char
 	if (task && strcmp(limit, task->limit) != 0)
 		invariant_break(invariant, "task %s starts with the time limit '%s', not '%s'", task->key, limit,
 		    task->limit);
+	if (task && strstr(text, "\"job_files\":true") && !strstr(text, "\"job_shared\":{\""))
+		invariant_break(invariant, "task %s starts without the shared fields of its job", task->key);
 }
 
 bool

@@ -66,6 +66,7 @@ endif
 	%D%/story_faults.c \
 	%D%/story_hold.c \
 	%D%/story_hook.c \
+	%D%/story_job.c \
 	%D%/story_later.c \
 	%D%/story_load.c \
 	%D%/story_move.c \

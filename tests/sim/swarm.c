@@ -380,5 +380,6 @@ swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, str
 	if (!calm && one_in(3))
 		swarm->weights[WORK_SUBMIT_AFTER] = 25;
 	draw_pauses(&swarm->conf);
+	swarm->jobs = !calm && one_in(3);
 	narrow_down(swarm, narrow);
 }

@@ -115,6 +115,7 @@ struct swarm {
 	bool crashes;  /* most tasks are long and not worth many lost workers, of which there are many */
 	bool asks;     /* retries, snoozes, time limits */
 	bool needs;    /* slots, resources, places, limits */
+	bool jobs;     /* some submits are jobs */
 };
 
 void swarm_draw(uint64_t seed, enum swarm_mode mode, const struct narrow *narrow, struct swarm *swarm);

@@ -15,6 +15,7 @@ Suite *story_queue(void);
 Suite *story_update(void);
 Suite *story_hold(void);
 Suite *story_hook(void);
+Suite *story_job(void);
 Suite *story_later(void);
 Suite *story_after(void);
 Suite *story_move(void);
@@ -52,6 +53,7 @@ main(void)
 	srunner_add_suite(runner, story_update());
 	srunner_add_suite(runner, story_hold());
 	srunner_add_suite(runner, story_hook());
+	srunner_add_suite(runner, story_job());
 	srunner_add_suite(runner, story_later());
 	srunner_add_suite(runner, story_after());
 	srunner_add_suite(runner, story_move());

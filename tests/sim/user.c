@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A user of a submitter: submits, waits, cancels, and checks what it is told against the tree. */
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,7 @@
 #include "codec/hash.h"
 #include "codec/json.h"
 #include "codec/path.h"
+#include "core/model/numbers.h"
 
 enum item_state {
 	ITEM_PENDING,
@@ -34,6 +36,19 @@ struct item {
 
 #define CANCEL_MOST 8 /* tasks of one call */
 
+/* A job on its way into the tree. It stays until the end of the run, because the submitter borrows its plan. */
+struct user_job {
+	struct user_job *next;
+	struct arena arena;
+	struct job_plan plan;
+	struct task_id id; /* the answer to JOB_BEGIN */
+	uint32_t *part_segs;
+	uint64_t serial; /* of its entry; those of the members follow */
+	uint64_t life;   /* of the submitter */
+	enum job_step_kind step;
+	bool failed;
+};
+
 struct open_call {
 	struct open_call *next;
 	enum call_kind kind;
@@ -43,6 +58,7 @@ struct open_call {
 	bool *seen;
 	int priority; /* UPDATE, SETTLE */
 	int64_t time_limit_ms;
+	struct user_job *job;                      /* SUBMIT: of which it is a step, or NULL */
 	enum call_kind asked;                      /* what was asked for, when the call waits for that; else kind */
 	char request[TOKEN_MAX + 1];               /* ... by which request */
 	bool many;                                 /* CANCEL: it is followed by CANCELLED */
@@ -55,6 +71,7 @@ struct user {
 	struct item *items;
 	int count, room;
 	struct open_call *calls;
+	struct user_job *jobs;
 	uint64_t last_call;
 };
 
@@ -96,6 +113,11 @@ user_free(struct user *user)
 	if (!user)
 		return;
 	user_forget(user);
+	for (struct user_job *next; user->jobs; user->jobs = next) {
+		next = user->jobs->next;
+		arena_free(&user->jobs->arena);
+		free(user->jobs);
+	}
 	free(user->items);
 	free(user);
 }
@@ -173,6 +195,16 @@ task_text(uint64_t serial, const struct wanted *wanted)
 	return need(strdup(text));
 }
 
+static void
+add_item(struct user *user, uint64_t serial)
+{
+	if (user->count == user->room) {
+		user->room = 2 * user->room + 16;
+		user->items = need(realloc(user->items, (size_t)user->room * sizeof *user->items));
+	}
+	user->items[user->count++] = (struct item){ .serial = serial };
+}
+
 uint64_t
 user_submit_as(struct actor *actor, const struct wanted *wanted)
 {
@@ -184,10 +216,6 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 	uint64_t first = user->cluster->next_serial + 1;
 	int first_item = user->count;
 
-	if (user->count + count > user->room) {
-		user->room = (user->count + count) * 2;
-		user->items = need(realloc(user->items, (size_t)user->room * sizeof *user->items));
-	}
 	for (int i = 0; i < count; i++) {
 		uint64_t serial = ++user->cluster->next_serial;
 
@@ -208,7 +236,7 @@ user_submit_as(struct actor *actor, const struct wanted *wanted)
 		    ensemble_time_ms(user->cluster->ensemble), &tasks[i].conditions);
 		if (wanted->key)
 			tasks[i].idempotency_hash = text_hash(wanted->key, strlen(wanted->key));
-		user->items[user->count++] = (struct item){ .serial = serial };
+		add_item(user, serial);
 	}
 	struct open_call *open = open_call(user, CALL_SUBMIT, first_item, count);
 	struct call call = { .kind = CALL_SUBMIT,
@@ -286,6 +314,113 @@ find(const struct user *user, uint64_t serial)
 		if (user->items[i].serial == serial)
 			return &user->items[i];
 	return NULL;
+}
+
+/* ---- jobs ---- */
+
+/* Does what lib/job/submit.c does when the previous step has its answers. */
+static void
+job_step_due(void *context, void *object, uint64_t arg)
+{
+	struct user *user = object;
+	struct user_job *job = context;
+
+	(void)arg;
+	if (!actor_up(user->actor) || actor_life(user->actor) != job->life)
+		return;
+	if (job->failed && job->step != JOB_BEGIN)
+		call_event(user, &(struct call){ .kind = CALL_ABANDON, .ids = { .ids = &job->id, .count = 1 } });
+	if (job->failed || job->step == JOB_COMMIT)
+		return;
+	const int count = ++job->step == JOB_PART ? job->plan.part_count : 1;
+	struct submit_task *tasks = arena_alloc(&job->arena, (size_t)count * sizeof *tasks);
+	struct open_call *open = open_call(user, CALL_SUBMIT, (int)(find(user, job->serial) - user->items), count);
+
+	open->job = job;
+	for (int i = 0; i < count; i++)
+		tasks[i] = submit_job_step(job->step, &job->plan, job->id.token, i, job->part_segs);
+	call_event(user,
+	    &(struct call){
+		.kind = CALL_SUBMIT, .id = open->id, .submit = { "default", tasks, count, .batch = true } });
+}
+
+/* Gives each block a part of its own, so that small jobs have several parts too. */
+static void
+split_parts(struct user_job *job)
+{
+	const struct job_part *whole = job->plan.parts;
+	struct job_part *parts = arena_alloc(&job->arena, (size_t)job->plan.size * sizeof *parts);
+
+	if (job->plan.part_count > 1)
+		return;
+	job->plan.parts = parts;
+	job->plan.part_count = whole->block_count;
+	for (int i = 0, block = -1; i < whole->member_count; i++) {
+		if (block < 0 || whole->members[i].number >= whole->blocks[block].first + MULTI_TASKS_MAX) {
+			block++;
+			parts[block] = (struct job_part){ whole->members + i, whole->blocks + block, .block_count = 1 };
+		}
+		parts[block].member_count++;
+	}
+}
+
+/* Makes the task of the stage say the serial number of each of its members. Returns how many it has. */
+static uint32_t
+name_members(json_t *stage, uint64_t serial)
+{
+	const char *numbers = json_string_value(json_object_get(stage, "numbers"));
+	const uint32_t count = numbers_count(numbers);
+	json_t *task = json_object_get(stage, "task"), *items = json_array();
+	char word[32];
+
+	for (uint32_t i = 0; i < count; i++) {
+		snprintf(word, sizeof word, "S%llu", (unsigned long long)(serial + i));
+		json_array_append_new(items, json_string(word));
+	}
+	json_t *named = json_pack("{s:[s]}", "argv", count > 1 ? "{}" : word);
+	json_object_update(named, task);
+	json_object_set_new(stage, "task", named);
+	if (count > 1) {
+		json_object_set(stage, "items", items);
+		json_object_set_new(stage, "expand", json_true());
+	}
+	json_decref(items);
+	return count;
+}
+
+uint64_t
+user_submit_job(struct actor *actor, const char *text)
+{
+	struct user *user = actor_user(actor);
+	struct user_job *job = need(calloc(1, sizeof *job));
+	char *quoted = arena_string(&job->arena, text), name[32];
+	json_t *stage;
+	size_t i;
+	int index;
+
+	for (char *at = quoted; (at = strchr(at, '\''));)
+		*at = '"';
+	json_t *numbered = need(json_loads(quoted, 0, NULL));
+	job->serial = ++user->cluster->next_serial;
+	add_item(user, job->serial);
+	snprintf(name, sizeof name, "S%llu", (unsigned long long)job->serial);
+	json_object_set_new(numbered, "name", json_string(name));
+	json_array_foreach (json_object_get(numbered, "stages"), i, stage)
+		user->cluster->next_serial += name_members(stage, user->cluster->next_serial + 1);
+	const char *why =
+	    job_compile(&job->arena, numbered, ensemble_time_ms(user->cluster->ensemble), &job->plan, &index);
+	json_decref(numbered);
+	if (why) {
+		fprintf(stderr, "%s: %s\n", quoted, why);
+		abort();
+	}
+	split_parts(job);
+	job->part_segs = arena_alloc(&job->arena, (size_t)job->plan.part_count * sizeof *job->part_segs);
+	job->life = actor_life(actor);
+	job->next = user->jobs;
+	user->jobs = job;
+	job_step_due(job, user, 0);
+	return job->serial;
 }
 
 bool
@@ -583,12 +718,24 @@ moved(struct user *user, const struct open_call *call, struct item *item, const 
 }
 
 uint64_t
+user_pick_job(struct actor *actor, struct rng *rng)
+{
+	const struct user_job *job = actor_user(actor)->jobs;
+
+	while (job && job->next && rng_below(rng, 2))
+		job = job->next;
+	return job ? job->serial : 0;
+}
+
+uint64_t
 user_pick(struct actor *actor, struct rng *rng)
 {
 	struct user *user = actor_user(actor);
 
 	if (user->count == 0)
 		return 0;
+	if (user->jobs && rng_below(rng, 3) == 0)
+		return user_pick_job(actor, rng); /* entries are few among their members */
 	int turn = (int)rng_below(rng, (uint64_t)user->count);
 	for (int i = 0; i < user->count; i++) {
 		const struct item *item = &user->items[(i + turn) % user->count];
@@ -695,6 +842,43 @@ submitted(struct user *user, struct item *item, const struct answer *answer)
 	}
 }
 
+/* The members of an accepted job can be held, changed and cancelled like all tasks. */
+static void
+adopt_members(struct user *user, const struct user_job *job)
+{
+	uint64_t serial = job->serial;
+
+	for (int i = 0; i < job->plan.part_count; i++)
+		for (int k = 0; k < job->plan.parts[i].member_count; k++) {
+			struct answer answer = { .kind = ANSWER_SUBMITTED, .task_id = job->id };
+
+			answer.task_id.seg = job->part_segs[i];
+			token_of_member(job->id.token, job->plan.parts[i].members[k].number, answer.task_id.token);
+			add_item(user, ++serial);
+			submitted(user, &user->items[user->count - 1], &answer);
+		}
+}
+
+static void
+job_step_answered(struct user *user, const struct open_call *call, struct item *item, const struct answer *answer)
+{
+	struct user_job *job = call->job;
+
+	job->failed |= answer->kind != ANSWER_SUBMITTED;
+	if (job->step == JOB_COMMIT)
+		submitted(user, item, answer);
+	else if (job->failed)
+		item->state = ITEM_REFUSED;
+	if (job->step == JOB_BEGIN)
+		job->id = answer->task_id;
+	else if (job->step == JOB_PART)
+		job->part_segs[answer->index] = answer->task_id.seg;
+	else if (!job->failed)
+		adopt_members(user, job);
+	if (call->answered + 1 == call->count)
+		agenda_at(&user->cluster->agenda, 0, job_step_due, job, user, 0);
+}
+
 void
 user_answer(struct user *user, const struct answer *answer)
 {
@@ -714,7 +898,7 @@ user_answer(struct user *user, const struct answer *answer)
 		return;
 	}
 	call->seen[answer->index] = true;
-	struct item *item = &user->items[call->first + answer->index];
+	struct item *item = &user->items[call->first + (call->job ? 0 : answer->index)];
 	cluster_say(user->cluster, "%s: answer %d for t%llu%s%s", actor_name(user->actor), answer->kind,
 	    (unsigned long long)item->serial, answer->text ? ": " : "", answer->text ? answer->text : "");
 	if (call->kind == CALL_UPDATE || call->kind == CALL_SETTLE)
@@ -725,7 +909,9 @@ user_answer(struct user *user, const struct answer *answer)
 		moved(user, call, item, answer);
 	if (call->many)
 		memcpy(call->requests[answer->index], answer->request, sizeof answer->request);
-	if (call->kind == CALL_SUBMIT) {
+	if (call->job) {
+		job_step_answered(user, call, item, answer);
+	} else if (call->kind == CALL_SUBMIT) {
 		submitted(user, item, answer);
 	} else if (answer->kind == ANSWER_CANCELLED) {
 		item->state = ITEM_ENDED;

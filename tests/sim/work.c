@@ -47,6 +47,61 @@ draw_times(struct chaos *chaos, char *text, size_t size)
 		snprintf(text, size, ",\"start_by\":\"%s\"", by);
 }
 
+#define STAGES_MAX 4
+#define STAGE_SIZE_MAX 14 /* enough members for a claim of many */
+
+/* Appends to a text of JOB_TEXT_MAX bytes. */
+#define JOB_TEXT_MAX 4096
+#define ADD(text, ...) snprintf((text) + strlen(text), JOB_TEXT_MAX - strlen(text), __VA_ARGS__)
+
+static void
+draw_entry(struct chaos *chaos, struct rng *rng, char *job)
+{
+	const struct cluster *cluster = chaos->cluster;
+	char id[64];
+
+	if (odds(rng, 60))
+		ADD(job, "'max_running':%d,", (int)pick(rng, 1, 3));
+	if (odds(rng, 40))
+		ADD(job, "'max_fails':%d,", (int)pick(rng, 0, 2));
+	if (odds(rng, 10))
+		ADD(job, odds(rng, 50) ? "'hold':true," : "'start_in':3,");
+	if (odds(rng, 20))
+		ADD(job, "'on_end':'E',");
+	if (odds(rng, 20) &&
+	    invariant_accepted(cluster->invariant, (uint64_t)pick(rng, 0, (int64_t)cluster->next_serial), id))
+		ADD(job, "'%s':['%s'],", odds(rng, 70) ? "after" : "after_any", id);
+}
+
+/* Stages that often span two blocks, and so two transactions. asks: further fields of its tasks. */
+static void
+submit_job(struct chaos *chaos, struct rng *rng, struct actor *actor, const char *asks)
+{
+	static const char *const classes[] = { "", "", ",'on_lost':'fail'", ",'on_lost':'hold'" };
+	const int stages = (int)pick(rng, 1, STAGES_MAX);
+	char job[JOB_TEXT_MAX] = "{";
+	int next = (int)pick(rng, 240, 250);
+
+	draw_entry(chaos, rng, job);
+	ADD(job, "'shared':{'nice':1},'stages':[");
+	for (int i = 0; i < stages; i++) {
+		const int count = odds(rng, 50) ? 1 : (int)pick(rng, 2, STAGE_SIZE_MAX);
+
+		ADD(job, "%s{'numbers':'%d-%d','task':{'job_files':%s%s%s", i ? "," : "", next, next + count - 1,
+		    odds(rng, 30) ? "true" : "false", chaos->swarm.classes ? classes[pick(rng, 0, 3)] : "", asks);
+		if (i > 0 && i == stages - 1 && odds(rng, 40))
+			ADD(job, ",'final':true");
+		else if (i > 0 && odds(rng, 70))
+			ADD(job, ",'%s':'%d-%d'", odds(rng, 70) ? "needs" : "needs_any", odds(rng, 50) ? 0 : next - 2,
+			    next - 1);
+		ADD(job, "}}");
+		next += count + (odds(rng, 30) ? MULTI_TASKS_MAX : 0);
+		chaos->tasks += (uint64_t)count;
+	}
+	ADD(job, "]}");
+	user_submit_job(actor, job);
+}
+
 static void
 submit(struct chaos *chaos, struct rng *rng, struct actor *actor)
 {
@@ -67,6 +122,10 @@ submit(struct chaos *chaos, struct rng *rng, struct actor *actor)
 		draw_times(chaos, asks + strlen(asks), sizeof asks - strlen(asks));
 	if (chaos->swarm.asks && chaos->tasks % 5 == 3)
 		strcat(asks, chaos->tasks % 2 ? ",\"on_end\":\"E\"" : ",\"on_fail\":\"F\",\"notify\":[\"mailto:t\"]");
+	if (chaos->swarm.jobs && odds(rng, 50)) {
+		submit_job(chaos, rng, actor, asks);
+		return;
+	}
 	if (chaos->swarm.crashes && odds(rng, 70))
 		wanted.class = CLASS_FRAGILE;
 	else if (chaos->swarm.classes && other)
@@ -120,6 +179,17 @@ inbox_remove(struct chaos *chaos, struct rng *rng)
 	if (odds(rng, 50))
 		person_cancel(chaos->cluster, serial);
 	person_spoil(chaos->cluster);
+}
+
+/* Changes the limit of a job, which may have ended. */
+static void
+change_limit(struct chaos *chaos, struct rng *rng, struct actor *actor)
+{
+	char id[64], json[64];
+
+	snprintf(json, sizeof json, "{\"max_running\":%d}", (int)pick(rng, 0, 3));
+	if (invariant_accepted(chaos->cluster->invariant, user_pick_job(actor, rng), id))
+		person_ask(chaos->cluster, id, json);
 }
 
 static void
@@ -314,6 +384,8 @@ by_user(struct chaos *chaos, struct rng *rng, enum work work, struct actor *acto
 		break;
 	case WORK_UPDATE:
 		update(rng, actor);
+		if (chaos->swarm.jobs)
+			change_limit(chaos, rng, actor);
 		break;
 	case WORK_GIVE_UP:
 		user_give_up(actor, rng);

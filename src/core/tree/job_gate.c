@@ -125,7 +125,7 @@ decide(struct tree *tree, struct job *job)
 	bool open = job->known && entry && !condition_holds(entry) && !condition_blocks(entry) &&
 	    !condition_start_ms(tree, entry);
 
-	if (by_ms && by_ms <= clock_for_deadlines(tree) && !has_started(job))
+	if (by_ms && by_ms <= clock_for_deadlines(tree) && !job->stop.state && !has_started(job))
 		task_end(tree, entry, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, by_ms));
 	const struct request *end = entry ? read_requests(entry, &open, &limit) : NULL;
 	if (set_stop(job, choose_stop(job, end, open)) || (job->open && !open))
@@ -153,7 +153,7 @@ static bool
 sweep_members(struct tree *tree, struct job *job)
 {
 	const struct requests *requests = &job->queue->requests;
-	int room = requests->due ? 0 : ENDING_MAX - requests->out;
+	int room = requests->unread ? 0 : ENDING_MAX - requests->out;
 
 	/* Whole blocks, because the texts of their members are read together. */
 	for (; job->swept < job->block_count && (tree->once || room >= MULTI_TASKS_MAX); job->swept++) {
