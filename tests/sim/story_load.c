@@ -395,6 +395,24 @@ START_TEST(who_does_well_has_two_classes)
 }
 END_TEST
 
+START_TEST(short_tasks_share_transactions)
+{
+	struct cluster_conf conf;
+
+	story_conf(&conf);
+	conf.workers = 1;
+	conf.slots = 4;
+	conf.task_min_us = conf.task_max_us = 4000;
+	struct story *story = story_begin(&conf);
+	story_cluster(story)->on_request = count;
+	worker_requests = 0;
+	user_submit(story_actor(story, "s1"), 3000, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
+	story_drain(story);
+	ck_assert_int_le(worker_requests, 150); /* a report every 20 ms would need 570 */
+	story_end(story);
+}
+END_TEST
+
 /* Both slots of w2 have long tasks, and w1 nothing to do. */
 static struct story *
 begin_busy(int64_t task_us)
@@ -491,6 +509,7 @@ story_load(void)
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
 	tcase_add_test(tcase, who_does_well_is_busy);
 	tcase_add_loop_test(tcase, who_does_well_has_two_classes, 0, 2);
+	tcase_add_test(tcase, short_tasks_share_transactions);
 	tcase_add_test(tcase, who_would_do_well_is_busy);
 	tcase_add_test(tcase, all_fail_and_others_are_busy);
 	tcase_add_test(tcase, all_fail_everywhere);

@@ -2,7 +2,7 @@
 /*
  * finish.c: claims leave in batches, each in one multi with the report that says so. Only one such multi is under way;
  * what ends meanwhile gathers for the next, so batches form by themselves. While others wait here for a slot they leave
- * at most every GATHER_MS; one task alone never waits.
+ * at most every GATHER_MS or GATHER_BUSY_MS; one task alone never waits.
  */
 #include <assert.h>
 #include <string.h>
@@ -16,6 +16,8 @@
 #define RESULT_BYTES 760
 #define REPORT_BYTES 20000
 #define GATHER_MS 20 /* the least between two multis while others wait here: a few large ones cost the ensemble less */
+/* The same for very short tasks, while more of them wait here than have ended. */
+#define GATHER_BUSY_MS 200
 #define ATTEMPT_BYTES 360 /* one that is told of in a record */
 #define CONTESTED_MAX 3   /* refused reports in a row before it must be a second coordinator */
 
@@ -303,8 +305,10 @@ finish_drive(struct worker *worker)
 	if ((!in_state[CLAIM_OVER] && !worker->orders.count && !finish->split_wanted && !due) ||
 	    !step_due(worker, finish->at_ms))
 		return;
+	const bool busy =
+	    report_is_streaming(worker) && in_state[CLAIM_READY] > in_state[CLAIM_OVER] + worker->self.slots;
 	if (!due && !finish->split_wanted && in_state[CLAIM_READY] && in_state[CLAIM_OVER] < finish->limit &&
-	    !step_due(worker, finish->sent_ms + GATHER_MS))
+	    !step_due(worker, finish->sent_ms + (busy ? GATHER_BUSY_MS : GATHER_MS)))
 		return;
 	finish_gather(worker);
 	if (!finish->count && !finish->orders.count && !finish->split_wanted && (!due || !may_report(worker)))

@@ -16,7 +16,11 @@
 #define RUN_SECONDS_MIN 0.0001 /* a task of no length at all still costs that much */
 #define ROUND_TRIP_FACTOR 4    /* report, leader's view of it, its multi, the listing here: each a request */
 #define ROUND_TRIP_EXTRA_MS 20 /* pauses between listings, scheduling */
-#define LEAP_MS 60000          /* of the servers' clock; it must last as long to be believed */
+/* Tasks this short cost ZooKeeper more than they cost the worker, unless many share a transaction. */
+#define TINY_TASK_SECONDS 0.01
+#define STREAM_MIN 100      /* consecutive successes; a broken worker ends its tasks quickly, too */
+#define STREAM_EXTRA_MS 300 /* the worker then holds this much more work, and reports after about half of it */
+#define LEAP_MS 60000       /* of the servers' clock; it must last as long to be believed */
 
 /* ---- what is measured ---- */
 
@@ -33,6 +37,13 @@ report_ran(struct worker *worker, const struct outcome *outcome)
 	double run = outcome->run_seconds > RUN_SECONDS_MIN ? outcome->run_seconds : RUN_SECONDS_MIN;
 
 	worker->report.run_seconds_mean = moving_average(worker->report.run_seconds_mean, run);
+	worker->report.successes = outcome->state == STATE_DONE ? worker->report.successes + 1 : 0;
+}
+
+bool
+report_is_streaming(const struct worker *worker)
+{
+	return worker->report.successes >= STREAM_MIN && worker->report.run_seconds_mean < TINY_TASK_SECONDS;
 }
 
 static bool
@@ -80,6 +91,7 @@ static struct reported_values
 current_values(const struct worker *worker)
 {
 	const bool idle = worker->draining || worker->health.disk_full || health_is_unhealthy(worker);
+	const double extra_ms = report_is_streaming(worker) ? STREAM_EXTRA_MS : 0;
 	struct reported_values now = { .draining = worker->draining,
 		.disk_full = worker->health.disk_full,
 		.load = worker->load,
@@ -91,7 +103,8 @@ current_values(const struct worker *worker)
 		.clock_ahead_ms = worker->report.clock_ahead_ms };
 
 	if (!idle)
-		now.ahead = report_ahead(worker->self.slots, worker->report.took_ms, expected_run_seconds(worker));
+		now.ahead = report_ahead(worker->self.slots, worker->report.took_ms + extra_ms / ROUND_TRIP_FACTOR,
+		    expected_run_seconds(worker));
 	memcpy(now.unfit, worker->health.unfit, sizeof now.unfit);
 	return now;
 }

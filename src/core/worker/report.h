@@ -35,6 +35,7 @@ struct reports {
 	int64_t leap_ms;                      /* since when it is much more than that; 0 = it is not */
 	int64_t started_ms;                   /* when the last task started */
 	double run_seconds_mean;              /* smoothed; 0 = unknown */
+	uint64_t successes;                   /* consecutive ones, up to now */
 	double took_ms;                       /* smoothed latency of the multis that set the report */
 };
 
@@ -57,6 +58,8 @@ struct health {
 
 /* report.c */
 int report_ahead(int slots, double took_ms, double run_seconds);
+/* Whether the worker is completing a long series of very short tasks, so that their results should wait for more. */
+bool report_is_streaming(const struct worker *worker);
 void report_ran(struct worker *worker, const struct outcome *outcome);
 /* Builds the report for the given resolved claims. Its strings live as long as the plan. */
 void report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved);
