@@ -25,11 +25,15 @@
 
 #define DEFAULT_WEIGHT 100   /* cpu.weight of a new group */
 #define DEPTH_MAX 16         /* of the groups that a task has made and that are removed with its own */
+#define SPARES_MAX 256       /* more short tasks rarely end at once */
 #define PROCESSES_MAX "4096" /* of a task, threads counted: others can still start some when it makes more and more */
 
 struct cgroup {
 	int fd; /* of the group's directory */
 	char path[PATH_MAX];
+	uint64_t last_number;
+	uint64_t spares[SPARES_MAX]; /* numbers of sub-groups that can be reused */
+	int spare_count;
 	bool limits_processes;          /* the groups below it have the pids controller */
 	bool forbidden[UINT16_MAX + 1]; /* by port; the kernel attaches only 64 programs to a group */
 };
@@ -241,16 +245,6 @@ cgroup_contains(const struct cgroup *cgroup, pid_t pid)
 	return file_contains(AT_FDCWD, directory, "cgroup", part);
 }
 
-void
-cgroup_free(struct cgroup *cgroup)
-{
-	if (!cgroup)
-		return;
-	rmdir(cgroup->path);
-	close(cgroup->fd);
-	free(cgroup);
-}
-
 /* Runs a program at each bind(2) of that kind below the group: return port != the forbidden one. */
 static bool
 forbid_bind(int group, enum bpf_attach_type kind, int port)
@@ -445,6 +439,43 @@ cgroup_remove(struct cgroup *cgroup, const char *child)
 		return false;
 	remove_tree(cgroup->fd, child, 0);
 	return true;
+}
+
+uint64_t
+cgroup_next_number(struct cgroup *cgroup, bool may_reuse)
+{
+	return may_reuse && cgroup->spare_count > 0 ? cgroup->spares[--cgroup->spare_count] : ++cgroup->last_number;
+}
+
+bool
+cgroup_is_unused(const struct cgroup *cgroup, const char *child)
+{
+	struct stat stat;
+
+	return file_contains(cgroup->fd, child, "cgroup.events", "populated 0\nfrozen 0") &&
+	    fstatat(cgroup->fd, child, &stat, 0) == 0 && stat.st_nlink == 2;
+}
+
+void
+cgroup_release(struct cgroup *cgroup, uint64_t number, bool reuse)
+{
+	char child[24];
+
+	snprintf(child, sizeof child, "%llu", (unsigned long long)number);
+	if (reuse && cgroup->spare_count < SPARES_MAX)
+		cgroup->spares[cgroup->spare_count++] = number;
+	else
+		cgroup_remove(cgroup, child);
+}
+
+void
+cgroup_free(struct cgroup *cgroup)
+{
+	if (!cgroup)
+		return;
+	remove_tree(AT_FDCWD, cgroup->path, 0);
+	close(cgroup->fd);
+	free(cgroup);
 }
 
 bool

@@ -26,10 +26,19 @@ struct cgroup *cgroup_open(const char *name);
 bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
 /* Whether a process is in one of the sub-groups. */
 bool cgroup_contains(const struct cgroup *cgroup, pid_t pid);
-/* Removes the group when it is empty. */
+/* Removes the group and its sub-groups if they are empty. */
 void cgroup_free(struct cgroup *cgroup);
 /* Lets no process in its sub-groups listen at that port, which others in the system may. False with errno. */
 bool cgroup_forbid_port(struct cgroup *cgroup, int port);
+/*
+ * Returns the number, above 0, whose decimal form names the next sub-group. With may_reuse, this is one that was passed
+ * to cgroup_release(), if there is any: creating and removing a group is a large part of the cost of a short task.
+ */
+uint64_t cgroup_next_number(struct cgroup *cgroup, bool may_reuse);
+/* Whether the sub-group has neither processes nor groups below it. */
+bool cgroup_is_unused(const struct cgroup *cgroup, const char *child);
+/* Keeps an unused sub-group for reuse, or else removes it. Nothing may act on it any more. */
+void cgroup_release(struct cgroup *cgroup, uint64_t number, bool reuse);
 /* Makes the sub-group child; returns a descriptor for spawn.cgroup_fd, to be closed by the caller, or -1. */
 int cgroup_make(struct cgroup *cgroup, const char *child);
 /*

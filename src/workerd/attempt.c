@@ -41,6 +41,7 @@
 #define UNKILLABLE_POLLS 60 /* a process that outlives SIGKILL for so long hangs in the kernel */
 /* RLIMIT_DATA also counts writable pages that are never touched, such as most of the stack of each thread. */
 #define UNTOUCHED_MIB 128
+#define REUSE_GROUP_SECONDS 0.1   /* a longer task gains nothing from reusing a cgroup */
 #define CHDIR_MAX_S 30            /* includes opening the files for --stdout and --stderr */
 #define NOT_STARTED_DELAY_MS 1000 /* so a machine out of processes does not spin its tasks round */
 
@@ -661,10 +662,20 @@ count_members(const struct attempt *attempt)
 	return count;
 }
 
+/* A task that was short and uneventful has left nothing in its cgroup that could affect the next one. */
+static bool
+can_reuse_group(const struct attempt *attempt)
+{
+	return attempt->group[0] && attempt->default_group && attempt->status == 0 && !attempt->in_grace &&
+	    !attempt->killed && attempt->outcome.run_seconds < REUSE_GROUP_SECONDS &&
+	    cgroup_is_unused(attempt->host->cgroup, attempt->group);
+}
+
 bool
 attempt_clear(struct attempt *attempt)
 {
-	const bool empty = !attempt->group[0] || cgroup_remove(attempt->host->cgroup, attempt->group);
+	const bool reuse = attempt->orphans == 0 && can_reuse_group(attempt);
+	const bool empty = reuse || !attempt->group[0] || cgroup_remove(attempt->host->cgroup, attempt->group);
 	const bool had_orphans = attempt->in_grace && !attempt->stopping;
 
 	if (!empty)
@@ -681,7 +692,9 @@ attempt_clear(struct attempt *attempt)
 	termination_end(attempt->termination);
 	attempt->termination = NULL;
 	pack_files(attempt);
-	send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_REMOVE });
+	/* Until the watchdog has answered, it may still freeze or kill the group on behalf of this attempt. */
+	send_order(attempt,
+	    (struct watchdog_message){ .kind = WATCHDOG_REMOVE, .group = reuse ? attempt->group_number : 0 });
 	/* If the watchdog has killed processes, its report can arrive after their death. */
 	attempt->awaits_reports = (died_of_sigkill(attempt) || had_orphans) &&
 	    send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_PING });
@@ -859,14 +872,19 @@ limit_memory(struct attempt *attempt, struct spawn *wanted)
 static void
 create_cgroup(struct attempt *attempt, struct spawn *wanted)
 {
+	const struct need *need = &attempt->grant.need;
+
 	if (!attempt->host->cgroup)
 		return;
-	snprintf(attempt->group, sizeof attempt->group, "%llu", (unsigned long long)attempt->claim.n);
+	attempt->default_group = !amount_of(&need->resources, MEMORY) && need->slots == UNIT && wanted->nice == 0;
+	attempt->group_number = cgroup_next_number(attempt->host->cgroup, attempt->default_group);
+	snprintf(attempt->group, sizeof attempt->group, "%llu", (unsigned long long)attempt->group_number);
 	wanted->cgroup_fd = cgroup_make(attempt->host->cgroup, attempt->group);
 	/* Without a group the processes that the task leaves behind are found by their mark. */
 	if (wanted->cgroup_fd < 0) {
 		log_warning("task %s: no cgroup can be made for it: %s", attempt->id, strerror(errno));
 		attempt->group[0] = '\0';
+		attempt->group_number = 0;
 	}
 }
 
@@ -878,7 +896,7 @@ register_with_watchdog(const struct attempt *attempt)
 		   (struct watchdog_message){
 		       .kind = WATCHDOG_ADD,
 		       .exclusive = attempt->exclusive,
-		       .has_cgroup = attempt->group[0] != '\0',
+		       .group = attempt->group_number,
 		       .lease = attempt->host->lease,
 		       .at_ms = clock_boot_ms() + 1, /* rounded up */
 		       .time_limit_ms = attempt->spec.time_limit_ms,

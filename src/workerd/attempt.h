@@ -105,12 +105,14 @@ struct attempt {
 	struct timer *delay; /* see attempt_delay_end() */
 
 	/* Its processes. */
-	pid_t pid;         /* also of its group and session; 0 when nothing was started */
-	uint64_t mark;     /* of all its processes: io/process.h */
-	uid_t only_uid;    /* the user of all its processes; (uid_t)-1 = they can have any */
-	char group[24];    /* name of its cgroup, "" = none */
-	double started;    /* clock_boot_seconds() */
-	bool in_container; /* the main process is the image-command */
+	pid_t pid;             /* also of its group and session; 0 when nothing was started */
+	uint64_t mark;         /* of all its processes: io/process.h */
+	uid_t only_uid;        /* the user of all its processes; (uid_t)-1 = they can have any */
+	char group[24];        /* name of its cgroup, "" = none */
+	uint64_t group_number; /* that name as a number; 0 = none */
+	bool default_group;    /* the cgroup has no settings of its own, so other tasks may use it before and after */
+	double started;        /* clock_boot_seconds() */
+	bool in_container;     /* the main process is the image-command */
 	bool paused;
 	int orphans; /* CLEARING: processes that were found in the last check */
 

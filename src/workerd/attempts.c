@@ -117,9 +117,12 @@ attempts_fence(struct attempts *attempts)
 static void
 on_report(void *context, const struct watchdog_message *report)
 {
-	struct attempt *attempt = attempts_find(context, report->n);
+	const struct attempts *attempts = context;
+	struct attempt *attempt = attempts_find(attempts, report->n);
 
-	if (attempt && attempt->pid && attempt->phase != ATTEMPT_ENDED)
+	if (report->kind == WATCHDOG_RELEASED)
+		cgroup_release(attempts->host.cgroup, report->group, report->reusable);
+	else if (attempt && attempt->pid && attempt->phase != ATTEMPT_ENDED)
 		attempt_on_report(attempt, report);
 }
 

@@ -160,12 +160,12 @@ add_entry(const struct watchdog_message *order)
 {
 	struct entry *entry = calloc(1, sizeof *entry);
 
-	if (!entry || (order->has_cgroup && !watchdog.cgroup))
+	if (!entry || (order->group && !watchdog.cgroup))
 		exit_killing_all(EXIT_SYSTEM);
 	renew_lease(&order->lease);
 	entry->n = order->n;
-	if (order->has_cgroup)
-		snprintf(entry->group, sizeof entry->group, "%llu", (unsigned long long)order->n);
+	if (order->group)
+		snprintf(entry->group, sizeof entry->group, "%llu", (unsigned long long)order->group);
 	entry->deadlines = deadlines_new(order->exclusive);
 	/* Pausing is enabled later: a process that is born frozen would block the runner, which waits for its pid. */
 	deadlines_start(&entry->deadlines, order->at_ms, order->time_limit_ms, order->grace_ms, 0);
@@ -232,6 +232,10 @@ on_order(void *context, const char *data, size_t len)
 		set_limit(entry, &order);
 		break;
 	case WATCHDOG_REMOVE:
+		if (order.group)
+			send_report(&(struct watchdog_message){ .kind = WATCHDOG_RELEASED,
+			    .group = order.group,
+			    .reusable = entry->deadlines.state == RUN_ACTIVE });
 		HASH_DEL(watchdog.entries, entry);
 		free(entry);
 		return;

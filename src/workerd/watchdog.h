@@ -26,13 +26,13 @@
 
 enum watchdog_kind {
 	/* Orders of the runner: */
-	WATCHDOG_ADD,     /* it gets a process at at_ms: exclusive, has_cgroup, lease, time_limit_ms, grace_ms */
+	WATCHDOG_ADD,     /* it gets a process at at_ms: exclusive, group, lease, time_limit_ms, grace_ms */
 	WATCHDOG_STARTED, /* it has one: pid, pause_limit_ms */
 	WATCHDOG_REAPING, /* its main process has ended, and pid is about to become invalid */
 	WATCHDOG_STOP,    /* kill it at at_ms, or at once if it is paused */
 	WATCHDOG_THAW,    /* resume it: lease */
 	WATCHDOG_LIMIT,   /* replace its time limit: time_limit_ms */
-	WATCHDOG_REMOVE,  /* all its processes are gone */
+	WATCHDOG_REMOVE,  /* all its processes are gone; with group, answer with WATCHDOG_RELEASED */
 	WATCHDOG_PING,    /* answer with WATCHDOG_PONG and the same n, after all earlier reports */
 	/* Reports of the watchdog: */
 	WATCHDOG_TIMEOUT,       /* the time limit is reached, and the kill grace has begun */
@@ -42,6 +42,7 @@ enum watchdog_kind {
 	WATCHDOG_LIMIT_REFUSED, /* it is already being stopped */
 	WATCHDOG_KILLED,        /* its kill grace is over, or it was stopped while paused: paused_ms */
 	WATCHDOG_FENCED,        /* it was killed because it had no lease: paused_ms */
+	WATCHDOG_RELEASED, /* the watchdog will not touch group again; reusable if it has not frozen or killed it */
 	WATCHDOG_PONG,
 };
 
@@ -49,8 +50,9 @@ enum watchdog_kind {
 struct watchdog_message {
 	enum watchdog_kind kind;
 	pid_t pid;
-	uint64_t n; /* claim number of the attempt */
-	int exclusive, has_cgroup;
+	uint64_t n;     /* claim number of the attempt */
+	uint64_t group; /* number of its cgroup; 0 = none */
+	int exclusive, reusable;
 	struct lease lease;
 	int64_t at_ms;
 	int64_t time_limit_ms, grace_ms, pause_limit_ms;

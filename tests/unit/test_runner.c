@@ -1608,6 +1608,31 @@ START_TEST(cgroup_removed)
 }
 END_TEST
 
+static char *
+run_and_get_cgroup(const char *script)
+{
+	const struct outcome outcome = run(arena_printf(&arena, "grep ^0:: /proc/self/cgroup; %s", script));
+
+	return arena_copy(&arena, outcome.tail, outcome.tail_len);
+}
+
+START_TEST(cgroup_reuse)
+{
+	const char *failed = run_and_get_cgroup("exit 1"), *slow = run_and_get_cgroup("sleep 0.1"), *seen = "";
+
+	/* On a busy machine, many attempts may be too slow to count as short. */
+	for (;;) {
+		const char *group = run_and_get_cgroup("");
+
+		ck_assert_str_ne(group, failed);
+		ck_assert_str_ne(group, slow);
+		if (strstr(seen, group))
+			break;
+		seen = arena_printf(&arena, "%s%s", seen, group);
+	}
+}
+END_TEST
+
 /* No runner, no task: the kernel kills the main process. */
 START_TEST(runner_dies)
 {
@@ -1755,10 +1780,11 @@ main(int argc, char **argv)
 		tcase_add_test(both, watchdog_hangs);
 	}
 	if (can_make_cgroup()) {
+		tcase_add_test(pausing, cgroup_reuse);
 		tcase_add_test(pausing, pause_and_thaw);
 		tcase_add_loop_test(pausing, killed_while_paused, 0, 2);
 	} else {
-		print_skipped("pause_and_thaw, killed_while_paused", "needs a writable cgroup v2");
+		print_skipped("cgroup_reuse, pause_and_thaw, killed_while_paused", "needs a writable cgroup v2");
 	}
 	if (can_switch_user())
 		tcase_add_test(others, coordinator_lies);
