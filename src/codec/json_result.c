@@ -230,7 +230,8 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
 	FIELD(rec_result, "submitter", submitter), FIELD(rec_result, "command", command),
-	FIELD(rec_result, "held", held), FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
+	FIELD(rec_result, "hook_of", hook_of), FIELD(rec_result, "held", held),
+	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
 	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), END };
 
 /* ---- retry records ---- */

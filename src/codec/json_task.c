@@ -791,7 +791,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	if (!ok)
 		spec.hooks = (struct hooks){ 0 };
 	/* Also for an invalid hook task, or the hooks of its queue would fire in a loop. */
-	spec.hooks.is_hook = spec.hook_of != NULL;
+	spec.hooks.hook_of = spec.hook_of;
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
 	if (task->invalid)

@@ -144,7 +144,8 @@
 	    .name = "idempotency-key", .argument = "TEXT", .help = "a second submit with the same TEXT adds nothing") \
 	INTERNAL("hold", (.read = read_hold)) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
-	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of))) \
+	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = name_ok, \
+	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
 	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \

@@ -32,10 +32,11 @@ class Hooks(unittest.TestCase):
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)
             cluster.ready(1)
-            cluster.submit("--name=killer", "--on-fail=" + hook, "--shell=echo last words; kill -9 %d; exit 3" % cluster.leader_pid())
+            cluster.submit("--name=killer", "--on-fail=" + hook, "--shell=echo last words; echo 42 >$ZKQ_RESULT_FILE; kill -9 %d; exit 3" % cluster.leader_pid())
             hook_id, event = self.events(cluster, ledger, 1)["killer"]
-            self.assertEqual((event["exit"], event["tail"], event["queue"], "task" in event), (3, "last words\n", "default", False))
+            self.assertEqual((event["exit"], event["tail"], event["result"], "task" in event), (3, "last words\n", "42\n", False))
             self.assertEqual(cluster.result(hook_id)["state"], "done")
+            self.assertIn("Hook of   " + event["id"], cluster.zkq("show", hook_id).stdout)
 
             self.assertEqual(cluster.zkq("queue", "set", "--max-running=1", "--on-end=" + hook, "default").returncode, 0)
             self.assertIn("on_end=echo", cluster.zkq("queue", "show", "default").stdout)

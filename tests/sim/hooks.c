@@ -95,7 +95,7 @@ check_end(struct check *check, const struct change *change, const struct node *n
 		return;
 	const enum task_state state = record.result.outcome.state;
 	const bool silent =
-	    state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED || (hooks && hooks->is_hook);
+	    state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_DISCARDED || (hooks && hooks->hook_of);
 	const bool fires = hooks && !silent &&
 	    (hooks->on_end || (state == STATE_DONE ? hooks->on_done != NULL : hooks->on_fail || hooks->notify_count));
 

@@ -1528,6 +1528,34 @@ START_TEST(parser_without_memory_aborts)
 }
 END_TEST
 
+/* A digest survives being stored, and its task has the class that the leader creates for it. */
+START_TEST(hook_records)
+{
+	const char *events = "{\"event\":\"missed\",\"schedule\":\"s\"}\n{\"event\":\"ended\",\"tail\":\"a\\nb\"}\n";
+	const struct record digest = { .kind = REC_HOOK,
+		.hook = { .targets = { "mailto:a" }, .target_count = 1, .events = events, .omitted = 7 } };
+	const struct hook_task contents = { .target = "mailto:a", .input = events, .subject = "schedule s" };
+	struct arena memory = { 0 };
+	struct record stored, task;
+	const char *why;
+	size_t len;
+
+	const char *text = record_encode(&memory, &digest, &len);
+	ck_assert(record_decode(&memory, REC_HOOK, text, len, &stored, &why));
+	ck_assert_str_eq(stored.hook.events, events);
+	ck_assert_str_eq(stored.hook.subject, "schedule s");
+	ck_assert(stored.hook.event_count == 2 && stored.hook.omitted == 7);
+	text = record_encode(&memory, &(struct record){ .kind = REC_TASK, .task.hook_task = &contents }, &len);
+	record_decode(&memory, REC_TASK, text, len, &task, &why);
+	ck_assert_ptr_null(task.task.invalid);
+	ck_assert_str_eq(task.task.class_text, stored.hook.class_text);
+	ck_assert_uint_eq(task.task.class_hash, stored.hook.class_hash);
+	ck_assert_int_eq(task.task.policy->retries, NOTIFY_RETRIES);
+	ck_assert(!record_decode(&memory, REC_HOOK, "{\"events\":[1]}", 14, &stored, &why));
+	arena_free(&memory);
+}
+END_TEST
+
 int
 main(void)
 {
@@ -1566,6 +1594,7 @@ main(void)
 	tcase_add_test(cases, batches);
 	tcase_add_test(cases, garbage);
 	tcase_add_test(cases, changed_bytes);
+	tcase_add_test(cases, hook_records);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

@@ -243,7 +243,7 @@ START_TEST(at_most_once)
 {
 	static const char once[] = "{\"v\":1,\"mode\":\"at-most-once\",\"on_lost\":\"requeue\",\"crash_limit\":5}";
 
-	add("queues/default/tasks/2/" NAME_A, "{\"v\":1,\"argv\":[\"x\"],\"name\":\"n\"}", 0);
+	add("queues/default/tasks/2/" NAME_A, "{\"v\":1,\"argv\":[\"x\"],\"name\":\"n\",\"on_fail\":\"y\"}", 0);
 	struct dump *claim = add(CLAIM_A, NULL, 0);
 	add("queues/default/classes/00000000deadbeef", once, 0);
 	make();
@@ -256,6 +256,7 @@ START_TEST(at_most_once)
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"state\":\"lost\"");
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"name\":\"n\"");
 	expect_data("queues/default/done/2/aaaaaaaaaaaa", "\"attempt\":3");
+	expect_data("queues/default/hooks/2.aaaaaaaaaaaa", "\"commands\":[\"y\"]");
 }
 END_TEST
 

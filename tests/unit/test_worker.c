@@ -417,6 +417,29 @@ START_TEST(registers_starts_finishes)
 }
 END_TEST
 
+/* The record of the queue is read once, and again after it has changed. A result waits for that. */
+START_TEST(hooks_of_the_queue)
+{
+	struct core_event changed = { .kind = EV_WATCH, .watch.node = node_of_queue(NODE_QUEUE, "default") };
+
+	answers_queue = true;
+	register_first();
+	run_one(1, "aaaaaaaaaaaa");
+	answer_record(NODE_QUEUE, &(struct record){ .kind = REC_QUEUE }, 0, 0);
+	ended(1, STATE_FAILED, END_NONE, 2.0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_HOOK), 0);
+	answer(REQ_MULTI, NODE_RESULT, RC_OK);
+	run_one(2, "bbbbbbbbbbbb");
+	ck_assert_int_lt(open_request(REQ_GET, NODE_QUEUE), 0);
+	step(&changed);
+	ended(2, STATE_FAILED, END_NONE, 2.0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
+	answer_record(NODE_QUEUE, &(struct record){ .kind = REC_QUEUE, .queue.hooks.on_fail = "alert" }, 1, 0);
+	const struct pending multi = take(REQ_MULTI, NODE_RESULT);
+	ck_assert_str_eq(op_of(&multi.request, OP_CREATE, NODE_HOOK)->record->hook.commands[0], "alert");
+}
+END_TEST
+
 /* Somebody deletes the claim of a running task. The leader is told, or the task would hang: it does not list the
  * folder. But only when nothing of the attempt runs any more, as the task is then assigned again. */
 START_TEST(claim_deleted_by_hand)
@@ -2715,6 +2738,7 @@ main(void)
 
 	tcase_add_checked_fixture(tests, set_up, tear_down);
 	tcase_add_test(tests, registers_starts_finishes);
+	tcase_add_test(tests, hooks_of_the_queue);
 	tcase_add_test(tests, lost_finish_that_was_applied);
 	tcase_add_test(tests, lost_finish_that_was_not_applied);
 	tcase_add_test(tests, session_lost_and_claim_revoked);

@@ -193,6 +193,7 @@ print_task(const json_t *task, bool first)
 	if (!json_object_get(task, "task")) {
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
+		print_text("Hook of", "", task, "hook_of");
 	}
 	if (get_real(task, "time_limit_seconds") > 0)
 		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));

@@ -20,7 +20,7 @@ struct hooks {
 	int notify_count;
 	/* Only for a task: */
 	const char *schedule; /* the schedule that created it, or NULL */
-	bool is_hook;         /* it is a hook task, whose end fires nothing */
+	const char *hook_of;  /* what a hook task is for, else NULL; the end of a hook task fires nothing */
 };
 
 /* The contents of a hook task, from which the codec makes its JSON. */

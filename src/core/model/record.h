@@ -208,6 +208,7 @@ struct rec_result {
 	struct fence fence;              /* zero = never assigned */
 	const char *worker;              /* NULL = none */
 	const char *name;                /* label of the task, may be NULL */
+	const char *hook_of;             /* as in struct hooks */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *by;                  /* who wrote this record: "worker w1", "dispatcher d1" */
 	const char *cancelled_by;        /* who asked for the cancel: "anna@desk3"; NULL = unknown, or not cancelled */

@@ -182,6 +182,7 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->name = arena_string(arena, result->name);
 	copy->submitter = arena_string(arena, result->submitter);
 	copy->command = arena_string(arena, result->command);
+	copy->hook_of = arena_string(arena, result->hook_of);
 	copy->by = arena_string(arena, result->by);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);

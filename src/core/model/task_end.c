@@ -13,7 +13,7 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
 	struct arena *arena = &plan->arena;
 
-	if ((!failed && state != STATE_DONE) || (end->task_hooks && end->task_hooks->is_hook))
+	if ((!failed && state != STATE_DONE) || (end->task_hooks && end->task_hooks->hook_of))
 		return;
 	struct record record = { .kind = REC_HOOK, .hook.state = state };
 	struct rec_hook *hook = &record.hook;
@@ -55,6 +55,8 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 
 	assert(outcome->state >= STATE_DONE && outcome->state < STATES);
 	outcome->reason = end_reason_text(outcome->reason_code, outcome->reason);
+	if (end->task_hooks)
+		record.result.hook_of = arena_string(&plan->arena, end->task_hooks->hook_of);
 	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
 	if (end->task_hooks || end->queue_hooks)
 		add_hook_record(plan, multi, end, &record.result);

@@ -113,6 +113,7 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	describe_outcome(task, outcome);
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
+	put_string(task, "hook_of", result->hook_of);
 	put_string(task, "submitter",
 	    result->submitter ? result->submitter : get_string(json_object_get(task, "task"), "by"));
 	return task;
