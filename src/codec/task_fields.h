@@ -151,7 +151,8 @@
 	INTERNAL("final", (MEMBER(FIELD_BOOL, final))) \
 	INTERNAL("job_files", (MEMBER(FIELD_BOOL, job_files))) \
 	INTERNAL("retry_of", (MEMBER(FIELD_STRING, retry_of))) \
-	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of))) \
+	INTERNAL("hook_of", (MEMBER(FIELD_STRING, hook_of), .ok = name_ok, \
+	    .phrase = "must be at most 128 bytes without control characters")) \
 	INTERNAL("hook_name", (MEMBER(FIELD_STRING, hook_name))) \
 	INTERNAL("hook_state", (MEMBER(FIELD_STRING, hook_state))) \
 	INTERNAL("schedule", (MEMBER(FIELD_STRING, schedule))) \
