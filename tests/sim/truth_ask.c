@@ -12,6 +12,7 @@
 #include "core/observer.h"
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
@@ -95,6 +96,8 @@ ask_leader(struct truth *truth, struct tree *tree, const struct task *task)
 {
 	struct said *said = find_said(truth, task);
 
+	/* The tree does not show which members the leader has admitted while they wait for a worker. */
+	truth->misled |= task->phase == TASK_GATED && task->job->open && task->job->admitted > task->job->claimed;
 	if (said)
 		said->leader = waiting_reason(tree, task);
 	else
