@@ -156,9 +156,8 @@ class Cancel(unittest.TestCase):
             first.kill()
             cluster.wait(lambda: not cluster.candidates(), 20, "its session is over")
             more = cluster.submit_many([{**task, "name": "more"}] * 300)
-            batches = {one.rpartition("x")[0] for one in more}
             self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id", "-s", "waiting").stdout.split(), more)
-            for command, chosen, field in (("hold", ["-"], "hold"), ("update", ["-p9", *batches], "priority"),
+            for command, chosen, field in (("hold", ["-"], "hold"), ("update", ["-p9", *more], "priority"),
                                            ("cancel", ["--name=m[o]*", "--queue=default"], "end")):
                 done = cluster.zkq(command, *chosen, text="\n".join(more))
                 self.assertEqual((done.returncode, done.stdout.count("requested")), (75, 300), done.stderr[:500])

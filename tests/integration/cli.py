@@ -562,7 +562,7 @@ def cancelling():
                                             "default.1.hhhhhhhhhhhh", "default.1.zzzzzzzzzzzz"]), 1,
            out="", err="zkq-cancel: default.1.zzzzzzzzzzzz: no such task, or its result was removed by retention\n")
     batch = "\ndefault.1.nnnnnnnnnnnnx0|x|failed|2|||\ndefault.1.nnnnnnnnnnnnx1|x|cancelled||||"
-    expect("cancel: a batch", run(["cancel", "default.1.aaaaaaaaaaaa", "default.1.nnnnnnnnnnnn",
+    expect("cancel: several", run(["cancel", "default.1.aaaaaaaaaaaa", "default.1.nnnnnnnnnnnnx0", "default.1.nnnnnnnnnnnnx1",
                                    "default.1.cccccccccccc"], tasks=TASKS + batch), 1,
            out="default.1.aaaaaaaaaaaa  already DONE (exit 0)\ndefault.1.nnnnnnnnnnnnx0  already FAILED (exit 2)\n"
            "default.1.nnnnnnnnnnnnx1  already CANCELLED\n"

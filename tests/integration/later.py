@@ -77,7 +77,7 @@ class Later(unittest.TestCase):
             cluster.audit()
 
     def test_pipeline_commands(self):
-        """Batches as dependencies in a file, the retry of a pipeline, update --no-deps, and repeated idempotency keys."""
+        """Dependencies in a file, the retry of a pipeline, update --no-deps, and repeated idempotency keys."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -90,13 +90,14 @@ class Later(unittest.TestCase):
                 self.assertIn(message, done.stderr)
 
             small = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 2)
-            large = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 101)[0][:-2]
-            cleanup, = cluster.submit_many([{"noop": True, "after_any": [small[0][:-2]]}])
+            large = cluster.submit("--hold", "--stream=-", text='{"noop":true}\n' * 101)
+            cleanup, = cluster.submit_many([{"noop": True, "after_any": small}])
             self.assertEqual(json.loads(cluster.zkq("show", "--json", cleanup).stdout)["items"][0]["task"]["after_any"], small)
             refused(1, "line 1: after: default.0.zzzzzzzzzzzz: no such task", "submit", "--stream=-",
                     text='{"noop":true,"after":["default.0.zzzzzzzzzzzz"]}')
-            refused(65, "has 101 tasks, but a task can wait for at most 100; use 'zkq wait %s && " % large, "submit", "--after", large, "true")
-            refused(65, "has 101 tasks", "submit", "--stream=-", text=json.dumps({"noop": True, "after": [large]}))
+            refused(65, "a task can wait for at most 100 others; submit them as one job", "submit",
+                    *("--after=" + one for one in large), "true")
+            refused(65, "at most 100 others", "submit", "--stream=-", text=json.dumps({"noop": True, "after": large}))
             refused(1, "still waits for other tasks", "update", "--start-at=now", cleanup)
             self.assertEqual(cluster.zkq("update", "--no-deps", cleanup).returncode, 0)
             self.assertEqual(cluster.result(cleanup)["state"], "done")

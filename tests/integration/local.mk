@@ -45,6 +45,7 @@ EXTRA_DIST += \
 	%D%/history.py \
 	%D%/holds.py \
 	%D%/hooks.py \
+	%D%/jobids.py \
 	%D%/keys.py \
 	%D%/kills.py \
 	%D%/later.py \

@@ -139,7 +139,7 @@ class Status(unittest.TestCase):
             for text in (token, token[:5], waits[:-4], "last"):
                 self.assertEqual(json.loads(cluster.zkq("show", "--json", text).stdout)["items"][0]["id"], waits, text)
             tasks = cluster.submit_many([{"argv": ["true"]}] * 30)
-            done = cluster.zkq("cancel", tasks[0].split(".")[2][:11])      # one more is the id of the batch, for all of them
+            done = cluster.zkq("cancel", tasks[0].split(".")[2][:11])
             self.assertEqual(done.returncode, 65, done.stderr)
             self.assertIn("30 ids begin like this: ", done.stderr)
             cluster.worker("w1", 2)
@@ -208,11 +208,6 @@ class Status(unittest.TestCase):
             self.assertLessEqual(requests, 2 * segments + 40)
             requests, _ = self.cost(cluster, "show", tasks[-1].split(".")[2], times=3)
             self.assertLessEqual(requests, 5 * segments + 50)
-            # The beginning that the tasks of a batch share stands for them all.
-            batch = tasks[-1].rpartition("x")[0]
-            for some in (batch, batch + "x", batch.split(".")[2]):
-                self.assertEqual(cluster.zkq("status", "--no-header", "-o", "id", some).stdout.split(),
-                                 [one for one in tasks if one.startswith(batch + "x")])
             answer = json.loads(cluster.zkq("status", "--json").stdout)
             self.assertEqual((len(answer["items"]), answer["matching"], answer["waiting"]), (count, count, count))
             self.assertEqual(json.loads(cluster.zkq("explain", "--json", tasks[-1]).stdout)["items"][0]["before"], count - 1)

@@ -1,0 +1,130 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The id of a job, and the numbers of its members, in the commands that take ids."""
+import json
+import os
+import unittest
+
+import stories
+from files import Client
+from stories import Cluster, Ledger
+
+# Arguments: the ledger and the index. Runs until the file LEDGER.go exists.
+GATED = 'trap \'echo usr1 $1 >> "$0"\' USR1; echo start $1 >> "$0"; until [ -e "$0.go" ]; do sleep 0.05; done'
+
+
+class JobIds(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster().__enter__()
+        cls.cluster.dispatcher("d1")
+        cls.cluster.worker("w1", 4)
+        cls.cluster.ready(1)
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def setUp(self):
+        self.client = Client(self.cluster, self.id())
+
+    def items(self, *arguments):
+        return json.loads(self.client.zkq(*arguments, "--json").stdout)["items"]
+
+    def wait_for_counts(self, job, **counts):
+        self.cluster.wait(lambda: counts.items() <= self.items("show", job)[0]["job"]["counts"].items(), 30, str(counts))
+
+    @stories.sanitized
+    def test_control_of_a_running_job(self):
+        zkq, ledger = self.client.zkq, Ledger(self.client.directory)
+        job = self.client.submit("--hold", "-n", "gated", "--array", "1-8%1", "--", "sh", "-c", GATED, ledger.path, "{}")
+        self.assertIn("zkq release " + job, zkq("explain", job).stdout)
+        zkq("release", job)
+        self.wait_for_counts(job, running=1)
+        self.assertRegex(zkq("status", "--no-header", "--name=gated").stdout,
+                         r"^%s .* RUNNING .* 0 of 8 done, 1 running, 7 waiting\n$" % job)
+        self.assertIn(job + "[2]", zkq("explain", job).stdout)
+        self.assertEqual(len(self.items("explain", job + "[*]")), 8)
+        zkq("update", "-j", "2", "last")
+        self.cluster.wait(lambda: len(ledger.lines()) == 2, 30, "two members run")
+        self.assertEqual(zkq("cancel", "--signal=USR1", job).stdout, job + "  2 members signalled\n")
+        self.cluster.wait(lambda: len(ledger.lines()) == 4, 30, "both have received the signal")
+        self.assertIn("6 members changed; 2 not", zkq("update", "-p", "7", job).stdout)
+        self.assertEqual([item["priority"] for item in self.items("status", job + "[2-3]")], [5, 7])
+        self.assertEqual(zkq("cancel", "last[8]").stdout, job + "[8]  cancelled\n")
+        self.assertIn("5 members have not started yet", zkq("logs", job, code=1).stderr)
+        self.assertIn("has not ended", zkq("retry", job, code=1).stderr)
+        zkq("hold", "--name=gated")
+        self.client.write("ledger.go", "")
+        self.wait_for_counts(job, done=2, running=0, waiting=5)
+        zkq("admin", "fsck")
+        zkq("cancel", job)
+        self.assertEqual(self.items("show", job)[0]["job"]["members"], {"cancelled": "3-8"})
+        again = zkq("retry", job).stdout.strip()
+        zkq("wait", again)
+        self.assertEqual(sorted(int(line[1]) for line in ledger.lines() if line[0] == "start"), list(range(1, 9)))
+
+    @stories.sanitized
+    def test_output_files_and_retry(self):
+        client, zkq = self.client, self.client.zkq
+        client.write("work.sh", '#!/bin/sh\necho out $1; [ $1 != 2 ] || [ -e "$2" ] || exit 3\n'
+                                'echo $1 > out.txt; printf r$1 > "$ZKQ_RESULT_FILE"\n')
+        job = client.submit("--array", "1-3", "--return", "out.txt", "./work.sh", "{}", client.path("fixed"))
+        merge = client.submit("--after", job, "true")
+        self.assertEqual(self.cluster.result(job)["state"], "failed")
+        self.assertEqual(zkq("logs", job + "[2-3]").stdout, "==> %s[2] <==\nout 2\n\n==> %s[3] <==\nout 3\n" % (job, job))
+        self.assertEqual(zkq("results", "--no-header", "-o", "id,state", job).stdout.split(),
+                         [job + "[1]", "DONE", job + "[2]", "FAILED", job + "[3]", "DONE"])
+        self.assertIn("failed: 2\n", zkq("show", job).stdout)
+        done = zkq("get", "-C", "all", job, code=1)
+        self.assertEqual(done.stdout, "1/out.txt\n3/out.txt\n")
+        self.assertIn("1 of 3 members did not succeed", done.stderr)
+        self.assertEqual(zkq("get", job + "[3]").stdout, "out.txt\n")
+        self.assertEqual(zkq("get", "--result", job + "[1,3]").stdout, "r1\nr3\n")
+        # The retry of a member gets the script of its job, and fails again.
+        self.assertEqual(self.cluster.result(zkq("retry", job + "[2]").stdout.strip())["exit"], 3)
+        client.write("fixed", "")
+        again, new_merge = zkq("retry", job).stdout.split()
+        zkq("wait", new_merge)
+        self.assertEqual(self.items("show", merge)[0]["retried_as"], new_merge)
+        zkq("get", "-C", "all", again)
+        self.assertEqual([client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
+                         ["1\n", "2\n", "3\n"])
+
+
+class LargeJob(unittest.TestCase):
+    @stories.slow
+    def test_several_pages(self):
+        """More members than one page has. No worker is needed."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            client = Client(cluster, "user")
+            job = client.submit("--array", "1-25000", "--", "echo", "{}")
+            self.assertEqual(client.zkq("update", "-p", "7", job).stdout, job + "  25000 members changed\n")
+            self.assertEqual(client.zkq("cancel", job + "[2-22001]").stdout.count("  cancelled\n"), 22000)
+            client.zkq("cancel", "--timeout=2m", job)
+            self.assertIn("25000 of 25000 tasks did not succeed", client.zkq("wait", job + "[*]", code=125).stderr)
+            self.assertEqual(client.zkq("results", "--no-header", "-o", "id", job).stdout.split(),
+                             ["%s[%d]" % (job, number) for number in range(1, 25001)])
+            again = client.zkq("retry", job).stdout.strip()
+            self.assertEqual(client.zkq("status", "--no-header", "-o", "command", again + "[24999]").stdout, "echo 24999\n")
+
+    @stories.slow
+    def test_export_and_import(self):
+        """A job continues in another tree, and a failure from before the export still counts."""
+        with Cluster() as old, Cluster() as new:
+            old.dispatcher("d1")
+            old.worker("w1", 2)
+            old.ready(1)
+            client = Client(old, "user")
+            job = client.submit("--array", "1-4%1", "--", "sh", "-c",
+                                '[ $1 != 1 ] || exit 1; until [ $1 = 2 ] || [ -e "$0" ]; do sleep 0.05; done', client.path("go"), "{}")
+            client.zkq("wait", job + "[2]")
+            client.zkq("admin", "export", "--file=export")
+            old.stop()
+            self.assertEqual(new.zkq("admin", "import", "--file=" + client.path("export")).returncode, 0)
+            client.write("go", "")
+            new.dispatcher("d2")
+            new.worker("w2", 2)
+            self.assertEqual(new.result(job)["job"]["counts"], {"done": 3, "failed": 1})
+            self.assertEqual(new.zkq("admin", "fsck").returncode, 0)
