@@ -129,7 +129,7 @@ follow_warn_of_orphans(const json_t *task)
 	if (get_bool(task, "orphans_killed"))
 		cli_message("%s: warning: processes that outlived the main process were killed, so their work may be "
 			    "incomplete; make the task wait for them (see ORPHANED PROCESSES in zkq(7))",
-		    get_string(task, "id"));
+		    TASK_ID(task));
 }
 
 static void
@@ -140,8 +140,8 @@ print_end(const json_t *task, const char *name, bool with_output)
 
 	task_outcome(task, outcome);
 	with_output = with_output && *line;
-	cli_message("%s%s%s%s: %s%s%s%s%.200s", get_string(task, "id"), name ? " (" : "", name ? name : "",
-	    name ? ")" : "", task_state_title(task, title), *outcome ? ": " : "", outcome, with_output ? ": " : "",
+	cli_message("%s%s%s%s: %s%s%s%s%.200s", TASK_ID(task), name ? " (" : "", name ? name : "", name ? ")" : "",
+	    task_state_title(task, title), *outcome ? ": " : "", outcome, with_output ? ": " : "",
 	    with_output ? line : "");
 	free(line);
 }
