@@ -11,7 +11,6 @@
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
-#include "core/tree/waiting.h"
 
 #define READS_MAX 1000 /* at a time */
 #define TRIES 3        /* a queue may be made anew while it is read */
@@ -273,47 +272,12 @@ tree_snapshot_delayed_until(const struct tree_snapshot *look, const struct task 
 	return start_ms ? start_ms : task_is_early(tree, task) ? clock_now(tree) + task->seen_ms - tree->now_ms : 0;
 }
 
-/* Members precede their entry closely, so the search ends at the first earlier segment that has none of them. */
-struct task *
-tree_snapshot_next_member(const struct task *entry)
-{
-	const struct segment *segment = entry->segment;
-	struct task *next = NULL;
-	bool next_is_free = false;
-
-	while (segment) {
-		bool any = segment == entry->segment;
-
-		for (uint32_t i = segment->task_count; i-- > 0;) {
-			struct task *task = segment->tasks[i];
-
-			if (task == entry || strncmp(task->token, entry->token, TOKEN_LEN) != 0)
-				continue;
-			const enum task_state state = waiting_state(task);
-
-			any = true;
-			if (state == STATE_WAITING ||
-			    (!next_is_free && state != STATE_RUNNING && state != STATE_STOPPING))
-				next = task;
-			next_is_free |= state == STATE_WAITING;
-		}
-		segment = any && segment->seg > 0 ? segment_find(segment->queue, segment->seg - 1) : NULL;
-	}
-	return next;
-}
-
 enum reason
 tree_snapshot_reason(const struct tree_snapshot *look, const struct task *task)
 {
-	if (task->is_job && waiting_state(task) == STATE_WAITING &&
-	    observer_reason(look->observer, task) != REASON_CANCELLING) {
-		const struct task *member = tree_snapshot_next_member(task);
-
-		return member ? observer_reason(look->observer, member) : REASON_UNKNOWN;
-	}
 	const enum reason reason = observer_reason(look->observer, task);
 	const struct snapshot_report *report =
-	    reason == REASON_NONE ? tree_snapshot_report(look, task->aux.claim->worker) : NULL;
+	    reason == REASON_NONE && !task->is_job ? tree_snapshot_report(look, task->aux.claim->worker) : NULL;
 
 	return report && report_unstarted(&report->report, task->aux.claim->n) ? REASON_NOT_STARTED : reason;
 }

@@ -78,7 +78,5 @@ const struct snapshot_record *tree_snapshot_record(const struct tree_snapshot *l
 const char *tree_snapshot_unhealthy(const struct tree_snapshot *look, const struct worker *worker);
 /* Until when it is not to be started, by the servers' clock; 0 = it has a worker, or may start now. */
 int64_t tree_snapshot_delayed_until(const struct tree_snapshot *look, const struct task *task);
-/* Returns the first member of a job that has no worker, preferring one that waits only for its turn; or NULL. */
-struct task *tree_snapshot_next_member(const struct task *entry);
-/* Only within observer_evaluate(). The reason of a job that nothing else keeps waiting is that of its next member. */
+/* Only within observer_evaluate(). */
 enum reason tree_snapshot_reason(const struct tree_snapshot *look, const struct task *task);

@@ -13,6 +13,7 @@
 #include "core/tree/claim.h"
 #include "core/tree/class.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/match.h"
 #include "core/tree/queue.h"
 #include "core/tree/request.h"
@@ -301,7 +302,19 @@ find_remedy(struct arena *arena, const struct found_task *found)
 {
 	const enum reason reason = found->reason;
 	const char *to = condition_to(found->task);
+	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
+	char job_id[ID_MAX + 1] = "";
 
+	if (entry) {
+		const struct task_id id = task_id_of(entry->segment->queue->name, entry->segment->seg, entry->token);
+
+		id_write(&id, job_id);
+	}
+	if (entry && reason == REASON_JOB_LIMIT)
+		return arena_printf(arena, "another member of its job must end; or raise the limit: zkq update -j N %s",
+		    job_id);
+	if (entry && reason == REASON_HELD && !found->invalid && condition_holds(entry))
+		return arena_printf(arena, "the job must be released: zkq release %s", job_id);
 	if (reason == REASON_HELD && found->invalid)
 		return arena_printf(arena, "delete that znode, or let a newer dispatcher lead: %s", found->invalid);
 	/* These two remedies end in a command that needs an argument. */
@@ -424,7 +437,7 @@ explain_live_task(const struct found_task *found)
 	put_workers(&arena, found);
 	if (found->task->phase == TASK_CLAIMED) {
 		put_loss(found);
-	} else if (waiting_state(found->task) == STATE_WAITING) {
+	} else if (waiting_state(found->task) == STATE_WAITING && found->task->phase != TASK_GATED) {
 		put_position(found);
 		put_limits(found);
 		put_policy(found);
@@ -433,17 +446,18 @@ explain_live_task(const struct found_task *found)
 	arena_free(&arena);
 }
 
-/* A job that nothing else keeps waiting is explained by its next member, whose reason it has. */
+/* Unless the job itself waits for something, its next member explains it. */
 static void
 explain_job(const struct found_task *job)
 {
-	struct found_task member = { .snapshot = job->snapshot, .reason = job->reason };
+	struct found_task member = { .snapshot = job->snapshot, .task = job->next_member, .reason = job->next_reason };
+	const enum task_state state = waiting_state(job->task);
 	struct arena arena = { 0 };
 
-	if (waiting_state(job->task) != STATE_WAITING || job->reason == REASON_CANCELLING)
+	if ((state != STATE_WAITING && state != STATE_RUNNING) || job->reason == REASON_CANCELLING) {
 		put_string_or_null(job->object, "remedy", find_remedy(&arena, job));
-	else
-		member.task = tree_snapshot_next_member(job->task);
+		member.task = NULL;
+	}
 	arena_free(&arena);
 	if (!member.task)
 		return;

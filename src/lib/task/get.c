@@ -16,6 +16,7 @@
 #include "core/model/retry.h"
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/request.h"
 #include "core/tree/task.h"
 #include "core/tree/waiting.h"
@@ -365,6 +366,23 @@ fetch_claim_and_hold(struct chunk *chunk, const struct lookup *lookup)
 		fetch(chunk, lookup, claim_node(task->aux.claim), REC_STARTED);
 }
 
+/* Returns the first member that waits only for its turn, or else the first that no worker has, or NULL. */
+static struct task *
+find_next_member(const struct job *job)
+{
+	struct task *first = NULL;
+
+	for (uint32_t number = 0; number < job->block_count * MULTI_TASKS_MAX; number++) {
+		struct task *member = job_member(job, number);
+
+		if (member && waiting_state(member) == STATE_WAITING)
+			return member;
+		if (member && !first && member->phase != TASK_CLAIMED)
+			first = member;
+	}
+	return first;
+}
+
 /* The snapshot is newer than the listing of the segment, so a task can be missing from it. */
 static void
 find_in_snapshot(void *context)
@@ -381,6 +399,10 @@ find_in_snapshot(void *context)
 			found->reason = tree_snapshot_reason(chunk->snapshot, found->task);
 		else
 			lookup->place = PLACE_UNKNOWN;
+		if (chunk->inspect && found->task && found->task->is_job && found->task->job)
+			found->next_member = find_next_member(found->task->job);
+		if (found->next_member)
+			found->next_reason = tree_snapshot_reason(chunk->snapshot, found->next_member);
 	}
 }
 

@@ -29,6 +29,9 @@ struct found_task {
 	struct task *task;  /* in the snapshot; NULL if the task has ended or is in an inbox */
 	struct node node;   /* without task: the znode of the result, or in the inbox */
 	enum reason reason; /* unless it has ended */
+	/* Of a job: the member that would start next, or NULL, and why it waits. */
+	struct task *next_member;
+	enum reason next_reason;
 	struct rec_retry retry;
 	bool started;        /* its claim is marked as started */
 	const char *invalid; /* describes a condition or request of the task that the leader cannot handle, or NULL */

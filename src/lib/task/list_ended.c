@@ -254,6 +254,11 @@ list_rows(struct scan *scan)
 	for (int i = 0; i < scan->row_count; i++) {
 		json_t *task = scan->rows[is_newest_first(list) ? scan->row_count - 1 - i : i].task;
 
+		/* Whether it was retried was not known when it was examined. */
+		if (task && !filter_matches(&list->filter, task)) {
+			json_decref(task);
+			continue;
+		}
 		list->matching += task != NULL;
 		list->matching_ended += task != NULL;
 		if (task && error == ZKQ_OK && has_room(list)) {
