@@ -8,6 +8,7 @@ EXTRA_DIST += \
 	%D%/CuratorQueue.java \
 	%D%/RESULTS.md \
 	%D%/arena.py \
+	%D%/arrays.py \
 	%D%/large.py \
 	%D%/parts.py \
 	%D%/peers.py \

@@ -10,6 +10,7 @@ import tempfile
 import threading
 import time
 
+import arrays
 import large
 from arena import NOOP, STEP, Arena, order, processor_share, read_line, resident, stories, wait_until
 
@@ -304,5 +305,6 @@ def profile(table, quick):
 
 
 PARTS = {"throughput": throughput, "ensemble": ensemble, "processes": processes, "latency": latency, "neighbour": neighbour, "depth": depth,
-         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width, "peers": peers, "profile": profile}
+         "restart": restart, "failover": large.failover, "schedules": large.schedules, "width": width,
+         "array": arrays.array, "million": arrays.million, "peers": peers, "profile": profile}
 ASKED_FOR = {"profile"}     # not in --all
