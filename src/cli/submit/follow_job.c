@@ -285,7 +285,7 @@ report_job(bool bar)
 		return EXIT_SIGNAL + follow_interrupted();
 	if (state.incomplete)
 		return cli_fail(EXIT_OURS, "OutputIncomplete", state.id, false,
-		    "%s: the job ended with exit status %d, but the output or files of %d of its members are incomplete",
+		    "%s: the job ended with exit status %d, but the output or files of %d members are incomplete",
 		    state.id, code, state.incomplete);
 	return state.collided && code == EXIT_OK ? EXIT_OURS : code;
 }

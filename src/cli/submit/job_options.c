@@ -150,14 +150,17 @@ add_array(json_t *job, json_t *tasks)
 
 /* A command cannot distinguish a file name that starts with a dash from an option. */
 static void
-warn_about_dashes(const json_t *items, char **operands)
+warn_about_dashes(const json_t *items, const json_t *argv)
 {
-	bool guarded = !operands[0];
-	json_t *item;
+	bool guarded = false;
+	json_t *item, *value;
 	size_t i;
 
-	for (; *operands; operands++)
-		guarded |= strcmp(*operands, "--") == 0 || strchr(*operands + (**operands != '\0'), '{');
+	json_array_foreach (argv, i, value) {
+		const char *word = json_string_value(value);
+
+		guarded |= strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
+	}
 	json_array_foreach (guarded || settings.quiet ? NULL : items, i, item) {
 		const char *text = json_string_value(item);
 
@@ -171,7 +174,7 @@ warn_about_dashes(const json_t *items, char **operands)
 }
 
 static int
-add_items(char **operands, const json_t *defaults, json_t *tasks)
+add_items(const json_t *defaults, json_t *tasks)
 {
 	json_t *items = json_array();
 	const int code = job_input_read(&input, items);
@@ -179,7 +182,7 @@ add_items(char **operands, const json_t *defaults, json_t *tasks)
 	if (code == 0 && json_array_size(items)) {
 		add_value(tasks, json_pack("{sO}", "items", items));
 		files_warn_if_unsent(defaults, (char *[]){ (char *)json_string_value(json_array_get(items, 0)), NULL });
-		warn_about_dashes(items, operands);
+		warn_about_dashes(items, json_object_get(defaults, "argv"));
 	}
 	json_decref(items);
 	return code;
@@ -220,7 +223,7 @@ job_options_make(char **operands, json_t *job)
 		return code;
 	json_t *tasks = put_value(job, "tasks", json_array());
 	if (!array)
-		return each ? add_items(operands, defaults, tasks) : add_lines(job, tasks);
+		return each ? add_items(defaults, tasks) : add_lines(job, tasks);
 	add_array(job, tasks);
 	return 0;
 }

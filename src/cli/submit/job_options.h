@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job_options.h: the options that describe a job, shared by submit, run and cron. Functions that return an int return 0,
- * or the exit code after printing an error.
+ * job_options.h: the options that describe a job, shared by submit, run and cron. Functions that return an int return
+ * 0, or the exit code after printing an error.
  */
 #pragma once
 

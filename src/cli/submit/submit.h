@@ -15,8 +15,8 @@ enum submit_then {
 };
 
 /*
- * Submits the task or job that the options and the NULL-terminated operands describe. pass_stdin: send a file or pipe on
- * standard input with it. These three functions return the exit code.
+ * Submits the task or job that the options and the NULL-terminated operands describe. pass_stdin: send a file or pipe
+ * on standard input with it. These three functions return the exit code.
  */
 int submit_command(char **operands, enum submit_then then, bool pass_stdin);
 /* Submits a job that was made with job_options.h. */

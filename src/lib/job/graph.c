@@ -109,7 +109,7 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 			    key, text);
 		if (source && strcmp(key, "after_fail") == 0)
 			return reject(graph, vertex,
-			    "after_fail: takes only ids; to react to a failure of %s, give it on_fail or add a final task",
+			    "after_fail: takes only ids; to handle a failure of %s, use on_fail or a final task",
 			    text);
 		if (source && get_bool(source->given, "final") && !get_bool(vertex->given, "final"))
 			return reject(graph, vertex, "%s: %s is final, so only another final task can wait for it", key,
