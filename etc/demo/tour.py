@@ -162,22 +162,22 @@ def short(name):
     return os.path.relpath(os.path.join(BUILD, name))
 
 
-def batch(scratch):
+def job(scratch):
     chosen = folders()
     if not chosen:
         fail("no folders below /usr/share/doc")
     with open(os.path.join(BUILD, "tasks.jsonl"), "w", encoding="utf-8") as file:
         for path in chosen:
             file.write(json.dumps({"argv": ["sh", "-c", TASK, "sh", path, scratch]}) + "\n")
-    say("[4/4] a batch    %d tasks, each the checksum of a folder of /usr/share/doc;" % len(chosen))
+    say("[4/4] a job      %d tasks, each the checksum of a folder of /usr/share/doc;" % len(chosen))
     say("                 in the middle of it, two things are killed")
     say()
     began = time.monotonic()
-    if shown("zkq submit --stream=%s > %s" % (short("tasks.jsonl"), short("ids"))) != 0:
+    if shown("zkq submit --file=%s > %s" % (short("tasks.jsonl"), short("id"))) != 0:
         fail("zkq submit failed")
-    say("$ zkq wait - < %s" % short("ids"))
-    with open(os.path.join(BUILD, "ids"), encoding="ascii") as ids:
-        waiting = subprocess.Popen(["zkq", "wait", "--quiet", "-"], stdin=ids)
+    say("$ zkq wait - < %s" % short("id"))
+    with open(os.path.join(BUILD, "id"), encoding="ascii") as job_id:
+        waiting = subprocess.Popen(["zkq", "wait", "--quiet", "-"], stdin=job_id)
     starts = os.path.join(scratch, "starts")
     wait_for(lambda: len(count(starts)) >= len(chosen) // 4, 120, "a quarter of the tasks")
     worker, worker_killed = kill_worker()
@@ -190,7 +190,7 @@ def batch(scratch):
 
 def check(chosen, code, starts, at_once):
     """Every task has one result, the right one."""
-    line = "zkq results - < %s > %s" % (short("ids"), short("results.csv"))
+    line = "zkq results - < %s > %s" % (short("id"), short("results.csv"))
     if shown(line) != 0:
         fail("zkq results failed")
     with open(os.path.join(BUILD, "results.csv"), encoding="utf-8", newline="") as file:
@@ -235,7 +235,7 @@ def main():
     introduce()
     first_tasks()
     with tempfile.TemporaryDirectory(prefix="zkq-quickstart-") as scratch:
-        batch(scratch)
+        job(scratch)
     any_client()
     stay()
 

@@ -159,7 +159,8 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 	json_array_foreach (argv, i, value) {
 		const char *word = json_string_value(value);
 
-		guarded |= strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
+		guarded |=
+		    strcmp(word, "--") == 0 || strstr(word, " -- ") || strstr(word, "./{}") || strstr(word, "={}");
 	}
 	json_array_foreach (guarded || settings.quiet ? NULL : items, i, item) {
 		const char *text = json_string_value(item);

@@ -100,6 +100,8 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 
 	if (names && !json_is_array(names) && !json_is_null(names))
 		return reject(graph, vertex, "%s: must be an array of labels or ids, such as [\"extract\"]", key);
+	if (json_array_size(names) && get_bool(vertex->given, "final") && strcmp(key, "after_any") != 0)
+		return reject(graph, vertex, "%s: a final task runs in any case, so it can only have after_any", key);
 	json_array_foreach (names, i, name) {
 		const struct vertex *source = find_label(graph, name);
 		const char *text = json_string_value(name);
@@ -109,8 +111,7 @@ check_dependencies(const struct graph *graph, const struct vertex *vertex, const
 			    key, text);
 		if (source && strcmp(key, "after_fail") == 0)
 			return reject(graph, vertex,
-			    "after_fail: takes only ids; to handle a failure of %s, use on_fail or a final task",
-			    text);
+			    "after_fail: takes only ids; to handle a failure of %s, use on_fail or a final task", text);
 		if (source && get_bool(source->given, "final") && !get_bool(vertex->given, "final"))
 			return reject(graph, vertex, "%s: %s is final, so only another final task can wait for it", key,
 			    text);
@@ -175,6 +176,8 @@ apply_defaults(const struct graph *graph, json_t *given)
 		put_bool(task, "job_files", true);
 	}
 	drop_replaced_defaults(task, given);
+	if (get_bool(given, "final"))
+		json_object_del(task, "start_by");
 	put_string(task, "name", get_string(given, "label"));
 	json_object_foreach (given, key, value) {
 		json_t *base = json_object_get(task, key);
