@@ -289,12 +289,27 @@ print_failures(const char *id, json_t *groups)
 	free(sorted);
 }
 
+/* Returns why members did not run, or NULL if the counts say it all. */
+static const char *
+find_cause(const json_t *job, const struct totals *totals)
+{
+	const json_t *summary = json_object_get(job, "job");
+	const char *reason = get_string(job, "reason");
+
+	if (!has_string(job, "state", "failed"))
+		return reason && !has_string(job, "state", reason) ? reason : NULL;
+	if (get_int(json_object_get(summary, "counts"), "skipped", 0) == 0)
+		return NULL;
+	return totals->failed > get_int(summary, "max_fails", INT64_MAX) ? "it was stopped after too many failures"
+									 : NULL;
+}
+
 /* "default.4.p8f3k2m9q1za (gzip): FAILED: 1,990 done, 10 failed in 12s" */
 static void
 print_counts(const json_t *job, const struct totals *totals)
 {
 	const json_t *counts = json_object_get(json_object_get(job, "job"), "counts");
-	const char *name = get_string(job, "name"), *reason = get_string(job, "reason");
+	const char *name = get_string(job, "name"), *reason = find_cause(job, totals);
 	char text[LINE_SIZE] = "", title[32], number[NUMBER_SIZE], time[DURATION_SIZE];
 
 	for (size_t i = 0; i < END_STATES; i++) {

@@ -134,6 +134,8 @@ submit_warn_if_stuck(const char *id)
 	put_ms(request, "timeout_seconds", EXPLAIN_MS);
 	cli_try("task.explain", request, NULL, NULL, &reply);
 	const json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+	if (json_object_get(task, "next_member"))
+		task = json_object_get(task, "next_member");
 	if (json_is_array(json_object_get(task, "workers")) && !task_has_ended(task) && !get_string(task, "worker"))
 		warn_about_workers(id, task);
 }
@@ -333,17 +335,21 @@ submit_job(json_t *job, enum submit_then then)
 		.owner = then == SUBMIT_RUN,
 		.tag = options_given("tag"),
 		.keep_order = options_given("keep-order") };
+	const json_t *tasks = json_object_get(job, "tasks");
 	static char id[ZKQ_ID_SIZE];
 	json_t *reply;
 
 	/* As for xargs -r and GNU parallel, having nothing to do is a success. */
-	if (json_array_size(json_object_get(job, "tasks")) == 0) {
+	if (tasks && json_array_size(tasks) == 0) {
 		if (!settings.quiet)
 			cli_message("the input is empty, so no job was submitted");
 		return EXIT_OK;
 	}
 	if (then == SUBMIT_DRY)
 		return preview_job(job);
+	if (watch.output && get_string(json_object_get(job, "defaults"), "restart"))
+		return cli_usage("the output of a member is shown when it ends, which a service never does; use "
+				 "zkq submit, and then zkq logs -f");
 	json_t *request = json_pack("{ss sO sb sb}", "queue", task_options_queue(), "job", job, "hold", hold, "members",
 	    follow_job_needs_members(job, &watch));
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
