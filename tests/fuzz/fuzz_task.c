@@ -99,6 +99,11 @@ batch(struct arena *arena, const char *text, size_t size)
 		MUST(why && *why);
 		return;
 	}
+	/* The block of a job is expanded, and never written again. */
+	for (int i = 0; *text == '{' && i < MULTI_TASKS_MAX; i++)
+		MUST(record.batch.tasks[i].text || record.batch.tasks[i].invalid);
+	if (*text == '{')
+		return;
 	const char *written = record_encode(arena, &record, &len);
 	MUST(written && record_decode(arena, REC_BATCH, written, len, &again, &why));
 	MUST(again.batch.count == record.batch.count && record.batch.count <= MULTI_TASKS_MAX);

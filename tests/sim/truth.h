@@ -29,7 +29,7 @@ struct truth {
 	struct said *list; /* all tasks that have not ended, as the observer has read them */
 	int count, room;
 	bool led;         /* the leader has run a round; else it knows nothing of tasks that wait for a worker */
-	bool misled;      /* it knows a task that is not there: a person has deleted it */
+	bool misled;      /* it knows what the tree does not show, such as a task that a person has deleted */
 	bool lost_spread; /* a lost worker has a task with a spread: only a leader may remember where that worker is */
 	struct observer *observer; /* while it is asked: */
 	bool whole;                /* ... for observer, else for part */

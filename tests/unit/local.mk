@@ -48,6 +48,7 @@ UNIT_TESTS = \
 	%D%/test_secrets \
 	%D%/test_session \
 	%D%/test_spawn \
+	%D%/test_stage \
 	%D%/test_submitter \
 	%D%/test_terminal \
 	%D%/test_trust \

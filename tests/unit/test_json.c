@@ -615,14 +615,14 @@ START_TEST(requests)
 	struct record again,
 	    all = { .kind = REC_REQUEST,
 		    .request = {
-			true, 10, 1, 9, 60000, NOW, false, "node09", tasks, 2, NULL, "anna@desk3", "why", NOW } };
+			true, 10, 1, 9, 60000, NOW, false, 8, "node09", tasks, 2, NULL, "anna@desk3", "why", NOW } };
 	struct record nothing = { .kind = REC_REQUEST, .request = REQUEST_NOTHING };
 	struct record least = { .kind = REC_REQUEST,
 		.request = { .hold = 0, .priority = 0, .time_limit_ms = 0, .worker = "" } };
 	const char *why;
 
 	round_trip(&all, &again,
-	    "{\"v\":1,\"end\":\"cancelled\",\"hold\":true,\"start_at\":\"2026-11-20T08:31:02.114Z\",\"worker\":"
+	    "{\"v\":1,\"end\":\"cancelled\",\"hold\":true,\"start_at\":\"2026-11-20T08:31:02.114Z\",\"max_running\":8,\"worker\":"
 	    "\"node09\","
 	    "\"tasks\":[\"k3v9q7xa2m4t\",\"k3v9q7xa2m4tx7\"],\"priority\":9,\"signal\":10,\"time_limit\":60.0,"
 	    "\"by\":\"anna@desk3\",\"reason\":\"why\",\"at\":\"2026-11-20T08:31:02.114Z\"}");

@@ -384,7 +384,7 @@ START_TEST(every_size_of_buffer)
 	root[0] = '/';
 	root[ROOT_MAX] = worker[WORKER_NAME_MAX] = queue[QUEUE_NAME_MAX] = '\0';
 	ck_assert(root_ok(root));
-	struct task_name name = { 9, true, UINT64_MAX, UINT64_MAX, "k3v9q7xa2m4tx249", INT32_MAX };
+	struct task_name name = { 9, true, false, UINT64_MAX, UINT64_MAX, "k3v9q7xa2m4t_9999999", INT32_MAX };
 	node = node_claim(worker, "abcdefgh", UINT64_MAX, queue, UINT32_MAX - 1, &name, UINT32_MAX,
 	    (struct fence){ UINT64_MAX, UINT64_MAX });
 	struct node again;
@@ -418,7 +418,7 @@ START_TEST(ids)
 	ck_assert_uint_eq(id.seg, 4);
 	id_write(&id, text);
 	ck_assert_str_eq(text, "render.4.k3v9q7xa2m4t");
-	const char *longest = "abcdefghijklmnopqrstuvwxyz012345.4294967294.k3v9q7xa2m4tx249";
+	const char *longest = "abcdefghijklmnopqrstuvwxyz012345.4294967294.k3v9q7xa2m4t_9999999";
 	ck_assert_uint_eq(strlen(longest), ID_MAX);
 	ck_assert(id_parse(longest, &id));
 	id_write(&id, text);
