@@ -379,11 +379,12 @@ class Judge:
         answers, states = {}, {}
         for submit in self.submits:
             answers[submit.answer] = answers.get(submit.answer, 0) + 1
-        for one in self.tasks:
+        accepted = [one for one, task in self.tasks.items() if task.state or not task.removed]
+        for one in accepted:
             state = self.results.get(one, {}).get("state")
             states[state] = states.get(state, 0) + 1
         summary = self.verdict.summary()
-        return {"tasks": len(self.tasks), "submits": answers, "states": states, "starts": len(self.attempts),
+        return {"tasks": len(accepted), "submits": answers, "states": states, "starts": len(self.attempts),
                 "cancels": sum(line["op"] == "cancel" and line["type"] == "ok" for line in self.history),
                 "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
                 "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
