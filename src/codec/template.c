@@ -14,6 +14,9 @@
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 
+#define OTHER_SHELLS "csh tcsh fish" /* whose quoting is not that of POSIX */
+#define SHELLS "sh ash bash rbash dash ksh mksh yash zsh " OTHER_SHELLS
+#define SHELL_WRAPPERS "su runuser sg flock" /* these take a user, a group or a lock file before -c */
 #define LITERAL_BRACE "{{}"
 #define NAME_MAX_BYTES 128 /* of the field "name" */
 #define NESTING_MAX 32     /* of quotes and parentheses in a script; deeper levels are not tracked */
@@ -176,16 +179,19 @@ is_one_of(const char *program, const char *names)
 	return false;
 }
 
-/* Returns the position of the script if argv[0] is a program that is given one with -c, or else 0. */
+static bool
+is_command_option(const char *word)
+{
+	return word[0] == '-' && (word[1] == '-' ? strcmp(word, "--command") == 0 : strchr(word, 'c') != NULL);
+}
+
+/* argv[0] is a shell. Returns the position of the script that it is given with -c, or 0. */
 static int
 find_script(const char *const *argv)
 {
-	/* These take a user, a group or a lock file, too. */
-	int operands = is_one_of(argv[0], "su runuser sg flock") ? 1 : 0;
+	int operands = is_one_of(argv[0], SHELL_WRAPPERS) ? 1 : 0;
 	bool has_c = false;
 
-	if (!operands && !is_one_of(argv[0], "sh ash bash dash ksh mksh zsh csh tcsh fish"))
-		return 0;
 	for (int i = 1; argv[i]; i++) {
 		const char *word = argv[i];
 
@@ -194,7 +200,7 @@ find_script(const char *const *argv)
 				return has_c ? i : 0;
 			continue;
 		}
-		has_c |= word[1] == '-' ? strcmp(word, "--command") == 0 : strchr(word, 'c') != NULL;
+		has_c |= is_command_option(word);
 		/* Skip the argument of "-o pipefail", "su -s SHELL" or "flock -w SECONDS". */
 		if (word[1] != '-' && strchr(operands ? "swE" : "oO", word[strlen(word) - 1]) && argv[i + 1] &&
 		    argv[i + 1][0] != '-')
@@ -208,14 +214,22 @@ static enum syntax *
 classify_words(struct arena *arena, const char *const *argv, int count)
 {
 	enum syntax *syntax = arena_alloc(arena, (size_t)count * sizeof *syntax);
+	const bool may_be_remote = is_one_of(argv[0], "ssh env nice nohup sshpass sudo time timeout");
+	bool remote = false, unknown_options = false;
 
 	for (int i = 0; i < count; i++) {
-		const int script = strchr("-+", argv[i][0]) ? 0 : find_script(argv + i);
+		const bool is_shell = !strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS);
+		const int script = is_shell ? find_script(argv + i) : 0;
 
-		if (i > 0 && is_one_of(argv[0], "ssh"))
+		/* If the options of a shell were not understood, whatever follows -c may be its script. */
+		if (remote ||
+		    (unknown_options && syntax[i] == SYNTAX_PLAIN &&
+			(is_command_option(argv[i - 1]) || strncmp(argv[i], "--command=", strlen("--command=")) == 0)))
 			syntax[i] = SYNTAX_UNGUARDED;
-		else if (script)
-			syntax[i + script] = is_one_of(argv[i], "csh tcsh fish") ? SYNTAX_UNGUARDED : SYNTAX_SCRIPT;
+		if (script)
+			syntax[i + script] = is_one_of(argv[i], OTHER_SHELLS) ? SYNTAX_UNGUARDED : SYNTAX_SCRIPT;
+		unknown_options |= is_shell && !script;
+		remote |= may_be_remote && is_one_of(argv[i], "ssh");
 	}
 	return syntax;
 }
