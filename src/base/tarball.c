@@ -332,15 +332,25 @@ tarball_finish(struct tarball_writer *writer)
 
 /* ---- reading ---- */
 
+/* A file of the archive target->original_fd. */
+struct original {
+	char *name, *data;
+	size_t len;
+	UT_hash_handle hh;
+};
+
 /* One of the two passes over an archive. The first only validates. */
 struct pass {
 	const struct tarball_target *target;
 	struct tarball_report *report;
 	bool writing;
+	bool collecting; /* adds the files to originals instead of placing them */
+	struct original *originals;
 	uint64_t total;
 	struct archive *archive;
 	struct archive_entry *entry;
-	char *name; /* of the entry, normalized */
+	char *name;   /* of the entry, normalized */
+	bool skipped; /* the entry equals its original, and was not placed */
 };
 
 static bool
@@ -429,25 +439,55 @@ has_same_contents(struct pass *pass, int parent, const char *base)
 	return same;
 }
 
-/* The new file gets its name only when it is complete. */
+/* The size of the entry has been validated. */
+static void
+collect_original(struct pass *pass)
+{
+	struct original *original = xcalloc(1, sizeof *original);
+
+	original->name = xstrdup(pass->name);
+	original->len = (size_t)lib.entry_size(pass->entry);
+	original->data = xcalloc(1, original->len + 1);
+	HASH_ADD_STR(pass->originals, name, original);
+	if (lib.read_data(pass->archive, original->data, original->len) != (la_ssize_t)original->len)
+		fail_to_read(pass);
+}
+
+static const struct original *
+find_original(const struct pass *pass)
+{
+	struct original *original;
+
+	HASH_FIND_STR(pass->originals, pass->name, original);
+	return original;
+}
+
+/* The new file gets its name only when it is complete, and differs from original, which may be NULL. */
 static bool
-write_file(struct pass *pass, int parent, const char *base, mode_t mode)
+write_file(struct pass *pass, int parent, const char *base, mode_t mode, const struct original *original)
 {
 	static char block[BLOCK_SIZE];
 	char temporary[32];
+	size_t offset = 0;
 	la_ssize_t len;
 
 	snprintf(temporary, sizeof temporary, ".zkq-partial-%d", (int)getpid());
 	const int fd = openat(parent, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
 	if (fd < 0)
 		return fail_to_write(pass);
-	while ((len = lib.read_data(pass->archive, block, sizeof block)) > 0 && write_all(fd, block, (size_t)len))
-		continue;
+	while ((len = lib.read_data(pass->archive, block, sizeof block)) > 0 && write_all(fd, block, (size_t)len)) {
+		if (original &&
+		    (offset + (size_t)len > original->len || memcmp(original->data + offset, block, (size_t)len) != 0))
+			original = NULL;
+		offset += (size_t)len;
+	}
 	if (len < 0)
 		fail_to_read(pass);
 	else if (len > 0)
 		fail_to_write(pass);
-	if (close(fd) == 0 && len == 0 && renameat(parent, temporary, parent, base) == 0)
+	pass->skipped = original && offset == original->len;
+	if (close(fd) == 0 && len == 0 &&
+	    (pass->skipped ? unlinkat(parent, temporary, 0) : renameat(parent, temporary, parent, base)) == 0)
 		return true;
 	fail_to_write(pass);
 	unlinkat(parent, temporary, 0);
@@ -468,7 +508,7 @@ place_in(struct pass *pass, int parent, const char *base)
 	if (type == AE_IFDIR)
 		return exists || !pass->writing || mkdirat(parent, base, mode | S_IRWXU) == 0 || fail_to_write(pass);
 	if (pass->writing)
-		return write_file(pass, parent, base, mode | S_IRUSR | S_IWUSR);
+		return write_file(pass, parent, base, mode | S_IRUSR | S_IWUSR, exists ? find_original(pass) : NULL);
 	if (exists && pass->target->keep_existing && !has_same_contents(pass, parent, base))
 		return fail(pass->report, TARBALL_EXISTS, "%.300s exists and has other contents", pass->name);
 	return true;
@@ -479,6 +519,9 @@ place_entry(struct pass *pass)
 {
 	const char *base;
 
+	pass->skipped = false;
+	if (pass->collecting && lib.entry_filetype(pass->entry) == AE_IFREG)
+		collect_original(pass);
 	if (pass->target->directory_fd < 0 || !pass->name[0])
 		return true;
 	const int parent = open_parent(pass, &base);
@@ -505,35 +548,47 @@ read_entries(struct pass *pass)
 			return;
 		}
 		pass->name = normalize(path);
-		if (validate_entry(pass, path) && place_entry(pass) && pass->writing && target->on_file &&
-		    lib.entry_filetype(pass->entry) == AE_IFREG)
+		if (validate_entry(pass, path) && place_entry(pass) && pass->writing && !pass->skipped &&
+		    target->on_file && lib.entry_filetype(pass->entry) == AE_IFREG)
 			target->on_file(target->context, pass->name);
 		free(pass->name);
 	}
 }
 
 static bool
-run_pass(int fd, const struct tarball_target *target, bool writing, struct tarball_report *report)
+run_pass(int fd, struct pass *pass)
 {
-	struct pass pass = {
-		.target = target, .report = report, .writing = writing, .archive = xcheck(lib.read_new())
-	};
-
+	pass->archive = xcheck(lib.read_new());
 	lseek(fd, 0, SEEK_SET);
-	lib.read_support_format_tar(pass.archive);
+	lib.read_support_format_tar(pass->archive);
 	/* Detecting the compression would also accept many layers of it, which expand without limit. */
-	if (target->sent)
-		lib.read_append_filter(pass.archive, ARCHIVE_FILTER_GZIP);
-	if (lib.read_open_fd(pass.archive, fd, BLOCK_SIZE) == ARCHIVE_OK)
-		read_entries(&pass);
+	if (pass->target->sent)
+		lib.read_append_filter(pass->archive, ARCHIVE_FILTER_GZIP);
+	if (lib.read_open_fd(pass->archive, fd, BLOCK_SIZE) == ARCHIVE_OK)
+		read_entries(pass);
 	else
-		fail_to_read(&pass);
-	lib.read_free(pass.archive);
-	return report->status == TARBALL_OK;
+		fail_to_read(pass);
+	lib.read_free(pass->archive);
+	return pass->report->status == TARBALL_OK;
 }
 
 bool
 tarball_unpack(int fd, const struct tarball_target *target, struct tarball_report *report)
 {
-	return load_library(report) && run_pass(fd, target, false, report) && run_pass(fd, target, true, report);
+	static const struct tarball_target sent = { .directory_fd = -1, .sent = true };
+	struct pass collect = { .target = &sent, .report = report, .collecting = true };
+	struct original *original, *next;
+
+	if (load_library(report) && run_pass(fd, &(struct pass){ .target = target, .report = report }) &&
+	    (!target->original_fd || run_pass(*target->original_fd, &collect)))
+		run_pass(fd,
+		    &(struct pass){
+			.target = target, .report = report, .writing = true, .originals = collect.originals });
+	HASH_ITER (hh, collect.originals, original, next) {
+		HASH_DEL(collect.originals, original);
+		free(original->name);
+		free(original->data);
+		free(original);
+	}
+	return report->status == TARBALL_OK;
 }

@@ -59,6 +59,8 @@ struct tarball_target {
 	bool sent;                   /* the archive is compressed and has the limits of sent files */
 	bool keep_existing;          /* fail rather than replace a file that has other contents */
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
+	/* The archive that was sent, or NULL. A file that equals its copy in there replaces no existing file. */
+	const int *original_fd;
 	void (*on_file)(void *context, const char *name); /* called for each regular file when it is in place */
 	void *context;
 };

@@ -144,6 +144,21 @@ class Files(unittest.TestCase):
         self.assertEqual(subprocess.run(["diff", "-r", "in", "out"], cwd=client.directory, check=False).returncode, 0)
         self.assertFalse(os.path.islink(client.path("out/link")))
 
+    @stories.sanitized
+    def test_unchanged_files_do_not_undo_local_edits(self):
+        client = self.client
+        names = ["edited", "deleted", "changed", "longer", "shorter"]
+        for name in names:
+            client.write(name, "old\n" * 30000)
+        # The task stands in for the user, too: $1 is the user's directory.
+        client.write("job.sh", '#!/bin/sh\necho mine >"$1/edited"; rm "$1/deleted"; echo "# mine" >>"$1/job.sh"\n'
+                               "sed -i '$s/old/new/' changed; echo new >>longer; truncate -s 4 shorter\n")
+        done = client.zkq("run", "--send", ".", "--return", "*", "./job.sh", client.directory)
+        self.assertEqual([client.read(name)[-5:] for name in names], ["mine\n", "\nold\n", "\nnew\n", "\nnew\n", "old\n"])
+        self.assertTrue(client.read("job.sh").endswith("# mine\n"))
+        self.assertNotIn("received edited", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.directory)), sorted(names + ["job.sh"]))
+
     def test_get(self):
         client = self.client
         task = client.submit("--hold", "--return", "*.txt", "--shell", 'echo a >a.txt; echo b >b.txt; printf "\\377" >$ZKQ_RESULT_FILE')

@@ -84,21 +84,34 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 	return code;
 }
 
+/* Returns a descriptor of the archive that is sent with a task, or -1 if there is none. task may be NULL. */
+static int
+open_sent(const json_t *task)
+{
+	size_t len;
+	char *archive = get_bytes(task, "files", &len);
+	int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
+
+	if (fd >= 0 && write(fd, archive, len) != (ssize_t)len) {
+		close(fd);
+		fd = -1;
+	}
+	free(archive);
+	return fd;
+}
+
 json_t *
 files_list_sent(const json_t *task)
 {
 	struct tarball_target target = {
 		.directory_fd = -1, .sent = true, .on_file = on_file, .context = json_array()
 	};
-	size_t len;
-	char *archive = get_bytes(task, "files", &len);
-	const int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
+	const int fd = open_sent(task);
 
-	if (fd >= 0 && write(fd, archive, len) == (ssize_t)len)
+	if (fd >= 0) {
 		tarball_unpack(fd, &target, &(struct tarball_report){ 0 });
-	if (fd >= 0)
 		close(fd);
-	free(archive);
+	}
 	return target.context;
 }
 
@@ -181,14 +194,19 @@ download(const char *id, FILE *archive)
 static int
 unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
 {
-	const char **patterns = xcalloc(json_array_size(options->patterns) + 1, sizeof *patterns);
+	const json_t *returns = json_object_get(options->task, "return");
+	const char **patterns = xcalloc(json_array_size(returns) + 1, sizeof *patterns);
+	const int sent_fd = open_sent(options->task);
 	struct tarball_report report = { 0 };
 
-	for (size_t i = 0; i < json_array_size(options->patterns); i++)
-		patterns[i] = json_string_value(json_array_get(options->patterns, i));
-	target.patterns = options->patterns ? patterns : NULL;
+	for (size_t i = 0; i < json_array_size(returns); i++)
+		patterns[i] = json_string_value(json_array_get(returns, i));
+	target.patterns = returns ? patterns : NULL;
 	target.keep_existing = !options->overwrite;
+	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);
+	if (sent_fd >= 0)
+		close(sent_fd);
 	free(patterns);
 	if (report.status == TARBALL_EXISTS)
 		return cli_fail(EXIT_NO, "Exists", id, true,

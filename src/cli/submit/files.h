@@ -16,9 +16,13 @@ void files_warn_if_unsent(const json_t *task, char *const *arguments);
 json_t *files_list_sent(const json_t *task);
 
 struct receive_options {
-	const char *directory;  /* is created if it is missing */
-	const json_t *patterns; /* the field "return" of the task, if it is known; other files are refused */
-	bool overwrite;         /* replace files that have other contents */
+	const char *directory; /* is created if it is missing */
+	/*
+	 * The task as it was submitted, or NULL. Files that its field "return" does not name are refused. Sent
+	 * files that come back unchanged replace nothing, because the user may have edited them in the meantime.
+	 */
+	const json_t *task;
+	bool overwrite; /* replace files that have other contents */
 };
 
 /* Fetches the files that a task has returned, and appends their names to the array names. */

@@ -295,9 +295,9 @@ report_result(const json_t *task)
 
 /* Returns code if the files have arrived, and otherwise the exit code of that failure. */
 static int
-receive_files(const json_t *patterns, int code)
+receive_files(const json_t *task, int code)
 {
-	const struct receive_options options = { .directory = ".", .patterns = patterns, .overwrite = true };
+	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_t *names = json_array();
 
 	/* The task has ended, so there is nothing left to cancel. */
@@ -363,6 +363,6 @@ follow_task(const char *id, bool output, bool owner, const json_t *task)
 	const json_t *ended = json_object_get(reply, "task");
 	const int code = check_output(reply, report_result(ended));
 	if (owner && !state.interrupted && get_int(ended, "files_bytes", 0) > 0)
-		return receive_files(json_object_get(task, "return"), code);
+		return receive_files(task, code);
 	return code;
 }
