@@ -288,6 +288,18 @@ class Workers(unittest.TestCase):
             self.assertIn("Permission denied", client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
             self.assertIn("Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr)
 
+    def test_draining_worker_delivers_files(self):
+        with Cluster() as cluster:
+            client = Client(cluster, "client")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            worker.expected = True
+            cluster.ready(1)
+            client.zkq("run", "--return", "out", "--shell", "kill %d; head -c 5000000 /dev/zero >out" % worker.process.pid)
+            self.assertEqual(os.path.getsize(client.path("out")), 5000000)
+            self.assertEqual(worker.process.wait(60), 0)
+            self.assertIn("has stopped", client.zkq("get", "last", code=69).stderr)
+
     def test_crash_leaves_no_scratch_directory(self):
         with Cluster(short_timeouts=True) as cluster:
             client = Client(cluster, "client")

@@ -7,6 +7,8 @@
 #include "core/worker/state.h"
 
 #define STOP_UNREACHABLE_MS 10000 /* a worker that stops waits so long for ZooKeeper */
+#define FETCH_START_MS 3000       /* for a waiting client to see the result and request the files */
+#define FETCH_BYTES_PER_MS 10000  /* the slowest download that a leaving worker waits for: 10 MB/s */
 
 /* ---- what runs ---- */
 
@@ -231,6 +233,15 @@ drain_reply(struct worker *worker, const struct zk_reply *reply)
 
 /* ---- the drain ---- */
 
+void
+drain_note_files(struct worker *worker, uint64_t bytes)
+{
+	const int64_t until_ms = worker->now_ms + FETCH_START_MS + (int64_t)(bytes / FETCH_BYTES_PER_MS);
+
+	if (worker->stop.serve_until_ms < until_ms)
+		worker->stop.serve_until_ms = until_ms;
+}
+
 static void
 keep_deadlines(struct worker *worker)
 {
@@ -242,6 +253,7 @@ keep_deadlines(struct worker *worker)
 	if (by_ms == NEVER || !step_due(worker, by_ms))
 		return;
 	const bool stop_due = worker->now_ms >= worker->stop.by_ms;
+	worker->stop.serve_until_ms = 0;
 	if (stop_due)
 		worker->stop.by_ms = NEVER;
 	if (drain->there && worker->now_ms >= drain->end_ms)
@@ -308,6 +320,8 @@ drain_drive(struct worker *worker)
 		return true;
 	claim_return_unstarted(worker);
 	if ((!worker->stop.wanted && !worker->drain.leave) || !may_leave(worker))
+		return true;
+	if (!worker->stop.now && worker->stop.serve_until_ms && !step_due(worker, worker->stop.serve_until_ms))
 		return true;
 	deregister_begin(worker);
 	return false;

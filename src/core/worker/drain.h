@@ -10,12 +10,13 @@ struct worker;
 
 /* EV_STOP. */
 struct stop {
-	bool wanted, now;      /* now: it came twice */
-	int64_t deadline_ms;   /* what still runs so long after it is stopped; < 0 = never */
-	int64_t by_ms;         /* that is then */
-	int64_t give_up_ms;    /* leave without ZooKeeper then; 0 = not set */
-	int64_t idle_exit_ms;  /* as in worker_conf */
-	int64_t idle_until_ms; /* it leaves then; 0 = it is not idle */
+	bool wanted, now;       /* now: it came twice */
+	int64_t deadline_ms;    /* what still runs so long after it is stopped; < 0 = never */
+	int64_t by_ms;          /* that is then */
+	int64_t give_up_ms;     /* leave without ZooKeeper then; 0 = not set */
+	int64_t idle_exit_ms;   /* as in worker_conf */
+	int64_t idle_until_ms;  /* it leaves then; 0 = it is not idle */
+	int64_t serve_until_ms; /* it stays until then, so that clients can fetch returned files */
 };
 
 /* What R/drain/<w> says. */
@@ -41,3 +42,5 @@ void drain_reply(struct worker *worker, const struct zk_reply *reply);
 void drain_time(struct worker *worker, const struct znode_stat *stat); /* of the own entry, made just now */
 /* Gets rid of what there is, if it drains. False when the worker has gone or is going. */
 bool drain_drive(struct worker *worker);
+/* An attempt has returned an archive of this size. The worker stays until a client has had time to fetch it. */
+void drain_note_files(struct worker *worker, uint64_t bytes);

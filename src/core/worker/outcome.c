@@ -211,6 +211,8 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 		return;
 	}
 	claim_keep_outcome(claim, outcome);
+	if (outcome->files_bytes)
+		drain_note_files(worker, outcome->files_bytes);
 	/*
 	 * Tasks that fail at once must not make the leader send more of them, unless they fail everywhere. A service
 	 * in a crash loop is a single task, and is no evidence of the worker's health or speed.

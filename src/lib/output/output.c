@@ -613,8 +613,8 @@ read_files(struct output *output, json_t *reply)
 		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
 	else
 		put_problem(reply, "WorkerUnreachable",
-		    "its files are on worker %s, which cannot be reached; check it with 'zkq doctor', then run "
-		    "'zkq get %s'",
+		    "its files are on worker %s, which has stopped or cannot be reached; start it or check it with "
+		    "'zkq doctor', then run 'zkq get %s'",
 		    worker, output->options.id);
 	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
 }
