@@ -164,12 +164,16 @@ static void
 on_packed(void *context, const struct tarball_report *report)
 {
 	struct attempt *attempt = context;
+	char message[TARBALL_MESSAGE_SIZE];
 
+	/* The message may name a file, and the task may have built that name from a secret. */
+	memcpy(message, report->message, sizeof message);
+	task_io_mask(attempt->io, message);
 	attempt->transfer = NULL;
 	attempt->outcome.files_bytes = report->bytes;
 	attempt->outcome.files_crc32 = report->crc32;
 	attempt->return_unmatched = report->status == TARBALL_OK;
-	end_packing(attempt, report->message[0] ? report->message : NULL);
+	end_packing(attempt, message[0] ? message : NULL);
 }
 
 /* All processes are gone, so the files do not change any more. The task_io is finished afterwards. */

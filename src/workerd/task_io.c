@@ -358,6 +358,14 @@ task_io_message(const struct task_io *io)
 }
 
 void
+task_io_mask(const struct task_io *io, char *text)
+{
+	/* The thread frees the secrets when it finishes. */
+	if (!io->finishing)
+		secrets_mask(io->conf.secrets, text, strlen(text));
+}
+
+void
 task_io_finish(struct task_io *io)
 {
 	if (!io->finishing)

@@ -61,6 +61,8 @@ struct task_io *task_io_open(struct event_base *base, const struct task_io_conf 
 const struct task_io_setup *task_io_setup(const struct task_io *io);
 /* Returns the last text of the message file, or NULL. It is valid until the loop runs again. */
 const char *task_io_message(const struct task_io *io);
+/* Between TASK_IO_READY and task_io_finish(): hides the task's secrets in a text that will be stored in ZooKeeper. */
+void task_io_mask(const struct task_io *io, char *text);
 /* The task's processes are gone: reads the rest of the output and closes everything. TASK_IO_FINISHED follows. */
 void task_io_finish(struct task_io *io);
 const struct capture_result *task_io_result(const struct task_io *io);

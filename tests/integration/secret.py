@@ -61,12 +61,14 @@ class Secrets(unittest.TestCase):
             traced, = cluster.submit("--secret=DB", "--", "bash", "-xc", 'echo "uses $DB" | tee "$ZKQ_RESULT_FILE" > "$ZKQ_MESSAGE_FILE"; false "$DB"')
             # The tail has 4096 bytes, and so begins with the last five of the value.
             cut, = cluster.submit("--secret=DB", "--shell", 'printf "%s%4091s" "$DB" end; exit 1')
+            named, = cluster.submit("--secret=DB", "--return=*", "--shell", 'mkfifo "$DB"')
+            self.assertIn("**** is neither a regular file", cluster.result(named)["reason"])
             self.assertIn("+ false '****", cluster.result(traced)["tail"])
             self.assertEqual(cluster.result(traced)["message"], "uses ****'********")
             self.assertEqual(cluster.result(traced)["result"], "uses ****'********\n")
             self.assertTrue(cluster.result(cut)["tail"].endswith("end"))
             self.assertIn("Wm9v", cluster.zkq("logs", cut).stdout)
-            cluster.judge([traced, cut], {"failed"})
+            cluster.judge([traced, cut, named], {"failed"})
             stored = worker.log().encode()
             for path in glob.glob(cluster.ensemble.log_directories[0] + "/**/log.*", recursive=True):
                 with open(path, "rb") as file:
