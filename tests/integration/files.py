@@ -108,6 +108,15 @@ class Files(unittest.TestCase):
         self.assertIn("its first line names /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
         self.wait_until_scratch_is_removed()
 
+    def test_local_scripts_that_are_not_sent(self):
+        client = self.client
+        client.write("alert.sh", "#!/bin/sh\n")
+        for arguments in (["submit", "--dry-run", "--here", "--on-fail=./alert.sh now", "true"],
+                          ["queue", "create", "--on-end=./alert.sh", "alerting"]):
+            self.assertIn("the hook will not find your local file ./alert.sh,", client.zkq(*arguments).stderr)
+        self.assertIn("send it with --send", client.zkq("submit", "--dry-run", "--shell=./alert.sh|wc").stderr)
+        self.assertEqual(client.zkq("submit", "--dry-run", "--send=alert.sh", "--shell=./alert.sh", "--on-fail=/bin/true").stderr, "")
+
     def test_wrong_input(self):
         client = self.client
         client.write("random", os.urandom(66000))

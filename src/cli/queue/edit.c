@@ -7,6 +7,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "cli/common/call.h"
+#include "cli/submit/files.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define TAKES_EFFECT "takes effect when the leading dispatcher sees it"
@@ -107,6 +108,7 @@ new_request_with_hooks(const char *queue)
 	put_string(request, "on_fail", on_fail);
 	put_string(request, "on_done", on_done);
 	put_string(request, "on_end", on_end);
+	files_warn_of_hooks(request);
 	for (int i = 0; i < targets.count; i++)
 		if (*targets.items[i])
 			add_string(notify, targets.items[i]);

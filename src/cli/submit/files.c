@@ -154,6 +154,47 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 	json_decref(sent);
 }
 
+/* Returns a copy of the first word of a shell command if it is a relative path to a local file, else NULL. */
+static char *
+find_local_program(const char *command)
+{
+	struct stat file;
+
+	if (!command || settings.quiet)
+		return NULL;
+	char *word = xasprintf("%.*s", (int)strcspn(command, " \t\n;|&<>"), command);
+	if (word[0] != '/' && strchr(word, '/') && stat(word, &file) == 0 && S_ISREG(file.st_mode))
+		return word;
+	free(word);
+	return NULL;
+}
+
+void
+files_warn_of_shell(const json_t *task, const char *command)
+{
+	char *program = find_local_program(command);
+
+	files_warn_if_unsent(task, (char *[]){ program, NULL });
+	free(program);
+}
+
+void
+files_warn_of_hooks(const json_t *object)
+{
+	static const char *const keys[] = { "on_fail", "on_done", "on_end" };
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+		char *program = find_local_program(get_string(object, keys[i]));
+
+		if (program)
+			cli_message(
+			    "warning: the hook will not find your local file %s, because hooks get no files; install "
+			    "it on the workers and give its absolute path",
+			    program);
+		free(program);
+	}
+}
+
 /* ---- receiving ---- */
 
 static void

@@ -12,6 +12,10 @@
 int files_send(json_t *task, const struct script *script, const struct option_list *paths);
 /* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
 void files_warn_if_unsent(const json_t *task, char *const *arguments);
+/* The same for the program that a shell command begins with. command may be NULL. */
+void files_warn_of_shell(const json_t *task, const char *command);
+/* Warns if a hook of a task or of a queue's settings begins with a relative path to a local file. */
+void files_warn_of_hooks(const json_t *object);
 /* Returns a new array of the names of the files that are sent with a task. */
 json_t *files_list_sent(const json_t *task);
 

@@ -802,6 +802,10 @@ add_files(json_t *task, char **operands)
 		code = files_send(task, task_options_sent_script() ? &script : NULL, &sent_paths);
 	if (code == 0 && operands[0])
 		files_warn_if_unsent(task, script.explicit ? operands : operands + 1);
+	if (code == 0) {
+		files_warn_of_shell(task, shell);
+		files_warn_of_hooks(task);
+	}
 	return code;
 }
 
