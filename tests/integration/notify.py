@@ -199,6 +199,8 @@ class Alerts(unittest.TestCase):
             to.status = 503
             self.zkq(cluster, "submit", *self.start(cluster, to), "--", "false")
             cluster.wait(lambda: len(set(to.refused)) == 2, 30, "both deliveries have failed")
+            cluster.wait(lambda: "2 notifications could not be delivered" in cluster.zkq("doctor").stdout, 30, "doctor warns")
+            self.assertIn(": exit 75", self.zkq(cluster, "explain", "--name=notify"))
             to.status = 200
             self.wait_until_idle(cluster)
             (mail,), (post,) = to.mails, to.posts

@@ -212,14 +212,12 @@ print_heading(const json_t *task)
 }
 
 static void
-print_service(const json_t *task)
+print_last_end(const json_t *task)
 {
 	const json_t *attempts = json_object_get(task, "attempts");
 	const json_t *last = json_array_get(attempts, json_array_size(attempts) - 1);
 	char outcome[TASK_TEXT_SIZE];
 
-	print_labelled("Service", "it restarts whenever it ends; to stop it: zkq cancel %s", get_string(task, "id"));
-	putchar('\n');
 	if (!last)
 		return;
 	print_labelled("Last end", "attempt %lld", count_of(last, "attempt"));
@@ -233,8 +231,12 @@ print_live(const json_t *task)
 {
 	print_heading(task);
 	task_print_conditions(task);
-	if (get_string(json_object_get(task, "task"), "restart"))
-		print_service(task);
+	if (get_string(json_object_get(task, "task"), "restart")) {
+		print_labelled("Service", "it restarts whenever it ends; to stop it: zkq cancel %s",
+		    get_string(task, "id"));
+		putchar('\n');
+	}
+	print_last_end(task);
 	if (json_object_get(task, "higher"))
 		print_waiting(task);
 	if (get_bool(task, "yields"))

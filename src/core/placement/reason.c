@@ -16,7 +16,7 @@ static const struct {
 	[REASON_WORKER_LOST] = { "WorkerLost", "its worker must come back; if it does not, another one gets the task" },
 	[REASON_NOT_STARTED] = { "NotStarted",
 	    "other tasks on its worker must end; if another worker is idle, the task moves there" },
-	[REASON_DELAYED] = { "Delayed", "the time must come at which it may start, or start again" },
+	[REASON_DELAYED] = { "Delayed", "its start time or the end of its retry delay must be reached" },
 	[REASON_UNREADABLE] = { "Unreadable",
 	    "its znodes must be readable: the log of the dispatcher says which one is not" },
 	[REASON_QUEUE_PAUSED] = { "QueuePaused", "the queue must be resumed: zkq queue resume" },

@@ -285,6 +285,10 @@ check_queue(const struct checker *checker, const json_t *queue)
 		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
 		    "{waiting} of {max_waiting} tasks wait",
 		    "start more workers; when it is full, no more tasks are accepted", queue);
+	if (get_int(queue, "undelivered", 0))
+		REPORT(checker, LEVEL_WARNING, "NotificationsFailing", "queue {name}",
+		    "{undelivered} {undelivered|notification|notifications} could not be delivered yet",
+		    "zkq logs {notification} shows why", queue);
 	if (get_int(queue, "dead", 0))
 		REPORT(checker, LEVEL_NOTE, "DeadLetters", "queue {name}", "{dead} dead {dead|letter|letters}",
 		    "zkq status --failed -Q {name}, zkq show ID", queue);

@@ -6,6 +6,7 @@
 #include "config.h"
 
 #include "core/tree/claim.h"
+#include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
@@ -55,14 +56,35 @@ find_misfits(const struct tree_snapshot *snapshot, json_t *item)
 	put_int(item, "misfits", misfits);
 }
 
+/* Notifications are the only hook tasks with retries, so a delayed hook task is one whose delivery has failed. */
+static void
+find_undelivered(const struct tree_snapshot *snapshot, json_t *item)
+{
+	const struct queue *queue = queue_find(tree_snapshot_tree(snapshot), get_string(item, "name"));
+	int count = 0;
+
+	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
+		for (uint32_t i = 0; i < segment->task_count; i++) {
+			const struct task *task = segment->tasks[i];
+			const struct task_id id = id_of(task);
+
+			if (waiting_state(task) == STATE_DELAYED && task->class->round.place.placing.hook &&
+			    count++ == 0)
+				put_id(item, "notification", &id);
+		}
+	put_int(item, "undelivered", count);
+}
+
 static void
 evaluate_first(void *context)
 {
 	struct survey *survey = context;
 	const struct tree_snapshot *snapshot = &survey->snapshot;
 
-	EACH_ITEM (queue, survey->facts->queues)
+	EACH_ITEM (queue, survey->facts->queues) {
 		find_misfits(snapshot, queue);
+		find_undelivered(snapshot, queue);
+	}
 	for (const struct worker *worker = tree_snapshot_tree(snapshot)->workers; worker; worker = worker->hh.next)
 		for (int i = 0; i < worker->picked_count && survey->count < STALLED_MAX; i++)
 			if (tree_snapshot_reason(snapshot, worker->picked[i]->task) == REASON_READY)
