@@ -122,6 +122,7 @@ static void
 write_ended(struct text *text, const struct rec_hook *hook)
 {
 	struct rec_result result = *hook->result;
+	const char *task = result.task;
 
 	result.task = NULL;
 	text_words(text, "{");
@@ -129,6 +130,8 @@ write_ended(struct text *text, const struct rec_hook *hook)
 	text_string(text, "queue", result.id.queue);
 	text_string(text, "schedule", hook->schedule);
 	fields_write(text, result_fields, &result);
+	if (task && result.outcome.state != STATE_DEAD && task_text_without_files(text->arena, task) != task)
+		text_bool(text, "files_removed", true);
 	text_words(text, "}");
 }
 
