@@ -23,7 +23,7 @@
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
 #define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
 #define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
-#define OUTPUT_PATH_PHRASE "must be a path, in which { may only begin {id}, {name} or {attempt}"
+#define OUTPUT_PATH_PHRASE "must be a path other than -, in which { may only begin {id}, {name} or {attempt}"
 
 static bool
 name_ok(const char *text)

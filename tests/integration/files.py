@@ -126,6 +126,7 @@ class Files(unittest.TestCase):
         os.symlink(".", client.path("a/loop"))
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
+                ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
                 ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: unknown option"),
                 ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
                 ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
@@ -138,7 +139,7 @@ class Files(unittest.TestCase):
                 (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
                 (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
-                (["--stdout", "{job}"], 64, "{id}")):
+                (["--stdout", "{job}"], 64, "{id}"), (["--stdout", "-"], 64, "other than -")):
             self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
 
     @stories.sanitized
@@ -253,6 +254,9 @@ class Files(unittest.TestCase):
         os.mkfifo(client.path("fifo"))
         for path in ("missing/file", "fifo"):
             self.assertIn("cannot create the output file", client.zkq("run", "--stderr", path, "true", code=126).stderr)
+        client.zkq("run", "--stdout", "failed.out", "--return", "none", "false", code=1)
+        self.assertIn("goes to the file " + client.path("failed.out"), client.zkq("logs", "last").stderr)
+        self.assertTrue(client.zkq("get", "last", code=1).stderr.endswith("it has returned no files\n"))
 
     def test_dead_mount_harms_only_its_task(self):
         with diskimage.mounted() as mount:

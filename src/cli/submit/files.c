@@ -17,6 +17,7 @@
 #include "core/util/alloc.h"
 
 #define ELF_MAGIC "\177ELF"
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static void
 on_file(void *names, const char *name)
@@ -34,6 +35,10 @@ check_script(const struct script *script)
 
 	if (strncmp(script->data, ELF_MAGIC, strlen(ELF_MAGIC)) == 0)
 		return 0;
+	if (strncmp(script->data, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "%s: it begins with a byte order mark, which hides the #! line; save it as UTF-8 without BOM",
+		    script->path);
 	if (strncmp(script->data, "#!", 2) != 0)
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "%s: the first line must name an interpreter, as in #!/bin/sh or #!/usr/bin/env python3",

@@ -92,6 +92,17 @@ make_request(const char *id)
 	return request;
 }
 
+/* The result of a task that is done does not keep its options, so this cannot always be known. */
+static void
+report_output_file(const char *id, const json_t *reply, const char *stream)
+{
+	const json_t *task = json_object_get(json_object_get(reply, "task"), "task");
+
+	if (get_string(task, stream) && !settings.quiet)
+		cli_message("%s: its %s is not shown, because it goes to the file %s", id, stream,
+		    get_string(task, stream));
+}
+
 int
 logs_show(const char *id)
 {
@@ -106,6 +117,10 @@ logs_show(const char *id)
 		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
 	if (error != ZKQ_OK)
 		return cli_report(reply);
+	if (!only_stderr || only_stdout)
+		report_output_file(id, reply, "stdout");
+	if (!only_stdout || only_stderr)
+		report_output_file(id, reply, "stderr");
 	if (follow && !attempt)
 		follow_report_end(json_object_get(reply, "task"));
 	const json_t *problem = json_object_get(reply, "incomplete");

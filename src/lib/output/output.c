@@ -595,9 +595,13 @@ read_files(struct output *output, json_t *reply)
 	if (output->error != ZKQ_OK)
 		return SOURCE_NONE;
 	if (size == 0 || !worker) {
-		put_problem(reply, "NotFound", "%s",
-		    has_ended(output) ? "it has returned no files; --return names the files to keep"
-				      : "it has not ended yet");
+		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
+
+		if (has_ended(output))
+			put_problem(reply, "NotFound", "it has returned no files%s",
+			    requested ? "" : "; --return names the files to keep");
+		else
+			put_problem(reply, "NotFound", "it has not ended yet");
 		return SOURCE_NONE;
 	}
 	output->final = true;
