@@ -108,6 +108,15 @@ class Files(unittest.TestCase):
         self.assertIn("its first line names /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
         self.wait_until_scratch_is_removed()
 
+    def test_local_scripts_that_are_not_sent(self):
+        client = self.client
+        client.write("alert.sh", "#!/bin/sh\n")
+        for arguments in (["submit", "--dry-run", "--here", "--on-fail=./alert.sh now", "true"],
+                          ["queue", "create", "--on-end=./alert.sh", "alerting"]):
+            self.assertIn("the hook will not find your local file ./alert.sh,", client.zkq(*arguments).stderr)
+        self.assertIn("send it with --send", client.zkq("submit", "--dry-run", "--shell=./alert.sh|wc").stderr)
+        self.assertEqual(client.zkq("submit", "--dry-run", "--send=alert.sh", "--shell=./alert.sh", "--on-fail=/bin/true").stderr, "")
+
     def test_wrong_input(self):
         client = self.client
         client.write("random", os.urandom(66000))
@@ -117,6 +126,7 @@ class Files(unittest.TestCase):
         os.symlink(".", client.path("a/loop"))
         for script, code, message in (
                 ("echo x\n", 65, "must name an interpreter"), ("", 65, "must name an interpreter"),
+                ("\ufeff#!/bin/sh\n", 65, "byte order mark"),
                 ("#!/bin/sh\r\n", 65, "carriage return"), ("#!/bin/sh\n#ZKQ --zk=other\n", 64, "job, line 2: unknown option"),
                 ("#!/bin/sh\n\n#ZKQ -t x\n", 64, "job, line 3: option '--time-limit'"),
                 ("#!/bin/sh\n#ZKQ -n 'x\n", 64, "quote is not closed"), ("#!/bin/sh\n#ZKQ -- x\n", 64, "not an option"),
@@ -129,7 +139,7 @@ class Files(unittest.TestCase):
                 (["--send", client.path("a/same"), "--send", client.path("b/same")], 66, "would have the name same"),
                 (["--script", "missing"], 66, "No such file"), (["--return", "../x"], 64, "below the task's working"),
                 (["--return", "/x"], 64, "below the task's working"), (["--return", "**/x"], 64, "not supported"),
-                (["--stdout", "{job}"], 64, "{id}")):
+                (["--stdout", "{job}"], 64, "{id}"), (["--stdout", "-"], 64, "other than -")):
             self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
 
     @stories.sanitized
@@ -143,6 +153,21 @@ class Files(unittest.TestCase):
         client.zkq("run", "--send", "in", "--return", "o*", "cp", "-r", "in", "out")
         self.assertEqual(subprocess.run(["diff", "-r", "in", "out"], cwd=client.directory, check=False).returncode, 0)
         self.assertFalse(os.path.islink(client.path("out/link")))
+
+    @stories.sanitized
+    def test_unchanged_files_do_not_undo_local_edits(self):
+        client = self.client
+        names = ["edited", "deleted", "changed", "longer", "shorter"]
+        for name in names:
+            client.write(name, "old\n" * 30000)
+        # The task stands in for the user, too: $1 is the user's directory.
+        client.write("job.sh", '#!/bin/sh\necho mine >"$1/edited"; rm "$1/deleted"; echo "# mine" >>"$1/job.sh"\n'
+                               "sed -i '$s/old/new/' changed; echo new >>longer; truncate -s 4 shorter\n")
+        done = client.zkq("run", "--send", ".", "--return", "*", "./job.sh", client.directory)
+        self.assertEqual([client.read(name)[-5:] for name in names], ["mine\n", "\nold\n", "\nnew\n", "\nnew\n", "old\n"])
+        self.assertTrue(client.read("job.sh").endswith("# mine\n"))
+        self.assertNotIn("received edited", done.stderr)
+        self.assertEqual(sorted(os.listdir(client.directory)), sorted(names + ["job.sh"]))
 
     def test_get(self):
         client = self.client
@@ -229,6 +254,9 @@ class Files(unittest.TestCase):
         os.mkfifo(client.path("fifo"))
         for path in ("missing/file", "fifo"):
             self.assertIn("cannot create the output file", client.zkq("run", "--stderr", path, "true", code=126).stderr)
+        client.zkq("run", "--stdout", "failed.out", "--return", "none", "false", code=1)
+        self.assertIn("goes to the file " + client.path("failed.out"), client.zkq("logs", "last").stderr)
+        self.assertTrue(client.zkq("get", "last", code=1).stderr.endswith("it has returned no files\n"))
 
     def test_dead_mount_harms_only_its_task(self):
         with diskimage.mounted() as mount:
@@ -272,6 +300,18 @@ class Workers(unittest.TestCase):
             # Files are read and written with the rights of the task's user.
             self.assertIn("Permission denied", client.zkq("run", "--return", "x", "ln", "-s", "/etc/shadow", "x", code=125).stderr)
             self.assertIn("Permission denied", client.zkq("run", "--stdout", cluster.folder + "/x", "true", code=126).stderr)
+
+    def test_draining_worker_delivers_files(self):
+        with Cluster() as cluster:
+            client = Client(cluster, "client")
+            cluster.dispatcher("d1")
+            worker = cluster.worker("w1")
+            worker.expected = True
+            cluster.ready(1)
+            client.zkq("run", "--return", "out", "--shell", "kill %d; head -c 5000000 /dev/zero >out" % worker.process.pid)
+            self.assertEqual(os.path.getsize(client.path("out")), 5000000)
+            self.assertEqual(worker.process.wait(60), 0)
+            self.assertIn("has stopped", client.zkq("get", "last", code=69).stderr)
 
     def test_crash_leaves_no_scratch_directory(self):
         with Cluster(short_timeouts=True) as cluster:

@@ -17,6 +17,7 @@
 #include "core/util/alloc.h"
 
 #define ELF_MAGIC "\177ELF"
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static void
 on_file(void *names, const char *name)
@@ -34,6 +35,10 @@ check_script(const struct script *script)
 
 	if (strncmp(script->data, ELF_MAGIC, strlen(ELF_MAGIC)) == 0)
 		return 0;
+	if (strncmp(script->data, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
+		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
+		    "%s: it begins with a byte order mark, which hides the #! line; save it as UTF-8 without BOM",
+		    script->path);
 	if (strncmp(script->data, "#!", 2) != 0)
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
 		    "%s: the first line must name an interpreter, as in #!/bin/sh or #!/usr/bin/env python3",
@@ -84,21 +89,34 @@ files_send(json_t *task, const struct script *script, const struct option_list *
 	return code;
 }
 
+/* Returns a descriptor of the archive that is sent with a task, or -1 if there is none. task may be NULL. */
+static int
+open_sent(const json_t *task)
+{
+	size_t len;
+	char *archive = get_bytes(task, "files", &len);
+	int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
+
+	if (fd >= 0 && write(fd, archive, len) != (ssize_t)len) {
+		close(fd);
+		fd = -1;
+	}
+	free(archive);
+	return fd;
+}
+
 json_t *
 files_list_sent(const json_t *task)
 {
 	struct tarball_target target = {
 		.directory_fd = -1, .sent = true, .on_file = on_file, .context = json_array()
 	};
-	size_t len;
-	char *archive = get_bytes(task, "files", &len);
-	const int fd = archive ? memfd_create("files", MFD_CLOEXEC) : -1;
+	const int fd = open_sent(task);
 
-	if (fd >= 0 && write(fd, archive, len) == (ssize_t)len)
+	if (fd >= 0) {
 		tarball_unpack(fd, &target, &(struct tarball_report){ 0 });
-	if (fd >= 0)
 		close(fd);
-	free(archive);
+	}
 	return target.context;
 }
 
@@ -141,6 +159,47 @@ files_warn_if_unsent(const json_t *task, char *const *arguments)
 	json_decref(sent);
 }
 
+/* Returns a copy of the first word of a shell command if it is a relative path to a local file, else NULL. */
+static char *
+find_local_program(const char *command)
+{
+	struct stat file;
+
+	if (!command || settings.quiet)
+		return NULL;
+	char *word = xasprintf("%.*s", (int)strcspn(command, " \t\n;|&<>"), command);
+	if (word[0] != '/' && strchr(word, '/') && stat(word, &file) == 0 && S_ISREG(file.st_mode))
+		return word;
+	free(word);
+	return NULL;
+}
+
+void
+files_warn_of_shell(const json_t *task, const char *command)
+{
+	char *program = find_local_program(command);
+
+	files_warn_if_unsent(task, (char *[]){ program, NULL });
+	free(program);
+}
+
+void
+files_warn_of_hooks(const json_t *object)
+{
+	static const char *const keys[] = { "on_fail", "on_done", "on_end" };
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+		char *program = find_local_program(get_string(object, keys[i]));
+
+		if (program)
+			cli_message(
+			    "warning: the hook will not find your local file %s, because hooks get no files; install "
+			    "it on the workers and give its absolute path",
+			    program);
+		free(program);
+	}
+}
+
 /* ---- receiving ---- */
 
 static void
@@ -181,14 +240,19 @@ download(const char *id, FILE *archive)
 static int
 unpack(const char *id, FILE *archive, const struct receive_options *options, struct tarball_target target)
 {
-	const char **patterns = xcalloc(json_array_size(options->patterns) + 1, sizeof *patterns);
+	const json_t *returns = json_object_get(options->task, "return");
+	const char **patterns = xcalloc(json_array_size(returns) + 1, sizeof *patterns);
+	const int sent_fd = open_sent(options->task);
 	struct tarball_report report = { 0 };
 
-	for (size_t i = 0; i < json_array_size(options->patterns); i++)
-		patterns[i] = json_string_value(json_array_get(options->patterns, i));
-	target.patterns = options->patterns ? patterns : NULL;
+	for (size_t i = 0; i < json_array_size(returns); i++)
+		patterns[i] = json_string_value(json_array_get(returns, i));
+	target.patterns = returns ? patterns : NULL;
 	target.keep_existing = !options->overwrite;
+	target.original_fd = sent_fd >= 0 ? &sent_fd : NULL;
 	tarball_unpack(fileno(archive), &target, &report);
+	if (sent_fd >= 0)
+		close(sent_fd);
 	free(patterns);
 	if (report.status == TARBALL_EXISTS)
 		return cli_fail(EXIT_NO, "Exists", id, true,

@@ -598,9 +598,13 @@ read_files(struct output *output, json_t *reply)
 	if (output->error != ZKQ_OK)
 		return SOURCE_NONE;
 	if (size == 0 || !worker) {
-		put_problem(reply, "NotFound", "%s",
-		    has_ended(output) ? "it has returned no files; --return names the files to keep"
-				      : "it has not ended yet");
+		const bool requested = json_object_get(json_object_get(output->task, "task"), "return") != NULL;
+
+		if (has_ended(output))
+			put_problem(reply, "NotFound", "it has returned no files%s",
+			    requested ? "" : "; --return names the files to keep");
+		else
+			put_problem(reply, "NotFound", "it has not ended yet");
 		return SOURCE_NONE;
 	}
 	output->final = true;
@@ -616,8 +620,8 @@ read_files(struct output *output, json_t *reply)
 		put_problem(reply, "NotFound", "worker %s does not have its files any more", worker);
 	else
 		put_problem(reply, "WorkerUnreachable",
-		    "its files are on worker %s, which cannot be reached; check it with 'zkq doctor', then run "
-		    "'zkq get %s'",
+		    "its files are on worker %s, which has stopped or cannot be reached; start it or check it with "
+		    "'zkq doctor', then run 'zkq get %s'",
 		    worker, output->options.id);
 	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
 }
