@@ -45,6 +45,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/queues/q", record, 1);
 	add("/zkq/queues/q/schedules", "", 0);
 	add("/zkq/queues/q/hooks", "", 0);
+	add("/zkq/queues/q/jobs", "", 0);
 	for (int i = 0; i < (parts == ALL ? 12 : parts); i++) {
 		snprintf(paths[i], sizeof paths[i], "/zkq/queues/q/%s", folders[i]);
 		add(paths[i], i == 7 ? "{\"v\":1,\"tail\":0}" : "", i == 8 ? closed : 0);

@@ -91,6 +91,10 @@ static const struct {
 	{ "/zkq/queues/render/hooks" },
 	{ "/zkq/queues/render/hooks/4.k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/hooks/nightly.failed" },
+	{ "/zkq/queues/render/jobs" },
+	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t" },
+	{ "/zkq/queues/render/jobs/k3v9q7xa2m4t.data" },
+	{ "/zkq/queues/render/retry/4/e.k3v9q7xa2m4t_17-19.failed" },
 	{ "/zkq/limits" },
 	{ "/zkq/limits/db" },
 };
