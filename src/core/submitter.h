@@ -174,7 +174,7 @@ struct answer {
 	const char *text; /* what happened, for people; may be NULL */
 	struct rec_result result;
 	bool dead;
-	bool blocked;                /* UPDATED: the task still waits for other tasks */
+	bool blocked;                /* UPDATED, BUSY: the task still waits for other tasks */
 	char request[TOKEN_MAX + 1]; /* REQUESTED: by which the calls that wait for it find it */
 };
 

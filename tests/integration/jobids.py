@@ -90,6 +90,12 @@ class JobIds(unittest.TestCase):
         self.assertEqual([client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
                          ["1\n", "2\n", "3\n"])
 
+    def test_order_of_members_stays(self):
+        job = self.client.zkq("submit", "--hold", "--file=-",
+                              text='{"label":"a","noop":true}\n{"after":["a"],"noop":true}\n').stdout.strip()
+        self.assertIn("cannot be removed", self.client.zkq("update", "--no-deps", job + "[2]", code=1).stderr)
+        self.client.zkq("cancel", job)
+
 
 class LargeJob(unittest.TestCase):
     @stories.slow

@@ -178,6 +178,14 @@ START_TEST(a_job_is_one_item)
 }
 END_TEST
 
+/* A lookup reads only the first segments of a queue and that of the task. */
+START_TEST(member_of_a_large_held_job_is_held)
+{
+	submit_job("'hold':true,'tasks':[{'argv':['true'],'array':'1-5000'}]");
+	ck_assert_str_eq(get("[1]", "", "state"), "held");
+}
+END_TEST
+
 START_TEST(failures_are_found_without_reading_other_results)
 {
 	submit_job("'tasks':[{'argv':['true'],'array':'1-600'}]");
@@ -368,8 +376,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("job", members_by_number, a_job_is_one_item, failures_are_found_without_reading_other_results,
-	    removed_results_are_reported, wait_reports_progress, changes_go_to_the_job_or_to_its_members,
-	    retry_repeats_what_is_not_done, retry_from_the_results_of_members, retry_respects_the_retry_of_a_member,
-	    import_keeps_jobs_and_their_failures);
+	return RUN_TESTS("job", members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
+	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
+	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
+	    retry_respects_the_retry_of_a_member, import_keeps_jobs_and_their_failures);
 }

@@ -137,7 +137,9 @@ print_heading(const json_t *task)
 static int
 show_selected(const json_t *task)
 {
-	if (json_object_get(task, "error") && !has_string(json_object_get(task, "error"), "message", CLI_NO_TASK))
+	const json_t *error = json_object_get(task, "error");
+
+	if (error && (get_string(task, "job_id") || !has_string(error, "message", CLI_NO_TASK)))
 		return selector_report_item(task);
 	/* Most members of a large job may never have started, and a message for each would hide the output. */
 	if (state.selected > 1 && get_string(task, "job_id") && get_string(task, "state") &&

@@ -491,6 +491,14 @@ next_state(struct task_request *request, enum request_state state)
 	for (struct asked_task *task = task_request_find(request, token); task; task = task->same) \
 		if (!task->over)
 
+/* No request removes such a condition. */
+static bool
+orders_members(const struct condition *condition)
+{
+	return condition->kind == CONDITION_NEEDS || condition->kind == CONDITION_NEEDS_ANY ||
+	    condition->kind == CONDITION_FINAL;
+}
+
 static void
 read_listing(struct task_request *request, const struct zk_reply *listing)
 {
@@ -511,7 +519,7 @@ read_listing(struct task_request *request, const struct zk_reply *listing)
 				task->start_at_ms = child->condition.time_ms;
 			} else if (child->condition.kind == CONDITION_MAX_RUNNING) {
 				task->max_running = (int)strtol(child->condition.text, NULL, 10);
-			} else if (condition_is_dependency(&child->condition)) {
+			} else if (condition_is_dependency(&child->condition) || orders_members(&child->condition)) {
 				task->blocked = true;
 			} else if (child->condition.kind == CONDITION_TO) {
 				task->bound |= !worker || !worker[0] || !strcmp(worker, child->condition.text);

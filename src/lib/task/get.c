@@ -46,7 +46,7 @@ struct lookup {
 	int64_t created_ms;
 	int64_t delayed_until_ms; /* by its retry record */
 	struct rec_remark hold;
-	const struct rec_job *job; /* of the entry of a job */
+	const struct rec_job *job; /* of an entry, and of the first member of each job in the chunk */
 };
 
 struct chunk {
@@ -320,17 +320,30 @@ on_definition(void *context, const struct zk_reply *reply)
 	}
 }
 
+/* Returns whether the task is a member of a job, and no earlier live task is one of the same job. Sets its token. */
+static bool
+is_first_of_job(const struct chunk *chunk, const struct lookup *lookup, char job[TOKEN_LEN + 1])
+{
+	if (!token_is_member(lookup->id.token, job, NULL))
+		return false;
+	for (const struct lookup *other = chunk->lookups; other < lookup; other++)
+		if (other->place == PLACE_SEGMENT && strncmp(other->id.token, job, TOKEN_LEN) == 0)
+			return false;
+	return true;
+}
+
 static int
 read_definitions(struct chunk *chunk)
 {
 	EACH_LOOKUP (lookup, chunk) {
 		const struct task_id *id = &lookup->id;
-		char batch[TOKEN_MAX + 1];
+		char batch[TOKEN_MAX + 1], job[TOKEN_LEN + 1];
 
 		if (lookup->place != PLACE_SEGMENT)
 			continue;
-		if (lookup->name.job)
-			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, id->token), REC_JOB);
+		if (lookup->name.job || is_first_of_job(chunk, lookup, job))
+			fetch(chunk, lookup, node_job(NODE_JOB, id->queue, lookup->name.job ? id->token : job),
+			    REC_JOB);
 		fetch(chunk, lookup, node_task(id->queue, id->seg, &lookup->name), REC_BYTES);
 		if (token_is_batch(id->token, batch, NULL))
 			fetch_batch(chunk, lookup, node_batch(id->queue, id->seg, batch));
@@ -344,9 +357,13 @@ wants_segment(const void *context, const char *queue, uint32_t seg)
 {
 	const struct chunk *chunk = context;
 
-	EACH_LOOKUP (lookup, chunk)
+	EACH_LOOKUP (lookup, chunk) {
 		if (lookup->place == PLACE_SEGMENT && is_in_segment(lookup, queue, seg))
 			return true;
+		/* A member is held or blocked if the entry of its job is. */
+		if (lookup->job && lookup->job->id.seg == seg && strcmp(lookup->id.queue, queue) == 0)
+			return true;
+	}
 	return false;
 }
 
@@ -513,7 +530,7 @@ describe_live_task(struct chunk *chunk, struct lookup *lookup)
 	describe_requests(chunk, lookup);
 	describe_attempts(found->object, found->retry.attempts, found->retry.attempt_count);
 	describe_definition(found->object, lookup->definition, lookup->definition_len, lookup->created_ms);
-	if (lookup->job)
+	if (lookup->job && lookup->name.job)
 		describe_live_job(found->object, lookup->job);
 	if (found->task->phase == TASK_CLAIMED)
 		return;

@@ -351,6 +351,8 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 	case ANSWER_REFUSED:
 		return (struct task_verdict){ .error = error_of_refusal(answer), .message = answer->text };
 	case ANSWER_BUSY:
+		if (change->work.ids.no_deps && answer->blocked && token_is_member(answer->task_id.token, NULL, NULL))
+			return refusal("Blocked", "not changed: the order of the members of a job cannot be removed");
 		if (change->work.ids.max_running)
 			return refusal("Superseded", "not changed: another request has set a different limit since");
 		return refusal("NotWaiting", kind->busy);
