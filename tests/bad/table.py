@@ -529,7 +529,8 @@ Command("a reader that goes away", "{ $ZKQ results --no-header -; echo code $? >
 
 section("command line: the newer commands")
 Command("explain: no id", ["$ZKQ", "explain", "a.b"], 65, "no task id: 'a.b' \\(ids look like")
-Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --start-at or --no-deps is needed; try")
+Command("update: nothing to change", ["$ZKQ", "update", ID], 64, "nothing to change: --priority, --time-limit, --start-at, --no-deps or -j is needed; try")
+Command("update: -j with other changes", ["$ZKQ", "update", "-j2", "-p1", ID], 64, "-j cannot be combined with other changes")
 Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "no task id: 'a.b'")
 Command("update: a priority of 10", ["$ZKQ", "update", "-p", "10", ID], 64, "must be a number from 0 to 9")
 Command("update: a time limit that is none", ["$ZKQ", "update", "-t", "x", ID], 64, "option '--time-limit': 'x'")

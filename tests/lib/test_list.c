@@ -59,9 +59,10 @@ END_TEST
 static void
 arrive_late(void)
 {
-	if (reads_sent < 5)
+	if (reads_sent < 4)
 		return;
 	world = NULL;
+	agenda_run(&agenda, agenda.now_us + 100000); /* its replies arrive, but the call does not continue yet */
 	make("/zkq/queues/default/tasks/0/5.0123456789abcdef.-.k3v9q7xa2m4t-0000000009", "");
 }
 
