@@ -25,6 +25,7 @@
 static struct {
 	const char *id;
 	const struct follow_options *options;
+	json_t *sent;     /* the archive of the files that were sent to all members; NULL = none */
 	json_t *members;  /* by number, ascending: {"tag", "return"}; NULL if they are not needed */
 	void *next;       /* with keep_order, the iterator of members that is to be shown next */
 	json_t *ended;    /* the results of members that were not shown yet, by number, in the order of arrival */
@@ -174,12 +175,14 @@ show_output(const json_t *member, const char *tag)
 static void
 receive_files(const json_t *member, const json_t *patterns)
 {
-	const struct receive_options options = { .directory = ".", .patterns = patterns, .overwrite = true };
+	json_t *task = json_pack("{sO sO*}", "return", patterns, "files_base64", state.sent);
+	const struct receive_options options = { .directory = ".", .task = task, .overwrite = true };
 	json_t *names = json_array(), *name;
 	size_t i;
 
 	job_progress_erase();
 	state.incomplete += files_receive(get_string(member, "id"), &options, names) != 0;
+	json_decref(task);
 	json_array_foreach (names, i, name) {
 		const char *path = json_string_value(name);
 
@@ -297,6 +300,7 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 
 	state.id = id;
 	state.options = options;
+	state.sent = json_object_get(json_object_get(job, "defaults"), "files_base64");
 	state.next = json_object_iter(state.members);
 	state.ended = json_object();
 	state.received = json_object();
