@@ -6,7 +6,7 @@ _zkq_own()
 {
 	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
 	local start='--in= --start-at= --start-by= --after= --after-any= --after-fail='
-	local job='--array= --each= --null --colsep= --commands= --file= --max-running= --max-fails='
+	local job='--array= --each= --null --colsep= --commands= --file= --all-workers --rolling= --drained --max-running= --max-fails='
 	local choice='--queue= --name= --state= --worker= --user= --since= --until= --members'
 	local log='--log-level= --log-format= --config= --check-config'
 
@@ -24,12 +24,13 @@ _zkq_own()
 	retry) echo "$choice --failed --reason-contains= --again --no-deps" ;;
 	discard) echo "$choice --all --reason-contains= --yes" ;;
 	update) echo "$choice --priority= --time-limit= --start-at= --no-deps --max-running=" ;;
-	'cron set') echo "$task --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
+	'cron set') echo "$task $job --at= --every= --tz= --overlap= --catch-up= --start-within= --dry-run" ;;
 	'cron show') echo '--count= --queue=' ;;
 	'cron pause') echo '--reason= --queue=' ;;
 	'cron run') echo '--wait --follow --queue=' ;;
 	'cron import') echo "$task --system --dry-run --replace --keep-both --tz= --overlap= --catch-up=" ;;
 	'cron list' | 'cron resume' | 'cron remove') echo '--queue=' ;;
+	'worker list') echo '--all' ;;
 	'worker drain') echo '--mode= --deadline= --then= --reason= --absent --wait' ;;
 	'queue delete') echo '--force --yes' ;;
 	'queue create') echo '--on-fail= --on-done= --on-end= --notify=' ;;
@@ -96,7 +97,7 @@ _zkq_operand()
 {
 	case $1 in
 	'queue show' | 'queue pause' | 'queue resume' | 'queue set' | 'queue delete') _zkq_ask "$2" queue list -o name ;;
-	'worker show' | 'worker drain' | 'worker resume') _zkq_ask "$2" worker list -o name ;;
+	'worker show' | 'worker drain' | 'worker resume' | 'worker remove') _zkq_ask "$2" worker list --all -o name ;;
 	'cron set' | 'cron import') return 1 ;;
 	'cron '*) _zkq_ask "$2" cron list -o name ;;
 	'limit set' | 'limit remove') _zkq_ask "$2" limit list -o name ;;
@@ -164,7 +165,7 @@ _zkq()
 		[[ $command == admin ]] && words='init secure key export import fsck'
 		[[ $command == cron ]] && words='set list show logs run pause resume remove import'
 		[[ $command == limit ]] && words='list set remove'
-		[[ $command == worker ]] && words='list show drain resume'
+		[[ $command == worker ]] && words='list show drain resume remove'
 		[[ $command == queue ]] && words='list show create pause resume set delete'
 		if [[ $COMP_CWORD -eq $at && $cur != -* ]]; then
 			COMPREPLY=($(compgen -W "$words" -- "$cur"))

@@ -25,7 +25,7 @@
 	X(cron_resume) X(cron_remove) X(cron_import) \
 	X(retry) X(discard) \
 	X(results) X(notify) \
-	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) \
+	X(worker_list) X(worker_show) X(worker_drain) X(worker_resume) X(worker_remove) \
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_delete) \
 	X(limit_list) X(limit_set) X(limit_remove) \

@@ -172,10 +172,27 @@ drain_mode_parse(const char *word, enum drain_mode *mode)
 	return false;
 }
 
+static void
+write_drain_task(struct text *text, const void *record)
+{
+	const struct rec_drain *drain = record;
+
+	if (drain->task.token[0])
+		text_id(text, "task", &drain->task);
+}
+
+static void
+read_drain_task(struct reader *reader, void *record)
+{
+	if (read_field(reader, "task"))
+		read_id(reader, "task", &((struct rec_drain *)record)->task);
+}
+
 const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_word, DRAIN_KILL,
 					  .phrase = "must be finish, requeue or kill"),
 	SECONDS(rec_drain, "deadline", deadline_ms), FIELD(rec_drain, "leave", leave), FIELD(rec_drain, "by", by),
-	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), END };
+	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), OWN(write_drain_task, read_drain_task),
+	FIELD(rec_drain, "tag", tag), END };
 
 /* ---- changing single fields of a queue; all others stay, also those that we do not know ---- */
 

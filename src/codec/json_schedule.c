@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Schedules, and how far the leader has come with them: zkq-znodes(7). */
 #include <jansson.h>
+#include <string.h>
 
+#include "codec/json.h"
 #include "codec/json_fields.h"
+#include "core/model/job.h"
+#include "core/model/numbers.h"
 
 const char *
 overlap_word(enum overlap overlap)
@@ -47,10 +51,38 @@ static const struct field exception_fields[] = { TIME(rec_exception, "from", fro
 static void
 write_template(struct text *text, const void *record)
 {
-	const struct rec_task *task = &((const struct rec_schedule *)record)->task;
+	const struct rec_schedule *schedule = record;
 
-	text_key(text, "task");
-	text_raw(text, task->text, task->len);
+	text_key(text, schedule->job_text ? "job" : "task");
+	if (schedule->job_text)
+		text_words(text, schedule->job_text);
+	else
+		text_raw(text, schedule->task.text, schedule->task.len);
+}
+
+/* The size is checked first, because the leader decodes each schedule every minute. */
+static void
+read_job(struct reader *reader, struct rec_schedule *schedule, json_t *job)
+{
+	struct job_plan *plan = arena_alloc(reader->arena, sizeof *plan);
+	const json_t *stages = json_object_get(job, "stages");
+	uint64_t size = 0;
+	size_t len;
+	int index;
+
+	for (size_t i = 0; i < json_array_size(stages); i++) {
+		const char *numbers = json_string_value(json_object_get(json_array_get(stages, i), "numbers"));
+
+		size += numbers ? numbers_count(numbers) : 0;
+	}
+	const char *why = size > SCHEDULE_JOB_MAX ? "too many tasks" : job_compile(reader->arena, job, 0, plan, &index);
+	if (why || !job_fits_transaction(plan)) {
+		reader_fail(reader, "job", why ? why : "too large");
+		return;
+	}
+	schedule->job_text = jansson_format(reader->arena, job, &len);
+	schedule->job = plan;
+	schedule->task = plan->entry;
 }
 
 static void
@@ -60,6 +92,10 @@ read_template(struct reader *reader, void *record)
 	const json_t *task = read_field(reader, "task");
 	size_t len;
 
+	if (read_field(reader, "job")) {
+		read_job(reader, schedule, read_field(reader, "job"));
+		return;
+	}
 	if (!task) {
 		reader_fail(reader, "task", "missing");
 		return;

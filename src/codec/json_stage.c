@@ -15,7 +15,6 @@
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 
-#define OP_BYTES 640           /* of an operation in a request, besides its data */
 #define STAGE_BYTES 96         /* of a stage in a block, besides its task, numbers and items */
 #define NUMBER_BYTES 8         /* of a number in a block, at most */
 #define PART_CREATES_MAX 1000  /* keeps the listing of a segment short */
@@ -244,7 +243,7 @@ struct compiler {
 	uint64_t fingerprint;
 	bool has_shared;
 	struct number_list regular; /* from 0 to the last member that is not final */
-	size_t stage_bytes; /* about the size of all stages as JSON */
+	size_t stage_bytes;         /* about the size of all stages as JSON */
 	struct job_member *members;
 	struct job_block *blocks;
 	struct job_part *parts;
@@ -335,7 +334,7 @@ member_size(const struct job_stage *stage, size_t bytes)
 {
 	return (struct job_part){ .member_count = 1,
 		.data_bytes = bytes,
-		.request_bytes = bytes + (size_t)(3 + stage->condition_count) * OP_BYTES };
+		.request_bytes = bytes + (size_t)(3 + stage->condition_count) * JOB_OP_BYTES };
 }
 
 /* Adds a member to the open block. Returns false if it does not fit. */

@@ -691,6 +691,8 @@ read_task(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
 	if (spec->restart)
 		check_service(reader, spec);
+	if (when->drain && !when->on)
+		reader_fail(reader, "drain", "requires on, the name of the worker to drain");
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		check_at_most_once(reader, spec);
 	decode_aim(reader, &spec->placing, spec->affinity);

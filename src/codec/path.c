@@ -231,6 +231,8 @@ static const struct condition_word {
 } condition_words[] = {
 	[CONDITION_HOLD] = { "hold", NO_ARGUMENT },
 	[CONDITION_TO] = { "to.", A_WORKER },
+	[CONDITION_ON] = { "on.", A_WORKER },
+	[CONDITION_DRAIN] = { "drain.", A_WORKER }, /* a tag is spelled like the name of a worker */
 	[CONDITION_AT] = { "at.", A_TIME },
 	[CONDITION_START_BY] = { "start-by.", A_TIME },
 	[CONDITION_AFTER] = { "after.", A_TASK },
@@ -807,6 +809,8 @@ static const struct {
 	[NODE_RETIRED] = { NODE_RETIRED_ALL, NULL, write_queue, read_queue },
 	[NODE_DRAIN] = { NODE_ROOT, "drain", NULL, NULL },
 	[NODE_DRAIN_WORKER] = { NODE_DRAIN, NULL, write_worker, read_worker },
+	[NODE_ROSTER] = { NODE_ROOT, "roster", NULL, NULL },
+	[NODE_ROSTER_WORKER] = { NODE_ROSTER, NULL, write_worker, read_worker },
 	[NODE_LIMITS] = { NODE_ROOT, "limits", NULL, NULL },
 	[NODE_LIMIT] = { NODE_LIMITS, NULL, write_queue, read_queue },
 };

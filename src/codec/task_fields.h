@@ -120,6 +120,10 @@
 	    .help = "run only on such workers: 'zone==eu && ssd'") \
 	CUSTOM("not_on", LIST, add_words, (), \
 	    .name = "not-on", .argument = "WORKER", .help = "do not run on this worker") \
+	INTERNAL("on", (MEMBER(FIELD_STRING, when.on), .ok = worker_name_ok, \
+	    .phrase = "must be the name of a worker")) \
+	INTERNAL("drain", (MEMBER(FIELD_STRING, when.drain), .ok = worker_name_ok, \
+	    .phrase = "must be at most 64 letters, digits, - and _")) \
 	CUSTOM("spread", TEXT, add_count, (), \
 	    .name = "spread", .argument = "LABEL:N", .once = true, \
 	    .help = "at most N at once on workers with the same LABEL") \

@@ -111,6 +111,7 @@
 #define JOB_SIZE_MAX 1000000         /* members of one job: they take about 400 MB of each server's heap */
 #define MEMBER_NUMBER_MAX 9999999    /* seven digits in a token */
 #define MEMBER_LISTS_MAX (64 * 1024) /* bytes of numbers in the result of a job; longer lists are left out */
+#define SCHEDULE_JOB_MAX 1200        /* members of the job of a schedule, which one transaction creates */
 
 /* Retention of results, per queue. */
 #define RETAIN_AGE_MS (7LL * 24 * 3600 * 1000)
@@ -122,7 +123,8 @@
 #define RETAIN_DEAD_COUNT 10000
 #endif
 #define KEY_TTL_MS (7LL * 24 * 3600 * 1000)
-#define CHECKPOINTS_MAX 128 /* core/tree/clock.h: enough for a year at full resolution */
+#define ROSTER_AGE_MS (7LL * 24 * 3600 * 1000) /* a worker that is down is remembered over a week of repairs */
+#define CHECKPOINTS_MAX 128                    /* core/tree/clock.h: enough for a year at full resolution */
 
 /* Sessions and leases; see core/model/lease.h. */
 #define SESSION_TIMEOUT_MS 10000 /* rides out a rolling restart */

@@ -21,6 +21,7 @@ libcore_a_SOURCES = \
 	%D%/leader/memory_budget.c %D%/leader/memory_budget.h \
 	%D%/leader/migrate.c %D%/leader/migrate.h \
 	%D%/leader/order.c \
+	%D%/leader/pinned.c %D%/leader/pinned.h \
 	%D%/leader/predecessor.c \
 	%D%/leader/preempt.c %D%/leader/preempt.h \
 	%D%/leader/prefetch.c %D%/leader/prefetch.h \
@@ -31,6 +32,7 @@ libcore_a_SOURCES = \
 	%D%/leader/request_apply.c %D%/leader/request_apply.h \
 	%D%/leader/retention.c %D%/leader/retention.h \
 	%D%/leader/revoke.c %D%/leader/revoke.h \
+	%D%/leader/roster.c %D%/leader/roster.h \
 	%D%/leader/rule.h \
 	%D%/leader/schedule.c \
 	%D%/leader/segment_close.c %D%/leader/segment_close.h \

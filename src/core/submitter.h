@@ -161,7 +161,8 @@ enum refused_code {
 	REFUSED_QUOTA,
 	REFUSED_OTHER,
 	REFUSED_NOTSENT,
-	REFUSED_KEY, /* the idempotency key belongs to a different task */
+	REFUSED_PINNED, /* the task cannot move to another worker */
+	REFUSED_KEY,    /* the idempotency key belongs to a different task */
 	REFUSED_NOLETTER
 }; /* NOLETTER: the dead letter is gone */
 

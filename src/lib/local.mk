@@ -50,6 +50,7 @@ libclient_a_SOURCES = \
 	%D%/job/members.c %D%/job/members.h \
 	%D%/job/retry.c %D%/job/retry.h \
 	%D%/job/submit.c %D%/job/submit.h \
+	%D%/job/workers.c %D%/job/workers.h \
 	%D%/output/fetch.c %D%/output/fetch.h \
 	%D%/output/http.c %D%/output/http.h \
 	%D%/output/items.c %D%/output/items.h \

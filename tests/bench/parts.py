@@ -4,6 +4,7 @@ import datetime
 import json
 import os
 import re
+import signal
 import statistics
 import subprocess
 import tempfile
@@ -243,6 +244,22 @@ def grow(arena, many):
         stories.OPTIONS.wrap = ""
 
 
+def rolling_run(arena, many):
+    """Runs a command on each worker in turn, and kills the leader half-way. Returns the seconds, the number of workers that were
+    reached in their order and one at a time, and the seconds for the same on all workers at once."""
+    ledger, begun = stories.Ledger(arena.folder, "rolling"), time.monotonic()
+    job, = arena.submit("--all-workers", "--rolling=1", "--timeout=120s", "--",
+                        "sh", "-c", 'echo $ZKQ_WORKER >> "$0"; echo $ZKQ_WORKER >> "$0"', ledger.path)
+    arena.wait(lambda: len(ledger.lines()) >= many, 600, "half of the workers are done")
+    os.kill(arena.leader_pid(), signal.SIGKILL)
+    assert arena.zkq("wait", job, seconds=1200).returncode == 0
+    seconds, lines = time.monotonic() - begun, ledger.lines()
+    reached = sum(lines[2 * index:2 * index + 2] == [["w%d" % (index + 1)]] * 2 for index in range(many))
+    begun = time.monotonic()
+    assert arena.zkq("submit", "--all-workers", "--wait", "true", seconds=1200).returncode == 0
+    return seconds, reached, time.monotonic() - begun
+
+
 def width(table, quick):
     """Real workers, each with a session, three processes and one slot."""
     steps, rates, served = WIDTHS[:2 if quick else 4], {}, {}
@@ -257,6 +274,7 @@ def width(table, quick):
             before, start = arena.worker_seconds(), time.monotonic()
             leader = processor_share(arena.leader().pid, 3 if quick else 10)
             used = (arena.worker_seconds() - before) / (time.monotonic() - start) / steps[-1]
+            rolling_seconds, reached, together_seconds = rolling_run(arena, steps[-1])
             lost = sum(worker.log().count("session is over") for worker in arena.workers())
         finally:
             arena.end_workers()
@@ -265,6 +283,9 @@ def width(table, quick):
     table.add("no-op tasks", rates, "/s")
     table.add("workers that ran some of them", served, least=steps[-1])
     table.add("  sessions lost", lost, most=0)
+    table.add("--all-workers --rolling 1, with a change of leader", rolling_seconds, "s")
+    table.add("  workers that it reached in turn", reached, least=steps[-1], counted=True)
+    table.add("--all-workers, all at once", together_seconds, "s")
     table.add("dispatcher's share of a processor when all are idle", leader, most=0.5)
     table.add("  a worker's, millionths", 1e6 * used)
 

@@ -160,6 +160,8 @@ class Api(unittest.TestCase):
         call("worker.drain", workers=["w1"], reason="test")
         call("worker.list")
         call("worker.resume", workers=["w1"])
+        call("worker.drain", workers=["gone"], absent=True)
+        call("worker.remove", workers=["gone"])
         call("dispatcher.list")
         call("cluster.ping")
         call("cluster.doctor")

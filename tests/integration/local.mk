@@ -66,6 +66,7 @@ EXTRA_DIST += \
 	%D%/recovery.py \
 	%D%/resources.py \
 	%D%/retries.py \
+	%D%/rolling.py \
 	%D%/rights.py \
 	%D%/run \
 	%D%/samples.py \

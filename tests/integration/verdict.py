@@ -25,7 +25,7 @@ FOLDER_MAX = 4096
 TOKEN = r"[a-z0-9]{12}(?:x[0-9]{1,3}|_[0-9]{1,7})?"
 TASK = re.compile(r"^([0-9])[wj]?\.([0-9a-f]{16})\.(-|[0-9a-f]{16})\.(%s)-([0-9]{10})$" % TOKEN)
 CONDITION = re.compile(r"^c\.(%s)\.(.+)$" % TOKEN)
-AMONG_MEMBERS = ("needs", "needs-any", "final")     # conditions that zkq audit and faultjobs.py check
+CHECKED_ELSEWHERE = ("needs", "needs-any", "final", "drain")     # conditions that zkq audit and faultjobs.py check
 WANTED = "a hold that its retry record asks for"
 CLAIM = claims.ONE      # claims of many tasks are judged as one of each
 
@@ -356,7 +356,7 @@ class Verdict:
             task.last_fence = claim.fence
             worker = folder.rpartition("/")[2].partition(".")[0]
             for word in sorted(self.conditions.get(key, set()) - {"to." + worker, "on." + worker}):
-                if word.partition(".")[0] not in AMONG_MEMBERS and not is_time(word, claim.run, record.wall_ms):
+                if word.partition(".")[0] not in CHECKED_ELSEWHERE and not is_time(word, claim.run, record.wall_ms):
                     self.fault(record, "condition", "%s is made, and the task has the condition: %s" % (op.path, word))
             if claim.n <= self.highest_n.get(folder, 0):
                 self.fault(record, "claim", "number %d is used again in %s" % (claim.n, folder))

@@ -47,7 +47,7 @@ created_task(const struct txn *txn, const char *root, int *count)
 	*count = 0;
 	for (int i = 0; i < txn->change_count; i++)
 		if (txn->changes[i].kind == CHANGE_CREATE && path_parse(root, txn->changes[i].path, &node) &&
-		    node.kind == NODE_TASK) {
+		    node.kind == NODE_TASK && !token_is_member(node.task.token, NULL, NULL)) {
 			found = &txn->changes[i];
 			++*count;
 		}

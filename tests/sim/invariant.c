@@ -70,8 +70,10 @@ struct itask {
 	int64_t lost_hold_zxid; /* when it was last held because its worker was lost */
 	bool taken_back;        /* in this transaction: such a claim goes away, and not by its own worker */
 	int64_t created_ms;
-	bool claimed_now;              /* in this transaction */
-	bool held;                     /* c.<token>.hold is there */
+	bool claimed_now;             /* in this transaction */
+	bool held;                    /* c.<token>.hold is there */
+	char on[WORKER_NAME_MAX + 1]; /* of its condition; "" = it has none */
+	bool drains;
 	int64_t start_ms, start_by_ms; /* the times of its conditions; 0 = none */
 	int64_t freed_ms;              /* when a condition last came or went */
 	struct wait *waits;
@@ -682,6 +684,19 @@ wants_hold(const struct invariant *invariant, const struct itask *task)
 }
 
 static void
+check_pinned(struct invariant *invariant, const struct itask *task, const struct node *claim, const char *path)
+{
+	if (task->on[0] && strcmp(task->on, claim->worker) != 0)
+		invariant_break(invariant, "task %s is for worker %s, and is assigned to %s", task->key, task->on,
+		    claim->worker);
+	for (const struct znode *other = task->drains ? tree_parent(invariant->tree, path)->children : NULL; other;
+	     other = other->next)
+		if (other->name[0] >= '0' && other->name[0] <= '9' && !strstr(path, other->name))
+			invariant_break(invariant, "task %s needs an empty worker, which has the claim %s", task->key,
+			    other->name);
+}
+
+static void
 claim_created(struct invariant *invariant, struct itask *task, const struct node *node, const char *path,
     int64_t time_ms, bool from_dispatcher)
 {
@@ -697,6 +712,7 @@ claim_created(struct invariant *invariant, struct itask *task, const struct node
 	if (fence_cmp(node->fence, task->fence) <= 0)
 		invariant_break(invariant, "the fence of task %s does not grow: %s", task->key, path);
 	task->fence = node->fence;
+	check_pinned(invariant, task, node, path);
 	snprintf(key, sizeof key, "%s.%s", node->worker, node->inc);
 	HASH_FIND_STR(invariant->folders, key, folder);
 	if (!folder) {
@@ -1396,6 +1412,10 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 		job_condition_changed(invariant, &node, create);
 		if (node.condition.kind == CONDITION_HOLD && (create || delete))
 			task_touch(invariant, &node)->held = create;
+		if (node.condition.kind == CONDITION_ON)
+			strcpy(task_touch(invariant, &node)->on, create ? node.condition.text : "");
+		if (node.condition.kind == CONDITION_DRAIN)
+			task_touch(invariant, &node)->drains = create;
 		if (node.condition.kind == CONDITION_AT)
 			task_touch(invariant, &node)->start_ms = create ? node.condition.time_ms : 0;
 		if (node.condition.kind == CONDITION_START_BY && create)
@@ -1539,6 +1559,7 @@ is_structure(enum node_kind kind)
 	case NODE_RETIRED_ALL:
 	case NODE_DRAIN:
 	case NODE_LIMITS:
+	case NODE_ROSTER:
 	case NODE_QUEUE:
 	case NODE_CLASSES:
 	case NODE_INBOX:

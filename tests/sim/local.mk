@@ -72,6 +72,7 @@ endif
 	%D%/story_move.c \
 	%D%/story_others.c \
 	%D%/story_pause.c \
+	%D%/story_pinned.c \
 	%D%/story_queue.c \
 	%D%/story_races.c \
 	%D%/story_retry.c \

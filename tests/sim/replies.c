@@ -165,6 +165,8 @@ node_word(enum node_kind kind)
 		[NODE_RETIRED] = "retired",
 		[NODE_DRAIN] = "drain",
 		[NODE_DRAIN_WORKER] = "drain-worker",
+		[NODE_ROSTER] = "roster",
+		[NODE_ROSTER_WORKER] = "roster-worker",
 		[NODE_LIMITS] = "limits",
 		[NODE_LIMIT] = "limit",
 		[NODE_SCHEDULES] = "schedules",

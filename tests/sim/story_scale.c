@@ -136,6 +136,7 @@ START_TEST(idle_time_counts_from_the_last_task)
 	story_run_ms(story, 2000);
 	ck_assert(!actor_up(worker));
 	ck_assert_ptr_null(tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/workers/w1"));
+	ck_assert_ptr_null(tree_find(ensemble_tree(story_cluster(story)->ensemble), SIM_ROOT "/roster/w1"));
 	story_end(story);
 }
 END_TEST

@@ -82,6 +82,30 @@ START_TEST(leader_is_struck_at_the_very_second)
 }
 END_TEST
 
+/* Two members of different classes and one that needs both. The leader is killed before it hears of each job. */
+START_TEST(each_run_gets_one_whole_job)
+{
+	begin("{\"v\":1,\"times\":\"@every 10s\",\"job\":{\"max_running\":1,\"stages\":["
+	      "{\"numbers\":\"1\",\"task\":{\"argv\":[\"true\"],\"group\":\"a\"}},"
+	      "{\"numbers\":\"2\",\"task\":{\"argv\":[\"true\"],\"group\":\"b\"}},"
+	      "{\"numbers\":\"3\",\"task\":{\"argv\":[\"true\"],\"needs\":\"1-2\"}}]}}");
+	struct cluster *cluster = story_cluster(story);
+	struct invariant_counts counts;
+
+	for (int i = 1; i <= 4; i++) {
+		until_made(i);
+		struct actor *leader = cluster_leader(cluster);
+		actor_kill(leader);
+		actor_start(leader);
+	}
+	story_run_ms(story, 9000);
+	invariant_counts(cluster->invariant, &counts);
+	ck_assert(cursor().made == 4 && !cursor().missed && !cursor().skipped);
+	ck_assert_uint_eq(counts.starts, 4 * 3);
+	end();
+}
+END_TEST
+
 /* The connection breaks while the transaction is on its way from a server to the others. */
 START_TEST(transaction_is_under_way)
 {
@@ -582,6 +606,7 @@ story_schedule(void)
 
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, leader_is_struck_at_the_very_second);
+	tcase_add_test(tcase, each_run_gets_one_whole_job);
 	tcase_add_test(tcase, transaction_is_under_way);
 	tcase_add_test(tcase, leader_wakes_up_late);
 	tcase_add_test(tcase, changed_paused_and_removed);

@@ -83,6 +83,7 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	static const char *const verbs[] = { "kill", "signal", "release", "requeue", "limit" };
 	struct node node;
 	char sign = change->kind == CHANGE_CREATE ? '+' : change->kind == CHANGE_SET ? '=' : '-', word[64];
+	const struct blob *data = sign == '-' ? change->old : change->blob;
 	size_t len = strlen(line);
 	char *to = line + len, many[16] = "";
 
@@ -180,6 +181,10 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 		break;
 	case NODE_HOOK:
 		snprintf(to, size, " %chook", sign);
+		break;
+	case NODE_DRAIN_WORKER:
+		if (data && strstr(data->data, "\"tag\"")) /* only those of the leader */
+			snprintf(to, size, " %cdrain %s", sign, node.worker);
 		break;
 	case NODE_KEY:
 		snprintf(to, size, " %ckey", sign);

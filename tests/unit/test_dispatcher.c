@@ -495,7 +495,7 @@ START_TEST(test_tree)
 {
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_str_eq(children(ROOT), "assign candidates drain limits logkeys queues retired workers ");
+	ck_assert_str_eq(children(ROOT), "assign candidates drain limits logkeys queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE), "classes dead done hooks inbox jobs keys moved requests retry schedules tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
@@ -562,7 +562,8 @@ START_TEST(test_part_deleted)
 		op(OP_DELETE, 0, NULL, ROOT "/%s", parts[i]);
 		ck_assert_int_eq(do_ops(hand), RC_OK);
 		run_ms(i ? 3000 : 12000); /* a new leader has not looked at them yet */
-		ck_assert_str_eq(children(ROOT), "assign candidates drain limits logkeys queues retired workers ");
+		ck_assert_str_eq(children(ROOT),
+		    "assign candidates drain limits logkeys queues retired roster workers ");
 	}
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
@@ -1642,8 +1643,11 @@ START_TEST(test_outcome_of_setting_a_request)
 	op(OP_DELETE, 0, "", ROOT "/assign/w1.aaaaaaaa/%s", claim_name(0));
 	op(OP_SET, 0, report(1, 1, 0, 1, 1), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
-	while (d1->pending[d1->sent - 1].node.kind != NODE_TASK) /* it reads the task */
-		run_ms(1);
+	for (uint64_t i = d1->sent; i == d1->sent || d1->pending[i].node.kind != NODE_TASK;) /* it reads the task */
+		if (i < d1->sent)
+			i++;
+		else
+			run_ms(1);
 	on_reply(d1, withheld_cookie, &unknown);
 	run_ms(2000);
 	ck_assert_str_eq(children(QUEUE "/requests"), "");

@@ -78,6 +78,8 @@ static const struct {
 	{ "/zkq/retired/render" },
 	{ "/zkq/drain" },
 	{ "/zkq/drain/w1" },
+	{ "/zkq/roster" },
+	{ "/zkq/roster/w1" },
 	{ "/zkq/queues/render/requests" },
 	{ "/zkq/queues/render/requests/4.k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/requests/0.k3v9q7xa2m4tx7" },
@@ -150,6 +152,8 @@ START_TEST(conditions)
 		int64_t time_ms;
 	} names[] = {
 		{ "hold", CONDITION_HOLD, NULL, 0 },
+		{ "on.node09", CONDITION_ON, "node09", 0 },
+		{ "drain.restart", CONDITION_DRAIN, "restart", 0 },
 		{ "to.node09", CONDITION_TO, "node09", 0 },
 		{ "at.2026-12-24T02:30:00.000Z", CONDITION_AT, NULL, 1798079400000 },
 		{ "start-by.2026-12-24T02:30:00.500Z", CONDITION_START_BY, NULL, 1798079400500 },

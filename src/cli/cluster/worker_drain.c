@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq worker drain, resume. */
+/* zkq worker drain, resume, remove. */
 #include "config.h"
+
+#include <string.h>
 
 #include "base/exit_codes.h"
 #include "cli/common/call.h"
@@ -50,7 +52,11 @@ on_worker(void *context, json_t *item)
 	if (error) {
 		*(int *)context = EXIT_NO;
 		cli_message("%s: %s", get_string(item, "name"), get_string(error, "message"));
-	} else if (!settings.quiet && !settings.json) {
+	} else if (settings.quiet || settings.json) {
+		return;
+	} else if (get_bool(item, "removed")) {
+		cli_message("%s: removed", get_string(item, "name"));
+	} else {
 		cli_message("%s: %s%s", get_string(item, "name"),
 		    get_bool(item, "drained") ? "takes no new tasks" : "takes tasks again",
 		    get_bool(item, "registered") ? "" : ", when it is back: no worker of this name runs now");
@@ -74,7 +80,7 @@ change_workers(const char *method, json_t *request, char **names)
 	for (size_t i = 0; i < json_array_size(items); i++)
 		on_worker(&code, json_array_get(items, i));
 	json_t *object = json_object_get(reply, "error");
-	if (error == ZKQ_ENOENT && get_string(object, "hint"))
+	if (error == ZKQ_ENOENT && get_string(object, "hint") && strcmp(method, "worker.drain") == 0)
 		put_format(object, "hint", "%s (for one that will start later, use --absent)",
 		    get_string(object, "hint"));
 	if (error != ZKQ_OK)
@@ -105,6 +111,12 @@ cmd_worker_resume(int argc, char **argv)
 	return change_workers("worker.resume", json_object(), argv);
 }
 
+static int
+cmd_worker_remove(int argc, char **argv)
+{
+	return change_workers("worker.remove", json_object(), argv);
+}
+
 const struct command command_worker_drain = {
 	.name = "worker drain",
 	.program = "zkq worker",
@@ -125,4 +137,13 @@ const struct command command_worker_resume = {
 	.usage = "zkq worker resume [OPTIONS] WORKER...",
 	.notes = "A worker that has exited must be started again.",
 	.run = cmd_worker_resume,
+};
+
+const struct command command_worker_remove = {
+	.name = "worker remove",
+	.program = "zkq worker",
+	.about = "forget workers that are gone for good",
+	.usage = "zkq worker remove [OPTIONS] WORKER...",
+	.notes = "A worker that has stopped is otherwise reported as down for seven days. Its drain is removed too.",
+	.run = cmd_worker_remove,
 };

@@ -9,6 +9,17 @@
 #include "base/size.h"
 #include "cli/common/task_view.h"
 
+static bool with_down;
+
+static const struct option_row list_options[] = {
+	{ .letter = 'a',
+	    .name = "all",
+	    .kind = OPTION_FLAG,
+	    .into = &with_down,
+	    .help = "also the workers that went down in the last seven days" },
+	{ 0 },
+};
+
 static const struct table_column columns[] = {
 	{ .title = "WORKER", .field = "name" },
 	{ .title = "STATE", .field = "state" },
@@ -110,6 +121,12 @@ format_note(const json_t *worker, json_t *cells)
 		put_format(cells, "note", "does not serve %s", get_string(worker, "unserved"));
 }
 
+static bool
+is_stopped(const json_t *worker)
+{
+	return has_string(worker, "state", "absent") || has_string(worker, "state", "down");
+}
+
 static void
 format_worker(const json_t *worker, json_t *cells)
 {
@@ -124,8 +141,8 @@ format_worker(const json_t *worker, json_t *cells)
 	if (json_object_get(worker, "reported_seconds"))
 		put_string(cells, "reported", duration_age(get_ms(worker, "reported_seconds", 0), text));
 	put_string(cells, "age", cli_format_age(get_time(worker, "since"), text));
-	if (has_string(worker, "state", "lost") || has_string(worker, "state", "absent")) {
-		put_int(cells, "color", has_string(worker, "state", "lost") ? 31 : 0);
+	if (has_string(worker, "state", "lost") || is_stopped(worker)) {
+		put_int(cells, "color", has_string(worker, "state", "absent") ? 0 : 31);
 		put_value(cells, "slots", json_null());
 		return;
 	}
@@ -146,7 +163,7 @@ cmd_worker_list(int argc, char **argv)
 	const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_worker, empty };
 
 	snprintf(empty, sizeof empty, "no workers yet; on a worker's host: zkq-worker %s", cli_daemon_options(daemon));
-	return cli_list("worker.list", NULL, &layout);
+	return cli_list("worker.list", json_pack("{sb}", "all", with_down), &layout);
 }
 
 static void
@@ -172,7 +189,7 @@ print_worker(json_t *worker)
 		append(cells, "disk", " ", "free");
 	if (get_string(cells, "reported"))
 		append(cells, "reported", " ", "ago");
-	if (!has_string(worker, "state", "absent")) {
+	if (!is_stopped(worker)) {
 		put_format(cells, "slots", "%g of %g in use", get_real(worker, "slots_used"),
 		    get_real(worker, "slots"));
 		put_format(cells, "claims", "%.0f assigned, %.0f running; see 'zkq status -W %s'",
@@ -225,6 +242,7 @@ const struct command command_worker_list = {
 	.program = "zkq worker",
 	.about = "list workers with their state, slots and load",
 	.usage = "zkq worker list [OPTIONS]",
+	.options = list_options,
 	.reads = true,
 	.lists = true,
 	.operand = "",

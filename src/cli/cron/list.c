@@ -175,6 +175,35 @@ print_history(const json_t *runs)
 }
 
 static void
+print_job(const json_t *job, int64_t size)
+{
+	json_t *stage;
+	size_t i;
+
+	if (!job)
+		return;
+	printf("Job       %lld task%s", (long long)size, size == 1 ? "" : "s");
+	if (get_int(job, "max_running", 0))
+		printf(", at most %lld at once", (long long)get_int(job, "max_running", 0));
+	if (json_object_get(job, "max_fails")) {
+		fputs(", max fails ", stdout);
+		print_value(json_object_get(job, "max_fails"));
+	}
+	putchar('\n');
+	task_print_definition(job);
+	json_array_foreach (json_object_get(job, "stages"), i, stage) {
+		const json_t *task = json_object_get(stage, "task");
+
+		print_if("Members   ", get_string(stage, "numbers"));
+		print_if(" ", get_string(task, "label"));
+		print_if(", after ", get_string(task, "needs"));
+		print_if(", after any of ", get_string(task, "needs_any"));
+		puts(get_bool(task, "final") ? ", final" : "");
+		task_print_definition(task);
+	}
+}
+
+static void
 print_schedule(const json_t *schedule)
 {
 	char time[CRON_TEXT], note[NOTE_SIZE];
@@ -188,6 +217,7 @@ print_schedule(const json_t *schedule)
 	putchar('\n');
 	print_upcoming(json_object_get(schedule, "upcoming"));
 	task_print_definition(json_object_get(json_object_get(schedule, "schedule"), "task"));
+	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_int(schedule, "size", 0));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_if(" by ", get_string(schedule, "by"));
 	printf("\nTasks     %lld made, %lld skipped, %lld missed\n", (long long)get_int(schedule, "made", 0),

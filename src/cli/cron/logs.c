@@ -78,7 +78,9 @@ search_schedule(const json_t *schedule, struct latest_run *latest)
 
 	for (size_t i = 0; i < json_array_size(runs); i++)
 		json_array_append(ids, json_object_get(json_array_get(runs, i), "id"));
-	latest->task_name = get_string(json_object_get(json_object_get(schedule, "schedule"), "task"), "name");
+	const json_t *record = json_object_get(schedule, "schedule");
+	latest->task_name =
+	    get_string(json_object_get(record, json_object_get(record, "job") ? "job" : "task"), "name");
 	int code = selector_request(NULL, selector);
 	put_string(selector, "queue", get_string(schedule, "queue"));
 	if (code == EXIT_OK)

@@ -8,6 +8,7 @@
 #include "base/last_id.h"
 #include "cli/cron/cron.h"
 #include "cli/submit/follow.h"
+#include "cli/submit/follow_job.h"
 
 static bool wait_for, follow;
 
@@ -38,6 +39,7 @@ cmd_cron_run(int argc, char **argv)
 	if (code != EXIT_OK)
 		return code;
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
+	const bool is_job = json_object_get(reply, "size") != NULL;
 	if (settings.json)
 		cli_print_json(reply);
 	else
@@ -45,7 +47,10 @@ cmd_cron_run(int argc, char **argv)
 	fflush(stdout);
 	last_id_save(settings.zk, settings.root, id);
 	cli_accepted();
-	return wait_for || follow ? follow_task(id, follow, false, 0) : EXIT_OK;
+	if (!wait_for && !follow)
+		return EXIT_OK;
+	return is_job ? follow_job(id, NULL, &(struct follow_options){ .output = follow })
+		      : follow_task(id, follow, false, 0);
 }
 
 const struct command command_cron_run = {

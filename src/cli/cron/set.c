@@ -9,6 +9,7 @@
 #include "base/exit_codes.h"
 #include "cli/cron/cron.h"
 #include "cli/cron/dialect.h"
+#include "cli/submit/job_options.h"
 #include "cli/submit/task_options.h"
 #include "core/util/alloc.h"
 
@@ -70,7 +71,7 @@ report_error(json_t *reply)
 		return cli_usage("option '--at'%s%s", problem, unquoted ? "; all in quotes" : "");
 	if (has_string(error, "field", "zone"))
 		return cli_usage("option '--tz'%s", problem);
-	return task_options_report(reply);
+	return job_options_report(reply);
 }
 
 /* "nightly: changed: times, task; next in Europe/Berlin: Thu 2026-12-24 02:30, ..." */
@@ -133,6 +134,17 @@ check_partial_change(const char *name)
 }
 
 static int
+add_job(json_t *request, const char *name, char **command)
+{
+	json_t *job = put_value(request, "job", json_object());
+	const int code = job_options_make(command, job);
+
+	if (!options_given("name"))
+		put_string(job, "name", name);
+	return code;
+}
+
+static int
 add_task(json_t *request, const char *name, char **command)
 {
 	char path[PATH_MAX];
@@ -144,6 +156,8 @@ add_task(json_t *request, const char *name, char **command)
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
 		    name, name);
 	task_options_warn_unsent_input(false);
+	if (job_options_used())
+		return add_job(request, name, command);
 	json_t *task = put_value(request, "task", json_object());
 	const int code = task_options_make(command, task);
 	return code == EXIT_OK ? task_options_check(task) : code;
@@ -203,7 +217,7 @@ cmd_cron_set(int argc, char **argv)
 	cron_queue = options_given("queue") ? task_options_queue() : NULL;
 	json_t *request = cron_request(argv[0]);
 	code = add_times(request);
-	if (code == EXIT_OK && (command[0] || options_given("shell") || options_given("script")))
+	if (code == EXIT_OK && (command[0] || options_given("shell") || options_given("script") || job_options_used()))
 		code = add_task(request, argv[0], command);
 	else if (code == EXIT_OK)
 		code = check_partial_change(argv[0]);
@@ -218,6 +232,7 @@ const struct command command_cron_set = {
 	.about = "run a command again and again, at given times",
 	.usage = "zkq cron set NAME --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set NAME --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
+		 "zkq cron set NAME --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
 		 "zkq cron set NAME [--at=TIMES | --every=TIME] [--tz=ZONE]",
 	.notes = "Example:\n"
 		 "  zkq cron set nightly --at '30 2 * * *' -- ./backup.sh\n"
@@ -227,6 +242,7 @@ const struct command command_cron_set = {
 		 "Its tasks are named NAME, unless --name says otherwise. --idempotency-key cannot be used.",
 	.options = options,
 	.task_options = task_options,
+	.job_options = job_options,
 	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */
 	.more_hints = cron_hints,
 	.runs = true,

@@ -19,7 +19,8 @@
 #define NAME_BYTES_MAX 128
 
 static const char *array, *each, *commands, *file, *max_fails;
-static int max_running;
+static int max_running, rolling;
+static bool all_workers, drained;
 static struct job_input input;
 
 static bool
@@ -62,6 +63,12 @@ const struct option_row job_options[] = {
 	    .help = "run each line of FILE as a shell command" },
 	{ .name = "file", .argument = "FILE", .kind = OPTION_TEXT, .into = &file, .once = true,
 	    .help = "run each line of FILE as a task in JSON; other\noptions are defaults for every line" },
+	{ .name = "all-workers", .kind = OPTION_FLAG, .into = &all_workers,
+	    .help = "run the command once on each worker, or on each\nthat matches --where" },
+	{ .name = "rolling", .argument = "N", .kind = OPTION_NUMBER, .into = &rolling, .min = 1, .max = MEMBERS_MAX,
+	    .help = "... on N workers at a time, until it fails" },
+	{ .name = "drained", .kind = OPTION_FLAG, .into = &drained,
+	    .help = "... after draining the worker, which returns to\nservice only if the command succeeds" },
 	{ .letter = 'j', .name = "max-running", .argument = "N", .kind = OPTION_NUMBER, .into = &max_running,
 	    .max = MEMBERS_MAX, .help = "run at most N members at once (0, no limit)" },
 	{ .name = "max-fails", .argument = "N|P%", .kind = OPTION_TEXT, .into = &max_fails, .check = check_max_fails,
@@ -82,12 +89,17 @@ job_options_used(void)
 static int
 check_combinations(char **operands)
 {
-	const int sources = !!array + !!each + !!commands + !!file;
+	const int sources = !!array + !!each + !!commands + !!file + all_workers;
 
+	if ((rolling || drained) && !all_workers)
+		return cli_usage("--%s requires --all-workers", rolling ? "rolling" : "drained");
+	if (rolling && options_given("max-running"))
+		return cli_usage("--rolling already limits the running members: leave out --max-running");
 	if (sources == 0)
 		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
 	if (sources > 1)
-		return cli_usage("--array, --each, --commands and --file exclude each other: use one of them");
+		return cli_usage(
+		    "--array, --each, --commands, --file and --all-workers exclude each other: use one of them");
 	if (!each && (input.null || input.colsep))
 		return cli_usage("--%s requires --each", input.null ? "null" : "colsep");
 	if ((commands || file) && operands[0] && !options_given("script"))
@@ -103,13 +115,13 @@ check_combinations(char **operands)
 	return 0;
 }
 
-/* Every member would truncate the file. */
+/* Every member would truncate the file. With --all-workers, each has a machine of its own. */
 static int
 check_output_path(const json_t *defaults, const char *key)
 {
 	const char *path = get_string(defaults, key);
 
-	if (!path || strpbrk(path, "{%") || strncmp(path, "/dev/", strlen("/dev/")) == 0 ||
+	if (!path || all_workers || strpbrk(path, "{%") || strncmp(path, "/dev/", strlen("/dev/")) == 0 ||
 	    (path[0] != '/' && strchr(get_string(defaults, "cwd") ? get_string(defaults, "cwd") : "", '{')))
 		return 0;
 	return cli_usage("option '--%s': all members would overwrite the same file; put %s into its name", key,
@@ -189,6 +201,18 @@ add_items(const json_t *defaults, json_t *tasks)
 	return code;
 }
 
+static void
+add_all_workers(json_t *job, json_t *tasks)
+{
+	add_value(tasks, json_object());
+	put_bool(job, "all_workers", true);
+	put_bool(job, "drained", drained);
+	if (rolling)
+		put_int(job, "max_running", rolling);
+	if (rolling && !max_fails)
+		put_int(job, "max_fails", 0);
+}
+
 static int
 add_lines(json_t *job, json_t *tasks)
 {
@@ -223,9 +247,12 @@ job_options_make(char **operands, json_t *job)
 	if (code)
 		return code;
 	json_t *tasks = put_value(job, "tasks", json_array());
-	if (!array)
+	if (array)
+		add_array(job, tasks);
+	else if (all_workers)
+		add_all_workers(job, tasks);
+	else
 		return each ? add_items(defaults, tasks) : add_lines(job, tasks);
-	add_array(job, tasks);
 	return 0;
 }
 
@@ -244,4 +271,23 @@ job_options_report(json_t *reply)
 		message = "queue: all members of a job are in one queue; name it with --queue";
 	put_format(error, "message", "%s, line %lld: %s", input.name, (long long)json_integer_value(line), message);
 	return cli_report(reply);
+}
+
+void
+job_options_warn_left_out(const json_t *reply)
+{
+	json_t *groups = json_object(), *worker, *names;
+	const char *reason;
+	size_t i;
+
+	json_array_foreach (json_object_get(reply, "left_out"), i, worker) {
+		reason = get_string(worker, "reason");
+		const char *before = get_string(groups, reason);
+
+		put_format(groups, reason, "%s%s%s", before ? before : "", before ? " " : "",
+		    get_string(worker, "name"));
+	}
+	json_object_foreach (groups, reason, names)
+		cli_message("warning: left out, %s: %s", reason, json_string_value(names));
+	json_decref(groups);
 }

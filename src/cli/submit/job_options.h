@@ -20,3 +20,5 @@ int job_options_make(char **operands, json_t *job);
 int job_options_from_command(char **operands, json_t *job);
 /* Prints the error reply of a method that was given the job, with the option or input line that is at fault. */
 int job_options_report(json_t *reply);
+/* Names the workers that a reply of job.submit has left out, even with --quiet. */
+void job_options_warn_left_out(const json_t *reply);

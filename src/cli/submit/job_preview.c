@@ -28,6 +28,7 @@ job_preview_member(void *context, json_t *member)
 	}
 	printf("[%lld]", (long long)get_int(member, "member", 0));
 	print_field(" ", task, "label");
+	print_field(" on ", task, "on");
 	print_field(" after ", task, "needs");
 	print_field(" after any of ", task, "needs_any");
 	fputs(get_bool(task, "final") ? " final" : "", stdout);

@@ -16,8 +16,9 @@
 #define BAR_COLUMNS_MAX 30
 #define BAR_COLUMNS_MIN 5
 #define LINE_SIZE 256
-#define GROUPS_SHOWN 10 /* without --verbose */
-#define NUMBERS_SHOWN 8 /* of the members of a group */
+#define GROUPS_SHOWN 10     /* without --verbose */
+#define NUMBERS_SHOWN 8     /* of the members of a group */
+#define DRAINED_TIMEOUT_S 5 /* the list of drained workers is only a hint */
 #define HOURS_IN_MS (3600 * 1000)
 
 /* The states of members that have ended. */
@@ -325,6 +326,26 @@ print_counts(const json_t *job, const struct totals *totals)
 	    reason ? "; " : "", reason ? reason : "");
 }
 
+static void
+on_worker(void *id, json_t *worker)
+{
+	const char *task = get_string(json_object_get(worker, "drain"), "task");
+
+	/* The token of a member begins with that of its job. */
+	if (task && strstr(task, strrchr(id, '.')))
+		cli_message("worker %s stays drained until a retry succeeds there, or until 'zkq worker resume %s'",
+		    get_string(worker, "name"), get_string(worker, "name"));
+}
+
+/* Names the workers that a job with --drained has left out of service. */
+static void
+print_drained(const char *id)
+{
+	json_t *reply;
+
+	cli_try("worker.list", json_pack("{si}", "timeout_seconds", DRAINED_TIMEOUT_S), on_worker, (void *)id, &reply);
+}
+
 int
 job_report_end(const json_t *job, bool print)
 {
@@ -341,6 +362,8 @@ job_report_end(const json_t *job, bool print)
 		print_counts(job, &totals);
 		print_failures(id, failures.groups);
 	}
+	if (print && !done)
+		print_drained(id);
 	if (print && retried_as)
 		cli_message("it was retried as %s", retried_as);
 	else if (print && !done)

@@ -41,7 +41,7 @@ const struct command command_run = {
 	.about = "run a command somewhere, show its output, and exit with its exit code",
 	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] "
 		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT\n"
-		 "zkq run [OPTIONS] --array=RANGES|--each=FILE [--] COMMAND [ARG]...\n"
+		 "zkq run [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"
 		 "zkq run [OPTIONS] --commands=FILE|--file=FILE",
 	.notes =
 	    "Prints the id on standard error. A file or pipe on standard input is sent with the task\n"

@@ -319,6 +319,7 @@ preview_job(json_t *job)
 	if (cli_try("job.submit", request, job_preview_member, NULL, &reply) != ZKQ_OK)
 		return job_options_report(reply);
 	submit_print_warnings(reply);
+	job_options_warn_left_out(reply);
 	if (dot)
 		job_preview_dot(job);
 	fflush(stdout);
@@ -333,7 +334,7 @@ submit_job(json_t *job, enum submit_then then)
 {
 	const struct follow_options watch = { .output = then == SUBMIT_FOLLOW || then == SUBMIT_RUN,
 		.owner = then == SUBMIT_RUN,
-		.tag = options_given("tag"),
+		.tag = options_given("tag") || get_bool(job, "all_workers"),
 		.keep_order = options_given("keep-order") };
 	const json_t *tasks = json_object_get(job, "tasks");
 	static char id[ZKQ_ID_SIZE];
@@ -355,6 +356,7 @@ submit_job(json_t *job, enum submit_then then)
 	if (cli_try("job.submit", request, follow_job_add_member, NULL, &reply) != ZKQ_OK)
 		return report_failure(job, reply, job_options_report);
 	submit_print_warnings(reply);
+	job_options_warn_left_out(reply);
 	snprintf(id, sizeof id, "%s", get_string(reply, "id"));
 	const bool existed = get_bool(reply, "existed");
 	announce(job, reply, reply, then);
@@ -464,7 +466,7 @@ const struct command command_submit = {
 	.usage = "zkq submit [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq submit [OPTIONS] --script=FILE [--] [ARG]...\n"
 		 "zkq submit [OPTIONS] --shell=TEXT\n"
-		 "zkq submit [OPTIONS] --array=RANGES|--each=FILE [--] COMMAND [ARG]...\n"
+		 "zkq submit [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"
 		 "zkq submit [OPTIONS] --commands=FILE|--file=FILE|--stream=FILE",
 	.notes =
 	    "Prints only the id on standard output. The command gets its arguments as you give them, without a "

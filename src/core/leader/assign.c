@@ -317,7 +317,7 @@ rate_consume(struct dispatcher *d, int given)
 void
 assign_run(struct dispatcher *d)
 {
-	if ((!d->tree->waiting && !d->tree->moves) || !d->tree->workers_ready || !d->tree->workers ||
+	if ((!d->tree->waiting && !d->tree->moves && !d->tree->bound) || !d->tree->workers_ready || !d->tree->workers ||
 	    !d->rules.fence.number)
 		return;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {

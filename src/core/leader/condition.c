@@ -56,7 +56,7 @@ difference_of(const struct request_item *asked)
 
 	if (wanted->hold >= 0 && (wanted->hold > 0) != difference.held)
 		difference.hold = node_hold(task->segment->queue->name, task->segment->seg, task->token);
-	if (wanted->worker)
+	if (wanted->worker && !condition_pins(task))
 		want_condition(&difference, task, to.kind, wanted->worker[0] ? &to : NULL);
 	if (wanted->start_at_ms >= 0 && task->phase != TASK_CLAIMED && !task->runs)
 		want_condition(&difference, task, at.kind, wanted->start_at_ms ? &at : NULL);

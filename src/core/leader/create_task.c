@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/leader/txn.h"
+#include "core/model/job.h"
 #include "core/tree/class.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
@@ -67,6 +68,17 @@ create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const c
 	return CREATE_LATER;
 }
 
+static void
+create_conditions(struct txn *txn, const struct queue *queue, const char *token, const struct start_rule *when,
+    int64_t submitted_ms)
+{
+	const struct condition *conditions;
+	const int count = start_rule_conditions(&txn->plan->arena, when, submitted_ms, &conditions);
+
+	for (int i = 0; i < count; i++)
+		txn_create(txn, node_condition(queue->name, queue->tail_seg, token, conditions[i]), NULL);
+}
+
 void
 create_task(struct txn *txn, const struct queue *queue, const char *token, const struct rec_task *task,
     int64_t submitted_ms)
@@ -80,10 +92,26 @@ create_task(struct txn *txn, const struct queue *queue, const char *token, const
 	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
 	txn_create_next(txn, node_task(queue->name, queue->tail_seg, &name), &record);
-	const struct condition *conditions;
-	const int count = start_rule_conditions(&txn->plan->arena, &task->when, submitted_ms, &conditions);
-	for (int i = 0; i < count; i++)
-		txn_create(txn, node_condition(queue->name, queue->tail_seg, token, conditions[i]), NULL);
+	create_conditions(txn, queue, token, &task->when, submitted_ms);
+}
+
+void
+create_job(struct txn *txn, const struct queue *queue, const char *token, const struct job_plan *job,
+    const struct rec_task *entry, int64_t submitted_ms)
+{
+	struct arena *arena = &txn->plan->arena;
+	struct job_plan run = *job;
+
+	assert(queue->ready && entry->instant_ms);
+	run.entry = *entry;
+	/* The members learn which run they belong to from the fields that they share. */
+	run.shared =
+	    arena_printf(arena, "{\"instant\":\"%s\",\"missed\":%lld%s%s", start_rule_time(arena, entry->instant_ms),
+		(long long)entry->missed, job->shared ? "," : "}", job->shared ? job->shared + 1 : "");
+	for (int i = 0; i < run.part_count; i++)
+		add_job_part(txn->plan, txn->multi, queue->name, queue->tail_seg, token, &run.parts[i]);
+	add_job_commit(txn->plan, txn->multi, queue->name, queue->tail_seg, token, &run, NULL);
+	create_conditions(txn, queue, token, &entry->when, submitted_ms);
 }
 
 void

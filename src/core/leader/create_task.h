@@ -30,6 +30,9 @@ enum create_class create_prepare(struct dispatcher *d, struct queue *queue, uint
  */
 void create_task(struct txn *txn, const struct queue *queue, const char *token, const struct rec_task *task,
     int64_t submitted_ms);
+/* The same for the job of a schedule. entry replaces that of the job, and adds its conditions. */
+void create_job(struct txn *txn, const struct queue *queue, const char *token, const struct job_plan *job,
+    const struct rec_task *entry, int64_t submitted_ms);
 /* The transaction was applied: opens the next segment when this one is full. */
 void create_done(struct dispatcher *d, struct queue *queue, const struct zk_reply *reply);
 /* No class is being created. */

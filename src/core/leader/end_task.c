@@ -19,6 +19,7 @@ number_ended(struct queue_counts *counts, enum task_state state)
 {
 	return state == STATE_DONE   ? &counts->done
 	    : state == STATE_FAILED  ? &counts->failed
+	    : state == STATE_LOST    ? &counts->lost
 	    : state == STATE_EXPIRED ? &counts->expired
 	    : state == STATE_SKIPPED ? &counts->skipped
 				     : &counts->cancelled;
@@ -27,6 +28,7 @@ number_ended(struct queue_counts *counts, enum task_state state)
 static const enum end_reason reason_by_state[STATES] = {
 	[STATE_FAILED] = END_MEMBERS,
 	[STATE_CANCELLED] = END_CANCELLED,
+	[STATE_LOST] = END_WORKER_LOST,
 	[STATE_EXPIRED] = END_START_DEADLINE,
 	[STATE_SKIPPED] = END_DEPENDENCY,
 };

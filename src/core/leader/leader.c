@@ -43,6 +43,7 @@ leader_stop(struct dispatcher *d)
 		queue_delete_end(d, queue);
 		repair_queue_end(d, queue);
 	}
+	roster_stop(d);
 	txn_free_all(d);
 	tree_stop(d->tree);
 	d->rules = (struct rules){ 0 };
@@ -142,9 +143,11 @@ leader_run(struct dispatcher *d)
 		checkpoint_run(d);
 		revoke_run(d);
 		migrate_run(d);
+		pinned_run(d);
 		assign_run(d);
 		recall_run(d);
 		segment_close_run(d);
+		roster_run(d);
 	}
 	read_run(d->tree);
 }

@@ -17,12 +17,14 @@
 #include "core/leader/job.h"
 #include "core/leader/memory_budget.h"
 #include "core/leader/migrate.h"
+#include "core/leader/pinned.h"
 #include "core/leader/preempt.h"
 #include "core/leader/prefetch.h"
 #include "core/leader/recall.h"
 #include "core/leader/repair_tree.h"
 #include "core/leader/retention.h"
 #include "core/leader/revoke.h"
+#include "core/leader/roster.h"
 #include "core/leader/segment_close.h"
 #include "core/leader/segment_roll.h"
 #include "core/util/rng.h"
@@ -39,10 +41,12 @@ struct rules {
 	struct job_rule job;
 	struct memory_budget_rule memory_budget;
 	struct migrate_rule migrate;
+	struct pinned_rule pinned;
 	struct preempt_rule preempt;
 	struct prefetch_rule prefetch;
 	struct recall_rule recall;
 	struct repair_tree_rule repair_tree;
+	struct roster_rule roster;
 	struct segment_close_rule segment_close;
 	struct segment_roll_rule segment_roll;
 };
@@ -63,9 +67,11 @@ struct queue_rules {
 
 struct worker_rules {
 	struct assign_worker assign;
+	struct pinned_worker pinned;
 	struct prefetch_worker prefetch;
 	struct recall_worker recall;
 	struct revoke_worker revoke;
+	struct roster_worker roster;
 };
 
 enum candidacy {

@@ -50,7 +50,8 @@ next_class(const struct dispatcher *d, int *at)
 				next = class;
 				*at = priority;
 			}
-	if (!next || !place_may_wait(&next->round.place) || next->queue->round.limit || d->tree->moves || d->max_rate)
+	if (!next || !place_may_wait(&next->round.place) || next->queue->round.limit || d->tree->moves ||
+	    d->tree->bound || d->max_rate)
 		return NULL;
 	return next;
 }

@@ -159,7 +159,7 @@ unstarted_claims(struct dispatcher *d, struct worker *worker, struct claim ***cl
 	    count = 0;
 
 	for (int i = 0; i < held; i++)
-		if (i < over || worker_reports_unstarted((*claims)[i]))
+		if ((i < over || worker_reports_unstarted((*claims)[i])) && !condition_pins((*claims)[i]->task))
 			(*claims)[count++] = (*claims)[i];
 	return count;
 }

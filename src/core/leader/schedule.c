@@ -3,9 +3,9 @@
  * schedule.c: schedules: tasks that are made again and again.
  *
  * Each is looked at when its next instant is due: its cursor is read, then its record; core/time/schedule_run.c says
- * what becomes of the instant, and one transaction writes the cursor and creates the task. It checks that both are as
- * they were read. So no instant is settled twice, whoever else leads or led; and after an answer that was lost it is
- * enough to look again.
+ * what becomes of the instant, and one transaction writes the cursor and creates the task, or the whole job. It checks
+ * that both are as they were read. So no instant is settled twice, whoever else leads or led; and after an answer that
+ * was lost it is enough to look again.
  *
  * No schedule is watched, or 10,000 of them would have to be watched again after each broken connection. Who changes
  * one sets the folder, too. Then, and every minute, the records are read again, and those that have changed are looked
@@ -17,9 +17,11 @@
 #include <utlist.h>
 
 #include "core/leader/txn.h"
+#include "core/model/job.h"
 #include "core/time/schedule.h"
 #include "core/time/schedule_run.h"
 #include "core/tree/class.h"
+#include "core/tree/job.h"
 #include "core/tree/queue.h"
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
@@ -174,9 +176,10 @@ on_settled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = schedule->queue;
 
 	assert(schedule->look == LOOK_SENT);
-	assert(txn->item_count == 1);
 	if (reply->rc != RC_OK) {
-		handle_refused(d, schedule, (uint64_t)(uintptr_t)txn->items[0], reply);
+		const bool by_class = reply->refused.node == NODE_CLASS;
+
+		handle_refused(d, schedule, by_class ? (uint64_t)(uintptr_t)txn->items[reply->refused.item] : 0, reply);
 		return;
 	}
 	schedule->asked = schedule->said = false;
@@ -216,6 +219,30 @@ add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedu
 	txn_create(txn, node_of_token(NODE_REQUEST, before->queue, before->seg, name), &request);
 }
 
+struct needed_class {
+	uint64_t hash;
+	const char *text;
+};
+
+/* Returns the number of classes of the task, or of the job and its members. Some may be listed more than once. */
+static int
+list_classes(struct arena *arena, const struct rec_schedule *record, struct needed_class **classes)
+{
+	const struct job_plan *job = record->job;
+	int count = 1;
+
+	*classes = arena_alloc(arena, (size_t)(job ? job->size + 1 : 1) * sizeof **classes);
+	(*classes)[0] = (struct needed_class){ record->task.class_hash, record->task.class_text };
+	for (int part = 0; job && part < job->part_count; part++)
+		for (int i = 0; i < job->parts[part].member_count; i++) {
+			const struct job_stage *stage = job->parts[part].members[i].stage;
+
+			if (stage->class_hash != (*classes)[count - 1].hash)
+				(*classes)[count++] = (struct needed_class){ stage->class_hash, stage->class_text };
+		}
+	return count;
+}
+
 static void
 add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, const struct rec_schedule *record,
     const struct schedule_run_decision *decided)
@@ -223,6 +250,8 @@ add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedu
 	const struct queue *queue = schedule->queue;
 	const struct task_id *id = &decided->cursor.id;
 	struct rec_task task = record->task;
+	struct needed_class *classes;
+	const int class_count = list_classes(&d->plan->arena, record, &classes);
 
 	assert(decided->made_ms);
 	assert(id->seg == queue->tail_seg);
@@ -231,12 +260,18 @@ add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedu
 	task.instant_ms = decided->made_ms;
 	task.missed = decided->missed;
 	txn_check(txn, node_of_segment(NODE_SEGMENT, queue->name, id->seg), 0);
-	txn_check(txn, node_of_hash(NODE_CLASS, queue->name, task.class_hash), 0);
+	for (int i = 0; i < class_count; i++) {
+		txn_item(txn, (void *)(uintptr_t)classes[i].hash);
+		txn_check(txn, node_of_hash(NODE_CLASS, queue->name, classes[i].hash), 0);
+	}
 	if (record->start_within_ms)
 		task.when.by_ms = decided->made_ms + record->start_within_ms;
 	if (decided->cursor.before.token[0])
 		add_overlap_condition(d, txn, schedule, record, &decided->cursor.before, &task);
-	create_task(txn, queue, id->token, &task, decided->made_ms);
+	if (record->job)
+		create_job(txn, queue, id->token, record->job, &task, decided->made_ms);
+	else
+		create_task(txn, queue, id->token, &task, decided->made_ms);
 }
 
 static void
@@ -273,7 +308,6 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 
 	assert(schedule->look == LOOK_RECORD);
 	assert(decided->changed);
-	txn_item(txn, (void *)(uintptr_t)record->task.class_hash);
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
 	txn_check(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), reply->stat.version);
@@ -338,11 +372,24 @@ previous_task(struct dispatcher *d, const struct schedule *schedule, bool *sure)
 	return task;
 }
 
+/* Returns false while a class is being read or created. Sets *wrong if one cannot be used. */
+static bool
+prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_schedule *record, const char **wrong)
+{
+	struct needed_class *classes;
+	const int count = list_classes(&d->plan->arena, record, &classes);
+	bool ready = true;
+
+	for (int i = 0; i < count; i++)
+		ready &= create_prepare(d, queue, classes[i].hash, classes[i].text, wrong) != CREATE_LATER;
+	return ready;
+}
+
 /* Whether it is known what a new task depends on. */
 static bool
 resolve_dependency(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *instants)
 {
-	const struct rec_task *task = &instants->schedule->task;
+	const int size = instants->schedule->job ? instants->schedule->job->size : 1;
 	struct queue *queue = schedule->queue;
 	bool sure;
 
@@ -352,14 +399,15 @@ resolve_dependency(struct dispatcher *d, struct schedule *schedule, struct sched
 
 	if (unfinished) {
 		instants->lives = last ? &schedule->settled.id : &schedule->settled.before;
-		instants->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0;
+		instants->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
+		    (unfinished->job && unfinished->job->started_ms);
 		instants->blocked = last && previous;
 		sure &= unfinished->phase != TASK_READING; /* runs is not known yet */
 	}
-	instants->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting >= queue->waiting_max;
+	instants->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
 	if (instants->queue_full)
 		instants->wrong = "the queue was full";
-	else if (create_prepare(d, queue, task->class_hash, task->class_text, &instants->wrong) == CREATE_LATER)
+	else if (!prepare_classes(d, queue, instants->schedule, &instants->wrong))
 		return false;
 	return sure;
 }

@@ -5,9 +5,17 @@
 #include <string.h>
 
 static struct record
-text_record(const char *text)
+text_record(struct plan *plan, const char *text)
 {
-	return (struct record){ .kind = REC_BYTES, .bytes = { text, text ? strlen(text) : 0 } };
+	return (struct record){ .kind = REC_BYTES,
+		.bytes = { arena_string(&plan->arena, text), text ? strlen(text) : 0 } };
+}
+
+static struct node
+condition_copy(struct plan *plan, const char *queue, uint32_t seg, const char *token, struct condition condition)
+{
+	condition.text = arena_string(&plan->arena, condition.text);
+	return node_condition(queue, seg, token, condition);
 }
 
 void
@@ -17,13 +25,13 @@ add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uin
 	char member_token[TOKEN_MAX + 1];
 
 	for (int i = 0; i < part->block_count; i++) {
-		const struct record record = text_record(part->blocks[i].text);
+		const struct record record = text_record(plan, part->blocks[i].text);
 
 		token_of_member(token, part->blocks[i].first, member_token);
 		add_create(plan, multi, node_batch(queue, seg, member_token), 0, &record);
 	}
 	for (const struct job_member *member = part->members; member < part->members + part->member_count; member++) {
-		const struct record record = text_record(member->text);
+		const struct record record = text_record(plan, member->text);
 		struct task_name name = { .priority = (uint8_t)member->stage->priority,
 			.whole = member->text != NULL,
 			.class_hash = member->stage->class_hash,
@@ -36,8 +44,8 @@ add_job_part(struct plan *plan, struct zk_request *multi, const char *queue, uin
 	for (const struct job_member *member = part->members; member < part->members + part->member_count; member++)
 		for (int i = 0; i < member->stage->condition_count; i++) {
 			token_of_member(token, member->number, member_token);
-			add_create(plan, multi, node_condition(queue, seg, member_token, member->stage->conditions[i]),
-			    0, NULL);
+			add_create(plan, multi,
+			    condition_copy(plan, queue, seg, member_token, member->stage->conditions[i]), 0, NULL);
 		}
 }
 
@@ -53,7 +61,8 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 		if (count == 0 || places[count - 1].seg != place.seg)
 			places[count++] = place;
 	}
-	return (struct record){ .kind = REC_JOB_DATA, .job_data = { places, count, job->shared, job->final } };
+	return (struct record){ .kind = REC_JOB_DATA,
+		.job_data = { places, count, arena_string(arena, job->shared), arena_string(arena, job->final) } };
 }
 
 void
@@ -63,22 +72,45 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 	const struct record record = { .kind = REC_JOB,
 		.job = { .id = task_id_of(queue, seg, token), .size = job->size, .max_fails = -1 } };
 	const struct record data = data_record(&plan->arena, job, seg, part_segs);
-	const struct record entry = { .kind = REC_TASK, .task = job->entry };
-	const struct record remark = { .kind = REC_REMARK, .remark.by = job->entry.submitter };
+	struct record entry = { .kind = REC_TASK, .task = job->entry };
+	const struct record remark = { .kind = REC_REMARK,
+		.remark.by = arena_string(&plan->arena, job->entry.submitter) };
 	struct task_name name = {
 		.priority = (uint8_t)job->entry.priority, .job = true, .class_hash = job->entry.class_hash
 	};
 
 	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
+	entry.task.text = arena_copy(&plan->arena, job->entry.text, job->entry.len);
 	/* Version 1 makes every later request of the submitter fail, above all that which abandons the job. */
 	add_create(plan, multi, node_job(NODE_JOB, queue, token), 0, NULL);
 	add_set(plan, multi, node_job(NODE_JOB, queue, token), 0, &record);
 	add_create(plan, multi, node_job(NODE_JOB_DATA, queue, token), 0, &data);
 	add_create(plan, multi, node_task(queue, seg, &name), CREATE_SEQUENCE, &entry);
 	for (int i = 0; i < job->condition_count; i++)
-		add_create(plan, multi, node_condition(queue, seg, token, job->conditions[i]), 0,
+		add_create(plan, multi, condition_copy(plan, queue, seg, token, job->conditions[i]), 0,
 		    job->conditions[i].kind == CONDITION_HOLD ? &remark : NULL);
+}
+
+bool
+job_fits_transaction(const struct job_plan *job)
+{
+	const int own_ops = 16; /* for the records of the job and its schedule, and the checks */
+	size_t ops = (size_t)(own_ops + job->condition_count);
+	size_t bytes = job->entry.len + (job->shared ? strlen(job->shared) : 0) + (job->final ? strlen(job->final) : 0);
+	uint64_t class_hash = job->entry.class_hash;
+
+	for (const struct job_part *part = job->parts; part < job->parts + job->part_count; part++) {
+		bytes += part->data_bytes;
+		ops += (size_t)part->block_count;
+		for (int i = 0; i < part->member_count; i++) {
+			const struct job_stage *stage = part->members[i].stage;
+
+			ops += (size_t)(1 + stage->condition_count + (stage->class_hash != class_hash));
+			class_hash = stage->class_hash;
+		}
+	}
+	return job->size <= SCHEDULE_JOB_MAX && bytes + ops * JOB_OP_BYTES <= REQUEST_BYTES_MAX;
 }
 
 struct rec_job_data

@@ -8,6 +8,8 @@
 
 #include "core/model/plan.h"
 
+#define JOB_OP_BYTES 640 /* of an operation in a request, besides its data */
+
 /* What the members of one stage have in common. */
 struct job_stage {
 	int priority;
@@ -55,10 +57,12 @@ void add_job_part(struct plan *plan, struct zk_request *multi, const char *queue
 /*
  * Appends the creation of the job's records and of its entry, which makes the job accepted. part_segs has the segment
  * of each part, or is NULL if all are in seg. The caller checks the segment and the class of the entry, and deletes the
- * ephemeral NODE_JOB first if the parts were created by earlier transactions. job must live as long as the plan.
+ * ephemeral NODE_JOB first if the parts were created by earlier transactions.
  */
 void add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, const char *token,
     const struct job_plan *job, const uint32_t *part_segs);
+/* Returns whether one transaction can create the whole job, as that of a schedule does. */
+bool job_fits_transaction(const struct job_plan *job);
 
 /* Deep copies in arena. job may be NULL. */
 struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data *data);

@@ -21,7 +21,7 @@ struct node
 tree_part(int part)
 {
 	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_LOGKEYS, NODE_ASSIGN,
-		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS };
+		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "all of them");
 	assert(part >= 0 && part < TREE_PARTS);
@@ -53,6 +53,12 @@ struct node
 node_plain(enum node_kind kind)
 {
 	return (struct node){ .kind = kind };
+}
+
+bool
+task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const char *token)
+{
+	return id->seg == seg && strcmp(id->token, token) == 0 && strcmp(id->queue, queue) == 0;
 }
 
 struct node

@@ -72,6 +72,8 @@ enum node_kind {
 	NODE_DRAIN_WORKER,   /* R/drain/<worker> */
 	NODE_LIMITS,         /* R/limits */
 	NODE_LIMIT,          /* R/limits/<queue>: the limit of that name */
+	NODE_ROSTER,         /* R/roster */
+	NODE_ROSTER_WORKER,  /* R/roster/<worker>: its last record, kept while it is down */
 	NODE_KINDS
 };
 
@@ -82,6 +84,8 @@ enum condition_kind {
 	CONDITION_UNKNOWN,    /* of a later version: never so */
 	CONDITION_HOLD,       /* a person has released it */
 	CONDITION_TO,         /* that worker has room for it */
+	CONDITION_ON,         /* the same, but the condition stays: the task never runs elsewhere */
+	CONDITION_DRAIN,      /* the worker of ON is empty, and drained for this task */
 	CONDITION_AT,         /* that time has come */
 	CONDITION_START_BY,   /* that time has not come yet, or the task has run before */
 	CONDITION_AFTER,      /* that task has ended as done */
@@ -99,7 +103,10 @@ enum condition_kind {
 struct condition {
 	enum condition_kind kind;
 	int64_t time_ms; /* AT START_BY: since 1970, by the servers' clock */
-	/* TO: name of the worker; AFTER...: id of that task; NEEDS..., MAX...: numbers; UNKNOWN: its words. Borrowed */
+	/*
+	 * TO, ON: name of the worker; DRAIN: a tag; AFTER...: id of that task; NEEDS..., MAX...: numbers; UNKNOWN: its
+	 * words. Borrowed.
+	 */
 	const char *text;
 };
 
@@ -171,18 +178,19 @@ struct node {
 };
 
 /* The znodes that every tree has, apart from its queues. Part 0 is the root. */
-#define TREE_PARTS 9
+#define TREE_PARTS 10
 struct node tree_part(int part);
 /* What a queue has besides tasks; all of it is made with the queue. */
 #define QUEUE_PARTS 11
 struct node queue_part(const char *queue, int part);
 
 struct task_id task_id_of(const char *queue, uint32_t seg, const char *token);
+bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const char *token);
 /* Constructors; each returns a node whose other fields are zero. Strings longer than their
  * limit are a mistake of the caller (assert). */
-/* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS */
+/* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS ROSTER */
 struct node node_plain(enum node_kind kind);
-struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER */
+struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER ROSTER_WORKER */
 struct node node_dir(const char *worker, const char *inc);
 struct node node_live(const char *worker, const char *inc, uint32_t r);
 struct node node_order(const char *worker, const char *inc, uint64_t n, enum verb verb);

@@ -578,6 +578,8 @@ struct rec_drain {
 	bool leave;              /* the worker ends when it has nothing left */
 	const char *by, *reason; /* may be NULL */
 	int64_t at_wall_ms;
+	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
+	const char *tag;     /* of that task's condition; may be NULL */
 };
 
 struct rec_limit {
@@ -652,7 +654,9 @@ enum catch_up {
 const char *overlap_word(enum overlap overlap); /* "skip" ... */
 const char *catch_up_word(enum catch_up catch_up);
 
-/* A task that is to be made again and again. */
+struct job_plan;
+
+/* A task or a job that is to be made again and again. */
 struct rec_schedule {
 	const char *times;                      /* core/time/cron_expr.h */
 	const char *zone, *rule;                /* "Europe/Berlin" and its rule, core/time/zone.h; NULL = UTC */
@@ -660,9 +664,11 @@ struct rec_schedule {
 	int exception_count;
 	enum overlap overlap;
 	enum catch_up catch_up;
-	int64_t start_within_ms; /* a task that has not started so long after its instant expires; 0 = never */
-	struct rec_task task;
-	bool removed; /* a person has removed it: the leader deletes it */
+	int64_t start_within_ms;    /* a task that has not started so long after its instant expires; 0 = never */
+	struct rec_task task;       /* if it starts a job: the entry of that job */
+	const char *job_text;       /* the job in its numbered form; NULL = it starts a single task */
+	const struct job_plan *job; /* decoded only: the same, compiled */
+	bool removed;               /* a person has removed it: the leader deletes it */
 	const char *by;
 	int64_t at_wall_ms;
 };

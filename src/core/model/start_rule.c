@@ -43,7 +43,7 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
     const struct condition **conditions)
 {
 	const int64_t at_ms = when->in_ms ? submitted_ms + when->in_ms : when->at_ms;
-	const int most = 3 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
+	const int most = 5 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
 	struct condition *list = arena_alloc(arena, (size_t)most * sizeof *list);
 	int count = 0;
 
@@ -54,6 +54,10 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 		list[count++] = (struct condition){ CONDITION_AT, at_ms, NULL };
 	if (when->by_ms)
 		list[count++] = (struct condition){ CONDITION_START_BY, when->by_ms, NULL };
+	if (when->on)
+		list[count++] = (struct condition){ CONDITION_ON, 0, arena_string(arena, when->on) };
+	if (when->drain)
+		list[count++] = (struct condition){ CONDITION_DRAIN, 0, arena_string(arena, when->drain) };
 	add_ids(arena, list, &count, CONDITION_AFTER, when->after);
 	add_ids(arena, list, &count, CONDITION_AFTER_ANY, when->after_any);
 	add_ids(arena, list, &count, CONDITION_AFTER_FAIL, when->after_fail);
@@ -62,13 +66,19 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 }
 
 const char *
-start_rule_expired(struct arena *arena, int64_t by_ms)
+start_rule_time(struct arena *arena, int64_t time_ms)
 {
-	const int second = (int)(by_ms % DAY_MS / 1000);
+	const int second = (int)(time_ms % DAY_MS / 1000);
 	int64_t year;
 	int month, day;
 
-	date_split(by_ms / DAY_MS, &year, &month, &day);
-	return arena_printf(arena, "not started by %lld-%02d-%02dT%02d:%02d:%02dZ", (long long)year, month, day,
-	    second / 3600, second / 60 % 60, second % 60);
+	date_split(time_ms / DAY_MS, &year, &month, &day);
+	return arena_printf(arena, "%lld-%02d-%02dT%02d:%02d:%02dZ", (long long)year, month, day, second / 3600,
+	    second / 60 % 60, second % 60);
+}
+
+const char *
+start_rule_expired(struct arena *arena, int64_t by_ms)
+{
+	return arena_printf(arena, "not started by %s", start_rule_time(arena, by_ms));
 }

@@ -1009,6 +1009,20 @@ book_slots(struct round *round, struct round_bound *bound)
 	bound->booked = true;
 }
 
+/* A worker on which tasks of the class keep failing still gets those that cannot run elsewhere. */
+static bool
+has_room_for(const struct round_bound *bound, const struct place_kind *kind)
+{
+	struct place_worker *worker = bound->worker;
+	const int barred_count = worker->barred_count;
+
+	if (bound->pinned)
+		worker->barred_count = 0;
+	const bool room = place_now(kind, worker, false, NULL) == REFUSAL_NONE;
+	worker->barred_count = barred_count;
+	return room;
+}
+
 static int
 place_bound(struct round *round)
 {
@@ -1023,10 +1037,10 @@ place_bound(struct round *round)
 		bound->booked = false;
 		worker->reserved = false; /* reserve_workers() looks at it after this */
 		round_survey(round, bound->class);
-		if (worker->lost || worker->draining || worker->unfit ||
+		if (worker->lost || (worker->draining && !bound->drains) || worker->unfit ||
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
 			continue;
-		bool room = place_now(&kind, worker, false, NULL) == REFUSAL_NONE;
+		bool room = has_room_for(bound, &kind);
 		room = room && (bound->away || round_within_limits(round, bound->class));
 		if (room)
 			round->give_bound(round->context, bound);

@@ -93,7 +93,9 @@ struct round_bound {
 	struct round_class *class;
 	int priority;
 	bool suspect;
-	bool away; /* another worker has it still */
+	bool away;   /* another worker has it still */
+	bool pinned; /* no other worker can ever have it */
+	bool drains; /* the worker is drained for it */
 	struct place_worker *worker;
 	void *task;  /* the caller's */
 	bool booked; /* the scheduler's own: counts as taken in this round */

@@ -60,6 +60,7 @@ struct asked_task {
 	 * be so.
 	 */
 	bool live, held, bound, blocked;
+	bool pinned;         /* it can run on one worker only */
 	int64_t start_at_ms; /* as last listed; 0 = no time is named */
 	int max_running;     /* of a job, as last listed; -1 = no limit */
 };
@@ -521,6 +522,8 @@ read_listing(struct task_request *request, const struct zk_reply *listing)
 				task->max_running = (int)strtol(child->condition.text, NULL, 10);
 			} else if (condition_is_dependency(&child->condition) || orders_members(&child->condition)) {
 				task->blocked = true;
+			} else if (child->condition.kind == CONDITION_ON) {
+				task->pinned = true;
 			} else if (child->condition.kind == CONDITION_TO) {
 				task->bound |= !worker || !worker[0] || !strcmp(worker, child->condition.text);
 			}
@@ -532,10 +535,15 @@ read_listing(struct task_request *request, const struct zk_reply *listing)
 static void
 task_listed(struct task_request *request, struct asked_task *task, struct plan *plan)
 {
+	static const struct answer cannot_move = { .kind = ANSWER_REFUSED,
+		.code = REFUSED_PINNED,
+		.text = "was submitted for one worker and cannot move; cancel it instead" };
 	const struct rec_request *wanted = &request->wanted;
 
 	assert(task->live && !task->over);
-	if (request->kind == CALL_HELD && (task->held || request->gone))
+	if (task->pinned && wanted->worker)
+		task_request_answer(request, task, &cannot_move, plan);
+	else if (request->kind == CALL_HELD && (task->held || request->gone))
 		task_request_finish(request, task, task->held ? ANSWER_HELD : ANSWER_FREE, plan);
 	else if (request->kind == CALL_MOVED && !task->bound)
 		task_request_finish(request, task, ANSWER_MOVED, plan);

@@ -44,13 +44,19 @@ condition_find(const struct conditions *conditions, enum condition_kind kind)
 static void
 note_move(struct tree *tree, struct conditions *conditions)
 {
-	const bool moves = condition_find(conditions, CONDITION_TO) != NULL;
+	const bool pinned = condition_find(conditions, CONDITION_ON) != NULL;
+	const bool moves = !pinned && condition_find(conditions, CONDITION_TO);
 
 	if (conditions->moves && !moves)
 		DL_DELETE(tree->moves, conditions);
-	else if (!conditions->moves && moves)
+	if (conditions->pinned && !pinned)
+		DL_DELETE(tree->pinned, conditions);
+	if (!conditions->moves && moves)
 		DL_APPEND(tree->moves, conditions);
+	if (!conditions->pinned && pinned)
+		DL_APPEND(tree->pinned, conditions);
 	conditions->moves = moves;
+	conditions->pinned = pinned;
 	conditions->gone_ms = 0;
 	tree->place_due = true;
 }
@@ -102,7 +108,7 @@ znode_drop(struct tree *tree, struct conditions *conditions, struct condition_zn
 	assert(conditions->segment->condition_count > 0);
 	*at = znode->next;
 	conditions->segment->condition_count--;
-	if (znode->is.kind == CONDITION_TO)
+	if (znode->is.kind == CONDITION_TO || znode->is.kind == CONDITION_ON)
 		note_move(tree, conditions);
 	awaited_remove(tree, znode);
 	if (znode->is.time_ms)
@@ -124,7 +130,7 @@ znode_new(struct tree *tree, struct conditions *conditions, const struct conditi
 	conditions->segment->condition_count++;
 	tree->size_changed = true;
 	znode->conditions = conditions;
-	if (condition->kind == CONDITION_TO)
+	if (condition->kind == CONDITION_TO || condition->kind == CONDITION_ON)
 		note_move(tree, conditions);
 	else if (condition_is_dependency(condition) && !tree->once)
 		awaited_add(tree, znode);
@@ -141,7 +147,7 @@ condition_free(struct tree *tree, struct conditions *conditions)
 	awaited_inspected(tree, conditions);
 	if (conditions->task)
 		conditions->task->conditions = NULL;
-	assert(!conditions->moves && !conditions->unsettled);
+	assert(!conditions->moves && !conditions->pinned && !conditions->unsettled);
 	assert(!conditions->time_ms);
 	HASH_DEL(conditions->segment->conditions, conditions);
 	free(conditions);
@@ -230,10 +236,17 @@ condition_blocks(const struct task *task)
 	return false;
 }
 
+bool
+condition_pins(const struct task *task)
+{
+	return task->conditions && task->conditions->pinned;
+}
+
 const char *
 condition_to(const struct task *task)
 {
-	const struct condition *to = condition_find(task->conditions, CONDITION_TO);
+	const struct condition *to =
+	    condition_find(task->conditions, condition_pins(task) ? CONDITION_ON : CONDITION_TO);
 
 	return to ? to->text : NULL;
 }

@@ -37,10 +37,11 @@ struct conditions {
 	struct conditions *unsettled_prev, *unsettled_next; /* tree.unsettled */
 	int64_t time_ms;     /* when the next of their times comes, by the servers' clock; 0 = none is to come */
 	uint32_t time_index; /* in tree.times */
-	/* of those with CONDITION_TO: leader/migrate.c */
-	struct conditions *prev, *next; /* tree.moves */
-	bool moves;                     /* it is in that list */
-	bool out;                       /* that condition is being deleted */
+	/* of those with CONDITION_TO (leader/migrate.c) or CONDITION_ON (leader/pinned.c), which takes precedence */
+	struct conditions *prev, *next; /* tree.moves or tree.pinned */
+	bool moves, pinned;             /* the list that it is in */
+	bool drained;                   /* the worker has been told to drain for this task */
+	bool out;                       /* CONDITION_TO is being deleted */
 	int64_t not_before_ms;          /* ... again */
 	int64_t gone_ms;                /* since then there is no such worker; 0 = there is */
 };
@@ -62,6 +63,8 @@ bool condition_holds(const struct task *task);
 bool condition_blocks(const struct task *task);
 /* The worker that alone may have the task, or NULL. */
 const char *condition_to(const struct task *task);
+/* Whether the task can never run on another worker than that. */
+bool condition_pins(const struct task *task);
 /* When the task may start, by the servers' clock; 0 = now. This time and the next count only until it has run. */
 int64_t condition_start_ms(const struct tree *tree, const struct task *task);
 /* By when it must have started; 0 = whenever. */

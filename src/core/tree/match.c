@@ -22,9 +22,8 @@
 struct worker *
 match_worker(const struct tree *tree, const char *name)
 {
-	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next)
-		if (worker->live == LIVE_THERE && worker->reported && worker->record_known && !worker->gone &&
-		    !strcmp(worker->name, name))
+	for (struct worker *worker = worker_named(tree, name); worker; worker = worker->namesake)
+		if (worker->live == LIVE_THERE && worker->reported && worker->record_known && !worker->gone)
 			return worker;
 	return NULL;
 }
@@ -190,33 +189,47 @@ compare_by_turn(const void *a, const void *b)
 	return match_order(x, y);
 }
 
-/* Conditions name the worker: core/tree/condition.h. */
+/* Adds the task of conditions that name a worker to the round, if it can go there now. */
+static void
+add_bound(struct tree *tree, const struct conditions *conditions)
+{
+	struct task *task = conditions->out ? NULL : conditions->task;
+
+	if (!task || (conditions->pinned && task->phase != TASK_BOUND) || !request_queue_allows_move(task) ||
+	    condition_holds(task) || condition_blocks(task) || !round_class_open(&task->class->round) ||
+	    !task->class->round.known)
+		return;
+	struct worker *to = match_worker(tree, condition_to(task));
+	const bool drains = conditions->pinned && condition_find(conditions, CONDITION_DRAIN);
+	if (!to || (task->phase != TASK_BOUND && !is_on_other_worker(task, to)))
+		return;
+	if (drains && (!conditions->drained || !to->draining || to->unresolved))
+		return;
+	tree->round.bound[tree->round.bound_count++] = (struct round_bound){ .class = &task->class->round,
+		.priority = task->priority,
+		.suspect = task->suspect,
+		.away = task->phase != TASK_BOUND,
+		.pinned = conditions->pinned,
+		.drains = drains,
+		.worker = &to->place,
+		.task = task };
+}
+
 static void
 gather_bound(struct tree *tree)
 {
 	struct round *round = &tree->round;
 	struct conditions *conditions;
-	int count = 0;
+	size_t count = 0;
 
 	DL_COUNT(tree->moves, conditions, count);
+	count += tree->bound;
 	round->bound_count = 0;
-	round->bound = count ? arena_alloc(&tree->plan->arena, (size_t)count * sizeof *round->bound) : NULL;
-	DL_FOREACH (tree->moves, conditions) {
-		struct task *task = conditions->out ? NULL : conditions->task;
-		struct worker *to = task && request_queue_allows_move(task) && !condition_holds(task) &&
-			!condition_blocks(task) && round_class_open(&task->class->round) && task->class->round.known
-		    ? match_worker(tree, condition_to(task))
-		    : NULL;
-
-		if (!to || (task->phase != TASK_BOUND && !is_on_other_worker(task, to)))
-			continue;
-		round->bound[round->bound_count++] = (struct round_bound){ .class = &task->class->round,
-			.priority = task->priority,
-			.suspect = task->suspect,
-			.away = task->phase != TASK_BOUND,
-			.worker = &to->place,
-			.task = task };
-	}
+	round->bound = count ? arena_alloc(&tree->plan->arena, count * sizeof *round->bound) : NULL;
+	DL_FOREACH (tree->moves, conditions)
+		add_bound(tree, conditions);
+	DL_FOREACH (tree->pinned, conditions)
+		add_bound(tree, conditions);
 	if (round->bound_count > 1)
 		qsort(round->bound, (size_t)round->bound_count, sizeof *round->bound, compare_by_turn);
 }

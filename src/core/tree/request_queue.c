@@ -225,7 +225,7 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 void
 request_queue_end(struct task *task, enum task_state state, const char *reason)
 {
-	assert(state == STATE_EXPIRED || state == STATE_SKIPPED || task->job);
+	assert(state == STATE_EXPIRED || state == STATE_SKIPPED || state == STATE_LOST || task->job);
 	if (task->segment->queue->requests.over)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)

@@ -28,7 +28,7 @@ enum phase {
 	TASK_ENDING,      /* a transaction that ends or changes it is out */
 	TASK_HELD,        /* a condition of it is never met by itself: condition.h */
 	TASK_BLOCKED,     /* it waits for the end of another task */
-	TASK_BOUND,       /* it is for one worker, which gets it from leader/migrate.c */
+	TASK_BOUND,       /* it is for one worker: see leader/migrate.c and leader/pinned.c */
 	TASK_GATED,       /* a member that its job does not admit yet: job_gate.h */
 	TASK_JOB,         /* the entry of a job, which waits for its members */
 	TASK_QUARANTINED, /* cannot be read or checked: quarantine.h */

@@ -72,7 +72,7 @@ tree_stop(struct tree *tree)
 	assert(!tree->waiting && !tree->claimed && !tree->frozen);
 	assert(!tree->held && !tree->bound && !tree->quarantined);
 	assert(!tree->delayed.count && !tree->times.count);
-	assert(!tree->moves && !tree->unsettled && !tree->awaited);
+	assert(!tree->moves && !tree->pinned && !tree->unsettled && !tree->awaited);
 	assert(!tree->segments && !tree->changed && !tree->batches);
 	assert(!tree->round.queues && !tree->jobs_due && !tree->job_count);
 	*tree = (struct tree){ .plan = tree->plan,
@@ -127,6 +127,7 @@ tree_notify(struct tree *tree, const struct node *node)
 	case NODE_FOLDER:
 	case NODE_LIVE:
 	case NODE_WORKER:
+	case NODE_DRAIN_WORKER:
 		worker_notify(tree, node);
 		break;
 	case NODE_QUEUES:

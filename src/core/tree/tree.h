@@ -72,10 +72,12 @@ struct tree {
 	int denied; /* reads that were refused the last time: unreadable.h */
 	/* what there is */
 	struct worker *workers;
+	struct worker *workers_by_name; /* hash of one life for each name; the others follow in worker.namesake */
 	struct queue *queues;
-	struct limit_set *limits; /* hash by name */
-	struct conditions *moves; /* list of those that name a worker: condition.h */
-	struct awaited *awaited;  /* hash by id: tasks that others wait for; */
+	struct limit_set *limits;  /* hash by name */
+	struct conditions *moves;  /* list of those that name a worker: condition.h */
+	struct conditions *pinned; /* ... and that are for it alone */
+	struct awaited *awaited;   /* hash by id: tasks that others wait for; */
 	struct awaited *awaited_new, *awaited_sought, *awaited_ended; /* ... lists */
 	struct conditions *unsettled; /* list of those of which something has ended, or that have come back */
 	struct job *jobs_due;         /* list of those that have changed: job.h */

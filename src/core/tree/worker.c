@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "core/tree/class.h"
 #include "core/tree/counters.h"
@@ -49,6 +50,31 @@ worker_reports_unstarted(const struct claim *claim)
 	return report_unstarted(&report, claim->n);
 }
 
+struct worker *
+worker_named(const struct tree *tree, const char *name)
+{
+	struct worker *worker;
+
+	HASH_FIND(by_name, tree->workers_by_name, name, strlen(name), worker);
+	return worker;
+}
+
+/* Adds the worker to the lives of its name, or removes it from them. */
+static void
+index_name(struct tree *tree, struct worker *worker, bool add)
+{
+	struct worker *first = worker_named(tree, worker->name);
+
+	if (first)
+		HASH_DELETE(by_name, tree->workers_by_name, first);
+	if (add)
+		LL_APPEND2(first, worker, namesake);
+	else
+		LL_DELETE2(first, worker, namesake);
+	if (first)
+		HASH_ADD(by_name, tree->workers_by_name, name, strlen(first->name), first);
+}
+
 void
 worker_forget(struct tree *tree, struct worker *worker)
 {
@@ -63,6 +89,9 @@ worker_forget(struct tree *tree, struct worker *worker)
 	read_free(tree, worker->report);
 	read_free(tree, worker->live_read);
 	read_free(tree, worker->record);
+	read_free(tree, worker->drain);
+	read_free(tree, worker->drain_result);
+	index_name(tree, worker, false);
 	HASH_DEL(tree->workers, worker);
 	free(worker->done);
 	free(worker->returned);
@@ -688,6 +717,7 @@ new_worker(struct tree *tree, const struct node *node)
 	HASH_FIND_STR(tree->lost_numbers, worker->key, lost);
 	worker->next_n = lost ? lost->next_n : tree->claim_base + 1;
 	HASH_ADD_STR(tree->workers, key, worker);
+	index_name(tree, worker, true);
 	worker->list = read_new(tree, REQ_LIST, *node, REC_NONE, false, on_listed, worker);
 	worker->report = read_new(tree, REQ_GET, *node, REC_REPORT, true, on_report_read, worker);
 	worker->record = read_new(tree, REQ_GET, node_of_worker(NODE_WORKER, node->worker), REC_WORKER, true,
@@ -751,15 +781,14 @@ worker_all_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 void
 worker_notify(struct tree *tree, const struct node *node)
 {
-	struct worker *worker, *next;
+	struct worker *worker;
 
-	assert(node->kind == NODE_WORKER || node->kind == NODE_FOLDER || node->kind == NODE_LIVE);
-	if (node->kind == NODE_WORKER) {
-		HASH_ITER (hh, tree->workers, worker, next)
-			if (!strcmp(worker->name, node->worker))
-				read_want(tree, worker->record);
+	if (node->kind == NODE_WORKER || node->kind == NODE_DRAIN_WORKER) {
+		for (worker = worker_named(tree, node->worker); worker; worker = worker->namesake)
+			read_want(tree, node->kind == NODE_WORKER ? worker->record : worker->drain);
 		return;
 	}
+	assert(node->kind == NODE_FOLDER || node->kind == NODE_LIVE);
 	worker = find_worker(tree, node);
 	if (!worker)
 		return;

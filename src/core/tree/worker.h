@@ -25,12 +25,14 @@ struct worker {
 	char key[WORKER_NAME_MAX + 1 + INC_MAX + 1]; /* "<worker>.<inc>" */
 	char name[WORKER_NAME_MAX + 1];
 	char inc[INC_MAX + 1];
-	UT_hash_handle hh;
+	UT_hash_handle hh, by_name;
+	struct worker *namesake; /* the next life with the same name */
 	struct read *list, *report, *live_read, *record;
-	bool in_tree;          /* in the listing of assign at hand */
-	bool listed, reported; /* these parts of it have been read once; */
-	bool read_once;        /* ... all of it has */
-	bool closed;           /* it may not be listed, and never was */
+	struct read *drain, *drain_result; /* of leader/pinned.c, or NULL; they are freed with the worker */
+	bool in_tree;                      /* in the listing of assign at hand */
+	bool listed, reported;             /* these parts of it have been read once; */
+	bool read_once;                    /* ... all of it has */
+	bool closed;                       /* it may not be listed, and never was */
 	bool record_read, bad_said, gone;
 	/* the report */
 	int32_t version;
@@ -114,6 +116,8 @@ void worker_reread(struct tree *tree, struct worker *worker);
  * worker when it is gone and this was the last.
  */
 void worker_release(struct tree *tree, struct worker *worker);
+/* One of the lives with this name, from which worker.namesake leads to the others; NULL = there is none. */
+struct worker *worker_named(const struct tree *tree, const char *name);
 /* By "<worker>.<inc>"; NULL = not known. */
 struct worker *worker_keyed(const struct tree *tree, const char *key);
 /*

@@ -111,13 +111,27 @@ claim_is_service(const struct claim *claim)
 	return policy && policy->restart;
 }
 
+bool
+claim_all_drained(const struct worker *worker)
+{
+	return worker->draining && (worker->stop.wanted || !worker->drain.task.token[0]);
+}
+
+bool
+claim_is_exempt(const struct worker *worker, const struct node *claim)
+{
+	return worker->draining && !claim_all_drained(worker) &&
+	    task_id_is(&worker->drain.task, claim->queue, claim->seg, claim->task.token);
+}
+
 void
-claim_return_unstarted(struct worker *worker)
+claim_return_unstarted(struct worker *worker, bool keep_exempt)
 {
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
 
-		if (claim->state == CLAIM_SEEN || claim->state == CLAIM_READY)
+		if ((claim->state == CLAIM_SEEN || claim->state == CLAIM_READY) &&
+		    !(keep_exempt && claim_is_exempt(worker, &claim->node)))
 			claim_leave(worker, claim, LEAVE_RETURN);
 	}
 }

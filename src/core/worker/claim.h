@@ -133,8 +133,12 @@ void claim_revoked(struct worker *worker, struct claim *claim);
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
 /* Whether its task restarts always; false until the task has been read. */
 bool claim_is_service(const struct claim *claim);
-/* Those that have not been started go back. */
-void claim_return_unstarted(struct worker *worker);
+/* Returns whether the worker drains without an exception for one task. */
+bool claim_all_drained(const struct worker *worker);
+/* Returns whether the claim may start although the worker drains, because the drain is for its task. */
+bool claim_is_exempt(const struct worker *worker, const struct node *claim);
+/* Those that have not been started go back, except with keep_exempt the one that claim_is_exempt(). */
+void claim_return_unstarted(struct worker *worker, bool keep_exempt);
 /* Keeps a copy of the outcome, with as much of the end of the output as a result holds. */
 void claim_keep_outcome(struct claim *claim, const struct outcome *outcome);
 /* FX_KILL: reason and state become those of its outcome. */

@@ -88,10 +88,17 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->tag == TAG_LEAVE && reply->rc == RC_OK) {
 		worker->reg.state = REG_LEFT;
+		/*
+		 * This is no part of "leave", because the entry may not exist. Now the leader cannot create it any
+		 * more.
+		 */
+		if (worker->stop.idle)
+			add_delete(worker->plan, plan_multi(worker->plan, "forget", TAG_FORGET, 0),
+			    node_of_worker(NODE_ROSTER_WORKER, worker->name), ANY_VERSION);
 		plan_list(worker->plan, TAG_LEFT_LIST, 0, node_dir(worker->name, worker->inc), false);
 	} else if (reply->tag == TAG_LEFT_LIST) {
 		on_claims_listed(worker, reply);
-	} else {
+	} else if (reply->tag != TAG_FORGET) {
 		finish_deregistering(worker); /* the end of the session takes the znodes along */
 	}
 }

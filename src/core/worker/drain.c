@@ -113,7 +113,7 @@ drain_idle_drive(struct worker *worker)
 		return;
 	plan_note(worker->plan, NOTICE, "worker %s: no task for %lld s; exiting (idle-exit)", worker->name,
 	    (long long)stop->idle_exit_ms / 1000);
-	stop->wanted = worker->draining = true;
+	stop->wanted = stop->idle = worker->draining = true;
 }
 
 /* ---- wanted by somebody ---- */
@@ -172,6 +172,7 @@ drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime
 	drain->over = false;
 	drain->mode = record->mode;
 	drain->leave = record->leave;
+	drain->task = record->task;
 	drain->end_ms = deadline_of(worker, record->deadline_ms, mtime_ms);
 	plan_note(worker->plan, NOTICE, "worker %s: takes no new tasks: drained by %s%s%s; %d running ones %s%s",
 	    worker->name, record->by ? record->by : "somebody", record->reason ? ": " : "",
@@ -318,7 +319,7 @@ drain_drive(struct worker *worker)
 		return false;
 	if (worker->reg.state != REG_DONE || !worker->connected || !worker->listing.done)
 		return true;
-	claim_return_unstarted(worker);
+	claim_return_unstarted(worker, true);
 	if ((!worker->stop.wanted && !worker->drain.leave) || !may_leave(worker))
 		return true;
 	if (!worker->stop.now && worker->stop.serve_until_ms && !step_due(worker, worker->stop.serve_until_ms))

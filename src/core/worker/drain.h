@@ -11,6 +11,7 @@ struct worker;
 /* EV_STOP. */
 struct stop {
 	bool wanted, now;       /* now: it came twice */
+	bool idle;              /* it is wanted because of idle-exit */
 	int64_t deadline_ms;    /* what still runs so long after it is stopped; < 0 = never */
 	int64_t by_ms;          /* that is then */
 	int64_t give_up_ms;     /* leave without ZooKeeper then; 0 = not set */
@@ -26,6 +27,7 @@ struct drain {
 	bool there;        /* then: */
 	enum drain_mode mode;
 	bool leave;
+	struct task_id task; /* the worker still starts this task; token "" = none */
 	int64_t mzxid;
 	int64_t end_ms;  /* the deadline, on our clock; NEVER = none */
 	bool over;       /* the deadline has come */

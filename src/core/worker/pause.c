@@ -42,7 +42,7 @@ thaw_attempt(struct worker *worker, struct claim *claim)
 	struct effect *effect = plan_effect(worker->plan, FX_THAW);
 
 	assert(claim->state == CLAIM_RUNNING && !claim->killed);
-	assert(worker->connected && worker->reg.state == REG_DONE && !worker->draining);
+	assert(worker->connected && worker->reg.state == REG_DONE && !claim_all_drained(worker));
 	effect->thaw.n = claim->node.n;
 	effect->thaw.lease = worker->listing.lease;
 	PLAN_DEBUG(worker->plan, "task %s: its claim is confirmed; resuming it", claim_id(worker, claim));
@@ -61,7 +61,7 @@ drain_attempt(struct worker *worker, struct claim *claim)
 void
 pause_drive(struct worker *worker)
 {
-	if (!worker->claims.any_paused || (!worker->draining && !confirm_claims(worker)))
+	if (!worker->claims.any_paused || (!claim_all_drained(worker) && !confirm_claims(worker)))
 		return;
 	worker->claims.any_paused = false;
 	for (int i = 0; i < worker->claims.count; i++) {
@@ -71,7 +71,7 @@ pause_drive(struct worker *worker)
 		claim->paused = false;
 		if (!paused || claim->state != CLAIM_RUNNING || claim->killed)
 			continue;
-		if (worker->draining)
+		if (claim_all_drained(worker))
 			drain_attempt(worker, claim);
 		else
 			thaw_attempt(worker, claim);

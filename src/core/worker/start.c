@@ -32,7 +32,8 @@ next_start(const struct worker *worker, int *from)
 			continue;
 		if (left-- == worker->claims.in_state[CLAIM_READY])
 			*from = i;
-		if (claim->class->passed == worker->starting.round)
+		if (claim->class->passed == worker->starting.round ||
+		    (worker->draining && !claim_is_exempt(worker, &claim->node)))
 			continue;
 		if (!best || claim->node.task.priority > best->node.task.priority ||
 		    (claim->node.task.priority == best->node.task.priority && claim->class == best->class &&
@@ -92,7 +93,8 @@ start_claim(struct worker *worker, struct claim *claim)
 
 	/* A claim starts at most once, and only while the worker is registered and takes tasks. */
 	assert(claim->state == CLAIM_READY && !claim->in_runner && !claim->adopted);
-	assert(worker->reg.state == REG_DONE && worker->listing.done && !worker->draining);
+	assert(worker->reg.state == REG_DONE && worker->listing.done);
+	assert(!worker->draining || claim_is_exempt(worker, &claim->node));
 	assert(claim->payload == READ_HAVE && !claim->gone && !payload_of(claim)->invalid);
 	effect->start.claim = claim->node;
 	effect->start.exclusive = is_exclusive(claim);
@@ -236,7 +238,7 @@ start_drive(struct worker *worker)
 	start_expire(worker);
 	if (!worker->claims.in_state[CLAIM_SEEN])
 		worker->starting.urgent_until_ms = 0;
-	if (worker->draining || worker->health.disk_full || !worker->listing.done || !worker->drain.known)
+	if (claim_all_drained(worker) || worker->health.disk_full || !worker->listing.done || !worker->drain.known)
 		return;
 	worker->starting.round++;
 	while (worker->claims.in_state[CLAIM_READY] && taken.slots < (int64_t)worker->self.slots * UNIT &&

@@ -204,6 +204,7 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 		register_reply(worker, reply);
 		break;
 	case TAG_LEAVE:
+	case TAG_FORGET:
 	case TAG_LEFT_LIST:
 	case TAG_LEFT_RETURN:
 		deregister_reply(worker, reply);
@@ -297,7 +298,7 @@ drive_all(struct worker *worker)
 	health_drive(worker);
 	failure_streak_drive(worker);
 	if ((worker->health.disk_full || health_is_unhealthy(worker)) && worker->connected && worker->listing.done)
-		claim_return_unstarted(worker);
+		claim_return_unstarted(worker, false);
 	start_drive(worker);
 	if (worker->connected) {
 		finish_verify_drive(worker);

@@ -66,6 +66,7 @@ record_kind_of(enum node_kind kind)
 	case NODE_CANDIDATE:
 		return REC_CANDIDATE;
 	case NODE_WORKER:
+	case NODE_ROSTER_WORKER:
 		return REC_WORKER;
 	case NODE_FOLDER:
 		return REC_REPORT;

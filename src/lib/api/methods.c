@@ -55,6 +55,7 @@
 	X(task_wait) \
 	X(worker_drain) \
 	X(worker_list) \
+	X(worker_remove) \
 	X(worker_resume)
 /* clang-format on */
 

@@ -6,6 +6,7 @@
 int
 setting_store(struct zkq_call *call, struct node node, const struct record *record)
 {
+	const char *name = node.kind == NODE_LIMIT ? "limit" : node.kind == NODE_DRAIN_WORKER ? "drain" : "forget";
 	bool exists = !record, perhaps_applied = false;
 	enum rc rc;
 
@@ -14,7 +15,7 @@ setting_store(struct zkq_call *call, struct node node, const struct record *reco
 	if (error != ZKQ_OK || rc != RC_OK)
 		return error != ZKQ_OK ? error : ZKQ_ENOTREE;
 	for (;;) {
-		struct zk_request *multi = plan_multi(&call->plan, node.kind == NODE_LIMIT ? "limit" : "drain", 0, 0);
+		struct zk_request *multi = plan_multi(&call->plan, name, 0, 0);
 
 		/* The znode is replaced, because its creation time is the time of the setting. */
 		if (exists)

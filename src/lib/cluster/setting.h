@@ -6,5 +6,8 @@
 
 #include "lib/handle/requests.h"
 
-/* Creates or replaces the znode of a limit or a drain, or deletes it if record is NULL (ZKQ_ENOENT: there was none). */
+/*
+ * Creates or replaces the znode of a limit or a drain. If record is NULL, deletes it, or the entry of a worker in the
+ * roster (ZKQ_ENOENT: there was none).
+ */
 int setting_store(struct zkq_call *call, struct node node, const struct record *record);

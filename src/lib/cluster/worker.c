@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.c: lists workers and dispatchers, and drains workers. A drain is the znode R/drain/<worker>, which the worker
- * watches.
+ * worker.c: lists workers and dispatchers, and drains and removes workers. A drain is the znode R/drain/<worker>, which
+ * the worker watches.
  */
 #include "config.h"
 
@@ -44,6 +44,8 @@ describe_drain(const struct rec_drain *drain, int64_t since_ms)
 		put_ms(object, "deadline_seconds", drain->deadline_ms);
 	put_string(object, "by", drain->by);
 	put_string(object, "reason", drain->reason);
+	if (drain->task.token[0])
+		put_format(object, "task", "%s.%u.%s", drain->task.queue, drain->task.seg, drain->task.token);
 	put_time(object, "since", since_ms);
 	return object;
 }
@@ -105,22 +107,29 @@ add_queues(json_t *item, const struct rec_worker *record)
 	free(copy);
 }
 
+/* Adds the part of a record that is also of interest while the worker is down. */
+static void
+add_identity(json_t *item, const struct rec_worker *record)
+{
+	put_string(item, "host", record->process.host);
+	put_string(item, "version", record->version);
+	add_queues(item, record);
+	json_t *labels = put_value(item, "labels", json_object());
+	for (int i = 0; i < record->labels.count; i++)
+		put_string(labels, record->labels.list[i].name, record->labels.list[i].value);
+}
+
 static void
 add_record(json_t *item, const struct snapshot_record *seen, const struct worker *worker)
 {
 	const struct rec_worker *record = &seen->record;
 
-	put_string(item, "host", record->process.host);
-	put_string(item, "version", record->version);
+	add_identity(item, record);
 	put_string(item, "log", record->log);
 	put_time(item, "since", seen->ctime_ms);
 	put_string(item, "unserved", record->unserved);
 	put_string(item, "features", record->features);
 	put_string(item, "unenforced", record->unenforced);
-	add_queues(item, record);
-	json_t *labels = put_value(item, "labels", json_object());
-	for (int i = 0; i < record->labels.count; i++)
-		put_string(labels, record->labels.list[i].name, record->labels.list[i].value);
 	add_resources(item, &record->resources, &worker->place.taken);
 	if (seen->drain.at_wall_ms)
 		put_value(item, "drain", describe_drain(&seen->drain, seen->drain.at_wall_ms));
@@ -191,6 +200,49 @@ worker_read_all(struct zkq_call *call, json_t **array)
 	return error;
 }
 
+struct roster_reader {
+	struct zkq_call *call;
+	roster_fn *each;
+	void *context;
+	enum rc rc; /* of the request for the children */
+};
+
+static void
+on_roster(void *context, const struct zk_reply *reply)
+{
+	struct roster_reader *reader = context;
+
+	if (reply->kind == REQ_LIST)
+		reader->rc = reply->rc;
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_ROSTER_WORKER)
+			plan_get(&reader->call->plan, 0, 0, reply->children[i], REC_WORKER, false);
+	if (reply->rc == RC_OK && reply->kind == REQ_GET && !reply->bad)
+		reader->each(reader->context, reply->node.worker, &reply->record.worker,
+		    reply->stat.version > 0 ? reply->stat.mtime_ms : 0);
+}
+
+int
+worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
+{
+	struct roster_reader reader = { .call = call, .each = each, .context = context };
+
+	plan_list(&call->plan, 0, 0, node_plain(NODE_ROSTER), false);
+	const int error = call_read(call, on_roster, &reader);
+	return error != ZKQ_OK || reader.rc == RC_NONODE ? error : error_of_rc(reader.rc);
+}
+
+static void
+add_down_worker(void *items, const char *name, const struct rec_worker *record, int64_t down_ms)
+{
+	for (size_t i = 0; i < json_array_size(items); i++)
+		if (has_string(json_array_get(items, i), "name", name))
+			return;
+	json_t *item = add_value(items, json_pack("{ss ss}", "name", name, "state", "down"));
+	put_time(item, "since", down_ms);
+	add_identity(item, record);
+}
+
 struct listing {
 	struct zkq_call *call;
 	json_t *items;
@@ -226,13 +278,18 @@ on_drain(void *context, const struct zk_reply *reply)
 	json_decref(drain);
 }
 
-/* Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. */
+/*
+ * Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. With
+ * down, it includes the workers that are only remembered.
+ */
 static int
-read_workers_and_drains(struct zkq_call *call, json_t **array)
+read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
 {
 	int error = worker_read_all(call, array);
 	struct listing workers = { .call = call, .items = *array };
 
+	if (error == ZKQ_OK && down)
+		error = worker_read_roster(call, add_down_worker, *array);
 	if (error != ZKQ_OK)
 		return error;
 	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
@@ -263,7 +320,7 @@ list_workers(struct zkq_call *call, const json_t *request)
 {
 	const char *name = get_string(request, "worker");
 	json_t *workers;
-	int error = read_workers_and_drains(call, &workers);
+	int error = read_workers_and_drains(call, name || get_bool(request, "all"), &workers);
 
 	if (error == ZKQ_OK && name)
 		error = require_worker(call, workers, name);
@@ -279,7 +336,17 @@ list_workers(struct zkq_call *call, const json_t *request)
 static bool
 has_session(const json_t *worker)
 {
-	return !has_string(worker, "state", "lost") && !has_string(worker, "state", "absent");
+	return !has_string(worker, "state", "lost") && !has_string(worker, "state", "absent") &&
+	    !has_string(worker, "state", "down");
+}
+
+static bool
+is_registered(const json_t *workers, const char *name)
+{
+	for (size_t i = 0; i < json_array_size(workers); i++)
+		if (has_string(json_array_get(workers, i), "name", name) && has_session(json_array_get(workers, i)))
+			return true;
+	return false;
 }
 
 /* Stores the drain of one worker, or removes it if record is NULL, and emits the item. */
@@ -287,13 +354,10 @@ static int
 store_drain(struct zkq_call *call, const json_t *workers, const char *name, const struct record *record)
 {
 	const int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), record));
-	bool registered = false;
+	const bool registered = is_registered(workers, name);
 
 	if (error != ZKQ_OK && error != ZKQ_ENOENT)
 		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
-	for (size_t i = 0; i < json_array_size(workers); i++)
-		registered |=
-		    has_string(json_array_get(workers, i), "name", name) && has_session(json_array_get(workers, i));
 	json_t *item = json_pack("{ss sb sb}", "name", name, "drained", record != NULL, "registered", registered);
 	if (error == ZKQ_ENOENT)
 		put_value(item, "error",
@@ -311,7 +375,7 @@ store_drains(struct zkq_call *call, const struct record *record)
 
 	if (json_array_size(names) == 0)
 		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
-	int error = read_workers_and_drains(call, &workers);
+	int error = read_workers_and_drains(call, true, &workers);
 	/* An unknown name is probably mistyped, and its drain would go unnoticed. */
 	const bool must_exist = record && !get_bool(call->request, "absent");
 	for (size_t i = 0; error == ZKQ_OK && must_exist && i < json_array_size(names); i++)
@@ -395,6 +459,45 @@ static int
 resume_workers(struct zkq_call *call, const json_t *request)
 {
 	return store_drains(call, NULL);
+}
+
+/* ---- removing ---- */
+
+static int
+remove_worker(struct zkq_call *call, const char *name)
+{
+	int error = call_outcome(call, setting_store(call, node_of_worker(NODE_DRAIN_WORKER, name), NULL));
+
+	if (error == ZKQ_OK || error == ZKQ_ENOENT)
+		error = call_outcome(call, setting_store(call, node_of_worker(NODE_ROSTER_WORKER, name), NULL));
+	if (error != ZKQ_OK && error != ZKQ_ENOENT)
+		return call_fail(call, error, "%s: %s", name, zkq_strerror(error));
+	call_emit(call, json_pack("{ss sb}", "name", name, "removed", true));
+	return ZKQ_OK;
+}
+
+static int
+remove_workers(struct zkq_call *call, const json_t *request)
+{
+	const json_t *names = json_object_get(request, "workers");
+	json_t *workers;
+
+	if (json_array_size(names) == 0)
+		return call_fail(call, ZKQ_EREQUEST, "workers: expected at least one name");
+	int error = read_workers_and_drains(call, true, &workers);
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++) {
+		const char *name = json_string_value(json_array_get(names, i));
+
+		error = require_worker(call, workers, name);
+		if (is_registered(workers, name))
+			error = call_fail(call, ZKQ_EBUSY,
+			    "%s: the worker is running; stop it first: zkq worker drain --then=exit --wait %s", name,
+			    name);
+	}
+	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(names); i++)
+		error = remove_worker(call, json_string_value(json_array_get(names, i)));
+	json_decref(workers);
+	return error;
 }
 
 /* ---- dispatchers ---- */
@@ -511,6 +614,7 @@ const struct method method_worker_list = {
 	.name = "worker.list",
 	.params =
 	    (const struct param[]){
+		{ .name = "all", .type = PARAM_BOOLEAN },
 		{ "worker", PARAM_STRING, .check = check_worker_name },
 		{ 0 },
 	    },
@@ -519,13 +623,21 @@ const struct method method_worker_list = {
 	.items = true,
 };
 
+static const struct param names_params[] = {
+	{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
+	{ 0 },
+};
+
+const struct method method_worker_remove = {
+	.name = "worker.remove",
+	.params = names_params,
+	.run = remove_workers,
+	.items = true,
+};
+
 const struct method method_worker_resume = {
 	.name = "worker.resume",
-	.params =
-	    (const struct param[]){
-		{ "workers", PARAM_STRINGS, .required = true, .check = check_worker_name },
-		{ 0 },
-	    },
+	.params = names_params,
 	.run = resume_workers,
 	.items = true,
 };

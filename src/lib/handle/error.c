@@ -167,6 +167,8 @@ error_of_refusal(const struct answer *answer)
 		return ZKQ_ENOTREE;
 	case REFUSED_NOLETTER:
 		return ZKQ_ENOENT;
+	case REFUSED_PINNED:
+		return ZKQ_EINVAL;
 	case REFUSED_KEY:
 		return ZKQ_EKEYREUSED;
 	case REFUSED_NOTSENT:

@@ -12,6 +12,7 @@
 #include "lib/api/method.h"
 #include "lib/handle/connect.h"
 #include "lib/job/graph.h"
+#include "lib/job/workers.h"
 #include "lib/task/dependencies.h"
 
 /* Parts that are passed to the submitter together. After a refusal, the rest of them is sent in vain. */
@@ -85,6 +86,7 @@ normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *
 	} else if (normal) {
 		json_object_del(normal, "noop");
 		json_object_del(normal, "v");
+		json_object_del(normal, "priority"); /* that of a template */
 		json_object_update_new(job, normal);
 	}
 	return error;
@@ -303,20 +305,22 @@ emit_members(struct zkq_call *call, const json_t *numbered)
 static int
 run_submit(struct zkq_call *call, const json_t *request)
 {
-	const char *queue = get_string(request, "queue");
-	json_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered;
+	const char *queue = get_string(request, "queue") ? get_string(request, "queue") : "default";
+	json_t *job = xcheck(json_copy(json_object_get(request, "job"))), *numbered = NULL;
 	struct job_plan plan;
 
 	if (get_bool(request, "hold"))
 		put_bool(job, "hold", true);
-	int error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
+	int error = job_expand_workers(call, queue, job);
+	if (error == ZKQ_OK)
+		error = job_prepare(call, job, TASK_NEW, &plan, &numbered);
 	if (error == ZKQ_OK && get_bool(request, "members"))
 		emit_members(call, numbered);
 	if (error == ZKQ_OK && get_bool(request, "dry_run")) {
 		put_int(call->reply, "size", plan.size);
 		put_value(call->reply, "job", json_incref(numbered));
 	} else if (error == ZKQ_OK) {
-		error = job_submit(call, queue ? queue : "default", &plan, call->reply);
+		error = job_submit(call, queue, &plan, call->reply);
 	}
 	json_decref(numbered);
 	json_decref(job);

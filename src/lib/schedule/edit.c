@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/cluster/worker.h"
+#include "lib/job/submit.h"
 #include "lib/schedule/list.h"
 #include "lib/schedule/record.h"
 #include "lib/task/submit.h"
@@ -241,7 +242,10 @@ inherit_settings(struct edit *edit)
 	if (!record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
 		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule (%s); set it with a command", edit->name, why);
 	edit->base = comparable_record(&call->arena, edit->text, edit->len);
-	put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
+	if (record.schedule.job)
+		put_json(call->request, "job", record.schedule.job_text, strlen(record.schedule.job_text));
+	else
+		put_bytes(call->request, "task", record.schedule.task.text, record.schedule.task.len);
 	for (size_t i = 0; i < sizeof members / sizeof *members; i++)
 		if (!json_object_get(call->request, members[i]))
 			json_object_set(call->request, members[i], json_object_get(edit->before, members[i]));
@@ -259,7 +263,7 @@ differs(const json_t *old, const json_t *new, const char *key)
 static void
 describe_changes(json_t *reply, const json_t *before)
 {
-	static const char *const members[] = { "times", "zone", "overlap", "catch_up", "start_within", "task" };
+	static const char *const members[] = { "times", "zone", "overlap", "catch_up", "start_within", "task", "job" };
 	const json_t *old = json_object_get(before, "schedule"), *new = json_object_get(reply, "schedule");
 	const bool new_rules = differs(old, new, "rule") || differs(old, new, "exceptions");
 	const int64_t next_ms = get_time(before, "next");
@@ -276,6 +280,12 @@ describe_changes(json_t *reply, const json_t *before)
 	}
 }
 
+static bool
+has_command(const json_t *request)
+{
+	return json_object_get(request, "task") || json_object_get(request, "job");
+}
+
 static int
 set_schedule(struct edit *edit)
 {
@@ -283,7 +293,7 @@ set_schedule(struct edit *edit)
 	const bool existed = edit->before && !get_bool(edit->before, "removed");
 	const char *text;
 	bool changed = false;
-	int error = json_object_get(call->request, "task") ? ZKQ_OK : inherit_settings(edit);
+	int error = has_command(call->request) ? ZKQ_OK : inherit_settings(edit);
 
 	if (error == ZKQ_OK)
 		error = schedule_encode(call, call->request, &text);
@@ -299,7 +309,7 @@ set_schedule(struct edit *edit)
 static int
 run_set(struct zkq_call *call, const json_t *request)
 {
-	if (json_object_get(request, "task") && !json_object_get(request, "queue"))
+	if (has_command(request) && !json_object_get(request, "queue"))
 		put_string(call->request, "queue", "default");
 	return run_edit(call, set_schedule, false);
 }
@@ -360,6 +370,21 @@ run_resume(struct zkq_call *call, const json_t *request)
 /* ---- schedule.run ---- */
 
 static int
+submit_job_run(struct edit *edit, const char *text)
+{
+	json_t *job = json_loads(text, 0, NULL), *run = json_pack("{ss}", "schedule", edit->name);
+	struct job_plan plan;
+
+	put_time(run, "instant", link_wall_ms() / 1000 * 1000);
+	json_object_update(job, run);
+	json_object_update_missing(run, json_object_get(job, "shared"));
+	put_value(job, "shared", run);
+	const int error = job_prepare(edit->call, job, TASK_STORED, &plan, NULL);
+	json_decref(job);
+	return error == ZKQ_OK ? job_submit(edit->call, edit->queue, &plan, edit->call->reply) : error;
+}
+
+static int
 submit_run(struct edit *edit)
 {
 	struct zkq_call *call = edit->call;
@@ -375,6 +400,8 @@ submit_run(struct edit *edit)
 		return call_fail(call, ZKQ_EINVAL, "%s: it cannot be used: %s", edit->name, why);
 	if (record.schedule.removed)
 		return ZKQ_ENOENT;
+	if (record.schedule.job)
+		return submit_job_run(edit, record.schedule.job_text);
 	task.task = record.schedule.task;
 	task.task.schedule = edit->name;
 	task.task.instant_ms = link_wall_ms();

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/conf.h"
+#include "core/model/job.h"
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
 #include "core/util/array.h"
@@ -188,6 +189,8 @@ describe_settings(json_t *item, const struct rec_schedule *record)
 	put_string(item, "catch_up", catch_up_word(record->catch_up));
 	if (record->start_within_ms)
 		put_ms(item, "start_within_seconds", record->start_within_ms);
+	if (record->job)
+		put_int(item, "size", record->job->size);
 	put_string(item, "by", record->by);
 	if (record->removed)
 		put_bool(item, "removed", true);

@@ -8,6 +8,8 @@
 #include <strings.h>
 #include <time.h>
 
+#include "core/util/alloc.h"
+#include "lib/job/submit.h"
 #include "lib/schedule/zones.h"
 #include "lib/task/submit.h"
 
@@ -193,6 +195,96 @@ encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *
 }
 
 static int
+reject_service(struct zkq_call *call)
+{
+	return reject(call, "restart", "a service never ends, so a schedule cannot run it; submit it once instead");
+}
+
+static bool
+says_when(const struct condition *conditions, int count)
+{
+	for (int i = 0; i < count; i++)
+		if (conditions[i].kind == CONDITION_HOLD || conditions[i].time_ms ||
+		    condition_is_dependency(&conditions[i]))
+			return true;
+	return false;
+}
+
+/* Rejects what cannot be repeated for each run. field is the member of the request that it came from. */
+static int
+check_repeatable(struct zkq_call *call, const char *field, const char *key, bool has_start_rule)
+{
+	if (key)
+		return reject(call, "idempotency_key",
+		    "not possible for a schedule, which creates a task for each run");
+	if (has_start_rule)
+		return reject(call, field,
+		    "the schedule decides when its tasks start (see start_within): "
+		    "omit hold, start_at, start_in, start_by and after");
+	return ZKQ_OK;
+}
+
+static int
+check_job(struct zkq_call *call, const struct job_plan *plan)
+{
+	bool has_start_rule = says_when(plan->conditions, plan->condition_count);
+
+	if (!job_fits_transaction(plan))
+		return call_fail(call, ZKQ_ESIZE,
+		    "a job of %d tasks is too large for a schedule, which can start at most %d, and fewer if they "
+		    "are large or have dependencies; let each task process several items",
+		    plan->size, SCHEDULE_JOB_MAX);
+	for (const struct job_part *part = plan->parts; part < plan->parts + plan->part_count; part++)
+		for (int i = 0; i < part->member_count; i++)
+			has_start_rule |=
+			    says_when(part->members[i].stage->conditions, part->members[i].stage->condition_count);
+	return check_repeatable(call, "job", plan->entry.key, has_start_rule);
+}
+
+/* The members get the name of the schedule and the time of the run from the shared fields of their job. */
+static int
+prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
+{
+	json_t *shared = json_pack("{ss}", "schedule", name), *stage;
+	size_t i;
+
+	json_object_update_missing(shared, json_object_get(numbered, "shared"));
+	put_value(numbered, "shared", shared);
+	json_array_foreach (json_object_get(numbered, "stages"), i, stage) {
+		if (get_string(json_object_get(stage, "task"), "restart"))
+			return reject_service(call);
+		put_bool(json_object_get(stage, "task"), "job_files", true);
+	}
+	return ZKQ_OK;
+}
+
+static int
+encode_job(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
+{
+	json_t *job = json_object_get(request, "job"), *numbered;
+	struct job_plan plan;
+
+	if (json_object_get(request, "task"))
+		return reject(call, "job", "a schedule starts either a task or a job");
+	if (json_object_get(job, "all_workers"))
+		return reject(call, "all_workers", "not possible for a schedule, which would miss new workers");
+	if (!json_object_get(job, "name"))
+		put_string(job, "name", get_string(request, "name"));
+	int error = job_prepare(call, job, TASK_TEMPLATE, &plan, &numbered);
+	if (error == ZKQ_OK)
+		error = prepare_stages(call, get_string(request, "name"), numbered);
+	if (error == ZKQ_OK)
+		error = job_prepare(call, numbered, TASK_TEMPLATE, &plan, NULL);
+	if (error == ZKQ_OK)
+		error = check_job(call, &plan);
+	char *text = xcheck(json_dumps(numbered, JSON_COMPACT | JSON_SORT_KEYS));
+	record->job_text = arena_string(&call->arena, text);
+	free(text);
+	json_decref(numbered);
+	return error;
+}
+
+static int
 encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *record)
 {
 	json_t *task = json_object_get(request, "task");
@@ -206,18 +298,10 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 	const int error = submit_prepare(call, task, json_is_string(task) ? TASK_STORED : TASK_TEMPLATE, &prepared);
 	if (error != ZKQ_OK)
 		return error;
-	if (prepared.key)
-		return reject(call, "idempotency_key",
-		    "not possible for a schedule, which creates a task for each run");
 	if (get_string(task, "restart"))
-		return reject(call, "restart",
-		    "a service never ends, so a schedule cannot run it; submit it once instead");
-	if (prepared.condition_count)
-		return reject(call, "task",
-		    "the schedule decides when its tasks start (see start_within): "
-		    "omit hold, start_at, start_in, start_by and after");
+		return reject_service(call);
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
-	return ZKQ_OK;
+	return check_repeatable(call, "task", prepared.key, says_when(prepared.conditions, prepared.condition_count));
 }
 
 int
@@ -238,7 +322,7 @@ schedule_encode(struct zkq_call *call, const json_t *request, const char **text)
 			record.schedule.catch_up = (enum catch_up)i;
 	int error = encode_times(call, request, &record.schedule, &calendar);
 	if (error == ZKQ_OK)
-		error = encode_task(call, request, &record.schedule);
+		error = (json_object_get(request, "job") ? encode_job : encode_task)(call, request, &record.schedule);
 	if (error != ZKQ_OK)
 		return error;
 	*text = record_encode(&call->arena, &record, &len);

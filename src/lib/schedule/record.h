@@ -11,6 +11,7 @@
 /* clang-format off */
 #define SCHEDULE_PARAMS \
 	{ "catch_up", PARAM_STRING, .words = "last all none" }, \
+	{ "job", .type = PARAM_OBJECT }, \
 	{ "name", PARAM_STRING, .required = true, .check = check_worker_name }, \
 	{ "overlap", PARAM_STRING, .words = "skip allow queue replace" }, \
 	{ "start_within_seconds", .type = PARAM_SECONDS }, \

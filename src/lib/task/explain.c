@@ -243,6 +243,12 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 		change = "must be resumed (zkq worker resume)";
 	else if (found->reason == REASON_UNFIT)
 		change = "must take tasks again (zkq worker list tells what is wrong)";
+	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT &&
+	    condition_find(found->task->conditions, CONDITION_DRAIN))
+		return arena_printf(arena,
+		    "worker %s must be drained for this task and have no other: zkq worker show %s", to, to);
+	if (condition_pins(found->task))
+		return arena_printf(arena, "worker %s %s; the task cannot run elsewhere", to, change);
 	return arena_printf(arena, "worker %s %s; or it may run elsewhere: zkq migrate --anywhere %s", to, change,
 	    get_string(found->object, "id"));
 }

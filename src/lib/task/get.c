@@ -509,7 +509,7 @@ describe_requests(struct chunk *chunk, struct lookup *lookup)
 		if (wanted->worker)
 			to = *wanted->worker ? wanted->worker : NULL;
 	}
-	put_string(found->object, "to", to);
+	put_string(found->object, "to", condition_pins(task) ? NULL : to);
 	if (found->invalid) {
 		hold = invalid;
 		hold.reason = found->invalid;

@@ -121,7 +121,7 @@ position_of(const struct tree *tree, const struct task *task)
 	const struct conditions *move;
 
 	if (task->phase == TASK_BOUND) {
-		DL_FOREACH (tree->moves, move)
+		DL_FOREACH (condition_pins(task) ? tree->pinned : tree->moves, move)
 			if (move->task && move->task->phase == TASK_BOUND &&
 			    strcmp(condition_to(move->task), condition_to(task)) == 0)
 				count_in_order(task, move->task, &position);

@@ -409,7 +409,7 @@ keep_times_and_hold(const struct retry_task *task, struct start_rule *when)
 static bool
 make_task(struct retry *retry, struct retry_task *task, struct arena *arena, struct submit_task *to)
 {
-	struct start_rule when = { 0 };
+	struct start_rule when = { .on = task->when.on, .drain = task->when.drain };
 	char key[RETRY_KEY_SIZE];
 	const char *why = NULL;
 

@@ -10,6 +10,7 @@
 #include "tools/audit/record.h"
 #include "tools/audit/session.h"
 #include "tools/audit/timeline.h"
+#include "tools/audit/worker.h"
 
 /* ---- conditions ---- */
 
@@ -241,12 +242,24 @@ condition_check_entry(struct step *step, const struct task *entry, const struct 
 			    audit_task_words(member), condition->word);
 }
 
+/* The drain itself may be gone, because an operator can end it at any moment. */
+static void
+check_empty(struct step *step, const struct task *task, const struct node *claim)
+{
+	if (worker_get(step->audit, claim->worker, claim->inc)->claims > 0)
+		finding_fault(step, "I4",
+		    "task %s needs a drained worker, and is assigned to %s, which has other claims",
+		    audit_task_words(task), claim->worker);
+}
+
 void
 condition_check_claim(struct step *step, const struct task *task, const struct node *node)
 {
 	for (const struct task_condition *condition = task->conditions; condition; condition = condition->next)
 		if (condition->time_ms)
 			check_time(step, task, condition, node->run);
+		else if (condition->kind == CONDITION_DRAIN)
+			check_empty(step, task, node);
 		else if (!names_worker(condition->word, node->worker) && !names_members(condition->kind))
 			finding_fault(step, "I4", "task %s is assigned to worker %s while it has the condition %s",
 			    audit_task_words(task), node->worker, condition->word);

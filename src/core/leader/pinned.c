@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pinned.c: tasks with the condition "on", which can run on one worker only. core/tree/match.c assigns them. Such a
+ * task ends as lost if, when its turn has come, that worker is down or unsuitable for LOST_AFTER_MS.
+ *
+ * With the condition "drain", the leader first creates R/drain/<worker> with the id of the task. The worker then starts
+ * no other task, and gets this one when it is empty. The leader deletes the drain if the task ends as done. Otherwise
+ * the drain stays until an operator removes it, or until a task with the same tag, such as a retry, takes it over.
+ * All of this is in the tree, so a new leader continues.
+ */
+#include <string.h>
+#include <utlist.h>
+
+#include "core/leader/txn.h"
+#include "core/tree/class.h"
+#include "core/tree/condition.h"
+#include "core/tree/match.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/request_queue.h"
+#include "core/tree/segment.h"
+#include "core/tree/task.h"
+#include "core/tree/worker.h"
+
+#define CHECK_EVERY_MS 1000 /* the loss of a worker causes no placement round, so it is polled for */
+
+/* ---- the drain znode ---- */
+
+static void
+on_drain_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct worker *worker = read->owner;
+	struct pinned_worker *drain = &worker->rules->pinned;
+
+	*drain = (struct pinned_worker){ .known = true, .drained = reply->rc != RC_NONODE, .writing = drain->writing };
+	if (reply->rc == RC_OK && !reply->bad) {
+		drain->task = reply->record.drain.task;
+		strncpy(drain->tag, reply->record.drain.tag ? reply->record.drain.tag : "", WORKER_NAME_MAX);
+	} else if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
+		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+	}
+	read_free(tree, worker->drain_result); /* it may be that of another task */
+	worker->drain_result = NULL;
+	tree->place_due = true;
+}
+
+static void
+watch_drain(struct dispatcher *d, struct worker *worker)
+{
+	if (!worker->drain)
+		worker->drain = read_start(d->tree, REQ_GET, node_of_worker(NODE_DRAIN_WORKER, worker->name), REC_DRAIN,
+		    true, on_drain_read, worker);
+}
+
+/* Returns whether the state of the drain is known, and nothing is about to change it. */
+static bool
+is_settled(const struct worker *worker)
+{
+	return worker->rules->pinned.known && !worker->rules->pinned.writing && !worker->drain->busy &&
+	    !worker->drain->dirty;
+}
+
+static void
+on_drain_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	struct worker *worker = txn->owner;
+
+	worker->rules->pinned.writing = false;
+	read_want_at(d->tree, worker->drain, reply->rc == RC_OK ? 0 : d->now_ms + RETRY_PAUSE_MS);
+	worker_release(d->tree, worker);
+}
+
+/* Begins a transaction that deletes the drain, if there is one. */
+static struct txn *
+begin_drain_txn(struct dispatcher *d, struct worker *worker)
+{
+	struct txn *txn = txn_new(d, "drain", on_drain_written, worker);
+
+	worker->rules->pinned.writing = true;
+	worker->refs++;
+	if (worker->rules->pinned.drained)
+		txn_delete(txn, worker->drain->node, 0);
+	return txn;
+}
+
+/* ---- returning a worker to service ---- */
+
+static void
+on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct worker *worker = read->owner;
+	const bool done = reply->rc == RC_OK && !reply->bad && reply->record.result.outcome.state == STATE_DONE;
+
+	if (!is_settled(worker) || (reply->rc != RC_OK && reply->rc != RC_NONODE)) {
+		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
+		return;
+	}
+	plan_note(tree->plan, done ? NOTICE : NOTE_WARNING, "worker %s: task %s.%u.%s %s", worker->name,
+	    read->node.queue, read->node.seg, read->node.task.token,
+	    done ? "is done; ending the drain" : "did not succeed; the worker stays drained");
+	worker->rules->pinned.failed = !done;
+	tree->place_due = true;
+	if (done)
+		begin_drain_txn(tree->leader, worker);
+}
+
+/* A task is in the tree before its drain is, so it has ended if its queue has been read without it. */
+static bool
+has_ended(const struct tree *tree, const struct task_id *id)
+{
+	const struct queue *queue = queue_find(tree, id->queue);
+	const struct segment *segment = queue ? segment_find(queue, id->seg) : NULL;
+
+	if (!tree->queues_listed || (queue && !queue->ready))
+		return false;
+	return !segment || !segment_by_token(segment, id->token);
+}
+
+/* Returns whether the worker may be about to return to service. */
+static bool
+follow_drain(struct dispatcher *d, struct worker *worker)
+{
+	const struct pinned_worker *drain = &worker->rules->pinned;
+	const struct task_id *id = &drain->task;
+
+	if (worker->draining)
+		watch_drain(d, worker);
+	if (!id->token[0] || drain->failed || !has_ended(d->tree, id))
+		return worker->drain && !drain->known;
+	if (!worker->drain_result)
+		worker->drain_result =
+		    read_start(d->tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
+			false, on_result_read, worker);
+	return true;
+}
+
+/* ---- tasks whose turn has come ---- */
+
+static void
+create_drain(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag)
+{
+	const char *id = task_words(d->tree, task);
+	const struct record record = { .kind = REC_DRAIN,
+		.drain = { .by = d->by,
+		    .reason = arena_printf(&d->plan->arena, "until task %s succeeds", id),
+		    .at_wall_ms = d->wall_ms,
+		    .task = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
+		    .tag = arena_string(&d->plan->arena, tag) } };
+
+	plan_note(d->plan, NOTICE, "worker %s: draining it for task %s", worker->name, id);
+	struct txn *txn = begin_drain_txn(d, worker);
+	txn_check(txn, task_node(task), ANY_VERSION);
+	txn_create(txn, worker->drain->node, &record);
+}
+
+/* Returns whether the worker is drained for the task. If not, and with may_begin, drains it as soon as possible. */
+static bool
+drain_for_task(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag, bool may_begin)
+{
+	const struct pinned_worker *drain = &worker->rules->pinned;
+
+	watch_drain(d, worker);
+	if (!is_settled(worker))
+		return false;
+	if (task_id_is(&drain->task, task->segment->queue->name, task->segment->seg, task->token))
+		return true;
+	if (may_begin && task->segment->queue->ready && !task->segment->queue->paused &&
+	    (!drain->drained || (drain->failed && strcmp(drain->tag, tag) == 0)))
+		create_drain(d, worker, task, tag);
+	return false;
+}
+
+static void
+check_task(struct dispatcher *d, struct conditions *conditions, bool may_drain)
+{
+	struct task *task = conditions->task;
+	const struct condition *drain = condition_find(conditions, CONDITION_DRAIN);
+	struct worker *worker = match_worker(d->tree, condition_to(task));
+	const struct round_class *class = &task->class->round;
+	const char *mismatch = NULL;
+
+	if (worker && class->known)
+		place_match(&class->place, &worker->place, &mismatch);
+	const bool usable = worker && !mismatch;
+	const bool drained = usable && drain && drain_for_task(d, worker, task, drain->text, may_drain);
+	d->tree->place_due |= drained && !conditions->drained;
+	conditions->drained = drained;
+	if (usable || !conditions->gone_ms)
+		conditions->gone_ms = usable ? 0 : d->now_ms;
+	if (usable || d->now_ms < conditions->gone_ms + LOST_AFTER_MS)
+		return;
+	task_end(d->tree, task, STATE_LOST,
+	    worker ? arena_printf(&d->plan->arena, "not started: worker %s does not match (%s)", worker->name, mismatch)
+		   : arena_printf(&d->plan->arena, "not started: worker %s is down", condition_to(task)));
+	plan_wake(d->plan, d->now_ms);
+}
+
+void
+pinned_run(struct dispatcher *d)
+{
+	struct conditions *conditions;
+	bool returning = false;
+
+	if (!d->tree->workers_ready)
+		return;
+	/* A rolling run drains the next worker only after the previous one is back in service. */
+	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
+		returning |= !worker->gone && worker->live == LIVE_THERE && follow_drain(d, worker);
+	if (!d->tree->pinned)
+		return;
+	if (d->tree->place_due || d->now_ms >= d->rules.pinned.check_ms) {
+		d->rules.pinned.check_ms = d->now_ms + CHECK_EVERY_MS;
+		DL_FOREACH (d->tree->pinned, conditions)
+			if (conditions->task && conditions->task->phase == TASK_BOUND &&
+			    !request_queue_left(conditions->task))
+				check_task(d, conditions, !returning);
+			else
+				conditions->gone_ms = conditions->drained = 0;
+	}
+	plan_wake(d->plan, d->rules.pinned.check_ms);
+}

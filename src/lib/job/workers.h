@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * workers.h: jobs that run one task on every worker.
+ */
+#pragma once
+
+#include "lib/handle/call.h"
+
+/*
+ * Removes "all_workers" and "drained" from job (zkq-api(7)). With "all_workers", replaces the one task of the job by a
+ * task for each suitable worker of the queue, and adds "workers" and "left_out" to call->reply; this blocks. The values
+ * in job are not changed, so it may be a shallow copy.
+ * Returns ZKQ_OK, ZKQ_EINVAL, ZKQ_ENOENT if no worker is suitable, or an error of tree_snapshot_load().
+ */
+int job_expand_workers(struct zkq_call *call, const char *queue, json_t *job);

@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Jobs on every worker: --all-workers, --rolling and --drained. Schedules that start jobs."""
+import json
+import os
+import re
+import signal
+import subprocess
+import unittest
+
+from stories import Cluster, Ledger, slow
+
+# Logs its start and its end. In between it waits while the file LEDGER.WORKER.wait exists, and fails if .fail does.
+RESTART = ('echo start $ZKQ_WORKER >> "$0"; while [ -e "$0.$ZKQ_WORKER.wait" ]; do sleep 0.05; done; '
+           'echo end $ZKQ_WORKER >> "$0"; echo restarted; [ ! -e "$0.$ZKQ_WORKER.fail" ]')
+
+
+def touch(path):
+    with open(path, "w", encoding="ascii"):
+        return path
+
+
+def start(cluster, *arguments):
+    return subprocess.Popen(cluster.program("zkq") + list(arguments), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                            stderr=subprocess.PIPE, text=True, env=cluster.environment, cwd=cluster.folder)
+
+
+def retry(cluster, job):
+    done = cluster.zkq("retry", job)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+def in_turn(*workers):
+    return [[what, worker] for worker in workers for what in ("start", "end")]
+
+
+def states(cluster):
+    return {one["name"]: one["state"] for one in json.loads(cluster.zkq("worker", "list", "--all", "--json").stdout)["items"]}
+
+
+def drains(cluster):
+    return cluster.children(cluster.root + "/drain")
+
+
+def kill_leader(cluster):
+    """Its parent process starts another one."""
+    pid = cluster.leader_pid()
+    os.kill(pid, signal.SIGKILL)
+    cluster.wait(lambda: cluster.leader_pid() not in (None, pid), 30, "another dispatcher leads")
+
+
+class Rolling(unittest.TestCase):
+    def test_restart_stops_at_the_third_worker_and_is_continued(self):
+        """The leader is killed during the run and during its retry. zkq audit checks the limit at the end."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "n1", "n2", "n9", "n10", "n11":
+                cluster.worker(name, extra=["--label=role=hbase"])
+            cluster.worker("other")
+            cluster.ready(6)
+            ledger = Ledger(cluster.folder)
+            broken, slow_one = touch(ledger.path + ".n9.fail"), touch(ledger.path + ".n2.wait")
+            run = start(cluster, "run", "--all-workers", "--where=role==hbase", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            cluster.wait(lambda: ["start", "n2"] in ledger.lines(), 30, "the second worker has begun")
+            kill_leader(cluster)
+            os.unlink(slow_one)
+            out, err = run.communicate(timeout=60)
+            self.assertEqual((run.returncode, out), (1, "n1\trestarted\nn2\trestarted\nn9\trestarted\n"), err)
+            self.assertEqual(ledger.lines(), in_turn("n1", "n2", "n9"))
+            self.assertIn("n9", err)
+            job = err.split("zkq retry ")[1].split()[0]
+
+            os.unlink(broken)
+            slow_one = touch(ledger.path + ".n10.wait")
+            job = retry(cluster, job)
+            cluster.wait(lambda: ["start", "n10"] in ledger.lines(), 30, "the fourth worker has begun")
+            kill_leader(cluster)
+            os.unlink(slow_one)
+            self.assertEqual(cluster.zkq("wait", job).returncode, 0)
+            self.assertEqual(ledger.lines(), in_turn("n1", "n2", "n9", "n9", "n10", "n11"))
+            cluster.judge()
+
+    def test_drained(self):
+        """The command waits for the task of its worker. Only the worker on which it fails stays drained."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2", "w3":
+                cluster.worker(name)
+            cluster.ready(3)
+            ledger = Ledger(cluster.folder)
+            command = ["--", "sh", "-c", RESTART, ledger.path]
+            broken, busy = touch(ledger.path + ".w2.fail"), touch(ledger.path + ".w1.wait")
+            cluster.submit("--where=worker==w1", *command)
+            cluster.wait(ledger.lines, 30, "w1 is busy")
+            job, = cluster.submit("--all-workers", "--rolling=1", "--drained", *command)
+            cluster.wait(lambda: states(cluster) == {"w1": "draining", "w2": "up", "w3": "up"}, 30, "w1 drains")
+            kill_leader(cluster)
+            os.unlink(busy)
+            done = cluster.zkq("wait", job)
+            self.assertEqual((done.returncode, re.findall(r"(\w+) stays drained", done.stderr)), (1, ["w2"]), done.stderr)
+            self.assertEqual((ledger.lines(), drains(cluster)), (in_turn("w1", "w1", "w2"), ["w2"]))
+            self.assertIn("w2", cluster.zkq("run", "--all-workers", "true").stderr)
+            os.unlink(broken)
+            self.assertEqual(cluster.zkq("wait", retry(cluster, job)).returncode, 0)
+            self.assertEqual(ledger.lines(), in_turn("w1", "w1", "w2", "w2", "w3"))
+            cluster.wait(lambda: set(states(cluster).values()) == {"up"}, 30, "all workers are in service")
+            cluster.judge()
+
+    def test_workers_that_are_left_out(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.ready(0)
+            self.assertIn("no worker is running", cluster.zkq("submit", "--all-workers", "true").stderr)
+            self.assertEqual(cluster.zkq("queue", "create", "other").returncode, 0)
+            role = ["--label=role=db"]
+            cluster.worker("up", extra=role)
+            cluster.worker("drained", extra=role)
+            cluster.worker("elsewhere", queues="other", extra=role)
+            stopped = [cluster.worker("stopped", extra=role), cluster.worker("web")]
+            cluster.wait(lambda: len(cluster.children(cluster.root + "/roster")) == 5, 30, "the leader knows all")
+            idle = cluster.worker("idle", extra=role + ["--idle-exit=1s"])
+            idle.expected = True
+            self.assertEqual([worker.terminate() for worker in stopped] + [idle.process.wait(60)], [0, 0, 0])
+            self.assertEqual(cluster.zkq("worker", "drain", "--wait", "drained").returncode, 0)
+            kill_leader(cluster)
+            self.assertEqual(states(cluster), {"up": "up", "drained": "draining", "elsewhere": "up", "stopped": "down", "web": "down"})
+
+            command = ["run", "--all-workers", "--where=role==db", "--", "echo", "hello"]
+            done = cluster.zkq(*command)
+            self.assertEqual((done.returncode, done.stdout), (0, "up\thello\n"), done.stderr)
+            for line in "down: stopped", "drained: drained", "not serving queue default: elsewhere":
+                self.assertIn(line, done.stderr)
+            self.assertNotRegex(done.stderr, "web|idle")
+            self.assertIn("is running", cluster.zkq("worker", "remove", "up").stderr)
+            self.assertEqual(cluster.zkq("worker", "remove", "nosuch").returncode, 1)
+            self.assertEqual(cluster.zkq("worker", "remove", "stopped").returncode, 0)
+            self.assertNotIn("stopped", cluster.zkq(*command).stderr)
+            cluster.judge()
+
+    @slow
+    def test_lost_worker_stops_the_run(self):
+        with Cluster(short_timeouts=True) as cluster:
+            cluster.dispatcher("d1")
+            workers = [cluster.worker(name) for name in ("w1", "w2", "w3")]
+            cluster.ready(3)
+            ledger = Ledger(cluster.folder)
+            touch(ledger.path + ".w2.wait")
+            job, = cluster.submit("--all-workers", "--rolling=1", "--", "sh", "-c", RESTART, ledger.path)
+            cluster.wait(lambda: ["start", "w2"] in ledger.lines(), 30, "the second worker has begun")
+            workers[1].kill()
+            self.assertEqual(cluster.result(job, 90)["job"]["members"], {"lost": "2", "skipped": "3"})
+            self.assertEqual(ledger.lines(), in_turn("w1") + [["start", "w2"]])
+            cluster.judge()
+
+
+class ScheduledJobs(unittest.TestCase):
+    def test_pipeline(self):
+        """Each run is complete and in order, also when the leader is killed, and its members know their run."""
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            cluster.worker("w1", 4)
+            cluster.ready(1)
+            ledger = Ledger(cluster.folder)
+            log = ["sh", "-c", 'echo $ZKQ_SCHEDULE $ZKQ_INSTANT "$1" >> "$0"', ledger.path]
+            tasks = [{"label": "part", "array": "1-3", "argv": log + ["{}"], "cpus": 2}, {"after": ["part"], "argv": log + ["merge"]}]
+            text = "".join(json.dumps(task) + "\n" for task in tasks)
+            done = cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertIn("unchanged", cluster.zkq("cron", "set", "nightly", "--at=@yearly", "--tz=UTC", "--file=-", text=text).stderr)
+            self.assertIn("4 tasks", cluster.zkq("cron", "show", "nightly").stdout)
+            self.assertEqual(cluster.zkq("cron", "run", "--wait", "nightly").returncode, 0)
+            self.assertEqual(cluster.zkq("cron", "set", "nightly", "--every=1s").returncode, 0)
+            cluster.wait(lambda: len(ledger.lines()) > 4, 30, "the leader has started the job")
+            kill_leader(cluster)
+            cluster.wait(lambda: len(ledger.lines()) > 12, 30, "the next leader has started it")
+            self.assertEqual(cluster.zkq("cron", "remove", "nightly").returncode, 0)
+            cluster.wait(lambda: not cluster.live(), 30, "the last run has ended")
+            lines = ledger.lines()
+            for run in (lines[first:first + 4] for first in range(0, len(lines), 4)):
+                self.assertEqual(sorted(run[:3]) + run[3:], [["nightly", run[0][1], what] for what in ("1", "2", "3", "merge")])
+            done = cluster.zkq("cron", "set", "large", "--at=@daily", "--array=1-5000", "true")
+            self.assertIn("too large for a schedule", done.stderr)
+            cluster.judge()
