@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/model/numbers.h"
 #include "core/util/alloc.h"
 #include "tools/audit/condition.h"
 #include "tools/audit/finding.h"
@@ -55,7 +54,7 @@ struct job {
 	int counts[STATES]; /* of members, by their state */
 	int live_ordinary;  /* live members that are not final */
 	int claimed;        /* members that have a claim */
-	int failed_claims;  /* members that failed while they had a claim */
+	int failed_claims;  /* members that failed in their turn: with a claim, or because their worker was down */
 	uint8_t *states;    /* by member number; retention may remove the results before the job ends */
 	uint32_t room;
 	char *met; /* the last "needs" condition that was found to be met: a whole stage has the same one */
@@ -269,22 +268,34 @@ check_limits(struct step *step, const struct job *job, const struct task *task)
 		    audit_task_words(task), job->failed_claims, max_fails);
 }
 
+/* Returns the first member in ranges such as "0-9,12" that has not ended as the condition requires, or -1. */
+static long
+find_unmet(const struct job *job, const char *ranges, enum condition_kind kind)
+{
+	char *end;
+
+	do {
+		const long first = strtol(ranges, &end, 10), last = *end == '-' ? strtol(end + 1, &end, 10) : first;
+
+		for (long number = first; number <= last && number < (long)job->room; number++)
+			if (job->states[number] == LIVE_MEMBER ||
+			    (job->states[number] > STATE_DONE && kind == CONDITION_NEEDS))
+				return number;
+		ranges = end + 1;
+	} while (*end == ',');
+	return -1;
+}
+
 static void
 check_needs(struct step *step, struct job *job, const struct task *task, const struct task_condition *condition)
 {
-	struct numbers numbers = { .rest = strchr(condition->word, '.') + 1 };
-	uint32_t number;
-
 	if (job->met && strcmp(job->met, condition->word) == 0)
 		return;
-	while (numbers_next(&numbers, &number) && number < job->room) {
-		const enum member_state state = member_state(job, number);
-
-		if (state == LIVE_MEMBER || (state > STATE_DONE && condition->kind == CONDITION_NEEDS)) {
-			finding_fault(step, "J4", "member %s is assigned, although member %u, which it needs, %s",
-			    audit_task_words(task), number, state == LIVE_MEMBER ? "has not ended" : "is not done");
-			return;
-		}
+	const long unmet = find_unmet(job, strchr(condition->word, '.') + 1, condition->kind);
+	if (unmet >= 0) {
+		finding_fault(step, "J4", "member %s is assigned, although member %ld, which it needs, %s",
+		    audit_task_words(task), unmet, job->states[unmet] == LIVE_MEMBER ? "has not ended" : "is not done");
+		return;
 	}
 	free(job->met);
 	job->met = xstrdup(condition->word);
@@ -359,7 +370,7 @@ member_deleted(struct step *step, struct job *job, const struct task *task, uint
 		    audit_task_words(task));
 	if (member_state(job, number) == LIVE_MEMBER)
 		job->live_ordinary -= !task->final;
-	job->failed_claims += task->takes_place && state >= STATE_FAILED;
+	job->failed_claims += state == STATE_LOST || (task->takes_place && state >= STATE_FAILED);
 	job->changed_ms = step->txn->wall_ms;
 	set_member_state(job, number, state);
 }
