@@ -112,7 +112,7 @@ claim_violation(const struct state *state, int member)
 
 	for (int other = 0; other < MEMBERS; other++) {
 		claimed += state->place[other] == PLACE_CLAIMED;
-		failed += state->outcome[other] == OUTCOME_FAILED;
+		failed += state->outcome[other] == OUTCOME_FAILED || state->leader.view[other] == VIEW_ENDING;
 	}
 	if (state->entry != PLACE_WAITING)
 		return "J1: a member of a job that is not accepted is assigned";

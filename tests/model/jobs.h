@@ -28,6 +28,7 @@
 	X(marksafter, "Leader: at takeover, marks are listed after the tasks") \
 	X(marklist, "Leader: marks are listed after a member has disappeared") \
 	X(keepplace, "Leader: a member counts towards max-running until its outcome is known") \
+	X(endingcounts, "Leader: an admitted member counts towards max-running while it is being ended") \
 	X(keepmarks, "Leader: marks are deleted only when jobs/<job> is known to be gone") \
 	X(changewaits, "Leader: nothing is assigned while a change of the entry is under way") \
 	X(cancelstands, "Leader: a cancel request stands until the job has ended") \
@@ -52,6 +53,7 @@
 	X(FAULT_LOST_SUBMIT, "losts", "a transaction of the submitter, or its reply, is lost") \
 	X(FAULT_ABORT, "abort", "the submitter gives up") \
 	X(FAULT_FAIL, "fail", "a member fails, or is lost with its worker") \
+	X(FAULT_WORKER_DOWN, "down", "the only worker that may run a member is down when its turn has come") \
 	X(FAULT_RETURN, "rel", "a claim is returned or revoked") \
 	X(FAULT_CANCEL, "cancel", "a user cancels the job") \
 	X(FAULT_HOLD, "hold", "a user holds the job, and releases it later") \
@@ -120,8 +122,9 @@ enum view {
 	VIEW_UNSEEN, /* in no listing: once the job is known, it has ended */
 	VIEW_WAITING,
 	VIEW_CLAIMED,
-	VIEW_DOUBT, /* the outcome of its assign is unknown */
-	VIEW_GONE,  /* it has ended, and the marks were not listed since */
+	VIEW_DOUBT,  /* the outcome of its assign is unknown */
+	VIEW_ENDING, /* its worker is down, and the transaction that ends it as lost is still to succeed */
+	VIEW_GONE,   /* it has ended, and the marks were not listed since */
 	VIEW_ENDED,
 };
 

@@ -179,7 +179,7 @@ may_start(const struct leader *leader, int member)
 		    !has_ended(leader, other))
 			return false;
 		admitted += view == VIEW_CLAIMED || (view == VIEW_DOUBT && setup.doubtcounts) ||
-		    (view == VIEW_GONE && setup.keepplace);
+		    (view == VIEW_ENDING && setup.endingcounts) || (view == VIEW_GONE && setup.keepplace);
 	}
 	return !leader->conditions.held && (!leader->conditions.limit || admitted < leader->conditions.limit) &&
 	    (!leader->changing || !setup.changewaits);
@@ -228,10 +228,23 @@ remove_member(const struct state *state, struct steps *steps, int member)
 }
 
 static void
+give_up(const struct state *state, struct steps *steps, int member)
+{
+	struct state next = *state;
+
+	next.leader.view[member] = VIEW_ENDING;
+	next.leader.has_assigned = setup.budget[FAULT_DEADLINE] > 0;
+	if (spend(&next, FAULT_WORKER_DOWN))
+		steps_take(steps, &next, true, "the leader finds that the worker of member %d is down", member);
+}
+
+static void
 decide_member(const struct state *state, struct steps *steps, int member)
 {
 	const struct leader *leader = &state->leader;
 
+	if (leader->view[member] == VIEW_ENDING)
+		end_member(state, steps, member, OUTCOME_FAILED);
 	if (leader->view[member] != VIEW_WAITING)
 		return;
 	if (leader->record == RECORD_NONE) {
@@ -246,9 +259,11 @@ decide_member(const struct state *state, struct steps *steps, int member)
 	const enum outcome outcome = outcome_without_run(state, member);
 	if (outcome != OUTCOME_DONE)
 		end_member(state, steps, member, outcome);
-	else if (may_start(leader, member))
-		for (enum loss loss = LOSS_NONE; loss < LOSSES; loss++)
-			assign(state, steps, member, loss);
+	if (outcome != OUTCOME_DONE || !may_start(leader, member))
+		return;
+	for (enum loss loss = LOSS_NONE; loss < LOSSES; loss++)
+		assign(state, steps, member, loss);
+	give_up(state, steps, member);
 }
 
 static void
