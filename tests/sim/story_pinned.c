@@ -255,6 +255,21 @@ START_TEST(a_lost_worker_stops_a_rolling_run)
 }
 END_TEST
 
+/* The first worker is down, and the transaction that ends its member is refused once, because done/0 is missing. */
+START_TEST(a_member_that_is_being_ended_keeps_its_turn)
+{
+	begin();
+	actor_stop(story_actor(story, "w1"));
+	story_run_ms(story, 1000);
+	submit_rolling("'mode':'at-most-once'", "'ends':'0'");
+	story_run_ms(story, LOST_AFTER_MS - 1000);
+	person_delete(story_cluster(story), SIM_ROOT "/queues/default/done/0");
+	story_run_ms(story, 60000);
+	expect_states("failed lost skipped skipped");
+	story_end(story);
+}
+END_TEST
+
 /* The member comes back unstarted, because an operator drains its worker at that moment. */
 START_TEST(a_returned_member_keeps_its_turn)
 {
@@ -319,6 +334,7 @@ story_pinned(void)
 	tcase_add_test(tests, a_worker_that_is_lost_stays_drained);
 	tcase_add_loop_test(tests, a_drained_run_has_one_worker_out_of_service, 0, 2);
 	tcase_add_loop_test(tests, a_lost_worker_stops_a_rolling_run, 0, 2);
+	tcase_add_test(tests, a_member_that_is_being_ended_keeps_its_turn);
 	tcase_add_test(tests, a_returned_member_keeps_its_turn);
 	tcase_add_test(tests, a_worker_is_remembered_for_seven_days_after_it_stops);
 	suite_add_tcase(suite, tests);

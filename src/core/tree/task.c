@@ -401,6 +401,7 @@ task_proceed(struct tree *tree, struct task *task)
 		    read_start(tree, REQ_GET, task_retry_node(task), REC_RETRY, false, on_retry_read, task);
 		return;
 	}
+	const bool was_admitted = task->admitted;
 	const enum phase job_phase = task->is_job ? TASK_JOB : task->job ? consult_job(tree, task) : TASK_UNREAD;
 	/* The deadline of a job applies only until a member has started: job_gate.c. */
 	const int64_t missed_ms = task->is_job ? 0 : condition_missed_ms(tree, task);
@@ -408,7 +409,9 @@ task_proceed(struct tree *tree, struct task *task)
 		request_queue_end(task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
 	set_start(tree, task);
 	if (request_queue_add_first(task)) {
-		return; /* whoever fulfils the request decides */
+		/* The request decides. It may end a member as lost, so the next one must not take its place yet. */
+		if (was_admitted && job_phase == TASK_UNREAD)
+			job_admit(tree, task, true);
 	} else if (condition_holds(task)) {
 		task_park(tree, task, TASK_HELD);
 	} else if (condition_blocks(task)) {
