@@ -316,14 +316,14 @@ class Traffic:
     # ---- jobs: faultjobs.py checks them ----
 
     def jobs(self, who, rng):
-        """Submits arrays and graphs, and cancels, holds or changes some of them while they run."""
+        """Submits arrays, graphs and rolling runs, and cancels, holds or changes some of them while they run."""
         while not self.closing.is_set():
             n = self.history.number()
-            options, text, job = rng.choice((self.draw_array, self.draw_graph))(rng)
-            if rng.random() < 0.7:
+            options, text, job = rng.choice((self.draw_array, self.draw_graph, self.draw_rolling))(rng)
+            if "max_running" not in job and rng.random() < 0.7:
                 job["max_running"] = rng.choice((1, 1, 2, 3))
                 options.insert(0, "-j%d" % job["max_running"])
-            if rng.random() < 0.4:
+            if "max_fails" not in job and rng.random() < 0.4:
                 job["max_fails"] = rng.choice((0, 0, 1))
                 options.insert(0, "--max-fails=%d" % job["max_fails"])
             name = self.tell_job(who, n, job)
@@ -351,6 +351,12 @@ class Traffic:
             stage["argv"] = self.effect + ["%.3f" % rng.uniform(0, 0.3), rng.choice("0000003")]
         job = {"size": 7, "needs": {"4": [1, 2, 3], "5": [4]}, "needs_any": {"6": [1, 2, 3]}, "final": 7}
         return ["--file=-"], "".join(json.dumps(stage) + "\n" for stage in stages), job
+
+    def draw_rolling(self, rng):
+        """The workers are named, because --all-workers would depend on which of them are up."""
+        tasks = [{"on": name, "on_lost": "fail", "argv": self.process(rng, rng.choice("000003"))} for name in WORKERS]
+        job = {"size": len(tasks), "max_running": 1, "max_fails": 0}
+        return ["-j1", "--max-fails=0", "--file=-"], "".join(json.dumps(task) + "\n" for task in tasks), job
 
     def disturb_job(self, who, rng, one):
         if rng.random() < 0.25:
