@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* jobs_leader.c: what the leader reads and decides, in the model of jobs. Its decisions depend on struct leader only. */
+/* jobs_leader.c: what the leader reads and decides in the model of jobs. It decides by struct leader alone. */
 #include <string.h>
 
 #include "jobs.h"
