@@ -142,6 +142,8 @@ START_TEST(members_by_number)
 		ck_assert_str_eq(get(wrong[i], "", "error.code"), "NotFound");
 	ck_assert_int_eq(invoke("task.get", "{'ids':['%.5s[4]','%.5s']}", job_id.token, job_id.token), ZKQ_OK);
 	ck_assert_str_eq(items_as("member job.size"), "4:- -:125");
+	ck_assert_int_eq(zkq_get(handle, arena_printf(&arena, "%s[2]", job), NULL), ZKQ_OK);
+	ck_assert_int_eq(zkq_wait(handle, arena_printf(&arena, "%s[2-3]", job), 0, NULL), ZKQ_EINVAL);
 	submit_one();
 	ck_assert_int_eq(invoke("task.wait", "{'ids':['%s[*]']}", id), ZKQ_OK);
 	check_contains(items_as("error.message"), "no such job");

@@ -15,7 +15,17 @@
 static int
 call_for_item(struct zkq *handle, const char *method, json_t *request, int timeout_ms, json_t **item)
 {
+	const char *id = json_string_value(json_array_get(json_object_get(request, "ids"), 0));
+	const char *members = id ? strchr(id, '[') : NULL;
 	json_t *reply;
+
+	/* The outcome of one member must not pass for that of several. */
+	if (members && strpbrk(members, "*,-")) {
+		error_remember(ZKQ_EINVAL, "%s: names several members; use zkq_call() with %s", id, method);
+		json_decref(request);
+		*item = NULL;
+		return ZKQ_EINVAL;
+	}
 	const int error = call_sync(handle, method, request, timeout_ms, &reply);
 
 	*item = json_incref(json_array_get(json_object_get(reply, "items"), 0));
