@@ -29,7 +29,7 @@ write_data(struct text *text, const void *record)
 		    arena_printf(text->arena, "%s[%u,%u]", i ? "," : "", data->parts[i].seg, data->parts[i].first));
 	text_words(text, "]");
 	write_json(text, "shared", data->shared);
-	write_json(text, "final", data->final);
+	write_json(text, "stages", data->stages);
 }
 
 /* Returns the text of a field, or NULL if it is absent, empty or of another type. */
@@ -62,7 +62,7 @@ read_data(struct reader *reader, void *record)
 	}
 	data->parts = places;
 	data->shared = read_json(reader, "shared", JSON_OBJECT);
-	data->final = read_json(reader, "final", JSON_ARRAY);
+	data->stages = read_json(reader, "stages", JSON_ARRAY);
 }
 
 const struct field job_data_fields[] = { OWN(write_data, read_data), END };

@@ -529,7 +529,7 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 	}
 	const json_t *kept = !why && c->stage_bytes <= STAGES_BYTES_MAX ? stages : final;
 
-	plan->final = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
+	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
 	json_decref(final);
 	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
 }

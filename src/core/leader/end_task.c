@@ -51,7 +51,7 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *as
 	summary->data = job_data_copy(arena, &asked->text->job_data);
 	result->job = summary;
 	if (outcome->state == STATE_DONE)
-		result->task = summary->data.shared = summary->data.final = NULL;
+		result->task = summary->data.shared = summary->data.stages = NULL;
 	else if (outcome->state == STATE_FAILED)
 		outcome->reason = arena_printf(arena, "%d of %d tasks did not succeed",
 		    summary->size - summary->counts[STATE_DONE], summary->size);

@@ -207,7 +207,7 @@ struct rec_job_data {
 	const struct job_place *parts; /* ascending */
 	int part_count;
 	const char *shared; /* a JSON object with the fields of the members that have job_files; NULL = none */
-	const char *final;  /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
+	const char *stages; /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
 };
 
 /* The progress of a job, or its summary in its result. */

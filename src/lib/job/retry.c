@@ -282,7 +282,7 @@ static int
 make_stages(struct rebuild *rebuild)
 {
 	const struct rec_job *summary = rebuild->job.summary;
-	json_t *old = summary->data.final ? json_loads(summary->data.final, 0, NULL) : NULL;
+	json_t *old = summary->data.stages ? json_loads(summary->data.stages, 0, NULL) : NULL;
 
 	rebuild->from_results = !summary->has_members || !has_all_members(old, summary->size);
 	rebuild->unsuccessful = summary->size - summary->counts[STATE_DONE];
