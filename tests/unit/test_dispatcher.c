@@ -496,7 +496,8 @@ START_TEST(test_tree)
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
 	ck_assert_str_eq(children(ROOT), "assign candidates drain limits logkeys queues retired roster workers ");
-	ck_assert_str_eq(children(QUEUE), "classes dead done hooks inbox jobs keys moved requests retry schedules tasks ");
+	ck_assert_str_eq(children(QUEUE),
+	    "classes dead done hooks inbox jobs keys moved requests retry schedules tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
 }
 END_TEST
