@@ -13,7 +13,8 @@
 struct latest_run {
 	const char *schedule, *task_name;
 	char id[ZKQ_ID_SIZE]; /* "" = none was found */
-	int64_t started_ms;   /* 0 = that task has not started */
+	bool is_job;
+	int64_t started_ms; /* 0 = that task has not started */
 };
 
 static void
@@ -27,6 +28,7 @@ consider_run(void *context, json_t *task)
 	if (json_object_get(task, "error") || started_ms < latest->started_ms)
 		return;
 	latest->started_ms = started_ms;
+	latest->is_job = json_object_get(task, "job") != NULL;
 	snprintf(latest->id, sizeof latest->id, "%s", get_string(task, "id"));
 }
 
@@ -114,8 +116,9 @@ cmd_cron_logs(int argc, char **argv)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true,
 		    "%s: no recent run of this schedule was found; see 'zkq cron show %s'", argv[0], argv[0]);
 	if (!settings.quiet && !settings.json)
-		cli_message("%s: output of task %s", argv[0], latest.id);
-	return logs_show(latest.id);
+		cli_message("%s: output of %s %s", argv[0], latest.is_job ? "job" : "task", latest.id);
+	choice.states = NULL; /* they have chosen the run, and do not apply to its members */
+	return latest.is_job ? logs_run(1, (char *[]){ latest.id, NULL }) : logs_show(latest.id);
 }
 
 const struct command command_cron_logs = {

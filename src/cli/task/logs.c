@@ -168,8 +168,8 @@ show_selected(const json_t *task)
 	return logs_show(get_string(task, "id"));
 }
 
-static int
-cmd_logs(int argc, char **argv)
+int
+logs_run(int argc, char **argv)
 {
 	if (argc == 0 && !selector_has_filter())
 		return selector_missing();
@@ -203,5 +203,5 @@ const struct command command_logs = {
 	.notes = "The output comes from the worker that ran the task. This machine must be able to reach it.",
 	.options = logs_options,
 	.reads = true,
-	.run = cmd_logs,
+	.run = logs_run,
 };

@@ -10,3 +10,5 @@ extern const struct option_row logs_options[];
 
 /* Prints the output of the task with this complete id, as logs_options specify. Returns the exit code. */
 int logs_show(const char *id);
+/* The same for the tasks and the members of the jobs that the operands and the selector options choose. */
+int logs_run(int argc, char **argv);
