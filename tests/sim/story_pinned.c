@@ -108,7 +108,8 @@ START_TEST(a_worker_is_emptied_and_returns_to_service)
 		"w2: -claim w2#1 t3 -task t3 +result t3 done", "leader: -drain w2" };
 
 	begin();
-	submit(2, "\"where\":\"worker==w2\"");
+	submit(1, "\"where\":\"worker==w1\"");
+	submit(1, "\"where\":\"worker==w2\"");
 	story_run_ms(story, 1000);
 	const uint64_t task = submit(1, DRAINED);
 	if (steps[_i]) {
@@ -220,18 +221,35 @@ check_one_drain(void *context, struct actor *actor)
 	ck_assert(!first || !first->next);
 }
 
+/* The first attempt to end a drain fails, so the next member has its turn before the worker is back. */
+static void
+delay_return(void *delayed, struct actor *actor, const struct zk_request *request, struct mishap *mishap)
+{
+	(void)actor;
+	if (*(bool *)delayed || request->kind != REQ_MULTI || request->ops[request->op_count - 1].kind != OP_DELETE ||
+	    request->ops[request->op_count - 1].node.kind != NODE_DRAIN_WORKER)
+		return;
+	*(bool *)delayed = true;
+	mishap->kind = MISHAP_NOTSENT;
+}
+
 /* The leader is replaced at each millisecond while the run passes from the first worker to the second. */
 START_TEST(a_drained_run_has_one_worker_out_of_service)
 {
 	for (int offset_ms = 0; offset_ms < 30; offset_ms++) {
+		bool delayed = false;
+
 		begin();
 		story_cluster(story)->on_commit = check_one_drain;
+		story_cluster(story)->on_request = delay_return;
+		story_cluster(story)->request_context = &delayed;
 		submit_rolling("'mode':'at-most-once','drain':'restart'", _i ? "'ends':'1'" : "'ends':'0'");
 		story_until(story, "w1: -claim w1#1 t2 -task t2 +result t2 done");
 		story_run_ms(story, offset_ms);
 		replace_leader();
 		story_run_ms(story, 60000);
 		expect_states(_i ? "failed done failed skipped" : "done done done done");
+		ck_assert(delayed);
 		ck_assert_int_eq(find(DRAIN_PATH) != NULL, _i);
 		ck_assert(!find(SIM_ROOT "/drain/w1") && !find(SIM_ROOT "/drain/w3"));
 		story_end(story);
