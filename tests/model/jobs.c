@@ -116,7 +116,7 @@ claim_violation(const struct state *state, int member)
 	}
 	if (state->entry != PLACE_WAITING)
 		return "J1: a member of a job that is not accepted is assigned";
-	if (state->conditions.held)
+	if (state->conditions.held && !(is_final(member) && state->request == REQUEST_CANCEL))
 		return "J1: a member of a held job is assigned";
 	if (limit && claimed >= limit)
 		return "J3: more members have a claim than max-running allows";

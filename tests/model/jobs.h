@@ -32,7 +32,7 @@
 	X(keepmarks, "Leader: marks are deleted only when jobs/<job> is known to be gone") \
 	X(changewaits, "Leader: nothing is assigned while a change of the entry is under way") \
 	X(cancelstands, "Leader: a cancel request stands until the job has ended") \
-	X(finalheld, "Leader: final members of a cancelled job are cancelled too if it is held") \
+	X(finalheld, "Leader: final members of a cancelled job are cancelled too if it is held and has not started") \
 	X(started, "Leader: whether a job has started is derived from its members")
 
 /* X(name, default, text) */

@@ -150,13 +150,20 @@ has_started(const struct leader *leader)
 	return leader->has_assigned;
 }
 
+/* A cancel overrides the hold of a job that has started, so that its final members run. */
+static bool
+is_held(const struct leader *leader)
+{
+	return leader->conditions.held && !(leader->cancelled && has_started(leader));
+}
+
 /* Returns how a waiting member must end without running, or OUTCOME_DONE if it may still run. */
 static enum outcome
 outcome_without_run(const struct state *state, int member)
 {
 	const struct leader *leader = &state->leader;
 
-	if (leader->cancelled && (!is_final(member) || (setup.finalheld && leader->conditions.held)))
+	if (leader->cancelled && (!is_final(member) || (setup.finalheld && is_held(leader))))
 		return OUTCOME_CANCELLED;
 	if (state->deadline_passed && !has_started(leader))
 		return OUTCOME_EXPIRED;
@@ -181,7 +188,7 @@ may_start(const struct leader *leader, int member)
 		admitted += view == VIEW_CLAIMED || (view == VIEW_DOUBT && setup.doubtcounts) ||
 		    (view == VIEW_ENDING && setup.endingcounts) || (view == VIEW_GONE && setup.keepplace);
 	}
-	return !leader->conditions.held && (!leader->conditions.limit || admitted < leader->conditions.limit) &&
+	return !is_held(leader) && (!leader->conditions.limit || admitted < leader->conditions.limit) &&
 	    (!leader->changing || !setup.changewaits);
 }
 

@@ -1204,6 +1204,13 @@ job_skips(const struct invariant *invariant, const struct itask *task)
 	return lacks_needs(task) || (!task->final && job->max_fails >= 0 && count_failures(job) > job->max_fails);
 }
 
+static bool
+is_paused_job(struct invariant *invariant, const struct itask *entry)
+{
+	return entry->held ||
+	    (!invariant->jumped && invariant->time_ms < entry->start_ms - slack_of(invariant, invariant->time_ms));
+}
+
 /* J1, J3 and J4. */
 static void
 look_at_member_claim(struct invariant *invariant, const struct itask *task)
@@ -1212,8 +1219,8 @@ look_at_member_claim(struct invariant *invariant, const struct itask *task)
 	const struct itask *entry = job->entry;
 	int claims = 0, regular = 0;
 
-	if (!entry || task == entry || !entry->in_tasks || entry->held || entry->waits ||
-	    (!invariant->jumped && invariant->time_ms < entry->start_ms - slack_of(invariant, invariant->time_ms))) {
+	if (!entry || task == entry || !entry->in_tasks || entry->waits ||
+	    (is_paused_job(invariant, entry) && !(task->final && is_asked(invariant, entry, "\"end\":", INT64_MAX)))) {
 		invariant_break(invariant, "task %s is assigned, and its job does not allow that", task->key);
 		return;
 	}

@@ -203,7 +203,7 @@ START_TEST(a_failure_is_remembered_until_the_job_ends)
 }
 END_TEST
 
-/* In the last run the job is held, so its final task must not start either. */
+/* In the last three runs the job is held, which does not keep its final task from cleaning up. */
 START_TEST(one_request_cancels_a_job)
 {
 	begin(1, 1, 20);
@@ -212,15 +212,24 @@ START_TEST(one_request_cancels_a_job)
 	    "{'numbers':'302','task':{'needs':'1'}},{'numbers':'303','task':{'final':true," SUCCEEDS "}}]}");
 	story_until(story, "w1: starts t2");
 	story_run_ms(story, 500);
-	if (_i == 3)
+	if (_i >= 3)
 		user_hold(s1, 1);
 	story_run_ms(story, 500);
 	user_cancel(s1, 1);
 	story_until(story, "leader: +order w1#1 kill");
-	if (_i < 3)
-		strike(_i);
-	end_with(_i < 3 ? "cancelled cancelled cancelled cancelled cancelled done"
-			: "cancelled cancelled cancelled cancelled cancelled cancelled");
+	strike(_i % 3);
+	end_with("cancelled cancelled cancelled cancelled cancelled done");
+}
+END_TEST
+
+START_TEST(a_job_that_never_started_is_cancelled_with_its_final_task)
+{
+	begin(1, 1, 3);
+	user_submit_job(s1,
+	    "{'hold':true,'stages':[{'numbers':'1','task':{}},{'numbers':'2','task':{'final':true," SUCCEEDS "}}]}");
+	story_run_ms(story, 500);
+	user_cancel(s1, 1);
+	end_with("cancelled cancelled cancelled");
 }
 END_TEST
 
@@ -297,7 +306,8 @@ story_job(void)
 	tcase_add_loop_test(tcase, half_a_job_never_runs, 0, 6);
 	tcase_add_loop_test(tcase, max_fails_stops_a_job_but_not_its_final_task, 0, 4);
 	tcase_add_loop_test(tcase, a_failure_is_remembered_until_the_job_ends, 0, 3);
-	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 4);
+	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);
+	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);
 	tcase_add_loop_test(tcase, jobs_wait_for_each_other, 0, 3);
 	tcase_add_loop_test(tcase, a_job_expires_unless_it_has_started, 0, 2);
 	tcase_add_loop_test(tcase, marks_get_their_parent_back, 0, 2);

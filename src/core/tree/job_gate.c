@@ -128,6 +128,8 @@ decide(struct tree *tree, struct job *job)
 	if (by_ms && by_ms <= clock_for_deadlines(tree) && !job->stop.state && !has_started(job))
 		task_end(tree, entry, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, by_ms));
 	const struct request *end = entry ? read_requests(entry, &open, &limit) : NULL;
+	/* Final members must clean up after those that ran, and a release would wait behind the cancel. */
+	open |= end && end->end == STATE_CANCELLED && job->known && has_started(job);
 	if (set_stop(job, choose_stop(job, end, open)) || (job->open && !open))
 		withdraw_members(tree, job, 0);
 	else if (limit < job->limit)

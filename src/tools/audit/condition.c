@@ -172,6 +172,7 @@ record_request(struct step *step, const struct change *change, const struct node
 	struct task *task = task_touch(step->audit, &node);
 	task->requested = true;
 	task->no_deps |= json_is_true(json_object_get(record, "no_deps"));
+	task->end_asked |= json_object_get(record, "end") != NULL;
 	timeline_add(step, task, "a %s is asked for",
 	    json_object_get(record, "end")          ? "cancel"
 		: json_is_true(hold)                ? "hold"

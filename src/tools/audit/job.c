@@ -307,7 +307,8 @@ check_member_claim(struct step *step, struct job *job, const struct task *task, 
 	if (is_unaccepted(step->audit, job))
 		finding_fault(step, "J1", "member %s is assigned, although its job was not accepted",
 		    audit_task_words(task));
-	if (job->entry)
+	/* The cancel may be older than the log if the entry is. */
+	if (job->entry && !(task->final && (job->entry->end_asked || !job->entry->born)))
 		condition_check_entry(step, job->entry, task, claim);
 	check_limits(step, job, task);
 	if (task->final && job->live_ordinary)

@@ -29,6 +29,7 @@ struct task {
 	struct task_condition *conditions;
 	bool saw_failure; /* one of its after-fail tasks has failed, or may have */
 	bool no_deps;     /* a request asked to remove its dependencies */
+	bool end_asked;   /* a request asked to cancel it */
 	bool held_now;    /* by the leader, in this transaction */
 	bool hold_wanted; /* its retry record asks for it */
 	bool requested;   /* something was asked for, or it had a condition: its place in the order is not known */
