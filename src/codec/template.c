@@ -20,6 +20,7 @@
 #define LITERAL_BRACE "{{}"
 #define NAME_MAX_BYTES 128 /* of the field "name" */
 #define NESTING_MAX 32     /* of quotes and parentheses in a script; deeper levels are not tracked */
+#define DOCUMENTS_MAX 64   /* here-documents that are tracked in a script; each needs a search for its end */
 #define COLUMN_DIGITS_MAX 3
 #define REFERENCE_BYTES 32 /* that a value may need in addition to its own */
 
@@ -59,9 +60,13 @@ struct arguments {
 
 /* The quoting state at a position in a shell script. */
 struct quoting {
-	char open[NESTING_MAX]; /* ', ", ( or # for each construct that is open; open[0] is 0 */
+	char open[NESTING_MAX]; /* ', ", (, #, $ (for $') or < (here-document) for each open construct; open[0] is 0 */
 	int depth;
 	bool escaped; /* after a backslash */
+	/* The here-documents of the current line, as one: the newlines before their text and after their last line. */
+	const char *document, *document_end;
+	bool document_quoted; /* the shell expands nothing in them */
+	int documents;
 };
 
 /* ---- replacement strings ---- */
@@ -130,24 +135,75 @@ use_value(struct expansion *expansion, const char *value, const struct replaceme
 
 /* ---- shell scripts ---- */
 
+/* word follows "<<". Without a line that has the delimiter, this is not a here-document but a shift. */
+static void
+find_document(struct quoting *quoting, const char *word)
+{
+	const bool strips_tabs = *word == '-', is_first = !quoting->document;
+	const char *start = is_first ? word + strcspn(word, "\n") : quoting->document_end;
+
+	word += strips_tabs;
+	word += strspn(word, " \t");
+	const bool quoted = strspn(word, "'\"\\") > 0;
+	word += quoted;
+	const size_t len = strcspn(word, " \t\n;&|<>()'\"");
+
+	for (const char *line = start; len && *line;) {
+		line += 1 + (strips_tabs ? strspn(line + 1, "\t") : 0);
+		const size_t line_len = strcspn(line, "\n");
+
+		if (line_len == len && strncmp(line, word, len) == 0) {
+			quoting->document = is_first ? start : quoting->document;
+			quoting->document_end = line + len;
+			quoting->document_quoted = quoted || (!is_first && quoting->document_quoted);
+			return;
+		}
+		line += line_len;
+	}
+}
+
+/* Returns whether a reference to a variable would stay as it is. */
+static bool
+is_unexpanded(const struct quoting *quoting)
+{
+	const char open = quoting->open[quoting->depth];
+
+	return open == '$' || (open == '<' && quoting->document_quoted);
+}
+
+static void
+track_document(struct quoting *quoting, const char *at)
+{
+	if (at == quoting->document && quoting->depth < NESTING_MAX - 1)
+		quoting->open[++quoting->depth] = '<';
+	if (at != quoting->document_end)
+		return;
+	quoting->document = NULL;
+	quoting->depth -= quoting->open[quoting->depth] == '<';
+}
+
 /* Advances the state over the character at. A wrong guess can garble an item, but cannot make the shell execute it. */
 static void
 track_quoting(struct quoting *quoting, const char *script, const char *at)
 {
 	const char open = quoting->open[quoting->depth], before = at > script ? at[-1] : '\n';
-	const bool escaped = quoting->escaped, literal = open == '\'' || open == '#';
+	const bool escaped = quoting->escaped,
+		   literal = open == '\'' || open == '#' || (open == '<' && quoting->document_quoted);
+	const bool unquoted = open == '\0' || open == '(';
 
 	quoting->escaped = !escaped && !literal && *at == '\\';
 	if (escaped)
 		return;
-	if (*at == (open == '(' ? ')' : open == '#' ? '\n' : open)) {
+	if (unquoted && before != '<' && strspn(at, "<") == 2 && quoting->documents++ < DOCUMENTS_MAX)
+		find_document(quoting, at + 2);
+	if (open != '<' && *at == (open == '(' ? ')' : open == '#' ? '\n' : open == '$' ? '\'' : open)) {
 		quoting->depth--;
 		return;
 	}
-	const bool opens =
-	    open == '"' ? *at == '(' && before == '$' : strchr("'\"(", *at) || (*at == '#' && strchr(" \t\n;", before));
+	const bool opens = unquoted ? strchr("'\"(", *at) || (*at == '#' && strchr(" \t\n;", before))
+				    : open != '$' && *at == '(' && before == '$';
 	if (opens && !literal && quoting->depth < NESTING_MAX - 1)
-		quoting->open[++quoting->depth] = *at;
+		quoting->open[++quoting->depth] = *at == '\'' && before == '$' ? '$' : *at;
 }
 
 /*
@@ -160,6 +216,9 @@ append_reference(struct expansion *expansion, struct text *out, const char *valu
 	const char *name = arena_printf(expansion->arena, "zkq_%d", expansion->replaced);
 	const char *quote = quoting->open[quoting->depth] == '\'' ? "'" : "";
 
+	if (is_unexpanded(quoting))
+		expansion->why = "argv: the shell cannot insert the item into $'...' or a here-document with a quoted "
+				 "delimiter; remove these quotes, or pass the item as an argument";
 	text_words(&expansion->assignments, arena_printf(expansion->arena, "%s='", name));
 	for (; *value; value++)
 		text_raw(&expansion->assignments, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
@@ -218,7 +277,9 @@ classify_words(struct arena *arena, const char *const *argv, int count)
 	bool remote = false, unknown_options = false;
 
 	for (int i = 0; i < count; i++) {
-		const bool is_shell = !strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS);
+		/* "./script" is a file of the user, and not script(1). */
+		const bool is_shell = (!strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS)) ||
+		    (i == 0 && strcmp(argv[i], "script") == 0);
 		const int script = is_shell ? find_script(argv + i) : 0;
 
 		/* If the options of a shell were not understood, whatever follows -c may be its script. */
@@ -313,8 +374,10 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 			append_replacement(expansion, &out, &found, syntax, &quoting, at[len]);
 		} else {
 			text_raw(&out, at, len);
-			if (syntax == SYNTAX_SCRIPT)
+			if (syntax == SYNTAX_SCRIPT) {
 				track_quoting(&quoting, text, at);
+				track_document(&quoting, at);
+			}
 		}
 		at += len;
 	}

@@ -186,6 +186,27 @@ warn_about_dashes(const json_t *items, const json_t *argv)
 	}
 }
 
+/* GNU parallel replaces these strings, but here the command gets them literally. */
+static void
+warn_about_unreplaced(const json_t *argv)
+{
+	bool slot = false, first = false, second = false;
+	json_t *value;
+	size_t i;
+
+	json_array_foreach (settings.quiet ? NULL : argv, i, value) {
+		const char *word = json_string_value(value);
+
+		slot |= strstr(word, "{%}") != NULL;
+		first |= strstr(word, "{1}") && !strstr(word, "${1}");
+		second |= strstr(word, "{2}") && !strstr(word, "${2}");
+	}
+	if (slot)
+		cli_message("warning: {%%} is not replaced; use {#} for a unique number, or --gpus to share GPUs");
+	if (first && second && !input.colsep)
+		cli_message("warning: {2} is not replaced without --colsep");
+}
+
 static int
 add_items(const json_t *defaults, json_t *tasks)
 {
@@ -196,6 +217,7 @@ add_items(const json_t *defaults, json_t *tasks)
 		add_value(tasks, json_pack("{sO}", "items", items));
 		files_warn_if_unsent(defaults, (char *[]){ (char *)json_string_value(json_array_get(items, 0)), NULL });
 		warn_about_dashes(items, json_object_get(defaults, "argv"));
+		warn_about_unreplaced(json_object_get(defaults, "argv"));
 	}
 	json_decref(items);
 	return code;
