@@ -90,6 +90,40 @@ class JobIds(unittest.TestCase):
         self.assertEqual([client.read("all/%s/out.txt" % name) for name in sorted(os.listdir(client.path("all")))],
                          ["1\n", "2\n", "3\n"])
 
+    def test_conditions_of_job_and_members_are_separate(self):
+        zkq = self.client.zkq
+        job = self.client.submit("--hold", "--array=1-2", "true")
+        self.assertIn("its job is held; run 'zkq release %s'" % job, zkq("release", job + "[1]", code=1).stderr)
+        zkq("hold", job + "[2]")
+        zkq("release", job)
+        zkq("wait", job + "[1]")
+        self.assertIn("zkq release --members " + job, zkq("release", job, code=1).stderr)
+        zkq("release", "--members", job)
+        zkq("wait", job)
+        later = self.client.submit("--in=1h", "--array=1-2", "true")
+        self.assertIn("its job starts later", zkq("update", "--start-at=now", later + "[1]", code=1).stderr)
+        blocked = self.client.submit("--after", later, "--array=1-2", "true")
+        self.assertIn("its job waits for other tasks", zkq("update", "--no-deps", blocked + "[1]", code=1).stderr)
+        zkq("update", "--start-at=now", later)
+        zkq("wait", blocked)
+
+    def test_after_a_list_of_members(self):
+        job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
+        self.client.zkq("wait", self.client.submit("--after", "%s[1,3],%s[4]" % (job, job), "true"))
+
+    def test_number_that_the_job_lacks(self):
+        job = self.client.submit("--array=0-4:2", "true")
+        for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):
+            self.assertIn(job + "[3]: the job has no such member", self.client.zkq(command, job + "[3]", code=code).stderr)
+
+    def test_final_task_of_a_held_job(self):
+        zkq = self.client.zkq
+        job = zkq("submit", "--file=-", text='{"argv":["sleep","600"]}\n{"final":true,"argv":["true"]}\n').stdout.strip()
+        self.wait_for_counts(job, running=1)
+        zkq("hold", job)
+        zkq("cancel", job)
+        self.assertEqual(self.cluster.result(job)["job"]["counts"], {"done": 1, "cancelled": 1})
+
     def test_order_of_members_stays(self):
         job = self.client.zkq("submit", "--hold", "--file=-",
                               text='{"label":"a","noop":true}\n{"after":["a"],"noop":true}\n').stdout.strip()

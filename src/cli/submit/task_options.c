@@ -89,6 +89,19 @@ add_named_number(json_t *task, const char *key, const char *text, size_t len, do
 	return set_member(object, text, len, json_real(number));
 }
 
+/* Like strsep() with a comma, except that "JOB[1,3]" is one item. */
+static char *
+next_item(char **rest)
+{
+	char *item = *rest, *end = item + strcspn(item, ",[");
+
+	if (*end == '[')
+		end += strcspn(end, "]");
+	*rest = end;
+	strsep(rest, ",");
+	return item;
+}
+
 /* Calls add for each item of a comma-separated list. */
 static int
 add_each(json_t *task, const char *key, const char *list, convert_fn *add)
@@ -97,7 +110,7 @@ add_each(json_t *task, const char *key, const char *list, convert_fn *add)
 	int code = 0;
 
 	while (code == 0 && rest)
-		code = add(task, key, strsep(&rest, ","));
+		code = add(task, key, next_item(&rest));
 	free(copy);
 	return code;
 }

@@ -8,6 +8,7 @@
 #include "lib/task/filter.h"
 
 #define NO_TASK_MESSAGE "no such task, or its result was removed by retention"
+#define NO_MEMBER_MESSAGE "the job has no such member, or the member's result was removed by retention"
 
 /* task is borrowed. The function may use the call, for example to send requests. */
 typedef void task_fn(void *context, int index, json_t *task);

@@ -41,6 +41,7 @@ enum stage {
 	STAGE_SENT,      /* its request may be in the tree */
 	STAGE_REQUESTED, /* its request is in the tree, or was */
 	STAGE_UNBOUND,   /* a migration is over, but where the task is now remains to be read */
+	STAGE_ANSWERED,  /* its request has had its effect, but its job or its members may still keep it waiting */
 	STAGE_FINISHED,  /* its item has been emitted */
 };
 
@@ -49,6 +50,8 @@ struct target {
 	enum stage stage;
 	char request[TOKEN_MAX + 1]; /* the name of its request */
 	const char *fence;           /* for a hold: of the attempt that the last poll found, or NULL */
+	bool applied;                /* in STAGE_ANSWERED: the request has changed something */
+	enum stage answered_in;      /* ... and the stage before it */
 };
 
 struct change;
@@ -71,7 +74,7 @@ struct change {
 	int64_t processed; /* tasks of earlier pages */
 	/* The current page: */
 	struct target *targets;
-	int count, unfinished, unbound;
+	int count, unfinished, unbound, answered;
 	struct target **step; /* the targets of the current submission, by the index of its answers */
 };
 
@@ -293,8 +296,9 @@ static struct task_verdict
 verdict_of_missing(const struct change *change, const struct target *target)
 {
 	const char *message = target->selected->problem ? target->selected->problem : change->kind->missing;
+	const char *usual = target->selected->job_id ? NO_MEMBER_MESSAGE : NO_TASK_MESSAGE;
 
-	return (struct task_verdict){ .error = ZKQ_ENOENT, .message = message ? message : NO_TASK_MESSAGE };
+	return (struct task_verdict){ .error = ZKQ_ENOENT, .message = message ? message : usual };
 }
 
 /* Takes ownership of task, which has ended. */
@@ -366,6 +370,58 @@ verdict_of_answer(const struct change *change, const struct target *target, cons
 	}
 }
 
+/* Whether a request that has succeeded may fail to start the task: a job and its members have separate conditions. */
+static bool
+may_still_wait(const struct change *change, const struct target *target, const struct task_verdict *verdict)
+{
+	const bool is_member = token_is_member(target->selected->id.token, NULL, NULL);
+
+	if (verdict->error || verdict->task || target->selected->implied)
+		return false;
+	if (change->kind == &kind_release)
+		return is_member || (!verdict->applied && strlen(target->selected->id.token) == TOKEN_LEN);
+	return change->kind == &kind_update && is_member &&
+	    (change->work.ids.start_at_ms == 0 || change->work.ids.no_deps);
+}
+
+/* Returns why the task still waits in the way that the request was to end, or NULL. */
+static const char *
+find_other_condition(const struct change *change, const struct target *target, const json_t *task)
+{
+	struct arena *arena = &change->call->arena;
+	const char *job = target->selected->job_id ? target->selected->job_id : "JOB";
+
+	if (change->kind == &kind_release && json_object_get(task, "job") && has_string(task, "reason", "Held"))
+		return arena_printf(arena, "the job is not held, but members of it are; run 'zkq release --members %s'",
+		    target->selected->text);
+	if (!token_is_member(target->selected->id.token, NULL, NULL))
+		return NULL;
+	if (change->kind == &kind_release)
+		return has_string(task, "state", "held")
+		    ? arena_printf(arena, "its job is held; run 'zkq release %s'", job)
+		    : NULL;
+	if (has_string(task, "state", "blocked"))
+		return arena_printf(arena, "its job waits for other tasks; run 'zkq update --no-deps %s'", job);
+	if (has_string(task, "state", "delayed") && !json_object_get(task, "delayed_until"))
+		return arena_printf(arena, "its job starts later; run 'zkq update --start-at now %s'", job);
+	return NULL;
+}
+
+/* Finishes a target in STAGE_ANSWERED. task is NULL if it could not be read. */
+static void
+finish_answered(struct change *change, struct target *target, const json_t *task)
+{
+	const char *why = task ? find_other_condition(change, target, task) : NULL;
+	struct task_verdict verdict = { .message = target->applied ? change->kind->applied : change->kind->unchanged };
+
+	if (why)
+		verdict = refusal("Blocked", why);
+	verdict.applied = target->applied;
+	target->stage = target->answered_in;
+	change->answered--;
+	finish(change, target, verdict);
+}
+
 /* ---- reading tasks ---- */
 
 /*
@@ -395,7 +451,9 @@ on_task(void *context, int index, json_t *task)
 	struct change *change = review->change;
 	struct target *target = review->targets[index];
 
-	if (json_object_get(task, "error"))
+	if (target->stage == STAGE_ANSWERED)
+		finish_answered(change, target, task);
+	else if (json_object_get(task, "error"))
 		finish(change, target, verdict_of_missing(change, target));
 	else if (json_object_get(task, "dead")) /* only a result has this member */
 		finish(change, target, verdict_of_result(change, target, json_incref(task)));
@@ -542,12 +600,26 @@ check_moved(struct change *change, struct target *target, json_t *task)
 /* ---- writing requests and waiting for them ---- */
 
 static void
+accept_verdict(struct change *change, struct target *target, struct task_verdict verdict)
+{
+	if (!may_still_wait(change, target, &verdict)) {
+		finish(change, target, verdict);
+		return;
+	}
+	target->answered_in = target->stage;
+	target->stage = STAGE_ANSWERED;
+	target->applied = verdict.applied;
+	change->answered++;
+	call_progress(change->call);
+}
+
+static void
 on_answer(void *context, const struct answer *answer)
 {
 	struct change *change = context;
 	struct target *target = change->step[answer->index];
 
-	if (answer->kind == ANSWER_UNKNOWN || target->stage == STAGE_FINISHED)
+	if (answer->kind == ANSWER_UNKNOWN || target->stage >= STAGE_ANSWERED)
 		return;
 	if (answer->kind == ANSWER_REFUSED && answer->code == REFUSED_NOTSENT) {
 		target->stage = STAGE_NEW;
@@ -562,7 +634,7 @@ on_answer(void *context, const struct answer *answer)
 		target->stage = STAGE_UNBOUND;
 		change->unbound++;
 	} else {
-		finish(change, target, verdict_of_answer(change, target, answer));
+		accept_verdict(change, target, verdict_of_answer(change, target, answer));
 	}
 }
 
@@ -590,7 +662,7 @@ await_effects(struct change *change)
 	int64_t poll_ms = change->poll ? link_now_ms() + POLL_DELAY_MS : NEVER;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && change->unfinished) {
+	while (error == ZKQ_OK && change->unfinished > change->answered) {
 		const int64_t now_ms = link_now_ms();
 		const int unfinished = change->unfinished;
 
@@ -684,6 +756,8 @@ finish_remaining(struct change *change, int dispatchers)
 		else if (target->stage == STAGE_SENT)
 			finish(change, target,
 			    (struct task_verdict){ .error = ZKQ_EUNKNOWN, .message = "not known to be requested" });
+		else if (target->stage == STAGE_ANSWERED)
+			finish_answered(change, target, NULL);
 		else
 			finish(change, target, pending);
 }
@@ -700,8 +774,10 @@ send_requests(struct change *change, int dispatchers)
 		change->timeout_ms = NO_DISPATCHER_TIMEOUT_MS;
 	call_set_timeout(call, change->timeout_ms);
 	call->polling = true;
-	if (error == ZKQ_OK && change->unfinished && change->wait != NO_WAIT)
+	if (error == ZKQ_OK && change->unfinished > change->answered && change->wait != NO_WAIT)
 		error = run_step(change, STAGE_REQUESTED);
+	if (error == ZKQ_OK && change->answered)
+		error = review_tasks(change, STAGE_ANSWERED, change->answered, NULL, NULL);
 	if (change->unfinished)
 		finish_remaining(change, dispatchers);
 	/* The effect of later pages would be late as well. */

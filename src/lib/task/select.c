@@ -85,6 +85,8 @@ on_page_task(void *context, int index, json_t *task)
 	if (selected->problem) {
 		put_string(task, "id", selected->text);
 		put_string(json_object_get(task, "error"), "message", selected->problem);
+	} else if (selected->job_id && json_object_get(task, "error")) {
+		put_string(json_object_get(task, "error"), "message", NO_MEMBER_MESSAGE);
 	}
 	reader->each(reader->context, task);
 }
