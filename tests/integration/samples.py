@@ -53,6 +53,11 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
     ("zkq-submit.1", "#!/bin/sh"): "part of a script; files.py runs such scripts",
+    ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; notify.py has one",
+    ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; notify.py has one",
+    ("zkq-worker.8", "image-command = "): "needs a container runtime; containers.py uses these commands",
+    ("zkq-worker.8", "usermod "): "changes the users of the machine",
+    ("zkq-worker.8", "sh zkq-scaler"): "never ends; scaling.py runs it",
     ("zkq-worker.8", "zkq-worker   "): DRAWING,
     ("zkq-znodes.7", '"keys":'): NOTATION,
     ("zkq-znodes.7", "R      "): DRAWING,
@@ -103,7 +108,7 @@ class Sample:
     def kind(self):
         first = self.text.split("\n")[0]
         for pattern, kind in ((r"\$ ", "session"), (r'\{"(argv|noop|v)"', "tasks"), (r"(addauth|create|get|ls|set|delete) ", "cli"),
-                              (r"\[\w+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"),
+                              (r"\[[\w ]+\]$", "conf"), (r"(groups|scrape_configs):", "prometheus"),
                               (r"(sudo )?zkq\b", "commands")):
             if "#include" in self.text:
                 return "program"
