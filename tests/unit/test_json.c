@@ -622,8 +622,8 @@ START_TEST(requests)
 	const char *why;
 
 	round_trip(&all, &again,
-	    "{\"v\":1,\"end\":\"cancelled\",\"hold\":true,\"start_at\":\"2026-11-20T08:31:02.114Z\",\"max_running\":8,\"worker\":"
-	    "\"node09\","
+	    "{\"v\":1,\"end\":\"cancelled\",\"hold\":true,\"start_at\":\"2026-11-20T08:31:02.114Z\","
+	    "\"max_running\":8,\"worker\":\"node09\","
 	    "\"tasks\":[\"k3v9q7xa2m4t\",\"k3v9q7xa2m4tx7\"],\"priority\":9,\"signal\":10,\"time_limit\":60.0,"
 	    "\"by\":\"anna@desk3\",\"reason\":\"why\",\"at\":\"2026-11-20T08:31:02.114Z\"}");
 	ck_assert(again.request.cancel && again.request.hold == 1 && again.request.priority == 9 &&
