@@ -125,9 +125,9 @@ count_entry(const char *name, int64_t size, bool sent, uint64_t *total, struct t
 {
 	const uint64_t limit = sent ? TARBALL_UNPACKED_MAX : TARBALL_RETURNED_MAX;
 
-	for (const char *slash = name; slash; slash = strchr(slash + 1, '/'))
+	for (const char *slash = name; (slash = strchr(slash, '/')); slash++)
 		*total += NAME_COST;
-	*total += (uint64_t)size;
+	*total += NAME_COST + (uint64_t)size;
 	if (size >= 0 && *total <= limit)
 		return true;
 	return fail(report, TARBALL_TOO_LARGE, "%.200s: the files exceed the limit of %s", name,
