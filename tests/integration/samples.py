@@ -53,6 +53,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
     ("zkq-submit.1", "#!/bin/sh"): "part of a script; files.py runs such scripts",
+    ("zkq-jobs.7", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
     ("zkq-notify.1", "zkq run -Q render"): "needs a mail server; notify.py has one",
     ("zkq-notify.1", "zkq show --name=notify"): "needs a notification that has failed; notify.py has one",
     ("zkq-worker.8", "image-command = "): "needs a container runtime; containers.py uses these commands",
@@ -205,6 +206,7 @@ class Place:
         os.makedirs(self.folder)
         for name, text in (("frame.sh", "#!/bin/sh\necho frame $1\n"), ("import.sh", "#!/bin/sh\nexec sleep 600\n"),
                            ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
+                           ("pipeline.jsonl", '{"label":"a","argv":["true"]}\n{"after":["a"],"argv":["true"]}\n'),
                            ("frames.jsonl", "".join('{"argv":["./frame.sh","%d"]}\n' % i for i in (17, 18)))):
             with open(os.path.join(self.folder, name), "w", encoding="utf-8") as file:
                 file.write(text)
