@@ -181,7 +181,7 @@ START_TEST(servers_clock_leaps_forward)
 		story_run_ms(story, 500);
 	}
 	pause_queue(story, "{\"v\":1,\"paused\":true,\"paused_for\":300}");
-	ensemble_jump(ensemble, 25 * 3600000);
+	ensemble_jump(ensemble, RETAIN_AGE_MS + 3600000);
 	user_submit(s1, 1, false, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 290000);
 	ck_assert_int_eq(story_count(story, "w1: starts t9"), 0);
@@ -192,7 +192,7 @@ START_TEST(servers_clock_leaps_forward)
 	ck_assert_int_eq(story_count(story, "leader: mark done default/0") +
 		story_count(story, "other: mark done default/0"),
 	    0);
-	ensemble_jump(ensemble, -25 * 3600000);
+	ensemble_jump(ensemble, -(RETAIN_AGE_MS + 3600000));
 	story_run_ms(story, 120000);
 	/* A retry waits as long as it says. */
 	user_submit_fields(s1, 1, false, "\"retries\":1,\"retry_delay\":30,\"ends\":\"2,0\"");
@@ -200,7 +200,7 @@ START_TEST(servers_clock_leaps_forward)
 	int64_t failed_ms = now_ms(story);
 	story_until(story, "w1: starts t10");
 	ck_assert_int_ge(now_ms(story) - failed_ms, 20000);
-	ensemble_jump(ensemble, 25 * 3600000);
+	ensemble_jump(ensemble, RETAIN_AGE_MS + 3600000);
 	story_run_ms(story, 80 * 60000);
 	ck_assert_int_eq(story_count(story, "other: mark done default/0"), 0);
 	story_end(story);
