@@ -3,6 +3,7 @@
 import json
 import os
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 import stories
 from files import Client
@@ -110,6 +111,34 @@ class JobIds(unittest.TestCase):
     def test_after_a_list_of_members(self):
         job = self.client.submit("--array=1-4", "--shell", "test {} != 2")
         self.client.zkq("wait", self.client.submit("--after", "%s[1,3],%s[4]" % (job, job), "true"))
+
+    @stories.sanitized
+    def test_job_and_member_are_not_both_retried(self):
+        def failed_job():
+            ledger = Ledger(self.client.directory, "ledger%d" % len(ledgers))
+            ledgers.append(ledger)
+            job = self.client.submit("--array=1", "--", "sh", "-c", 'echo run >> "$0"; [ -e "$0.go" ]', ledger.path)
+            self.cluster.result(job)
+            self.client.write(ledger.path + ".go", "")
+            return job
+
+        ledgers, lock = [], stories.ROOT + "/queues/default/jobs/retry0000000"
+        job = failed_job()
+        created = self.client.zkq("retry", job + "[1]", job, code=1).stdout.split()
+        job = failed_job()
+        self.cluster.client.create(lock, ephemeral=True)
+        try:
+            for target in (job, job + "[1]"):
+                self.assertIn("another retry", self.cluster.zkq("retry", "--timeout=1s", target).stderr)
+        finally:
+            self.cluster.client.delete(lock)
+        with ThreadPoolExecutor() as pool:
+            for done in pool.map(lambda target: self.cluster.zkq("retry", target), (job, job + "[1]")):
+                created += done.stdout.split()
+        self.client.zkq("wait", *created)
+        self.assertEqual([len(ledger.lines()) for ledger in ledgers], [2, 2])
+        self.assertIsNone(self.cluster.client.exists(lock))
+        self.cluster.audit()
 
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")

@@ -32,8 +32,9 @@
 
 #define ID_LIST_SIZE (AFTER_MAX * (ID_MAX + 1) + 1)
 #define WAVE_MAX 250
-/* The interval at which the leader is checked for having skipped the dependent tasks. */
+/* The interval at which the leader is checked for having skipped the dependent tasks, and a lock is tried. */
 #define POLL_INTERVAL_MS 100
+#define LOCK_TOKEN "retry0000000" /* see "lock-retry" in zkq-znodes(7) */
 
 enum dependency_kind {
 	AFTER,
@@ -45,6 +46,8 @@ enum dependency_kind {
 struct retry {
 	struct retry_set set;
 	bool no_deps;
+	bool locked;     /* by lock_jobs() */
+	const char *why; /* details of the error that ends the call, or NULL */
 	struct selection named;
 	int reported;                   /* named tasks whose items have been emitted */
 	struct retry_task **dependents; /* the other tasks that are answered, in that order */
@@ -111,6 +114,111 @@ answer(struct retry *retry, struct retry_task *task, int error, const char *why)
 		*(struct retry_task **)array_add(&retry->dependents, &retry->dependent_count, &retry->dependent_room,
 		    sizeof task) = task;
 	emit_named(retry);
+}
+
+/* ---- members of jobs ---- */
+
+static void
+on_job_key(void *context, const struct zk_reply *reply)
+{
+	struct retry *retry = context;
+
+	retry->job_retried_as = retry_key_read(reply, &retry->job.id);
+}
+
+static int
+read_job(struct retry *retry, const struct retry_task *member)
+{
+	struct zkq_call *call = retry->set.call;
+
+	if (strncmp(retry->job_token, member->id.token, TOKEN_LEN) == 0)
+		return ZKQ_OK;
+	memcpy(retry->job_token, member->id.token, TOKEN_LEN);
+	retry->job_retried_as = (struct task_id){ 0 };
+	const int error = job_read_of_member(call, &member->id, &retry->job);
+
+	if (error != ZKQ_OK)
+		return error == ZKQ_ENOENT ? ZKQ_OK : error;
+	retry_key_fetch(&call->plan, 0, &retry->job.id);
+	return call_read(call, on_job_key, retry);
+}
+
+/* Makes the task of a member independent of its job. Returns NULL, or why it cannot be retried alone. */
+static const char *
+detach_member(struct retry *retry, struct retry_task *task)
+{
+	struct arena *arena = &retry->set.call->arena;
+	const struct retry_task *job = retry->job.name[0] ? retry_set_find(&retry->set, &retry->job.id) : NULL;
+	char id[ID_MAX + 1];
+
+	if (job && job->selected && !task->again)
+		return "its job is retried by the same request";
+	if (retry->job_retried_as.token[0] && !task->again) {
+		id_write(&retry->job_retried_as, id);
+		return arena_printf(arena, "its job was retried as %s; to run it once more anyway, use --again", id);
+	}
+	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
+		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
+	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
+	return task->result.task ? NULL : "its files were removed with its job: submit it again";
+}
+
+/*
+ * A job and a member have different keys, and the retry of each reads the key of the other before it writes its own.
+ * This lock keeps two clients from doing that at the same time. It looks like a job that is being submitted.
+ */
+static int
+lock_jobs(struct retry *retry, const char *queue)
+{
+	struct zkq_call *call = retry->set.call;
+	const int64_t deadline_ms = call->deadline_ms;
+	enum rc rc = RC_NODEEXISTS;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && rc == RC_NODEEXISTS) {
+		add_create(&call->plan, plan_multi(&call->plan, "lock-retry", 0, 0),
+		    node_job(NODE_JOB, queue, LOCK_TOKEN), CREATE_EPHEMERAL, NULL);
+		/* Each attempt gets the whole timeout, so that the wait ends with an answer about the lock. */
+		call_progress(call);
+		error = call_result(call, &rc);
+		retry->locked = rc != RC_NODEEXISTS; /* if the reply is lost, the lock may be ours */
+		if (error == ZKQ_OK && !retry->locked)
+			error = link_now_ms() < deadline_ms ? call_sleep(call, POLL_INTERVAL_MS) : ZKQ_ETIMEOUT;
+	}
+	call->polling = false;
+	retry->job_token[0] = '\0'; /* its key must be read again */
+	if (error != ZKQ_OK || rc == RC_UNKNOWN)
+		retry->why =
+		    "another retry of a job in this queue is in progress, or ZooKeeper did not answer; try again";
+	return error == ZKQ_OK && rc == RC_UNKNOWN ? ZKQ_ETIMEOUT : error;
+}
+
+static void
+unlock_jobs(struct retry *retry, const char *queue)
+{
+	const struct task_id lock = task_id_of(queue, 0, LOCK_TOKEN);
+	struct submission submission;
+
+	submission_start(retry->set.call, &submission,
+	    (struct call){ .kind = CALL_ABANDON, .ids = { .ids = &lock, .count = 1 } }, NULL, NULL);
+	submission_stop(&submission);
+	retry->locked = false;
+}
+
+/* Takes the lock for a job or a member. Answers for a member that cannot be retried alone. */
+static int
+prepare_job_task(struct retry *retry, struct retry_task *task)
+{
+	const bool is_member = token_is_member(task->id.token, NULL, NULL);
+	int error = (is_member || task->result.job) && !retry->locked ? lock_jobs(retry, task->id.queue) : ZKQ_OK;
+
+	if (error == ZKQ_OK && is_member)
+		error = read_job(retry, task);
+	const char *why = error == ZKQ_OK && is_member ? detach_member(retry, task) : NULL;
+
+	if (why)
+		answer(retry, task, ZKQ_EINVAL, why);
+	return error;
 }
 
 /* ---- dependencies ---- */
@@ -280,7 +388,7 @@ scan_dependents(struct retry *retry, bool *unsettled)
 
 /* A script may retry a task as soon as it has failed, so this waits until the leader has skipped the dependents. */
 static int
-find_dependents(struct retry *retry, const char **why)
+find_dependents(struct retry *retry)
 {
 	struct zkq_call *call = retry->set.call;
 	bool unsettled = false;
@@ -289,7 +397,8 @@ find_dependents(struct retry *retry, const char **why)
 
 	while (error == ZKQ_OK && unsettled) {
 		if (link_now_ms() + POLL_INTERVAL_MS >= deadline_ms) {
-			*why = "no dispatcher has skipped the tasks that wait for it yet; try again, or use --no-deps";
+			retry->why =
+			    "no dispatcher has skipped the tasks that wait for it yet; try again, or use --no-deps";
 			return ZKQ_ETIMEOUT;
 		}
 		error = call_sleep(call, POLL_INTERVAL_MS);
@@ -497,16 +606,20 @@ submit_wave(struct retry *retry, struct wave *wave)
 		    .tasks = tasks,
 		    .by = call->handle->by,
 		    .at_wall_ms = link_wall_ms() } };
+	int error = ZKQ_OK;
 
-	for (int i = 0; i < wave->count; i++) {
-		if (!make_task(retry, wave->tasks[i], &arena, &tasks[work.submit.count]))
+	for (int i = 0; i < wave->count && (error = prepare_job_task(retry, wave->tasks[i])) == ZKQ_OK; i++) {
+		if (wave->tasks[i]->answered || !make_task(retry, wave->tasks[i], &arena, &tasks[work.submit.count]))
 			continue;
 		if (wave->tasks[i]->result.job)
 			submit_job(retry, wave->tasks[i], &tasks[work.submit.count]);
 		else
 			wave->tasks[work.submit.count++] = wave->tasks[i];
 	}
-	const int error = submission_run(call, work, on_submitted, wave);
+	if (error == ZKQ_OK)
+		error = submission_run(call, work, on_submitted, wave);
+	if (retry->locked)
+		unlock_jobs(retry, work.submit.queue);
 	arena_free(&arena);
 	return error;
 }
@@ -539,65 +652,6 @@ submit_all(struct retry *retry)
 	return error;
 }
 
-/* ---- members of jobs ---- */
-
-static void
-on_job_key(void *context, const struct zk_reply *reply)
-{
-	struct retry *retry = context;
-
-	retry->job_retried_as = retry_key_read(reply, &retry->job.id);
-}
-
-static int
-read_job(struct retry *retry, const struct retry_task *member)
-{
-	struct zkq_call *call = retry->set.call;
-
-	if (strncmp(retry->job_token, member->id.token, TOKEN_LEN) == 0)
-		return ZKQ_OK;
-	memcpy(retry->job_token, member->id.token, TOKEN_LEN);
-	retry->job_retried_as = (struct task_id){ 0 };
-	const int error = job_read_of_member(call, &member->id, &retry->job);
-
-	if (error != ZKQ_OK)
-		return error == ZKQ_ENOENT ? ZKQ_OK : error;
-	retry_key_fetch(&call->plan, 0, &retry->job.id);
-	return call_read(call, on_job_key, retry);
-}
-
-/* Makes the task of a member independent of its job. Returns NULL, or why it cannot be retried alone. */
-static const char *
-detach_member(struct retry *retry, struct retry_task *task)
-{
-	struct arena *arena = &retry->set.call->arena;
-	char id[ID_MAX + 1];
-
-	if (retry->job_retried_as.token[0] && !task->again) {
-		id_write(&retry->job_retried_as, id);
-		return arena_printf(arena, "its job was retried as %s; to run it once more anyway, use --again", id);
-	}
-	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
-		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
-	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
-	return task->result.task ? NULL : "its files were removed with its job: submit it again";
-}
-
-static int
-detach_members(struct retry *retry)
-{
-	int error = ZKQ_OK;
-
-	for (struct retry_task *task = retry->set.tasks; task && error == ZKQ_OK; task = task->hh.next) {
-		if (task->error != ZKQ_OK || !token_is_member(task->id.token, NULL, NULL))
-			continue;
-		error = read_job(retry, task);
-		if (error == ZKQ_OK && (task->why = detach_member(retry, task)))
-			task->error = ZKQ_EINVAL;
-	}
-	return error;
-}
-
 /* ---- the method ---- */
 
 /* Selects the named tasks that can be retried, and answers for the others. Returns whether any was selected. */
@@ -627,7 +681,6 @@ retry_page(void *context, const struct selection *page)
 	struct zkq_call *call = context;
 	const json_t *request = call->request;
 	struct retry retry = { .set.call = call, .no_deps = get_bool(request, "no_deps"), .named = *page };
-	const char *why = NULL;
 
 	if (page->more)
 		return call_fail(call, ZKQ_EINVAL,
@@ -641,15 +694,13 @@ retry_page(void *context, const struct selection *page)
 	}
 	int error = retry_set_read(&retry.set);
 
-	if (error == ZKQ_OK)
-		error = detach_members(&retry);
 	if (error == ZKQ_OK && select_named(&retry))
-		error = retry.no_deps ? read_related(&retry.set) : find_dependents(&retry, &why);
+		error = retry.no_deps ? read_related(&retry.set) : find_dependents(&retry);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
 	EACH_RETRY_TASK (&retry.set, task)
 		if (task->named || task->selected)
-			answer(&retry, task, error, why);
+			answer(&retry, task, error, retry.why);
 	emit_named(&retry);
 	for (int i = 0; i < retry.dependent_count; i++)
 		emit_item(call, retry.dependents[i], NULL);
