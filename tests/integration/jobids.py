@@ -140,6 +140,16 @@ class JobIds(unittest.TestCase):
         self.assertIsNone(self.cluster.client.exists(lock))
         self.cluster.audit()
 
+    def test_start_time_of_a_member(self):
+        zkq = self.client.zkq
+        job = self.client.submit("--hold", "--array=1-2", "true")
+        zkq("update", "--start-at=1h", job + "[2]")
+        self.assertIn("zkq update --start-at now --members " + job, zkq("update", "--start-at=now", job, code=1).stderr)
+        zkq("update", "--start-at=now", "--members", job)
+        zkq("update", "--start-at=now", job)
+        zkq("release", job)
+        zkq("wait", job)
+
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):

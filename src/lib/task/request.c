@@ -16,6 +16,8 @@
 
 #include "codec/signal.h"
 #include "core/tree/class.h"
+#include "core/tree/condition.h"
+#include "core/tree/job.h"
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
@@ -380,8 +382,27 @@ may_still_wait(const struct change *change, const struct target *target, const s
 		return false;
 	if (change->kind == &kind_release)
 		return is_member || (!verdict->applied && strlen(target->selected->id.token) == TOKEN_LEN);
-	return change->kind == &kind_update && is_member &&
-	    (change->work.ids.start_at_ms == 0 || change->work.ids.no_deps);
+	if (change->kind != &kind_update)
+		return false;
+	if (change->work.ids.start_at_ms == 0)
+		return is_member || strlen(target->selected->id.token) == TOKEN_LEN;
+	return is_member && change->work.ids.no_deps;
+}
+
+static void
+count_delayed_members(struct zkq_call *call, const struct found_task *found, void *context)
+{
+	const struct job *job = found->task ? found->task->job : NULL;
+	int *count = context;
+
+	for (uint32_t number = 0; job && number < job->block_count * MULTI_TASKS_MAX; number++)
+		if (job_member(job, number))
+			*count += condition_start_ms(tree_snapshot_tree(found->snapshot), job_member(job, number)) > 0;
+}
+
+static void
+ignore_task(void *context, int index, json_t *task)
+{
 }
 
 /* Returns why the task still waits in the way that the request was to end, or NULL. */
@@ -390,7 +411,15 @@ find_other_condition(const struct change *change, const struct target *target, c
 {
 	struct arena *arena = &change->call->arena;
 	const char *job = target->selected->job_id ? target->selected->job_id : "JOB";
+	int delayed = 0;
 
+	if (change->kind == &kind_update && json_object_get(task, "job"))
+		inspect_tasks(change->call, &target->selected->text, 1, count_delayed_members, ignore_task, &delayed);
+	if (delayed)
+		return arena_printf(arena,
+		    "the job may start, but members of it have their own start time; "
+		    "run 'zkq update --start-at now --members %s'",
+		    target->selected->text);
 	if (change->kind == &kind_release && json_object_get(task, "job") && has_string(task, "reason", "Held"))
 		return arena_printf(arena, "the job is not held, but members of it are; run 'zkq release --members %s'",
 		    target->selected->text);
