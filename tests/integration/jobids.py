@@ -150,6 +150,20 @@ class JobIds(unittest.TestCase):
         zkq("release", job)
         zkq("wait", job)
 
+    @stories.sanitized
+    def test_retry_resumes_dependents_of_members(self):
+        client, zkq = self.client, self.client.zkq
+        first, second = (client.submit("--array=1-3", "--", "sh", "-c", '[ $1 = 1 ] || [ -e "$0$1" ]', client.path("fixed"), "{}")
+                         for _ in range(2))
+        one, both = client.submit("--after", first + "[2]", "true"), client.submit("--after", "%s[2],%s[2]" % (first, second), "true")
+        zkq("wait", first, second, one, both, code=1)
+        client.write("fixed2", "")
+        # Member 3 fails again, so a dependency on the whole new job would not be met.
+        for job, dependent in ((first, one), (second, both)):
+            _, resumed = zkq("retry", job).stdout.split()
+            zkq("wait", resumed)
+            self.assertEqual(self.items("show", dependent)[0]["retried_as"], resumed)
+
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):

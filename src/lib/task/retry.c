@@ -26,6 +26,7 @@
 #include "lib/job/retry.h"
 #include "lib/task/get.h"
 #include "lib/task/list.h"
+#include "lib/task/resolve.h"
 #include "lib/task/retry_key.h"
 #include "lib/task/retry_set.h"
 #include "lib/task/select.h"
@@ -283,15 +284,52 @@ is_skipped(const struct retry_task *task)
 	return task->ended && task->result.outcome.state == STATE_SKIPPED;
 }
 
+/* Whether the task is a member that a retry of its job repeats. */
+static bool
+is_unsuccessful_member(const struct retry_task *task)
+{
+	return task->ended && task->result.outcome.state != STATE_DONE && token_is_member(task->id.token, NULL, NULL);
+}
+
+/* Sets *id to the member of the job job_id that has the same number as member. */
+static int
+find_counterpart(struct zkq_call *call, const char *job_id, const struct task_id *member, struct task_id *id)
+{
+	uint32_t number = 0;
+
+	token_is_member(member->token, NULL, &number);
+	return resolve_one(call, arena_printf(&call->arena, "%s[%u]", job_id, number), id);
+}
+
+/* A member has no key of its own if it was retried with its job. */
+static int
+follow_job_retry(struct retry *retry, struct retry_task *member)
+{
+	char job_id[ID_MAX + 1];
+	struct task_id id;
+	int error = read_job(retry, member);
+
+	if (error != ZKQ_OK || !retry->job_retried_as.token[0])
+		return error;
+	id_write(&retry->job_retried_as, job_id);
+	error = find_counterpart(retry->set.call, job_id, &member->id, &id);
+	if (error == ZKQ_OK)
+		member->retried_as = id;
+	return error == ZKQ_ENOENT ? ZKQ_OK : error;
+}
+
 /* Extends the set until it has every earlier retry, and the dependencies of every task that may be submitted. */
 static int
-read_related(struct retry_set *set)
+read_related(struct retry *retry)
 {
+	struct retry_set *set = &retry->set;
 	int error = ZKQ_OK;
 
-	for (const struct retry_task *task = set->tasks; task && error == ZKQ_OK; task = task->hh.next) {
+	for (struct retry_task *task = set->tasks; task && error == ZKQ_OK; task = task->hh.next) {
 		if (!task->read)
 			error = retry_set_read(set);
+		if (error == ZKQ_OK && !task->named && !task->retried_as.token[0] && is_unsuccessful_member(task))
+			error = follow_job_retry(retry, task);
 		if (task->retried_as.token[0])
 			retry_set_add(set, &task->retried_as);
 		if (task->selected || is_skipped(task))
@@ -315,6 +353,16 @@ on_skipped(void *context, json_t *object)
 		task->read = false; /* it has been skipped since the last scan */
 }
 
+/* Marks the tasks that the retry of a selected task replaces: that task, and for a job also its members. */
+static void
+mark_replaced(const struct retry_set *set, struct retry_task *selected)
+{
+	find_latest(set, &selected->id)->retried_by = selected;
+	for (struct retry_task *task = selected->result.job ? set->tasks : NULL; task; task = task->hh.next)
+		if (is_unsuccessful_member(task) && strncmp(task->id.token, selected->id.token, TOKEN_LEN) == 0)
+			find_latest(set, &task->id)->retried_by = selected;
+}
+
 static void
 select_dependents(struct retry *retry)
 {
@@ -322,7 +370,7 @@ select_dependents(struct retry *retry)
 
 	EACH_RETRY_TASK (set, task)
 		if (task->selected)
-			find_latest(set, &task->id)->retried_by = task;
+			mark_replaced(set, task);
 	for (bool more = true; more;) {
 		more = false;
 		EACH_RETRY_TASK (set, task) {
@@ -330,7 +378,7 @@ select_dependents(struct retry *retry)
 			    task->selected || task->answered || task->error != ZKQ_OK ||
 			    !depends_on_retried(retry, &task->when, false))
 				continue;
-			task->retried_by = task;
+			mark_replaced(set, task);
 			task->selected = more = true;
 		}
 	}
@@ -376,7 +424,7 @@ scan_dependents(struct retry *retry, bool *unsettled)
 	int error = list_tasks(&list);
 
 	if (error == ZKQ_OK)
-		error = read_related(&retry->set);
+		error = read_related(retry);
 	if (error == ZKQ_OK) {
 		select_dependents(retry);
 		*unsettled = has_unsettled_dependent(&retry->set, tree_snapshot_tree(&list.snapshot));
@@ -469,9 +517,16 @@ map_dependencies(struct retry *retry, const struct retry_task *task, struct star
 	lists[AFTER][0] = lists[AFTER_ANY][0] = lists[AFTER_FAIL][0] = '\0';
 	for (struct cursor cursor = { .when = &task->when }; next_dependency(&cursor);) {
 		const struct retry_task *other = find_latest(&retry->set, &cursor.id), *by = other->retried_by;
+		char new_id[ID_MAX + 1];
+		struct task_id member;
 
 		if (by && by->error == ZKQ_OK) {
-			append_id(lists[cursor.kind], by->new_id);
+			/* If the new member cannot be looked up, its whole job stands for it. */
+			strcpy(new_id, by->new_id);
+			if (by->result.job && token_is_member(cursor.id.token, NULL, NULL) &&
+			    find_counterpart(retry->set.call, by->new_id, &cursor.id, &member) == ZKQ_OK)
+				id_write(&member, new_id);
+			append_id(lists[cursor.kind], new_id);
 		} else if ((by && by->error != ZKQ_EINVAL) || other->error == ZKQ_ENOAUTH) {
 			*why = arena_printf(arena, "it depends on %s, which could not be %s", other->name,
 			    by ? "retried" : "read");
@@ -695,7 +750,7 @@ retry_page(void *context, const struct selection *page)
 	int error = retry_set_read(&retry.set);
 
 	if (error == ZKQ_OK && select_named(&retry))
-		error = retry.no_deps ? read_related(&retry.set) : find_dependents(&retry);
+		error = retry.no_deps ? read_related(&retry) : find_dependents(&retry);
 	if (error == ZKQ_OK)
 		error = submit_all(&retry);
 	EACH_RETRY_TASK (&retry.set, task)
