@@ -164,6 +164,13 @@ class JobIds(unittest.TestCase):
             zkq("wait", resumed)
             self.assertEqual(self.items("show", dependent)[0]["retried_as"], resumed)
 
+    def test_command_of_a_job(self):
+        job = self.client.submit("--hold", "--array=260-261", "echo", "n{}")
+        self.assertIn("Command   (first member) echo n260\n", self.client.zkq("show", job).stdout)
+        self.client.zkq("release", job)
+        self.client.zkq("wait", job)
+        self.assertEqual(self.items("show", job)[0]["job"]["first_command"], "echo n260")
+
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):

@@ -189,6 +189,7 @@ print_task(const json_t *task, bool first)
 	print_heading(task);
 	if (get_bool(task, "dead"))
 		print_payload(task);
+	print_text("Command", "(first member) ", json_object_get(task, "job"), "first_command");
 	task_print_definition(json_object_get(task, "task"));
 	if (!json_object_get(task, "task")) {
 		print_text("Command", "", task, "command");
