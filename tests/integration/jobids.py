@@ -171,6 +171,18 @@ class JobIds(unittest.TestCase):
         self.client.zkq("wait", job)
         self.assertEqual(self.items("show", job)[0]["job"]["first_command"], "echo n260")
 
+    def test_members_are_named_by_their_job(self):
+        zkq = self.client.zkq
+        job = self.client.submit("--hold", "-n", "named", "--array=1-2", "false")
+        zkq("hold", job + "[2]")
+        zkq("release", job)
+        zkq("wait", job + "[1]", code=1)
+        self.assertIn("zkq release '%s[2]'" % job, zkq("explain", job + "[2]").stdout)
+        self.assertEqual(zkq("status", "--members", "--name=named", "-s", "held,failed", "--no-header", "-o", "id").stdout.split(),
+                         [job + "[2]", job + "[1]"])
+        self.assertIn(job + "[500]: ", zkq("submit", "--after", job + "[500]", "true", code=1).stderr)
+        zkq("cancel", job)
+
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):

@@ -19,6 +19,7 @@
 #include "base/timestamp.h"
 #include "cli/common/line_reader.h"
 #include "cli/common/selector.h"
+#include "cli/common/task_view.h"
 #include "cli/submit/files.h"
 #include "codec/task_fields.h"
 #include "core/util/alloc.h"
@@ -529,7 +530,7 @@ add_selected(json_t *ids, json_t *request)
 		const char *id = get_string(item, "id");
 
 		if (json_object_get(item, "error"))
-			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s%s", id,
+			return cli_fail(EXIT_NO, "NotFound", id, true, "%s: %s%s", TASK_ID(item),
 			    get_string(json_object_get(item, "error"), "message"), cli_name_hint(id));
 		add_string(ids, id);
 	}

@@ -323,6 +323,8 @@ find_remedy(struct arena *arena, const struct found_task *found)
 		return arena_printf(arena, "the job must be released: zkq release %s", job_id);
 	if (reason == REASON_HELD && found->invalid)
 		return arena_printf(arena, "delete that znode, or let a newer dispatcher lead: %s", found->invalid);
+	if (entry && entry != found->task && reason == REASON_HELD)
+		return arena_printf(arena, "%s '%s[%u]'", reason_remedy(reason), job_id, found->task->number);
 	/* These two remedies end in a command that needs an argument. */
 	if (reason == REASON_HELD || reason == REASON_QUEUE_PAUSED)
 		return arena_printf(arena, "%s %s", reason_remedy(reason),

@@ -8,6 +8,10 @@
 
 #include "core/tree/queue.h"
 #include "core/util/alloc.h"
+#include "lib/job/members.h"
+
+/* Finding a job that has ended costs a request for each later segment. Members of further jobs keep their own ids. */
+#define JOBS_NAMED_MAX 100
 
 static bool
 needs_live_tasks(const struct task_list *list)
@@ -47,6 +51,34 @@ find_queues(const struct task_list *list, const struct queue **queues)
 	return only && count == 0 ? ZKQ_ENOQUEUE : ZKQ_OK;
 }
 
+/* Stands between the listing and the callback of the caller. */
+struct job_namer {
+	struct zkq_call *call;
+	listed_fn *each;
+	void *context;
+	json_t *job_ids; /* by token; null if the job was not found */
+};
+
+static void
+add_job_id(void *context, json_t *task)
+{
+	const struct job_namer *namer = context;
+	char token[TOKEN_LEN + 1] = "";
+	struct job_info job = { 0 };
+	struct task_id id;
+
+	if (json_object_get(task, "member") && id_parse(get_string(task, "id"), &id) &&
+	    token_is_member(id.token, token, NULL) && !json_object_get(namer->job_ids, token) &&
+	    json_object_size(namer->job_ids) < JOBS_NAMED_MAX) {
+		const bool found = job_read_of_member(namer->call, &id, &job) == ZKQ_OK;
+
+		put_value(namer->job_ids, token, found ? json_string(job.name) : json_null());
+		job_info_free(&job);
+	}
+	put_string(task, "job_id", get_string(namer->job_ids, token));
+	namer->each(namer->context, task);
+}
+
 int
 list_tasks(struct task_list *list)
 {
@@ -60,12 +92,19 @@ list_tasks(struct task_list *list)
 	    xcalloc(HASH_COUNT(tree_snapshot_tree(&list->snapshot)->queues) + 1, sizeof *queues);
 	/* A task that ends during the listing must not appear twice. */
 	list->live_ids = filter_allows_ended(&list->filter) && !list->sample ? json_object() : NULL;
+	struct job_namer namer = { list->call, list->each, list->context, json_object() };
+
+	list->each = add_job_id;
+	list->context = &namer;
 	error = find_queues(list, queues);
 	if (error == ZKQ_OK && filter_allows_live(&list->filter))
 		error = list_live_tasks(list, queues);
 	if (error == ZKQ_OK && filter_allows_ended(&list->filter))
 		error = list_ended_tasks(list, queues);
 	json_decref(list->live_ids);
+	list->each = namer.each;
+	list->context = namer.context;
+	json_decref(namer.job_ids);
 	free(queues);
 	return error;
 }
