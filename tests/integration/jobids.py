@@ -183,6 +183,11 @@ class JobIds(unittest.TestCase):
         self.assertIn(job + "[500]: ", zkq("submit", "--after", job + "[500]", "true", code=1).stderr)
         zkq("cancel", job)
 
+    def test_after_too_many_members(self):
+        job = self.client.submit("--hold", "--array=1-101", "true")
+        self.assertIn("wait for their whole job", self.client.zkq("submit", "--after", job + "[*]", "true", code=65).stderr)
+        self.client.zkq("cancel", job)
+
     def test_number_that_the_job_lacks(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):

@@ -143,10 +143,14 @@ dependencies_find(struct zkq_call *call, const json_t *tasks, json_t *found)
 /* ---- expanding ---- */
 
 static int
-reject_too_many(struct zkq_call *call, const struct kind *kind)
+reject_too_many(struct zkq_call *call, const struct kind *kind, const char *last)
 {
-	put_format(call->error, "hint",
-	    "submit them as one job and wait for that, or use 'zkq wait ID...%s zkq submit ...'", kind->shell_operator);
+	struct task_id id;
+	const bool are_members = last && id_parse(last, &id) && token_is_member(id.token, NULL, NULL);
+
+	put_format(call->error, "hint", "%s, or use 'zkq wait ID...%s zkq submit ...'",
+	    are_members ? "wait for their whole job" : "submit them as one job and wait for that",
+	    kind->shell_operator);
 	return call_fail(call, ZKQ_EINVAL, "%s: a task can wait for at most %d others", kind->field, AFTER_MAX);
 }
 
@@ -183,7 +187,7 @@ expand_member(struct zkq_call *call, json_t *task, size_t index, const struct ki
 
 		add_value(expanded, complete ? json_string(complete) : json_incref(id));
 		if (*total + json_array_size(expanded) > AFTER_MAX) {
-			error = reject_too_many(call, kind);
+			error = reject_too_many(call, kind, complete);
 			break;
 		}
 		if (gone && !kind->may_be_gone) {
