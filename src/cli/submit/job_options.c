@@ -99,7 +99,8 @@ check_combinations(char **operands)
 		return cli_usage("--%s requires a job: add --array, --each, --commands or --file", job_options_used());
 	if (sources > 1)
 		return cli_usage(
-		    "--array, --each, --commands, --file and --all-workers exclude each other: use one of them");
+		    "--array, --each, --commands, --file and --all-workers exclude each other: use one of them%s",
+		    task_options_script_has_options() ? " (the #ZKQ lines of the script count, too)" : "");
 	if (!each && (input.null || input.colsep))
 		return cli_usage("--%s requires --each", input.null ? "null" : "colsep");
 	if ((commands || file) && operands[0] && !options_given("script"))

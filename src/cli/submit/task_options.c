@@ -702,6 +702,12 @@ task_options_load_script(char **operands)
 	return script_load(script_option, !directory || strcmp(directory, ".") == 0 ? operands[0] : NULL, &script);
 }
 
+bool
+task_options_script_has_options(void)
+{
+	return script.has_options;
+}
+
 const char *
 task_options_sent_script(void)
 {

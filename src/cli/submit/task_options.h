@@ -18,6 +18,8 @@ extern const struct option_hint task_hints[];
  * lines. Call this before using any option.
  */
 int task_options_load_script(char **operands);
+/* Returns whether the loaded script has "#ZKQ" lines. */
+bool task_options_script_has_options(void);
 /* Returns the path of the script that is sent with the task, or NULL. */
 const char *task_options_sent_script(void);
 /* Returns the value of --queue, or "default". */
