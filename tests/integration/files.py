@@ -208,9 +208,10 @@ class Files(unittest.TestCase):
     def test_only_dead_letters_keep_files(self):
         client = self.client
         client.write("job.sh", "#!/bin/sh\ntest -e %s" % client.path("fixed"))
-        failed, dead = client.submit("./job.sh"), client.submit("-r", "1", "--retry-delay=1ms", "./job.sh")
+        failed, dead = client.submit("--idempotency-key=script", "./job.sh"), client.submit("-r", "1", "--retry-delay=1ms", "./job.sh")
         self.assertNotIn("files_base64", self.cluster.result(failed)["task"])
         self.assertIn("results do not keep the script", client.zkq("retry", failed, code=1).stderr)
+        self.assertIn("again, use a new key", client.zkq("submit", "--idempotency-key=script", "./job.sh").stderr)
         client.zkq("wait", dead, code=1)
         client.write("fixed", "")
         self.assertEqual(self.cluster.result(client.zkq("retry", dead).stdout.strip())["state"], "done")

@@ -93,7 +93,10 @@ submit_warn_if_failed(const json_t *item)
 	cli_message("%s: the %s with this key has already ended as %s%s%s%s; %s", id,
 	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
 	    outcome, *outcome ? ")" : "",
-	    get_string(result, "retried_as") ? "nothing was added" : "to run it again, use zkq retry or a new key");
+	    get_string(result, "retried_as") ? "nothing was added"
+		: get_bool(json_object_get(result, "task"), "files_removed")
+		? "to run it again, use a new key"
+		: "to run it again, use zkq retry or a new key");
 }
 
 static void
