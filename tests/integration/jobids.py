@@ -212,6 +212,26 @@ class JobIds(unittest.TestCase):
         self.client.zkq("cancel", job)
 
 
+class DamagedJob(unittest.TestCase):
+    def test_entry_deleted_by_hand(self):
+        with Cluster() as cluster:
+            leader = cluster.dispatcher("d1")
+            cluster.ready(0)
+            zkq = Client(cluster, "user").zkq
+            job = zkq("submit", "--array=1-2", "true").stdout.strip()
+            queue = stories.ROOT + "/queues/default"
+            segment = "%s/tasks/%s" % (queue, job.split(".")[1])
+            entry, = (name for name in cluster.children(segment) if name[1] == "j")
+            cluster.client.delete(segment + "/" + entry)
+            self.assertIn("the entry of the job was deleted", " ".join(zkq("explain", job + "[1]").stdout.split()))
+            self.assertIn("the entry of the job was deleted", zkq("explain", job, code=1).stderr)
+            self.assertIn("has no entry in tasks/", zkq("admin", "fsck", code=1).stdout)
+            cluster.zkq("admin", "fsck", "--delete=%s/jobs" % queue)
+            leader.terminate()
+            cluster.dispatcher("d2")
+            cluster.wait(lambda: not any(name[0].isdigit() for name in cluster.children(segment)), 30, "the members are removed")
+
+
 class LargeJob(unittest.TestCase):
     @stories.slow
     def test_several_pages(self):

@@ -346,7 +346,7 @@ check_job_part(const struct inspection *state, const struct tree_node *node)
 	    (violation_decode(&arena, job, REC_JOB, &record, &why) &&
 		!violation_find(state, queue, record.job.id.seg, token, NODE_TASK)))
 		violation_add_drastic(state, VIOLATION_INCOMPLETE_JOB, node, "is of a job that has no entry in tasks/",
-		    "delete it: the leader then removes the members of the job");
+		    "delete it and restart the leader, which then removes the members of the job");
 	arena_free(&arena);
 }
 

@@ -21,12 +21,14 @@
 #include "core/tree/task.h"
 #include "core/tree/unreadable.h"
 #include "core/tree/waiting.h"
+#include "lib/job/members.h"
 #include "lib/task/describe.h"
 #include "lib/task/position.h"
 #include "lib/task/refusal_text.h"
 #include "lib/task/select.h"
 
 #define PATHS_MAX 8
+#define NO_ENTRY_MESSAGE "the entry of the job was deleted, so its members cannot start; see 'zkq admin fsck'"
 /* Dependencies that were written by hand can form a cycle. */
 #define CHAIN_MAX 100000
 
@@ -311,6 +313,9 @@ find_remedy(struct arena *arena, const struct found_task *found)
 	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
 	char job_id[ID_MAX + 1] = "";
 
+	if (!entry && found->task->job && found->task->job->standing == JOB_ACCEPTED &&
+	    found->task->phase != TASK_CLAIMED)
+		return NO_ENTRY_MESSAGE;
 	if (entry) {
 		const struct task_id id = task_id_of(entry->segment->queue->name, entry->segment->seg, entry->token);
 
@@ -493,10 +498,25 @@ explain_task(struct zkq_call *call, const struct found_task *found, void *contex
 	}
 }
 
+/* A job without an entry is not found as a task. */
+static void
+emit_explanation(void *call, json_t *task)
+{
+	json_t *error = json_object_get(task, "error");
+	struct job_info job = { 0 };
+	struct task_id id;
+
+	if (has_string(error, "message", NO_TASK_MESSAGE) && id_parse(get_string(task, "id"), &id) &&
+	    job_read(call, &id, &job) == ZKQ_OK && !job.summary)
+		put_string(error, "message", NO_ENTRY_MESSAGE);
+	job_info_free(&job);
+	emit_task(call, task);
+}
+
 static int
 explain_page(void *call, const struct selection *page)
 {
-	return select_read_page(call, page, explain_task, emit_task, call);
+	return select_read_page(call, page, explain_task, emit_explanation, call);
 }
 
 static int
