@@ -33,7 +33,7 @@ class Packages(unittest.TestCase):
         with units.Machine() as machine:
             servers = self.start(machine, "/opt/build")
             self.assertIn("/var/lib/zkq-task\n", machine.run("zkq run -q --shell 'touch file && rm file && pwd'"))
-            self.assertIn("zkq-task\n", machine.run("cd /run; printf '#!/bin/sh\\nid -un >user' >job; zkq run --return user ./job; cat user"))
+            self.assertIn("zkq-task\n", machine.run("cd /run; printf '#!/bin/sh\\nid -un >name' >job; zkq run --return name ./job; cat name"))
 
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
             worker, dispatcher = machine.pid("zkq-worker"), machine.pid("zkq-dispatcher")
