@@ -192,7 +192,7 @@ const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_w
 					  .phrase = "must be finish, requeue or kill"),
 	SECONDS(rec_drain, "deadline", deadline_ms), FIELD(rec_drain, "leave", leave), FIELD(rec_drain, "by", by),
 	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), OWN(write_drain_task, read_drain_task),
-	FIELD(rec_drain, "tag", tag), END };
+	FIELD(rec_drain, "tag", tag), FIELD(rec_drain, "after_failure", after_failure), END };
 
 /* ---- changing single fields of a queue; all others stay, also those that we do not know ---- */
 

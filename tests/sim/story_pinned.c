@@ -151,6 +151,32 @@ START_TEST(a_failure_keeps_the_drain_for_a_task_with_the_same_tag)
 }
 END_TEST
 
+/* The task is cancelled while it waits for the worker to be empty, while it runs, or before it repeats a failure. */
+START_TEST(a_cancel_ends_only_the_drain_of_an_untouched_worker)
+{
+	begin();
+	if (_i != 1)
+		submit(1, _i ? DRAINED ",\"ends\":\"1\"" : "\"where\":\"worker==w2\"");
+	story_run_ms(story, _i == 2 ? 20000 : 1000);
+	const uint64_t task = submit(1, DRAINED);
+	if (_i == 2) {
+		story_until(story, "leader: -drain w2 +drain w2");
+		actor_freeze(story_leader(story), story_cluster(story)->agenda.now_us + SECOND_US);
+	} else {
+		story_run_ms(story, 2000);
+	}
+	ck_assert_ptr_nonnull(find(DRAIN_PATH));
+	ck_assert(user_cancel(story_actor(story, "s1"), task));
+	story_run_ms(story, _i == 2 ? 500 : 0);
+	replace_leader();
+	story_run_ms(story, 60000);
+	ck_assert_str_eq(state_of(task), "cancelled");
+	ck_assert_int_eq(find(DRAIN_PATH) != NULL, _i != 0);
+	ck_assert_int_eq(story_count(story, "w2: starts t2"), 0);
+	story_end(story);
+}
+END_TEST
+
 START_TEST(the_drain_of_an_operator_is_left_alone)
 {
 	begin();
@@ -348,6 +374,7 @@ story_pinned(void)
 	tcase_add_test(tests, a_pinned_task_is_lost_when_its_worker_stays_away);
 	tcase_add_loop_test(tests, a_worker_is_emptied_and_returns_to_service, 0, 5);
 	tcase_add_test(tests, a_failure_keeps_the_drain_for_a_task_with_the_same_tag);
+	tcase_add_loop_test(tests, a_cancel_ends_only_the_drain_of_an_untouched_worker, 0, 3);
 	tcase_add_test(tests, the_drain_of_an_operator_is_left_alone);
 	tcase_add_test(tests, a_worker_that_is_lost_stays_drained);
 	tcase_add_loop_test(tests, a_drained_run_has_one_worker_out_of_service, 0, 2);

@@ -327,23 +327,48 @@ print_counts(const json_t *job, const struct totals *totals)
 }
 
 static void
-on_worker(void *id, json_t *worker)
+collect_item(void *items, json_t *item)
 {
-	const char *task = get_string(json_object_get(worker, "drain"), "task");
+	json_array_append(items, item);
+}
 
-	/* The token of a member begins with that of its job. */
-	if (task && strstr(task, strrchr(id, '.')))
-		cli_message("worker %s stays drained until a retry succeeds there, or until 'zkq worker resume %s'",
-		    get_string(worker, "name"), get_string(worker, "name"));
+/* The leader may not have reacted to the end of the member yet. This follows core/leader/pinned.c. */
+static bool
+drain_stays(const json_t *drain)
+{
+	json_t *tasks = json_array(), *reply;
+
+	cli_try("task.get",
+	    json_pack("{s[s] si}", "ids", get_string(drain, "task"), "timeout_seconds", DRAINED_TIMEOUT_S),
+	    collect_item, tasks, &reply);
+	const json_t *task = json_array_get(tasks, 0);
+	const bool untouched = !get_bool(drain, "after_failure") && !get_int(task, "attempt", 0) &&
+	    (has_string(task, "state", "cancelled") || has_string(task, "state", "skipped") ||
+		has_string(task, "state", "expired"));
+	const bool stays = !untouched && !has_string(task, "state", "done");
+
+	json_decref(tasks);
+	return stays;
 }
 
 /* Names the workers that a job with --drained has left out of service. */
 static void
 print_drained(const char *id)
 {
-	json_t *reply;
+	json_t *workers = json_array(), *reply;
 
-	cli_try("worker.list", json_pack("{si}", "timeout_seconds", DRAINED_TIMEOUT_S), on_worker, (void *)id, &reply);
+	cli_try("worker.list", json_pack("{si}", "timeout_seconds", DRAINED_TIMEOUT_S), collect_item, workers, &reply);
+	for (size_t i = 0; i < json_array_size(workers); i++) {
+		const json_t *worker = json_array_get(workers, i), *drain = json_object_get(worker, "drain");
+		const char *name = get_string(worker, "name"), *task = get_string(drain, "task");
+
+		/* The token of a member begins with that of its job. */
+		if (task && strstr(task, strrchr(id, '.')) && drain_stays(drain))
+			cli_message(
+			    "worker %s stays drained until a retry succeeds there, or until 'zkq worker resume %s'",
+			    name, name);
+	}
+	json_decref(workers);
 }
 
 int

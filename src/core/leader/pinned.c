@@ -4,9 +4,9 @@
  * task ends as lost if, when its turn has come, that worker is down or unsuitable for LOST_AFTER_MS.
  *
  * With the condition "drain", the leader first creates R/drain/<worker> with the id of the task. The worker then starts
- * no other task, and gets this one when it is empty. The leader deletes the drain if the task ends as done. Otherwise
- * the drain stays until an operator removes it, or until a task with the same tag, such as a retry, takes it over.
- * All of this is in the tree, so a new leader continues.
+ * no other task, and gets this one when it is empty. The leader deletes the drain if the task ends as done, or ends
+ * without having touched a healthy worker. Otherwise the drain stays until an operator removes it, or until a task with
+ * the same tag, such as a retry, takes it over. All of this is in the tree, so a new leader continues.
  */
 #include <string.h>
 #include <utlist.h>
@@ -35,6 +35,7 @@ on_drain_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	*drain = (struct pinned_worker){ .known = true, .drained = reply->rc != RC_NONODE, .writing = drain->writing };
 	if (reply->rc == RC_OK && !reply->bad) {
 		drain->task = reply->record.drain.task;
+		drain->after_failure = reply->record.drain.after_failure;
 		strncpy(drain->tag, reply->record.drain.tag ? reply->record.drain.tag : "", WORKER_NAME_MAX);
 	} else if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
@@ -85,22 +86,36 @@ begin_drain_txn(struct dispatcher *d, struct worker *worker)
 
 /* ---- returning a worker to service ---- */
 
+/* Returns whether the task was withdrawn before it started, from a worker that was in service before the drain. */
+static bool
+is_untouched(const struct worker *worker, const struct rec_result *result)
+{
+	const enum task_state state = result->outcome.state;
+
+	return !worker->rules->pinned.after_failure && result->attempt == 0 &&
+	    (state == STATE_CANCELLED || state == STATE_SKIPPED || state == STATE_EXPIRED);
+}
+
 static void
 on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct worker *worker = read->owner;
-	const bool done = reply->rc == RC_OK && !reply->bad && reply->record.result.outcome.state == STATE_DONE;
+	const bool valid = reply->rc == RC_OK && !reply->bad;
+	const bool done = valid && reply->record.result.outcome.state == STATE_DONE;
+	const bool returns = done || (valid && is_untouched(worker, &reply->record.result));
 
 	if (!is_settled(worker) || (reply->rc != RC_OK && reply->rc != RC_NONODE)) {
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	plan_note(tree->plan, done ? NOTICE : NOTE_WARNING, "worker %s: task %s.%u.%s %s", worker->name,
+	plan_note(tree->plan, returns ? NOTICE : NOTE_WARNING, "worker %s: task %s.%u.%s %s", worker->name,
 	    read->node.queue, read->node.seg, read->node.task.token,
-	    done ? "is done; ending the drain" : "did not succeed; the worker stays drained");
-	worker->rules->pinned.failed = !done;
+	    done          ? "is done; ending the drain"
+		: returns ? "never started; ending the drain"
+			  : "did not succeed; the worker stays drained");
+	worker->rules->pinned.failed = !returns;
 	tree->place_due = true;
-	if (done)
+	if (returns)
 		begin_drain_txn(tree->leader, worker);
 }
 
@@ -145,7 +160,8 @@ create_drain(struct dispatcher *d, struct worker *worker, const struct task *tas
 		    .reason = arena_printf(&d->plan->arena, "until task %s succeeds", id),
 		    .at_wall_ms = d->wall_ms,
 		    .task = task_id_of(task->segment->queue->name, task->segment->seg, task->token),
-		    .tag = arena_string(&d->plan->arena, tag) } };
+		    .tag = arena_string(&d->plan->arena, tag),
+		    .after_failure = worker->rules->pinned.drained } };
 
 	plan_note(d->plan, NOTICE, "worker %s: draining it for task %s", worker->name, id);
 	struct txn *txn = begin_drain_txn(d, worker);

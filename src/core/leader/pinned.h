@@ -13,7 +13,8 @@ struct pinned_worker {
 	bool known, drained;
 	struct task_id task; /* for which the leader has drained the worker; token "" = none */
 	char tag[WORKER_NAME_MAX + 1];
-	bool failed; /* that task has ended, but not as done */
+	bool after_failure; /* as in struct rec_drain */
+	bool failed;        /* that task has ended, and the drain stays */
 	bool writing;
 };
 

@@ -580,6 +580,7 @@ struct rec_drain {
 	int64_t at_wall_ms;
 	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
 	const char *tag;     /* of that task's condition; may be NULL */
+	bool after_failure;  /* that task has taken the drain over from one that failed */
 };
 
 struct rec_limit {

@@ -46,6 +46,8 @@ describe_drain(const struct rec_drain *drain, int64_t since_ms)
 	put_string(object, "reason", drain->reason);
 	if (drain->task.token[0])
 		put_format(object, "task", "%s.%u.%s", drain->task.queue, drain->task.seg, drain->task.token);
+	if (drain->after_failure)
+		put_bool(object, "after_failure", true);
 	put_time(object, "since", since_ms);
 	return object;
 }
