@@ -111,6 +111,37 @@ class Rolling(unittest.TestCase):
             cluster.wait(lambda: set(states(cluster).values()) == {"up"}, 30, "all workers are in service")
             cluster.judge()
 
+    def test_requests_for_members_keep_the_limit(self):
+        with Cluster() as cluster:
+            cluster.dispatcher("d1")
+            for name in "w1", "w2", "w3":
+                cluster.worker(name)
+            cluster.ready(3)
+            ledger = Ledger(cluster.folder)
+            busy = touch(ledger.path + ".w1.wait")
+            job, = cluster.submit("--all-workers", "--rolling=1", "--drained", "--", "sh", "-c", RESTART, ledger.path)
+            cluster.wait(ledger.lines, 30, "the first worker has begun")
+            done = cluster.zkq("cancel", job + "[1]")
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("zkq hold " + job, done.stdout + done.stderr)
+            self.assertEqual(cluster.zkq("cancel", job + "[3]").returncode, 0)
+            self.assertEqual(cluster.zkq("hold", job).returncode, 0)
+            self.assertEqual(cluster.zkq("cancel", job + "[1]").returncode, 0)
+            self.assertEqual(cluster.zkq("cancel", job).returncode, 0)
+            self.assertIn("w1 stays drained", cluster.zkq("wait", job).stderr)
+            os.unlink(busy)
+            done = cluster.zkq("retry", job + "[1-3]")
+            self.assertEqual((done.returncode, done.stdout), (1, ""), done.stderr)
+            self.assertIn("zkq retry " + job, done.stderr)
+            self.assertEqual(cluster.zkq("wait", retry(cluster, job + "[1]")).returncode, 0)
+            self.assertEqual(ledger.lines(), [["start", "w1"]] + in_turn("w1"))
+            self.assertEqual(cluster.zkq("worker", "drain", "--wait", "w2").returncode, 0)
+            job = retry(cluster, job)
+            cluster.wait(lambda: "zkq worker resume" in cluster.zkq("explain", job).stdout, 30, "explain names the remedy")
+            self.assertEqual(cluster.zkq("worker", "resume", "w2").returncode, 0)
+            self.assertEqual(cluster.zkq("wait", job).returncode, 0)
+            cluster.judge()
+
     def test_workers_that_are_left_out(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")

@@ -237,15 +237,18 @@ limit_remedy(struct arena *arena, const struct found_task *found)
 static const char *
 move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 {
+	const struct worker *worker = match_worker(tree_of(found), to);
+	const struct snapshot_record *record = worker ? tree_snapshot_record(found->snapshot, worker) : NULL;
+	const bool operator_drains = record && record->drain.at_wall_ms && !record->drain.task.token[0];
 	const char *change = "must have room";
 
-	if (!match_worker(tree_of(found), to))
+	if (!worker)
 		change = "must start";
 	else if (found->reason == REASON_DRAINING)
 		change = "must be resumed (zkq worker resume)";
 	else if (found->reason == REASON_UNFIT)
 		change = "must take tasks again (zkq worker list tells what is wrong)";
-	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT &&
+	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT && !operator_drains &&
 	    condition_find(found->task->conditions, CONDITION_DRAIN))
 		return arena_printf(arena,
 		    "worker %s must be drained for this task and have no other: zkq worker show %s", to, to);

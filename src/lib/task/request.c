@@ -507,10 +507,31 @@ review_tasks(struct change *change, enum stage stage, int most, inspect_fn *insp
 	return error;
 }
 
+/* A cancelled member is no failure, so a rolling run would go on although the command has not finished its work. */
 static void
-preview_cancel(struct change *change, struct target *target, json_t *task)
+inspect_cancel(struct zkq_call *call, const struct found_task *found, void *context)
 {
-	finish(change, target, (struct task_verdict){ .message = "would be cancelled", .task = json_incref(task) });
+	const struct task *task = found->task;
+	const struct job *job = task && !task->is_job ? task->job : NULL;
+
+	if (job && get_string(found->object, "fence") && condition_pins(task) && job->open && !job->stop.state &&
+	    job->gated && job_setting(job, CONDITION_MAX_FAILS, -1) >= 0)
+		put_bool(found->object, "has_turn", true);
+}
+
+static void
+check_cancel(struct change *change, struct target *target, json_t *task)
+{
+	if (get_bool(task, "has_turn"))
+		finish(change, target,
+		    refusal("NotWaiting",
+			arena_printf(&change->call->arena,
+			    "not cancelled: the rolling run would go on to the next worker while %s is unfinished; "
+			    "cancel the whole job, or run 'zkq hold %s' first",
+			    get_string(task, "worker"), target->selected->job_id ? target->selected->job_id : "JOB")));
+	else if (get_bool(change->call->request, "dry_run"))
+		finish(change, target,
+		    (struct task_verdict){ .message = "would be cancelled", .task = json_incref(task) });
 }
 
 /* The leader silently ignores a signal for a task that has no process. */
@@ -851,6 +872,7 @@ change_page(void *context, const struct selection *page)
 	struct change *change = context;
 	struct zkq_call *call = change->call;
 	const int64_t timeout_ms = call->timeout_ms;
+	bool has_member = false;
 
 	change->count = change->unfinished = page->count;
 	change->targets = xcalloc((size_t)page->count, sizeof *change->targets);
@@ -860,6 +882,13 @@ change_page(void *context, const struct selection *page)
 		target->selected = &page->tasks[i];
 		if (!target->selected->valid)
 			finish(change, target, verdict_of_missing(change, target));
+		else
+			has_member |= token_is_member(target->selected->id.token, NULL, NULL);
+	}
+	/* The check reads the whole cluster state, which is too slow for each page of a large selection. */
+	if (change->kind == &kind_cancel && has_member && !page->more && !change->processed) {
+		change->inspect = inspect_cancel;
+		change->check = check_cancel;
 	}
 	const int error = change_targets(change);
 
@@ -903,7 +932,7 @@ cancel_tasks(struct zkq_call *call, const json_t *request)
 
 	if (get_bool(request, "brief"))
 		change.wait = CALL_CANCELLED;
-	return run_change(&change, NULL, get_bool(request, "dry_run") ? preview_cancel : NULL);
+	return run_change(&change, NULL, get_bool(request, "dry_run") ? check_cancel : NULL);
 }
 
 static int

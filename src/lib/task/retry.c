@@ -57,6 +57,7 @@ struct retry {
 	char job_token[TOKEN_LEN + 1];
 	struct job_info job;
 	struct task_id job_retried_as;
+	bool job_over_limit; /* more of its members for one worker are selected than it lets run at once */
 };
 
 /* ---- items ---- */
@@ -127,6 +128,18 @@ on_job_key(void *context, const struct zk_reply *reply)
 	retry->job_retried_as = retry_key_read(reply, &retry->job.id);
 }
 
+/* The retries of members all start at once, which must not take down more workers than a rolling run allowed. */
+static bool
+exceeds_rolling_limit(const struct retry *retry)
+{
+	const int limit = retry->job.summary ? retry->job.summary->max_running : 0;
+	int count = 0;
+
+	for (const struct retry_task *task = retry->set.tasks; task && limit; task = task->hh.next)
+		count += task->when.on && strncmp(retry->job_token, task->id.token, TOKEN_LEN) == 0;
+	return count > limit;
+}
+
 static int
 read_job(struct retry *retry, const struct retry_task *member)
 {
@@ -138,6 +151,7 @@ read_job(struct retry *retry, const struct retry_task *member)
 	retry->job_retried_as = (struct task_id){ 0 };
 	const int error = job_read_of_member(call, &member->id, &retry->job);
 
+	retry->job_over_limit = exceeds_rolling_limit(retry);
 	if (error != ZKQ_OK)
 		return error == ZKQ_ENOENT ? ZKQ_OK : error;
 	retry_key_fetch(&call->plan, 0, &retry->job.id);
@@ -158,6 +172,11 @@ detach_member(struct retry *retry, struct retry_task *task)
 		id_write(&retry->job_retried_as, id);
 		return arena_printf(arena, "its job was retried as %s; to run it once more anyway, use --again", id);
 	}
+	if (retry->job_over_limit && task->when.on)
+		return arena_printf(arena,
+		    "the selected members would run on more workers at once than their job allows; "
+		    "to run them in turn: zkq retry %s",
+		    retry->job.name);
 	if (task->has_needs && task->result.attempt == 0 && !retry->no_deps)
 		return "it waits for other members; retry the job, or use --no-deps to run it anyway";
 	task->result.task = job_detach_member(arena, &retry->job, task->result.task);
