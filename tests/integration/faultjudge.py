@@ -307,13 +307,19 @@ class Judge:
         return any(begin <= when and end >= attempt.began for begin, end in self.stops.get(attempt.worker.split(".")[0], ()))
 
     def check_holds(self):
-        """Between the answer that a task is held and the first request to release it, it is not assigned."""
-        held, invoked = {}, {}
+        """Between the answer that a task is held and the first request to release it, it is not assigned. The final member
+        of a held job may also be assigned after a request to cancel the job (rule J1)."""
+        held, invoked, final_numbers, finals, cancels = {}, {}, {}, {}, {}
         for line in self.history:
             if line["op"] == "submit" and line["type"] == "invoke":
                 invoked[line["n"]] = [say.get("held") for say in line["tasks"]]
+                final_numbers[line["n"]] = [say.get("job", {}).get("final") for say in line["tasks"]]
             elif line["op"] == "submit" and line["type"] == "ok" and line.get("ids"):
                 held.update((one, [line, None]) for one, is_held in zip(line["ids"], invoked[line["n"]]) if is_held)
+                finals.update(("%s_%d" % (one.rpartition(".")[2], number), one)
+                              for one, number in zip(line["ids"], final_numbers[line["n"]]) if number)
+            elif (line["op"], line["type"]) == ("cancel", "invoke"):
+                cancels.setdefault(line.get("id"), line)
             elif (line["op"], line["type"]) == ("hold", "ok"):
                 held.setdefault(line["id"], [line, None])
             elif (line["op"], line["type"]) == ("release", "invoke") and line["id"] in held:
@@ -323,6 +329,9 @@ class Judge:
         for claim in self.verdict.claimed:
             one = "%s.%s.%s" % (claim.queue, claim.seg, claim.token)
             since, until = held.get(one) or held_jobs.get(job_of(one), (None, None))
+            cancel = cancels.get(finals[claim.token]) if claim.token in finals and one not in held else None
+            if cancel and (until is None or cancel["walltime"] < until["walltime"]):
+                until = cancel
             if since and claim.wall_ms > since["walltime"] // 1000000 + CLOCK_SLACK_MS and (
                     until is None or claim.wall_ms < until["walltime"] // 1000000 - CLOCK_SLACK_MS):
                 self.fault("hold: %s was assigned while it was held" % one)
