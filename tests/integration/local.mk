@@ -25,6 +25,7 @@ EXTRA_DIST += \
 	%D%/croncli.py \
 	%D%/debiancron.py \
 	%D%/dead.py \
+	%D%/democlusters.py \
 	%D%/diskimage.py \
 	%D%/doctor.py \
 	%D%/drain.py \
