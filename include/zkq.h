@@ -80,6 +80,8 @@ struct zkq;
 #define ZKQ_PROBE_SERVERS 2
 /* Probe them, and do not wait for the timeout if every server refuses connections. */
 #define ZKQ_FAIL_FAST 4
+/* Let every method that only reads share the cache and the limit of 500 requests per second of cluster.watch. */
+#define ZKQ_PACE_READS 8
 
 /* The defaults are found as the zkq command finds them; see zkq.conf(5). */
 struct zkq_options {

@@ -206,6 +206,7 @@ wire_reply(struct arena *arena, const char *root, const struct wire_pending *pen
 	reply->kind = pending->kind;
 	reply->name = pending->name;
 	reply->rc = raw->rc;
+	reply->raw = raw;
 	reply->node = pending->node;
 	reply->refused = NO_OP;
 	reply->sent_ms = pending->sent_ms;

@@ -36,6 +36,7 @@ libclient_a_SOURCES = \
 	%D%/doctor/finding.c %D%/doctor/finding.h \
 	%D%/doctor/tasks.c \
 	%D%/doctor/znodes.c \
+	%D%/handle/cache.c %D%/handle/cache.h \
 	%D%/handle/call.c %D%/handle/call.h \
 	%D%/handle/connect.c %D%/handle/connect.h \
 	%D%/handle/coroutine.c %D%/handle/coroutine.h \

@@ -117,9 +117,9 @@ class Api(unittest.TestCase):
         self.assertEqual([member["command"] for member in members], ["echo a"])
         self.assertEqual("".join(item["data"] for item in call("task.output", id=done, follow=True)["items"]), "hello\n")
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
-        call("cluster.watch", ids=[running], interval_seconds=0.1, until=lambda update: any(
-            task["state"] == "running" and not task["reason"] for task in update.get("tasks", {}).get("changed", ())))
-        call("cluster.watch", summary=True, until=lambda update: True)
+        call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
+            task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))
+        call("cluster.watch", method="task.cancel", error="InvalidRequest")
         for method in ("task.get", "task.explain", "task.list", "task.select"):
             items = call(method, ids=[done, dead, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
             self.assertEqual([item.get("state") for item in items], ["done", "dead", "running", "delayed", None])

@@ -19,7 +19,8 @@ LIBRARY_TESTS = \
 	%D%/test_spec \
 	%D%/test_submit \
 	%D%/test_tools \
-	%D%/test_typed
+	%D%/test_typed \
+	%D%/test_watch
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
 %C%_test_admin_LDADD = %D%/libfixture.a $(LDADD)
@@ -38,4 +39,5 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_tools_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_watch_LDADD = %D%/libfixture.a $(LDADD)
 endif

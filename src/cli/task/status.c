@@ -254,17 +254,16 @@ finish_view(struct view *view, json_t *summary)
 /* ---- --watch ---- */
 
 struct watch {
-	json_t *summary, *tasks; /* the latest picture; tasks maps ids to tasks, in the order of the list */
-	json_t *failure;         /* the reply, when the call has ended */
-	bool disconnected;       /* the picture may be out of date, and is not drawn */
+	json_t *list; /* the latest reply of task.list */
+	int64_t as_of_ms;
+	json_t *failure;   /* the reply, when the call has ended */
+	bool disconnected; /* the picture may be out of date, and is not drawn */
 };
 
 static void
 on_update(void *context, json_t *update)
 {
 	struct watch *watch = context;
-	const json_t *difference = json_object_get(update, "tasks"), *keys = json_object_get(difference, "keys");
-	const json_t *changed = json_object_get(difference, "changed");
 
 	if (json_object_get(update, "connected")) {
 		watch->disconnected = !get_bool(update, "connected");
@@ -272,21 +271,11 @@ on_update(void *context, json_t *update)
 			cli_message("the connection to ZooKeeper is lost, so the list is out of date; reconnecting");
 		return;
 	}
-	json_decref(watch->summary);
-	watch->summary = json_pack("{ss sO}", "schema", "zkq.task.list/1", "time", json_object_get(update, "time"));
-	json_object_update(watch->summary, json_object_get(update, "summary"));
-	if (!difference)
-		return;
-	for (size_t i = 0; i < json_array_size(changed); i++)
-		json_object_set(watch->tasks, get_string(json_array_get(changed, i), "id"), json_array_get(changed, i));
-	json_t *tasks = json_object();
-	for (size_t i = 0; i < json_array_size(keys); i++) {
-		const char *id = json_string_value(json_array_get(keys, i));
-
-		json_object_set(tasks, id, json_object_get(watch->tasks, id));
+	watch->as_of_ms = get_time(update, "as_of");
+	if (json_object_get(update, "reply")) {
+		json_decref(watch->list);
+		watch->list = json_incref(json_object_get(update, "reply"));
 	}
-	json_decref(watch->tasks);
-	watch->tasks = tasks;
 }
 
 static void
@@ -300,15 +289,18 @@ static bool
 redraw(const struct watch *watch, bool named, bool first, int *code)
 {
 	struct view view = { .named = named };
-	const char *id;
-	json_t *task;
+	json_t *summary = json_copy(watch->list), *task;
+	size_t i;
 
 	if (!settings.json && (isatty(STDOUT_FILENO) || !first))
 		fputs(isatty(STDOUT_FILENO) ? CLEAR_SCREEN : "\n", stdout);
 	cli_table_new(task_columns, TASK_COLUMNS, &view.table);
-	json_object_foreach (watch->tasks, id, task)
+	json_array_foreach (json_object_get(summary, "items"), i, task)
 		add_task(&view, task);
-	*code = finish_view(&view, watch->summary);
+	json_object_del(summary, "items");
+	put_time(summary, "time", watch->as_of_ms);
+	*code = finish_view(&view, summary);
+	json_decref(summary);
 	fflush(stdout);
 	return !output_broken() && (!named || view.known);
 }
@@ -325,19 +317,23 @@ is_relative(const char *text)
 }
 
 static int
-watch_tasks(json_t *request, bool named)
+watch_tasks(json_t *list_request, bool named)
 {
-	struct watch watch = { .tasks = json_object() };
+	json_t *request = json_pack("{ss so}", "method", "task.list", "request", list_request);
+	json_t *sliding = put_value(request, "sliding", json_array());
+	struct watch watch = { 0 };
 	int64_t due_ms = 0;
 	int code = EXIT_OK;
 
 	/* The picture is read twice as often as it is drawn, so that a change shows within one period. */
 	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
-	put_bool(request, "since_slides", is_relative(choice.since));
-	put_bool(request, "until_slides", is_relative(choice.until));
+	if (is_relative(choice.since))
+		add_string(sliding, "since");
+	if (is_relative(choice.until))
+		add_string(sliding, "until");
 	struct zkq_call *call = cli_start("cluster.watch", request, on_update, on_watch_ended, &watch);
 	while (!watch.failure) {
-		const bool current = watch.summary && !watch.disconnected;
+		const bool current = watch.list && !watch.disconnected;
 
 		if (current && cli_now() >= due_ms) {
 			if (!redraw(&watch, named, due_ms == 0, &code))
@@ -354,8 +350,7 @@ watch_tasks(json_t *request, bool named)
 	while (!watch.failure)
 		cli_poll(-1, -1);
 	json_decref(watch.failure);
-	json_decref(watch.summary);
-	json_decref(watch.tasks);
+	json_decref(watch.list);
 	return code;
 }
 

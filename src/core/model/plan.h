@@ -120,6 +120,8 @@ struct op_result {
 	struct node created; /* CREATE: the node with the name that it got */
 };
 
+struct raw_reply; /* codec/raw.h */
+
 struct zk_reply {
 	uint32_t tag;
 	uint64_t arg;
@@ -136,9 +138,10 @@ struct zk_reply {
 	int child_count;
 	const struct op_result *results; /* MULTI; op_count of the request; NULL unless RC_OK or a definite refusal */
 	int result_count;
-	struct op_name refused; /* MULTI: the op that is the reason why nothing was applied; else NO_OP */
-	int64_t sent_ms;        /* now_ms of the step whose plan held the request */
-	int64_t took_ms;        /* from then to the answer */
+	struct op_name refused;      /* MULTI: the op that is the reason why nothing was applied; else NO_OP */
+	int64_t sent_ms;             /* now_ms of the step whose plan held the request */
+	int64_t took_ms;             /* from then to the answer */
+	const struct raw_reply *raw; /* what this was decoded from, for drivers that cache replies */
 };
 
 /* What the reply to a multi says of all its ops, as they are applied together. */

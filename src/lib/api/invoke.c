@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/conf.h"
 #include "core/util/alloc.h"
@@ -15,6 +16,8 @@
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
 /* The longest wait for the names of the queues, which only improve an error message. */
 #define HINT_TIMEOUT_MS 2000
+/* The first picture is read at full speed, by the calls that start this soon after the first one that uses the cache. */
+#define UNPACED_MS 2000
 
 static void
 consider_queues(void *context, const struct zk_reply *reply)
@@ -53,6 +56,17 @@ make_error_reply(struct zkq_call *call, int error)
 	put_value(call->reply, "error", object);
 }
 
+static void
+use_cache(struct zkq_call *call)
+{
+	struct zkq *handle = call->handle;
+
+	if (handle->unpaced_until_ms == NEVER)
+		handle->unpaced_until_ms = link_now_ms() + UNPACED_MS;
+	call->cached = true;
+	call->paced = link_now_ms() >= handle->unpaced_until_ms;
+}
+
 static int
 run_method(struct zkq_call *call)
 {
@@ -69,6 +83,11 @@ run_method(struct zkq_call *call)
 	if (error != ZKQ_OK)
 		return error;
 	call_set_timeout(call, timeout_ms ? timeout_ms : call->handle->timeout_ms);
+	/* task.wait sets watches of its own. */
+	if (call->watched ||
+	    (call->handle->flags & ZKQ_PACE_READS && method->reads && !method->offline &&
+		strcmp(method->name, "task.wait") != 0))
+		use_cache(call);
 	put_format(call->reply, "schema", "zkq.%s/1", method->name);
 	put_time(call->reply, "time", link_wall_ms());
 	return method->run(call, call->request);

@@ -1,139 +1,152 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * watch.c: the method cluster.watch, which follows the overview of task.list and delivers the differences.
+ * watch.c: the method cluster.watch, which repeats a reading method and delivers its reply whenever that differs.
  *
- * It works in rounds. Every read of a round leaves a watch, and the next round begins only after one of them has fired,
- * so an idle cluster costs almost nothing. After the first round, the reads are paced: a busy cluster makes the picture
- * older, and never increases the load on ZooKeeper.
+ * Each round is a call of its own that reads through the cache of the handle (handle/cache.h). The next round begins
+ * after a ZooKeeper watch has fired, and requests only what has changed. A busy cluster makes the reply older, and never
+ * increases the load on ZooKeeper beyond the budget of the handle.
  */
 #include "config.h"
 
-#include "lib/task/overview.h"
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
-/* About 2.5 % of what one server can answer. */
-#define READS_PER_SECOND 500
-#define DEFAULT_INTERVAL_MS 1000
-/* Some states depend on the clock or on another client's session, so no watch reports their changes. */
+#include "lib/api/method.h"
+#include "lib/handle/cache.h"
+
+#define DEFAULT_INTERVAL_MS 500
+/* Some states depend on the clock, so no watch reports their changes. */
 #define REFRESH_MS 15000
+/* How often an unchanged reply is confirmed. */
+#define CONFIRM_MS 1000
+/* All watches of a handle together compute for at most one part in this many of the time. */
+#define CPU_SHARE 2
 
-/* Returns an object that maps the member key of each element to the element. */
-static json_t *
-index_by(const json_t *array, const char *key)
+struct watch {
+	struct zkq_call *call;
+	struct zkq_call *round; /* NULL between rounds */
+	int error;
+	json_t *reply;                /* the last one that was delivered */
+	int64_t started_ms, round_ms; /* of the watch and of the last round, by link_wall_ms() */
+	int64_t as_of_ms;             /* as last delivered */
+	int64_t earliest_ms;          /* for the next round, by link_now_ms() */
+	bool connected;               /* as last delivered */
+};
+
+static const char *
+check_method(const char *name)
 {
-	json_t *index = json_object();
+	const struct method *method = method_find(name);
 
-	for (size_t i = 0; i < json_array_size(array); i++) {
-		json_t *element = json_array_get(array, i);
-		const char *name = get_string(element, key);
-
-		put_value(index, name ? name : "", json_incref(element));
-	}
-	return index;
+	if (method && method->reads && !method->offline && method->timeout_ms >= 0 && strcmp(name, "cluster.watch") &&
+	    strncmp(name, "admin.", strlen("admin.")))
+		return NULL;
+	return "a method that only reads and ends by itself, such as task.list or cluster.overview";
 }
 
-/* Adds the member part to the update, unless the two arrays are equal. */
+/* reply is NULL if it has not changed. */
 static void
-add_difference(json_t *update, const char *part, const char *key, const json_t *before, const json_t *after)
+deliver(struct watch *watch, json_t *reply)
 {
-	const json_t *old = json_object_get(before, part), *new = json_object_get(after, part);
-	const char *name;
-	json_t *element;
-
-	if (!new || json_equal(old, new))
-		return;
-	json_t *old_index = index_by(old, key), *new_index = index_by(new, key);
-	json_t *difference = put_value(update, part, json_object());
-	json_t *keys = put_value(difference, "keys", json_array());
-	json_t *changed = put_value(difference, "changed", json_array());
-	json_object_foreach (new_index, name, element) {
-		add_string(keys, name);
-		if (!json_equal(element, json_object_get(old_index, name)))
-			add_value(changed, json_deep_copy(element));
-	}
-	json_decref(old_index);
-	json_decref(new_index);
-}
-
-static void
-keep_task(void *context, json_t *task)
-{
-	add_value(context, json_incref(task));
-}
-
-/* Replaces *picture with the current one, and emits what has changed. */
-static int
-run_round(struct zkq_call *call, int64_t started_ms, json_t **picture, json_t **cache)
-{
-	const int64_t began_ms = link_wall_ms();
-	json_t *current = json_object();
-	const struct overview overview = { .each = keep_task,
-		.context = put_value(current, "tasks", json_array()),
-		.summary = put_value(current, "summary", json_object()),
-		.cluster = current,
-		.cache = cache,
-		.elapsed_ms = began_ms - started_ms };
-
-	call->watch_fired = false;
-	const int error = overview_read(call, &overview);
-	if (error != ZKQ_OK || json_equal(*picture, current)) {
-		json_decref(current);
-		return error;
-	}
-	json_t *update = json_object();
-	put_time(update, "time", began_ms);
-	put_value(update, "summary", json_deep_copy(overview.summary));
-	add_difference(update, "tasks", "id", *picture, current);
-	add_difference(update, "queues", "name", *picture, current);
-	add_difference(update, "workers", "name", *picture, current);
-	add_difference(update, "dispatchers", "name", *picture, current);
-	call_emit(call, update);
-	json_decref(*picture);
-	*picture = current;
-	return ZKQ_OK;
-}
-
-/* Without this item, the caller could not tell an outage from a cluster in which nothing changes. */
-static void
-emit_connection(struct zkq_call *call)
-{
+	const int64_t heard_ms = watch->call->handle->heard_ms;
 	json_t *item = json_object();
 
-	put_time(item, "time", link_wall_ms());
-	put_bool(item, "connected", call->handle->connected);
-	call_emit(call, item);
+	watch->as_of_ms = watch->call->watch_fired ? MIN(watch->round_ms, heard_ms) : heard_ms;
+	put_time(item, "as_of", watch->as_of_ms);
+	if (reply) {
+		json_decref(watch->reply);
+		watch->reply = json_incref(put_value(item, "reply", json_incref(reply)));
+	}
+	add_value(watch->call->items, item);
+}
+
+static void
+on_round_ended(void *context, int error, json_t *reply)
+{
+	struct watch *watch = context;
+	struct zkq_call *call = watch->call;
+	const int64_t interval_ms = get_ms(call->request, "interval_seconds", DEFAULT_INTERVAL_MS);
+
+	call->watch_fired |= watch->round->watch_fired;
+	watch->earliest_ms =
+	    link_now_ms() + MAX(interval_ms, watch->round->busy_ms * CPU_SHARE * call->handle->watch_count);
+	watch->round = NULL;
+	watch->error = error;
+	call_wake(call);
+	if (error != ZKQ_OK) {
+		json_object_update(call->error, json_object_get(reply, "error"));
+		return;
+	}
+	call->handle->unpaced_until_ms = 0;
+	json_object_del(reply, "time");
+	deliver(watch, json_equal(reply, watch->reply) ? NULL : reply);
 }
 
 static int
-wait_for_change(struct zkq_call *call, int64_t interval_ms)
+start_round(struct watch *watch)
 {
-	const int64_t refresh_ms = link_now_ms() + REFRESH_MS;
-	int error = call_sleep(call, interval_ms);
+	struct zkq_call *call = watch->call;
+	json_t *given = json_object_get(call->request, "request"), *member;
+	json_t *request = json_is_object(given) ? json_copy(given) : json_object();
+	size_t i;
 
-	while (error == ZKQ_OK && !call->watch_fired && link_now_ms() < refresh_ms)
-		error = call_wait(call, refresh_ms);
+	watch->round_ms = link_wall_ms();
+	json_array_foreach (json_object_get(call->request, "sliding"), i, member)
+		if (get_time(given, json_string_value(member)))
+			put_time(request, json_string_value(member),
+			    get_time(given, json_string_value(member)) + watch->round_ms - watch->started_ms);
+	/* The timeout applies to the first reply. Later, the watch waits for the end of any outage. */
+	if (watch->reply)
+		put_int(request, "timeout_seconds", -1);
+	else
+		json_object_set(request, "timeout_seconds", json_object_get(call->request, "timeout_seconds"));
+	call->watch_fired = false;
+	const int error = zkq_call_json(call->handle, get_string(call->request, "method"), request, NULL,
+	    on_round_ended, watch, &watch->round);
+	if (error == ZKQ_OK)
+		watch->round->watched = true;
 	return error;
+}
+
+/* Does what is due, and waits for the next thing that may be. */
+static int
+advance(struct watch *watch)
+{
+	struct zkq_call *call = watch->call;
+	struct zkq *handle = call->handle;
+	const bool wanted = !watch->round && handle->connected && call->watch_fired;
+
+	if (watch->reply && watch->connected != handle->connected) {
+		watch->connected = handle->connected;
+		call_emit(call, json_pack("{sb}", "connected", watch->connected));
+	}
+	if (wanted && link_now_ms() >= watch->earliest_ms)
+		return start_round(watch);
+	cache_probe(handle);
+	if (!watch->round && !call->watch_fired && labs(handle->heard_ms - watch->as_of_ms) >= CONFIRM_MS)
+		deliver(watch, NULL);
+	call->watch_fired |= link_now_ms() >= watch->earliest_ms + REFRESH_MS && !watch->round;
+	const int error = call_wait(call, wanted ? watch->earliest_ms : link_now_ms() + CONFIRM_MS / 2);
+	return error != ZKQ_OK ? error : watch->error;
 }
 
 static int
 run_watch(struct zkq_call *call, const json_t *request)
 {
-	const int64_t interval_ms = get_ms(request, "interval_seconds", DEFAULT_INTERVAL_MS);
-	const int64_t started_ms = link_wall_ms();
-	json_t *picture = NULL, *cache = NULL;
+	struct watch watch = { .call = call, .started_ms = link_wall_ms(), .connected = true };
 
 	call->sets_watches = true;
-	int error = run_round(call, started_ms, &picture, &cache);
-	/* The timeout applies to the first picture. Later, the method waits for the end of any outage. */
+	call->handle->watch_count++;
 	call_set_timeout(call, -1);
-	call->on_connection = error == ZKQ_OK ? emit_connection : NULL;
-	call->reads_per_second = READS_PER_SECOND;
-	while (error == ZKQ_OK) {
-		error = wait_for_change(call, interval_ms);
-		if (error == ZKQ_OK)
-			error = run_round(call, started_ms, &picture, &cache);
-	}
-	json_decref(picture);
-	json_decref(cache);
+	int error = start_round(&watch);
+	while (error == ZKQ_OK)
+		error = advance(&watch);
+	call->handle->watch_count--;
+	if (watch.round)
+		watch.round->on_reply = NULL;
+	zkq_call_cancel(watch.round);
+	json_decref(watch.reply);
 	return error;
 }
 
@@ -141,10 +154,10 @@ const struct method method_cluster_watch = {
 	.name = "cluster.watch",
 	.params =
 	    (const struct param[]){
-		LIST_PARAMS,
+		{ "method", PARAM_STRING, .required = true, .check = check_method },
+		{ "request", .type = PARAM_OBJECT },
 		{ "interval_seconds", PARAM_SECONDS, .min = 100 },
-		{ "since_slides", .type = PARAM_BOOLEAN },
-		{ "until_slides", .type = PARAM_BOOLEAN },
+		{ "sliding", PARAM_STRINGS, .words = "since until" },
 		{ 0 },
 	    },
 	.run = run_watch,

@@ -260,12 +260,16 @@ deliver_items(struct zkq_call *call)
 static void
 resume(struct zkq_call *call)
 {
+	const int64_t began_ms = call->watched ? link_now_ms() : 0;
+
 	call->woken = false;
 	do {
 		call->state = CALL_RUNNING;
 		coroutine_resume(call->executor->coroutine);
 		deliver_items(call);
 	} while (call->state == CALL_FLUSHING);
+	if (began_ms)
+		call->busy_ms += link_now_ms() - began_ms;
 }
 
 static void

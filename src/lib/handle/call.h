@@ -21,27 +21,30 @@
 struct zkq_call {
 	/* For methods: */
 	struct zkq *handle;
-	json_t *request;      /* validated against the parameters of the method */
-	json_t *reply;        /* the method adds its members */
-	json_t *error;        /* members of the error object, if the method fails: "message", "hint", "id" ... */
-	struct arena arena;   /* freed when the call ends */
-	struct plan plan;     /* the requests that call_read() sends next */
-	int outstanding;      /* requests without a reply */
-	bool cancelled;       /* a method may clear this in order to clean up in ZooKeeper */
-	int64_t timeout_ms;   /* the longest time without progress; NEVER = no limit */
-	int64_t deadline_ms;  /* by link_now_ms() */
-	bool reads;           /* as in struct method */
-	bool wrote;           /* call_read() or call_send() has sent a transaction */
-	bool write_pending;   /* the last of them has been neither confirmed nor refused */
-	bool polling;         /* replies do not count as progress; see call_sleep() */
-	bool sets_watches;    /* call_read() leaves a watch with every read */
-	bool watch_fired;     /* set when a watch of the handle fires or may have been lost */
-	int reads_per_second; /* the pace of call_read(); 0 = no limit */
-	/* If set, it is called whenever handle->connected has changed. It must not block. */
-	void (*on_connection)(struct zkq_call *call);
+	json_t *request;     /* validated against the parameters of the method */
+	json_t *reply;       /* the method adds its members */
+	json_t *error;       /* members of the error object, if the method fails: "message", "hint", "id" ... */
+	struct arena arena;  /* freed when the call ends */
+	struct plan plan;    /* the requests that call_read() sends next */
+	int outstanding;     /* requests without a reply */
+	bool cancelled;      /* a method may clear this in order to clean up in ZooKeeper */
+	int64_t timeout_ms;  /* the longest time without progress; NEVER = no limit */
+	int64_t deadline_ms; /* by link_now_ms() */
+	bool reads;          /* as in struct method */
+	bool wrote;          /* call_read() or call_send() has sent a transaction */
+	bool write_pending;  /* the last of them has been neither confirmed nor refused */
+	bool polling;        /* replies do not count as progress; see call_sleep() */
+	bool sets_watches;   /* call_read() leaves a watch with every read */
+	bool watch_fired;    /* set when a watch of the handle fires or may have been lost */
+	bool watched;        /* it is a round of cluster.watch; setting watch_fired asks for another round */
+	bool cached;         /* call_read() uses the cache of the handle; see cache.h */
+	bool paced;          /* its requests wait for the budget of the handle */
+	int unsent;          /* requests that call_read() has yet to send in its current pass */
+	int64_t busy_ms;     /* with watched: how long the method has computed */
 
 	/* Private: */
-	int64_t next_read_us; /* with reads_per_second */
+	int snapshots;         /* with cached: how many it holds */
+	size_t replayed_bytes; /* from the cache, since it last let other calls run */
 	struct zkq_call *prev, *next;
 	const struct method *method;
 	int (*run)(struct zkq_call *call);

@@ -50,6 +50,22 @@ struct zkq {
 	bool answered;                   /* a reply has arrived since the last calls_run() */
 	int64_t resend_ms;               /* when requests_resend() is due */
 
+	/* cache.c: */
+	struct cache {
+		struct cache_entry *entries;   /* by key */
+		struct cache_entry *constants; /* those without a watch, the least recently used first */
+		size_t constant_bytes;
+		size_t watch_bytes; /* of the paths of the others */
+		bool probing;
+	} cache;
+	int64_t heard_ms;     /* when the server last answered, by link_wall_ms() */
+	int64_t next_read_us; /* when the budget allows the next request */
+
+	/* Calls that use the cache: */
+	int64_t unpaced_until_ms; /* those that start earlier are exempt from the budget; NEVER = none has started */
+	int watch_count;          /* running calls of cluster.watch */
+	int snapshot_calls;       /* those that hold a snapshot */
+
 	/* submission.c: */
 	struct submitter *submitter;
 	struct plan plan;

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "lib/handle/cache.h"
 #include "lib/handle/requests.h"
 #include "lib/handle/submission.h"
 
@@ -22,17 +23,6 @@ notify_watchers(struct zkq *handle)
 			call->watch_fired = true;
 			call_wake(call);
 		}
-}
-
-static void
-set_connected(struct zkq *handle, bool connected)
-{
-	if (handle->connected == connected)
-		return;
-	handle->connected = connected;
-	for (struct zkq_call *call = handle->running; call; call = call->next)
-		if (call->on_connection)
-			call->on_connection(call);
 }
 
 static void
@@ -69,19 +59,19 @@ loop_event(void *context, const struct core_event *event)
 	if (event->kind == EV_REPLY)
 		check_tree(handle);
 	if (event->kind == EV_CONNECTED) {
-		set_connected(handle, true);
+		handle->connected = true;
 		handle->ever_connected = true;
 		handle->session_id = event->session.id;
 		handle->session_timeout_ms = event->session.timeout_ms;
 	}
 	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
-		set_connected(handle, false);
+		handle->connected = false;
+	if (cache_handle_event(handle, event))
+		notify_watchers(handle);
 	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
 		requests_on_reply(handle, &event->reply);
-	else
+	else if (event->kind != EV_REPLY || event->reply.tag != TAG_CACHE)
 		submissions_step(handle, event);
-	if (event->kind == EV_WATCH || event->kind == EV_CONNECTED)
-		notify_watchers(handle);
 	if (event->kind == EV_CONNECTED)
 		requests_resend(handle);
 	if (event->kind == EV_CONNECTED || event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)

@@ -18,6 +18,7 @@
 #include "base/duration.h"
 #include "base/exit_codes.h"
 #include "core/util/alloc.h"
+#include "lib/handle/cache.h"
 #include "lib/handle/error.h"
 #include "lib/handle/loop.h"
 #include "lib/handle/requests.h"
@@ -62,6 +63,7 @@ handle_free(struct zkq *handle)
 	if (handle->link)
 		link_free(handle->link);
 	requests_free(handle);
+	cache_free(handle);
 	submitter_free(handle->submitter);
 	plan_free(&handle->plan);
 	free(handle->hosts);
@@ -198,14 +200,15 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 	const struct zkq_options options = given ? *given : (struct zkq_options){ 0 };
 
 	*opened = NULL;
-	if (options.session_timeout_ms < 0 || options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST))
+	if (options.session_timeout_ms < 0 ||
+	    options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
 	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
 	if (options.by && strlen(options.by) > REMARK_MAX)
 		return error_remember(ZKQ_ECONFIG, "by: expected at most %d bytes", REMARK_MAX);
 	struct zkq *handle = xcalloc(1, sizeof *handle);
-	handle->wake_ms = handle->resend_ms = NEVER;
+	handle->wake_ms = handle->resend_ms = handle->unpaced_until_ms = NEVER;
 	handle->epoll_fd = -1;
 	handle->by = options.by ? xstrdup(options.by) : default_by();
 	handle->asked_timeout_ms = options.session_timeout_ms ? options.session_timeout_ms : SESSION_TIMEOUT_MS;

@@ -7,13 +7,19 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "codec/wire.h"
 #include "core/util/alloc.h"
+#include "lib/handle/cache.h"
 #include "zk/request.h"
 
 /* The delay before a request is sent again on a connection that appears to work. */
 #define RESEND_DELAY_MS 50
-/* A paced call that has been idle may send the requests of this period at once. */
-#define BURST_MS 100
+/* The delay before requests that wait for the budget are considered again. */
+#define PACE_DELAY_MS 10
+/* Requests of one paced call that may be outstanding. They share a line, so this bounds the delay of other calls. */
+#define PACED_REQUESTS_MAX 16
+/* Decoding this many bytes from the cache takes a few milliseconds. Then the event loop gets a turn. */
+#define REPLAY_SLICE_BYTES 100000
 
 /* A request belongs to the handle, because its reply may arrive after its call has ended. */
 struct outstanding {
@@ -27,6 +33,7 @@ struct outstanding {
 	void *context;
 	uint64_t arg;
 	bool sent, repeated;
+	bool cacheable; /* it was sent as cache_prepare() has changed it */
 };
 
 static void
@@ -89,6 +96,23 @@ on_raw_reply(void *context, const struct raw_reply *reply)
 	release(request);
 }
 
+/* Decodes a reply as the request wants it, and passes it on. */
+static void
+deliver_raw(struct zkq *handle, const struct zk_request *request, const struct cached_reply *cached, reply_fn *on_reply,
+    void *context)
+{
+	struct arena arena = { 0 };
+	struct wire_pending pending;
+	struct zk_reply reply;
+
+	wire_pending_init(&pending, request, link_now_ms());
+	wire_reply(&arena, handle->root, &pending, &cached->raw, link_now_ms(), &reply);
+	reply.unprotected = cached->unprotected;
+	on_reply(context, &reply);
+	wire_pending_free(&pending);
+	arena_free(&arena);
+}
+
 void
 requests_on_reply(struct zkq *handle, const struct zk_reply *reply)
 {
@@ -96,27 +120,46 @@ requests_on_reply(struct zkq *handle, const struct zk_reply *reply)
 	struct zk_reply own = *reply;
 
 	assert(request->handle == handle);
+	if (request->cacheable)
+		cache_store(handle, reply);
 	if (!accept_reply(request, reply->rc, reply->kind != REQ_MULTI))
 		return;
 	own.tag = request->typed->tag;
 	own.arg = request->typed->arg;
-	request->on_reply(request->context, &own);
+	if (request->cacheable)
+		deliver_raw(handle, request->typed, &(struct cached_reply){ *reply->raw, reply->unprotected },
+		    request->on_reply, request->context);
+	else
+		request->on_reply(request->context, &own);
 	release(request);
 }
 
 static void
 transmit(struct outstanding *request)
 {
+	struct zkq_call *call = request->call;
+
+	if (call->paced && !budget_available(request->handle)) {
+		request->handle->resend_ms = link_now_ms() + PACE_DELAY_MS;
+		return;
+	}
+	if (call->paced)
+		budget_charge(request->handle, request->raw ? NODE_STRANGER : request->typed->node.kind);
 	request->sent = true;
 	if (is_write(request))
-		request->call->wrote = request->call->write_pending = true;
+		call->wrote = call->write_pending = true;
 	if (request->raw) {
 		link_raw(request->handle->link, request->raw, on_raw_reply, request);
 		return;
 	}
-	struct zk_request typed = *request->typed;
+	struct zk_request typed = *request->typed, prepared = typed;
+	if (call->cached && typed.kind != REQ_SYNC && typed.kind != REQ_MULTI) {
+		request->cacheable = cache_prepare(request->handle, &prepared);
+		call->watch_fired |= !request->cacheable;
+		typed = request->cacheable ? prepared : typed;
+	}
 	/* Definitions and results never change, so their watches would only use memory in the server. */
-	if (request->call->sets_watches && typed.kind != REQ_SYNC)
+	if (call->sets_watches && typed.kind != REQ_SYNC)
 		typed.watch =
 		    typed.node.kind != NODE_TASK && typed.node.kind != NODE_BATCH && typed.node.kind != NODE_RESULT;
 	typed.tag = TAG_CALL;
@@ -128,8 +171,9 @@ void
 requests_resend(struct zkq *handle)
 {
 	handle->resend_ms = NEVER;
+	/* Once a request has to wait for the budget, later ones must not overtake it. */
 	for (struct outstanding *request = handle->outstanding; request && handle->connected; request = request->next)
-		if (!request->sent)
+		if (!request->sent && !(request->call->paced && handle->resend_ms != NEVER))
 			transmit(request);
 }
 
@@ -193,21 +237,36 @@ call_drain(struct zkq_call *call, int most)
 	return error;
 }
 
-/* Blocks until the call may send another request. */
+/* Answers a request from the cache if possible, and otherwise sends it. */
 static int
-keep_pace(struct zkq_call *call)
+issue(struct zkq_call *call, const struct zk_request *request, reply_fn *on_reply, void *context)
 {
-	const int64_t earliest_us = (link_now_ms() - BURST_MS) * 1000;
+	const int most = call->paced ? PACED_REQUESTS_MAX : REQUESTS_MAX;
+	/* A watch needs no sync: if its server lags, the changes arrive as watch events. */
+	const bool skipped = call->watched && request->kind == REQ_SYNC;
+	struct cached_reply cached = { 0 };
+	struct arena arena = { 0 };
 	int error = ZKQ_OK;
 
-	if (!call->reads_per_second)
+	/* Methods rely on the order of replies. */
+	if (call->outstanding && call->cached && (skipped || cache_lookup(call->handle, request, NULL, &cached)))
+		error = call_drain(call, 0);
+	if (error != ZKQ_OK)
+		return error;
+	call->unsent--;
+	if (!call->cached || !(skipped || cache_lookup(call->handle, request, &arena, &cached))) {
+		enqueue(call, (struct outstanding){ .typed = request, .on_reply = on_reply, .context = context });
+		return call->outstanding >= most ? call_drain(call, most / 2) : ZKQ_OK;
+	}
+	deliver_raw(call->handle, request, &cached, on_reply, context);
+	arena_free(&arena);
+	if (!call->polling)
+		call_progress(call);
+	call->replayed_bytes += sizeof *request + cached.raw.len;
+	if (call->replayed_bytes < REPLAY_SLICE_BYTES)
 		return ZKQ_OK;
-	if (call->next_read_us < earliest_us)
-		call->next_read_us = earliest_us;
-	call->next_read_us += 1000000 / call->reads_per_second;
-	while (error == ZKQ_OK && link_now_ms() < call->next_read_us / 1000)
-		error = call_wait(call, call->next_read_us / 1000);
-	return error;
+	call->replayed_bytes = 0;
+	return call_wait(call, link_now_ms());
 }
 
 int
@@ -219,15 +278,12 @@ call_read(struct zkq_call *call, reply_fn *on_reply, void *context)
 		struct plan round = call->plan;
 
 		call->plan = (struct plan){ 0 };
-		for (int i = 0; error == ZKQ_OK && i < round.count; i++) {
-			if (round.effects[i].kind != FX_REQUEST)
-				continue;
-			enqueue(call,
-			    (struct outstanding){
-				.typed = &round.effects[i].request, .on_reply = on_reply, .context = context });
-			error =
-			    call->outstanding >= REQUESTS_MAX ? call_drain(call, REQUESTS_MAX / 2) : keep_pace(call);
-		}
+		call->unsent = 0;
+		for (int i = 0; i < round.count; i++)
+			call->unsent += round.effects[i].kind == FX_REQUEST;
+		for (int i = 0; error == ZKQ_OK && i < round.count; i++)
+			if (round.effects[i].kind == FX_REQUEST)
+				error = issue(call, &round.effects[i].request, on_reply, context);
 		if (error == ZKQ_OK)
 			error = call_drain(call, 0);
 		else

@@ -14,6 +14,9 @@
 
 #define READS_MAX 1000 /* at a time */
 #define TRIES 3        /* a queue may be made anew while it is read */
+/* Calls that use the cache and hold a snapshot at the same time. One with 100,000 tasks takes about 20 MB. */
+#define SNAPSHOT_CALLS_MAX 3
+#define SNAPSHOT_POLL_MS 10
 
 /* ---- what lists show beyond the tree ---- */
 
@@ -157,13 +160,31 @@ static void
 on_observed(void *context, const struct zk_reply *reply)
 {
 	struct tree_snapshot *look = context;
-	struct core_event event = { .kind = EV_REPLY, .reply = *reply, .more = look->call->outstanding > 0 };
+	struct core_event event = {
+		.kind = EV_REPLY, .reply = *reply, .more = look->call->outstanding + look->call->unsent > 0
+	};
 
 	if (reply->rc == RC_OK && reply->kind == REQ_GET && reply->record.kind == REC_BYTES)
 		decode_raw(look, &event.reply);
 	else if (reply->rc == RC_OK && !reply->bad && reply->node.kind == NODE_LIMIT)
 		keep_limit(look, reply);
 	observe(look, &event);
+}
+
+/* Bounds the memory of a handle that serves many viewers. A call that has a snapshot must not wait for another. */
+static int
+wait_for_room(struct zkq_call *call)
+{
+	struct zkq *handle = call->handle;
+	int error = ZKQ_OK;
+
+	while (error == ZKQ_OK && !call->snapshots && handle->snapshot_calls >= SNAPSHOT_CALLS_MAX) {
+		if (handle->connected && !call->polling)
+			call_progress(call);
+		error = call_wait(call, link_now_ms() + SNAPSHOT_POLL_MS);
+	}
+	handle->snapshot_calls += call->snapshots++ == 0;
+	return error;
 }
 
 int
@@ -173,6 +194,9 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look)
 
 	look->call = call;
 	look->conf.reads_max = READS_MAX;
+	const int waited = call->cached ? wait_for_room(call) : ZKQ_OK;
+	if (waited != ZKQ_OK)
+		return waited;
 	for (int tries = 0; result == OBSERVED_CHANGED; tries++) {
 		if (tries == TRIES)
 			return ZKQ_ETIMEOUT;
@@ -196,6 +220,8 @@ tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look)
 void
 tree_snapshot_free(struct tree_snapshot *look)
 {
+	if (look->call && look->call->cached)
+		look->call->handle->snapshot_calls -= --look->call->snapshots == 0;
 	HASH_CLEAR(hh, look->reports);
 	HASH_CLEAR(hh, look->records);
 	HASH_CLEAR(hh, look->limits);

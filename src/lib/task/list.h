@@ -22,7 +22,6 @@ struct task_list {
 	bool newest_first; /* the order of results; implied by a limit */
 	bool all_counts;   /* read all segments of the selected queues, even if no live task can match */
 	int sample;        /* if not 0, examine only about this many of the newest results */
-	json_t **cache;    /* with sample: keeps the results for the next listing with this filter; may be NULL */
 
 	/* Results: */
 	struct tree_snapshot snapshot;

@@ -40,7 +40,6 @@ struct scan {
 	int row_count, row_room;
 	int queue_rows; /* rows of the current queue */
 	bool denied;    /* a part of the results may not be read */
-	json_t *cache;  /* the next value of *list->cache, or NULL */
 };
 
 static bool
@@ -145,32 +144,21 @@ plan_result_names(struct scan *scan, const char *queue, uint32_t seg)
 		plan_list(plan, 0, 0, node_of_segment(NODE_DONE_SEG, queue, seg), false);
 }
 
-static const char *
-cache_key(const struct row *row, char key[ID_MAX + 2])
-{
-	key[0] = row->dead ? 'd' : 'r';
-	id_write(&row->id, key + 1);
-	return key;
-}
-
-/* Takes ownership of task, which is null for a cached result that does not match. */
+/* Takes ownership of task. */
 static void
 examine(struct scan *scan, struct row *row, json_t *task)
 {
 	struct task_list *list = scan->list;
-	char key[ID_MAX + 2];
-	const bool matches = json_is_object(task) && filter_matches(&list->filter, task) &&
-	    !json_object_get(list->live_ids, get_string(task, "id"));
+	const bool matches =
+	    filter_matches(&list->filter, task) && !json_object_get(list->live_ids, get_string(task, "id"));
 
 	list->examined++;
-	if (scan->cache)
-		put_value(scan->cache, cache_key(row, key), matches ? json_deep_copy(task) : json_null());
 	if (!matches) {
 		json_decref(task);
 		return;
 	}
 	row->task = task;
-	if (list->sample) /* a cached result has no znode time */
+	if (list->sample)
 		row->created_ms = get_time(task, "ended");
 }
 
@@ -210,19 +198,13 @@ static int
 read_rows(struct scan *scan)
 {
 	struct zkq_call *call = scan->list->call;
-	char key[ID_MAX + 2];
 
 	for (int i = 0; i < scan->row_count; i++) {
-		struct row *row = &scan->rows[i];
-		const json_t *cached = scan->cache ? json_object_get(*scan->list->cache, cache_key(row, key)) : NULL;
+		const struct row *row = &scan->rows[i];
 
-		if (cached)
-			examine(scan, row, json_deep_copy(cached));
-		else
-			plan_get(&call->plan, 0, (uint64_t)i,
-			    node_of_token(row->dead ? NODE_DEAD : NODE_RESULT, row->id.queue, row->id.seg,
-				row->id.token),
-			    REC_RESULT, false);
+		plan_get(&call->plan, 0, (uint64_t)i,
+		    node_of_token(row->dead ? NODE_DEAD : NODE_RESULT, row->id.queue, row->id.seg, row->id.token),
+		    REC_RESULT, false);
 	}
 	const int error = call_read(call, on_result, scan);
 	/* Only a result that contains its task can have been retried. */
@@ -359,7 +341,7 @@ trim_sample(struct scan *scan)
 int
 list_ended_tasks(struct task_list *list, const struct queue *const *queues)
 {
-	struct scan scan = { .list = list, .cache = list->cache && list->sample ? json_object() : NULL };
+	struct scan scan = { .list = list };
 	int error = ZKQ_OK;
 
 	for (; error == ZKQ_OK && *queues; queues++) {
@@ -368,10 +350,6 @@ list_ended_tasks(struct task_list *list, const struct queue *const *queues)
 	}
 	if (error == ZKQ_OK && list->sample)
 		error = list_rows(&scan);
-	if (scan.cache) {
-		json_decref(*list->cache);
-		*list->cache = scan.cache;
-	}
 	free(scan.segments);
 	free(scan.rows);
 	/* A summary names what is unreadable. Without one, an incomplete list must not look complete. */

@@ -6,6 +6,7 @@
 #include "lib/cluster/queue.h"
 #include "lib/cluster/worker.h"
 #include "lib/schedule/list.h"
+#include "lib/task/list.h"
 #include "lib/task/select.h"
 
 /* The scope "recent" adds the failures of this period to the live tasks, */
@@ -14,8 +15,6 @@
 #define RECENT_SHOWN 10
 /* and finds them among this many of the newest results, because each costs a read. */
 #define RECENT_SAMPLE 5000
-/* More schedules than this are only counted, because each costs two reads. */
-#define SCHEDULES_READ 200
 
 static void
 add_to(json_t *summary, const char *key, int64_t amount)
@@ -81,7 +80,7 @@ summarize_schedules(json_t *summary, const json_t *schedules)
 
 		add_to(summary, "schedules", 1);
 		add_to(summary, "schedules_paused", paused);
-		if (json_array_size(schedules) <= SCHEDULES_READ)
+		if (json_object_get(schedule, "overdue"))
 			add_to(summary, "schedules_overdue",
 			    get_bool(schedule, "overdue") || (get_string(schedule, "wrong") && !paused));
 		if (next_ms && (!first_ms || next_ms < first_ms)) {
@@ -91,59 +90,73 @@ summarize_schedules(json_t *summary, const json_t *schedules)
 	}
 }
 
+void
+summarize_parts(json_t *summary, const struct cluster_parts *parts, const char *worker)
+{
+	summarize_schedules(summary, parts->schedules);
+	summarize_dispatchers(summary, parts->dispatchers);
+	summarize_workers(summary, parts->workers, worker);
+	summarize_queues(summary, parts->queues);
+}
+
+void
+cluster_parts_free(struct cluster_parts *parts)
+{
+	json_decref(parts->dispatchers);
+	json_decref(parts->workers);
+	json_decref(parts->queues);
+	json_decref(parts->schedules);
+}
+
 /* Uses the snapshot of the list, so that the counts are of the same moment as the tasks. */
 static int
-summarize(struct task_list *list, const struct overview *overview)
+summarize(struct task_list *list)
 {
-	json_t *workers = describe_workers(&list->snapshot), *queues = NULL, *dispatchers = NULL, *schedules = NULL;
+	struct cluster_parts parts = { .workers = describe_workers(&list->snapshot) };
 	const struct schedule_query query = {
 		.queue = list->filter.queue,
 		.most = SCHEDULES_READ,
 		.tree = tree_snapshot_tree(&list->snapshot),
 	};
-	int error = describe_queues(list->call, &list->snapshot, overview->cluster != NULL, &queues);
+	int error = describe_queues(list->call, &list->snapshot, false, &parts.queues);
 
 	if (error == ZKQ_OK)
-		error = describe_dispatchers(list->call, &dispatchers);
+		error = describe_dispatchers(list->call, &parts.dispatchers);
 	/* A user who may not read the schedules still gets the rest. */
-	if (error == ZKQ_OK && list->sample && !list->filter.worker &&
-	    describe_schedules(list->call, query, &schedules) == ZKQ_OK)
-		summarize_schedules(overview->summary, schedules);
-	summarize_dispatchers(overview->summary, dispatchers);
-	summarize_workers(overview->summary, workers, list->filter.worker);
-	summarize_queues(overview->summary, queues);
-	if (error == ZKQ_OK && overview->cluster) {
-		put_value(overview->cluster, "dispatchers", json_incref(dispatchers));
-		put_value(overview->cluster, "queues", json_incref(queues));
-		put_value(overview->cluster, "workers", json_incref(workers));
-	}
-	json_decref(workers);
-	json_decref(queues);
-	json_decref(dispatchers);
-	json_decref(schedules);
+	if (error == ZKQ_OK && list->sample && !list->filter.worker)
+		describe_schedules(list->call, query, &parts.schedules);
+	summarize_parts(list->call->reply, &parts, list->filter.worker);
+	cluster_parts_free(&parts);
 	return error;
 }
 
-int
-overview_read(struct zkq_call *call, const struct overview *overview)
+static void
+emit_fields(void *context, json_t *task)
 {
-	const json_t *request = call->request;
+	struct zkq_call *call = context;
+	json_t *fields = json_object_get(call->request, "fields"), *field;
+	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
+	size_t i;
+
+	json_array_foreach (item == task ? NULL : fields, i, field)
+		json_object_set(item, json_string_value(field), json_object_get(task, json_string_value(field)));
+	call_emit(call, item);
+}
+
+static int
+run_list(struct zkq_call *call, const json_t *request)
+{
 	struct task_list list = {
 		.call = call,
 		.filter = filter_parse(request, filter_scope(request, SELECT_LIVE)),
-		.each = overview->each,
-		.context = overview->context,
+		.each = emit_fields,
+		.context = call,
 		.max = get_int(request, "count", 0),
 		.brief = get_bool(request, "brief"),
 		.newest_first = get_bool(request, "newest_first"),
 		.all_counts = get_bool(request, "summary"),
-		.cache = overview->cache,
 	};
 
-	if (list.filter.since_ms && get_bool(request, "since_slides"))
-		list.filter.since_ms += overview->elapsed_ms;
-	if (list.filter.until_ms && get_bool(request, "until_slides"))
-		list.filter.until_ms += overview->elapsed_ms;
 	list.filter.max_members = list.filter.given ? 0 : list.max;
 	if (json_object_get(request, "ids"))
 		return select_objects(call, &list.filter, list.brief, list.each, list.context);
@@ -154,27 +167,31 @@ overview_read(struct zkq_call *call, const struct overview *overview)
 		list.sample = RECENT_SAMPLE;
 	}
 	int error = list_tasks(&list);
-	put_int(overview->summary, "matching", list.matching);
+	put_int(call->reply, "matching", list.matching);
 	if (list.sample) {
-		put_int(overview->summary, "failed_last_hour", list.matching_ended);
-		put_int(overview->summary, "results_examined", list.examined);
-		put_bool(overview->summary, "failed_all_seen", !list.partial);
+		put_int(call->reply, "failed_last_hour", list.matching_ended);
+		put_int(call->reply, "results_examined", list.examined);
+		put_bool(call->reply, "failed_all_seen", !list.partial);
 	}
 	if (error == ZKQ_OK && list.all_counts)
-		error = summarize(&list, overview);
+		error = summarize(&list);
 	tree_snapshot_free(&list.snapshot);
 	return error;
 }
 
-static int
-run_list(struct zkq_call *call, const json_t *request)
-{
-	return overview_read(call, &(struct overview){ .each = emit_task, .context = call, .summary = call->reply });
-}
-
 const struct method method_task_list = {
 	.name = "task.list",
-	.params = (const struct param[]){ LIST_PARAMS, { 0 } },
+	.params =
+	    (const struct param[]){
+		SELECTOR_PARAMS,
+		{ "brief", .type = PARAM_BOOLEAN },
+		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
+		{ "fields", .type = PARAM_STRINGS },
+		{ "newest_first", .type = PARAM_BOOLEAN },
+		{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" },
+		{ "summary", .type = PARAM_BOOLEAN },
+		{ 0 },
+	    },
 	.run = run_list,
 	.reads = true,
 	.items = true,

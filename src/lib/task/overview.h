@@ -1,29 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * overview.h: the reply of the method task.list, which cluster.watch follows over time.
+ * overview.h: the summary of the method task.list, which cluster.overview shares.
  */
 #pragma once
 
-#include "lib/task/list.h"
+#include "base/members.h"
 
-/* clang-format off */
-#define LIST_PARAMS \
-	SELECTOR_PARAMS, \
-	{ "brief", .type = PARAM_BOOLEAN }, \
-	{ "count", .type = PARAM_INTEGER, .max = INT32_MAX }, \
-	{ "newest_first", .type = PARAM_BOOLEAN }, \
-	{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" }, \
-	{ "summary", .type = PARAM_BOOLEAN }
-/* clang-format on */
-
-struct overview {
-	listed_fn *each; /* receives the tasks */
-	void *context;
-	json_t *summary;    /* receives the members of the reply */
-	json_t *cluster;    /* if not NULL, receives the arrays "dispatchers", "queues" and "workers" of a summary */
-	json_t **cache;     /* see struct task_list */
-	int64_t elapsed_ms; /* added to the bounds that the request of cluster.watch marks as sliding */
+/* The arrays of describe_dispatchers(), describe_workers(), describe_queues() and describe_schedules(), or NULL. */
+struct cluster_parts {
+	json_t *dispatchers, *workers, *queues, *schedules;
 };
 
-/* Lists the tasks that call->request, which has LIST_PARAMS, selects. */
-int overview_read(struct zkq_call *call, const struct overview *overview);
+/* More schedules than this are only counted, because each costs two reads. */
+#define SCHEDULES_READ 200
+
+/* Adds the totals of the parts to summary. worker is the name of a selected worker, or NULL. */
+void summarize_parts(json_t *summary, const struct cluster_parts *parts, const char *worker);
+void cluster_parts_free(struct cluster_parts *parts);

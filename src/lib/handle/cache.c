@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "lib/handle/cache.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <uthash.h>
+#include <utlist.h>
+
+#include "core/util/alloc.h"
+
+/* With the burst, no second has more than 500 requests, which is about 2.5 % of what one server can answer. */
+#define READS_PER_SECOND 450
+#define BURST_MS 100
+/* After a reconnect, the client sends the paths of all its watches in one request, which must stay below 1 MB. */
+#define WATCH_BYTES_MAX 600000
+/* Of the replies that never change: about 20,000 results. */
+#define CONSTANT_BYTES_MAX (16 << 20)
+#define PROBE_MS 1000
+
+struct cache_entry {
+	UT_hash_handle hh;
+	struct cache_entry *prev, *next; /* cache.constants, if it has no watch */
+	bool constant;
+	bool pending; /* the cache has sent this request by itself, and has no reply yet */
+	bool unprotected;
+	struct znode_stat stat;
+	char *data; /* of a listing: a NUL, and the names, each followed by a NUL */
+	size_t len;
+	int child_count;
+	char key[]; /* the kind of the request as a digit, and the path */
+};
+
+/* ---- the budget ---- */
+
+bool
+budget_available(const struct zkq *handle)
+{
+	return handle->next_read_us <= link_now_ms() * 1000;
+}
+
+void
+budget_charge(struct zkq *handle, enum node_kind kind)
+{
+	/* The link may read the ACL of a guarded znode too. */
+	const int requests = trust_is_guarded(kind) ? 2 : 1;
+
+	handle->next_read_us =
+	    MAX(handle->next_read_us, (link_now_ms() - BURST_MS) * 1000) + requests * 1000000 / READS_PER_SECOND;
+}
+
+/* ---- entries ---- */
+
+static bool
+is_constant(enum node_kind kind)
+{
+	return kind == NODE_TASK || kind == NODE_BATCH || kind == NODE_RESULT;
+}
+
+/* The data version of these znodes shows that a segment is closed, or that retention has begun. */
+static bool
+listing_needs_version(enum node_kind kind)
+{
+	return kind == NODE_SEGMENT || kind == NODE_DONE_SEG;
+}
+
+/* Returns the request that answers a read. REQ_EXISTS would leave a watch on an absent znode. */
+static enum zk_request_kind
+stored_kind(enum zk_request_kind kind, enum node_kind node)
+{
+	if (kind != REQ_EXISTS || is_constant(node))
+		return kind;
+	return node == NODE_INBOX || node == NODE_DONE_SEG || node == NODE_DEAD_SEG ? REQ_LIST : REQ_GET;
+}
+
+/* key is a buffer of PATH_BUFFER bytes with the path at key + 1. */
+static bool
+write_key(const struct zkq *handle, const struct node *node, char *key)
+{
+	return path_write(handle->root, node, false, key + 1, PATH_BUFFER - 1) > 0;
+}
+
+static struct cache_entry *
+find_entry(const struct zkq *handle, enum zk_request_kind kind, char *key)
+{
+	struct cache_entry *entry;
+
+	key[0] = (char)('0' + kind);
+	HASH_FIND_STR(handle->cache.entries, key, entry);
+	return entry;
+}
+
+static void
+drop_entry(struct cache *cache, struct cache_entry *entry)
+{
+	if (!entry)
+		return;
+	HASH_DEL(cache->entries, entry);
+	if (entry->constant) {
+		DL_DELETE(cache->constants, entry);
+		cache->constant_bytes -= sizeof *entry + entry->len;
+	} else {
+		cache->watch_bytes -= strlen(entry->key);
+	}
+	free(entry->data);
+	free(entry);
+}
+
+static void
+add_entry(struct zkq *handle, enum zk_request_kind kind, char *key, struct cache_entry contents)
+{
+	struct cache *cache = &handle->cache;
+	struct cache_entry *entry = xmalloc(sizeof *entry + strlen(key + 1) + 2);
+
+	drop_entry(cache, find_entry(handle, kind, key));
+	*entry = contents;
+	strcpy(entry->key, key);
+	HASH_ADD_STR(cache->entries, key, entry);
+	if (entry->constant) {
+		DL_APPEND(cache->constants, entry);
+		cache->constant_bytes += sizeof *entry + entry->len;
+	} else {
+		cache->watch_bytes += strlen(key);
+	}
+}
+
+/* Searches the nearest listing above the path. Overwrites the key. */
+static bool
+is_absent(const struct zkq *handle, char *key)
+{
+	for (char *slash; (slash = strrchr(key + 1, '/')) > key + 1;) {
+		*slash = '\0';
+		const struct cache_entry *parent = find_entry(handle, REQ_LIST, key);
+
+		if (parent && !parent->pending)
+			return !memmem(parent->data, parent->len, slash, strlen(slash + 1) + 2);
+	}
+	return false;
+}
+
+bool
+cache_lookup(struct zkq *handle, const struct zk_request *request, struct arena *arena, struct cached_reply *reply)
+{
+	char key[PATH_BUFFER];
+
+	if (!handle->connected || request->kind == REQ_MULTI || request->kind == REQ_SYNC ||
+	    !write_key(handle, &request->node, key))
+		return false;
+	struct cache_entry *entry = find_entry(handle, stored_kind(request->kind, request->node.kind), key);
+	*reply = (struct cached_reply){ .raw.rc = RC_NONODE };
+	if (!entry || entry->pending)
+		return is_absent(handle, key);
+	*reply = (struct cached_reply){ { .stat = entry->stat, .data = entry->data, .len = entry->len },
+		entry->unprotected };
+	if (entry->constant) {
+		DL_DELETE(handle->cache.constants, entry);
+		DL_APPEND(handle->cache.constants, entry);
+	}
+	if (request->kind != REQ_LIST || !arena)
+		return true;
+	const char **names = arena_alloc(arena, (size_t)entry->child_count * sizeof *names), *name = entry->data + 1;
+	for (int i = 0; i < entry->child_count; i++, name += strlen(name) + 1)
+		names[i] = name;
+	reply->raw.children = names;
+	reply->raw.child_count = entry->child_count;
+	return true;
+}
+
+/* ---- requests and replies ---- */
+
+bool
+cache_prepare(const struct zkq *handle, struct zk_request *request)
+{
+	/* Znodes of single tasks must leave room for those that describe the cluster. */
+	const bool of_task = request->node.task.token[0] || request->node.kind == NODE_KEY;
+
+	request->kind = stored_kind(request->kind, request->node.kind);
+	request->record_kind = REC_BYTES;
+	request->watch =
+	    !is_constant(request->node.kind) && handle->cache.watch_bytes < WATCH_BYTES_MAX / (of_task ? 2 : 1);
+	return request->watch || is_constant(request->node.kind);
+}
+
+static void
+send_request(struct zkq *handle, struct zk_request request)
+{
+	request.tag = TAG_CACHE;
+	budget_charge(handle, request.node.kind);
+	link_request(handle->link, &request);
+}
+
+/* Reads a znode for the sake of its watch, unless it has one. */
+static void
+watch_path(struct zkq *handle, enum zk_request_kind kind, char *key)
+{
+	struct zk_request request = { .kind = kind };
+
+	if (find_entry(handle, kind, key) || !path_parse(handle->root, key + 1, &request.node) ||
+	    !cache_prepare(handle, &request))
+		return;
+	add_entry(handle, kind, key, (struct cache_entry){ .pending = true });
+	send_request(handle, request);
+}
+
+static void
+copy_data(struct cache_entry *entry, const struct zk_reply *reply)
+{
+	const struct raw_reply *raw = reply->raw;
+	FILE *out = xcheck(open_memstream(&entry->data, &entry->len));
+
+	if (reply->kind == REQ_LIST)
+		fputc('\0', out);
+	else if (raw->data)
+		fwrite(raw->data, 1, raw->len, out);
+	for (; entry->child_count < raw->child_count; entry->child_count++)
+		fwrite(raw->children[entry->child_count], 1, strlen(raw->children[entry->child_count]) + 1, out);
+	if (fclose(out) != 0)
+		out_of_memory();
+}
+
+void
+cache_store(struct zkq *handle, const struct zk_reply *reply)
+{
+	struct cache *cache = &handle->cache;
+	struct cache_entry entry = {
+		.constant = is_constant(reply->node.kind), .unprotected = reply->unprotected, .stat = reply->stat
+	};
+	char key[PATH_BUFFER];
+
+	if (!write_key(handle, &reply->node, key))
+		return;
+	drop_entry(cache, find_entry(handle, reply->kind, key));
+	if (reply->rc == RC_NONODE) {
+		*strrchr(key + 1, '/') = '\0';
+		watch_path(handle, REQ_LIST, key);
+	}
+	if (reply->rc != RC_OK)
+		return;
+	copy_data(&entry, reply);
+	add_entry(handle, reply->kind, key, entry);
+	while (cache->constant_bytes > CONSTANT_BYTES_MAX)
+		drop_entry(cache, cache->constants);
+	if (!listing_needs_version(reply->node.kind))
+		return;
+	/* The data may have changed between the listing and the request that has set the data watch. */
+	struct cache_entry *listing = find_entry(handle, REQ_LIST, key);
+	if (listing && !listing->pending && listing->stat.mzxid != reply->stat.mzxid)
+		drop_entry(cache, listing);
+	watch_path(handle, REQ_GET, key);
+}
+
+void
+cache_probe(struct zkq *handle)
+{
+	if (!handle->connected || handle->cache.probing || labs(link_wall_ms() - handle->heard_ms) < PROBE_MS)
+		return;
+	handle->cache.probing = true;
+	send_request(handle, (struct zk_request){ .kind = REQ_EXISTS, .node = node_plain(NODE_ROOT) });
+}
+
+/* ---- events ---- */
+
+static void
+invalidate(struct zkq *handle, enum watch_kind kind, const struct node *node)
+{
+	char key[PATH_BUFFER];
+
+	if (!handle->cache.entries || !write_key(handle, node, key))
+		return;
+	if (kind != WATCH_CHILDREN)
+		drop_entry(&handle->cache, find_entry(handle, REQ_GET, key));
+	if (kind != WATCH_CHANGED || listing_needs_version(node->kind))
+		drop_entry(&handle->cache, find_entry(handle, REQ_LIST, key));
+}
+
+bool
+cache_handle_event(struct zkq *handle, const struct core_event *event)
+{
+	const struct zk_reply *reply = event->kind == EV_REPLY ? &event->reply : NULL;
+
+	if (event->kind == EV_CONNECTED || (reply && reply->rc != RC_UNKNOWN && reply->rc != RC_NOTSENT))
+		handle->heard_ms = event->wall_ms;
+	/* Within a session, the server reports the changes that happened while the connection was down. */
+	if (event->kind == EV_CONNECTED && event->session.fresh)
+		cache_free(handle);
+	if (event->kind == EV_WATCH)
+		invalidate(handle, event->watch.kind, &event->watch.node);
+	if (!reply || reply->tag != TAG_CACHE)
+		return event->kind == EV_CONNECTED || event->kind == EV_WATCH;
+	if (reply->kind == REQ_EXISTS) {
+		handle->cache.probing = false;
+		return false;
+	}
+	/* What this watch is for may have changed before it was set. */
+	cache_store(handle, reply);
+	return reply->rc == RC_OK;
+}
+
+void
+cache_free(struct zkq *handle)
+{
+	while (handle->cache.entries)
+		drop_entry(&handle->cache, handle->cache.entries);
+}
