@@ -70,7 +70,7 @@ _zkq_common()
 	case $1 in
 	status | results | simulate | 'cron list' | 'cron import' | 'limit list' | 'queue list' | 'worker list') echo '--output=' ;;
 	esac
-	echo '--quiet --verbose --help --version'
+	echo '--quiet --verbose --help --help-all --version'
 }
 
 # Names that the cluster knows: a column of a list, asked for with the servers and the credential of the command line.

@@ -5,6 +5,7 @@ libbase_a_SOURCES = \
 	%D%/credential.c %D%/credential.h \
 	%D%/duration.c %D%/duration.h \
 	%D%/exit_codes.h \
+	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \
 	%D%/members.c %D%/members.h \

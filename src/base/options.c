@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * options.c: the parser for command lines and configuration files, on top of getopt_long().
+ */
 #include "config.h"
 
 #include "base/options.h"
@@ -14,14 +17,14 @@
 
 #include "base/conf.h"
 #include "base/duration.h"
+#include "base/help.h"
 #include "base/log.h"
 #include "base/size.h"
 #include "base/terminal.h"
 #include "core/util/alloc.h"
 
 #define ROWS_MAX 128   /* options of one program; collect_rows() asserts this */
-#define LONG_BASE 1000 /* getopt's value of row i is LONG_BASE + i */
-#define HELP_COLUMN 28
+#define LONG_BASE 1000 /* getopt_long() returns LONG_BASE + i for the long form of row i */
 #define WHY_SIZE 512
 
 enum value_origin {
@@ -32,27 +35,27 @@ enum value_origin {
 	FROM_OPTION
 };
 
-/* Of the last options_parse(): what each row has, and from where. */
+/* The state of the last options_parse(), with the value and origin of each row. */
 static struct {
-	struct conf conf;  /* texts that rows borrow */
-	struct conf again; /* what options_reload() has read */
+	struct conf conf;  /* owns the strings from files that the variables point to */
+	struct conf again; /* the files as options_reload() last read them */
 	bool reloaded;
-	const char *file; /* OPTION_CONFIG's, or NULL */
-	char *name;       /* of options.named: the operand that getopt was helped over; NULL = none yet */
+	const char *file; /* the argument of --config, or NULL */
+	char *name;       /* the name operand of options.named, once it has been skipped; else NULL */
 	bool name_certain;
 	struct conf_location location;
 	struct origin {
 		enum value_origin from;
-		char *text;         /* in effect; NULL = none, or a flag's */
-		char *where;        /* for people; NULL for presets and options */
-		const char *option; /* of FROM_OPTION: its name */
+		char *text;         /* the effective value; NULL if unset, or for a flag */
+		char *where;        /* "file:line" or the environment variable; NULL for defaults and options */
+		const char *option; /* the long name, if the origin is FROM_OPTION */
 	} origins[ROWS_MAX];
 } last;
 
 void
 option_list_add(struct option_list *list, const char *item)
 {
-	if ((list->count & (list->count - 1)) == 0) /* full: its room is the next power of 2 */
+	if ((list->count & (list->count - 1)) == 0) /* The capacity is the next power of 2, so the array is full. */
 		list->items =
 		    xreallocarray(list->items, list->count > 0 ? 2 * (size_t)list->count : 1, sizeof *list->items);
 	list->items[list->count++] = item;
@@ -65,18 +68,17 @@ option_list_free(struct option_list *list)
 	memset(list, 0, sizeof *list);
 }
 
-/* Whether a table before the one at that index has an option of this name: then that one counts. */
-static bool
-is_hidden(const struct options *options, int table, const char *name)
+const struct option_row *
+options_find(const struct options *options, const char *name)
 {
-	for (int t = 0; t < table; t++)
+	for (int t = 0; t < OPTION_TABLES_MAX && options->tables[t]; t++)
 		for (const struct option_row *row = options->tables[t]; row->name; row++)
 			if (strcmp(row->name, name) == 0)
-				return true;
-	return false;
+				return row;
+	return NULL;
 }
 
-/* The rows of all tables, in order. */
+/* Fills rows from all tables, omitting repeated names, and returns their number. */
 static int
 collect_rows(const struct options *options, const struct option_row *rows[ROWS_MAX])
 {
@@ -84,7 +86,7 @@ collect_rows(const struct options *options, const struct option_row *rows[ROWS_M
 
 	for (int t = 0; t < OPTION_TABLES_MAX && options->tables[t]; t++)
 		for (const struct option_row *row = options->tables[t]; row->name; row++) {
-			if (is_hidden(options, t, row->name))
+			if (options_find(options, row->name) != row)
 				continue;
 			assert(count < ROWS_MAX);
 			rows[count++] = row;
@@ -173,7 +175,10 @@ parse_flag(const char *text, bool *into)
 	return NULL;
 }
 
-/* Returns NULL or what is wrong with text, which is NULL for a flag on a command line. */
+/*
+ * Stores the value in the row's variable. Returns NULL, or why text is invalid. text is NULL for a flag on the command
+ * line.
+ */
 static const char *
 parse_value(const struct option_row *row, const char *text)
 {
@@ -204,13 +209,14 @@ parse_value(const struct option_row *row, const char *text)
 	case OPTION_FORMAT:
 		return log_format_parse(text, row->into) ? NULL : "must be text or json";
 	case OPTION_HELP:
+	case OPTION_HELP_ALL:
 	case OPTION_VERSION:
 		break;
 	}
 	return NULL;
 }
 
-/* parse_value() without an effect. */
+/* Like parse_value(), but does not change the variable. */
 static const char *
 validate_value(const struct option_row *row, const char *text)
 {
@@ -264,17 +270,18 @@ find_row(const struct option_row *const *rows, int count, const char *section, c
 	return -1;
 }
 
-/* A key that no row has: names the nearest that there is. */
+/* Writes the error message for an unknown key to why, and suggests the most similar known key. */
 static void
 report_unknown_key(const struct option_row *const *rows, int count, const struct conf_value *value, char *why,
     size_t size)
 {
-	int nearest = -1, best = (int)strlen(value->key); /* less than half of the letters are to differ */
+	/* Suggest a key only if fewer than half of the letters differ. */
+	int nearest = -1, best = (int)strlen(value->key);
 
 	for (int i = 0; i < count; i++) {
 		if (!rows[i]->section)
 			continue;
-		/* At the same distance, the section's own are nearer. */
+		/* At equal distance, prefer a key of the same section. */
 		int cost = 2 * conf_distance(value->key, rows[i]->name) + !has_section(rows[i], value->section);
 		if (cost < best) {
 			best = cost;
@@ -286,13 +293,13 @@ report_unknown_key(const struct option_row *const *rows, int count, const struct
 	if (nearest < 0 || len < 0 || (size_t)len >= size)
 		return;
 	if (has_section(rows[nearest], value->section))
-		snprintf(why + len, size - (size_t)len, "; is '%s' meant?", rows[nearest]->name);
+		snprintf(why + len, size - (size_t)len, "; did you mean '%s'?", rows[nearest]->name);
 	else
-		snprintf(why + len, size - (size_t)len, "; is '%s' in [%s] meant?", rows[nearest]->name,
+		snprintf(why + len, size - (size_t)len, "; did you mean '%s' in [%s]?", rows[nearest]->name,
 		    rows[nearest]->section);
 }
 
-/* Sections of other programs are theirs to check. */
+/* Validates one line of a file. Sections that belong to other zkq programs are left for those to check. */
 static bool
 check_value(const struct option_row *const *rows, int count, const struct conf_value *value, char *why, size_t size)
 {
@@ -337,7 +344,7 @@ options_directories(void)
 	return (const char *const *)last.location.directories;
 }
 
-/* Reads the files that count and checks all that is in them. */
+/* Reads the configuration files and validates all their values. On failure, writes a message to why. */
 static bool
 read_files(const struct option_row *const *rows, int count, struct conf *conf, char *why, size_t size)
 {
@@ -430,7 +437,7 @@ apply_defaults(const struct options *options, const struct option_row *const *ro
 		} else if (value && is_alternative(rows[i])) {
 			set_origin(i, FROM_ENVIRONMENT, NULL, xstrdup(rows[i]->env_instead));
 		} else if (value) {
-			parse_value(rows[i], value->text); /* read_files() has tried it */
+			parse_value(rows[i], value->text); /* Cannot fail: read_files() has validated the value. */
 			set_origin(i, FROM_FILE, value->text, xasprintf("%s:%d", value->file, value->line));
 		} else if (rows[i]->preset) {
 			why = parse_value(rows[i], rows[i]->preset);
@@ -452,7 +459,7 @@ options_reload(const struct options *options)
 	bool good = read_files(rows, count, &conf, why, sizeof why);
 
 	if (!good)
-		log_error("%s; the configuration stays as it was", why);
+		log_error("%s; keeping the previous configuration", why);
 	for (int i = 0; good && i < count; i++) {
 		struct origin *origin = &last.origins[i];
 		const struct conf_value *value =
@@ -465,17 +472,16 @@ options_reload(const struct options *options)
 		if (!rows[i]->live || (!text && rows[i]->kind != OPTION_TEXT && rows[i]->kind != OPTION_FLAG)) {
 			if (!options->silent)
 				log_warning("configuration: %s = %s needs a restart; until then it is %s",
-				    rows[i]->name, text ? text : "(nothing)",
-				    origin->text ? origin->text : "as built in");
+				    rows[i]->name, text ? text : "(unset)",
+				    origin->text ? origin->text : "the default");
 			continue;
 		}
 		if (!options->silent)
-			log_info("configuration: %s = %s from now on", rows[i]->name, text ? text : "(nothing)");
-		set_origin(i,
-		    value      ? FROM_FILE
-			: text ? FROM_PRESET
-			       : FROM_NOWHERE,
-		    text, value ? xasprintf("%s:%d", value->file, value->line) : NULL);
+			log_info("configuration changed: %s = %s", rows[i]->name, text ? text : "(unset)");
+		if (value)
+			set_origin(i, FROM_FILE, text, xasprintf("%s:%d", value->file, value->line));
+		else
+			set_origin(i, text ? FROM_PRESET : FROM_NOWHERE, text, NULL);
 		if (text)
 			parse_value(rows[i], origin->text);
 		else if (rows[i]->kind == OPTION_FLAG)
@@ -500,7 +506,7 @@ options_file(void)
 }
 
 void
-options_each_named(const char *kind, const char *key, void (*see)(void *context, const char *name, const char *text),
+options_each_named(const char *kind, const char *key, void (*visit)(void *context, const char *name, const char *text),
     void *context)
 {
 	const struct conf *conf = last.reloaded ? &last.again : &last.conf;
@@ -509,26 +515,28 @@ options_each_named(const char *kind, const char *key, void (*see)(void *context,
 		const char *name = conf_name(conf->values[i].section, kind);
 
 		if (name && strcmp(conf->values[i].key, key) == 0)
-			see(context, name, conf->values[i].text);
+			visit(context, name, conf->values[i].text);
 	}
 }
 
 void
-options_each(const struct options *options, option_value_fn *see, void *context)
+options_each(const struct options *options, option_value_fn *visit, void *context)
 {
 	const struct option_row *rows[ROWS_MAX];
 	int count = collect_rows(options, rows);
 
 	for (int i = 0; i < count; i++) {
 		const struct origin *origin = &last.origins[i];
-		const char *text = origin->text ? origin->text : origin->from == FROM_OPTION ? "yes" : NULL;
+		const char *text = origin->text, *from = origin->where;
 
+		if (origin->from == FROM_OPTION) {
+			text = text ? text : "yes";
+			from = "option";
+		} else if (origin->from == FROM_PRESET) {
+			from = "default";
+		}
 		if (rows[i]->section)
-			see(context, rows[i], text,
-			    !text                             ? origin->where
-				: origin->from == FROM_PRESET ? "default"
-				: origin->from == FROM_OPTION ? "option"
-							      : origin->where);
+			visit(context, rows[i], text, from);
 	}
 }
 
@@ -548,7 +556,7 @@ print_value(void *context, const struct option_row *row, const char *text, const
 		effective->section = row->section;
 	}
 	if (!text) {
-		fprintf(out, from ? "; %s is not used: %s goes before\n" : "; %s is not set\n", row->name, from);
+		fprintf(out, from ? "; %s is overridden by %s\n" : "; %s is not set\n", row->name, from);
 		return;
 	}
 	fprintf(out, "%s = ", row->name);
@@ -614,20 +622,24 @@ options_free_arguments(char **list)
 
 /* ---- command lines ---- */
 
-/* What other tools call so, and we do not. It is no abbreviation of ours either: "--on x" is not --on-lost. */
+/*
+ * Prints an error and returns true if name is a known option of another tool. Such a name must not be taken as an
+ * abbreviation: a user who types "--on x" does not mean --on-lost.
+ */
 static bool
 reject_foreign_option(const struct options *options, const char *dashes, const char *name, size_t len)
 {
 	char wanted[64];
 
 	snprintf(wanted, sizeof wanted, "%.*s", (int)len, name);
-	const char *hint = (len == 1) == !dashes[1] ? find_hint(options, wanted) : NULL; /* letters are no long names */
+	/* Single letters match only after one dash. */
+	const char *hint = (len == 1) == !dashes[1] ? find_hint(options, wanted) : NULL;
 	return hint && options_error(options, "there is no option '%s%s': %s", dashes, wanted, hint);
 }
 
 /*
- * Of a long option that there is not, or a letter: what the hints say, else the names that it begins, else the nearest
- * one.
+ * Prints the error for an unknown option, with a hint for users of other tools, the options that it could abbreviate,
+ * or the most similar option.
  */
 static int
 reject_unknown_option(const struct options *options, const struct option_row *const *rows, int count,
@@ -648,13 +660,14 @@ reject_unknown_option(const struct options *options, const struct option_row *co
 		snprintf(several + used, sizeof several - used, "%s--%s", begun++ ? " or " : "", rows[i]->name);
 	}
 	if (begun > 1)
-		return options_error(options, "option '%s%s' may be %s: write more of it", dashes, wanted, several);
+		return options_error(options, "option '%s%s' is ambiguous: %s", dashes, wanted, several);
 	if (nearest.name[0])
-		return options_error(options, "unknown option '%s%s' (is '--%s' meant?)", dashes, wanted, nearest.name);
+		return options_error(options, "unknown option '%s%s' (did you mean '--%s'?)", dashes, wanted,
+		    nearest.name);
 	return options_error(options, "unknown option '%s%.*s'", dashes, (int)len, name);
 }
 
-/* "-name x" is "-n ame" followed by a command x, and nobody means that. */
+/* Rejects a long option with one dash. getopt would read "-name x" as "-n ame" and the command x. */
 static bool
 reject_single_dash(const struct options *options, const struct option_row *const *rows, int count, const char *word)
 {
@@ -664,7 +677,7 @@ reject_single_dash(const struct options *options, const struct option_row *const
 		return options_error(options, "there is no option '%s': %s", word, hint) != 0;
 	for (int i = 0; i < count; i++)
 		if (word[0] == '-' && strcmp(rows[i]->name, word + 1) == 0)
-			return options_error(options, "unknown option '%s' (is '-%s' meant?)", word, word) != 0;
+			return options_error(options, "unknown option '%s' (did you mean '-%s'?)", word, word) != 0;
 	return false;
 }
 
@@ -677,7 +690,7 @@ row_of(const struct option_row *const *rows, int count, int letter)
 	return NULL;
 }
 
-/* What getopt_long() could not read: an option of the first word, or the letter optopt in it. */
+/* Prints the error after getopt_long() has failed on words[0], or on the letter optopt in it. */
 static int
 report_getopt_error(const struct options *options, const struct option_row *const *rows, int count, int result,
     char *const *words)
@@ -696,28 +709,33 @@ report_getopt_error(const struct options *options, const struct option_row *cons
 		return options_error(options, "option '--%s' takes no argument", row->name);
 	if (is_long)
 		return reject_unknown_option(options, rows, count, "--", words[0] + 2, strcspn(words[0] + 2, "="));
-	/* In the middle of a word getopt_long() still points to it. */
+	/* After an error in the middle of a word, optind has not advanced, so check both words. */
 	for (int i = 0; i < 2 && words[i]; i++)
 		if (reject_single_dash(options, rows, count, words[i]))
 			return OPTIONS_WRONG;
 	return reject_unknown_option(options, rows, count, "-", letter, 1);
 }
 
-/* Of an option whose argument may be missing, and was not attached: the next word is it when it can be nothing else. */
+/*
+ * Returns the value of an optional argument that was not attached: the next word if that is a duration, or else the
+ * row's default.
+ */
 static char *
 missing_argument(const struct option_row *row, int argc, char **argv)
 {
 	char *next = optind < argc ? argv[optind] : NULL;
 	int64_t ms;
 
-	/* "5", "1h30m"; not what only begins like a time. */
 	if (!next || row->kind != OPTION_TIME || duration_parse(next, &ms))
 		return (char *)row->bare;
 	optind++;
 	return next;
 }
 
-/* The next option: index of its row, -1 at the end, -2 when it cannot be read; then *result is getopt's. */
+/*
+ * Returns the row index of the next option, -1 at the end, or -2 after an error. *result is the result of
+ * getopt_long().
+ */
 static int
 next_option(const struct options *options, const struct option_row *const *rows, int count, int argc, char **argv,
     const char *shorts, const struct option *longs, int *result)
@@ -742,15 +760,24 @@ next_option(const struct options *options, const struct option_row *const *rows,
 	return chosen;
 }
 
+static bool
+prints_and_exits(const struct option_row *row)
+{
+	return row->kind == OPTION_HELP || row->kind == OPTION_HELP_ALL || row->kind == OPTION_VERSION;
+}
+
 static void
 restart_getopt(void)
 {
-	optind = 0; /* glibc: begin anew */
+	optind = 0; /* 0 makes glibc reinitialize its state. */
 	opterr = 0;
 	last.name = NULL;
 }
 
-/* Finds out which files count, and reads them. Help and version do not depend on them. 0, or a negative result. */
+/*
+ * Scans the command line for --config and reads the configuration files, unless help or the version is requested.
+ * Returns 0 or OPTIONS_WRONG_FILE.
+ */
 static int
 load_files(const struct options *options, const struct option_row *const *rows, int count, int argc, char **argv,
     const char *shorts, const struct option *longs)
@@ -769,12 +796,12 @@ load_files(const struct options *options, const struct option_row *const *rows, 
 		if (i == config) {
 			last.file = optarg;
 			spelling = result;
-		} else if (rows[i]->kind == OPTION_HELP || rows[i]->kind == OPTION_VERSION) {
+		} else if (prints_and_exits(rows[i])) {
 			return 0;
 		}
 	}
 	if (i == -2)
-		return 0; /* to be told of in its turn */
+		return 0; /* The main pass reports the usage error. */
 	if (last.file && !*last.file)
 		last.file = NULL;
 	conf_locate(&last.location, last.file, options->service);
@@ -797,7 +824,7 @@ report_bad_argument(const struct options *options, const struct option_row *row,
 	return options_error(options, "option '--%s': '%s': %s", row->name, optarg, text);
 }
 
-/* "limit=10" in place of "--limit=10", where no words of a command may stand. */
+/* Prints an error and returns true if an operand such as "limit=10" looks like an option without dashes. */
 static bool
 check_operands(const struct options *options, const struct option_row *const *rows, int count, char *const *operands)
 {
@@ -806,7 +833,7 @@ check_operands(const struct options *options, const struct option_row *const *ro
 			const size_t len = strlen(rows[i]->name);
 
 			if (rows[i]->argument && strncmp(*operands, rows[i]->name, len) == 0 && (*operands)[len] == '=')
-				return options_error(options, "'%s' is no option (is '--%s' meant?)", *operands,
+				return options_error(options, "'%s' is not an option (did you mean '--%s'?)", *operands,
 					   *operands) != 0;
 		}
 	return false;
@@ -827,9 +854,8 @@ options_parse(const struct options *options, int argc, char **argv)
 	shorts[used++] = ':';
 	for (int i = 0; i < count; i++) {
 		longs[i].name = rows[i]->name;
-		longs[i].has_arg = rows[i]->bare ? optional_argument
-		    : rows[i]->argument          ? required_argument
-						 : no_argument;
+		if (rows[i]->argument)
+			longs[i].has_arg = rows[i]->bare ? optional_argument : required_argument;
 		longs[i].val = LONG_BASE + i;
 		if (rows[i]->letter) {
 			shorts[used++] = rows[i]->letter;
@@ -872,7 +898,10 @@ options_parse(const struct options *options, int argc, char **argv)
 			return OPTIONS_WRONG;
 		switch (row->kind) {
 		case OPTION_HELP:
-			options_help(options, stdout);
+			help_print(options, stdout);
+			return OPTIONS_DONE;
+		case OPTION_HELP_ALL:
+			help_print_all(options, stdout);
 			return OPTIONS_DONE;
 		case OPTION_VERSION:
 			printf("%s (zkq) %s\nLicence: Apache-2.0\n", options->program, options->version);
@@ -881,8 +910,8 @@ options_parse(const struct options *options, int argc, char **argv)
 			break;
 		}
 		if (row->once && last.origins[chosen].from == FROM_OPTION)
-			return options_error(options, "option '--%s' is there twice, and takes one value: --%s=%s",
-			    row->name, row->name, row->argument);
+			return options_error(options, "option '--%s' may be given only once: --%s=%s", row->name,
+			    row->name, row->argument);
 		const char *why = parse_value(row, optarg);
 		if (why)
 			return report_bad_argument(options, row, result, why);
@@ -892,62 +921,4 @@ options_parse(const struct options *options, int argc, char **argv)
 		last.origins[chosen].option = row->name;
 		free(text);
 	}
-}
-
-/* "  -n, --name=TEXT          help", the help's later lines below its first. */
-static void
-print_row(const struct option_row *row, FILE *out)
-{
-	char left[64], letter[8] = "    ";
-
-	if (row->letter)
-		snprintf(letter, sizeof letter, "-%c, ", row->letter);
-	snprintf(left, sizeof left, row->bare ? "  %s--%s[%s%s]" : "  %s--%s%s%s", letter, row->name,
-	    row->argument ? "=" : "", row->argument ? row->argument : "");
-	fprintf(out, "%-*s", HELP_COLUMN - 2, left);
-	if (strlen(left) > HELP_COLUMN - 2)
-		fprintf(out, "\n%*s", HELP_COLUMN, "");
-	else
-		fputs("  ", out);
-	for (const char *p = row->help; *p; p++) {
-		putc(*p, out);
-		if (*p == '\n')
-			fprintf(out, "%*s", HELP_COLUMN, "");
-	}
-	if (row->env && row->preset)
-		fprintf(out, " (%s, else %s)", row->env, row->preset);
-	else if (row->env)
-		fprintf(out, " (%s)", row->env);
-	else if (row->preset)
-		fprintf(out, " (%s)", row->preset);
-	putc('\n', out);
-}
-
-void
-options_help(const struct options *options, FILE *out)
-{
-	const char *separator = "Usage: ";
-
-	for (const char *line = options->usage; *line;) {
-		size_t len = strcspn(line, "\n");
-
-		fprintf(out, "%s%.*s\n", separator, (int)len, line);
-		separator = "       ";
-		line += len;
-		if (*line)
-			line++;
-	}
-	fprintf(out, "%s\n", options->about);
-	for (int t = 0; t < OPTION_TABLES_MAX && options->tables[t]; t++) {
-		if (!options->tables[t]->name)
-			continue;
-		fprintf(out, "\n%s\n", options->titles[t] ? options->titles[t] : "Options:");
-		for (const struct option_row *row = options->tables[t]; row->name; row++)
-			if (!is_hidden(options, t, row->name) &&
-			    (!options->refused || strcmp(row->name, options->refused) != 0))
-				print_row(row, out);
-	}
-	if (options->notes)
-		fprintf(out, "\n%s\n", options->notes);
-	fprintf(out, "\nManual: %s\n", options->manual);
 }

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * options.h: command lines and configuration. One row per option gives parsing, default, environment variable, range,
- * help, and its key in configuration files.
+ * options.h: parses command lines and configuration files. One table row defines an option's syntax, default,
+ * environment variable, range, help text and configuration key.
  *
- * POSIX order: options end at the first word that is none, or after "--"; programs that run no command of the user's
- * may allow options after operands. Long options may be abbreviated and take "=". Values are taken in this order:
- * option, environment, user's file, system's file, default. Files are read by programs with a row of OPTION_CONFIG.
+ * Options end at the first operand or after "--", as in POSIX. Programs that do not run a user's command may also
+ * accept options after operands. Long options may be abbreviated. The sources of a value, in order of precedence, are
+ * the command line, the environment, the user's file, the system's file and the default. Files are read only by
+ * programs that have an OPTION_CONFIG row.
+ *
+ * The module keeps the result of the last options_parse() in static storage, so it is not thread-safe.
  */
 #pragma once
 
@@ -14,136 +17,150 @@
 #include <stdio.h>
 
 enum option_kind {
-	OPTION_FLAG,    /* bool: set to true */
-	OPTION_TEXT,    /* const char *: borrowed from argv or the environment */
-	OPTION_LIST,    /* struct option_list: each use appends, the first of a configuration file's */
-	OPTION_NUMBER,  /* int, min to max */
-	OPTION_TIME,    /* int64_t milliseconds, min to max when max > 0 */
-	OPTION_SIZE,    /* uint64_t bytes, min to max when max > 0 */
-	OPTION_COLOR,   /* enum color_when: auto, always, never */
-	OPTION_LEVEL,   /* enum log_level: error, warning, info, debug */
-	OPTION_FORMAT,  /* enum log_format: text, json */
-	OPTION_CONFIG,  /* const char *: the only configuration file to read; NULL = the user's and the system's */
-	OPTION_HELP,    /* prints the help */
-	OPTION_VERSION, /* prints the version */
+	OPTION_FLAG,     /* bool: set to true */
+	OPTION_TEXT,     /* const char *: borrowed from argv or the environment */
+	OPTION_LIST,     /* struct option_list: each use appends to the value from the configuration file */
+	OPTION_NUMBER,   /* int, min to max */
+	OPTION_TIME,     /* int64_t milliseconds, min to max when max > 0 */
+	OPTION_SIZE,     /* uint64_t bytes, min to max when max > 0 */
+	OPTION_COLOR,    /* enum color_when: auto, always, never */
+	OPTION_LEVEL,    /* enum log_level: error, warning, info, debug */
+	OPTION_FORMAT,   /* enum log_format: text, json */
+	OPTION_CONFIG,   /* const char *: the only configuration file to read; NULL = the user's and the system's */
+	OPTION_HELP,     /* prints the short help */
+	OPTION_HELP_ALL, /* prints the complete help */
+	OPTION_VERSION,  /* prints the version */
 };
 
 struct option_list {
-	const char **items; /* count strings, borrowed; items itself belongs to the list */
+	const char **items; /* The array belongs to the list; the strings are borrowed. */
 	int count;
 };
 
 struct option_row {
-	char letter;          /* 0 = none */
-	const char *name;     /* NULL ends a table */
-	const char *argument; /* "TIME"; NULL = takes none */
+	char letter;          /* the short option; 0 = none */
+	const char *name;     /* the long option; NULL ends a table */
+	const char *argument; /* the placeholder in the help, such as "TIME"; NULL = no argument */
 	/*
-	 * of a TIME: what the option stands for without its argument; a word that follows is taken for it when it is a
-	 * time in every letter, as "5" or "1h30m". NULL = it must have one
+	 * If not NULL, the argument is optional, and this is its value when it is omitted. For OPTION_TIME, the next
+	 * word is used as the argument if it is a valid duration, such as "5" or "1h30m".
 	 */
 	const char *bare;
 	enum option_kind kind;
-	void *into;         /* of the kind's type; NULL for HELP, VERSION */
-	const char *preset; /* default, in the form of an argument; NULL = leave *into as it is */
+	void *into;         /* the variable to set, of the type listed for the kind; NULL for help and version */
+	const char *preset; /* the default, written like an argument; NULL = *into is left unchanged */
 	const char *env;    /* environment variable, or NULL */
-	/* the variable that has the same in another form: when it is set, files are not asked; or NULL */
+	/* If this environment variable is set, the value in configuration files is ignored. May be NULL. */
 	const char *env_instead;
 	int64_t min, max;
-	const char *help; /* one or more lines; the default is added from preset */
-	bool once; /* what it names is chosen: a second one is refused, where the later of other options counts */
-	const char *section; /* of configuration files, where name is the key; NULL = not to be had there */
-	bool live;           /* options_reload() changes it; not for LIST. A TEXT is valid until the next call */
-	/* the key may also stand in sections [EACH NAME], for that one: options_each_named(); or NULL */
+	const char *help;    /* The description for the help, which wraps it and appends the default. */
+	bool once;           /* Repeating the option is an error. Otherwise, the last occurrence wins. */
+	const char *section; /* the section of zkq.conf in which name is a key; NULL = command line only */
+	bool live; /* options_reload() applies changes. Not for lists. A text is valid until the next reload. */
+	/* If not NULL, the key may also appear in sections named [EACH NAME]; see options_each_named(). */
 	const char *each;
-	/* for TEXT, LIST and TIME: NULL, or a static phrase: what is wrong; may be NULL */
+	/* Validates a text, list item or time. Returns NULL, or a static description of the error. May be NULL. */
 	const char *(*check)(const char *text);
 };
 
-/* An option that other tools have and we have not, or call otherwise. */
+/* A hint for users who type an option of another tool. */
 struct option_hint {
 	/*
 	 * Long names, letters, and groups of letters with their dash: "partition p -it". NULL ends a list. If the
 	 * program has the letter itself, the hint is shown when the argument is invalid.
 	 */
 	const char *names;
-	const char *text; /* what to do instead: "--queue names it" */
+	const char *text; /* the equivalent in zkq, such as "use --queue" */
 };
 
 #define OPTION_TABLES_MAX 6
 
 struct options {
-	const char *program; /* "zkq-submit": begins every message */
-	const char *call;    /* "zkq submit": how to ask for help */
-	const char *usage;   /* lines after "Usage: ", without the options' meaning; "\n" between them */
-	const char *about;   /* what the program does, for --help */
-	const char *notes;   /* after the options, may be NULL */
-	const char *manual;  /* "zkq-submit(1)" */
+	const char *program;  /* the prefix of every message: "zkq-submit" */
+	const char *call;     /* the command as the user types it: "zkq submit" */
+	const char *usage;    /* the forms of the command line, separated by newlines */
+	const char *about;    /* what the program does, as a phrase without a capital or a period */
+	const char *notes;    /* a paragraph after the options in --help-all; may be NULL */
+	const char *manual;   /* "zkq-submit(1)" */
+	const char *examples; /* command lines, separated by newlines; may be NULL */
+	/*
+	 * The options that --help shows, as lines of a heading and long names: "Task: name queue\nJob: array".
+	 * NULL selects the whole first table.
+	 */
+	const char *everyday;
 	const char *version;
 	bool anywhere; /* options may follow operands */
-	bool named;    /* ... or only the first one, a name */
-	/* the program's own first; NULL-terminated when shorter. Of two rows with the same name the first counts */
+	bool named;    /* Options may follow the first operand, which is a name. */
+	/* The program's own table comes first, and NULL ends the array. If names repeat, the first row wins. */
 	const struct option_row *tables[OPTION_TABLES_MAX];
 	const char *titles[OPTION_TABLES_MAX]; /* heading of each table in the help; may be NULL */
-	/* an option that the program takes only to say better why not: not in the help; may be NULL */
+	/* An option that is hidden from the help and accepted only to give a better error. May be NULL. */
 	const char *refused;
 	const struct option_hint *hints;         /* may be NULL */
 	const struct option_hint *more_hints;    /* a second list; may be NULL */
-	void (*wrong)(const char *message);      /* told of each usage error after it was printed; may be NULL */
-	void (*wrong_file)(const char *message); /* the same for configuration files */
+	void (*wrong)(const char *message);      /* Called after a usage error was printed. May be NULL. */
+	void (*wrong_file)(const char *message); /* Called after a configuration error was printed. May be NULL. */
 	bool without_files;                      /* read no configuration */
-	bool silent; /* options_reload() says only what is wrong: another process says what has changed */
-	/* started by root it heeds only the system's files, not those in root's home, and none that others can write */
+	bool silent; /* options_reload() logs only errors, because another process logs the changes. */
+	/* When run as root, ignore files in root's home directory, and refuse files that other users can write. */
 	bool service;
 };
 
 enum {
 	OPTIONS_DONE = -1,       /* help or version was printed: exit 0 */
-	OPTIONS_WRONG = -2,      /* a message was printed: exit EXIT_USAGE */
-	OPTIONS_WRONG_FILE = -3, /* a configuration file cannot be used, a message was printed: exit EXIT_CONFIG */
+	OPTIONS_WRONG = -2,      /* a usage error was printed: exit with EXIT_USAGE */
+	OPTIONS_WRONG_FILE = -3, /* a configuration error was printed: exit with EXIT_CONFIG */
 };
 
-/* Presets, files, environment, then the command line. Returns the index of the first operand in argv (which is
- * reordered when options may be anywhere), OPTIONS_DONE or OPTIONS_WRONG... argv[0] is not looked at. Texts from files
- * live until the next call. One program is parsed at a time: the functions below speak of the last call. */
+/*
+ * Sets the variables of all rows from defaults, files, the environment and the command line. argv[0] is ignored, and
+ * argv is reordered if options may follow operands. Returns the index of the first operand, or one of the negative
+ * values above. Strings from files are valid until the next call. The functions below refer to the last call.
+ */
 int options_parse(const struct options *options, int argc, char **argv);
 /*
  * For options.named: whether the first operand is certainly the name, because it was the first word or "--" followed
  * it. Otherwise the user may have forgotten the name.
  */
 bool options_name_is_certain(void);
-/* Whether the command line had the option. */
+/* Returns whether the option with this long name was on the command line. */
 bool options_given(const char *name);
 /*
- * Where the configuration files of the last options_parse() are looked for, the user's directory first;
- * NULL-terminated, and empty when the program reads none. For what lies beside them; valid until the next call.
+ * Returns the directories that were searched for configuration files, the user's first. The array ends with NULL, is
+ * empty if the program reads no files, and is valid until the next options_parse().
  */
 const char *const *options_directories(void);
 /*
- * Reads the files again, and logs. When anything in them is wrong, nothing changes and false is returned. Else rows
- * that are live take their new values; others that would change are said to need a restart.
+ * Rereads the configuration files and logs the changes. Rows marked live get their new values; for other changed rows,
+ * a warning asks for a restart. If a file is invalid, nothing changes and the result is false.
  */
 bool options_reload(const struct options *options);
-/* text: the value that is in effect; from: "default", "option", the environment variable, or "file:line". text NULL:
- * not set, and from is NULL, or the environment variable in place of which a file would have set it. */
+/*
+ * Receives the effective value of a setting. from is "default", "option", the name of an environment variable, or
+ * "file:line". If the setting has no value, text is NULL, and from is NULL or the variable that overrides the file.
+ */
 typedef void option_value_fn(void *context, const struct option_row *row, const char *text, const char *from);
-/* One call for each row with a section, in order of the tables. */
-void options_each(const struct options *options, option_value_fn *see, void *context);
-/* The configuration file to write settings to: the only one that is read, or the system's. */
+/* Calls visit for each row that has a section, in table order. */
+void options_each(const struct options *options, option_value_fn *visit, void *context);
+/* Returns the file to write settings to: the one given with --config, or else the system's. */
 const char *options_file(void);
 /*
- * Calls see for each section [KIND NAME] that has the key, in the order of the files: the last one of a name counts.
- * Its text is valid until the next options_reload().
+ * Calls visit for each section [KIND NAME] that contains the key, in file order, so the last call for a name has the
+ * effective value. The text is valid until the next options_reload().
  */
 void options_each_named(const char *kind, const char *key,
-    void (*see)(void *context, const char *name, const char *text), void *context);
-/* Prints what is in effect, in the form of a configuration file, and where each value comes from. */
+    void (*visit)(void *context, const char *name, const char *text), void *context);
+/* Prints the effective settings in the format of a configuration file, each with its origin. */
 void options_print_effective(const struct options *options, FILE *out);
-/* argv with what files said put in as options, for another process of this program. The list belongs to the caller; its
- * new strings, too, but they are never freed one by one: see options_free_arguments(). */
+/*
+ * Returns a copy of argv with the settings from files inserted as options, for starting another process of this
+ * program. Sets *count to its length. Free it with options_free_arguments().
+ */
 char **options_arguments(const struct options *options, int argc, char **argv, int *count);
 void options_free_arguments(char **list);
-void options_help(const struct options *options, FILE *out);
-/* Prints "program: message; where to find help"; returns OPTIONS_WRONG. */
+/* Returns the first row with this long name, or NULL. */
+const struct option_row *options_find(const struct options *options, const char *name);
+/* Prints a usage error that refers to --help, and returns OPTIONS_WRONG. */
 int options_error(const struct options *options, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 void option_list_add(struct option_list *list, const char *item);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq: one program with many commands. "zkq submit" and a link named zkq-submit are the same. */
+/*
+ * main.c: finds the command of the zkq program and runs it. A link named zkq-submit behaves like "zkq submit".
+ */
 #include "config.h"
 
 #include <locale.h>
@@ -16,7 +18,7 @@
 #include "cli/common/output_stream.h"
 #include "core/util/alloc.h"
 
-/* In the order in which the help lists them. */
+/* The commands, in the order of --help-all. */
 /* clang-format off */
 #define EACH_COMMAND(X) \
 	X(submit) X(run) X(status) X(show) X(explain) X(logs) X(get) \
@@ -41,26 +43,51 @@ static const struct command *const commands[] = { EACH_COMMAND(LIST) };
 
 #define COMMANDS ((int)(sizeof commands / sizeof commands[0]))
 
+/* tests/lint/options checks that this text names every command, and that it fits on a screen. */
 static void
 print_help(FILE *out)
 {
 	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
-	      "       zkq --check-config [-c FILE]\n"
-	      "       zkq help COMMAND\n"
-	      "A job dispatcher on Apache ZooKeeper: run commands on many machines.\n"
+	      "Run commands on many machines, with Apache ZooKeeper as the only service.\n"
 	      "\n"
-	      "Commands:\n",
-	    out);
-	for (int i = 0; i < COMMANDS; i++)
-		fprintf(out, "  %-15s%s\n", commands[i]->name, commands[i]->about);
-	fputs("\n"
-	      "A first try, with nothing to configure:  zkq dev -- zkq run -- uname -a\n"
+	      "Run:      run       run a command on a worker and show its output\n"
+	      "          submit    submit a task or job, and print its id\n"
+	      "          cron      run commands on a schedule\n"
+	      "Inspect:  status    list tasks\n"
+	      "          logs      show the output of a task\n"
+	      "          explain   explain why a task is waiting, and what to do\n"
+	      "          web       serve the web console and the HTTP API\n"
+	      "Control:  cancel    cancel waiting or running tasks\n"
+	      "          retry     submit failed tasks again\n"
+	      "Operate:  worker    list, drain and resume workers\n"
+	      "          queue     list, create, pause and configure queues\n"
+	      "          doctor    diagnose problems of the cluster and suggest fixes\n"
+	      "Also:     show wait get results update hold release migrate discard\n"
+	      "          limit notify ping admin audit bench simulate dev\n"
 	      "\n"
-	      "Manual: zkq(1), zkq(7)\n",
+	      "Examples:\n"
+	      "  zkq dev -- zkq run -- uname -a     (starts a private cluster to try zkq)\n"
+	      "  zkq submit ./job.sh && zkq logs -f last\n"
+	      "\n"
+	      "More: zkq help COMMAND, zkq --help-all. Manual: zkq(1), zkq(7)\n",
 	    out);
 }
 
-/* Whether name is word, or a group that begins with word ("queue pause"). */
+static void
+print_all_commands(void)
+{
+	fputs("Usage: zkq COMMAND [OPTIONS] [ARGUMENTS]\n"
+	      "       zkq --check-config [-c FILE]\n"
+	      "       zkq help COMMAND\n"
+	      "\n"
+	      "Commands:\n",
+	    stdout);
+	for (int i = 0; i < COMMANDS; i++)
+		printf("  %-15s%s\n", commands[i]->name, commands[i]->about);
+	fputs("\nManual: zkq(1), zkq(7)\n", stdout);
+}
+
+/* Returns whether word is the command name, or its first word, as "queue" is for "queue pause". */
 static bool
 begins_with(const char *name, const char *word)
 {
@@ -69,8 +96,11 @@ begins_with(const char *name, const char *word)
 	return strncmp(name, word, len) == 0 && (name[len] == '\0' || name[len] == ' ');
 }
 
-/* The command that word and, in a group, the word after it name; *words tells how many. A group without a second word
- * is its list. NULL when there is none; *group tells whether word at least is a group. */
+/*
+ * Looks up the command that is named by word and, for a group such as "queue", by next. A group without a subcommand
+ * means its "list" command. Returns NULL if there is no match. Sets *words to the number of words used, and *group to
+ * whether word names a group.
+ */
 static const struct command *
 find_command(const char *word, const char *next, int *words, bool *group)
 {
@@ -99,7 +129,7 @@ find_command(const char *word, const char *next, int *words, bool *group)
 	return list;
 }
 
-/* The second words of a group: "list, show, create". */
+/* Writes the subcommands of a group to text: "list, show, create". */
 static void
 group_words(const char *word, char *text, size_t size)
 {
@@ -130,10 +160,10 @@ print_group_help(const char *word)
 	for (int i = 0; i < COMMANDS; i++)
 		if (begins_with(commands[i]->name, word))
 			printf("  %-15s%s\n", commands[i]->name, commands[i]->about);
-	printf("\nOptions of one:  zkq help %s COMMAND\n\nManual: zkq-%s(1)\n", word, word);
+	printf("\nMore: zkq help %s COMMAND. Manual: zkq-%s(1)\n", word, word);
 }
 
-/* What other tools call it. Words of groups stand behind a space: there is no command of that name then. */
+/* The names that other tools use for our commands. Rows that start with a space apply to subcommands. */
 static const struct {
 	const char *names, *meant;
 } others[] = {
@@ -168,7 +198,7 @@ static const struct {
 	{ " evict", " drain --mode=kill --then=exit" },
 };
 
-/* The name of the command, or the second word of the group's, that is meant by wanted; "" = none is near. */
+/* Returns the command, or the subcommand of group, that the user probably meant by wanted; "" if none is similar. */
 static const char *
 suggest_command(const char *wanted, const char *group, struct nearest *nearest)
 {
@@ -250,10 +280,11 @@ report_unknown_command(const char *word, const char *next, bool group)
 		      "'zkq cron show --count=N NAME' the next runs of one\n",
 		    stderr);
 	else if (*meant)
-		fprintf(stderr, "zkq: no command '%s'; is 'zkq %s%s%s' meant? All there are: zkq %s%s--help\n", safe,
+		fprintf(stderr, "zkq: no command '%s'; did you mean 'zkq %s%s%s'? See zkq %s%s--help\n", safe,
 		    group ? word : "", group ? " " : "", meant, group ? word : "", group ? " " : "");
 	else if (group)
-		fprintf(stderr, "zkq: no command '%s': there are %s; try 'zkq %s --help'\n", safe, words, word);
+		fprintf(stderr, "zkq: no command '%s'; the subcommands are %s; try 'zkq %s --help'\n", safe, words,
+		    word);
 	else
 		fprintf(stderr, "zkq: no command '%s'; try 'zkq --help'\n", safe);
 	return EXIT_USAGE;
@@ -265,7 +296,7 @@ asks_for_help(const char *word)
 	return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
-/* "zkq queue" is its list; to a person it says what else there is. */
+/* A bare group such as "zkq queue" runs its list command. On a terminal, also mention the other subcommands. */
 static void
 hint_group(const char *word)
 {
@@ -274,10 +305,10 @@ hint_group(const char *word)
 	group_words(word, words, sizeof words);
 	fflush(stdout);
 	if (has_subcommands(word) && isatty(STDOUT_FILENO) && isatty(STDERR_FILENO))
-		fprintf(stderr, "zkq: zkq %s knows %s; zkq %s --help tells more\n", word, words, word);
+		fprintf(stderr, "zkq: subcommands of '%s': %s; see 'zkq %s --help'\n", word, words, word);
 }
 
-/* zkq --check-config: no command, but all the options that configuration files may have. */
+/* zkq --check-config is parsed like a command, so that it validates every key of the configuration files. */
 static bool check_config;
 
 static const struct option_row check_options[] = {
@@ -300,15 +331,17 @@ cmd_check(int argc, char **argv)
 static const struct command command_check = {
 	.name = "--check-config",
 	.program = "zkq",
-	.about = "Check the configuration.",
+	.about = "validate and print the configuration",
 	.usage = "zkq --check-config [OPTIONS]",
+	.everyday = "Options: config json",
+	.examples = "zkq --check-config",
 	.manual = "zkq(1), zkq.conf(5)",
 	.runs = true,
 	.options = check_options,
 	.run = cmd_check,
 };
 
-/* Each command and its options, one a line, for checks of the manual and for completion. */
+/* Prints one line for each option of each command, for the checks in tests/lint. */
 static void
 print_options(void)
 {
@@ -348,7 +381,7 @@ run_help(int argc, char **argv)
 	return EXIT_OK;
 }
 
-/* argv: words after the program's name. */
+/* argv holds the arguments after the program name. */
 static int
 dispatch_command(int argc, char **argv)
 {
@@ -365,12 +398,17 @@ dispatch_command(int argc, char **argv)
 	}
 	if (asks_for_help(argv[0]))
 		return run_help(0, NULL);
+	if (strcmp(argv[0], "--help-all") == 0) {
+		print_all_commands();
+		return EXIT_OK;
+	}
 	if (strcmp(argv[0], "help") == 0)
 		return run_help(argc - 1, argv + 1);
 	if (strncmp(argv[0], "--c", 3) == 0 || strncmp(argv[0], "-c", 2) == 0)
 		return cli_run(&command_check, argc + 1, argv - 1);
 	const struct command *command = find_command(argv[0], argv[1], &words, &group);
-	if (group && argc > 1 && has_subcommands(argv[0]) && asks_for_help(argv[1]))
+	if (group && argc > 1 && has_subcommands(argv[0]) &&
+	    (asks_for_help(argv[1]) || strcmp(argv[1], "--help-all") == 0))
 		return run_help(1, argv);
 	if (!command) {
 		command = find_alias(argv[0], argv[1], group);

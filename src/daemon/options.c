@@ -63,7 +63,7 @@ const struct option_row daemon_zk_rows[] = {
 	    .env = "ZKQ_ROOT",
 	    .section = "zookeeper",
 	    .check = check_root,
-	    .help = "root of the tree" },
+	    .help = "root znode" },
 	{ .name = "auth-file",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
@@ -108,7 +108,8 @@ const struct option_row daemon_common_rows[] = {
 	    .into = &wanted.quiet,
 	    .help = "log warnings and errors only" },
 	{ .letter = 'v', .name = "verbose", .kind = OPTION_FLAG, .into = &wanted.verbose, .help = "log more" },
-	{ .name = "help", .kind = OPTION_HELP, .help = "print this help and exit" },
+	{ .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
+	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
 	{ .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
 	{ 0 },
 };

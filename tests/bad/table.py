@@ -49,7 +49,7 @@ Task("bytes that are not UTF-8", b'{"argv":["\xff"]}', "not JSON: unable to deco
 Task("overlong UTF-8", b'{"argv":["\xc0\xaf"]}', "not JSON: unable to decode byte 0xc0")
 Task("a surrogate as UTF-8", b'{"argv":["\xed\xa0\x80"]}', "not JSON: unable to decode byte 0xed")
 Task("half a surrogate pair", '{"argv":["\\ud800"]}', "not JSON: invalid Unicode")
-Task("NUL behind it", VALID.encode() + b"\0", "holds a NUL byte", inbox_why="not JSON: a NUL byte")
+Task("NUL behind it", VALID.encode() + b"\0", "contains a NUL byte", inbox_why="not JSON: a NUL byte")
 Task("\\u0000 in a string", '{"argv":["a\\u0000b"]}', "a string holds \\u0000 (line 1, column 19): bytes with NUL go into")
 Task("64 zeros", b"\0" * 64, "a NUL byte", inbox_why="not JSON: a NUL byte")
 Task("lines end with CR alone", '{"argv":["true"]}\r{"argv":["true"]}\r', "not JSON: end of file expected")
@@ -269,8 +269,8 @@ for word, code in LOOK.items():
         for title, text in (("of 64 letters", "x" * 64), ("%00", "%00"), ("with a blank", "a b"), ("that looks like an option", "-")):
             Command("%s: an id %s" % (word, title), ["$ZKQ", word, "--", text], 1 if text == "-" and word != "wait" else code,
                     "no task id")
-    Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: holds a NUL byte")
-    Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: longer than any line", stdin=b"x" * 300)
+    Command("%s: /dev/zero as ids" % word, "exec $ZKQ %s - < /dev/zero" % word, code, "standard input, line 1: contains a NUL byte")
+    Command("%s: a line of 300 letters as id" % word, ["$ZKQ", word, "-"], code, "line 1: line is too long", stdin=b"x" * 300)
 Command("results: an id that CSV must quote", ["$ZKQ", "results", "--no-header", 'a,b"c'], 1, "no such task", out=r'^"a,b""c",,unknown,,,,\n$',
         tasks=TASKS)
 Command("show: a name of the inbox that is not there", ["$ZKQ", "show", "x" * 128], 1, "no such task", tasks=TASKS)
@@ -310,7 +310,7 @@ NotApplicable("reserved names of queues (pending, dead, zookeeper)", "none is re
 
 section("command line: options")
 Command("an unknown option", ["$ZKQ", "status", "--bogus"], 64, "unknown option '--bogus'; try 'zkq status --help'")
-Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--max", "x", "true"], 64, "option '--max' may be --max-running or --max-fails: write more of it")
+Command("an ambiguous abbreviation", ["$ZKQ", "submit", "--max", "x", "true"], 64, "option '--max' is ambiguous: --max-running or --max-fails")
 Command("an abbreviation", ["$ZKQ", "submit", "--dry-r", "--time-l", "5s", "true"], 0, None, out='"time_limit":5.0')
 Command("an option twice: the later one", ["$ZKQ", "submit", "--dry-run", "-t", "5s", "-t", "6s", "true"], 0, None, out='"time_limit":6.0')
 Command("options behind the command are the command's", ["$ZKQ", "submit", "--dry-run", "ls", "--bogus", "-l"], 0, None, out='"ls","--bogus","-l"')
@@ -323,7 +323,7 @@ Command("an option of one letter that is no letter", ["$ZKQ", "submit", "-\u00e9
 Command("an option with ESC", ["$ZKQ", "submit", "--\x1b[2J"], 64, "option '--\\\\x1b\\[2J'")
 Command("an option of 100,000 letters", ["$ZKQ", "submit", "--" + "x" * 100000], 64, "^.{100,900}; try 'zkq submit --help'\n$")
 Command("a value of 100,000 letters", ["$ZKQ", "submit", "-p", "9" * 100000, "true"], 64, "^.{100,900}: must be a number from 0 to 9; try")
-Command("an unknown command", ["$ZKQ", "sumbit"], 64, "no command 'sumbit'; is 'zkq submit' meant\\?")
+Command("an unknown command", ["$ZKQ", "sumbit"], 64, "no command 'sumbit'; did you mean 'zkq submit'\?")
 Command("a command with ESC", ["$ZKQ", "\x1b[2J"], 64, "no command '\\\\x1b\\[2J'")
 Command("an empty command word", ["$ZKQ", ""], 64, "no command ''")
 Command("no words at all: the list of commands", ["$ZKQ"], 64, "^Usage: zkq COMMAND", lines=None)
@@ -418,7 +418,7 @@ for option in ("--spread", "--limit"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "must be a name and a number")
     for text in ("a:0", "a:1.5", "a:1000001"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "'%s': a: must be a whole number from 1 to 1000000" % option)
-Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "'--spread' is there twice")
+Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "'--spread' may be given only once")
 for text in ("", "DB", "-a", "a b", "a" * 33):
     Command("mutex %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--mutex=" + text, "true"], 64, "'--mutex': .*names are at most 32 of a-z")
 Command("a mutex that is a limit, too", ["$ZKQ", "submit", "--dry-run", "--mutex=db", "--limit=db:3", "true"], 64, "'--mutex': given twice")
@@ -488,8 +488,8 @@ Command("tasks: one bad line in a thousand, nothing is sent", "exec $ZKQ submit 
         files={"tasks": '{"argv":["true"]}\n' * 699 + "{}\n" + '{"argv":["true"]}\n' * 300})
 Command("ids from a closed input", "exec $ZKQ wait - <&-", 125, "cannot read standard input")
 Command("ids from a directory", "exec $ZKQ results - < /", 74, "cannot read standard input: Is a directory")
-Command("variables from /dev/zero", ["$ZKQ", "submit", "--dry-run", "--env-file=/dev/zero", "true"], 65, "/dev/zero, line 1: holds a NUL byte")
-Command("variables in a line of 200,000", ["$ZKQ", "submit", "--dry-run", "--env-file=v", "true"], 65, "v, line 1: longer than any line",
+Command("variables from /dev/zero", ["$ZKQ", "submit", "--dry-run", "--env-file=/dev/zero", "true"], 65, "/dev/zero, line 1: contains a NUL byte")
+Command("variables in a line of 200,000", ["$ZKQ", "submit", "--dry-run", "--env-file=v", "true"], 65, "v, line 1: line is too long",
         files={"v": "A=" + "x" * 200000})
 Command("variables in a line without =", ["$ZKQ", "submit", "--dry-run", "--env-file=v", "true"], 65, "v, line 2: not of the form NAME=VALUE",
         files={"v": "A=1\nB\n"})
@@ -549,8 +549,8 @@ for word in ("retry", "discard --yes"):
     Command("%s: an empty reason" % word, ["$ZKQ", *word.split(), "--reason-contains", ""], 64, "must not be empty")
 Command("discard: no id", ["$ZKQ", "discard", "a.b"], 65, "no task id: 'a.b'")
 Command("discard: no terminal", ["$ZKQ", "discard", "--all"], 64, "without a terminal: use --yes; try", stdin=b"")
-Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin': there are init, ")
-Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus': there are init, ")
+Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the subcommands are init, ")
+Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")
 for word in ("import", "export", "fsck"):
     Command("admin %s: an operand" % word, ["$ZKQ", "admin", word, "x"], 64, "'x': this command takes no arguments")
 Command("audit: no folder", ["$ZKQ", "audit"], 64, "the folder of a server's transaction log is missing")
@@ -618,7 +618,7 @@ Configuration("writable by everybody", writable_by_all, ": everybody can write i
 Configuration("a NUL", b"[zookeeper]\nroot = /a\0b\n", ":2: has a NUL character: not a text file")
 Configuration("a line of 1 MiB", b"[zookeeper]\nroot = /" + b"x" * 1048576 + b"\n", ":2: longer than [0-9]+ characters")
 Configuration("1 MiB of comments", b"; x\n" * 262144, ": larger than 256 kB")
-Configuration("an unknown key", "[zookeeper]\nrooot = /a\n", ":2: unknown key 'rooot' in \\[zookeeper\\]; is 'root' meant\\?")
+Configuration("an unknown key", "[zookeeper]\nrooot = /a\n", ":2: unknown key 'rooot' in \\[zookeeper\\]; did you mean 'root'\?")
 Configuration("an unknown section", "[zookeper]\nroot = /a\n", ":1?2: unknown section \\[zookeper\\]")
 Configuration("a key twice", "[zookeeper]\nroot = /a\nroot = /b\n", ":3: 'root' is already in line 2")
 Configuration("a key before any section", "root = /a\n", ":1: 'root' comes before the first \\[section\\]")
@@ -669,7 +669,7 @@ for program in ("ZKQ", "WORKER", "DISPATCHER"):
     NAMED = "chmod 600 $DIR/c; cd $DIR; exec $%s --check-config --config=conf" % program
     Command("%s: key in effect: a file of the configuration" % program, NAMED, files=FILES, out="; key bert ; c\n")
     Command("%s: key in effect: ZKQ_AUTH before the configuration" % program, NAMED, env=AUTH, files=FILES,
-            out="(?s); key anna\\\\x1b ; ZKQ_AUTH\n.*; auth-file is not used: ZKQ_AUTH goes before\n")
+            out="(?s); key anna\\\\x1b ; ZKQ_AUTH\n.*; auth-file is overridden by ZKQ_AUTH\n")
     Command("%s: key in effect: an option before ZKQ_AUTH" % program, NAMED + " --auth-file=c", env=AUTH, files=FILES,
             out="; key bert ; c\n; ZKQ_AUTH is set, too, and not used\n")
 Command("zkq: the configuration as JSON", "exec $ZKQ --check-config --json --config=/dev/null --root=/a", env={"ZKQ_AUTH": "digest:anna:SECRET"},
@@ -746,7 +746,7 @@ for words in ("status", "show " + UNKNOWN, "results " + UNKNOWN, "cancel " + UNK
 Command("zkq wait: no tree at this root", ["$ZKQ", "wait", "--root=/nowhere", UNKNOWN], 125, "no zkq tree here", real=True)
 Command("zkq run: no tree at this root", ["$ZKQ", "run", "--root=/nowhere", "true"], 125, "no zkq tree here", real=True)
 Command("a chroot that is not there", "exec $ZKQ status --zk=$ZKQ_ZK/none", 78, "no zkq tree here", real=True)
-Command("an unknown queue", ["$ZKQ", "submit", "-Q", "defualt", "true"], 65, "defualt: no such queue; is 'default' meant\\?", real=True)
+Command("an unknown queue", ["$ZKQ", "submit", "-Q", "defualt", "true"], 65, "defualt: no such queue; did you mean 'default'\?", real=True)
 for name in ("", "A", "a/b", "..", "q" * 33, "a\x1b"):
     Command("zkq queue create %r" % name[:8], ["$ZKQ", "queue", "create", name], 64, "invalid queue")
 Command("zkq queue create: there already", ["$ZKQ", "queue", "create", "default"], 1, "default: the queue already exists", real=True)

@@ -305,10 +305,10 @@ def submitting():
     expect("no queue", run(["submit", "-Q", "none", "true"]), 65,
            err="zkq-submit: none: no such queue; zkq queue list shows those there are\n")
     expect("no queue, nearest", run(["submit", "-Q", "defualt", "true"]), 65,
-           err_has="defualt: no such queue; is 'default' meant?")
-    expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="is 'default' meant?")
+           err_has="defualt: no such queue; did you mean 'default'?")
+    expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="did you mean 'default'?")
     expect("file: no queue", run(["submit", "-Q", "defualt", "--stream=-"], stdin='{"argv":["true"]}\n'), 65,
-           err_has="defualt: no such queue; is 'default' meant?")
+           err_has="defualt: no such queue; did you mean 'default'?")
     expect("no tree", run(["submit", "true"], more={"/zkq": None}), 78)
     expect("too large", run(["submit", "-i", "-", "true"], stdin="x" * 70000), 65)
     done = run(["submit", "--json", "true"])
@@ -898,7 +898,7 @@ def showing():
         '"policy":"pack","near":"/eu","affinity":"k","preemptible":true,"nice":5,"umask":"027"}'
     expect("show: needs", run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload)), 0, out_has=
            'CPUs      2\nTakes     gpu=1\nWhere     ssd\nNever on  w1\nSpread    zone=2\nGroup     g\n'
-           'Limits    db=3\nPolicy    pack\nNear      /eu\nAffinity  k\nGives way true\nNice      5\nUmask     027\n')
+           'Limits    db=3\nPolicy    pack\nNear      /eu\nAffinity  k\nPreempt   true\nNice      5\nUmask     027\n')
     payload = json.dumps({"argv": ["sh", "-c", "echo 'a b'; x", "", "\u00e4\n", "\U0001f600"], "env": {"A": "1",
         "B": "x,y"}})
     expect("show: words as a shell takes them", run(["show", "default.1.bbbbbbbbbbbb"], task=json.loads(payload)), 0,
@@ -1021,7 +1021,7 @@ def workers_and_queues():
            err="zkq worker: node7: no such worker; see 'zkq worker list' "
            "(for one that will start later, use --absent)\n")
     expect("worker drain: nearest", run(["worker", "drain", "w12"]), 1,
-           err="zkq worker: w12: no such worker; is 'w1' meant? (for one that will start later, use --absent)\n")
+           err="zkq worker: w12: no such worker; did you mean 'w1'? (for one that will start later, use --absent)\n")
     drained("worker drain: drained and absent", ["drain", "--mode=kill", "w9"], "w9",
             {"mode": "kill", "reason": None}, {"more": away})
     drained("worker drain: lost", ["drain", "w2"], "w2", {"mode": "finish"}, {"lost": True})
@@ -1035,7 +1035,7 @@ def workers_and_queues():
            0, out_has="Warning   no cgroups\n")
     expect("worker show --json", run(["worker", "show", "--json", "w1"]), 0, out_has=["zkq.worker.list/1", '"slots":4'])
     expect("worker show: drained", run(["worker", "show", "w9"], more=away), 0, out_has=["absent", "by anna: fan"])
-    expect("worker show: unknown", run(["worker", "show", "w12"]), 1, out="", err_has="no such worker; is 'w1' meant?")
+    expect("worker show: unknown", run(["worker", "show", "w12"]), 1, out="", err_has="no such worker; did you mean 'w1'?")
     expect("worker list: lost", run(["worker", "list"], lost=True,
                                     tasks="default.1.aaaaaaaaaaaa|x|running||||\ndefault.1.bbbbbbbbbbbb|x|running||||"),
            0, out_has=["lost", "session gone; its 2 claims go to other workers after 30s"])
@@ -1064,14 +1064,14 @@ def workers_and_queues():
            out_has=[until.strftime('"paused_until":"%FT%T.'), '"paused_left_seconds":820'])
     expect("queue resume", run(["queue", "resume", "default"]), 0, out="", err_has="default: resumed")
     expect("queue pause: none", run(["queue", "pause", "none"]), 1, err_has="no such queue")
-    expect("queue pause: nearest", run(["queue", "pause", "defaults"]), 1, err_has="is 'default' meant?")
+    expect("queue pause: nearest", run(["queue", "pause", "defaults"]), 1, err_has="did you mean 'default'?")
     expect("queue show", run(["queue", "show", "default"], queue=paused), 0, err="", out_has=[
         'Queue     default\nState     paused  "disk swap"  by anna\nTasks     1 waiting, 1 running, 0 in the inbox\n'
         'Oldest    ',
         "\nWorkers   1 with 4 slots, 3 free\nEnded     10 results, 1 dead letter\n"
         "Shares    weight 3, at most 50 at once, pack\nSettings  paused=true"])
     expect("queue show: none", run(["queue", "show", "efault"]), 1, out="",
-           err_has="no such queue; is 'default' meant?")
+           err_has="no such queue; did you mean 'default'?")
     expect("queue show: unreachable", run(["queue", "show", "default"], "queue.list=ETIMEOUT"), 69)
     expect("queue show --json", run(["queue", "show", "--json", "default"]), 0, out_has='"schema":"zkq.queue.list/1"')
     expect("queue show --json: none", run(["queue", "show", "--json", "x"]), 1, out_has='"code":"NoQueue"')
@@ -1087,7 +1087,7 @@ def workers_and_queues():
            run(["queue", "delete", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
            err_has="when its last task has ended")
     expect("queue delete: none", run(["queue", "delete", "--force", "efault"]), 1,
-           err_has="no such queue; is 'default' meant?")
+           err_has="no such queue; did you mean 'default'?")
     expect("queue delete --json", run(["queue", "delete", "--force", "--json", "default"],
                                       tree=with_dispatcher(tasks="")), 0, out_has='"deleted":true')
     expect("queue delete: not allowed", run(["queue", "delete", "--force", "default"], "queue.delete=ENOAUTH"), 77)
@@ -1193,9 +1193,9 @@ def schedules():
         (["cron", "set", "new", "--at=@daily"], 64, "a command is missing: there is no schedule new"),
         (["cron", "logs", "hourly"], 1, "hourly: no recent run"),
         (["cron", "set", "a.b", "--at=@daily", "true"], 64, "invalid name 'a.b': expected at most 64 letters"),
-        (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; is 'default' meant?"),
+        (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
         (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
-        (["cron", "show", "nightl"], 1, "nightl: no such schedule; is 'nightly' meant?"),
+        (["cron", "show", "nightl"], 1, "nightl: no such schedule; did you mean 'nightly'?"),
         (["cron", "show", "x"], 1, "x: no such schedule; zkq cron list shows"),
         (["cron", "show", "a.b"], 64, "invalid name 'a.b'"),
         (["cron", "show", "-Qnone", "nightly"], 65, "none: no such queue"),

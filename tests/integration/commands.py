@@ -244,8 +244,8 @@ class Commands(unittest.TestCase):
         with Dev() as dev:
             dev.run("queue", "create", "render")
             dev.run("queue", "create", "render", code=1)
-            self.assertIn("is 'render' meant?", dev.run("submit", "-Q", "rendre", "true", code=65).stderr)
-            self.assertIn("is 'render' meant?", dev.run("queue", "show", "rendre", code=1).stderr)
+            self.assertIn("did you mean 'render'?", dev.run("submit", "-Q", "rendre", "true", code=65).stderr)
+            self.assertIn("did you mean 'render'?", dev.run("queue", "show", "rendre", code=1).stderr)
             one = dev.run("submit", "-Q", "render", "true").stdout.strip()
             self.assertTrue(one.startswith("render.0."))
             self.assertIn("1 waiting, 0 running", dev.run("queue", "show", "render").stdout)

@@ -12,7 +12,7 @@ import stories
 from stories import Cluster, Ledger, running
 from zkserver import wait_until
 
-KEPT = "the configuration stays as it was"
+KEPT = "keeping the previous configuration"
 
 
 def configure(cluster, text):
@@ -54,8 +54,8 @@ class Reload(unittest.TestCase):
             configure(cluster, "[worker]\ndrain-deadline = 1s\nhttp-address = 127.0.0.9:0\n[log]\nlog-format = json\n")
             for daemon in (dispatcher, worker):
                 daemon.signal(signal.SIGHUP)
-                cluster.wait(lambda d=daemon: "log-format = json from now on" in d.log(), 20, "%s reads it" % daemon.name)
-            cluster.wait(lambda: "drain-deadline = 1s from now on" in worker.log(), 20, "the deadline changes")
+                cluster.wait(lambda d=daemon: "changed: log-format = json" in d.log(), 20, "%s reads it" % daemon.name)
+            cluster.wait(lambda: "changed: drain-deadline = 1s" in worker.log(), 20, "the deadline changes")
             cluster.wait(lambda: "http-address = 127.0.0.9:0 needs a restart" in worker.log(), 20, "it says what cannot change")
             self.assertTrue(running(int(ledger.lines()[0][0])))
             self.assertEqual(worker.terminate(), 0)
@@ -84,7 +84,7 @@ class Reload(unittest.TestCase):
                 configure(cluster, good + "[zookeeper]\nrooot = /x\n")
                 done = self.check(cluster, program, environment)
                 self.assertEqual((done.returncode, done.stdout), (78, ""))
-                self.assertEqual(done.stderr, "%s: %s:9: unknown key 'rooot' in [zookeeper]; is 'root' meant?\n" % (program, path))
+                self.assertEqual(done.stderr, "%s: %s:9: unknown key 'rooot' in [zookeeper]; did you mean 'root'?\n" % (program, path))
                 configure(cluster, good)
 
     @staticmethod

@@ -58,7 +58,7 @@ START_TEST(worker_members)
 	ck_assert_int_ge(get_ms(item_at(0), "reported_seconds", 0), 60000);
 	ck_assert_int_lt(get_ms(item_at(0), "reported_seconds", 0), 90000);
 	ck_assert_int_eq(invoke("worker.list", "{'worker':'w12'}"), ZKQ_ENOENT);
-	ck_assert_str_eq(error_member("hint"), "is 'w1' meant?");
+	ck_assert_str_eq(error_member("hint"), "did you mean 'w1'?");
 	ck_assert_int_eq(do_op(OP_DELETE, WORKER_DIR "/live-1", NULL, 0), RC_OK);
 	ck_assert_str_eq(list("worker.list", "state claims"), "lost:1");
 }

@@ -123,7 +123,7 @@ START_TEST(conditions)
 	ck_assert_int_eq(invoke("task.cancel", "{'ids':null,'queue':'default'}"), ZKQ_EREQUEST);
 	ck_assert_int_eq(invoke("task.cancel", "{'name':null,'queue':'default'}"), ZKQ_EREQUEST);
 	ck_assert_int_eq(invoke("task.list", "{'queue':'defautl'}"), ZKQ_ENOQUEUE);
-	ck_assert_str_eq(get_string(json_object_get(reply, "error"), "hint"), "is 'default' meant?");
+	ck_assert_str_eq(get_string(json_object_get(reply, "error"), "hint"), "did you mean 'default'?");
 }
 END_TEST
 

@@ -88,7 +88,7 @@ END_TEST
 START_TEST(refused)
 {
 	ck_assert_int_eq(invoke("task.submit", "{'queue':'defualt','tasks':[{'noop':true}]}"), ZKQ_ENOQUEUE);
-	ck_assert_str_eq(error_as("hint"), "is 'default' meant?");
+	ck_assert_str_eq(error_as("hint"), "did you mean 'default'?");
 	ck_assert_str_eq(items_as("id error.code"), "-:NoQueue");
 	ck_assert_int_eq(invoke("task.submit", "{'queue':'No Such','tasks':[]}"), ZKQ_EREQUEST);
 	ck_assert_int_eq(submit("{'noop':true},{}"), ZKQ_EINVAL);

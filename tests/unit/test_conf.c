@@ -282,9 +282,9 @@ START_TEST(bad_words)
 	refused("[worker]\n= 4\n", ":2: a value without a key");
 	refused("[worker]\nslots = 4\n\nslots = 5\n", ":4: 'slots' is already in line 2");
 	refused("[worker]\nslots = 4\n[log]\n[worker]\nslots = 4\n", ":5: 'slots' is already in line 2");
-	refused("[worker]\nsolts = 4\n", ":2: unknown key 'solts' in [worker]; is 'slots' meant?");
+	refused("[worker]\nsolts = 4\n", ":2: unknown key 'solts' in [worker]; did you mean 'slots'?");
 	refused("[worker]\nlog-level = info\n",
-	    ":2: unknown key 'log-level' in [worker]; is 'log-level' in [log] meant?");
+	    ":2: unknown key 'log-level' in [worker]; did you mean 'log-level' in [log]?");
 	refused("[worker]\nfrobnicate = 4\n", ":2: unknown key 'frobnicate' in [worker]");
 	refused("[wroker]\nslots = 4\n", ":2: unknown section [wroker]");
 	refused("[worker]\nslots = 0\n", ":2: slots = 0: must be a number from 1 to 4096");
@@ -365,7 +365,7 @@ START_TEST(reload)
 	ck_assert_int_eq(level, LEVEL_DEBUG); /* the option goes before */
 	ck_assert_str_eq(logged,
 	    "1 configuration: slots = 5 needs a restart; until then it is 4\n"
-	    "2 configuration: drain-deadline = 20s from now on\n");
+	    "2 configuration changed: drain-deadline = 20s\n");
 
 	logged[0] = '\0';
 	write_file("[worker]\ndrain-deadline = 30s\nslots = many\n");
@@ -373,7 +373,7 @@ START_TEST(reload)
 	ck_assert_int_eq(deadline_ms, 20000);
 	ck_assert_int_eq(strncmp(logged, "0 ", 2), 0);
 	ck_assert_ptr_nonnull(strstr(logged,
-	    ":3: slots = many: must be a number from 1 to 4096; the configuration stays as it was\n"));
+	    ":3: slots = many: must be a number from 1 to 4096; keeping the previous configuration\n"));
 	unlink(path);
 	ck_assert(!options_reload(&options));
 	ck_assert_int_eq(deadline_ms, 20000);
@@ -382,7 +382,7 @@ START_TEST(reload)
 	logged[0] = '\0';
 	ck_assert(options_reload(&options));
 	ck_assert_int_eq(deadline_ms, 60000);
-	ck_assert_str_eq(logged, "2 configuration: drain-deadline = 1m from now on\n");
+	ck_assert_str_eq(logged, "2 configuration changed: drain-deadline = 1m\n");
 }
 END_TEST
 

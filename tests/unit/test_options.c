@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/options.h"
+#include "base/help.h"
 #include "base/terminal.h"
 
 static bool flag;
@@ -42,7 +42,7 @@ static const struct option_row table[] = {
 	    .preset = "10s",
 	    .min = 1000,
 	    .max = 60000,
-	    .help = "a time\nof two lines" },
+	    .help = "a time, with a description that is long enough to need two lines" },
 	{ .letter = 'w',
 	    .name = "watch",
 	    .argument = "TIME",
@@ -76,7 +76,7 @@ static const struct option_hint hints[] = { { "later l", "say it now" }, { "fl s
 static const struct options options = { .program = "test",
 	.call = "test",
 	.usage = "test [OPTIONS]\ntest --more",
-	.about = "Tests.",
+	.about = "tests",
 	.manual = "test(1)",
 	.version = "1.2.3",
 	.tables = { table },
@@ -198,12 +198,12 @@ START_TEST(refuses)
 	} rows[] = {
 		{ { "--bogus" }, "unknown option '--bogus'" },
 		{ { "--bogus=5" }, "unknown option '--bogus'" },
-		{ { "--numbre=5" }, "unknown option '--numbre' (is '--number' meant?)" },
-		{ { "--sizes", "5" }, "unknown option '--sizes' (is '--size' meant?)" },
-		{ { "--versoin" }, "unknown option '--versoin' (is '--version' meant?)" },
-		{ { "-number", "5" }, "unknown option '-number' (is '--number' meant?)" },
-		{ { "-flag" }, "unknown option '-flag' (is '--flag' meant?)" },
-		{ { "--choose=a", "-cb" }, "option '--choose' is there twice, and takes one value: --choose=PATTERN" },
+		{ { "--numbre=5" }, "unknown option '--numbre' (did you mean '--number'?)" },
+		{ { "--sizes", "5" }, "unknown option '--sizes' (did you mean '--size'?)" },
+		{ { "--versoin" }, "unknown option '--versoin' (did you mean '--version'?)" },
+		{ { "-number", "5" }, "unknown option '-number' (did you mean '--number'?)" },
+		{ { "-flag" }, "unknown option '-flag' (did you mean '--flag'?)" },
+		{ { "--choose=a", "-cb" }, "option '--choose' may be given only once: --choose=PATTERN" },
 		{ { "--later=5" }, "there is no option '--later': say it now" },
 		{ { "-l", "5" }, "there is no option '-l': say it now" },
 		{ { "--fl" }, "there is no option '--fl': it has another name" }, /* no abbreviation either */
@@ -247,7 +247,7 @@ START_TEST(help_shows_each_option_with_its_default)
 	size_t size;
 	FILE *out = open_memstream(&got, &size);
 
-	options_help(&options, out);
+	help_print_all(&options, out);
 	fclose(out);
 	ck_assert_str_eq(got,
 	    "Usage: test [OPTIONS]\n"
@@ -256,19 +256,48 @@ START_TEST(help_shows_each_option_with_its_default)
 	    "\n"
 	    "Options:\n"
 	    "  -f, --flag                a flag\n"
-	    "  -t, --text=TEXT           some text (TEST_OPTIONS_TEXT, else abc)\n"
-	    "  -n, --number=N            0-9 (5)\n"
-	    "      --limit=TIME          a time\n"
-	    "                            of two lines (10s)\n"
+	    "  -t, --text=TEXT           some text (default: $TEST_OPTIONS_TEXT or abc)\n"
+	    "  -n, --number=N            0-9 (default: 5)\n"
+	    "      --limit=TIME          a time, with a description that is long enough to\n"
+	    "                            need two lines (default: 10s)\n"
 	    "  -w, --watch[=TIME]        again\n"
-	    "      --size=SIZE           a size (64K)\n"
+	    "      --size=SIZE           a size (default: 64K)\n"
 	    "  -e, --env=NAME            a list\n"
 	    "  -c, --choose=PATTERN      which\n"
-	    "      --color=WHEN          when (auto)\n"
+	    "      --color=WHEN          when (default: auto)\n"
 	    "  -h, --help                this\n"
 	    "      --version             that\n"
 	    "\n"
 	    "Manual: test(1)\n");
+	free(got);
+}
+END_TEST
+
+START_TEST(short_help_shows_only_the_everyday_options)
+{
+	struct options brief = options;
+	char *got;
+	size_t size;
+	FILE *out = open_memstream(&got, &size);
+
+	brief.everyday = "Input: number\nOutput: flag";
+	brief.examples = "test -f\ntest -n 1";
+	help_print(&brief, out);
+	fclose(out);
+	ck_assert_str_eq(got,
+	    "Usage: test [OPTIONS]\n"
+	    "Tests.\n"
+	    "\n"
+	    "Input:\n"
+	    "  -n, --number=N            0-9 (default: 5)\n"
+	    "Output:\n"
+	    "  -f, --flag                a flag\n"
+	    "\n"
+	    "Examples:\n"
+	    "  test -f\n"
+	    "  test -n 1\n"
+	    "\n"
+	    "All options: test --help-all. Manual: test(1)\n");
 	free(got);
 }
 END_TEST
@@ -311,6 +340,7 @@ main(void)
 	tcase_add_test(tcase, refuses);
 	tcase_add_test(tcase, takes_a_long_table);
 	tcase_add_test(tcase, help_shows_each_option_with_its_default);
+	tcase_add_test(tcase, short_help_shows_only_the_everyday_options);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

@@ -22,7 +22,7 @@ static const struct option_row options[] = {
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .into = &file,
-	    .help = "write to FILE; default: standard output" },
+	    .help = "write to FILE (default: standard output)" },
 	{ 0 },
 };
 
@@ -125,8 +125,9 @@ cmd_admin_export(int argc, char **argv)
 const struct command command_admin_export = {
 	.name = "admin export",
 	.program = "zkq admin export",
-	.about = "the whole tree as lines of JSON",
+	.about = "write a backup of all tasks and settings as JSON lines",
 	.usage = "zkq admin export [--file=FILE] [OPTIONS]",
+	.examples = "zkq admin export --file=backup.jsonl",
 	.options = options,
 	.reads = true,
 	.operand = "",

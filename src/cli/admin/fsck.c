@@ -18,7 +18,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &unwanted,
 	    .once = true,
-	    .help = "delete a znode that was found and can only be deleted" },
+	    .help = "delete the irreparable znodes at or below PATH" },
 	{ 0 },
 };
 
@@ -100,8 +100,10 @@ cmd_admin_fsck(int argc, char **argv)
 const struct command command_admin_fsck = {
 	.name = "admin fsck",
 	.program = "zkq admin fsck",
-	.about = "check the tree, and repair what can be repaired",
+	.about = "check the data in ZooKeeper, and optionally repair it",
 	.usage = "zkq admin fsck [--repair] [--delete=PATH] [OPTIONS]",
+	.examples = "zkq admin fsck\n"
+		    "zkq admin fsck --repair",
 	.options = options,
 	.operand = "",
 	.run = cmd_admin_fsck,

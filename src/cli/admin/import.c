@@ -16,7 +16,7 @@ static const struct option_row options[] = {
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .into = &file,
-	    .help = "read from FILE; default: standard input" },
+	    .help = "read from FILE (default: standard input)" },
 	{ 0 },
 };
 
@@ -108,8 +108,9 @@ cmd_admin_import(int argc, char **argv)
 const struct command command_admin_import = {
 	.name = "admin import",
 	.program = "zkq admin import",
-	.about = "make a tree from an export",
+	.about = "restore a backup into an empty root",
 	.usage = "zkq admin import [--file=FILE] [OPTIONS]",
+	.examples = "zkq admin import --root=/zkq-copy --file=backup.jsonl",
 	.options = options,
 	.hints = hints,
 	.run = cmd_admin_import,

@@ -37,7 +37,7 @@ static const struct option_row init_rows[] = {
 	{ .name = "keep-tree",
 	    .kind = OPTION_FLAG,
 	    .into = &keep_tree,
-	    .help = "make only the key; change nothing in ZooKeeper" },
+	    .help = "only create the key; change nothing in ZooKeeper" },
 	{ 0 },
 };
 
@@ -46,7 +46,7 @@ static const struct option_row secure_rows[] = {
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
-	    .help = "go on even if this locks out daemons without the key" },
+	    .help = "proceed even if daemons without the key are locked out" },
 	{ 0 },
 };
 
@@ -54,12 +54,12 @@ static const struct option_row key_rows[] = {
 	{ .name = "new",
 	    .kind = OPTION_FLAG,
 	    .into = &new_key,
-	    .help = "make a new key; the old one also works until it is revoked" },
+	    .help = "create a new key; the old one stays valid until it is revoked" },
 	{ .name = "revoke-old", .kind = OPTION_FLAG, .into = &revoke_old, .help = "revoke all keys but the newest" },
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
-	    .help = "go on even if this locks out daemons without it" },
+	    .help = "proceed even if daemons without the new key are locked out" },
 	{ 0 },
 };
 
@@ -260,8 +260,10 @@ cmd_admin_init(int argc, char **argv)
 const struct command command_admin_init = {
 	.name = "admin init",
 	.program = "zkq admin init",
-	.about = "make a key, and a tree that only this key opens",
+	.about = "create an access key and set up zkq in ZooKeeper",
 	.usage = "zkq admin init [--zk=HOSTS] [--keep-tree] [OPTIONS]",
+	.everyday = "Options: zk root keep-tree",
+	.examples = "sudo zkq admin init --zk=zk1:2181,zk2:2181,zk3:2181",
 	.options = init_rows,
 	.operand = "",
 	.run = cmd_admin_init,
@@ -324,8 +326,10 @@ cmd_admin_secure(int argc, char **argv)
 const struct command command_admin_secure = {
 	.name = "admin secure",
 	.program = "zkq admin secure",
-	.about = "close an open tree while it is in use",
+	.about = "protect a running cluster that has no access key yet",
 	.usage = "zkq admin secure [--dry-run] [--force] [OPTIONS]",
+	.examples = "sudo zkq admin secure --dry-run\n"
+		    "sudo zkq admin secure",
 	.options = secure_rows,
 	.operand = "",
 	.run = cmd_admin_secure,
@@ -428,8 +432,11 @@ cmd_admin_key(int argc, char **argv)
 const struct command command_admin_key = {
 	.name = "admin key",
 	.program = "zkq admin key",
-	.about = "list, replace and revoke the keys of the tree",
+	.about = "list, rotate or revoke access keys",
 	.usage = "zkq admin key [--new | --revoke-old] [--force] [OPTIONS]",
+	.examples = "zkq admin key\n"
+		    "sudo zkq admin key --new\n"
+		    "sudo zkq admin key --revoke-old",
 	.options = key_rows,
 	.operand = "",
 	.run = cmd_admin_key,

@@ -123,8 +123,10 @@ cmd_doctor(int argc, char **argv)
 
 const struct command command_doctor = {
 	.name = "doctor",
-	.about = "find what is wrong with the cluster, and tell what to do",
+	.about = "diagnose problems of the cluster and suggest fixes",
 	.usage = "zkq doctor [--no-write] [OPTIONS]",
+	.everyday = "Options: no-write json verbose",
+	.examples = "zkq doctor",
 	.options = rows,
 	.reads = true,
 	.operand = "",

@@ -65,8 +65,10 @@ cmd_limit_remove(int argc, char **argv)
 
 const struct command command_limit_list = {
 	.name = "limit list",
-	.about = "list limits that tasks name",
+	.about = "list the named concurrency limits",
 	.usage = "zkq limit list [OPTIONS]",
+	.everyday = "Options: json",
+	.examples = "zkq limit list",
 	.reads = true,
 	.lists = true,
 	.operand = "",
@@ -75,16 +77,19 @@ const struct command command_limit_list = {
 
 const struct command command_limit_set = {
 	.name = "limit set",
-	.about = "set how many tasks with a limit run at once",
+	.about = "set how many tasks with a named limit may run at once",
 	.usage = "zkq limit set [OPTIONS] NAME N",
-	.notes = "It replaces the numbers of the tasks, also of those that wait already. With 0 none starts.",
+	.examples = "zkq limit set db 3",
+	.notes = "N overrides the number given with --limit, also for tasks that are already waiting. If N is 0, "
+		 "none of them starts.",
 	.run = cmd_limit_set,
 };
 
 const struct command command_limit_remove = {
 	.name = "limit remove",
-	.about = "remove the number that was set for a limit",
+	.about = "remove the override of a named limit",
 	.usage = "zkq limit remove [OPTIONS] NAME",
+	.examples = "zkq limit remove db",
 	.operand = "limit",
 	.run = cmd_limit_remove,
 };

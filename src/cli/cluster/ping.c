@@ -18,7 +18,7 @@ static const struct option_row rows[] = {
 	    .into = &wait_ms,
 	    .min = 1,
 	    .max = INT_MAX,
-	    .help = "wait until it is ready (5m)" },
+	    .help = "wait until the cluster is ready (default: 5m)" },
 	{ 0 },
 };
 
@@ -76,8 +76,11 @@ cmd_ping(int argc, char **argv)
 
 const struct command command_ping = {
 	.name = "ping",
-	.about = "check whether the cluster answers and a dispatcher leads",
+	.about = "check that ZooKeeper responds and a dispatcher is the leader",
 	.usage = "zkq ping [--wait[=TIME]] [OPTIONS]",
+	.everyday = "Options: wait zk json",
+	.examples = "zkq ping\n"
+		    "zkq ping --wait=1m",
 	.options = rows,
 	.reads = true,
 	.operand = "",

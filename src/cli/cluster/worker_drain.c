@@ -18,29 +18,32 @@ static const struct option_row options[] = {
 	    .argument = "MODE",
 	    .kind = OPTION_TEXT,
 	    .into = &mode,
-	    .help = "what to do with running tasks: let them finish, requeue:\n"
-		    "warn them, stop them and run them elsewhere, or kill (default: finish)" },
+	    .help = "running tasks: finish, requeue (stop them and run them elsewhere) or kill (default: finish)" },
 	{ .name = "deadline",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
 	    .into = &deadline_ms,
 	    .min = 1,
 	    .max = DEADLINE_MAX_MS,
-	    .help = "after TIME stop what still runs, and run it elsewhere (default: never)" },
+	    .help = "requeue the tasks that still run after TIME (default: never)" },
 	{ .name = "then",
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
 	    .into = &then,
 	    .help = "stay, or exit when no tasks are left (default: stay)" },
-	{ .name = "reason", .argument = "TEXT", .kind = OPTION_TEXT, .into = &reason, .help = "shown in lists" },
+	{ .name = "reason",
+	    .argument = "TEXT",
+	    .kind = OPTION_TEXT,
+	    .into = &reason,
+	    .help = "reason to show in lists" },
 	{ .name = "absent",
 	    .kind = OPTION_FLAG,
 	    .into = &absent,
-	    .help = "also workers that do not run: they are drained when they start" },
+	    .help = "accept workers that are not running; they will start drained" },
 	{ .name = "wait",
 	    .kind = OPTION_FLAG,
 	    .into = &wait_until_done,
-	    .help = "wait until they have no tasks left, as long as it takes or for --timeout" },
+	    .help = "wait until the workers have no tasks left" },
 	{ 0 },
 };
 
@@ -120,12 +123,15 @@ cmd_worker_remove(int argc, char **argv)
 const struct command command_worker_drain = {
 	.name = "worker drain",
 	.program = "zkq worker",
-	.about = "stop giving new tasks to workers",
+	.about = "stop assigning tasks to workers",
 	.usage = "zkq worker drain [OPTIONS] WORKER...",
-	.notes =
-	    "Services (--restart=always) move to other workers in every mode.\n"
-	    "A drain lasts until zkq worker resume, even across restarts; with --then=exit, until the worker has "
-	    "exited.\nExit code: 0 requested, with --wait: done; 75 with --wait: timed out, and the drain continues.",
+	.everyday = "Options: reason wait mode deadline then",
+	.examples = "zkq worker drain --reason='kernel update' --wait node07\n"
+		    "zkq worker drain --mode=requeue --then=exit node07",
+	.notes = "Services (--restart=always) move to other workers in every mode. A drain lasts until 'zkq worker "
+		 "resume', even across restarts, or with --then=exit until the worker has exited. Exit status: 0 if "
+		 "the drain was requested (with --wait: completed), 75 if --wait timed out while the drain "
+		 "continues.",
 	.options = options,
 	.run = cmd_worker_drain,
 };
@@ -133,8 +139,9 @@ const struct command command_worker_drain = {
 const struct command command_worker_resume = {
 	.name = "worker resume",
 	.program = "zkq worker",
-	.about = "end a drain",
+	.about = "let drained workers accept tasks again",
 	.usage = "zkq worker resume [OPTIONS] WORKER...",
+	.examples = "zkq worker resume node07",
 	.notes = "A worker that has exited must be started again.",
 	.run = cmd_worker_resume,
 };
@@ -142,8 +149,9 @@ const struct command command_worker_resume = {
 const struct command command_worker_remove = {
 	.name = "worker remove",
 	.program = "zkq worker",
-	.about = "forget workers that are gone for good",
+	.about = "remove decommissioned workers from the list",
 	.usage = "zkq worker remove [OPTIONS] WORKER...",
-	.notes = "A worker that has stopped is otherwise reported as down for seven days. Its drain is removed too.",
+	.examples = "zkq worker remove node07",
+	.notes = "Otherwise, a stopped worker is reported as down for seven days. Its drain is removed too.",
 	.run = cmd_worker_remove,
 };

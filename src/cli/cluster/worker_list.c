@@ -16,7 +16,7 @@ static const struct option_row list_options[] = {
 	    .name = "all",
 	    .kind = OPTION_FLAG,
 	    .into = &with_down,
-	    .help = "also the workers that went down in the last seven days" },
+	    .help = "include workers that stopped in the last 7 days" },
 	{ 0 },
 };
 
@@ -230,8 +230,10 @@ cmd_worker_show(int argc, char **argv)
 const struct command command_worker_show = {
 	.name = "worker show",
 	.program = "zkq worker",
-	.about = "show everything about a worker",
+	.about = "show the details of a worker",
 	.usage = "zkq worker show [OPTIONS] WORKER",
+	.everyday = "Options: json",
+	.examples = "zkq worker show node07",
 	.reads = true,
 	.operand = "worker",
 	.run = cmd_worker_show,
@@ -242,6 +244,9 @@ const struct command command_worker_list = {
 	.program = "zkq worker",
 	.about = "list workers with their state, slots and load",
 	.usage = "zkq worker list [OPTIONS]",
+	.everyday = "Options: all output json",
+	.examples = "zkq worker list\n"
+		    "zkq worker list -o name,state",
 	.options = list_options,
 	.reads = true,
 	.lists = true,

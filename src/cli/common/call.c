@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * call.c: runs the methods of libzkq for a command, maps their errors to exit codes, and prints their replies.
+ */
 #include "config.h"
 
 #include "cli/common/call.h"
@@ -15,14 +18,14 @@
 
 #define COLUMNS_MAX 32
 #define NUMBER_SIZE 32
-#define TABLE_ROWS_MAX 10000 /* in memory; the columns of later rows may be wider */
+#define TABLE_ROWS_MAX 10000 /* the most rows that are buffered; later rows may have wider columns */
 
 volatile sig_atomic_t cli_signal;
 
 static struct zkq *volatile handle;
 static json_t *last_reply;
 static void (*timer)(void);
-static int64_t timer_ms; /* by cli_now() */
+static int64_t timer_ms; /* when the timer is due, by cli_now() */
 
 /* ---- errors ---- */
 

@@ -39,12 +39,12 @@ void cli_set_timer(int64_t ms, void (*callback)(void));
 /* From now on, the first SIGINT, SIGTERM or SIGHUP cancels the running calls and is stored in cli_signal. */
 void cli_cancel_on_signal(void);
 extern volatile sig_atomic_t cli_signal;
-/* For cli_run(). */
+/* Closes the handle. cli_run() calls this after the command has returned. */
 void cli_close(void);
 
 /* Prints a JSON value on one line. Characters that could affect a terminal are escaped. */
 void cli_print_json(const json_t *value);
-/* Prints a streamed item like that, with the schema "zkq.METHOD.item/1". */
+/* Prints a streamed item as cli_print_json() does, with the schema "zkq.METHOD.item/1". */
 void cli_print_item(const char *method, const json_t *item);
 
 /* Collects streamed items as text, because the reply comes last but is printed first. Initialize it with zeros. */

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cli.c: parses the options of a command, runs it, and reports its errors.
+ */
 #include "config.h"
 
 #include "cli/common/cli.h"
@@ -17,6 +20,7 @@
 #include "base/conf.h"
 #include "base/credential.h"
 #include "base/exit_codes.h"
+#include "base/help.h"
 #include "base/terminal.h"
 #include "cli/common/call.h"
 #include "core/util/alloc.h"
@@ -28,7 +32,7 @@ static struct options parsed;
 static struct option_list command_line; /* the words after the command's name, in their original order */
 static int64_t began_ms;
 static bool as_task;
-static bool accepted; /* what would be done twice if the command were repeated */
+static bool accepted; /* tasks were accepted, so repeating the command would submit them twice */
 
 const struct option_row connection_options[] = {
 	{ .letter = 'z',
@@ -39,7 +43,7 @@ const struct option_row connection_options[] = {
 	    .preset = "127.0.0.1:2181",
 	    .env = "ZKQ_ZK",
 	    .section = "zookeeper",
-	    .help = "ZooKeeper servers, host[:port],...[/chroot]\n" },
+	    .help = "ZooKeeper servers, HOST[:PORT],...[/CHROOT]" },
 	{ .name = "root",
 	    .argument = "PATH",
 	    .kind = OPTION_TEXT,
@@ -47,14 +51,14 @@ const struct option_row connection_options[] = {
 	    .preset = "/zkq",
 	    .env = "ZKQ_ROOT",
 	    .section = "zookeeper",
-	    .help = "root of the tree" },
+	    .help = "root znode" },
 	{ .name = "auth-file",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .into = &settings.auth_file,
 	    .env_instead = "ZKQ_AUTH",
 	    .section = "zookeeper",
-	    .help = "key file (else ZKQ_AUTH, else ~/.config/zkq/keys and /etc/zkq/keys)" },
+	    .help = "access key file (default: $ZKQ_AUTH, or the files in ~/.config/zkq/keys and /etc/zkq/keys)" },
 	{ .name = "timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -63,14 +67,14 @@ const struct option_row connection_options[] = {
 	    .min = 1,
 	    .max = INT_MAX,
 	    .section = "client",
-	    .help = "how long to wait for an answer; if given, also for tasks\n" },
+	    .help = "how long to wait for ZooKeeper and, if given explicitly, for tasks" },
 	{ .letter = 'c',
 	    .name = "config",
 	    .argument = "FILE",
 	    .kind = OPTION_CONFIG,
 	    .into = &settings.config,
 	    .env = "ZKQ_CONFIG",
-	    .help = "the only configuration file to read" },
+	    .help = "read only this configuration file" },
 	{ 0 },
 };
 
@@ -81,12 +85,12 @@ const struct option_row common_options[] = {
 	    .argument = "FIELDS",
 	    .kind = OPTION_TEXT,
 	    .into = &settings.fields,
-	    .help = "show these columns of a list: name,state,..." },
+	    .help = "columns to show, such as name,state" },
 	{ .name = "no-header",
 	    .kind = OPTION_FLAG,
 	    .into = &settings.no_header,
 	    .section = "client",
-	    .help = "leave out the first line of tables" },
+	    .help = "omit the header line of tables" },
 	{ .name = "color",
 	    .argument = "WHEN",
 	    .kind = OPTION_COLOR,
@@ -101,7 +105,8 @@ const struct option_row common_options[] = {
 	    .help = "show times in UTC, not in local time" },
 	{ .letter = 'q', .name = "quiet", .kind = OPTION_FLAG, .into = &settings.quiet, .help = "print less" },
 	{ .letter = 'v', .name = "verbose", .kind = OPTION_FLAG, .into = &settings.verbose, .help = "print more" },
-	{ .letter = 'h', .name = "help", .kind = OPTION_HELP, .help = "print this help and exit" },
+	{ .letter = 'h', .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
+	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
 	{ .letter = 'V', .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
 	{ 0 },
 };
@@ -111,7 +116,7 @@ static const struct option_row no_options[] = { { 0 } };
 /* ---- time ---- */
 
 static int64_t
-cli_clock_ms(clockid_t clock)
+clock_ms(clockid_t clock)
 {
 	struct timespec now;
 
@@ -122,13 +127,13 @@ cli_clock_ms(clockid_t clock)
 int64_t
 cli_now(void)
 {
-	return cli_clock_ms(CLOCK_MONOTONIC);
+	return clock_ms(CLOCK_MONOTONIC);
 }
 
 int64_t
 cli_wall(void)
 {
-	return cli_clock_ms(CLOCK_REALTIME);
+	return clock_ms(CLOCK_REALTIME);
 }
 
 int
@@ -164,8 +169,8 @@ cli_set_as_task(void)
 	as_task = true;
 }
 
-/* One line; returns it without the program's name. */
-static char *__attribute__((format(printf, 1, 0))) cli_vsay(const char *format, va_list list)
+/* Prints one line on standard error. Returns the text without the prefix; the caller frees it. */
+static char *__attribute__((format(printf, 1, 0))) print_message(const char *format, va_list list)
 {
 	char *text = terminal_message(format, list);
 
@@ -179,7 +184,7 @@ cli_message(const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
-	free(cli_vsay(format, list));
+	free(print_message(format, list));
 	va_end(list);
 }
 
@@ -229,7 +234,7 @@ cli_fail(int code, const char *word, const char *id, bool retry_safe, const char
 	va_list list;
 
 	va_start(list, format);
-	char *text = cli_vsay(format, list);
+	char *text = print_message(format, list);
 	va_end(list);
 	print_error(cli_own(code), word, id, retry_safe, text);
 	free(text);
@@ -267,7 +272,7 @@ cli_fail_timeout(const char *id, const char *format, ...)
 	va_list list;
 
 	va_start(list, format);
-	char *text = cli_vsay(format, list);
+	char *text = print_message(format, list);
 	va_end(list);
 	print_error(EXIT_WAITED, "WaitTimeout", id, true, text);
 	free(text);
@@ -350,6 +355,8 @@ describe_options(const struct command *command)
 		.usage = command->usage,
 		.about = command->about,
 		.notes = command->notes,
+		.examples = command->examples,
+		.everyday = command->everyday,
 		.manual = command->manual ? command->manual : manual,
 		.version = zkq_version(),
 		.anywhere = !command->runs,
@@ -382,17 +389,17 @@ describe_options(const struct command *command)
 	parsed.tables[n++] = common_options;
 }
 
-/* In a build tree the program itself lies in .libs, and beside that directory what one calls. */
+/* In a build tree, libtool keeps the real program in .libs and its wrapper script in the parent directory. */
 bool
-cli_directory(char folder[PATH_MAX])
+cli_directory(char directory[PATH_MAX])
 {
-	ssize_t len = readlink("/proc/self/exe", folder, PATH_MAX - 1);
+	ssize_t len = readlink("/proc/self/exe", directory, PATH_MAX - 1);
 
 	if (len <= 0)
 		return false;
-	folder[len] = '\0';
-	*strrchr(folder, '/') = '\0';
-	char *last = strrchr(folder, '/');
+	directory[len] = '\0';
+	*strrchr(directory, '/') = '\0';
+	char *last = strrchr(directory, '/');
 	if (last && strcmp(last, "/.libs") == 0)
 		*last = '\0';
 	return true;
@@ -414,12 +421,12 @@ cli_in_path(const char *name, char path[PATH_MAX])
 	return false;
 }
 
-/* Returns only when the command's own program is neither beside this one nor in PATH. */
+/* Executes the command's separate program from zkq's directory or from $PATH. Returns only if that fails. */
 static int
 exec_external_command(const struct command *command, char **argv)
 {
-	char folder[PATH_MAX];
-	char *path = cli_directory(folder) ? xasprintf("%s/%s", folder, command->program) : xstrdup("");
+	char directory[PATH_MAX];
+	char *path = cli_directory(directory) ? xasprintf("%s/%s", directory, command->program) : xstrdup("");
 
 	argv[0] = (char *)command->program;
 	execv(path, argv);
@@ -434,7 +441,7 @@ cli_help(const struct command *command)
 	describe_options(command);
 	if (command->apart)
 		exec_external_command(command, (char *[]){ NULL, (char *)"--help", NULL });
-	options_help(&parsed, stdout);
+	help_print(&parsed, stdout);
 }
 
 static void
@@ -578,7 +585,7 @@ cli_run(const struct command *command, int argc, char **argv)
 		return cli_own(EXIT_CONFIG);
 	as_task = command->as_task;
 	settings.timeout_given = options_given("timeout");
-	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* as in kubectl */
+	if (settings.fields && strcmp(settings.fields, "json") == 0) { /* Accept "-o json", as kubectl does. */
 		settings.json = true;
 		settings.fields = NULL;
 	}

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * line_reader.c: reads lines of bounded length.
+ */
 #include "config.h"
 
 #include "cli/common/line_reader.h"
@@ -27,9 +30,9 @@ line_reader_next(struct line_input *input, int *code)
 		if (len == 0)
 			input->number++;
 		if (c == '\0')
-			return line_error(input, code, "holds a NUL byte: not a text file");
+			return line_error(input, code, "contains a NUL byte; expected a text file");
 		if (len == input->size - 1)
-			return line_error(input, code, "longer than any line of it may be");
+			return line_error(input, code, "line is too long");
 		input->text[len++] = (char)c;
 	}
 	if (ferror(input->in)) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * line_reader.h: lines of text that a user hands in, such as ids or variables: bounded, whatever the file is
- * (/dev/zero, a log).
+ * line_reader.h: reads lines of user input, such as ids or variables. The line length is limited, so a wrong file such
+ * as /dev/zero cannot exhaust memory.
  */
 #pragma once
 
@@ -11,13 +11,13 @@
 struct line_input {
 	FILE *in;
 	const char *name; /* for messages: "standard input" or the file */
-	int number;       /* of the line last read */
-	char *text;       /* that line without "\n" and "\r\n"; size bytes, the caller's */
+	int number;       /* the number of the last line read */
+	char *text;       /* the caller's buffer of size bytes; receives the line without its line ending */
 	size_t size;
 };
 
 /*
- * Reads the next line into text. Returns 1; 0 at the end; -1 after having said what is wrong: too long, a NUL byte, or
- * it cannot be read; then *code is the exit code.
+ * Reads the next line into text. Returns 1, or 0 at the end of the file. If the line is too long, contains a NUL byte
+ * or cannot be read, prints an error, sets *code to the exit code and returns -1.
  */
 int line_reader_next(struct line_input *input, int *code);

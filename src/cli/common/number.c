@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * number.c: formats numbers with thousands separators.
+ */
 #include "cli/common/number.h"
 
 #include <inttypes.h>

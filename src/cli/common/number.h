@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* number.h: numbers for people. */
+/*
+ * number.h: formats numbers for display.
+ */
 #pragma once
 
 #include <stdint.h>
 
 #define NUMBER_SIZE 32
 
-/* "1,234,567". */
+/* Formats number with thousands separators, as in "1,234,567", and returns buffer. */
 const char *number_grouped(int64_t number, char buffer[NUMBER_SIZE]);

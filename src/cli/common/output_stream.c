@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * output_stream.c: writes the output of a task to standard output and standard error.
+ */
 #include "config.h"
 
 #include "cli/common/output_stream.h"
@@ -30,7 +33,7 @@ output_stream_begin(bool raw)
 static void
 write_stream(int stream, const char *data, size_t size)
 {
-	clearerr(stderr); /* a lost message of our own is not lost output */
+	clearerr(stderr); /* Failing to write one of zkq's own messages does not count as lost output. */
 	terminal_stream_write(&streams[stream], data, size);
 	/* As on standard output, a reader that has gone away is not an error. */
 	stderr_lost |= ferror(stderr) && errno != EPIPE;

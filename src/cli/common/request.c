@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * request.c: the common part of cancel, hold, retry and the other commands that change tasks.
+ */
 #include "config.h"
 
 #include "cli/common/request.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * selector.c: turns ids and selection options into a request.
+ */
 #include "config.h"
 
 #include "cli/common/selector.h"
@@ -81,7 +84,7 @@ reject_id(const char *text)
 		    settings.root);
 	if (strncmp(text, "t-", 2) == 0 && !strchr(text, '.'))
 		return cli_fail(EXIT_DATA, "Invalid", NULL, false,
-		    "no task id: '%s' is a name in an inbox: zkq show tells the id that its task got", text);
+		    "no task id: '%s' is the name of an inbox znode; 'zkq show' prints the id of its task", text);
 	return cli_fail(EXIT_DATA, "Invalid", NULL, false, "no task id: '%s' (ids look like default.4.k3v9q7xa2m4t)%s",
 	    text, cli_name_hint(text));
 }

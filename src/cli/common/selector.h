@@ -9,7 +9,7 @@
 /* The states that --failed selects. */
 #define FAILED_STATES "failed,timeout,expired,lost,dead,unknown"
 
-/* What the options say; NULL = any. */
+/* The values of the selection options; NULL = no condition. */
 extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
@@ -28,7 +28,7 @@ extern struct choice {
 	SELECTOR_ROW('Q', "queue", "NAME", queue, "tasks of this queue"), \
 	SELECTOR_ROW(0, "name", "PATTERN", name, "tasks with this name: 'sim-*'"), \
 	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ..."), \
-	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that this worker has or had"), \
+	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that are running or ran on this worker"), \
 	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \
 	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
 	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time"), \

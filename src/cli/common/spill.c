@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * spill.c: buffers text in memory, and moves it to a temporary file when it grows.
+ */
 #include "config.h"
 
 #include "cli/common/spill.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_detail.c: the parts of the output that "zkq show" and "zkq explain" share.
+ */
 #include "config.h"
 
 #include "cli/common/task_detail.h"
@@ -139,7 +142,7 @@ static const struct definition_row {
 	{ "Policy", "policy", "" },
 	{ "Near", "near", "" },
 	{ "Affinity", "affinity", "" },
-	{ "Gives way", "preemptible", "" },
+	{ "Preempt", "preemptible", "" },
 	{ "Nice", "nice", "" },
 	{ "Umask", "umask", "" },
 };
@@ -240,8 +243,7 @@ print_start_times(const json_t *task)
 		printf("Start by  %s, in %s, or it expires\n", cli_format_time(deadline_ms, time),
 		    duration_age(deadline_ms - now_ms, left));
 	else if (deadline_ms)
-		printf("Start by  %s: that is over, so the leader ends it as expired\n",
-		    cli_format_time(deadline_ms, time));
+		printf("Start by  %s (passed; the task will expire)\n", cli_format_time(deadline_ms, time));
 }
 
 static void
@@ -267,8 +269,8 @@ task_print_conditions(const json_t *task)
 	print_start_times(task);
 	print_dependencies(get_string(task, "needs"), "these members are done");
 	print_dependencies(get_string(task, "needs_any"), "these members have ended");
-	print_dependencies(get_string(task, "after"), "this is done");
-	print_dependencies(get_string(task, "after_any"), "this is ended");
+	print_dependencies(get_string(task, "after"), "these have succeeded");
+	print_dependencies(get_string(task, "after_any"), "these have ended");
 	print_dependencies(get_string(task, "after_fail"), "all of these have ended and one has failed");
 }
 

@@ -12,7 +12,7 @@
 void print_labelled(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints prefix and then text, escaped for a terminal. Does nothing if text is NULL. */
 void print_optional(const char *prefix, const char *text);
-/* Prints a JSON value for people, escaped for a terminal: "1-3, SIGKILL" or "db=3, api=1". */
+/* Prints a JSON value in readable form, escaped for a terminal: "1-3, SIGKILL" or "db=3, api=1". */
 void print_value(const json_t *value);
 
 /* Prints the command and the options of a task definition (zkq-task(5)), which may be NULL. */

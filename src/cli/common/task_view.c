@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_view.c: formats a task as a line or a table row.
+ */
 #include "config.h"
 
 #include "cli/common/task_view.h"
@@ -85,7 +88,7 @@ task_exit_code(const json_t *task)
 		return EXIT_SIGNAL + signal;
 	if (code > 0)
 		return code;
-	/* A task that exits with 0 after it was told to stop has not succeeded. */
+	/* A task that exits with 0 after it received a stop signal has not succeeded. */
 	return is_in_state(task, "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_OURS;
 }
 
@@ -179,7 +182,7 @@ task_last_line(const json_t *task)
 	return line;
 }
 
-/* default.4.q8w2e5r1ty0u  date  DONE  exit 0  0.002 s on w1    "Fri Nov 20 09:41:07 UTC 2026" */
+/* Example: default.4.q8w2e5r1ty0u date DONE exit 0 0.002 s on w1 "Fri Nov 20 09:41:07 UTC 2026" */
 void
 task_print_line(const json_t *task)
 {

@@ -13,9 +13,9 @@
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 
-/* Returns the id of a task, or of any item about one, as people see it: "JOB[17]" for a member whose job is known. */
+/* Returns the id to display for a task or an item about one: "JOB[17]" for a member whose job is known. */
 const char *task_label_id(const json_t *task, char buffer[TASK_ID_SIZE]);
-/* The same, valid until the end of the block. */
+/* task_label_id() with a buffer that is valid until the end of the enclosing block. */
 #define TASK_ID(task) task_label_id(task, (char[TASK_ID_SIZE]){ 0 })
 bool task_has_ended(const json_t *task);
 /* Returns whether the task ended in a way that no user asked for: not done, cancelled, skipped or discarded. */

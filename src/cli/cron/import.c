@@ -35,8 +35,8 @@ static const struct option_row options[] = {
 	{ .name = "system",
 	    .kind = OPTION_FLAG,
 	    .into = &crontab.system,
-	    .help = "a table such as /etc/crontab, with users" },
-	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show what would be made, and write nothing" },
+	    .help = "the crontab has a user column, like /etc/crontab" },
+	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show the schedules, and change nothing" },
 	{ .name = "replace",
 	    .kind = OPTION_FLAG,
 	    .into = &replace,
@@ -49,17 +49,17 @@ static const struct option_row options[] = {
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
 	    .into = &zone,
-	    .help = "time zone of lines without CRON_TZ\n(that of this machine)" },
+	    .help = "time zone of lines without CRON_TZ (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
-	    .help = "as in zkq cron set; cron(8) does: allow (skip)" },
+	    .help = "as in 'zkq cron set' (default: skip; cron(8) behaves like allow)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .kind = OPTION_TEXT,
 	    .into = &catch_up,
-	    .help = "as in zkq cron set; cron(8) does: none (last)" },
+	    .help = "as in 'zkq cron set' (default: last; cron(8) behaves like none)" },
 	{ 0 },
 };
 
@@ -538,12 +538,12 @@ const struct command command_cron_import = {
 	.name = "cron import",
 	.about = "create schedules from a crontab",
 	.usage = "zkq cron import [OPTIONS] [FILE]",
-	.notes =
-	    "Example:\n"
-	    "  crontab -l | zkq cron import --where=worker==node01 --dry-run\n"
-	    "\n"
-	    "Without FILE, or with '-', it reads standard input. The task options apply to every line;\n"
-	    "--shell, --stdin and --idempotency-key cannot be used.\nOnly --replace overwrites settings of a schedule.",
+	.everyday = "Options: dry-run system tz replace\n"
+		    "Task: queue where notify",
+	.examples = "crontab -l | zkq cron import --where=worker==node01 --dry-run",
+	.notes = "Without FILE, or with '-', the crontab is read from standard input. The task options apply to "
+		 "every line; --shell, --stdin and --idempotency-key cannot be used. An existing schedule is changed "
+		 "only with --replace.",
 	.options = options,
 	.task_options = task_options,
 	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */

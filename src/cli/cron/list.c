@@ -246,20 +246,23 @@ cmd_cron_show(int argc, char **argv)
 
 const struct command command_cron_list = {
 	.name = "cron list",
-	.about = "list schedules: when they run next, and how it went",
+	.about = "list schedules with their next run and last result",
 	.usage = "zkq cron list [OPTIONS]",
+	.everyday = "Options: queue output json",
+	.examples = "zkq cron list",
+	.notes = "NEXT is local time in ZONE, the time zone of the schedule.",
 	.options = options,
 	.reads = true,
 	.lists = true,
-	.notes = "NEXT is what clocks show in ZONE, the time zone of the schedule.",
 	.operand = "",
 	.run = cmd_cron_list,
 };
 
 const struct command command_cron_show = {
 	.name = "cron show",
-	.about = "show a schedule with its next and last runs",
+	.about = "show a schedule with its next and recent runs",
 	.usage = "zkq cron show [OPTIONS] NAME",
+	.examples = "zkq cron show nightly",
 	.options = show_options,
 	.hints = show_hints,
 	.reads = true,

@@ -125,7 +125,10 @@ const struct command command_cron_logs = {
 	.name = "cron logs",
 	.about = "show the output of the latest run of a schedule",
 	.usage = "zkq cron logs [OPTIONS] NAME",
-	.notes = "The options are those of zkq logs. With --state=failed, it shows the latest run that failed.",
+	.everyday = "Options: follow lines state timestamps",
+	.examples = "zkq cron logs nightly\n"
+		    "zkq cron logs --state=failed nightly",
+	.notes = "The options are those of 'zkq logs'. With --state=failed, the latest failed run is shown.",
 	.options = logs_options,
 	.reads = true,
 	.operand = "schedule",

@@ -8,7 +8,11 @@
 static const char *reason;
 
 static const struct option_row pause_options[] = {
-	{ .name = "reason", .argument = "TEXT", .kind = OPTION_TEXT, .into = &reason, .help = "shown in lists" },
+	{ .name = "reason",
+	    .argument = "TEXT",
+	    .kind = OPTION_TEXT,
+	    .into = &reason,
+	    .help = "reason to show in lists" },
 	CRON_QUEUE_ROW,
 	{ 0 },
 };
@@ -60,8 +64,9 @@ cmd_cron_remove(int argc, char **argv)
 
 const struct command command_cron_pause = {
 	.name = "cron pause",
-	.about = "make no more tasks of a schedule for now",
+	.about = "suspend a schedule",
 	.usage = "zkq cron pause [OPTIONS] NAME",
+	.examples = "zkq cron pause --reason='database upgrade' nightly",
 	.options = pause_options,
 	.operand = "schedule",
 	.run = cmd_cron_pause,
@@ -69,8 +74,9 @@ const struct command command_cron_pause = {
 
 const struct command command_cron_resume = {
 	.name = "cron resume",
-	.about = "end the pause of a schedule",
+	.about = "resume a paused schedule",
 	.usage = "zkq cron resume [OPTIONS] NAME",
+	.examples = "zkq cron resume nightly",
 	.options = options,
 	.operand = "schedule",
 	.run = cmd_cron_resume,
@@ -80,6 +86,7 @@ const struct command command_cron_remove = {
 	.name = "cron remove",
 	.about = "remove a schedule",
 	.usage = "zkq cron remove [OPTIONS] NAME",
+	.examples = "zkq cron remove nightly",
 	.options = options,
 	.operand = "schedule",
 	.run = cmd_cron_remove,

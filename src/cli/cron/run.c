@@ -57,7 +57,9 @@ const struct command command_cron_run = {
 	.name = "cron run",
 	.about = "run the command of a schedule now",
 	.usage = "zkq cron run [OPTIONS] NAME",
-	.notes = "Prints the id of the task. The times of the schedule go on as ever, and a paused one stays paused.",
+	.examples = "zkq cron run --follow nightly",
+	.notes = "Prints the id of the task. The scheduled runs are not affected, and a paused schedule stays "
+		 "paused.",
 	.options = options,
 	.operand = "schedule",
 	.run = cmd_cron_run,

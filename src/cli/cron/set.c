@@ -22,7 +22,7 @@ static const struct option_row options[] = {
 	    .argument = "TIMES",
 	    .kind = OPTION_TEXT,
 	    .into = &times,
-	    .help = "when, as in crontab(5): '30 2 * * *', @daily;\nor 02:30, 'mon..fri 08:00'" },
+	    .help = "when to run: '30 2 * * *', @daily, 02:30 or 'mon..fri 08:00'" },
 	{ .name = "every",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -34,17 +34,17 @@ static const struct option_row options[] = {
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
 	    .into = &zone,
-	    .help = "time zone: Europe/Berlin (that of this machine)" },
+	    .help = "time zone, such as Europe/Berlin (default: local)" },
 	{ .name = "overlap",
 	    .argument = "WHAT",
 	    .kind = OPTION_TEXT,
 	    .into = &overlap,
-	    .help = "if the task before has not ended: skip this time,\nallow both, queue or replace (skip)" },
+	    .help = "if the previous run is still active: skip, allow, queue or replace (default: skip)" },
 	{ .name = "catch-up",
 	    .argument = "WHICH",
 	    .kind = OPTION_TEXT,
 	    .into = &catch_up,
-	    .help = "make up for times that passed while no dispatcher\nran: last, all or none (last)" },
+	    .help = "which runs to catch up on after an outage: last, all or none (default: last)" },
 	{ .name = "start-within",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -52,10 +52,7 @@ static const struct option_row options[] = {
 	    .min = 1,
 	    .max = 1000000000000,
 	    .help = "do not start a task more than TIME late" },
-	{ .name = "dry-run",
-	    .kind = OPTION_FLAG,
-	    .into = &dry,
-	    .help = "say what would come of it, and write nothing" },
+	{ .name = "dry-run", .kind = OPTION_FLAG, .into = &dry, .help = "show the next runs, and change nothing" },
 	{ 0 },
 };
 
@@ -229,17 +226,18 @@ cmd_cron_set(int argc, char **argv)
 
 const struct command command_cron_set = {
 	.name = "cron set",
-	.about = "run a command again and again, at given times",
+	.about = "create or change a schedule",
 	.usage = "zkq cron set NAME --at=TIMES [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set NAME --every=TIME [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq cron set NAME --at=TIMES [OPTIONS] --commands=FILE|--file=FILE\n"
 		 "zkq cron set NAME [--at=TIMES | --every=TIME] [--tz=ZONE]",
-	.notes = "Example:\n"
-		 "  zkq cron set nightly --at '30 2 * * *' -- ./backup.sh\n"
-		 "\n"
-		 "With a command, a schedule of that name is replaced as a whole. Without one, only the given\n"
-		 "options of the first list change, and the task stays as it is.\n"
-		 "Its tasks are named NAME, unless --name says otherwise. --idempotency-key cannot be used.",
+	.everyday = "Schedule: at every tz overlap dry-run\n"
+		    "Task: queue time-limit retries where notify",
+	.examples = "zkq cron set nightly --at '30 2 * * *' -- ./backup.sh\n"
+		    "zkq cron set sync --every 15m -- rsync -a src:/data /data",
+	.notes = "With a command, an existing schedule of that name is replaced. Without one, only the given "
+		 "schedule options change. The tasks are named NAME unless --name is given. --idempotency-key cannot "
+		 "be used.",
 	.options = options,
 	.task_options = task_options,
 	.job_options = job_options,

@@ -598,6 +598,8 @@ const struct command command_dev = {
 	.name = "dev",
 	.about = "a private cluster in the foreground, for trying things out",
 	.usage = "zkq dev [OPTIONS] [--] [COMMAND [ARG]...]",
+	.examples = "zkq dev\n"
+		    "zkq dev --workers 3 -- zkq run -- uname -a",
 	.notes =
 	    "With COMMAND, runs it inside with ZKQ_ZK, ZKQ_AUTH and PATH set and exits with its code. Time-outs are\n"
 	    "short (session and lost_after " SESSION "). Ctrl-C ends and removes everything.",

@@ -271,11 +271,11 @@ cmd_notify(int argc, char **argv)
 
 const struct command command_notify = {
 	.name = "notify",
-	.about = "send a notification by mail or to a webhook, or test a target",
+	.about = "send a notification by mail or to a webhook",
 	.usage = "zkq notify [OPTIONS] mailto:ADDRESS|https://URL",
-	.notes = "Workers run this command for --notify; it reads events as JSON Lines from standard input.\n"
-		 "To test a target as a worker would use it:\n"
-		 "  zkq run -- zkq notify --test mailto:ops@example.org",
+	.examples = "zkq run -- zkq notify --test mailto:ops@example.org",
+	.notes = "Workers run this command for --notify. It reads events as JSON lines from standard input. The "
+		 "example tests a target from a worker.",
 	.options = options,
 	.local = true,
 	.run = cmd_notify,

@@ -24,9 +24,9 @@ static struct option_list targets;
 	{ .name = "on-fail", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_fail, .once = true, \
 	    .help = "run this shell command for each task that fails" }, \
 	{ .name = "on-done", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_done, .once = true, \
-	    .help = "the same for each task that succeeds" }, \
+	    .help = "like --on-fail, for each task that succeeds" }, \
 	{ .name = "on-end", .argument = "CMD", .kind = OPTION_TEXT, .into = &on_end, .once = true, \
-	    .help = "the same in both cases" }, \
+	    .help = "like --on-fail, after success or failure" }, \
 	{ .name = "notify", .argument = "TARGET", .kind = OPTION_LIST, .into = &targets, \
 	    .help = "report failures to mailto:ADDRESS or https://URL" }
 /* clang-format on */
@@ -43,8 +43,12 @@ static const struct option_row pause_options[] = {
 	    .into = &pause_ms,
 	    .min = 1,
 	    .max = PAUSE_MAX_MS,
-	    .help = "end the pause after TIME; default: when it is resumed" },
-	{ .name = "reason", .argument = "TEXT", .kind = OPTION_TEXT, .into = &reason, .help = "shown in lists" },
+	    .help = "resume automatically after TIME" },
+	{ .name = "reason",
+	    .argument = "TEXT",
+	    .kind = OPTION_TEXT,
+	    .into = &reason,
+	    .help = "reason to show in lists" },
 	{ 0 },
 };
 
@@ -84,8 +88,11 @@ static const struct option_hint set_hints[] = {
 };
 
 static const struct option_row delete_options[] = {
-	{ .name = "force", .kind = OPTION_FLAG, .into = &force, .help = "delete it with everything in it" },
-	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask" },
+	{ .name = "force",
+	    .kind = OPTION_FLAG,
+	    .into = &force,
+	    .help = "also delete its tasks, results and schedules" },
+	{ .letter = 'y', .name = "yes", .kind = OPTION_FLAG, .into = &yes, .help = "do not ask for confirmation" },
 	{ 0 },
 };
 
@@ -213,9 +220,10 @@ cmd_queue_delete(int argc, char **argv)
 
 const struct command command_queue_create = {
 	.name = "queue create",
-	.about = "make a queue",
+	.about = "create a queue",
 	.usage = "zkq queue create [OPTIONS] QUEUE",
-	.notes = "Workers only take tasks of the queues in their configuration.",
+	.examples = "zkq queue create render",
+	.notes = "A worker takes tasks only from the queues in its configuration.",
 	.options = create_options,
 	.operand = "queue",
 	.run = cmd_queue_create,
@@ -223,9 +231,10 @@ const struct command command_queue_create = {
 
 const struct command command_queue_pause = {
 	.name = "queue pause",
-	.about = "stop starting tasks of a queue",
+	.about = "stop starting the tasks of a queue",
 	.usage = "zkq queue pause [OPTIONS] QUEUE",
-	.notes = "Running tasks go on, and you can still submit. It also works when no dispatcher runs.",
+	.examples = "zkq queue pause --for=1h --reason='disk swap' render",
+	.notes = "Running tasks continue, and new tasks are still accepted. This command works without a dispatcher.",
 	.options = pause_options,
 	.operand = "queue",
 	.run = cmd_queue_pause,
@@ -233,8 +242,9 @@ const struct command command_queue_pause = {
 
 const struct command command_queue_resume = {
 	.name = "queue resume",
-	.about = "end the pause of a queue",
+	.about = "resume a paused queue",
 	.usage = "zkq queue resume [OPTIONS] QUEUE",
+	.examples = "zkq queue resume render",
 	.operand = "queue",
 	.run = cmd_queue_resume,
 };
@@ -243,8 +253,10 @@ const struct command command_queue_set = {
 	.name = "queue set",
 	.about = "change the settings of a queue",
 	.usage = "zkq queue set [OPTIONS] QUEUE",
-	.notes = "It also works when no dispatcher runs. Running tasks go on.\n"
-		 "--notify replaces all targets. An empty argument, as in --notify=, removes a hook.",
+	.examples = "zkq queue set --max-running=50 render\n"
+		    "zkq queue set --notify=mailto:ops@example.org render",
+	.notes = "Running tasks are not affected. --notify replaces all targets, and an empty argument, as in "
+		 "--notify=, removes a hook. This command works without a dispatcher.",
 	.options = set_options,
 	.hints = set_hints,
 	.operand = "queue",
@@ -255,8 +267,10 @@ const struct command command_queue_delete = {
 	.name = "queue delete",
 	.about = "delete a queue",
 	.usage = "zkq queue delete [--force] [OPTIONS] QUEUE",
-	.notes = "Without --force only an empty queue is deleted: without tasks, results, dead letters and\nschedules. "
-		 "Exit code: 0 it is gone, 1 it is not empty or not there, 75 requested, but not deleted yet.",
+	.examples = "zkq queue delete render",
+	.notes = "Without --force, the queue must have no tasks, results, dead letters or schedules. Exit status: 0 "
+		 "if it was deleted, 1 if it is not empty or does not exist, 75 if the request is stored but not yet "
+		 "applied.",
 	.options = delete_options,
 	.operand = "queue",
 	.run = cmd_queue_delete,

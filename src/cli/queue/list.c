@@ -176,8 +176,11 @@ cmd_queue_show(int argc, char **argv)
 
 const struct command command_queue_list = {
 	.name = "queue list",
-	.about = "list queues: waiting, running, oldest, dead letters",
+	.about = "list queues with their task counts",
 	.usage = "zkq queue list [OPTIONS]",
+	.everyday = "Options: output json",
+	.examples = "zkq queue list\n"
+		    "zkq queue list -o name,slots_wanted",
 	.reads = true,
 	.lists = true,
 	.operand = "",
@@ -186,8 +189,10 @@ const struct command command_queue_list = {
 
 const struct command command_queue_show = {
 	.name = "queue show",
-	.about = "show everything about a queue",
+	.about = "show the details of a queue",
 	.usage = "zkq queue show [OPTIONS] QUEUE",
+	.everyday = "Options: json",
+	.examples = "zkq queue show render",
 	.reads = true,
 	.operand = "queue",
 	.run = cmd_queue_show,

@@ -17,7 +17,7 @@ static const struct option_row options[] = {
 	    .name = "keep-order",
 	    .kind = OPTION_FLAG,
 	    .into = &keep_order,
-	    .help = "show the output of a job in the order of its input" },
+	    .help = "print a job's output in the order of its input" },
 	{ 0 },
 };
 
@@ -38,16 +38,21 @@ cmd_run(int argc, char **argv)
 
 const struct command command_run = {
 	.name = "run",
-	.about = "run a command somewhere, show its output, and exit with its exit code",
+	.about = "run a command on a worker and show its output",
 	.usage = "zkq run [OPTIONS] [--] COMMAND [ARG]...\nzkq run [OPTIONS] --script=FILE [--] "
 		 "[ARG]...\nzkq run [OPTIONS] --shell=TEXT\n"
 		 "zkq run [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"
 		 "zkq run [OPTIONS] --commands=FILE|--file=FILE",
-	.notes =
-	    "Prints the id on standard error. A file or pipe on standard input is sent with the task\n"
-	    "(at most 64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it.\n"
-	    "Exit code: that of the task, 128+n for a signal, 124 after --timeout, 125 if zkq itself fails or the\n"
-	    "output is incomplete.",
+	.everyday = "Task: queue time-limit cpus mem where\n"
+		    "Files: send return here\n"
+		    "Job: array each max-running keep-order all-workers",
+	.examples = "zkq run -- uname -a\n"
+		    "zkq run --send in.csv --return 'out/*' ./job.py in.csv\n"
+		    "ls *.log | zkq run --here --each - -j 4 -- gzip {}",
+	.notes = "Prints the id on standard error. A file or pipe on standard input is sent with the task (at most "
+		 "64 KiB). Ctrl-C cancels the task. --timeout limits how long to wait for it. Exit status: that of "
+		 "the task, 128+n after signal n, 124 after --timeout, 125 if zkq itself fails or the output is "
+		 "incomplete.",
 	.options = options,
 	.task_options = task_options,
 	.task_starts = task_starts,

@@ -47,7 +47,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &follow,
 	    .help = "like --wait, and show its output" },
-	{ .name = "hold", .kind = OPTION_FLAG, .into = &hold, .help = "hold it until zkq release" },
+	{ .name = "hold", .kind = OPTION_FLAG, .into = &hold, .help = "submit the task held; 'zkq release' starts it" },
 	{ .name = "dry-run",
 	    .argument = "FORMAT",
 	    .bare = "text",
@@ -465,16 +465,21 @@ cmd_submit(int argc, char **argv)
 
 const struct command command_submit = {
 	.name = "submit",
-	.about = "put tasks into a queue",
+	.about = "submit a task or job, and print its id",
 	.usage = "zkq submit [OPTIONS] [--] COMMAND [ARG]...\n"
 		 "zkq submit [OPTIONS] --script=FILE [--] [ARG]...\n"
 		 "zkq submit [OPTIONS] --shell=TEXT\n"
 		 "zkq submit [OPTIONS] --array=RANGES|--each=FILE|--all-workers [--] COMMAND [ARG]...\n"
 		 "zkq submit [OPTIONS] --commands=FILE|--file=FILE|--stream=FILE",
-	.notes =
-	    "Prints only the id on standard output. The command gets its arguments as you give them, without a "
-	    "shell.\nExit code: "
-	    "0 accepted, 69 nothing was sent, 75 outcome unknown or refused for now; with --wait that of the task.",
+	.everyday = "Task: name queue time-limit retries cpus mem where send\n"
+		    "Start: start-at after\n"
+		    "Job: array each max-running",
+	.examples = "zkq submit --cpus 4 --mem 16G -t 2h ./job.sh\n"
+		    "zkq submit --array 0-999 -j 8 ./frame.sh {}\n"
+		    "zkq submit --after last -- ./report.sh",
+	.notes = "Only the id is printed on standard output. The command and its arguments are executed without a "
+		 "shell. Exit status: 0 if accepted, 69 if nothing was sent, 75 if the outcome is unknown or the "
+		 "queue is full; with --wait, that of the task.",
 	.options = options,
 	.task_options = task_options,
 	.task_starts = task_starts,

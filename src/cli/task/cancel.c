@@ -17,7 +17,7 @@ static const struct option_row options[] = {
 	    .argument = "TEXT",
 	    .kind = OPTION_TEXT,
 	    .into = &reason,
-	    .help = "why; kept in the result" },
+	    .help = "reason to record in the result" },
 	{ .name = "signal",
 	    .argument = "SIGNAL",
 	    .kind = OPTION_TEXT,
@@ -85,12 +85,15 @@ cmd_cancel(int argc, char **argv)
 
 const struct command command_cancel = {
 	.name = "cancel",
-	.about = "stop tasks",
+	.about = "cancel waiting or running tasks",
 	.usage = "zkq cancel [OPTIONS] ID...\n"
 		 "zkq cancel [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE] [-u USER]",
-	.notes = "'-' reads ids from standard input. Exit code: 0 all are cancelled, 1 some had ended or are "
-		 "unknown,\n75 requested, "
-		 "but not done yet.",
+	.everyday = "Options: reason signal dry-run yes\n"
+		    "Selection: queue name state",
+	.examples = "zkq cancel last\n"
+		    "zkq cancel --queue=render --name='frame-*'",
+	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all were cancelled, 1 if some had "
+		 "ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
 	.run = cmd_cancel,
 };

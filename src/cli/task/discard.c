@@ -56,11 +56,15 @@ cmd_discard(int argc, char **argv)
 
 const struct command command_discard = {
 	.name = "discard",
-	.about = "give up dead letters, so that retention removes them",
+	.about = "discard dead letters (tasks that have used up their retries)",
 	.usage = "zkq discard [OPTIONS] ID...\n"
 		 "zkq discard --all [--yes] [-Q QUEUE] [--reason-contains=TEXT]",
-	.notes = "'-' reads ids from standard input. To list dead letters: zkq status -s dead.\n"
-		 "Exit code: 0 all are discarded, 1 some are not dead letters, 75 outcome unknown.",
+	.everyday = "Options: all reason-contains yes\n"
+		    "Selection: queue name",
+	.examples = "zkq status --state=dead\n"
+		    "zkq discard --all --queue=render",
+	.notes = "An ID of '-' reads ids from standard input. Discarded tasks are removed like other results. Exit "
+		 "status: 0 if all were discarded, 1 if some are not dead letters, 75 if the outcome is unknown.",
 	.options = options,
 	.run = cmd_discard,
 };

@@ -287,11 +287,15 @@ cmd_explain(int argc, char **argv)
 
 const struct command command_explain = {
 	.name = "explain",
-	.about = "tell why tasks run or do not: place in line, workers, what to do",
+	.about = "explain why a task is waiting, and what to do",
 	.usage = "zkq explain [OPTIONS] ID...\n"
 		 "zkq explain [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. It works without a dispatcher. The reasons are described in "
-		 "zkq-status(1).",
+	.everyday = "Selection: queue name state\n"
+		    "Output: json verbose",
+	.examples = "zkq explain last\n"
+		    "zkq explain --queue=render --state=waiting",
+	.notes = "An ID of '-' reads ids from standard input. This command works without a dispatcher. zkq-status(1) "
+		 "lists the reasons.",
 	.options = options,
 	.reads = true,
 	.run = cmd_explain,

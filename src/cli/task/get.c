@@ -36,10 +36,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_FLAG,
 	    .into = &receive.overwrite,
 	    .help = "replace files that have other contents" },
-	{ .name = "result",
-	    .kind = OPTION_FLAG,
-	    .into = &result,
-	    .help = "instead, print what it wrote to $ZKQ_RESULT_FILE" },
+	{ .name = "result", .kind = OPTION_FLAG, .into = &result, .help = "print the task's $ZKQ_RESULT_FILE instead" },
 	{ 0 },
 };
 
@@ -179,11 +176,13 @@ cmd_get(int argc, char **argv)
 
 const struct command command_get = {
 	.name = "get",
-	.about = "fetch the files that a task has returned",
+	.about = "download the files that a task has returned",
 	.usage = "zkq get [OPTIONS] ID\n"
 		 "zkq get [OPTIONS] JOB",
-	.notes = "Prints the names of the files. They come from the worker that ran the task, which must have been\n"
-		 "submitted with --return. Each member of a job gets a directory that is named after its number.",
+	.examples = "zkq get last\n"
+		    "zkq get -C results last",
+	.notes = "Prints the names of the files. The task must have been submitted with --return, and its worker "
+		 "must be reachable. The files of each member of a job go to a directory named after its number.",
 	.options = options,
 	.reads = true,
 	.run = cmd_get,

@@ -9,7 +9,11 @@ static const char *reason;
 static const struct option_row release_options[] = { SELECTOR_ROWS, { 0 } };
 static const struct option_row hold_options[] = {
 	SELECTOR_ROWS,
-	{ .name = "reason", .argument = "TEXT", .kind = OPTION_TEXT, .into = &reason, .help = "why; lists show it" },
+	{ .name = "reason",
+	    .argument = "TEXT",
+	    .kind = OPTION_TEXT,
+	    .into = &reason,
+	    .help = "reason to show in lists" },
 	{ 0 },
 };
 
@@ -30,24 +34,29 @@ cmd_release(int argc, char **argv)
 
 const struct command command_hold = {
 	.name = "hold",
-	.about = "keep waiting tasks from starting",
+	.about = "prevent waiting tasks from starting",
 	.usage = "zkq hold [OPTIONS] ID...\n"
 		 "zkq hold [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. Exit code: 0 all are held, 1 some run, have ended or are "
-		 "unknown,\n75 requested, "
-		 "but not done yet. To release them: zkq release.",
+	.everyday = "Options: reason\n"
+		    "Selection: queue name state",
+	.examples = "zkq hold --reason='input is late' last",
+	.notes = "An ID of '-' reads ids from standard input. 'zkq release' undoes a hold. Exit status: 0 if all are "
+		 "held, 1 if some are running, have ended or do not exist, 75 if the request is stored but not yet "
+		 "applied.",
 	.options = hold_options,
 	.run = cmd_hold,
 };
 
 const struct command command_release = {
 	.name = "release",
-	.about = "release held tasks",
+	.about = "allow held tasks to start",
 	.usage = "zkq release [OPTIONS] ID...\n"
 		 "zkq release [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. Exit code: 0 none is held any more, 1 some have ended or are "
-		 "unknown,\n75 "
-		 "requested, but not done yet.",
+	.everyday = "Selection: queue name state",
+	.examples = "zkq release last\n"
+		    "zkq release --queue=render",
+	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if none is held any more, 1 if some "
+		 "have ended or do not exist, 75 if the request is stored but not yet applied.",
 	.options = release_options,
 	.run = cmd_release,
 };

@@ -33,7 +33,7 @@ const struct option_row logs_options[] = {
 	    .into = &lines,
 	    .min = 1,
 	    .max = LINES_MAX,
-	    .help = "only the last lines of each stream" },
+	    .help = "show only the last LINES of each stream" },
 	{ .name = "tail",
 	    .argument = "LINES",
 	    .kind = OPTION_NUMBER,
@@ -47,14 +47,14 @@ const struct option_row logs_options[] = {
 	    .into = &attempt,
 	    .min = 1,
 	    .max = INT32_MAX,
-	    .help = "output of this attempt, not of the last one" },
+	    .help = "show attempt N instead of the latest" },
 	{ .name = "stdout", .kind = OPTION_FLAG, .into = &only_stdout, .help = "standard output only" },
 	{ .name = "stderr", .kind = OPTION_FLAG, .into = &only_stderr, .help = "standard error only" },
-	{ .name = "raw", .kind = OPTION_FLAG, .into = &raw, .help = "show everything unchanged, even on a terminal" },
+	{ .name = "raw", .kind = OPTION_FLAG, .into = &raw, .help = "do not escape control characters on a terminal" },
 	{ .name = "timestamps",
 	    .kind = OPTION_FLAG,
 	    .into = &times,
-	    .help = "show before each line when it was written" },
+	    .help = "prefix each line with the time it was written" },
 	{ 0 },
 };
 
@@ -200,7 +200,11 @@ const struct command command_logs = {
 	.about = "show the output of a task",
 	.usage = "zkq logs [OPTIONS] ID...\n"
 		 "zkq logs [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "The output comes from the worker that ran the task. This machine must be able to reach it.",
+	.everyday = "Options: follow lines attempt stdout stderr timestamps",
+	.examples = "zkq logs last\n"
+		    "zkq logs -f -n 20 last",
+	.notes = "The output is stored on the worker that ran the task, so this machine must be able to reach that "
+		 "worker.",
 	.options = logs_options,
 	.reads = true,
 	.run = logs_run,

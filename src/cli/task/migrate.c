@@ -9,20 +9,16 @@ static bool anywhere, wait_for_it;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	{ .name = "to",
-	    .argument = "WORKER",
-	    .kind = OPTION_TEXT,
-	    .into = &to,
-	    .help = "the worker that is to run them" },
+	{ .name = "to", .argument = "WORKER", .kind = OPTION_TEXT, .into = &to, .help = "the destination worker" },
 	{ .name = "anywhere",
 	    .kind = OPTION_FLAG,
 	    .into = &anywhere,
-	    .help = "take that back: any worker may run them" },
+	    .help = "undo --to, so that any worker may run them" },
 	{ .name = "wait",
 	    .letter = 'w',
 	    .kind = OPTION_FLAG,
 	    .into = &wait_for_it,
-	    .help = "wait until the worker has them, as long as it takes or for --timeout" },
+	    .help = "wait until the tasks have moved" },
 	{ 0 },
 };
 
@@ -43,9 +39,13 @@ const struct command command_migrate = {
 	.about = "move tasks to another worker",
 	.usage = "zkq migrate --to WORKER [OPTIONS] ID...\n"
 		 "zkq migrate --to WORKER [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. Exit code: 0 all will move, with --wait: have moved; 1 some have "
-		 "ended,\nare "
-		 "unknown or cannot move there; 75 requested, but not done yet.",
+	.everyday = "Options: to anywhere wait\n"
+		    "Selection: worker queue name",
+	.examples = "zkq migrate --to=node09 last\n"
+		    "zkq migrate --to=node09 --worker=node07",
+	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all will move (with --wait: have "
+		 "moved), 1 if some have ended, do not exist or cannot run there, 75 if the request is stored but "
+		 "not yet applied.",
 	.options = options,
 	.run = cmd_migrate,
 };

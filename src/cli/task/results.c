@@ -155,8 +155,12 @@ const struct command command_results = {
 	.about = "print results as CSV or JSON lines",
 	.usage = "zkq results [OPTIONS] ID...\n"
 		 "zkq results [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. -o prints a table. Exit code: 1 when some have not ended or are "
-		 "unknown.",
+	.everyday = "Selection: queue name state since\n"
+		    "Output: json output",
+	.examples = "zkq results --since=1h >results.csv\n"
+		    "zkq results --json last",
+	.notes = "An ID of '-' reads ids from standard input. -o prints a table. Exit status: 1 if some tasks have "
+		 "not ended or do not exist.",
 	.options = options,
 	.reads = true,
 	.lists = true,

@@ -17,7 +17,7 @@ static const struct option_row options[] = {
 	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
-	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "also those that were retried before" },
+	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
 	{ .name = "no-deps",
 	    .kind = OPTION_FLAG,
 	    .into = &no_deps,
@@ -139,12 +139,16 @@ cmd_retry(int argc, char **argv)
 
 const struct command command_retry = {
 	.name = "retry",
-	.about = "run failed tasks again, as new tasks",
+	.about = "submit failed tasks again",
 	.usage = "zkq retry [OPTIONS] ID...\n"
 		 "zkq retry --failed [--since=TIME] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "Prints the ids of the new tasks on standard output. '-' reads ids from standard input. Exit code: 0 "
-		 "all are\nretried, "
-		 "1 some have not ended, are unknown or had been retried before, 75 outcome unknown.",
+	.everyday = "Options: failed again\n"
+		    "Selection: queue name since",
+	.examples = "zkq retry last\n"
+		    "zkq retry --failed --since=1h",
+	.notes = "An ID of '-' reads ids from standard input. Prints the ids of the new tasks. Exit status: 0 if all "
+		 "were retried, 1 if some have not ended, do not exist or were already retried, 75 if the outcome "
+		 "is unknown.",
 	.options = options,
 	.run = cmd_retry,
 };

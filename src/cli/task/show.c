@@ -230,11 +230,14 @@ show_tasks(int argc, char **argv)
 
 const struct command command_show = {
 	.name = "show",
-	.about = "show everything about tasks",
+	.about = "show the details of tasks",
 	.usage = "zkq show [OPTIONS] ID...\n"
 		 "zkq show [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]",
-	.notes = "'-' reads ids from standard input. You can also give the name of a znode in an inbox, such as "
-		 "t-0000000007.",
+	.everyday = "Options: short json verbose\n"
+		    "Selection: queue name state",
+	.examples = "zkq show last",
+	.notes = "An ID of '-' reads ids from standard input. An ID may also be the name of a znode in an inbox, "
+		 "such as t-0000000007.",
 	.options = options,
 	.reads = true,
 	.run = show_tasks,

@@ -25,11 +25,7 @@ static int64_t watch_ms;
 
 static const struct option_row options[] = {
 	SELECTOR_ROWS,
-	{ .letter = 'a',
-	    .name = "all",
-	    .kind = OPTION_FLAG,
-	    .into = &all,
-	    .help = "also ended tasks, as long as results are kept" },
+	{ .letter = 'a', .name = "all", .kind = OPTION_FLAG, .into = &all, .help = "include tasks that have ended" },
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
@@ -41,7 +37,7 @@ static const struct option_row options[] = {
 	    .into = &count,
 	    .preset = "50",
 	    .max = 100000000,
-	    .help = "at most N tasks; 0 = no limit" },
+	    .help = "list at most N tasks, or 0 for all" },
 	{ .letter = 'w',
 	    .name = "watch",
 	    .argument = "TIME",
@@ -50,7 +46,7 @@ static const struct option_row options[] = {
 	    .into = &watch_ms,
 	    .min = 100,
 	    .max = 86400000,
-	    .help = "repeat every TIME (2s)" },
+	    .help = "refresh every TIME (default: 2s)" },
 	{ 0 },
 };
 
@@ -415,11 +411,14 @@ const struct command command_status = {
 	.name = "status",
 	.about = "list tasks",
 	.usage = "zkq status [OPTIONS] [ID...]",
-	.notes = "Without ids it shows live tasks, in the order in which they start, and those that failed within the "
-		 "last hour.\nEnded "
-		 "tasks come after live ones, the latest first unless --count=0. It works without a dispatcher.\nWhy "
-		 "tasks wait: "
-		 "zkq-status(1), and zkq explain.",
+	.everyday = "Options: all failed count watch output json\n"
+		    "Selection: queue name state worker since",
+	.examples = "zkq status\n"
+		    "zkq status --failed --since=yesterday\n"
+		    "zkq status --watch --queue=render",
+	.notes = "Without ids, lists waiting and running tasks in the order in which they start, and then the "
+		 "failures of the last hour. Ended tasks are listed newest first, unless --count=0. This command "
+		 "works without a dispatcher. 'zkq explain' shows why a task is waiting.",
 	.options = options,
 	.hints = hints,
 	.reads = true,

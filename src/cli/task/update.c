@@ -80,13 +80,16 @@ cmd_update(int argc, char **argv)
 
 const struct command command_update = {
 	.name = "update",
-	.about = "change priority, time limit or start of tasks",
-	.usage = "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] ID...\n"
-		 "zkq update [-p N] [-t TIME] [--start-at=WHEN] [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]\n"
+	.about = "change the priority, time limit or start time of tasks",
+	.usage = "zkq update [OPTIONS] ID...\n"
+		 "zkq update [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE]\n"
 		 "zkq update -j N JOB...",
-	.notes = "'-' reads ids from standard input. Exit code: 0 all are changed, 1 some cannot be changed or are "
-		 "unknown,\n75 "
-		 "requested, but not done yet.",
+	.everyday = "Options: priority time-limit start-at no-deps max-running\n"
+		    "Selection: queue name",
+	.examples = "zkq update -p 9 last\n"
+		    "zkq update -t 4h last",
+	.notes = "An ID of '-' reads ids from standard input. Exit status: 0 if all were changed, 1 if some cannot "
+		 "be changed or do not exist, 75 if the request is stored but not yet applied.",
 	.options = options,
 	.hints = hints,
 	.run = cmd_update,

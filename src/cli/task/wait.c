@@ -278,11 +278,14 @@ const struct command command_wait = {
 	.about = "wait for tasks to end",
 	.usage = "zkq wait [OPTIONS] ID...\n"
 		 "zkq wait [OPTIONS] [-Q QUEUE] [--name=PATTERN] [-s STATE] [--since=TIME]",
-	.notes = "'-' reads ids from standard input. It waits as long as it takes, or for --timeout.\nExit code: for "
-		 "one task its exit "
-		 "code, 128+n for a signal; for several 0 when all are DONE, the exit code of the\nfailed ones if it "
-		 "is the same for "
-		 "all, else 1; 124 when the time is over, 125 when zkq itself fails.",
+	.everyday = "Options: any progress timeout\n"
+		    "Selection: queue name since",
+	.examples = "zkq wait last\n"
+		    "zkq wait --progress --queue=render",
+	.notes = "An ID of '-' reads ids from standard input. There is no time limit unless --timeout is given. Exit "
+		 "status for one task: its exit code, or 128+n after signal n. For several: 0 if all succeeded, "
+		 "else the exit code of the failed ones if they agree, else 1. 124 after --timeout, and 125 if zkq "
+		 "itself fails.",
 	.options = options,
 	.as_task = true,
 	.run = cmd_wait,

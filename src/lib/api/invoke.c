@@ -38,7 +38,7 @@ explain_missing_queue(struct zkq_call *call)
 	call_read(call, consider_queues, &nearest);
 	call_fail(call, ZKQ_ENOQUEUE, "%s: no such queue", nearest.wanted);
 	if (nearest.name[0])
-		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
 		put_string(call->error, "hint", "zkq queue list shows those there are");
 }

@@ -311,7 +311,7 @@ require_worker(struct zkq_call *call, const json_t *workers, const char *name)
 		nearest_consider(&nearest, get_string(json_array_get(workers, i), "name"));
 	}
 	if (nearest.name[0])
-		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
 		put_string(call->error, "hint", "see 'zkq worker list'");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such worker", name);

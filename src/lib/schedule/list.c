@@ -347,7 +347,7 @@ fail_no_schedule(struct zkq_call *call, const char *name)
 			nearest_consider(&nearest, reading.schedules[i].node.schedule);
 	free(reading.schedules);
 	if (nearest.name[0])
-		put_format(call->error, "hint", "is '%s' meant?", nearest.name);
+		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
 		put_string(call->error, "hint", "zkq cron list shows those there are");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);

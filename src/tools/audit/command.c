@@ -7,6 +7,6 @@
 const struct command command_audit = {
 	.name = "audit",
 	.program = "zkq-audit",
-	.about = "judge ZooKeeper's transaction log: was a task lost, who did what",
+	.about = "check ZooKeeper's transaction log for lost or duplicated tasks",
 	.apart = true,
 };

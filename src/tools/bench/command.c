@@ -50,7 +50,8 @@ cmd_bench(int argc, char **argv)
 
 const struct command command_bench = {
 	.name = "bench",
-	.about = "measure how fast the ensemble writes, and how many tasks a second it can handle",
+	.about = "measure how many tasks per second ZooKeeper can handle",
+	.examples = "zkq bench",
 	.usage = "zkq bench [--force] [OPTIONS]",
 	.options = rows,
 	.operand = "",
