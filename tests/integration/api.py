@@ -39,7 +39,7 @@ class Client:
     def __exit__(self, *_):
         self.library.zkq_close(self.handle)
 
-    def __call__(self, method, error=None, until=None, **request):
+    def __call__(self, method, /, error=None, until=None, **request):
         """Returns the reply with its items. until: the call is cancelled when this accepts an item."""
         items, replies, call = [], [], ctypes.c_void_p()
         on_item = OnItem(lambda _, text: items.append(json.loads(text)))
@@ -119,7 +119,7 @@ class Api(unittest.TestCase):
         self.assertEqual({item["state"] for item in call("task.wait", ids=[done, dead])["items"]}, {"done", "dead"})
         call("cluster.watch", method="task.list", request={"ids": [running]}, interval_seconds=0.1, until=lambda update: any(
             task["state"] == "running" and not task["reason"] for task in update.get("reply", {}).get("items", ())))
-        call("cluster.watch", method="task.cancel", error="InvalidRequest")
+        call("cluster.watch", method="task.cancel", error="Usage")
         for method in ("task.get", "task.explain", "task.list", "task.select"):
             items = call(method, ids=[done, dead, running, delayed, "default.0.k3v9q7xa2m4t"])["items"]
             self.assertEqual([item.get("state") for item in items], ["done", "dead", "running", "delayed", None])
