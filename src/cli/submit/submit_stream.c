@@ -70,8 +70,8 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 			lines->start += line_len + (newline ? 1 : 0);
 			lines->number++;
 			if (memchr(from, '\0', line_len)) {
-				*code = cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s, line %lld: holds a NUL byte",
-				    lines->name, (long long)lines->number);
+				*code = cli_fail(EXIT_DATA, "Invalid", NULL, false,
+				    "%s, line %lld: contains a NUL byte", lines->name, (long long)lines->number);
 				return LINES_BAD;
 			}
 			from[line_len] = '\0'; /* there is room: see below */
