@@ -306,7 +306,7 @@ START_TEST(update_in_vain)
 	path_write("/zkq", &task, false, path, sizeof path);
 	ck_assert_int_eq(do_op(OP_SET, path, "no task", 0), RC_OK);
 	ck_assert_str_eq(change("update", "changed", id, "'time_limit_seconds':1"), "true:false:Invalid");
-	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "not changed: its data is not a task; "));
+	ck_assert_ptr_nonnull(strstr(items_as("error.message"), "not changed: the task's data is invalid; "));
 }
 END_TEST
 

@@ -14,7 +14,7 @@
 struct abandoned {
 	struct abandoned *next;
 	struct node node;
-	uint64_t series; /* 0 = no request is under way */
+	uint64_t series; /* 0 = no request in flight */
 };
 
 void
@@ -26,7 +26,10 @@ abandon_job(struct submitter *s, const char *queue, const char *token)
 	LL_PREPEND(s->abandoned, job);
 }
 
-/* A job that was accepted after all has another version, and stays. */
+/*
+ * Sends the pending deletions. They require version 0, so the znode of a job that was accepted after all, which has
+ * another version, is not deleted.
+ */
 void
 abandon_pump(struct submitter *s, struct plan *plan)
 {

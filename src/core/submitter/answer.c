@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * answer.c: adds the submitter's answers to a plan; see answer.h.
+ */
 #include "core/submitter/answer.h"
 
 #include <assert.h>
@@ -28,9 +31,9 @@ answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_
 	if (reply->bad) {
 		answer.kind = ANSWER_REFUSED;
 		answer.code = REFUSED_OTHER;
-		answer.text = "the result is there but cannot be read";
+		answer.text = "the result record is invalid; see zkq admin fsck";
 	} else {
-		/* The record's strings live in the event: the driver reads the plan. */
+		/* The record's strings belong to the event, but the answer must live as long as the plan. */
 		result_copy(&plan->arena, &reply->record.result, &answer.result);
 	}
 	answer_emit(plan, &answer);

@@ -1,15 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * answer.h: answers to the callers.
+ * answer.h: helpers that add the submitter's answers to a plan, as FX_ANSWER effects.
  */
 #pragma once
 
 #include "core/submitter.h"
 
-/* Puts a copy of the answer into the plan. Its strings must live as long as the plan. */
+/* Adds a copy of the answer to the plan. Its strings are not copied and must live as long as the plan. */
 void answer_emit(struct plan *plan, const struct answer *answer);
-/* Gives what a read of done/<seg>/<token> or dead/<seg>/<token> has found. */
+/*
+ * Answers with the result in reply, a successful read of done/<seg>/<token> or dead/<seg>/<token>. An invalid record
+ * gives ANSWER_REFUSED.
+ */
 void answer_result(struct plan *plan, uint64_t call_id, int index, const struct task_id *id,
     const struct zk_reply *reply);
-/* What a refusal of ZooKeeper is to a caller. *text says it when no code does; else it becomes NULL. */
+/*
+ * Maps a ZooKeeper error to a refusal code. For an error with a specific code, *text is set to NULL. Otherwise the code
+ * is REFUSED_OTHER and *text, the caller's description, is kept.
+ */
 enum refused_code answer_refusal(enum rc rc, const char **text);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * group.c: builds the submit transaction of a group and handles its replies; see group.h.
+ */
 #include "core/submitter/group.h"
 
 #include <assert.h>
@@ -9,10 +12,10 @@
 #include "core/submitter/answer.h"
 #include "core/util/alloc.h"
 
-/* Bytes of a create in a request besides its data: path, ACL, lengths. */
+/* Allowance for the size of a create operation apart from its data: path, ACL and length fields. */
 #define OP_BYTES 640
-/* Pause if the class of a task is about to be deleted: the leader needs a few requests for that. */
-#define CLASS_AGAIN_MS 200
+/* Retry delay while the leader is deleting the class of a task, which takes it a few requests. */
+#define CLASS_RETRY_MS 200
 
 void
 group_set_state(struct submitter *s, struct group *group, enum group_state state)
@@ -23,7 +26,7 @@ group_set_state(struct submitter *s, struct group *group, enum group_state state
 	group->series = 0;
 }
 
-/* The same, for a state in which requests are sent. */
+/* Enters a state that sends requests, and starts a new request series for them. */
 static void
 group_begin(struct submitter *s, struct group *group, enum group_state state)
 {
@@ -61,7 +64,7 @@ group_refuse(struct submitter *s, struct group *group, enum refused_code code, c
 	group_answer(s, group, ANSWER_REFUSED, code, text, plan);
 }
 
-/* ---- forming ---- */
+/* ---- group formation ---- */
 
 static bool
 has_class(const struct group *group, uint64_t hash)
@@ -72,9 +75,12 @@ has_class(const struct group *group, uint64_t hash)
 	return false;
 }
 
-/* A task that may be refused because of its key, dead letter or job must not take others with it. */
+/*
+ * Returns true if the task needs a transaction of its own. Its idempotency key, dead letter or job can make the
+ * transaction fail, and that must not affect other tasks.
+ */
 static bool
-is_alone(const struct item *item)
+needs_own_transaction(const struct item *item)
 {
 	return item->key || item->dead_letter || item->job.kind;
 }
@@ -109,7 +115,7 @@ add_item(struct group *group, struct item *item)
 static void
 take_items(struct submit_queue *queue, struct group *group)
 {
-	size_t bytes = 8 * OP_BYTES, data = 0; /* the checks, the key, the dead letter */
+	size_t bytes = 8 * OP_BYTES, data = 0; /* reserve room for the checks, idempotency key and dead letter */
 
 	assert(group->item_count == 0 && group->class_count == 0);
 	while (queue->first && group->item_count < MULTI_TASKS_MAX) {
@@ -119,8 +125,8 @@ take_items(struct submit_queue *queue, struct group *group)
 
 		assert(!item->forgotten);
 		if (group->item_count &&
-		    (is_alone(item) || is_alone(group->items[0]) || bytes + more > REQUEST_BYTES_MAX ||
-			data + item->len > MULTI_DATA_MAX))
+		    (needs_own_transaction(item) || needs_own_transaction(group->items[0]) ||
+			bytes + more > REQUEST_BYTES_MAX || data + item->len > MULTI_DATA_MAX))
 			break;
 		queue->first = item->next;
 		bytes += more;
@@ -131,7 +137,7 @@ take_items(struct submit_queue *queue, struct group *group)
 		queue->last = &queue->first;
 }
 
-/* Tasks that follow each other share a znode where they may. */
+/* Packs the payloads of consecutive tasks that allow batching into shared znodes. */
 static void
 make_batches(struct submitter *s, struct group *group)
 {
@@ -169,7 +175,7 @@ assign_tokens(struct submitter *s, struct group *group)
 	for (int i = 0; i < group->item_count; i++) {
 		struct item *item = group->items[i];
 
-		/* A token from an earlier group can be used again: the task is certainly not in the tree. */
+		/* A token from an earlier attempt can be reused, because the task is certainly not stored. */
 		if (!item->in_batch && (!item->token[0] || token_is_batch(item->token, NULL, NULL)))
 			rng_token(&s->rng, item->token, TOKEN_LEN);
 	}
@@ -195,7 +201,7 @@ group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan
 	const int count = group->item_count;
 	bool forgotten = false;
 
-	/* The remaining tasks may get new tokens, which is safe only if none of them can be in the tree. */
+	/* The remaining tasks may get new tokens, which is safe only if none of them can have been stored. */
 	for (int i = 0; i < count && group->state < GROUP_SENT; i++)
 		forgotten |= group->items[i]->forgotten;
 	if (!forgotten)
@@ -269,7 +275,7 @@ add_conditions(struct plan *plan, struct zk_request *multi, const struct group *
 		    item->conditions[i].kind == CONDITION_HOLD ? &record : NULL);
 }
 
-/* The result that takes the place of the dead letter tells the id of the new task. */
+/* Replaces the dead letter with a result whose reason names the id of the new task. */
 static void
 add_retry(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
 {
@@ -282,8 +288,8 @@ add_retry(struct plan *plan, struct zk_request *multi, const struct group *group
 }
 
 /*
- * Each step requires the ephemeral znode that the first one creates. Its disappearance therefore proves to the leader
- * that the job can never be accepted.
+ * Adds the operations of one step of a job submission. JOB_BEGIN creates an ephemeral znode, and each later step
+ * requires it. If that znode disappears, the leader therefore knows that the job can never be accepted.
  */
 static void
 add_job_step(struct plan *plan, struct zk_request *multi, const struct group *group, const struct item *item)
@@ -340,13 +346,16 @@ group_send(struct submitter *s, struct group *group, struct plan *plan)
 	group->session = s->session;
 	group->settled = false;
 	group->settled_ms = 0;
-	/* A new token each time: an earlier request must not bring the znode back after its job was abandoned. */
+	/*
+	 * Use a new token for each attempt, so that a delayed earlier request cannot recreate the znode after its job
+	 * was abandoned.
+	 */
 	if (group->items[0]->job.kind == JOB_BEGIN)
 		rng_token(&s->rng, group->items[0]->token, TOKEN_LEN);
 	add_submit(plan, plan_multi(plan, "submit", TAG_SUBMIT, group->series), group);
 }
 
-/* ---- what may be missing: a class, the folder for a key or a job ---- */
+/* ---- prerequisites: a class, or the parent znode of an idempotency key or a job ---- */
 
 static void
 check_class_room(struct submitter *s, struct group *group, int missing, struct plan *plan)
@@ -358,7 +367,7 @@ check_class_room(struct submitter *s, struct group *group, int missing, struct p
 }
 
 static void
-make_class(struct submitter *s, struct group *group, struct plan *plan)
+create_class(struct submitter *s, struct group *group, struct plan *plan)
 {
 	const struct group_class *class = &group->classes[group->class_missing];
 	struct record record = { .kind = REC_CLASS,
@@ -375,10 +384,10 @@ make_class(struct submitter *s, struct group *group, struct plan *plan)
 }
 
 static void
-make_folder(struct submitter *s, struct group *group, struct node folder, struct plan *plan)
+create_parent(struct submitter *s, struct group *group, struct node parent, struct plan *plan)
 {
 	group_begin(s, group, GROUP_KEY);
-	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series), folder, 0, NULL);
+	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series), parent, 0, NULL);
 }
 
 static void
@@ -390,10 +399,10 @@ read_key(struct submitter *s, struct group *group, struct plan *plan)
 	    node_of_hash(NODE_KEY, group->queue->name, group->items[0]->idempotency_hash), REC_KEY, false);
 }
 
-/* ---- what the answer to a submit says ---- */
+/* ---- replies to the submit transaction ---- */
 
 static void
-group_accepted(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan)
+on_submit_accepted(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan)
 {
 	uint32_t seq = 0;
 	size_t bytes = 0;
@@ -413,30 +422,35 @@ group_accepted(struct submitter *s, struct group *group, const struct zk_reply *
 	group_answer(s, group, ANSWER_SUBMITTED, REFUSED_NONE, NULL, plan);
 }
 
-/* There is no way round this refusal. */
+/* Refuses the group because of a ZooKeeper error that a retry cannot fix. */
 static void
-refuse_as(struct submitter *s, struct group *group, enum rc rc, const char *text, struct plan *plan)
+refuse_with_error(struct submitter *s, struct group *group, enum rc rc, const char *text, struct plan *plan)
 {
 	const enum refused_code code = answer_refusal(rc, &text);
 
 	group_refuse(s, group, code, text, plan);
 }
 
-/* The leader is about to delete the class, as no task uses it. In a moment it is back, or can be created again. */
+/*
+ * The leader is deleting the class because no task used it. Retry after a pause: by then the class has been restored,
+ * or it is gone and can be created again.
+ */
 static void
 handle_class_deleted(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	if (submit_queue_count_failure(group->queue)) {
 		group_refuse(s, group, REFUSED_OTHER,
-		    "the class of the task is being deleted, and no dispatcher finishes that", plan);
+		    "the task's class is being deleted and no dispatcher has completed the deletion; check that a "
+		    "dispatcher is running",
+		    plan);
 		return;
 	}
 	group_set_state(s, group, GROUP_WAITING);
-	s->pause_until_ms = event->now_ms + CLASS_AGAIN_MS;
+	s->pause_until_ms = event->now_ms + CLASS_RETRY_MS;
 }
 
 static void
-group_refused(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
+on_submit_refused(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -454,60 +468,65 @@ group_refused(struct submitter *s, struct group *group, const struct core_event 
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NODEEXISTS)) {
 		read_key(s, group, plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_KEY, RC_NONODE)) {
-		make_folder(s, group, node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash),
-		    plan);
+		create_parent(s, group,
+		    node_of_hash(NODE_KEY_DIR, group->queue->name, group->items[0]->idempotency_hash), plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_JOB, RC_NONODE)) {
-		make_folder(s, group, node_of_queue(NODE_JOBS, group->queue->name), plan);
+		create_parent(s, group, node_of_queue(NODE_JOBS, group->queue->name), plan);
 	} else if (reply->refused.node == NODE_JOB && reply->rc == RC_NONODE) {
 		group_refuse(s, group, REFUSED_NOTSENT,
-		    "the ZooKeeper session ended before the job was complete, and none of it runs; submit it again",
+		    "the ZooKeeper session ended before the job was fully submitted, so none of its tasks will run;"
+		    " submit it again",
 		    plan);
 	} else if (reply_refused(reply, OP_DELETE, NODE_DEAD, RC_NONODE)) {
-		group_refuse(s, group, REFUSED_NOLETTER, "somebody has retried or discarded the dead letter", plan);
+		group_refuse(s, group, REFUSED_NOLETTER, "the dead letter has already been retried or discarded", plan);
 	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE)) {
 		group->items[0]->no_result = true;
 		group_set_state(s, group, GROUP_WAITING);
 	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NODEEXISTS)) {
-		group_refuse(s, group, REFUSED_OTHER,
-		    "a result of the dead letter is there already: see zkq admin fsck", plan);
+		group_refuse(s, group, REFUSED_OTHER, "the dead letter already has a result; see zkq admin fsck", plan);
 	} else if (reply->rc == RC_NODEEXISTS) {
-		/* Our names are random. If one exists, we created it, in an attempt whose answer was lost. */
+		/* The names are random, so an existing one was created by an earlier attempt whose reply was lost. */
 		group_set_state(s, group, GROUP_UNKNOWN);
 	} else if (reply->rc == RC_INVALID) {
 		group_refuse(s, group, REFUSED_OTHER, "ZooKeeper refused the request as malformed or too large", plan);
 	} else {
-		refuse_as(s, group, reply->rc, "ZooKeeper refused the request", plan);
+		refuse_with_error(s, group, reply->rc, "ZooKeeper refused the request", plan);
 	}
 }
 
 static void
-group_submitted(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
+on_submit_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	const struct item *first = group->items[0];
 
 	assert(group->state == GROUP_SENT);
-	/* Nobody will use the token of this beginning. */
+	/* This JOB_BEGIN may have created its znode, but its token will never be used. Delete the znode. */
 	if (first->job.kind == JOB_BEGIN && (reply->rc == RC_UNKNOWN || first->forgotten))
 		abandon_job(s, group->queue->name, first->token);
 	if (reply->rc == RC_OK) {
-		group_accepted(s, group, reply, plan);
+		on_submit_accepted(s, group, reply, plan);
 	} else if (!series_unanswered(s, event)) {
-		group_refused(s, group, event, plan);
+		on_submit_refused(s, group, event, plan);
 	} else if (reply->rc == RC_NOTSENT || first->job.kind == JOB_BEGIN) {
 		group_set_state(s, group, GROUP_WAITING);
 	} else {
 		group_set_state(s, group, GROUP_UNKNOWN);
-		plan_note(plan, NOTE_INFO, "queue %s: outcome of a submit of %d to segment %u is unknown",
+		plan_note(plan, NOTE_INFO,
+		    "queue %s: outcome of submitting %d tasks to segment %u is unknown; checking whether they were "
+		    "stored",
 		    group->queue->name, group->item_count, group->seg);
 	}
 }
 
-/* ---- what the answers to the rest say ---- */
+/* ---- replies about prerequisites ---- */
 
-/* Something that was missing was created, or somebody else did it. The submit is sent again. */
+/*
+ * Handles the reply to creating a prerequisite. If the znode exists now, whichever client created it, the group is sent
+ * again. refusal is the message for a permanent error.
+ */
 static void
-group_made(struct submitter *s, struct group *group, const struct core_event *event, const char *refusal,
+on_prerequisite_reply(struct submitter *s, struct group *group, const struct core_event *event, const char *refusal,
     struct plan *plan)
 {
 	const enum rc rc = event->reply.rc;
@@ -516,13 +535,13 @@ group_made(struct submitter *s, struct group *group, const struct core_event *ev
 	if (rc == RC_OK || rc == RC_NODEEXISTS)
 		return;
 	if (rc == RC_NONODE)
-		submit_queue_outdated(group->queue); /* its folder is gone, and perhaps the queue */
+		submit_queue_outdated(group->queue); /* the parent znode is gone, and perhaps the whole queue */
 	else if (!series_unanswered(s, event))
-		refuse_as(s, group, rc, refusal, plan);
+		refuse_with_error(s, group, rc, refusal, plan);
 }
 
 static void
-group_class_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
+on_class_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	const struct group_class *class = &group->classes[group->class_missing];
@@ -530,7 +549,7 @@ group_class_reply(struct submitter *s, struct group *group, const struct core_ev
 	assert(group->state == GROUP_CLASS);
 	if (reply->tag == TAG_CLASS_ROOM && reply->rc == RC_OK) {
 		if (class_has_room(class->text, reply->stat.children))
-			make_class(s, group, plan);
+			create_class(s, group, plan);
 		else
 			group_refuse(s, group, REFUSED_CLASSES,
 			    arena_printf(&plan->arena, CLASSES_TEXT, (long long)reply->stat.children), plan);
@@ -540,9 +559,10 @@ group_class_reply(struct submitter *s, struct group *group, const struct core_ev
 		    REC_CLASS, false);
 	} else if (reply->tag == TAG_CLASS_GET && reply->rc == RC_OK &&
 	    (reply->bad || strcmp(reply->record.class.text, class->text))) {
-		group_refuse(s, group, REFUSED_OTHER, "another class has the same hash", plan);
+		group_refuse(s, group, REFUSED_OTHER,
+		    "hash collision: a different task class has the same hash, or the class record is invalid", plan);
 	} else {
-		group_made(s, group, event, "ZooKeeper refused to register the class of the task", plan);
+		on_prerequisite_reply(s, group, event, "ZooKeeper refused to register the class of the task", plan);
 	}
 }
 
@@ -566,15 +586,16 @@ group_answer_key(struct submitter *s, struct group *group, const struct zk_reply
 }
 
 static void
-key_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
+on_key_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	assert(group->state == GROUP_KEY);
 	if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_OK)
 		group_answer_key(s, group, &event->reply, plan);
 	else if (event->reply.tag == TAG_KEY_GET && event->reply.rc == RC_NONODE)
-		group_set_state(s, group, GROUP_WAITING); /* the leader has just removed it */
+		group_set_state(s, group, GROUP_WAITING); /* the leader has just removed the expired key */
 	else
-		group_made(s, group, event, "ZooKeeper refused to keep the key or the job", plan);
+		on_prerequisite_reply(s, group, event, "ZooKeeper refused to store the idempotency key or the job",
+		    plan);
 }
 
 void
@@ -582,9 +603,9 @@ group_reply(struct submitter *s, struct group *group, const struct core_event *e
 {
 	assert(group->series != 0 && group->series == event->reply.arg);
 	if (event->reply.tag == TAG_SUBMIT)
-		group_submitted(s, group, event, plan);
+		on_submit_reply(s, group, event, plan);
 	else if (event->reply.tag <= TAG_CLASS_GET)
-		group_class_reply(s, group, event, plan);
+		on_class_reply(s, group, event, plan);
 	else
-		key_reply(s, group, event, plan);
+		on_key_reply(s, group, event, plan);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * group.h: the tasks of one submit transaction: all of them get into the tree, or none.
+ * group.h: a group is the set of tasks in one submit transaction. Either all of them are stored in ZooKeeper, or none.
  *
  *      WAITING ──send──▶ SENT ──ok──▶ answered, freed
- *         ▲ ▲              ├─ class, folder of keys missing ──▶ CLASS, KEY ──created──▶ WAITING
+ *         ▲ ▲              ├─ class or parent znode missing ──▶ CLASS, KEY ──created──▶ WAITING
  *         │ └──────────────┤ segment closed
  *         │                └─ outcome unknown ──▶ UNKNOWN (outcome.c) ──found──▶ answered
  *         └──────── certainly not applied ──────────┘               └──cannot be known──▶ answered UNKNOWN
@@ -13,7 +13,7 @@
 #include "core/submitter/submission.h"
 #include "core/submitter/submit_queue.h"
 
-/* All before GROUP_SENT: for certain not in the tree. */
+/* The order matters: in every state before GROUP_SENT, the tasks are certainly not stored in ZooKeeper. */
 enum group_state {
 	GROUP_WAITING,
 	GROUP_CLASS,
@@ -22,19 +22,20 @@ enum group_state {
 	GROUP_UNKNOWN
 };
 
+/* Consecutive tasks of a group whose payloads share one znode. */
 struct batch {
 	char token[TOKEN_LEN + 1];
-	int first, count; /* into items */
+	int first, count; /* range in group.items */
 };
 
-/* Sent again as it is, except for tasks whose caller has given up. */
+/* A retry sends the group unchanged, except that tasks whose caller has given up are removed. */
 struct group {
 	struct group *next;
 	struct submit_queue *queue;
 	enum group_state state;
-	uint64_t series; /* number of the series under way; 0 = none */
-	uint32_t seg;    /* that it was sent to last */
-	int64_t session; /* in which */
+	uint64_t series; /* id of the request series in progress; 0 = none */
+	uint32_t seg;    /* segment that the group was last sent to */
+	int64_t session; /* ZooKeeper session in which the group was last sent */
 	struct item *items[MULTI_TASKS_MAX];
 	int item_count;
 	struct batch batches[MULTI_TASKS_MAX / 2];
@@ -44,34 +45,43 @@ struct group {
 		const char *text; /* borrowed from an item */
 	} classes[MULTI_TASKS_MAX];
 	int class_count;
-	int class_missing; /* CLASS: index into classes */
-	/* UNKNOWN: */
-	bool settled;       /* the last request can have no effect any more, or never will */
-	int64_t settled_ms; /* where we may not close the segment: settled by then; 0 = not set */
-	int look_left;      /* replies still to come */
-	bool look_found, look_again;
-	bool look_folder_gone; /* done/<seg> is not there or being removed */
+	int class_missing; /* in GROUP_CLASS: index of the missing class in classes */
+	/* The remaining members are used in GROUP_UNKNOWN. */
+	bool settled;       /* the lost request can no longer be applied */
+	int64_t settled_ms; /* if closing the segment failed: when the old session is certainly over; 0 = not set */
+	int lookup_pending; /* number of outstanding replies of the lookup */
+	bool lookup_found, lookup_failed;
+	bool lookup_results_gone; /* done/<seg> is missing or is being removed */
 };
 
-/* Takes tasks from the head of the queue, which must not be empty. */
+/* Forms a new group from the tasks at the head of the queue, which must not be empty. The queue owns the group. */
 struct group *group_form(struct submitter *s, struct submit_queue *queue);
-/* Sends a WAITING group to the tail of its queue. */
+/* Sends a group in GROUP_WAITING to the open segment of its queue. */
 void group_send(struct submitter *s, struct group *group, struct plan *plan);
-/* A reply of its series; may free the group, as may all that follow. */
+/* Handles a reply to the group's current request series. May free the group. */
 void group_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan);
+/* Changes the state and ends the current request series, so that late replies to it are ignored. */
 void group_set_state(struct submitter *s, struct group *group, enum group_state state);
-/* Gives all its tasks this answer, and frees the group. */
+/* Gives every task of the group the same answer, and frees the group. */
 void group_answer(struct submitter *s, struct group *group, enum answer_kind kind, enum refused_code code,
     const char *text, struct plan *plan);
+/* Calls group_answer() with ANSWER_REFUSED. */
 void group_refuse(struct submitter *s, struct group *group, enum refused_code code, const char *text,
     struct plan *plan);
-/* Answers for the one task of the group as the record of its key says. */
+/*
+ * Answers the group's only task from the idempotency key record in reply: submitted if the key names this task, exists
+ * if it names an earlier submission of the same task, and refused on a conflict. Frees the group.
+ */
 void group_answer_key(struct submitter *s, struct group *group, const struct zk_reply *reply, struct plan *plan);
-/* If the group is certainly not in the tree, removes the tasks whose caller gave up. Frees it if none remain. */
+/*
+ * If the group is certainly not stored in ZooKeeper, removes the tasks whose caller has given up. Frees the group if no
+ * task remains.
+ */
 void group_drop_forgotten(struct submitter *s, struct group *group, struct plan *plan);
 
 /* ---- outcome.c ---- */
 
-/* Finds out what became of an UNKNOWN group. */
+/* Sends the next requests needed to determine whether a group in GROUP_UNKNOWN was stored. */
 void outcome_pump(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan);
+/* Handles a reply to a request of outcome_pump(). May free the group. */
 void outcome_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan);

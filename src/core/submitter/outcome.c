@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * outcome.c: finds out what became of a submit whose answer was lost. If it is not in the tree, it is sent again. But
- * what if the first one is still on its way and is applied later?
+ * outcome.c: determines whether a submit transaction whose reply was lost has been applied. If its tasks are not found,
+ * the group is sent again. That is safe only if the first request cannot still be applied later.
  *
- * In the same session that cannot happen after a sync: by then it was applied or dropped. In a new session it could, as
- * a server may still hold requests of the old one. So we close the segment first, by an ordinary roll: every submit
- * checks that its segment is open, so the old one will be refused. If only the leader may roll, we wait until the old
- * session is over for certain, twice its timeout. A task with a key needs none of this: the key is created with the
- * task, so there cannot be a second one.
+ * Within the same session, a sync guarantees this: earlier requests have been applied or dropped by then. After a
+ * session change, a server may still hold requests of the old session. The submitter therefore first closes the segment
+ * with an ordinary roll. Every submit checks that its segment is open, so the old request will fail. If only the leader
+ * has permission to roll, the submitter instead waits twice the session timeout, until the old session is certainly
+ * over.
+ *
+ * A task with an idempotency key needs neither step: the key is created in the same transaction, which prevents a
+ * duplicate.
  */
 #include "core/submitter/group.h"
 
@@ -24,7 +27,7 @@ close_segment(struct submitter *s, struct group *group, struct plan *plan)
 }
 
 static void
-outcome_closed(struct submitter *s, struct group *group, const struct core_event *event)
+on_close_reply(struct submitter *s, struct group *group, const struct core_event *event)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -41,8 +44,8 @@ outcome_closed(struct submitter *s, struct group *group, const struct core_event
 }
 
 /*
- * A task moves from tasks to done, or to dead and from there to done. So we look in this order, and cannot miss it. One
- * token is enough, as all tasks of the group are in the tree, or none.
+ * Looks for the group's first task. A task moves from tasks to done, or to dead and from there to done, so reading in
+ * that order cannot miss it. One token is enough, because the group is stored atomically.
  */
 static void
 find_token(struct group *group, struct plan *plan)
@@ -66,16 +69,19 @@ read_outcome(struct submitter *s, struct group *group, struct plan *plan)
 
 	assert(group->series == 0);
 	group->series = series_new(s);
-	group->look_found = group->look_again = group->look_folder_gone = false;
+	group->lookup_found = group->lookup_failed = group->lookup_results_gone = false;
 	plan_sync(plan, TAG_LOOK_SYNC, group->series, node_of_queue(NODE_TASKS, queue));
 	if (group->items[0]->key)
 		plan_get(plan, TAG_LOOK_KEY, group->series,
 		    node_of_hash(NODE_KEY, queue, group->items[0]->idempotency_hash), REC_KEY, false);
 	else
 		find_token(group, plan);
-	/* This must be the last one. With a key, too: when a queue is deleted, its keys go after the results. */
+	/*
+	 * Check last that results of the segment are still retained; otherwise finding nothing proves nothing. This
+	 * also applies to idempotency keys, because deleting a queue removes its keys after its results.
+	 */
 	plan_exists(plan, TAG_LOOK_FOLDER, group->series, node_of_segment(NODE_DONE_SEG, queue, group->seg), false);
-	group->look_left = plan->count - before;
+	group->lookup_pending = plan->count - before;
 }
 
 static bool
@@ -87,12 +93,13 @@ lists_token(const struct zk_reply *reply, const char *token)
 	return false;
 }
 
-/* The group is certainly not in the tree, so it can be sent again with the same tokens. */
+/* The group is certainly not stored, so it can be sent again with the same tokens. */
 static void
 handle_not_accepted(struct submitter *s, struct group *group)
 {
 	/* Sending the group again duplicates its tasks unless the lookup was complete and found nothing. */
-	assert(group->look_left == 0 && !group->look_found && !group->look_again && !group->look_folder_gone);
+	assert(group->lookup_pending == 0 && !group->lookup_found && !group->lookup_failed &&
+	    !group->lookup_results_gone);
 	group_set_state(s, group, GROUP_WAITING);
 }
 
@@ -100,40 +107,41 @@ static void
 finish_lookup(struct submitter *s, struct group *group, struct plan *plan)
 {
 	group->series = 0;
-	if (group->look_found)
+	if (group->lookup_found)
 		group_answer(s, group, ANSWER_SUBMITTED, REFUSED_NONE, NULL, plan);
-	else if (group->look_again)
+	else if (group->lookup_failed)
 		return;
-	else if (group->look_folder_gone)
+	else if (group->lookup_results_gone)
 		group_answer(s, group, ANSWER_UNKNOWN, REFUSED_NONE,
-		    "results of that time are being removed, or are gone already", plan);
+		    "cannot check whether the task was accepted: the results from that period have expired", plan);
 	else
 		handle_not_accepted(s, group);
 }
 
 static void
-handle_lookup_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
+on_lookup_reply(struct submitter *s, struct group *group, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
-	assert(group->look_left > 0);
+	assert(group->lookup_pending > 0);
 	if (series_unanswered(s, event)) {
-		group->look_again = true;
+		group->lookup_failed = true;
 	} else if (reply->tag == TAG_LOOK_KEY && reply->rc == RC_OK) {
 		group_answer_key(s, group, reply, plan);
 		return;
 	} else if (reply->tag == TAG_LOOK_TASKS && reply->rc == RC_OK) {
-		group->look_found |= lists_token(reply, group->items[0]->token);
+		group->lookup_found |= lists_token(reply, group->items[0]->token);
 	} else if (reply->tag == TAG_LOOK_RESULT && reply->rc == RC_OK) {
-		group->look_found = true;
+		group->lookup_found = true;
 	} else if (reply->tag == TAG_LOOK_FOLDER) {
-		/* Up to version 1 all results of the segment are there; with 2 the leader begins to remove them. */
-		group->look_folder_gone = reply->rc != RC_OK || reply->stat.version >= 2;
+		/* Up to version 1, the results are complete. Version 2 means that removal has begun. */
+		group->lookup_results_gone = reply->rc != RC_OK || reply->stat.version >= 2;
 	} else if (reply->tag != TAG_LOOK_SYNC && reply->rc != RC_OK && reply->rc != RC_NONODE) {
-		group_answer(s, group, ANSWER_UNKNOWN, REFUSED_NONE, "no permission to look for it in the tree", plan);
+		group_answer(s, group, ANSWER_UNKNOWN, REFUSED_NONE,
+		    "cannot check whether the task was accepted: permission denied by ZooKeeper", plan);
 		return;
 	}
-	if (--group->look_left == 0)
+	if (--group->lookup_pending == 0)
 		finish_lookup(s, group, plan);
 }
 
@@ -142,9 +150,9 @@ outcome_reply(struct submitter *s, struct group *group, const struct core_event 
 {
 	assert(group->state == GROUP_UNKNOWN);
 	if (event->reply.tag == TAG_CLOSE)
-		outcome_closed(s, group, event);
+		on_close_reply(s, group, event);
 	else
-		handle_lookup_reply(s, group, event, plan);
+		on_lookup_reply(s, group, event, plan);
 }
 
 void

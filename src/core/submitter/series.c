@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * series.c: ids for series of related ZooKeeper requests, and the pause before a retry; see state.h.
+ */
 #include "core/submitter/state.h"
 
-/* Pause before the next request when an answer was lost. */
-#define ASK_AGAIN_MS 50
+/* Pause before the next request after a reply was lost. */
+#define RETRY_PAUSE_MS 50
 
 uint64_t
 series_new(struct submitter *s)
@@ -13,7 +16,7 @@ series_new(struct submitter *s)
 void
 series_pause(struct submitter *s, const struct core_event *event)
 {
-	s->pause_until_ms = event->now_ms + ASK_AGAIN_MS;
+	s->pause_until_ms = event->now_ms + RETRY_PAUSE_MS;
 }
 
 bool

@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * state.h: what the files of the submitter share. Nobody else includes it.
+ * state.h: the private state and internal functions of the submitter. Only files in this directory include it.
  *
- * Calls go down this list, never up:
+ * A file calls only files below it in this list:
  *
- *     submitter.c     events and calls in
- *     submit.c        CALL_SUBMIT: what is sent when, and what is refused
- *     outcome.c       what became of a group whose answer was lost
+ *     submitter.c     dispatches events and calls
+ *     submit.c        CALL_SUBMIT: the order in which tasks are sent, and refusals
+ *     outcome.c       determines whether a group whose reply was lost was stored
  *     group.c         the tasks of one submit transaction
- *     submit_queue.c  what is known of a queue: its open segment, its room
+ *     submit_queue.c  cached state of a queue: its open segment and free capacity
  *     submission.c    the tasks of one call
- *     task_request.c  requests about tasks, and discarding dead letters
+ *     task_request.c  requests about existing tasks, and discarding dead letters
  *     wait.c          waiting for results
- *     abandon.c       jobs whose submission has failed
- *     answer.c, series.c             what all of them need
+ *     abandon.c       cleanup of jobs whose submission has failed
+ *     answer.c, series.c             shared helpers
  */
 #pragma once
 
 #include "core/submitter.h"
 #include "core/util/rng.h"
 
-/* Who sent a request: each reply brings it back. submitter.c tells by these ranges whose reply it is. */
+/*
+ * A tag identifies the sender of a ZooKeeper request and is echoed in the reply. The order matters, because replies are
+ * routed by ranges of tags.
+ */
 enum {
 	TAG_QUEUE_SYNC,
 	TAG_QUEUE_TAIL,
@@ -67,38 +70,43 @@ struct submitter {
 	bool connected;
 	int64_t session;
 	int32_t session_timeout_ms;
-	int64_t pause_until_ms; /* ask nothing before */
+	int64_t pause_until_ms; /* no request is sent before this time */
 	uint64_t last_series;
-	int in_flight; /* groups in GROUP_SENT */
+	int in_flight; /* number of groups in GROUP_SENT */
 	struct submission *submissions;
 	struct submit_queue *queues;
 	struct wait_segment *wait_segments[WAIT_SEGMENT_BUCKETS];
 	int wait_task_count;
-	int result_watches;  /* that this session holds, at most */
-	int64_t wait_due_ms; /* wait_pump() has nothing to do before */
+	int result_watches;  /* upper bound on the watches that this session has on single results */
+	int64_t wait_due_ms; /* earliest time at which wait_pump() has work */
 	struct task_request *requests;
 	struct abandoned *abandoned;
 };
 
 /* ---- series.c ---- */
 
-/* Requests that belong together carry one number, in arg. Who asks anew draws a new one: so a reply to what nobody
- * asks any more is for nobody, and dropped. */
+/*
+ * Returns a new series id. ZooKeeper requests that belong together carry the same id in their arg. Each new attempt
+ * uses a new id, so a late reply to an earlier attempt matches no owner and is dropped.
+ */
 uint64_t series_new(struct submitter *s);
-/* Nothing is asked for a moment, so that no mistake makes a loop of requests. */
+/* Suspends all requests briefly, so that a persistent error cannot cause a tight retry loop. */
 void series_pause(struct submitter *s, const struct core_event *event);
-/* Whether the reply tells nothing, as the request was not sent or the answer was lost. Then there is a pause, too. */
+/* Returns true if the request was not sent or its reply was lost. In that case, also calls series_pause(). */
 bool series_unanswered(struct submitter *s, const struct core_event *event);
 
-/* ---- the parts: what submitter.c hands to them ----
+/*
+ * ---- component entry points ----
  *
- * x_call     takes over event->call, of the kinds that are the part's
- * x_reply    event->reply, to a request of the part
- * x_watch    event->watch; the watch may be another part's
- * x_look_again   there was no connection: a watch may have fired unheard
- * x_pump     asks for what is due; there is a connection, and no pause
- * x_forget   the caller of call_id gave up: it gets the answers that struct call promises, and no more
- * x_free     frees all that the part has in s
+ * submitter.c calls these functions of each component x:
+ *
+ *     x_call     starts event->call, whose kind belongs to the component
+ *     x_reply    handles event->reply, the reply to a request of the component
+ *     x_watch    handles event->watch, which may belong to another component
+ *     x_recheck  schedules new reads after a reconnect, because a watch event may have been missed
+ *     x_pump     sends the requests that are due; called only while connected and not paused
+ *     x_forget   ends call_id, whose caller has given up, with the final answers specified for CALL_FORGET
+ *     x_free     frees the component's state in s
  */
 void submit_call(struct submitter *s, const struct core_event *event, struct plan *plan);
 void submit_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
@@ -112,7 +120,10 @@ void abandon_reply(struct submitter *s, const struct core_event *event);
 void abandon_free(struct submitter *s);
 
 void wait_call(struct submitter *s, const struct core_event *event);
-/* For count tasks of a call; indexes: where each stands in it, NULL = in this order. */
+/*
+ * Starts waiting for the results of count tasks. indexes holds the position of each id in the call, for the answers;
+ * NULL means 0 to count - 1.
+ */
 void wait_for(struct submitter *s, const struct core_event *event, const struct task_id *ids, const int *indexes,
     int count, uint64_t call_id);
 void wait_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
@@ -130,8 +141,9 @@ void task_request_pump(struct submitter *s, const struct core_event *event, stru
 void task_request_forget(struct submitter *s, uint64_t call_id, struct plan *plan);
 void task_request_free(struct submitter *s);
 /*
- * Adds the operations of "discard" in zkq-znodes(7). keep: a result stays with all that the dead letter said, and with
- * code, reason (may be NULL), by and at_wall_ms.
+ * Adds the operations of the "discard" transaction of zkq-znodes(7) to multi. If keep is true, the dead letter is
+ * replaced by a result with the same contents plus code, reason (may be NULL), by and at_wall_ms. Otherwise it is only
+ * deleted.
  */
 void discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result *dead, bool keep,
     enum end_reason code, const char *reason, const char *by, int64_t at_wall_ms);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submission.c: copies submit calls and answers their tasks; see submission.h.
+ */
 #include "core/submitter/submission.h"
 
 #include <assert.h>

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submission.h: one CALL_SUBMIT, and the tasks of it that have no answer yet.
+ * submission.h: the submitter's copy of one CALL_SUBMIT, kept until each of its tasks has been answered.
  */
 #pragma once
 
 #include "core/submitter/state.h"
 
-/* One task on its way into the tree. */
+/* A task that is being submitted. */
 struct item {
 	struct item *next;
 	struct submission *owner;
-	int index;      /* in the call */
-	bool batch;     /* its payload may go to a batch znode, with others */
-	bool in_batch;  /* it does, in the present group */
-	bool forgotten; /* answered already; must not be sent again */
+	int index;      /* position in the call */
+	bool batch;     /* the payload may share a batch znode with other tasks */
+	bool in_batch;  /* the payload is in a batch znode of the current group */
+	bool forgotten; /* the caller gave up and has its answer; must not be sent again */
 	const char *text;
 	size_t len;
 	int priority;
@@ -21,27 +21,29 @@ struct item {
 	const char *class_text, *key;
 	struct condition *conditions;
 	int condition_count;
-	struct rec_result *dead_letter; /* that it takes the place of, or NULL */
-	bool no_result;                 /* nothing is kept of that: the folder for its result is gone, by retention */
+	struct rec_result *dead_letter; /* dead letter that this task replaces, or NULL */
+	bool no_result;                 /* keep no result for the dead letter: retention has removed done/<seg> */
 	struct job_step job;
-	char token[TOKEN_MAX + 1]; /* of a JOB_PART: that of its first member */
+	char token[TOKEN_MAX + 1]; /* for a JOB_PART, the token of its first member */
 };
 
-/* Owns its items and their strings. */
+/* A submit call. The submission owns its items and their strings. */
 struct submission {
 	struct submission *next;
 	uint64_t call_id;
 	const char *queue, *by, *reason;
 	int64_t at_wall_ms;
 	struct item *items;
-	int open; /* items without an answer */
+	int open; /* number of items without an answer */
 	struct arena arena;
 };
 
-/* Copies the call. */
+/* Copies the call and adds the new submission to s, which owns it. */
 struct submission *submission_new(struct submitter *s, const struct call *call);
-/* Answers, unless the caller gave up, and ends the item. With its last item the submission is freed.
- * seg: where the task went, or was sent to; code and text: of a refusal. */
+/*
+ * Finishes the item, and answers it unless the caller has given up. Finishing the last item frees the submission. seg
+ * is the segment that the task was stored in or sent to; code and text describe a refusal.
+ */
 void submission_answer(struct submitter *s, struct item *item, enum answer_kind kind, uint32_t seg,
     enum refused_code code, const char *text, struct plan *plan);
 void submission_free(struct submission *submission);

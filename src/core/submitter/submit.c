@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.c: submitting tasks.
+ * submit.c: handles CALL_SUBMIT by forming groups of tasks and sending them.
  *
- * Tasks keep their order: groups are sent one after the other, to one segment at a time. A group goes to the next
- * segment only when we know what became of every group that was sent to the old one.
+ * Submission order is preserved: groups are sent in order, and to one segment at a time. A group is sent to the next
+ * segment only when the outcome of every group sent to the previous one is known.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "core/submitter/answer.h"
 #include "core/submitter/group.h"
 
-/* If the queue takes no tasks, refuses all that are certainly not in the tree. */
+/* If the queue is marked as refusing tasks, refuses all tasks that are certainly not stored in ZooKeeper. */
 static void
 refuse_waiting(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 {
@@ -101,7 +101,7 @@ send_groups(struct submitter *s, struct submit_queue *queue, const struct core_e
 		if (group->state == GROUP_WAITING)
 			group_send(s, group, plan);
 		else if (group->state < GROUP_SENT || group->seg != queue->tail)
-			return; /* its outcome must be known first */
+			return; /* to preserve order, later groups wait for the outcome of this one */
 	}
 }
 
@@ -123,7 +123,7 @@ submit_pump(struct submitter *s, const struct core_event *event, struct plan *pl
 	}
 }
 
-/* ---- the end ---- */
+/* ---- cancellation and cleanup ---- */
 
 static void
 forget_in_group(struct submitter *s, struct group *group, uint64_t call_id, struct plan *plan)
@@ -183,6 +183,6 @@ submit_free(struct submitter *s)
 	}
 	for (struct submission *submission = s->submissions, *next; submission; submission = next) {
 		next = submission->next;
-		submission_free(submission); /* with its items */
+		submission_free(submission); /* also frees the items */
 	}
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submit_queue.c: reads and caches the tail and capacity of a queue, and opens new segments; see submit_queue.h.
+ */
 #include "core/submitter/submit_queue.h"
 
 #include <assert.h>
@@ -8,17 +11,17 @@
 #include "core/submitter/submission.h"
 #include "core/util/alloc.h"
 
-/* A full queue is read again after so long. */
-#define FULL_AGAIN_MS 1000
-/* After so many bytes of ours we read again whether the queue is full. */
-#define ROOM_AGAIN_BYTES (1024 * 1024)
-/* What was read of a queue is good for so long, also when a segment ends meanwhile. */
-#define READ_AGAIN_MS 5000
+/* A queue that was found full is not read again for this long; tasks are refused meanwhile. */
+#define FULL_RECHECK_MS 1000
+/* After submitting this much payload, check again whether the queue is full. */
+#define ROOM_RECHECK_BYTES (1024 * 1024)
+/* How long cached queue state remains valid, even if a segment is closed meanwhile. */
+#define CACHE_VALID_MS 5000
 /*
- * Reading the tail and being refused again: so often in a row means that something is wrong with the tree. When many
- * clients submit at once, it takes one or two times.
+ * Limit on consecutive failed attempts to submit. Contention between clients causes only one or two, so reaching the
+ * limit means that the queue's znodes are damaged.
  */
-#define FRUITLESS_MAX 50
+#define FAILURES_MAX 50
 
 struct submit_queue *
 submit_queue_get(struct submitter *s, const char *name)
@@ -53,7 +56,7 @@ submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const ch
 	queue->refused_text = text;
 }
 
-/* series: of the requests that are sent now; 0 = none. */
+/* series is the id of the requests that are sent in the new state, or 0 if it sends none. */
 static void
 set_state(struct submit_queue *queue, enum tail_state state, uint64_t series)
 {
@@ -65,7 +68,7 @@ set_state(struct submit_queue *queue, enum tail_state state, uint64_t series)
 bool
 submit_queue_count_failure(struct submit_queue *queue)
 {
-	return ++queue->fruitless > FRUITLESS_MAX;
+	return ++queue->fruitless > FAILURES_MAX;
 }
 
 void
@@ -77,9 +80,8 @@ submit_queue_outdated(struct submit_queue *queue)
 		set_state(queue, TAIL_UNKNOWN, 0);
 	if (submit_queue_count_failure(queue))
 		submit_queue_refuse(queue, REFUSED_OTHER,
-		    "parts of the queue are missing or do not match; a dispatcher creates missing parts within "
-		    "seconds: try again, "
-		    "then see zkq admin fsck");
+		    "znodes of the queue are missing or inconsistent; a dispatcher recreates missing znodes within "
+		    "seconds, so try again, then see zkq admin fsck");
 }
 
 static void
@@ -93,16 +95,16 @@ next_tail(struct submit_queue *queue, bool supposed)
 }
 
 /*
- * Whoever closes a segment opens the next one in the same transaction. So we try that one without reading the tail:
- * with many clients these reads would be a good part of all requests. The submit itself checks that the segment is
- * open.
+ * The transaction that closes a segment also opens the next one, so try the next one without reading the tail. With
+ * many clients, those reads would be a large share of all requests. The guess is safe because the submit transaction
+ * checks that its segment is open.
  */
 void
 submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_event *event)
 {
 	if (seg != queue->tail || queue->state != TAIL_KNOWN)
-		return; /* we know it, or are about to read it */
-	if (queue->supposed || event->now_ms >= queue->read_ms + READ_AGAIN_MS)
+		return; /* the cached tail has already moved on, or is about to be read */
+	if (queue->supposed || event->now_ms >= queue->read_ms + CACHE_VALID_MS)
 		submit_queue_outdated(queue);
 	else
 		next_tail(queue, true);
@@ -121,9 +123,12 @@ submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_
 	queue->roll |= last_seq >= SEGMENT_SIZE;
 }
 
-/* ---- reading ---- */
+/* ---- reading the queue state ---- */
 
-/* An upper bound of the live tasks: what was counted, and what came since: full segments, or at least our own tasks. */
+/*
+ * Returns an upper bound on the live tasks: the last count, plus the larger of the capacity of the segments opened
+ * since then and the number of tasks that this client has submitted since then.
+ */
 static int64_t
 live_estimate(const struct submit_queue *queue)
 {
@@ -133,8 +138,9 @@ live_estimate(const struct submit_queue *queue)
 }
 
 /*
- * Whether the next item exceeds waiting_max, if the queue has so many tasks. A job asks once, for all of its members:
- * otherwise two large jobs could fill the queue, and both be refused.
+ * Returns true if the next item would exceed waiting_max in a queue that holds the given number of tasks. A job is
+ * checked once, at its beginning, for all members. Otherwise two large jobs could fill the queue together and both be
+ * refused.
  */
 static bool
 exceeds_waiting_max(const struct submit_queue *queue, int64_t tasks)
@@ -147,8 +153,8 @@ exceeds_waiting_max(const struct submit_queue *queue, int64_t tasks)
 }
 
 /*
- * Whether the tasks may take too much of the servers' memory. The leader knows that better. While nobody leads we
- * assume that all tasks are as large as our next one.
+ * Returns true if the queue's tasks may use too much memory on the ZooKeeper servers, assuming that all are as large as
+ * the next one. The leader has exact sizes, so this estimate refuses tasks only while there is no leader.
  */
 static bool
 exceeds_memory_budget(const struct submit_queue *queue)
@@ -174,7 +180,7 @@ read_tail(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 	queue->left = plan->count - before;
 }
 
-/* The folder of the queue's tasks is not there: is the whole queue missing, or the whole tree? */
+/* The queue's tasks znode is missing. Checks whether the queue or the root znode is missing too. */
 static void
 check_queue_exists(struct submitter *s, struct submit_queue *queue, struct plan *plan)
 {
@@ -191,11 +197,10 @@ refuse_for(struct submit_queue *queue, enum tail_trouble trouble)
 		enum refused_code code;
 		const char *text;
 	} refusals[] = {
-		[TROUBLE_UNREADABLE] = { REFUSED_OTHER, "the queue's tail cannot be read: see zkq admin fsck" },
+		[TROUBLE_UNREADABLE] = { REFUSED_OTHER, "the queue's tail record cannot be read; see zkq admin fsck" },
 		[TROUBLE_FORBIDDEN] = { REFUSED_NOAUTH, NULL },
 		[TROUBLE_NO_TASKS] = { REFUSED_OTHER,
-		    "somebody has deleted the tasks folder of the queue; a dispatcher creates it again within seconds: "
-		    "try again" },
+		    "the queue's tasks znode was deleted; a dispatcher recreates it within seconds, so try again" },
 		[TROUBLE_DELETING] = { REFUSED_NOQUEUE, "the queue is being deleted" },
 		[TROUBLE_NO_QUEUE] = { REFUSED_NOQUEUE, NULL },
 		[TROUBLE_NO_ROOT] = { REFUSED_NOTREE, NULL },
@@ -205,7 +210,10 @@ refuse_for(struct submit_queue *queue, enum tail_trouble trouble)
 	submit_queue_refuse(queue, refusals[trouble].code, refusals[trouble].text);
 }
 
-/* A segment has about SEGMENT_SIZE tasks at most. If the queue may be full by this estimate, the tasks are counted. */
+/*
+ * Estimates the number of tasks as SEGMENT_SIZE for each segment in the listing. Requests exact counts if the estimate
+ * reaches the limit, or if there is no leader.
+ */
 static void
 count_segments(struct submit_queue *queue, const struct zk_reply *reply, struct plan *plan)
 {
@@ -225,7 +233,7 @@ count_segments(struct submit_queue *queue, const struct zk_reply *reply, struct 
 }
 
 static void
-tail_known(struct submit_queue *queue, const struct core_event *event)
+accept_tail(struct submit_queue *queue, const struct core_event *event)
 {
 	bool full = queue->full;
 
@@ -240,24 +248,24 @@ tail_known(struct submit_queue *queue, const struct core_event *event)
 		full |= exceeds_waiting_max(queue, queue->count) || (queue->alone && exceeds_memory_budget(queue));
 	}
 	if (full)
-		queue->full_until_ms = event->now_ms + FULL_AGAIN_MS;
+		queue->full_until_ms = event->now_ms + FULL_RECHECK_MS;
 }
 
 static void
-reading_done(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
+finish_reading(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
 	const enum tail_trouble trouble = queue->trouble;
-	const bool asked_why = queue->state == TAIL_MISSING;
+	const bool checked_existence = queue->state == TAIL_MISSING;
 
 	assert(queue->left == 0);
 	set_state(queue, TAIL_UNKNOWN, 0);
 	if (trouble == TROUBLE_NONE)
-		tail_known(queue, event);
+		accept_tail(queue, event);
 	else if (trouble == TROUBLE_NO_ANSWER)
-		return; /* it is read again */
-	else if (!asked_why && !queue->sync && (trouble == TROUBLE_NO_TASKS || trouble == TROUBLE_DELETING))
-		queue->sync = true; /* perhaps the server lags behind */
-	else if (!asked_why && trouble == TROUBLE_NO_TASKS)
+		return; /* the next pump reads the tail again */
+	else if (!checked_existence && !queue->sync && (trouble == TROUBLE_NO_TASKS || trouble == TROUBLE_DELETING))
+		queue->sync = true; /* the server may be lagging, so retry after a sync */
+	else if (!checked_existence && trouble == TROUBLE_NO_TASKS)
 		check_queue_exists(s, queue, plan);
 	else
 		refuse_for(queue, trouble);
@@ -266,7 +274,7 @@ reading_done(struct submitter *s, struct submit_queue *queue, const struct core_
 /* ---- replies ---- */
 
 static void
-roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
+on_roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -278,7 +286,7 @@ roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 		    queue->tail + 1);
 		next_tail(queue, false);
 	} else if (reply->rc == RC_NOAUTH) {
-		queue->may_not_roll = true; /* the leader does it */
+		queue->may_not_roll = true; /* leave opening segments to the leader */
 	} else if (reply_refused(reply, OP_SET, NODE_SEGMENT, RC_BADVERSION)) {
 		submit_queue_closed(queue, queue->tail, event);
 	} else {
@@ -288,18 +296,18 @@ roll_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 }
 
 /*
- * If there is a candidate, it leads, or soon will. If there is none, we must count all tasks: see
- * exceeds_memory_budget().
+ * Handles the listing of the election candidates. If there is one, a leader exists or soon will. Otherwise the
+ * submitter must count all tasks itself; see exceeds_memory_budget().
  */
 static void
-leader_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event)
+on_leader_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event)
 {
 	assert(queue->state == TAIL_READING);
 	set_state(queue, TAIL_KNOWN, 0);
 	if (series_unanswered(s, event))
 		return;
 	queue->alone = event->reply.rc == RC_OK && !event->reply.child_count;
-	queue->led_until_ms = event->now_ms + READ_AGAIN_MS;
+	queue->led_until_ms = event->now_ms + CACHE_VALID_MS;
 	if (!queue->alone)
 		return;
 	set_state(queue, TAIL_UNKNOWN, 0);
@@ -314,7 +322,7 @@ set_trouble(struct submit_queue *queue, enum tail_trouble trouble)
 }
 
 static void
-tail_reply(struct submit_queue *queue, const struct zk_reply *reply)
+on_tail_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_NONODE) {
 		set_trouble(queue, TROUBLE_NO_TASKS);
@@ -327,9 +335,9 @@ tail_reply(struct submit_queue *queue, const struct zk_reply *reply)
 	}
 }
 
-/* If it cannot be read, the defaults hold. */
+/* Applies the queue's settings. If they cannot be read, the previous or default values remain in effect. */
 static void
-config_reply(struct submit_queue *queue, const struct zk_reply *reply)
+on_config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 {
 	const struct rec_queue *config = &reply->record.queue;
 
@@ -342,7 +350,7 @@ config_reply(struct submit_queue *queue, const struct zk_reply *reply)
 }
 
 static void
-read_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
+on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -352,9 +360,9 @@ read_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 	else if (reply->rc == RC_NOAUTH)
 		set_trouble(queue, TROUBLE_FORBIDDEN);
 	else if (reply->tag == TAG_QUEUE_TAIL)
-		tail_reply(queue, reply);
+		on_tail_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_CONFIG)
-		config_reply(queue, reply);
+		on_config_reply(queue, reply);
 	else if (reply->tag == TAG_QUEUE_SEGMENTS && reply->rc == RC_OK)
 		count_segments(queue, reply, plan);
 	else if (reply->tag == TAG_QUEUE_COUNT && reply->rc == RC_OK)
@@ -364,7 +372,7 @@ read_reply(struct submitter *s, struct submit_queue *queue, const struct core_ev
 	else if (reply->tag == TAG_QUEUE_ROOT && reply->rc == RC_NONODE)
 		set_trouble(queue, TROUBLE_NO_ROOT);
 	if (--queue->left == 0)
-		reading_done(s, queue, event, plan);
+		finish_reading(s, queue, event, plan);
 }
 
 void
@@ -377,14 +385,14 @@ submit_queue_reply(struct submitter *s, const struct core_event *event, struct p
 	if (!queue)
 		return;
 	if (event->reply.tag == TAG_QUEUE_ROLL)
-		roll_reply(s, queue, event, plan);
+		on_roll_reply(s, queue, event, plan);
 	else if (event->reply.tag == TAG_QUEUE_LEADER)
-		leader_reply(s, queue, event);
+		on_leader_reply(s, queue, event);
 	else
-		read_reply(s, queue, event, plan);
+		on_read_reply(s, queue, event, plan);
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 void
 submit_queue_add_roll(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg, int32_t version)
@@ -418,16 +426,16 @@ bool
 submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const struct core_event *event,
     struct plan *plan)
 {
-	bool heavy = exceeds_memory_budget(queue),
+	bool over_budget = exceeds_memory_budget(queue),
 	     full = queue->full || exceeds_waiting_max(queue, live_estimate(queue));
 
 	assert(queue->state == TAIL_KNOWN && queue->first);
-	if (!full && heavy && event->now_ms >= queue->led_until_ms) {
+	if (!full && over_budget && event->now_ms >= queue->led_until_ms) {
 		set_state(queue, TAIL_READING, series_new(s));
 		plan_list(plan, TAG_QUEUE_LEADER, queue->series, node_plain(NODE_CANDIDATES), false);
-	} else if (!full && queue->sent_bytes >= ROOM_AGAIN_BYTES) {
+	} else if (!full && queue->sent_bytes >= ROOM_RECHECK_BYTES) {
 		read_tail(s, queue, plan);
-	} else if (!full && !(heavy && queue->alone)) {
+	} else if (!full && !(over_budget && queue->alone)) {
 		return true;
 	} else if (event->now_ms < queue->full_until_ms) {
 		submit_queue_refuse(queue, REFUSED_FULL, NULL);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit_queue.h: a queue as a submitter sees it: which segment is open, and whether there is room.
+ * submit_queue.h: the submitter's cached view of a queue: which segment is open (the "tail"), and whether the queue has
+ * room for more tasks.
  */
 #pragma once
 
@@ -14,7 +15,7 @@ enum tail_state {
 	TAIL_ROLLING
 };
 
-/* Why tasks cannot be submitted; a later one counts more. */
+/* Reasons why reading the tail failed. If several apply, the one listed last takes precedence. */
 enum tail_trouble {
 	TROUBLE_NONE,
 	TROUBLE_UNREADABLE,
@@ -30,62 +31,73 @@ struct submit_queue {
 	struct submit_queue *next;
 	char name[QUEUE_NAME_MAX + 1];
 	struct item *first, **last; /* tasks that are in no group yet */
-	struct group *groups;       /* in order */
+	struct group *groups;       /* in submission order */
 
-	enum tail_state state; /* READING, MISSING, ROLLING: requests of the series are under way */
+	enum tail_state state; /* in READING, MISSING and ROLLING, the requests of series are in flight */
 	uint64_t series;
-	int left;                  /* replies of the series still to come */
-	enum tail_trouble trouble; /* the worst that they told */
-	bool sync;                 /* the next reading must not be older than what was seen */
+	int left;                  /* number of outstanding replies of the series */
+	enum tail_trouble trouble; /* most significant error in the replies so far */
+	bool sync;                 /* sync before the next read, because the server may be lagging */
 
 	uint32_t tail;        /* number of the open segment */
-	int32_t tail_version; /* of the record that tells it */
-	int64_t read_ms;      /* when that was read */
-	bool supposed;        /* it was not read, but follows from the end of the one before */
-	bool roll;            /* the tail is full */
+	int32_t tail_version; /* znode version of the tail record */
+	int64_t read_ms;      /* when the tail record was read */
+	bool supposed;        /* tail was not read, but inferred from the closing of the previous segment */
+	bool roll;            /* the open segment is full and should be closed */
 	bool may_not_roll;
-	int fruitless; /* see submit_queue_count_failure() */
+	int fruitless; /* consecutive failures; see submit_queue_count_failure() */
 
 	int64_t waiting_max;
-	bool full;            /* the leader says so */
-	int64_t sent_bytes;   /* payload of ours since that was read */
-	int64_t led_until_ms; /* somebody leads, and weighs what is there; known until then */
-	bool alone;           /* nobody does */
+	bool full;            /* the leader has marked the queue as full in the tail record */
+	int64_t sent_bytes;   /* payload submitted by this client since the tail record was read */
+	int64_t led_until_ms; /* time until which the last check for a leader remains valid */
+	bool alone;           /* the last check found no dispatcher, so no leader enforces the memory budget */
 	bool counted;         /* count and count_tail are valid */
-	int64_t count;        /* live tasks, an upper bound, when the tail was count_tail */
+	int64_t count;        /* upper bound on the live tasks at the time when the tail was count_tail */
 	uint32_t count_tail;
-	int64_t accepted; /* tasks of ours since */
+	int64_t accepted; /* tasks of this client accepted since count was taken */
 	int64_t full_until_ms;
 
-	/* Why no task can be sent; REFUSED_NONE = they can. submit.c refuses those that wait, and clears it. */
+	/*
+	 * Why tasks cannot be sent, or REFUSED_NONE if they can. submit.c refuses the waiting tasks with this code and
+	 * then resets it.
+	 */
 	enum refused_code refused;
 	const char *refused_text;
 };
 
-/* Returns the queue with that name, which is created if necessary. */
+/* Returns the cached state of the named queue, and allocates it on first use. s owns the result. */
 struct submit_queue *submit_queue_get(struct submitter *s, const char *name);
 void submit_queue_append(struct submit_queue *queue, struct item *item);
+/* Marks the waiting tasks for refusal by submit.c. text is a static string or NULL. */
 void submit_queue_refuse(struct submit_queue *queue, enum refused_code code, const char *text);
 void submit_queue_reply(struct submitter *s, const struct core_event *event, struct plan *plan);
-/* Reads the tail if it is not known, or opens the next segment if it is full. True when tasks may be sent to it. */
+/*
+ * Returns true if tasks can be sent to the open segment now. Otherwise starts what is needed: reading the tail if it is
+ * unknown and wanted is true, or opening the next segment if the current one is full.
+ */
 bool submit_queue_ready(struct submitter *s, struct submit_queue *queue, bool wanted, struct plan *plan);
-/* Whether there is room for more tasks. If not, looks again or refuses. */
+/*
+ * Returns true if the queue has room for more tasks. Otherwise either starts refreshing the cached state, or marks the
+ * waiting tasks for refusal with REFUSED_FULL.
+ */
 bool submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const struct core_event *event,
     struct plan *plan);
-/* So many tasks of ours were accepted; last_seq: the highest sequence number among them. */
+/* Records that tasks with bytes of payload were stored in segment seg. last_seq is their highest sequence number. */
 void submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_t bytes, uint32_t last_seq);
 /*
- * Counts a refusal that is no fault of the tasks. True when there were so many without an accepted task between, that
- * the tree is not as it should be.
+ * Counts a failure that the tasks themselves did not cause. Returns true after so many failures without an accepted
+ * task that the queue's znodes must be damaged.
  */
 bool submit_queue_count_failure(struct submit_queue *queue);
-/* Somebody has closed that segment. */
+/* Handles the discovery that another client or the leader has closed segment seg. */
 void submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_event *event);
-/* What is known of the tail is out of date. */
+/* Invalidates the cached tail, so that it is read again after a sync. Counts as a failure. */
 void submit_queue_outdated(struct submit_queue *queue);
 
 /*
- * The transaction "roll" of zkq-znodes(7): closes segment seg and opens the next. version: of the record of the tail.
+ * Adds the "roll" transaction of zkq-znodes(7), which closes segment seg and opens the next one. version is the
+ * expected version of the tail record, or ANY_VERSION.
  */
 void submit_queue_add_roll(struct plan *plan, struct zk_request *multi, const char *queue, uint32_t seg,
     int32_t version);

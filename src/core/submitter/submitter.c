@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submitter.c: the submitter's step function, which routes events to the components listed in state.h.
+ */
 #include <stdlib.h>
 
 #include "core/submitter/state.h"
@@ -27,7 +30,7 @@ submitter_free(struct submitter *s)
 }
 
 static void
-take_call(struct submitter *s, const struct core_event *event, struct plan *plan)
+dispatch_call(struct submitter *s, const struct core_event *event, struct plan *plan)
 {
 	const struct call *call = event->call;
 
@@ -52,7 +55,7 @@ take_call(struct submitter *s, const struct core_event *event, struct plan *plan
 }
 
 static void
-take_reply(struct submitter *s, const struct core_event *event, struct plan *plan)
+dispatch_reply(struct submitter *s, const struct core_event *event, struct plan *plan)
 {
 	uint32_t tag = event->reply.tag;
 
@@ -86,7 +89,7 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 {
 	switch (event->kind) {
 	case EV_CONNECTED:
-		/* Even in the same session a watch may have fired without reaching us. */
+		/* A watch event may have been lost while disconnected, even if the session survived. */
 		wait_recheck(s);
 		task_request_recheck(s);
 		s->connected = true;
@@ -99,14 +102,14 @@ submitter_step(struct submitter *s, const struct core_event *event, struct plan 
 		s->connected = false;
 		break;
 	case EV_REPLY:
-		take_reply(s, event, plan);
+		dispatch_reply(s, event, plan);
 		break;
 	case EV_WATCH:
 		wait_watch(s, event);
 		task_request_watch(s, event, plan);
 		break;
 	case EV_CALL:
-		take_call(s, event, plan);
+		dispatch_call(s, event, plan);
 		break;
 	default:
 		break;

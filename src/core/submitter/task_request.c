@@ -1,31 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_request.c: requests about tasks: to cancel them, to change them, to hold and to release them, to move them to
- * another worker; and what became of them.
+ * task_request.c: writes requests to cancel, update, hold, release, signal or migrate tasks, and waits for their
+ * outcome. Also discards dead letters.
  *
- * All tasks of a call that lie in one segment share one request, so 100,000 tasks cost a few hundred writes.
+ * All tasks of a call that are in the same segment share one request znode, so 100,000 tasks cost a few hundred writes.
  *
- *     asking:    LIST ──live──▶ WRITE ──created──▶ answered REQUESTED
- *                 │ ▲             └─ a request of that name is there ──▶ WRITE under another name
- *                 │ └─ once more, after a sync ─┐
- *                 └─not live──▶ RESULT ──not there──▶ answered NOTASK
- *                                  └──found──▶ answered RESULT
+ * Writing a request:
  *
- *     settling:  LOOK ──the request stands──▶ WATCHING ──it changes, or is gone──▶ LOOK
- *                 ├──the leader was there, and it was a release──▶ answered RELEASED
- *                 └──the leader was there──▶ LIST ──▶ answered by what stands beside the task and in its name
- *                                             ├─ a time limit ──▶ DATA ──▶ answered by what stands in the task
- *                                             └─ the task still waits for its worker ──▶ WATCHING the segment
+ *     LIST ──live──▶ WRITE ──created──▶ answered REQUESTED
+ *      │ ▲             └─ the name is taken ──▶ WRITE under another name
+ *      │ └─ once more, after a sync ─┐
+ *      └─not live──▶ RESULT ──not found──▶ answered NOTASK
+ *                       └──found──▶ answered RESULT
  *
- *     a cancel:  LOOK ──it stands as it was written──▶ WATCHING ──deleted──▶ LIST ──has a result──▶ answered CANCELLED
- *                 └─ else ──▶ wait.c reads the results ◀── changed ─┘          └─ else ──▶ wait.c
+ * Waiting until the leader has applied a request ("settling"):
  *
- *     discarding a dead letter, for which no leader is needed:
- *                RESULT ──there──▶ WRITE ──done──▶ answered DISCARDED
- *                 │                 └─ gone meanwhile, or an unknown outcome ──▶ RESULT
- *                 └─not there: as above
+ *     LOOK ──request exists──▶ WATCHING ──changed or deleted──▶ LOOK
+ *      ├──applied, and it was a release──▶ answered RELEASED
+ *      └──applied──▶ LIST ──▶ answered from the task's znode name and conditions
+ *                     ├─ a time limit was requested ──▶ DATA ──▶ answered from the task's data
+ *                     └─ the task still waits for its target worker ──▶ WATCHING the segment
  *
- * A request is written with a check that the segment is there, so that none is left behind when the leader deletes it.
+ * Waiting for a cancellation:
+ *
+ *     LOOK ──request unchanged──▶ WATCHING ──deleted──▶ LIST ──has a result──▶ answered CANCELLED
+ *      └─ else ──▶ wait.c ◀── changed ─┘                 └─ else ──▶ wait.c
+ *
+ * Discarding a dead letter, which needs no leader:
+ *
+ *     RESULT ──found──▶ WRITE ──done──▶ answered DISCARDED
+ *      │                 └─ already gone, or unknown outcome ──▶ RESULT
+ *      └─not found: as for writing a request
+ *
+ * The transaction that writes a request checks that the segment exists, so that no request is left behind when the
+ * leader deletes the segment.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -37,9 +45,9 @@
 #include "core/submitter/state.h"
 #include "core/util/alloc.h"
 
-#define ASKED_MAX 250       /* requests to ZooKeeper at once, to leave room for those of daemons */
-#define WATCHED_MAX 1000    /* a reconnect must send all watches of the session in one request */
-#define MOVED_EVERY_MS 1000 /* other tasks change a segment all the time */
+#define IN_FLIGHT_MAX 250  /* concurrent ZooKeeper requests; leaves server capacity for the daemons */
+#define WATCHED_MAX 1000   /* a reconnect must send all watches of the session in one request */
+#define MOVED_POLL_MS 1000 /* rate limit for listings, because other tasks change a segment constantly */
 
 enum request_state {
 	REQUEST_LIST,
@@ -50,52 +58,53 @@ enum request_state {
 	REQUEST_RESULT
 };
 
-struct asked_task {
-	struct task_name name;   /* as last listed; before that only the token */
-	int index;               /* in the call */
-	struct asked_task *same; /* the call names it once more */
-	bool over;               /* it has its answer */
+struct request_task {
+	struct task_name name;     /* from the last listing; before that, only the token is set */
+	int index;                 /* position in the call */
+	struct request_task *same; /* next entry for the same task, if the call names it more than once */
+	bool answered;             /* the task has been answered */
 	/*
-	 * As last listed; bound: it waits for a worker that somebody chose. Who takes that back hears here that it may
-	 * be so.
+	 * State from the last listing. bound: the task waits for the target worker of a migration. blocked: it waits
+	 * for other tasks. For a release, held and bound are also set if a pending request might set them.
 	 */
 	bool live, held, bound, blocked;
-	bool pinned;         /* it can run on one worker only */
-	int64_t start_at_ms; /* as last listed; 0 = no time is named */
-	int max_running;     /* of a job, as last listed; -1 = no limit */
+	bool pinned;         /* the task was submitted for one specific worker */
+	int64_t start_at_ms; /* from the last listing; 0 = no start time */
+	int max_running;     /* a job's limit, from the last listing; -1 = no limit */
 };
 
 struct task_request {
 	struct task_request *next;
-	struct arena arena; /* of the tasks, and of the strings in wanted */
+	struct arena arena; /* holds the tasks and the strings in wanted */
 	uint64_t call_id;
 	enum call_kind kind;
 	char queue[QUEUE_NAME_MAX + 1];
 	uint32_t seg;
 	struct rec_request wanted;
-	char name[TOKEN_MAX + 1];     /* of the request's znode, behind the segment; "" = not chosen yet */
-	bool fresh;                   /* that is no task's token */
-	struct asked_task *tasks;     /* as in the call */
-	struct asked_task **by_token; /* ... in order of token */
-	int count, open;              /* open: not over */
+	char name[TOKEN_MAX + 1];       /* name of the request znode, without the segment prefix; "" = not chosen yet */
+	bool random_name;               /* name is a random token rather than the token of a task */
+	struct request_task *tasks;     /* in the order of the call */
+	struct request_task **by_token; /* the same tasks, sorted by token */
+	int count, open;                /* open: number of tasks without an answer */
 	enum request_state state;
-	uint64_t series; /* under way; 0 = none */
-	int left;        /* replies still to come */
-	bool again;      /* one of them told nothing */
-	bool second;     /* some tasks were nowhere; everything is read once more, after a sync */
+	uint64_t series; /* id of the request series in flight; 0 = none */
+	int left;        /* number of outstanding replies */
+	bool again;      /* a read of the series failed, so the series must be repeated */
+	bool second;     /* some tasks were not found, and everything is being read again after a sync */
 	bool synced;
-	bool doubted;             /* the answer to a write was lost */
-	int32_t version;          /* LOOK: of the request when the tasks were listed last */
+	bool maybe_written;       /* the reply to a write was lost, so the write may have been applied */
+	int32_t version;          /* version of the request znode when the tasks were last listed */
 	bool gone;                /* the leader has deleted the request */
-	int64_t due_ms;           /* not before */
-	struct rec_result letter; /* DISCARD, which is about one task */
-	bool no_result;           /* ... there is no folder for its result */
+	int64_t due_ms;           /* no request is sent before this time */
+	struct rec_result letter; /* CALL_DISCARD: the dead letter of its only task */
+	bool no_result;           /* CALL_DISCARD: done/<seg> is gone, so no result can be written */
 };
 
 #define EACH_OPEN(request, task) \
-	for (struct asked_task *task = (request)->tasks; task < (request)->tasks + (request)->count; task++) \
-		if (!task->over)
+	for (struct request_task *task = (request)->tasks; task < (request)->tasks + (request)->count; task++) \
+		if (!task->answered)
 
+/* Returns true if the call waits for the outcome of an existing request instead of writing one. */
 static bool
 request_settles(const struct task_request *request)
 {
@@ -103,7 +112,7 @@ request_settles(const struct task_request *request)
 	    request->kind == CALL_RELEASED || request->kind == CALL_MOVED;
 }
 
-/* It takes something back, which may not be there. */
+/* Returns true if the call removes a hold or a migration target, which the task may not have. */
 static bool
 is_release(const struct task_request *request)
 {
@@ -132,27 +141,28 @@ task_request_free(struct submitter *s)
 /* ---- answers ---- */
 
 static void
-task_request_answer(struct task_request *request, struct asked_task *task, const struct answer *what, struct plan *plan)
+task_request_answer(struct task_request *request, struct request_task *task, const struct answer *what,
+    struct plan *plan)
 {
 	struct answer answer = *what;
 
 	/* Each task of a call gets exactly one answer. */
-	assert(!task->over && request->open > 0);
+	assert(!task->answered && request->open > 0);
 	answer.call_id = request->call_id;
 	answer.index = task->index;
 	answer.task_id = task_id_of(request->queue, request->seg, task->name.token);
 	answer_emit(plan, &answer);
-	task->over = true;
+	task->answered = true;
 	request->open--;
 }
 
 static void
-task_request_finish(struct task_request *request, struct asked_task *task, enum answer_kind kind, struct plan *plan)
+task_request_finish(struct task_request *request, struct request_task *task, enum answer_kind kind, struct plan *plan)
 {
 	task_request_answer(request, task, &(struct answer){ .kind = kind, .blocked = task->blocked }, plan);
 }
 
-/* The same answer for all that are open and live, or not live. */
+/* Gives the same answer to all unanswered tasks whose live flag equals live. */
 static void
 task_request_answer_all(struct task_request *request, bool live, const struct answer *what, struct plan *plan)
 {
@@ -161,7 +171,7 @@ task_request_answer_all(struct task_request *request, bool live, const struct an
 			task_request_answer(request, task, what, plan);
 }
 
-/* Only their results tell what became of the tasks. */
+/* Hands the unanswered tasks over to wait.c, because only their results show the outcome. */
 static void
 task_request_wait(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
@@ -188,18 +198,18 @@ task_request_forget(struct submitter *s, uint64_t call_id, struct plan *plan)
 		if (request->call_id != call_id)
 			continue;
 		if (!request_settles(request)) {
-			bool perhaps = request->doubted || (request->series && request->state == REQUEST_WRITE);
+			bool uncertain = request->maybe_written || (request->series && request->state == REQUEST_WRITE);
 
-			task_request_answer_all(request, true, perhaps ? &unknown : &not_sent, plan);
-			perhaps &= request->kind == CALL_DISCARD;
-			task_request_answer_all(request, false, perhaps ? &unknown : &not_sent, plan);
+			task_request_answer_all(request, true, uncertain ? &unknown : &not_sent, plan);
+			uncertain &= request->kind == CALL_DISCARD;
+			task_request_answer_all(request, false, uncertain ? &unknown : &not_sent, plan);
 		}
 		task_request_drop(s, request);
 	}
 }
 
-/* The first of that token; NULL = nobody asks for it. */
-static struct asked_task *
+/* Returns the first entry with this token, or NULL if the request does not name the task. */
+static struct request_task *
 task_request_find(const struct task_request *request, const char *token)
 {
 	int first = 0, end = request->count;
@@ -212,21 +222,22 @@ task_request_find(const struct task_request *request, const char *token)
 		else
 			end = middle;
 	}
-	return first < request->count && !strcmp(request->by_token[first]->name.token, token) ? request->by_token[first]
-											      : NULL;
+	if (first < request->count && !strcmp(request->by_token[first]->name.token, token))
+		return request->by_token[first];
+	return NULL;
 }
 
 /* ---- calls ---- */
 
-/* One id of a call, to be put in order. */
-struct asked_id {
+/* A task id from a call, used for sorting the ids by queue, segment and request name. */
+struct request_id {
 	const struct task_id *id;
-	const char *request; /* "" = none yet */
+	const char *request; /* name of the request znode; "" = not written yet */
 	int index;
 };
 
 static int
-request_compare(const struct asked_id *a, const struct asked_id *b)
+request_compare(const struct request_id *a, const struct request_id *b)
 {
 	int order = strcmp(a->id->queue, b->id->queue);
 
@@ -236,18 +247,18 @@ request_compare(const struct asked_id *a, const struct asked_id *b)
 }
 
 static int
-asked_id_compare(const void *a, const void *b)
+compare_ids(const void *a, const void *b)
 {
-	const struct asked_id *one = a, *other = b;
+	const struct request_id *one = a, *other = b;
 	int order = request_compare(one, other);
 
 	return order ? order : one->index - other->index;
 }
 
 static int
-asked_task_compare(const void *a, const void *b)
+compare_tasks(const void *a, const void *b)
 {
-	struct asked_task *const *one = a, *const *other = b;
+	struct request_task *const *one = a, *const *other = b;
 
 	return strcmp((*one)->name.token, (*other)->name.token);
 }
@@ -274,9 +285,9 @@ request_wanted(const struct call *call, struct arena *arena)
 	return wanted;
 }
 
-/* About count tasks of one segment. */
+/* Creates the state for count tasks, which must all be in the same segment. */
 static struct task_request *
-task_request_new(const struct call *call, const struct asked_id *ids, int count)
+task_request_new(const struct call *call, const struct request_id *ids, int count)
 {
 	struct task_request *request = xcalloc(1, sizeof *request);
 
@@ -288,9 +299,12 @@ task_request_new(const struct call *call, const struct asked_id *ids, int count)
 	request->seg = ids->id->seg;
 	memcpy(request->name, ids->request, strlen(ids->request) + 1);
 	request->wanted = request_wanted(call, &request->arena);
-	request->state = request_settles(request) ? REQUEST_LOOK
-	    : call->kind == CALL_DISCARD          ? REQUEST_RESULT
-						  : REQUEST_LIST;
+	if (request_settles(request))
+		request->state = REQUEST_LOOK;
+	else if (call->kind == CALL_DISCARD)
+		request->state = REQUEST_RESULT;
+	else
+		request->state = REQUEST_LIST;
 	request->tasks = arena_alloc(&request->arena, (size_t)count * sizeof *request->tasks);
 	request->by_token = arena_alloc(&request->arena, (size_t)count * sizeof *request->by_token);
 	request->count = request->open = count;
@@ -299,9 +313,9 @@ task_request_new(const struct call *call, const struct asked_id *ids, int count)
 		request->tasks[i].index = ids[i].index;
 		request->by_token[i] = &request->tasks[i];
 	}
-	qsort(request->by_token, (size_t)count, sizeof *request->by_token, asked_task_compare);
+	qsort(request->by_token, (size_t)count, sizeof *request->by_token, compare_tasks);
 	for (int i = 1; i < count; i++)
-		if (!asked_task_compare(&request->by_token[i - 1], &request->by_token[i]))
+		if (!compare_tasks(&request->by_token[i - 1], &request->by_token[i]))
 			request->by_token[i - 1]->same = request->by_token[i];
 	return request;
 }
@@ -311,14 +325,14 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 {
 	const struct call *call = event->call;
 	const int count = call->ids.count;
-	struct asked_id *ids = xcalloc((size_t)count + 1, sizeof *ids);
+	struct request_id *ids = xcalloc((size_t)count + 1, sizeof *ids);
 	struct task_request **last = &s->requests;
 
 	while (*last)
 		last = &(*last)->next;
 	for (int i = 0; i < count; i++)
-		ids[i] = (struct asked_id){ &call->ids.ids[i], call->ids.requests ? call->ids.requests[i] : "", i };
-	qsort(ids, (size_t)count, sizeof *ids, asked_id_compare);
+		ids[i] = (struct request_id){ &call->ids.ids[i], call->ids.requests ? call->ids.requests[i] : "", i };
+	qsort(ids, (size_t)count, sizeof *ids, compare_ids);
 	for (int first = 0, end; first < count; first = end) {
 		end = first + 1;
 		while (call->kind != CALL_DISCARD && end < count && !request_compare(&ids[first], &ids[end]))
@@ -329,7 +343,10 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 		request->next = *at;
 		*at = request;
 		if (call->kind == CALL_CANCELLED && task_request_find(request, request->name)) {
-			/* about one task; others may make a request of that name */
+			/*
+			 * A request for a single task is named after the task. Another client may reuse that name, so
+			 * the deletion of the znode proves nothing. Wait for the result instead.
+			 */
 			task_request_wait(s, request, event, plan);
 			task_request_drop(s, request);
 		}
@@ -337,18 +354,18 @@ task_request_call(struct submitter *s, const struct core_event *event, struct pl
 	free(ids);
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 /*
- * That a task is not held is told without a write: then the listings must not be old, and nothing may be about to hold
- * it.
+ * Lists the segment. A release of a task that is not held is answered without a write. That requires current listings,
+ * so a release syncs first, and also looks for requests and retry records that are about to hold the task.
  */
 static void
 request_list(struct task_request *request, struct plan *plan)
 {
 	const struct node node = node_of_segment(request->kind == CALL_CANCELLED ? NODE_DONE_SEG : NODE_SEGMENT,
 	    request->queue, request->seg);
-	const bool frees = is_release(request), sync = request->second || frees;
+	const bool releases = is_release(request), sync = request->second || releases;
 
 	request->synced = !sync;
 	EACH_OPEN (request, task) {
@@ -358,7 +375,7 @@ request_list(struct task_request *request, struct plan *plan)
 	}
 	if (sync)
 		plan_sync(plan, TAG_REQUEST_SYNC, request->series, node);
-	if (frees) {
+	if (releases) {
 		plan_list(plan, TAG_REQUEST_OTHERS, request->series, node_of_queue(NODE_REQUESTS, request->queue),
 		    false);
 		plan_list(plan, TAG_REQUEST_OTHERS, request->series,
@@ -367,7 +384,7 @@ request_list(struct task_request *request, struct plan *plan)
 	plan_list(plan, TAG_REQUEST_LIST, request->series, node, request->kind == CALL_MOVED);
 }
 
-/* The transaction "request" of zkq-znodes(7). */
+/* Sends the "request" transaction of zkq-znodes(7). */
 static void
 request_write(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
@@ -376,21 +393,21 @@ request_write(struct submitter *s, struct task_request *request, const struct co
 	int n = 0;
 
 	for (int i = 0; i < request->count; i++) {
-		const struct asked_task *task = request->by_token[i];
+		const struct request_task *task = request->by_token[i];
 
-		if (task->live && !task->over && (!n || strcmp(tokens[n - 1], task->name.token)))
+		if (task->live && !task->answered && (!n || strcmp(tokens[n - 1], task->name.token)))
 			tokens[n++] = task->name.token;
 	}
 	assert(n > 0 && !request_settles(request));
 	if (!request->name[0]) {
-		request->fresh = n > 1;
-		if (request->fresh)
+		request->random_name = n > 1;
+		if (request->random_name)
 			rng_token(&s->rng, request->name, TOKEN_LEN);
 		else
 			memcpy(request->name, tokens[0], strlen(tokens[0]) + 1);
 	}
 	record.request.tasks = tokens;
-	record.request.task_count = request->fresh ? n : 0;
+	record.request.task_count = request->random_name ? n : 0;
 	record.request.at_wall_ms = event->wall_ms;
 	struct zk_request *multi = plan_multi(plan, "request", TAG_REQUEST_WRITE, request->series);
 	add_check(plan, multi, node_of_segment(NODE_SEGMENT, request->queue, request->seg), ANY_VERSION);
@@ -415,7 +432,10 @@ discard_add(struct plan *plan, struct zk_request *multi, const struct rec_result
 	add_task_end(plan, multi, &end);
 }
 
-/* Reads what each task carries, or what became of each that is not live. */
+/*
+ * In REQUEST_DATA, reads the data of each task. In REQUEST_RESULT, reads the result and the dead letter of each task
+ * that is not live.
+ */
 static void
 read_tasks(struct task_request *request, struct plan *plan)
 {
@@ -456,7 +476,7 @@ send_requests(struct submitter *s, struct task_request *request, const struct co
 		    !request->no_result, END_DISCARDED, request->wanted.reason, request->wanted.by, event->wall_ms);
 	else if (request->state == REQUEST_WRITE)
 		request_write(s, request, event, plan);
-	else if (request->state == REQUEST_LOOK) /* a read, as it leaves no watch when there is nothing */
+	else if (request->state == REQUEST_LOOK) /* unlike exists, get sets no watch on a missing znode */
 		plan_get(plan, TAG_REQUEST_LOOK, request->series,
 		    node_of_token(NODE_REQUEST, request->queue, request->seg, request->name), REC_BYTES, true);
 	else
@@ -466,15 +486,16 @@ send_requests(struct submitter *s, struct task_request *request, const struct co
 void
 task_request_pump(struct submitter *s, const struct core_event *event, struct plan *plan)
 {
-	int asked = 0, watched = 0;
+	int in_flight = 0, watched = 0;
 
-	for (struct task_request *request = s->requests; request && asked < ASKED_MAX; request = request->next) {
+	for (struct task_request *request = s->requests; request && in_flight < IN_FLIGHT_MAX;
+	     request = request->next) {
 		if (!request->series && request->due_ms > event->now_ms)
 			plan_wake(plan, request->due_ms);
 		else if (!request->series && request->state != REQUEST_WATCHING &&
 		    (request->state != REQUEST_LOOK || watched < WATCHED_MAX))
 			send_requests(s, request, event, plan);
-		asked += request->series ? request->left : 0;
+		in_flight += request->series ? request->left : 0;
 		watched += request->state == REQUEST_WATCHING || (request->state == REQUEST_LOOK && request->series);
 	}
 }
@@ -489,10 +510,10 @@ next_state(struct task_request *request, enum request_state state)
 }
 
 #define EACH_NAMED(request, token, task) \
-	for (struct asked_task *task = task_request_find(request, token); task; task = task->same) \
-		if (!task->over)
+	for (struct request_task *task = task_request_find(request, token); task; task = task->same) \
+		if (!task->answered)
 
-/* No request removes such a condition. */
+/* Returns true for the conditions that order the members of a job. No request removes them. */
 static bool
 orders_members(const struct condition *condition)
 {
@@ -531,26 +552,32 @@ read_listing(struct task_request *request, const struct zk_reply *listing)
 	}
 }
 
-/* Answers for a live task what its listing tells, if it tells enough. */
+/* Returns true if the listing shows that the task lacks one of the requested changes. */
+static bool
+differs_from_update(const struct request_task *task, const struct rec_request *wanted)
+{
+	return (wanted->priority >= 0 && wanted->priority != task->name.priority) ||
+	    (wanted->no_deps && task->blocked) || (wanted->max_running && wanted->max_running != task->max_running) ||
+	    (wanted->start_at_ms > 0 && wanted->start_at_ms != task->start_at_ms);
+}
+
+/* Answers a live task if the listing alone determines the outcome. */
 static void
-task_listed(struct task_request *request, struct asked_task *task, struct plan *plan)
+answer_from_listing(struct task_request *request, struct request_task *task, struct plan *plan)
 {
 	static const struct answer cannot_move = { .kind = ANSWER_REFUSED,
 		.code = REFUSED_PINNED,
 		.text = "was submitted for one worker and cannot move; cancel it instead" };
 	const struct rec_request *wanted = &request->wanted;
 
-	assert(task->live && !task->over);
+	assert(task->live && !task->answered);
 	if (task->pinned && wanted->worker)
 		task_request_answer(request, task, &cannot_move, plan);
 	else if (request->kind == CALL_HELD && (task->held || request->gone))
 		task_request_finish(request, task, task->held ? ANSWER_HELD : ANSWER_FREE, plan);
 	else if (request->kind == CALL_MOVED && !task->bound)
 		task_request_finish(request, task, ANSWER_MOVED, plan);
-	else if (request->kind == CALL_SETTLE &&
-	    ((wanted->priority >= 0 && wanted->priority != task->name.priority) || (wanted->no_deps && task->blocked) ||
-		(wanted->max_running && wanted->max_running != task->max_running) ||
-		(wanted->start_at_ms > 0 && wanted->start_at_ms != task->start_at_ms)))
+	else if (request->kind == CALL_SETTLE && differs_from_update(task, wanted))
 		task_request_finish(request, task, ANSWER_BUSY, plan);
 	else if (request->kind == CALL_SETTLE && wanted->time_limit_ms < 0)
 		task_request_finish(request, task, ANSWER_UPDATED, plan);
@@ -561,11 +588,13 @@ task_listed(struct task_request *request, struct asked_task *task, struct plan *
 }
 
 /*
- * The leader has cancelled all, if their results are there: when a queue is deleted by force, its requests go as they
- * were, too, but after the results.
+ * Handles the listing of done/<seg> after a cancel request was deleted unchanged. Only tasks that have a result count
+ * as cancelled, because a forced deletion of the queue also deletes requests unchanged, after it has deleted the
+ * results.
  */
 static void
-cancelled_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_cancelled_listing(struct submitter *s, struct task_request *request, const struct core_event *event,
+    struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -578,7 +607,7 @@ cancelled_reply(struct submitter *s, struct task_request *request, const struct 
 }
 
 static void
-list_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_list_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	int live = 0;
@@ -590,13 +619,13 @@ list_reply(struct submitter *s, struct task_request *request, const struct core_
 		return;
 	}
 	if (request->kind == CALL_CANCELLED) {
-		cancelled_reply(s, request, event, plan);
+		on_cancelled_listing(s, request, event, plan);
 		return;
 	}
 	read_listing(request, reply);
 	EACH_OPEN (request, task)
 		if (task->live)
-			task_listed(request, task, plan);
+			answer_from_listing(request, task, plan);
 	EACH_OPEN (request, task)
 		live += task->live;
 	if (live && !request_settles(request)) {
@@ -605,22 +634,22 @@ list_reply(struct submitter *s, struct task_request *request, const struct core_
 		next_state(request, REQUEST_RESULT);
 	} else if (request->kind == CALL_MOVED) {
 		next_state(request, REQUEST_WATCHING);
-		request->due_ms = event->now_ms + MOVED_EVERY_MS;
+		request->due_ms = event->now_ms + MOVED_POLL_MS;
 	} else {
 		next_state(request, request->kind == CALL_SETTLE ? REQUEST_DATA : REQUEST_LOOK);
 	}
 }
 
 static void
-write_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_write_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	struct answer answer = { .kind = ANSWER_REQUESTED };
 
 	assert(request->state == REQUEST_WRITE && request->name[0]);
 	if (series_unanswered(s, event)) {
-		request->doubted |= reply->rc != RC_NOTSENT;
-		next_state(request, REQUEST_WRITE); /* again; doing it twice is harmless */
+		request->maybe_written |= reply->rc != RC_NOTSENT;
+		next_state(request, REQUEST_WRITE); /* retry; a duplicate request is harmless */
 		return;
 	}
 	if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_NONODE)) {
@@ -628,13 +657,14 @@ write_reply(struct submitter *s, struct task_request *request, const struct core
 		next_state(request, REQUEST_LIST);
 		return;
 	}
-	if (reply->rc == RC_NODEEXISTS && !request->fresh) { /* somebody wants something else of the task */
-		request->fresh = true;
+	if (reply->rc == RC_NODEEXISTS && !request->random_name) { /* another request for this task exists */
+		request->random_name = true;
 		rng_token(&s->rng, request->name, TOKEN_LEN);
 		next_state(request, REQUEST_WRITE);
 		return;
 	}
-	if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS) { /* a fresh name exists only if it is ours */
+	/* only an earlier attempt can have created a random name */
+	if (reply->rc == RC_OK || reply->rc == RC_NODEEXISTS) {
 		memcpy(answer.request, request->name, sizeof answer.request);
 	} else {
 		answer.kind = ANSWER_REFUSED;
@@ -643,26 +673,28 @@ write_reply(struct submitter *s, struct task_request *request, const struct core
 	}
 	task_request_answer_all(request, true, &answer, plan);
 	request->name[0] = '\0';
-	request->doubted = false;
+	request->maybe_written = false;
 	next_state(request, REQUEST_RESULT);
 }
 
-/* If the lost transaction is applied later, that does no harm, as it does the same. */
+/*
+ * Handles the reply to a discard. A lost transaction that is applied later is harmless, because a retry does the same.
+ */
 static void
-discard_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_discard_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	struct answer answer = { .kind = ANSWER_DISCARDED };
-	const char *text = "ZooKeeper refused to discard it: see zkq admin fsck";
+	const char *text = "ZooKeeper refused to discard the dead letter; see zkq admin fsck";
 
 	assert(request->state == REQUEST_WRITE && request->kind == CALL_DISCARD);
 	if (series_unanswered(s, event)) {
-		request->doubted |= reply->rc != RC_NOTSENT;
+		request->maybe_written |= reply->rc != RC_NOTSENT;
 		next_state(request, REQUEST_RESULT);
 	} else if (reply_refused(reply, OP_DELETE, NODE_DEAD, RC_NONODE)) {
 		next_state(request, REQUEST_RESULT);
 	} else if (reply_refused(reply, OP_CREATE, NODE_RESULT, RC_NONODE)) {
-		request->no_result = true; /* results of that time were removed already */
+		request->no_result = true; /* retention has removed the results of this segment */
 		next_state(request, REQUEST_WRITE);
 	} else {
 		if (reply->rc != RC_OK) {
@@ -674,18 +706,17 @@ discard_reply(struct submitter *s, struct task_request *request, const struct co
 }
 
 /*
- * The leader deletes a request when it has fulfilled it. If it has held some tasks and others run, it names only these
- * any more.
+ * Handles a read of the request znode. The leader deletes a request once it is fully applied. If a hold applies to some
+ * tasks while others are still running, the leader rewrites the request to name only the running ones.
  */
 static void
-handle_recheck_reply(struct submitter *s, struct task_request *request, const struct core_event *event,
-    struct plan *plan)
+on_request_read(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
 	assert(request->state == REQUEST_LOOK && request_settles(request));
 	if (reply->rc == RC_NONODE && request->kind == CALL_RELEASED) {
-		EACH_OPEN (request, task) /* they may have run and ended since */
+		EACH_OPEN (request, task) /* no listing: the tasks may have run and ended by now */
 			task_request_finish(request, task, ANSWER_RELEASED, plan);
 	} else if (request->kind == CALL_CANCELLED &&
 	    (reply->rc == RC_NONODE || (reply->rc == RC_OK && reply->stat.version))) {
@@ -704,17 +735,18 @@ handle_recheck_reply(struct submitter *s, struct task_request *request, const st
 	}
 }
 
-/* Whether the time limit is as we wanted. If the data are no valid task, the leader could not set one. */
+/* Checks whether the task has the requested time limit. The leader cannot set one if the data is not a valid task. */
 static void
-data_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_data_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
-	const bool own = reply->stat.length > 0, spoilt = own && (reply->bad || reply->record.task.invalid);
-	const bool done = own && !spoilt && reply->record.task.time_limit_ms == request->wanted.time_limit_ms;
+	const bool has_data = reply->stat.length > 0, invalid = has_data && (reply->bad || reply->record.task.invalid);
+	const bool done = has_data && !invalid && reply->record.task.time_limit_ms == request->wanted.time_limit_ms;
 	const struct answer refused = {
 		.kind = ANSWER_REFUSED,
 		.code = REFUSED_OTHER,
-		.text = "not changed: its data is not a task; zkq explain shows where it is, zkq cancel ends the task",
+		.text = "not changed: the task's data is invalid; locate it with zkq explain, or end the task with zkq "
+			"cancel",
 	};
 
 	assert(request->state == REQUEST_DATA && request->kind == CALL_SETTLE);
@@ -723,7 +755,7 @@ data_reply(struct submitter *s, struct task_request *request, const struct core_
 	EACH_NAMED (request, reply->node.task.token, task) {
 		if (reply->rc != RC_OK)
 			break;
-		if (spoilt)
+		if (invalid)
 			task_request_answer(request, task, &refused, plan);
 		else
 			task_request_finish(request, task, done ? ANSWER_UPDATED : ANSWER_BUSY, plan);
@@ -732,7 +764,10 @@ data_reply(struct submitter *s, struct task_request *request, const struct core_
 		next_state(request, REQUEST_LIST);
 }
 
-/* A dead letter that cannot be read is discarded, too; its result has only the id. */
+/*
+ * Saves the dead letter for the discard transaction. An invalid dead letter can be discarded too; its result then
+ * contains only the id.
+ */
 static void
 keep_dead_letter(struct task_request *request, const struct zk_reply *reply)
 {
@@ -745,34 +780,34 @@ keep_dead_letter(struct task_request *request, const struct zk_reply *reply)
 	letter->id = task_id_of(request->queue, request->seg, request->tasks->name.token);
 }
 
-/* Answers for a task that has ended. */
+/* Answers a task that has ended, given the reply that contains its result. */
 static void
-task_request_ended(struct task_request *request, struct asked_task *task, const struct zk_reply *reply,
+answer_ended_task(struct task_request *request, struct request_task *task, const struct zk_reply *reply,
     struct plan *plan)
 {
 	const struct task_id id = task_id_of(request->queue, request->seg, task->name.token);
 
-	assert(!task->over && request->open > 0);
-	if (request->kind == CALL_DISCARD && request->doubted && !reply->bad &&
+	assert(!task->answered && request->open > 0);
+	if (request->kind == CALL_DISCARD && request->maybe_written && !reply->bad &&
 	    reply->record.result.outcome.state == STATE_DISCARDED) {
 		task_request_finish(request, task, ANSWER_DISCARDED, plan);
 		return;
 	}
 	const struct rec_request *wanted = &request->wanted;
-	if (request->kind == CALL_SETTLE && wanted->start_at_ms <= 0 && wanted->priority < 0 &&
-	    wanted->time_limit_ms < 0 && !wanted->max_running && !reply->bad && reply->record.result.attempt > 0) {
-		/* it has started, as it was to */
+	const bool start_only =
+	    wanted->start_at_ms <= 0 && wanted->priority < 0 && wanted->time_limit_ms < 0 && !wanted->max_running;
+	if (request->kind == CALL_SETTLE && start_only && !reply->bad && reply->record.result.attempt > 0) {
+		/* The update only asked for the task to start, and it has started. */
 		task_request_finish(request, task, ANSWER_UPDATED, plan);
 		return;
 	}
 	answer_result(plan, request->call_id, task->index, &id, reply);
-	task->over = true;
+	task->answered = true;
 	request->open--;
 }
 
 static void
-task_request_result_reply(struct submitter *s, struct task_request *request, const struct core_event *event,
-    struct plan *plan)
+on_result_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -784,7 +819,7 @@ task_request_result_reply(struct submitter *s, struct task_request *request, con
 	}
 	if (reply->rc == RC_OK) {
 		EACH_NAMED (request, reply->node.task.token, task)
-			task_request_ended(request, task, reply, plan);
+			answer_ended_task(request, task, reply, plan);
 	} else if (reply->rc != RC_NONODE) {
 		series_pause(s, event);
 		request->again = true;
@@ -792,11 +827,11 @@ task_request_result_reply(struct submitter *s, struct task_request *request, con
 	if (request->left)
 		return;
 	if (request->again) {
-		/* A listing first, as those that are open may all be live. */
+		/* List first, because the unanswered tasks may all be live. */
 		next_state(request, request->kind == CALL_DISCARD ? REQUEST_RESULT : REQUEST_LIST);
 		return;
 	}
-	if (request->doubted && request->no_result)
+	if (request->maybe_written && request->no_result)
 		task_request_answer_all(request, false, &(struct answer){ .kind = ANSWER_DISCARDED }, plan);
 	else if (request->second)
 		task_request_answer_all(request, false, &(struct answer){ .kind = ANSWER_NOTASK }, plan);
@@ -804,9 +839,12 @@ task_request_result_reply(struct submitter *s, struct task_request *request, con
 	next_state(request, REQUEST_LIST);
 }
 
-/* A request about the segment may be about any of its tasks, and a retry record may say that the task is to be held. */
+/*
+ * Marks the tasks that may be about to be held or migrated. A pending request for the segment may concern any of its
+ * tasks, and a retry record may specify that its task is to be held.
+ */
 static void
-others_reply(struct task_request *request, const struct zk_reply *reply)
+on_pending_listing(struct task_request *request, const struct zk_reply *reply)
 {
 	bool any = reply->rc != RC_OK && reply->rc != RC_NONODE;
 
@@ -825,7 +863,7 @@ others_reply(struct task_request *request, const struct zk_reply *reply)
 }
 
 static void
-take_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+dispatch_reply(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -834,7 +872,7 @@ take_reply(struct submitter *s, struct task_request *request, const struct core_
 		return;
 	}
 	if (reply->tag == TAG_REQUEST_OTHERS) {
-		others_reply(request, reply);
+		on_pending_listing(request, reply);
 		return;
 	}
 	assert(request->left > 0);
@@ -845,17 +883,17 @@ take_reply(struct submitter *s, struct task_request *request, const struct core_
 		task_request_answer_all(request, true, &refused, plan);
 		task_request_answer_all(request, false, &refused, plan);
 	} else if (reply->tag == TAG_REQUEST_LIST) {
-		list_reply(s, request, event, plan);
+		on_list_reply(s, request, event, plan);
 	} else if (reply->tag == TAG_REQUEST_RESULT) {
-		task_request_result_reply(s, request, event, plan);
+		on_result_reply(s, request, event, plan);
 	} else if (reply->tag == TAG_REQUEST_LOOK) {
-		handle_recheck_reply(s, request, event, plan);
+		on_request_read(s, request, event, plan);
 	} else if (reply->tag == TAG_REQUEST_DATA) {
-		data_reply(s, request, event, plan);
+		on_data_reply(s, request, event, plan);
 	} else if (reply->tag == TAG_REQUEST_DISCARD) {
-		discard_reply(s, request, event, plan);
+		on_discard_reply(s, request, event, plan);
 	} else {
-		write_reply(s, request, event, plan);
+		on_write_reply(s, request, event, plan);
 	}
 }
 
@@ -868,7 +906,7 @@ task_request_reply(struct submitter *s, const struct core_event *event, struct p
 		request = request->next;
 	if (!request)
 		return;
-	take_reply(s, request, event, plan);
+	dispatch_reply(s, request, event, plan);
 	if (!request->open)
 		task_request_drop(s, request);
 }
@@ -882,9 +920,12 @@ recheck(struct task_request *request)
 		next_state(request, request->gone ? REQUEST_LIST : REQUEST_LOOK);
 }
 
-/* A watch tells the first change: if that is the deletion, the leader has not set the request before. */
+/*
+ * Handles a watch event on a cancel request. A watch reports the first change, so a deletion event proves that the
+ * leader never rewrote the request.
+ */
 static void
-cancel_watch(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
+on_cancel_watch(struct submitter *s, struct task_request *request, const struct core_event *event, struct plan *plan)
 {
 	if (request->state != REQUEST_WATCHING)
 		return;
@@ -907,7 +948,7 @@ task_request_watch(struct submitter *s, const struct core_event *event, struct p
 		    strcmp(request->queue, node->queue) || (!request->gone && strcmp(request->name, node->task.token)))
 			continue;
 		if (request->kind == CALL_CANCELLED)
-			cancel_watch(s, request, event, plan);
+			on_cancel_watch(s, request, event, plan);
 		else
 			recheck(request);
 	}

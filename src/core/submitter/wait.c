@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * wait.c: waiting for results.
+ * wait.c: waits for the results of tasks.
  *
- * For a few tasks there is a watch on each result, done/<seg>/<token>; for many there is one on the folder done/<seg>.
- * Dead letters are rare, so there the watch is always on the folder. A task without a result must be in tasks/<seg>,
- * which is listed once for all tasks of the segment. If it is not there either, it may have just ended: done and dead
- * are read once more. Then there is no such task.
+ * For a few tasks, each result znode done/<seg>/<token> is watched. For many tasks, the parent done/<seg> is watched
+ * instead. Dead letters are rare, so only their parent dead/<seg> is ever watched.
+ *
+ * A task without a result must be in tasks/<seg>, which is listed once for all tasks of the segment. A task that is
+ * missing there may have just ended, so done and dead are read once more. If it is in neither, the task does not exist.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -15,16 +16,16 @@
 #include "core/submitter/state.h"
 #include "core/util/alloc.h"
 
-/* How often we check that the tasks still exist: somebody may delete one by hand. */
-#define STILL_THERE_MS 60000
+/* Interval for checking that the tasks still exist, because an operator may delete a znode by hand. */
+#define EXISTENCE_CHECK_MS 60000
 /*
- * Most watches on single results in a session; with more tasks, folders are watched. Watches of waits that were given
- * up stay, and a reconnect must send them all in one request of less than 1 MB.
+ * Limit on watches on single results in a session; beyond it, parent znodes are watched. Watches of abandoned waits
+ * remain registered, and a reconnect must send all watches in one request of less than 1 MB.
  */
 #define RESULT_WATCHES_MAX 2000
 
 #define ANY_CALL UINT64_MAX
-#define TOKEN_BUCKETS 64 /* for about 500 tokens of a segment */
+#define TOKEN_BUCKETS 64 /* a segment holds about 500 tasks */
 
 struct waiter {
 	struct waiter *next;
@@ -42,45 +43,46 @@ struct wait_task {
 	struct wait_task *next;
 	char token[TOKEN_MAX + 1];
 	struct waiter *waiters;
-	bool asked, armed; /* EXISTS with watch on done/<seg>/<token> */
-	bool live;         /* was seen in tasks/<seg>, not long ago */
-	bool in_check;     /* the present listing of tasks/<seg> was asked for after this wait began */
+	bool asked, armed; /* the watch on done/<seg>/<token> is being requested, or is set */
+	bool live;         /* the task was in the latest listing of tasks/<seg> */
+	bool in_check;     /* the current listing of tasks/<seg> was requested after this wait began */
 	enum get_state done, dead;
 };
 
-/* A folder of results or of dead letters, that is listed when it changes. */
-struct watched_folder {
+/* The znode done/<seg> or dead/<seg>, whose children are listed whenever they change. */
+struct watched_parent {
 	enum node_kind kind;
-	bool asked, armed; /* armed: a watch stands and the last listing is current */
-	bool missing;      /* then the watch fires when it is created */
+	bool asked, armed; /* asked: a request is in flight; armed: a watch is set and the last listing is current */
+	bool missing;      /* the znode does not exist; the watch fires when it is created */
 	int64_t not_before_ms;
 };
 
-/* The tasks of one segment that are waited for. */
+/* The awaited tasks of one segment. */
 struct wait_segment {
 	struct wait_segment *next;
 	char queue[QUEUE_NAME_MAX + 1];
 	uint32_t seg;
 	struct wait_task *buckets[TOKEN_BUCKETS];
 	int count;
-	bool whole; /* done/<seg> is watched as a folder */
-	struct watched_folder done, dead;
+	bool watch_parent; /* watch the children of done/<seg> instead of single results */
+	struct watched_parent done, dead;
 	bool check_asked, check_synced;
-	int64_t check_ms; /* when tasks/<seg> is listed next; not before we know all results that are there */
-	int64_t due_ms;   /* when there is something to ask for */
+	/* earliest time to list tasks/<seg>; the listing also waits until all existing results are read */
+	int64_t check_ms;
+	int64_t due_ms; /* when the next request is due */
 };
 
 #define EACH_SEGMENT(s, segment) \
 	for (int place = 0; place < WAIT_SEGMENT_BUCKETS; place++) \
 		for (struct wait_segment *segment = (s)->wait_segments[place]; segment; segment = segment->next)
 
-/* Each task of the segment; it may be removed meanwhile. */
+/* Iterates over the tasks of the segment. The body may remove the current task. */
 #define EACH_TASK(segment, task) \
 	for (int bucket = 0; bucket < TOKEN_BUCKETS; bucket++) \
 		for (struct wait_task *task = (segment)->buckets[bucket], *next_; task && (next_ = task->next, true); \
 		     task = next_)
 
-/* There is something to ask for at now_ms. */
+/* Makes wait_pump() process the segment at now_ms. */
 static void
 schedule_read(struct submitter *s, struct wait_segment *segment, int64_t now_ms)
 {
@@ -226,9 +228,9 @@ wait_for(struct submitter *s, const struct core_event *event, const struct task_
 		waiter->index = indexes ? indexes[i] : i;
 		waiter->next = task->waiters;
 		task->waiters = waiter;
-		segment->whole |= many;
-		/* An earlier listing may have shown its result, and we ignored it: list once more. */
-		segment->done.armed = segment->done.armed && !segment->whole;
+		segment->watch_parent |= many;
+		/* An earlier listing may have contained this task's result before it was awaited, so list again. */
+		segment->done.armed = segment->done.armed && !segment->watch_parent;
 		segment->dead.armed = false;
 		segment->check_ms = event->now_ms;
 		schedule_read(s, segment, event->now_ms);
@@ -247,7 +249,7 @@ void
 wait_forget(struct submitter *s, uint64_t call_id)
 {
 	EACH_SEGMENT (s, segment) {
-		schedule_read(s, segment, 0); /* frees what is empty */
+		schedule_read(s, segment, 0); /* wait_pump() frees segments that become empty */
 		EACH_TASK (segment, task) {
 			drop_waiters(task, call_id);
 			if (!task->waiters)
@@ -272,7 +274,7 @@ wait_recheck(struct submitter *s)
 /* ---- answers ---- */
 
 static void
-wait_found(struct submitter *s, struct wait_segment *segment, struct wait_task *task, const struct zk_reply *reply,
+answer_found(struct submitter *s, struct wait_segment *segment, struct wait_task *task, const struct zk_reply *reply,
     struct plan *plan)
 {
 	const struct task_id id = task_id_of(segment->queue, segment->seg, task->token);
@@ -284,7 +286,7 @@ wait_found(struct submitter *s, struct wait_segment *segment, struct wait_task *
 }
 
 static void
-handle_not_found(struct submitter *s, struct wait_segment *segment, struct wait_task *task, enum answer_kind kind,
+answer_without_result(struct submitter *s, struct wait_segment *segment, struct wait_task *task, enum answer_kind kind,
     enum refused_code code, struct plan *plan)
 {
 	struct answer answer = {
@@ -304,7 +306,7 @@ static void
 handle_forbidden(struct submitter *s, struct wait_segment *segment, struct plan *plan)
 {
 	EACH_TASK (segment, task)
-		handle_not_found(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
+		answer_without_result(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
 }
 
 /* ---- replies ---- */
@@ -323,7 +325,7 @@ get_result(struct wait_segment *segment, struct wait_task *task, bool dead, stru
 }
 
 static void
-get_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
+on_get_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	struct wait_task *task = wait_task_find(segment, reply->node.task.token);
@@ -333,27 +335,27 @@ get_reply(struct submitter *s, struct wait_segment *segment, const struct core_e
 	enum get_state *state = reply->node.kind == NODE_DEAD ? &task->dead : &task->done;
 	*state = GET_NONE;
 	if (reply->rc == RC_OK) {
-		wait_found(s, segment, task, reply, plan);
+		answer_found(s, segment, task, reply, plan);
 	} else if (reply->rc == RC_NONODE) {
 		*state = GET_MISSING;
 		if (task->done == GET_MISSING && task->dead == GET_MISSING && !task->live)
-			handle_not_found(s, segment, task, ANSWER_NOTASK, REFUSED_NONE, plan);
+			answer_without_result(s, segment, task, ANSWER_NOTASK, REFUSED_NONE, plan);
 		else if (task->done != GET_ASKED && task->dead != GET_ASKED)
-			segment->check_ms = event->now_ms; /* it was there a moment ago: see where it is now */
+			segment->check_ms = event->now_ms; /* the task existed a moment ago: find it again */
 	} else if (reply->rc == RC_NOAUTH) {
-		handle_not_found(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
+		answer_without_result(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
 	} else {
 		series_pause(s, event);
 		task->armed = segment->dead.armed = false;
-		segment->done.armed = segment->done.armed && !segment->whole;
+		segment->done.armed = segment->done.armed && !segment->watch_parent;
 	}
-	/* The listing of tasks/<seg> may have waited for this answer. */
+	/* The listing of tasks/<seg> may have been waiting for this reply. */
 	if (reply->rc != RC_OK || !segment->count || segment->check_ms <= event->now_ms)
 		schedule_read(s, segment, event->now_ms);
 }
 
 static void
-wait_result_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
+on_exists_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	struct wait_task *task = wait_task_find(segment, reply->node.task.token);
@@ -369,31 +371,32 @@ wait_result_reply(struct submitter *s, struct wait_segment *segment, const struc
 	} else if (reply->rc == RC_NONODE) {
 		task->armed = true;
 	} else if (reply->rc == RC_NOAUTH) {
-		handle_not_found(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
+		answer_without_result(s, segment, task, ANSWER_REFUSED, REFUSED_NOAUTH, plan);
 	} else {
 		series_pause(s, event);
 	}
 }
 
 static void
-dir_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
+on_parent_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 	bool dead = reply->node.kind == NODE_DEAD_SEG;
-	struct watched_folder *folder = dead ? &segment->dead : &segment->done;
+	struct watched_parent *parent = dead ? &segment->dead : &segment->done;
 
-	folder->asked = false;
-	folder->not_before_ms = event->now_ms + list_pause_ms(reply->child_count);
+	parent->asked = false;
+	parent->not_before_ms = event->now_ms + list_pause_ms(reply->child_count);
 	if (reply->rc == RC_NOAUTH) {
 		handle_forbidden(s, segment, plan);
 	} else if (reply->tag == TAG_WAIT_FOLDER) {
-		folder->armed = reply->rc == RC_NONODE; /* RC_OK: it was just created, so list it */
-		folder->missing = reply->rc == RC_NONODE;
+		/* on RC_OK the znode has just been created and must be listed */
+		parent->armed = reply->rc == RC_NONODE;
+		parent->missing = reply->rc == RC_NONODE;
 	} else if (reply->rc == RC_NONODE) {
-		folder->missing = true;
+		parent->missing = true;
 	} else if (reply->rc == RC_OK) {
-		folder->armed = true;
-		folder->missing = false;
+		parent->armed = true;
+		parent->missing = false;
 		for (int i = 0; i < reply->child_count; i++) {
 			const struct node *child = &reply->children[i];
 			struct wait_task *task = child->kind == NODE_RESULT || child->kind == NODE_DEAD
@@ -408,7 +411,7 @@ dir_reply(struct submitter *s, struct wait_segment *segment, const struct core_e
 	}
 }
 
-/* Whether the listing of tasks/<seg> was about all tasks that we wait for now. */
+/* Returns true if the listing of tasks/<seg> covers every task that is awaited now. */
 static bool
 check_all_known(const struct wait_segment *segment)
 {
@@ -419,7 +422,7 @@ check_all_known(const struct wait_segment *segment)
 }
 
 static void
-check_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
+on_check_reply(struct submitter *s, struct wait_segment *segment, const struct core_event *event, struct plan *plan)
 {
 	const struct zk_reply *reply = &event->reply;
 
@@ -448,7 +451,7 @@ check_reply(struct submitter *s, struct wait_segment *segment, const struct core
 		get_result(segment, task, false, plan);
 		get_result(segment, task, true, plan);
 	}
-	segment->check_ms = check_all_known(segment) ? event->now_ms + STILL_THERE_MS : event->now_ms;
+	segment->check_ms = check_all_known(segment) ? event->now_ms + EXISTENCE_CHECK_MS : event->now_ms;
 }
 
 void
@@ -462,15 +465,15 @@ wait_reply(struct submitter *s, const struct core_event *event, struct plan *pla
 	if (reply->tag != TAG_WAIT_GET)
 		schedule_read(s, segment, event->now_ms);
 	if (reply->tag == TAG_WAIT_GET)
-		get_reply(s, segment, event, plan);
+		on_get_reply(s, segment, event, plan);
 	else if (reply->tag == TAG_WAIT_RESULT)
-		wait_result_reply(s, segment, event, plan);
+		on_exists_reply(s, segment, event, plan);
 	else if (reply->tag == TAG_WAIT_SYNC)
 		segment->check_synced = reply->rc == RC_OK;
 	else if (reply->tag == TAG_WAIT_TASKS)
-		check_reply(s, segment, event, plan);
+		on_check_reply(s, segment, event, plan);
 	else
-		dir_reply(s, segment, event, plan);
+		on_parent_reply(s, segment, event, plan);
 }
 
 void
@@ -493,37 +496,40 @@ wait_watch(struct submitter *s, const struct core_event *event)
 		task->armed = false;
 }
 
-/* ---- asking ---- */
+/* ---- requests ---- */
 
 static void
-pump_dir(struct wait_segment *segment, struct watched_folder *folder, const struct core_event *event, struct plan *plan,
-    int64_t *due)
+pump_parent(struct wait_segment *segment, struct watched_parent *parent, const struct core_event *event,
+    struct plan *plan, int64_t *due)
 {
-	assert(folder == &segment->done || folder == &segment->dead);
-	if (folder->armed || folder->asked)
+	assert(parent == &segment->done || parent == &segment->dead);
+	if (parent->armed || parent->asked)
 		return;
-	if (event->now_ms < folder->not_before_ms) {
-		*due = folder->not_before_ms < *due ? folder->not_before_ms : *due;
+	if (event->now_ms < parent->not_before_ms) {
+		*due = parent->not_before_ms < *due ? parent->not_before_ms : *due;
 		return;
 	}
-	folder->asked = true;
-	if (folder->missing)
-		plan_exists(plan, TAG_WAIT_FOLDER, 0, node_of_segment(folder->kind, segment->queue, segment->seg),
+	parent->asked = true;
+	if (parent->missing)
+		plan_exists(plan, TAG_WAIT_FOLDER, 0, node_of_segment(parent->kind, segment->queue, segment->seg),
 		    true);
 	else
-		plan_list(plan, TAG_WAIT_LIST, 0, node_of_segment(folder->kind, segment->queue, segment->seg), true);
+		plan_list(plan, TAG_WAIT_LIST, 0, node_of_segment(parent->kind, segment->queue, segment->seg), true);
 }
 
-/* Asks for results. True when we know all that are there, so that a task without one must be in tasks/<seg>. */
+/*
+ * Sets the missing watches on single results. Returns true if all existing results have been read, so that every
+ * remaining task should be in tasks/<seg>.
+ */
 static bool
 pump_results(struct wait_segment *segment, struct plan *plan)
 {
-	bool seen = segment->dead.armed && (!segment->whole || segment->done.armed);
+	bool seen = segment->dead.armed && (!segment->watch_parent || segment->done.armed);
 
 	EACH_TASK (segment, task) {
 		if (task->done == GET_ASKED || task->dead == GET_ASKED)
 			seen = false;
-		if (segment->whole || task->armed)
+		if (segment->watch_parent || task->armed)
 			continue;
 		seen = false;
 		if (task->asked)
@@ -563,9 +569,9 @@ pump_segment(struct wait_segment *segment, const struct core_event *event, struc
 
 	assert(segment->count > 0);
 	segment->due_ms = NEVER;
-	if (segment->whole)
-		pump_dir(segment, &segment->done, event, plan, &segment->due_ms);
-	pump_dir(segment, &segment->dead, event, plan, &segment->due_ms);
+	if (segment->watch_parent)
+		pump_parent(segment, &segment->done, event, plan, &segment->due_ms);
+	pump_parent(segment, &segment->dead, event, plan, &segment->due_ms);
 	pump_check(segment, seen, event, plan, &segment->due_ms);
 }
 
