@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connectivity.c: logs ZooKeeper outages and exports connection metrics; see connectivity.h.
+ */
 #include "config.h"
 
 #include "daemon/connectivity.h"
@@ -14,71 +17,72 @@
 #include "zk/link.h"
 #include "zk/outage.h"
 
-#define LINE_SIZE 2600 /* hosts, and what the client library says */
+#define LINE_SIZE 2600 /* room for the host list and the client library's error message */
 
 struct connectivity {
 	struct link *link;
 	const char *hosts;
-	struct timer *timer; /* to say that the silence lasts */
+	struct timer *timer; /* fires when the next warning about a continuing outage is due */
 	struct outage outage;
 	uint64_t connects, expirations;
 };
 
 static void
-wait_on(struct connectivity *reach)
+schedule_warning(struct connectivity *connectivity)
 {
-	if (!reach->outage.connected)
-		timer_set(reach->timer, outage_wait_ms(&reach->outage, clock_boot_ms()));
+	if (!connectivity->outage.connected)
+		timer_set(connectivity->timer, outage_wait_ms(&connectivity->outage, clock_boot_ms()));
 }
 
 static void
 on_state(void *context, enum zk_state state, const char *detail)
 {
-	struct connectivity *reach = context;
+	struct connectivity *connectivity = context;
 	char line[LINE_SIZE];
 
-	reach->connects += state == ZK_CONNECTED;
-	reach->expirations += state == ZK_EXPIRED;
-	if (outage_state(&reach->outage, state, detail, clock_boot_ms(), line, sizeof line))
+	connectivity->connects += state == ZK_CONNECTED;
+	connectivity->expirations += state == ZK_EXPIRED;
+	if (outage_state(&connectivity->outage, state, detail, clock_boot_ms(), line, sizeof line))
 		log_info("%s", line);
 	else if (state == ZK_AUTH_FAILED)
-		log_error("ZooKeeper: refuses the key: %s", detail ? detail : "no reason given");
-	wait_on(reach);
+		log_error("ZooKeeper: authentication failed: %s; check the access key",
+		    detail ? detail : "no reason given");
+	schedule_warning(connectivity);
 }
 
 static void
-on_silence(void *context)
+on_outage_timer(void *context)
 {
-	struct connectivity *reach = context;
+	struct connectivity *connectivity = context;
 	char line[LINE_SIZE];
 
-	outage_trouble(&reach->outage, zk_trouble(link_zk(reach->link)), clock_boot_ms());
-	if (outage_due(&reach->outage, reach->hosts, clock_boot_ms(), line, sizeof line))
+	outage_trouble(&connectivity->outage, zk_trouble(link_zk(connectivity->link)), clock_boot_ms());
+	if (outage_due(&connectivity->outage, connectivity->hosts, clock_boot_ms(), line, sizeof line))
 		log_warning("%s", line);
-	wait_on(reach);
+	schedule_warning(connectivity);
 }
 
 struct connectivity *
 connectivity_new(struct event_base *base, struct link *link, const char *hosts)
 {
-	struct connectivity *reach = xcalloc(1, sizeof *reach);
+	struct connectivity *connectivity = xcalloc(1, sizeof *connectivity);
 
-	reach->timer = timer_new(base, on_silence, reach);
-	reach->link = link;
-	reach->hosts = hosts;
-	outage_begin(&reach->outage, clock_boot_ms());
-	link_on_state(link, on_state, reach);
-	wait_on(reach);
-	return reach;
+	connectivity->timer = timer_new(base, on_outage_timer, connectivity);
+	connectivity->link = link;
+	connectivity->hosts = hosts;
+	outage_begin(&connectivity->outage, clock_boot_ms());
+	link_on_state(link, on_state, connectivity);
+	schedule_warning(connectivity);
+	return connectivity;
 }
 
 void
-connectivity_free(struct connectivity *reach)
+connectivity_free(struct connectivity *connectivity)
 {
-	if (!reach)
+	if (!connectivity)
 		return;
-	timer_free(reach->timer);
-	free(reach);
+	timer_free(connectivity->timer);
+	free(connectivity);
 }
 
 static void
@@ -94,9 +98,9 @@ collect_requests(const struct link_counts *counts, struct metrics *metrics)
 }
 
 void
-connectivity_collect(const struct connectivity *reach, struct snapshot *snapshot)
+connectivity_collect(const struct connectivity *connectivity, struct snapshot *snapshot)
 {
-	const struct outage *outage = &reach->outage;
+	const struct outage *outage = &connectivity->outage;
 	struct metrics *metrics = &snapshot->metrics;
 	char reason[64];
 
@@ -104,7 +108,8 @@ connectivity_collect(const struct connectivity *reach, struct snapshot *snapshot
 	    (long long)(clock_boot_ms() - outage->since_ms) / 1000);
 	snapshot_check(snapshot, "zookeeper", outage->connected, reason);
 	metrics_value(metrics, METRIC_ZK_CONNECTED, outage->connected);
-	metrics_value(metrics, METRIC_ZK_EXPIRATIONS, (double)reach->expirations);
-	metrics_value(metrics, METRIC_ZK_RECONNECTS, reach->connects > 0 ? (double)(reach->connects - 1) : 0);
-	collect_requests(link_counts(reach->link), metrics);
+	metrics_value(metrics, METRIC_ZK_EXPIRATIONS, (double)connectivity->expirations);
+	metrics_value(metrics, METRIC_ZK_RECONNECTS,
+	    connectivity->connects > 0 ? (double)(connectivity->connects - 1) : 0);
+	collect_requests(link_counts(connectivity->link), metrics);
 }

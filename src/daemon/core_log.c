@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * core_log.c: writes the log messages of a step function to the daemon's log; see core_log.h.
+ */
 #include "config.h"
 
 #include "daemon/core_log.h"

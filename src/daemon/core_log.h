@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * core_log.h: what a step function notes, in the log.
+ * core_log.h: writes the log messages of a step function to the daemon's log.
  */
 #pragma once
 
 struct effect;
 
-/* Carries out FX_NOTE. */
+/* Logs an FX_NOTE effect. For a permission error, appends advice about the access key. */
 void core_log_note(const struct effect *effect);

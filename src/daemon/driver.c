@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * driver.c: connects a step function to ZooKeeper and the event loop; see driver.h.
+ */
 #include "config.h"
 
 #include "daemon/driver.h"
@@ -88,7 +91,7 @@ on_alarm(void *context)
 }
 
 static void
-on_soon(void *context)
+deliver_deferred_events(void *context)
 {
 	struct driver *driver = context;
 
@@ -117,9 +120,9 @@ log_refusal(enum tree_trust refusal)
 		log_error("%s: %s", daemon_options.hosts, ZK_SASL_MESSAGE);
 	else if (refusal == TREE_OPEN)
 		log_error(
-		    "tree %s: refused, because it is open: every client can run commands in it. If it is yours, set "
-		    "\"open = yes\" for this daemon in zkq.conf and reload, until \"zkq admin secure\" has closed "
-		    "it; otherwise delete it and run \"zkq admin init\"",
+		    "tree %s: refused, because it is open: any ZooKeeper client can run commands through it. If the"
+		    " tree is yours, set \"open = yes\" for this daemon in zkq.conf and reload, until you have run "
+		    "\"zkq admin secure\"; otherwise delete it and run \"zkq admin init\"",
 		    root);
 	else if (refusal == TREE_FOREIGN)
 		log_error("tree %s: refused: %s", root, ZK_FOREIGN_MESSAGE);
@@ -168,9 +171,9 @@ driver_open(struct driver *driver, struct event_base *base, const struct driver_
 
 	driver->conf = *conf;
 	driver->base = base;
-	driver->exit_code = EXIT_SYSTEM; /* should the loop end by itself */
+	driver->exit_code = EXIT_SYSTEM; /* returned if the loop fails without driver_end() */
 	driver->alarm = alarm_new(base, on_alarm, driver);
-	driver->soon = timer_new(base, on_soon, driver);
+	driver->soon = timer_new(base, deliver_deferred_events, driver);
 	driver->link = link_new(&zk, daemon_options.root, conf->on_link, conf->context);
 	if (!driver->alarm || !driver->link)
 		return false;

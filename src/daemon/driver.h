@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * driver.h: runs a step function (core/model/plan.h) in a daemon: events of ZooKeeper and of time go in, and of what
- * comes out it carries out what both daemons want: requests, new sessions, notes, and whether some process is dead.
- * Everything happens in the loop's thread.
+ * driver.h: runs a step function (core/model/plan.h) in a daemon. The driver feeds it ZooKeeper and timer events, and
+ * executes the effects common to both daemons: ZooKeeper requests, new sessions, log messages, and checks whether a
+ * process is dead. All functions and callbacks run in the event loop's thread.
  */
 #pragma once
 
@@ -12,17 +12,18 @@
 #include "daemon/connectivity.h"
 #include "zk/trust.h"
 
-#define ANSWERS_MAX 64 /* one step asks for a few */
+#define ANSWERS_MAX 64 /* capacity of the deferred event queue; one step produces only a few */
 
 struct event_base;
 
 struct driver_conf {
-	const char *host, *boot; /* of this process, as in struct process_id; boot NULL = unknown. Kept by the caller */
+	/* Host name and boot id of this process, as in struct process_id; boot is NULL if unknown. Borrowed. */
+	const char *host, *boot;
 	int64_t session_timeout_ms;
 	void *context;
 	void (*step)(void *context, const struct core_event *event, struct plan *plan); /* the step function */
-	void (*carry_out)(void *context, const struct effect *effect);                  /* what the driver does not */
-	/* an event of ZooKeeper: to be given to driver_step() */
+	void (*carry_out)(void *context, const struct effect *effect);                  /* executes all other effects */
+	/* receives each ZooKeeper event, and must pass it to driver_step() */
 	void (*on_link)(void *context, const struct core_event *event);
 	/* called whenever the access keys of the tree may have changed; may be NULL */
 	void (*on_keys)(void *context, const struct keys *keys);
@@ -36,31 +37,37 @@ struct driver {
 	struct poller *poller;
 	struct alarm *alarm;
 	struct plan plan;
-	struct timer *soon; /* for the answers: */
+	struct timer *soon; /* fires to deliver the deferred events in answers */
 	struct core_event answers[ANSWERS_MAX];
 	int answer_count;
-	bool undriven; /* the last event said that more would follow: nobody has asked yet what is wanted now */
-	bool ending;   /* driver_end(): no more steps */
+	bool undriven; /* the last event had "more" set, so the step function has postponed its decisions */
+	bool ending;   /* driver_end() was called; no further steps run */
 	int exit_code;
-	enum tree_trust refusal; /* the last one that was logged, see zk_refusal() */
+	enum tree_trust refusal; /* last logged value of zk_refusal() */
 };
 
-/* Begins to connect to ZooKeeper, as daemon_options say. driver: zeroed before. False when the system refuses. */
+/*
+ * Initializes driver, which must be zeroed, and starts connecting to ZooKeeper as configured in daemon_options. Returns
+ * false if a system resource cannot be allocated.
+ */
 bool driver_open(struct driver *driver, struct event_base *base, const struct driver_conf *conf);
-/* Ends the session with ZooKeeper; see zk_free(). */
+/* Closes the ZooKeeper session (see zk_free()) and frees the driver's resources. */
 void driver_close(struct driver *driver);
-/* Runs the loop until driver_end(); returns its code. */
+/* Runs the event loop until driver_end() is called, and returns the exit code passed to it. */
 int driver_run(struct driver *driver);
 void driver_end(struct driver *driver, int exit_code);
-/* Adds the time to event, gives it to the step function and carries out its plan. Not from within a step. */
+/*
+ * Stamps event with the current time, passes it to the step function, and executes the resulting plan. Must not be
+ * called from within a step; use driver_answer() there.
+ */
 void driver_step(struct driver *driver, struct core_event *event);
 /*
- * The same later, from the loop: for what comes of a plan that is being carried out. With too many of them this one is
- * lost.
+ * Copies event and passes it to driver_step() later, from the event loop. Use this for the results of effects while a
+ * plan is being executed. If ANSWERS_MAX events are already queued, the event is dropped.
  */
 void driver_answer(struct driver *driver, const struct core_event *event);
 /*
- * Presents these keys to ZooKeeper from now on, and applies daemon_options.open. True when the keys are others than
- * before: marks names them.
+ * Authenticates to ZooKeeper with these access keys from now on, and applies daemon_options.open. Stores the keys'
+ * identifiers in marks (see acl_key_marks()). Returns true if the keys have changed.
  */
 bool driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_MARKS_MAX]);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * helper.c: starts and restarts the helper processes of a daemon; see helper.h.
+ */
 #include "config.h"
 
 #include "daemon/helper.h"
@@ -22,7 +25,7 @@
 
 #define PAUSE_MIN_MS 50
 #define PAUSE_MAX_MS 10000
-#define STEADY_MS 30000 /* a life of this length makes the next pause short again */
+#define STEADY_MS 30000 /* a helper that has run this long resets the restart backoff */
 
 extern char **environ;
 
@@ -36,7 +39,7 @@ struct helper {
 	bool leaving;
 };
 
-/* The environment without the credential; the strings are borrowed. */
+/* Returns a copy of the environment without ZKQ_AUTH. The caller frees the array; the strings are borrowed. */
 static const char **
 environment_without_credential(void)
 {
@@ -103,7 +106,8 @@ on_timer(void *context)
 		return;
 	helper->started_ms = clock_boot_ms();
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
-		log_error("%s: no socket for the %s: %s", helper->conf.owner, helper->conf.name, strerror(errno));
+		log_error("%s: cannot create a socket for the %s: %s", helper->conf.owner, helper->conf.name,
+		    strerror(errno));
 		restart_helper(helper);
 		return;
 	}
@@ -159,9 +163,9 @@ helper_ended(struct helper *helper, int status)
 	if (failed && helper->error->error)
 		log_error("%s: cannot start the %s: %s", owner, name, spawn_error_text(helper->error, "", why));
 	else if (failed && WIFSIGNALED(status))
-		log_error("%s: the %s was killed by signal %d; it is started again", owner, name, WTERMSIG(status));
+		log_error("%s: the %s was killed by signal %d; restarting it", owner, name, WTERMSIG(status));
 	else if (failed)
-		log_error("%s: the %s ended with exit code %d; it is started again", owner, name, WEXITSTATUS(status));
+		log_error("%s: the %s exited with code %d; restarting it", owner, name, WEXITSTATUS(status));
 	spawn_forget(helper->error);
 	helper->error = NULL;
 	if (helper->leaving)

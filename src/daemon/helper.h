@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * helper.h: a process of a daemon's own beside its main one (coordinator, HTTP process): the same program, started with
- * another first argument and a socket to talk over; started again, with growing pauses, when it ends.
+ * helper.h: supervises a helper process of a daemon, such as the coordinator or the HTTP process. A helper is the same
+ * executable, started with a special first argument and a socket to its parent. When it exits, it is restarted with
+ * exponential backoff.
  */
 #pragma once
 
@@ -11,32 +12,34 @@
 struct event_base;
 struct helper;
 
-#define HELPER_SOCKET 3 /* its descriptors */
+#define HELPER_SOCKET 3 /* file descriptor numbers in the helper process */
 #define HELPER_LISTENER 4
 #define HELPER_EXTRA 5
 
 struct helper_conf {
-	const char *owner;    /* begins lines of the log: "runner" */
-	const char *argument; /* by which the program knows what to be; kept by the caller, like all strings here */
-	const char *name;     /* for the log: "coordinator" */
-	int listener;         /* passed on, or another descriptor; 0 = none */
-	int extra;            /* one more, if there is a listener; 0 = none */
+	const char *owner;    /* prefix of log messages, such as "runner" */
+	const char *argument; /* first argument, which selects the helper's role; borrowed, like all strings here */
+	const char *name;     /* name in log messages, such as "coordinator" */
+	int listener;         /* descriptor to pass as HELPER_LISTENER; 0 = none */
+	int extra;            /* descriptor to pass as HELPER_EXTRA, only with a listener; 0 = none */
 	bool dies_with_us;
-	bool without_secrets; /* its environment lacks the credential */
+	bool without_secrets; /* remove the credential from the helper's environment */
 	void *context;
-	/* The command line, as options_arguments() gives it. */
+	/* Returns the helper's command line in the form of options_arguments(). The supervisor frees it. */
 	char **(*arguments)(void *context, int *count);
-	void (*started)(void *context, int fd); /* takes our end of the socket */
+	void (*started)(void *context, int fd); /* called after each start; owns fd, the parent's end of the socket */
 };
 
-/* Starts it from the loop. */
+/* Creates the supervisor. The process is started later, from the event loop. */
 struct helper *helper_new(struct event_base *base, const struct helper_conf *conf);
-/* Does not end the process. */
+/* Frees the supervisor without terminating the process. helper may be NULL. */
 void helper_free(struct helper *helper);
 pid_t helper_pid(const struct helper *helper); /* 0 = not running */
-/* The process has been waited for. Starts another unless helper_leave() was called. */
+/*
+ * Call this after waitpid() has returned the process with status. Schedules a restart unless helper_leave() was called.
+ */
 void helper_ended(struct helper *helper, int status);
-/* No new one when this one ends. */
+/* Disables restarts. The running process is not affected. */
 void helper_leave(struct helper *helper);
-/* SIGKILL; another follows. */
+/* Sends SIGKILL to the process, which is then restarted as after any other exit. */
 void helper_kill(struct helper *helper);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * http_process.c: supervises the HTTP process and sends it snapshots; see http_process.h.
+ */
 #include "config.h"
 
 #include "daemon/http_process.h"
@@ -20,28 +23,28 @@ struct http_process {
 	struct event_base *base;
 	struct http_process_conf conf;
 	struct helper *helper;
-	struct channel *channel; /* NULL = not there */
+	struct channel *channel; /* NULL while the process is not connected */
 	struct timer *timer;
-	int64_t due_ms;    /* when the timer should have fired */
-	int64_t unread_ms; /* since when there is a snapshot that it has not read; 0 = there is none */
+	int64_t due_ms;    /* scheduled time of the timer, for measuring loop lag */
+	int64_t unread_ms; /* when the oldest unacknowledged snapshot was sent; 0 = none */
 	bool asked;
 	uint64_t dropped, starts;
 	struct histogram lag;
 };
 
 static void
-hang_up(void *context)
+close_channel(void *context)
 {
-	struct http_process *feed = context;
+	struct http_process *process = context;
 
-	channel_free(feed->channel);
-	feed->channel = NULL;
-	feed->asked = false;
+	channel_free(process->channel);
+	process->channel = NULL;
+	process->asked = false;
 }
 
-/* Nobody else may look at us so closely: see self_confine(). */
+/* Adds the resource usage of this process. The HTTP process is not permitted to read it; see self_confine(). */
 static void
-add_process(struct metrics *metrics)
+add_process_metrics(struct metrics *metrics)
 {
 	struct process_use use;
 
@@ -55,122 +58,124 @@ add_process(struct metrics *metrics)
 }
 
 static void
-collect_metrics(struct http_process *feed, struct snapshot *snapshot)
+collect_metrics(struct http_process *process, struct snapshot *snapshot)
 {
 	struct metrics *metrics = &snapshot->metrics;
 
-	add_process(metrics);
-	metrics_histogram(metrics, METRIC_LOOP_LAG, &feed->lag, NULL);
-	metrics_value(metrics, METRIC_HTTP_SNAPSHOTS, (double)feed->dropped);
-	metrics_value(metrics, METRIC_HTTP_RESTARTS, (double)(feed->starts - 1));
-	feed->conf.collect(feed->conf.context, snapshot);
+	add_process_metrics(metrics);
+	metrics_histogram(metrics, METRIC_LOOP_LAG, &process->lag, NULL);
+	metrics_value(metrics, METRIC_HTTP_SNAPSHOTS, (double)process->dropped);
+	metrics_value(metrics, METRIC_HTTP_RESTARTS, (double)(process->starts - 1));
+	process->conf.collect(process->conf.context, snapshot);
 }
 
 static void
-send_snapshot(struct http_process *feed)
+send_snapshot(struct http_process *process)
 {
 	struct snapshot snapshot = { 0 };
 	size_t len;
 
-	collect_metrics(feed, &snapshot);
+	collect_metrics(process, &snapshot);
 	char *data = snapshot_encode(&snapshot, &len);
-	int sent = feed->conf.send ? feed->conf.send(feed->conf.context, feed->channel, data, len)
-				   : channel_send(feed->channel, data, len);
+	int sent = process->conf.send ? process->conf.send(process->conf.context, process->channel, data, len)
+				      : channel_send(process->channel, data, len);
 	if (sent != 0)
-		feed->dropped++;
-	else if (!feed->unread_ms)
-		feed->unread_ms = clock_boot_ms();
+		process->dropped++;
+	else if (!process->unread_ms)
+		process->unread_ms = clock_boot_ms();
 	free(data);
 	snapshot_free(&snapshot);
 }
 
 void
-http_process_send_snapshot(struct http_process *feed)
+http_process_send_snapshot(struct http_process *process)
 {
-	if (feed && feed->channel)
-		send_snapshot(feed);
+	if (process && process->channel)
+		send_snapshot(process);
 }
 
 static void
 on_frame(void *context, const char *data, size_t len)
 {
-	struct http_process *feed = context;
+	struct http_process *process = context;
 
-	feed->unread_ms = 0;
-	feed->asked = feed->asked || (len > 0 && data[0] == HTTP_PROCESS_ASKS[0]);
+	process->unread_ms = 0;
+	process->asked = process->asked || (len > 0 && data[0] == HTTP_PROCESS_ASKS[0]);
 }
 
-/* One answer for all that it asked while we did something else. */
+/* Called when all pending frames have been read, so that one snapshot answers all accumulated requests. */
 static void
 on_idle(void *context)
 {
-	struct http_process *feed = context;
+	struct http_process *process = context;
 
-	if (!feed->asked)
+	if (!process->asked)
 		return;
-	feed->asked = false;
-	if (feed->conf.asked)
-		feed->conf.asked(feed->conf.context);
-	http_process_send_snapshot(feed);
+	process->asked = false;
+	if (process->conf.asked)
+		process->conf.asked(process->conf.context);
+	http_process_send_snapshot(process);
 }
 
 static void
 on_timer(void *context)
 {
-	struct http_process *feed = context;
-	int64_t now_ms = clock_boot_ms(), lag_ms = now_ms - feed->due_ms;
+	struct http_process *process = context;
+	int64_t now_ms = clock_boot_ms(), lag_ms = now_ms - process->due_ms;
 
-	histogram_add(&feed->lag, lag_ms);
-	feed->due_ms = now_ms + HTTP_PROCESS_EVERY_MS;
-	timer_set(feed->timer, HTTP_PROCESS_EVERY_MS);
-	if (!feed->channel)
+	histogram_add(&process->lag, lag_ms);
+	process->due_ms = now_ms + HTTP_PROCESS_EVERY_MS;
+	timer_set(process->timer, HTTP_PROCESS_EVERY_MS);
+	if (!process->channel)
 		return;
-	if (!feed->unread_ms) {
-		send_snapshot(feed);
+	if (!process->unread_ms) {
+		send_snapshot(process);
 		return;
 	}
-	feed->dropped++;
+	process->dropped++;
 	if (lag_ms > HTTP_PROCESS_LATE_MS)
-		feed->unread_ms = now_ms;
-	if (now_ms - feed->unread_ms < HTTP_PROCESS_STUCK_MS)
+		process->unread_ms = now_ms;
+	if (now_ms - process->unread_ms < HTTP_PROCESS_STUCK_MS)
 		return;
-	log_error("%s: the HTTP process does not read its input; it is started again", feed->conf.owner);
-	http_process_replace(feed);
+	log_error("%s: the HTTP process is not responding; restarting it", process->conf.owner);
+	http_process_replace(process);
 }
 
 static void
 on_started(void *context, int fd)
 {
-	static const struct channel_callbacks callbacks = { .frame = on_frame, .rest = on_idle, .closed = hang_up };
-	struct http_process *feed = context;
+	static const struct channel_callbacks callbacks = {
+		.frame = on_frame, .rest = on_idle, .closed = close_channel
+	};
+	struct http_process *process = context;
 
-	channel_free(feed->channel);
-	feed->channel = channel_new(feed->base, fd, &callbacks, feed);
-	feed->starts++;
-	feed->unread_ms = 0;
-	if (!feed->channel)
+	channel_free(process->channel);
+	process->channel = channel_new(process->base, fd, &callbacks, process);
+	process->starts++;
+	process->unread_ms = 0;
+	if (!process->channel)
 		return;
-	if (feed->conf.started)
-		feed->conf.started(feed->conf.context, feed->channel);
-	if (feed->channel) /* it may have been replaced */
-		send_snapshot(feed);
+	if (process->conf.started)
+		process->conf.started(process->conf.context, process->channel);
+	if (process->channel) /* the callback may have called http_process_replace() */
+		send_snapshot(process);
 }
 
 static char **
 build_arguments(void *context, int *count)
 {
-	struct http_process *feed = context;
+	struct http_process *process = context;
 
-	return feed->conf.arguments(feed->conf.context, count);
+	return process->conf.arguments(process->conf.context, count);
 }
 
 struct http_process *
 http_process_new(struct event_base *base, const struct http_process_conf *conf)
 {
-	struct http_process *feed = xcalloc(1, sizeof *feed);
+	struct http_process *process = xcalloc(1, sizeof *process);
 
-	feed->base = base;
-	feed->conf = *conf;
+	process->base = base;
+	process->conf = *conf;
 	struct helper_conf helper = {
 		.owner = conf->owner,
 		.argument = HELPER_HTTP,
@@ -178,57 +183,57 @@ http_process_new(struct event_base *base, const struct http_process_conf *conf)
 		.listener = conf->listener,
 		.dies_with_us = true,
 		.without_secrets = true,
-		.context = feed,
+		.context = process,
 		.arguments = build_arguments,
 		.started = on_started,
 	};
-	feed->timer = timer_new(base, on_timer, feed);
-	feed->helper = helper_new(base, &helper);
-	feed->due_ms = clock_boot_ms() + HTTP_PROCESS_EVERY_MS;
-	timer_set(feed->timer, HTTP_PROCESS_EVERY_MS);
-	return feed;
+	process->timer = timer_new(base, on_timer, process);
+	process->helper = helper_new(base, &helper);
+	process->due_ms = clock_boot_ms() + HTTP_PROCESS_EVERY_MS;
+	timer_set(process->timer, HTTP_PROCESS_EVERY_MS);
+	return process;
 }
 
 void
-http_process_free(struct http_process *feed)
+http_process_free(struct http_process *process)
 {
-	if (!feed)
+	if (!process)
 		return;
-	channel_free(feed->channel);
-	helper_free(feed->helper);
-	timer_free(feed->timer);
-	free(feed);
+	channel_free(process->channel);
+	helper_free(process->helper);
+	timer_free(process->timer);
+	free(process);
 }
 
 pid_t
-http_process_pid(const struct http_process *feed)
+http_process_pid(const struct http_process *process)
 {
-	return feed ? helper_pid(feed->helper) : 0;
+	return process ? helper_pid(process->helper) : 0;
 }
 
 void
-http_process_ended(struct http_process *feed, int status)
+http_process_ended(struct http_process *process, int status)
 {
-	hang_up(feed);
-	helper_ended(feed->helper, status);
+	close_channel(process);
+	helper_ended(process->helper, status);
 }
 
 void
-http_process_leave(struct http_process *feed)
+http_process_leave(struct http_process *process)
 {
-	if (feed)
-		helper_leave(feed->helper);
+	if (process)
+		helper_leave(process->helper);
 }
 
 struct channel *
-http_process_channel(struct http_process *feed)
+http_process_channel(struct http_process *process)
 {
-	return feed ? feed->channel : NULL;
+	return process ? process->channel : NULL;
 }
 
 void
-http_process_replace(struct http_process *feed)
+http_process_replace(struct http_process *process)
 {
-	hang_up(feed);
-	helper_kill(feed->helper);
+	close_channel(process);
+	helper_kill(process->helper);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * http_process.h: the HTTP process as the daemon's main process sees it: started, started again when it ends or hangs,
- * and given a snapshot whenever it asks, and now and then to see that it reads. Nothing of it makes the main loop wait.
+ * http_process.h: supervises the HTTP process from the daemon's main process, without ever blocking the main loop. The
+ * HTTP process is restarted when it exits or hangs. It is sent a snapshot on request, and also periodically to verify
+ * that it still reads its input.
  *
- * What the HTTP process says: HTTP_PROCESS_READ, it has read a snapshot; HTTP_PROCESS_ASKS, it wants one now.
+ * The HTTP process sends two messages: HTTP_PROCESS_READ acknowledges a snapshot, and HTTP_PROCESS_ASKS requests one.
  */
 #pragma once
 
@@ -15,9 +16,12 @@
 #define HTTP_PROCESS_READ "r"
 #define HTTP_PROCESS_ASKS "?"
 
-#define HTTP_PROCESS_EVERY_MS 15000 /* a snapshot that nobody asked for: each costs both processes a wake-up */
-#define HTTP_PROCESS_STUCK_MS 30000 /* it has not read one for so long: it hangs, and is replaced */
-/* when we come so late ourselves the machine slept, or has no time for anybody: then it need not hang */
+#define HTTP_PROCESS_EVERY_MS 15000 /* interval of unrequested snapshots; each wakes both processes */
+#define HTTP_PROCESS_STUCK_MS 30000 /* restart the process if a snapshot stays unacknowledged this long */
+/*
+ * If the main loop's own timer is this late, the machine was suspended or is overloaded. A missing acknowledgement then
+ * does not prove that the HTTP process hangs.
+ */
 #define HTTP_PROCESS_LATE_MS 3000
 
 struct channel;
@@ -26,32 +30,33 @@ struct http_process;
 struct snapshot;
 
 struct http_process_conf {
-	const char *owner; /* "dispatcher": begins lines of the log; kept by the caller */
-	int listener;      /* to accept on; stays the caller's */
+	const char *owner; /* prefix of log messages, such as "dispatcher"; borrowed */
+	int listener;      /* listening socket; the caller keeps ownership */
 	void *context;
-	char **(*arguments)(void *context, int *count);            /* as of struct helper_conf */
-	void (*collect)(void *context, struct snapshot *snapshot); /* puts in what there is to tell */
-	/* How a snapshot goes out; 0, or -1 when memory runs out. NULL = as a frame of its own. */
+	char **(*arguments)(void *context, int *count);            /* as in struct helper_conf */
+	void (*collect)(void *context, struct snapshot *snapshot); /* adds the daemon's checks and metrics */
+	/* Sends an encoded snapshot; returns 0, or -1 if out of memory. NULL = send it as a plain frame. */
 	int (*send)(void *context, struct channel *channel, const char *data, size_t len);
 	/*
-	 * The process was started (again); may send what it must know first, or call http_process_replace(). May be
-	 * NULL.
+	 * Called after each start, before the first snapshot. The callback can send initial data, or call
+	 * http_process_replace(). May be NULL.
 	 */
 	void (*started)(void *context, struct channel *channel);
-	void (*asked)(void *context); /* it wants to know how we are: others may have to say so, too. May be NULL */
+	/* Called when a snapshot is requested, so that other processes can be asked for theirs. May be NULL. */
+	void (*asked)(void *context);
 };
 
 struct http_process *http_process_new(struct event_base *base, const struct http_process_conf *conf);
-/* Does not end the process: it does that by itself when it loses us. */
-void http_process_free(struct http_process *feed);
-pid_t http_process_pid(const struct http_process *feed); /* 0 = not running */
-/* The process has been waited for. */
-void http_process_ended(struct http_process *feed, int status);
-/* No new one when this one ends. */
-void http_process_leave(struct http_process *feed);
-/* Gives it a snapshot now: what it goes by has changed. */
-void http_process_send_snapshot(struct http_process *feed);
-/* To say something else to it; NULL = not there. */
-struct channel *http_process_channel(struct http_process *feed);
-/* It does not do what it should: SIGKILL; another follows. */
-void http_process_replace(struct http_process *feed);
+/* Frees the supervisor; process may be NULL. The HTTP process exits by itself when its channel closes. */
+void http_process_free(struct http_process *process);
+pid_t http_process_pid(const struct http_process *process); /* 0 = not running */
+/* Call this after waitpid() has returned the HTTP process with status. */
+void http_process_ended(struct http_process *process, int status);
+/* Disables restarts. The running process is not affected. */
+void http_process_leave(struct http_process *process);
+/* Sends a snapshot immediately, for example because the log settings that it carries have changed. */
+void http_process_send_snapshot(struct http_process *process);
+/* Returns the channel to the HTTP process, for other messages, or NULL if the process is not connected. */
+struct channel *http_process_channel(struct http_process *process);
+/* Kills a misbehaving HTTP process with SIGKILL. It is then restarted. */
+void http_process_replace(struct http_process *process);

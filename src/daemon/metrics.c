@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * metrics.c: the table of metrics, and the Prometheus text format; see metrics.h.
+ */
 #include "config.h"
 
 #include "daemon/metrics.h"
@@ -11,7 +14,7 @@
 
 #include "core/util/alloc.h"
 
-#define VALUE_SIZE 128 /* of a label, escaped; ours are words, queue names and versions */
+#define VALUE_SIZE 128 /* buffer for an escaped label value: a keyword, a name or a version */
 
 const struct metric_row metric_rows[METRICS] = {
 	[METRIC_BUILD_INFO] = { "zkq_build_info", METRIC_GAUGE, OF_BOTH, { "version" },
@@ -21,7 +24,7 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_ZK_EXPIRATIONS] = { "zkq_zookeeper_session_expirations_total", METRIC_COUNTER, OF_BOTH, { 0 },
 	    "ZooKeeper sessions that expired." },
 	[METRIC_ZK_RECONNECTS] = { "zkq_zookeeper_reconnects_total", METRIC_COUNTER, OF_BOTH, { 0 },
-	    "Times that it connected to ZooKeeper again." },
+	    "Reconnections to ZooKeeper." },
 	[METRIC_ZK_REQUESTS] = { "zkq_zookeeper_requests_total", METRIC_COUNTER, OF_BOTH, { "op", "result" },
 	    "Requests to ZooKeeper: ok, refused by the server, connloss (outcome unknown, or never sent), error." },
 	[METRIC_ZK_DURATION] = { "zkq_zookeeper_request_duration_seconds", METRIC_HISTOGRAM, OF_BOTH, { "op" },
@@ -34,13 +37,13 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_HTTP_DROPPED] = { "zkq_http_connections_dropped_total", METRIC_COUNTER, OF_BOTH, { 0 },
 	    "HTTP connections closed because they were slow, or idle while there were too many." },
 	[METRIC_HTTP_SNAPSHOTS] = { "zkq_http_snapshots_dropped_total", METRIC_COUNTER, OF_BOTH, { 0 },
-	    "Updates of the metrics that were skipped because the HTTP process had not read the ones before." },
+	    "Metrics updates skipped because the HTTP process had not read the previous one." },
 	[METRIC_HTTP_RESTARTS] = { "zkq_http_restarts_total", METRIC_COUNTER, OF_BOTH, { 0 },
-	    "Times that the HTTP process was started again." },
+	    "Restarts of the HTTP process." },
 	[METRIC_LOG_LINES] = { "zkq_log_lines_dropped_total", METRIC_COUNTER, OF_BOTH, { "process" },
-	    "Log lines that were lost because nobody read them or the disk was full." },
+	    "Log lines dropped because the log reader was blocked or the disk was full." },
 	[METRIC_CPU] = { "process_cpu_seconds_total", METRIC_COUNTER, OF_BOTH, { 0 },
-	    "Processor time used by the main process." },
+	    "CPU time used by the main process." },
 	[METRIC_RSS] = { "process_resident_memory_bytes", METRIC_GAUGE, OF_BOTH, { 0 }, "Memory of the main process." },
 	[METRIC_OPEN_FDS] = { "process_open_fds", METRIC_GAUGE, OF_BOTH, { 0 },
 	    "Open descriptors of the main process." },
@@ -52,21 +55,21 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_IS_LEADER] = { "zkq_dispatcher_is_leader", METRIC_GAUGE, OF_DISPATCHER, { 0 },
 	    "1 if this dispatcher leads, else 0; the sum over all dispatchers must be 1." },
 	[METRIC_HAS_LEADER] = { "zkq_dispatcher_has_leader", METRIC_GAUGE, OF_DISPATCHER, { 0 },
-	    "1 if it leads or is ready to take over, else 0." },
+	    "1 if this dispatcher is the leader or is ready to take over, else 0." },
 	[METRIC_ELECTIONS] = { "zkq_dispatcher_elections_total", METRIC_COUNTER, OF_DISPATCHER, { "result" },
-	    "Times that it became the leader (won), and that it had to stop leading (lost)." },
+	    "Times that this dispatcher became the leader (won) or lost leadership (lost)." },
 
 	[METRIC_EPOCH] = { "zkq_dispatcher_leader_epoch", METRIC_GAUGE, OF_LEADER, { 0 },
-	    "The number with which the leader's fences begin; it grows with every new leader." },
+	    "Leader part of the fencing tokens; increases with every new leader." },
 	[METRIC_TASKS] = { "zkq_tasks", METRIC_GAUGE, OF_LEADER, { "queue", "state" },
 	    "Live tasks: waiting, held, blocked (until other tasks have ended), delayed, or running (assigned to a "
 	    "worker)." },
 	[METRIC_OLDEST] = { "zkq_queue_oldest_pending_age_seconds", METRIC_GAUGE, OF_LEADER, { "queue" },
-	    "How long the oldest waiting task has waited; a new leader may show too little at first." },
+	    "Age of the oldest waiting task; a new leader may underestimate it at first." },
 	[METRIC_PAUSED] = { "zkq_queue_paused", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "1 if the queue is paused, else 0." },
 	[METRIC_LIMIT] = { "zkq_queue_limit", METRIC_GAUGE, OF_LEADER, { "queue" },
-	    "How many tasks may wait in the queue." },
+	    "Maximum number of waiting tasks in the queue." },
 	[METRIC_SLOTS_WANTED] = { "zkq_queue_slots_wanted", METRIC_GAUGE, OF_LEADER, { "queue" },
 	    "Additional slots that the tasks of the queue could use now." },
 	[METRIC_SUBMITTED] = { "zkq_tasks_submitted_total", METRIC_COUNTER, OF_LEADER, { "queue" },
@@ -80,11 +83,11 @@ const struct metric_row metric_rows[METRICS] = {
 	    "Attempts after which the task waits again: failed, timeout, snoozed (it asked to be run later), "
 	    "worker_lost." },
 	[METRIC_SCHEDULES_OVERDUE] = { "zkq_schedules_overdue", METRIC_GAUGE, OF_LEADER, { "queue" },
-	    "Schedules that are not paused, and have had no task done for longer than they should." },
+	    "Active schedules whose last successful task is older than expected." },
 	[METRIC_SCHEDULE_DONE] = { "zkq_schedule_last_done_timestamp_seconds", METRIC_GAUGE, OF_LEADER,
 	    { "queue", "schedule" },
-	    "When a task of the schedule last ended as done, in seconds since 1970; if none has, when the schedule was "
-	    "made; the leader looks once a minute." },
+	    "Unix time of the schedule's last successful task, or of its creation if there is none; updated once a "
+	    "minute." },
 	[METRIC_DISPATCH] = { "zkq_dispatch_duration_seconds", METRIC_HISTOGRAM, OF_LEADER, { 0 },
 	    "Time from when the leader first sees a task until the task is assigned." },
 	[METRIC_FENCED] = { "zkq_fenced_operations_total", METRIC_COUNTER, OF_LEADER, { "kind" },
@@ -105,9 +108,9 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_WORKER_UP] = { "zkq_worker_up", METRIC_GAUGE, OF_WORKER, { 0 },
 	    "1 if the worker is registered, else 0." },
 	[METRIC_WORKER_DRAINING] = { "zkq_worker_draining", METRIC_GAUGE, OF_WORKER, { 0 },
-	    "1 if it takes no new tasks because it drains, else 0." },
+	    "1 if the worker is draining and accepts no new tasks, else 0." },
 	[METRIC_WORKER_UNFIT] = { "zkq_worker_unfit", METRIC_GAUGE, OF_WORKER, { 0 },
-	    "1 if it takes no new tasks because of its load, memory, disk or health, else 0." },
+	    "1 if the worker accepts no new tasks because of its load, memory, disk or health, else 0." },
 	[METRIC_WORKER_SLOTS] = { "zkq_worker_slots", METRIC_GAUGE, OF_WORKER, { 0 }, "Slots of this worker." },
 	[METRIC_WORKER_USED] = { "zkq_worker_slots_used", METRIC_GAUGE, OF_WORKER, { 0 }, "Running tasks." },
 	[METRIC_STARTED] = { "zkq_worker_tasks_started_total", METRIC_COUNTER, OF_WORKER, { 0 },
@@ -123,12 +126,12 @@ const struct metric_row metric_rows[METRICS] = {
 	[METRIC_LOG_BYTES] = { "zkq_worker_log_bytes_total", METRIC_COUNTER, OF_WORKER, { 0 },
 	    "Output of ended tasks, in bytes." },
 	[METRIC_LOG_DROPPED] = { "zkq_worker_log_dropped_bytes_total", METRIC_COUNTER, OF_WORKER, { 0 },
-	    "Part of this that was not kept, because of the quota or a full disk." },
+	    "Bytes of task output dropped because of the quota or a full disk." },
 	[METRIC_DISK_FREE] = { "zkq_worker_disk_free_bytes", METRIC_GAUGE, OF_WORKER, { 0 },
 	    "Free disk space where output is kept." },
 	[METRIC_WAIT] = { "zkq_task_wait_seconds", METRIC_HISTOGRAM, OF_WORKER, { 0 },
 	    "Time from when the worker first sees a task until the task starts." },
-	[METRIC_RUN] = { "zkq_task_run_seconds", METRIC_HISTOGRAM, OF_WORKER, { 0 }, "How long ended tasks ran." },
+	[METRIC_RUN] = { "zkq_task_run_seconds", METRIC_HISTOGRAM, OF_WORKER, { 0 }, "Run time of ended tasks." },
 };
 
 const char *
@@ -159,7 +162,7 @@ static void __attribute__((format(printf, 2, 3))) metrics_print(struct metrics *
 	}
 }
 
-/* The lines before the first value of a metric. */
+/* Writes the HELP and TYPE lines if this is the metric's first sample. */
 static void
 metrics_begin(struct metrics *metrics, enum metric metric)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * metrics.h: what the daemons count, as text for Prometheus (format 0.0.4). One table gives each metric its name, type,
- * labels and meaning; the manual pages repeat it, and a test compares them.
+ * metrics.h: the daemons' metrics in the Prometheus text format, version 0.0.4. One table defines the name, type,
+ * labels and help text of each metric. The manual pages repeat the table, and a test checks that they agree.
  */
 #pragma once
 
@@ -11,9 +11,9 @@
 
 #include "core/util/histogram.h"
 
-#define METRICS_QUEUES_MAX 100 /* values of the label "queue"; all others are "other" */
+#define METRICS_QUEUES_MAX 100 /* distinct values of the "queue" label; further queues are summed as "other" */
 #define METRICS_QUEUE_OTHER "other"
-#define METRICS_SCHEDULES_MAX 1000 /* shown */
+#define METRICS_SCHEDULES_MAX 1000 /* further schedules are not exported */
 
 enum metric {
 	/* both daemons */
@@ -39,7 +39,7 @@ enum metric {
 	METRIC_IS_LEADER,
 	METRIC_HAS_LEADER,
 	METRIC_ELECTIONS,
-	/* dispatcher that leads */
+	/* leading dispatcher only */
 	METRIC_EPOCH,
 	METRIC_TASKS,
 	METRIC_OLDEST,
@@ -85,7 +85,7 @@ enum metric_type {
 	METRIC_HISTOGRAM
 };
 
-/* Who has it. */
+/* The processes that export a metric. */
 enum metric_of {
 	OF_BOTH,
 	OF_DISPATCHER,
@@ -97,26 +97,29 @@ struct metric_row {
 	const char *name;
 	enum metric_type type;
 	enum metric_of of;
-	const char *labels[2]; /* NULL = fewer */
+	const char *labels[2]; /* label names; unused entries are NULL */
 	const char *help;      /* one sentence */
 };
 
 extern const struct metric_row metric_rows[METRICS];
 const char *metric_type_word(enum metric_type type);
 
-/* The text so far; zero-initialised is empty. */
+/* A growing buffer of metrics text. A zero-initialized struct is empty. */
 struct metrics {
 	char *text; /* NUL-terminated when not NULL */
 	size_t len, room;
-	int last; /* 1 + the last metric: all values of one stand together */
+	int last; /* 1 + the last metric appended, whose HELP and TYPE lines are already written */
 };
 
-/* Appends one value. one, two: values of the labels that the table names, else NULL. */
+/*
+ * Appends one sample. one and two are the values of the metric's labels, or NULL for labels that it does not have. All
+ * samples of a metric must be appended consecutively.
+ */
 void metrics_add(struct metrics *metrics, enum metric metric, double value, const char *one, const char *two);
-/* The same for a metric without labels. */
+/* Appends one sample of a metric without labels. */
 void metrics_value(struct metrics *metrics, enum metric metric, double value);
-/* Appends a histogram; one as above. */
+/* Appends a histogram, converted to seconds. one is the value of the metric's label, or NULL if it has none. */
 void metrics_histogram(struct metrics *metrics, enum metric metric, const struct histogram *histogram, const char *one);
-/* Appends text as it is. */
+/* Appends len bytes of text that is already formatted. */
 void metrics_text(struct metrics *metrics, const char *text, size_t len);
 void metrics_free(struct metrics *metrics);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * options.c: the options common to both daemons, and the loading of access keys; see options.h.
+ */
 #include "config.h"
 
 #include "daemon/options.h"
@@ -16,7 +19,10 @@
 #include "io/self.h"
 
 #define WHY_SIZE 1024
-/* with fewer helpers and sessions fail now and then, and libevent ends a program with words of its own */
+/*
+ * Minimum open file limit. Below it, helpers and sessions fail intermittently, and libevent may abort the program with
+ * an obscure message.
+ */
 #define FILES_MIN 64
 
 struct daemon_options daemon_options;
@@ -26,7 +32,7 @@ static struct {
 	enum log_level log_level;
 	enum log_format log_format;
 	bool verbose, quiet;
-} wanted;
+} settings;
 
 static const char *
 check_zk(const char *text)
@@ -49,7 +55,7 @@ const struct option_row daemon_zk_rows[] = {
 	    .name = "zk",
 	    .argument = "HOSTS",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.zk,
+	    .into = &settings.zk,
 	    .preset = "127.0.0.1:2181",
 	    .env = "ZKQ_ZK",
 	    .section = "zookeeper",
@@ -58,7 +64,7 @@ const struct option_row daemon_zk_rows[] = {
 	{ .name = "root",
 	    .argument = "PATH",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.root,
+	    .into = &settings.root,
 	    .preset = "/zkq",
 	    .env = "ZKQ_ROOT",
 	    .section = "zookeeper",
@@ -67,10 +73,10 @@ const struct option_row daemon_zk_rows[] = {
 	{ .name = "auth-file",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.auth_file,
+	    .into = &settings.auth_file,
 	    .env_instead = "ZKQ_AUTH",
 	    .section = "zookeeper",
-	    .help = "key file, lines digest:NAME:SECRET (default: $ZKQ_AUTH, else /etc/zkq/keys)" },
+	    .help = "access key file with lines digest:NAME:SECRET (default: $ZKQ_AUTH, else /etc/zkq/keys)" },
 	{ 0 },
 };
 
@@ -78,36 +84,40 @@ const struct option_row daemon_common_rows[] = {
 	{ .name = "log-level",
 	    .argument = "LEVEL",
 	    .kind = OPTION_LEVEL,
-	    .into = &wanted.log_level,
+	    .into = &settings.log_level,
 	    .preset = "info",
 	    .section = "log",
 	    .live = true,
-	    .help = "error, warning, info or debug; -q and -v go before" },
+	    .help = "error, warning, info or debug; overridden by -q and -v" },
 	{ .name = "log-format",
 	    .argument = "FORMAT",
 	    .kind = OPTION_FORMAT,
-	    .into = &wanted.log_format,
+	    .into = &settings.log_format,
 	    .preset = "text",
 	    .section = "log",
 	    .live = true,
-	    .help = "text, or json: one object a line" },
+	    .help = "text, or json for one object per line" },
 	{ .letter = 'c',
 	    .name = "config",
 	    .argument = "FILE",
 	    .kind = OPTION_CONFIG,
-	    .into = &wanted.config,
+	    .into = &settings.config,
 	    .env = "ZKQ_CONFIG",
-	    .help = "the only configuration file to read, see zkq.conf(5)" },
+	    .help = "read only this configuration file; see zkq.conf(5)" },
 	{ .name = "check-config",
 	    .kind = OPTION_FLAG,
 	    .into = &daemon_options.check,
-	    .help = "check options and files, print what is in effect, and exit" },
+	    .help = "validate the configuration, print the effective settings, and exit" },
 	{ .letter = 'q',
 	    .name = "quiet",
 	    .kind = OPTION_FLAG,
-	    .into = &wanted.quiet,
+	    .into = &settings.quiet,
 	    .help = "log warnings and errors only" },
-	{ .letter = 'v', .name = "verbose", .kind = OPTION_FLAG, .into = &wanted.verbose, .help = "log more" },
+	{ .letter = 'v',
+	    .name = "verbose",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.verbose,
+	    .help = "also log debug messages" },
 	{ .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
 	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
 	{ .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
@@ -121,7 +131,7 @@ on_out_of_memory(void)
 	exit(EXIT_SYSTEM);
 }
 
-/* Else libevent writes to stderr by itself, and may wait there. */
+/* Routes libevent's messages to the log. By default, libevent writes to stderr, which may block. */
 static void
 on_libevent(bool fatal, const char *text)
 {
@@ -131,10 +141,15 @@ on_libevent(bool fatal, const char *text)
 }
 
 static void
-set_log(void)
+apply_log_settings(void)
 {
-	log_set_level(wanted.quiet ? LEVEL_WARNING : wanted.verbose ? LEVEL_DEBUG : wanted.log_level);
-	log_set_format(wanted.log_format);
+	if (settings.quiet)
+		log_set_level(LEVEL_WARNING);
+	else if (settings.verbose)
+		log_set_level(LEVEL_DEBUG);
+	else
+		log_set_level(settings.log_level);
+	log_set_format(settings.log_format);
 }
 
 int
@@ -156,11 +171,14 @@ daemon_options_parse(const struct options *command, int argc, char **argv)
 	loop_on_trouble(on_libevent);
 	out_of_memory_set_handler(on_out_of_memory);
 	jansson_use_xmalloc();
-	set_log();
+	apply_log_settings();
 	return -1;
 }
 
-/* A user who could replace a key file could make a daemon of root's obey another tree. */
+/*
+ * Rejects key files that an untrusted user could replace. Such a user could otherwise make a daemon that runs as root
+ * accept commands from a tree that the user controls.
+ */
 static bool
 check_key_files(const char *who, const struct credential *credential)
 {
@@ -179,7 +197,10 @@ check_key_files(const char *who, const struct credential *credential)
 	return true;
 }
 
-/* A daemon without a key obeys an open tree, so it must not become one merely because its key is unreadable or gone. */
+/*
+ * Rejects an unreadable or vanished access key. A daemon without a key accepts commands from an open tree, so it must
+ * never lose its key by accident.
+ */
 static bool
 check_key_present(const char *who, const struct credential *credential)
 {
@@ -204,7 +225,7 @@ daemon_keys_read(const char *who)
 	struct credential credential;
 	char why[WHY_SIZE];
 
-	if (credential_read(&credential, wanted.auth_file, options_directories(), why, sizeof why) != EXIT_OK) {
+	if (credential_read(&credential, settings.auth_file, options_directories(), why, sizeof why) != EXIT_OK) {
 		log_error("%s: %s", who, why);
 		return false;
 	}
@@ -219,9 +240,9 @@ daemon_options_read(const struct options *command, const char *who, bool with_cr
 {
 	struct daemon_options *options = &daemon_options;
 
-	if (!connect_string_split(wanted.zk, wanted.root, options->hosts, sizeof options->hosts, options->root,
+	if (!connect_string_split(settings.zk, settings.root, options->hosts, sizeof options->hosts, options->root,
 		sizeof options->root)) {
-		options_error(command, "--zk: %s: not HOST[:PORT],...[/PATH]", wanted.zk);
+		options_error(command, "--zk: %s: not HOST[:PORT],...[/PATH]", settings.zk);
 		return EXIT_USAGE;
 	}
 	if (!with_credential)
@@ -229,8 +250,7 @@ daemon_options_read(const struct options *command, const char *who, bool with_cr
 	if (!daemon_keys_read(who))
 		return EXIT_CONFIG;
 	if (self_files() < FILES_MIN) {
-		log_error("%s: only %d files may be open, but %d are needed: raise ulimit -n or "
-			  "LimitNOFILE=",
+		log_error("%s: the open file limit is %d, but at least %d is needed: raise ulimit -n or LimitNOFILE=",
 		    who, self_files(), FILES_MIN);
 		return EXIT_SYSTEM;
 	}
@@ -249,6 +269,6 @@ daemon_options_reload(const struct options *command)
 {
 	if (!options_reload(command))
 		return false;
-	set_log();
+	apply_log_settings();
 	return true;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * options.h: the options that both daemons have, and what is made of them.
+ * options.h: the command-line options common to both daemons, and the settings derived from them.
  */
 #pragma once
 
@@ -15,28 +15,32 @@
 #define SESSION_MAX_MS (10 * 60 * 1000)
 
 struct daemon_options {
-	char hosts[HOSTS_SIZE];       /* servers without a path */
-	char root[ROOT_MAX + 1];      /* whole path below which the tree lies */
-	struct credential credential; /* the keys to present */
-	bool open;                    /* --open: also work on a tree that is open or foreign */
+	char hosts[HOSTS_SIZE];       /* ZooKeeper servers, without a chroot path */
+	char root[ROOT_MAX + 1];      /* full path of the root znode, including any chroot */
+	struct credential credential; /* access keys for authenticating to ZooKeeper */
+	bool open;                    /* --open: also accept an unprotected or foreign tree */
 	bool check;                   /* --check-config */
 };
 
 extern struct daemon_options daemon_options;
 
-/* The tables to put before and after the daemon's own rows in struct options. */
+/* Option tables that go before and after the daemon's own table in struct options. */
 extern const struct option_row daemon_zk_rows[], daemon_common_rows[];
 
-/* Parses the command line and opens the log. -1 = go on, else the exit code. */
+/* Parses the command line and opens the log. Returns -1 to continue, or the code to exit with. */
 int daemon_options_parse(const struct options *command, int argc, char **argv);
 /*
- * Fills daemon_options; who begins its line of the log: "worker w1". The credential is read, and limits are looked at,
- * only for those who talk to ZooKeeper. -1 = go on, else the exit code.
+ * Fills daemon_options from the parsed options. who is the prefix of log messages, such as "worker w1". Processes that
+ * connect to ZooKeeper set with_credential, which also reads the access keys and checks the open file limit. Returns -1
+ * to continue, or the code to exit with.
  */
 int daemon_options_read(const struct options *command, const char *who, bool with_credential);
-/* Reads the keys anew. False when that fails: it is logged, and those from before stay. */
+/* Reads the access keys into daemon_options. On failure, logs the error, keeps the previous keys and returns false. */
 bool daemon_keys_read(const char *who);
-/* What is in effect, for --check-config; behind daemon_options_read() with the credential. */
+/* Prints the effective settings, for --check-config. Call daemon_options_read() with with_credential first. */
 void daemon_options_print(const struct options *command, FILE *out);
-/* Reads the configuration files again and sets the log. False: they are wrong, and nothing has changed. */
+/*
+ * Rereads the configuration files and applies the log settings. If the files are invalid, changes nothing and returns
+ * false.
+ */
 bool daemon_options_reload(const struct options *command);

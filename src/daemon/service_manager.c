@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * service_manager.c: watchdog and readiness notifications for systemd; see service_manager.h.
+ */
 #include "config.h"
 
 #include "daemon/service_manager.h"
@@ -8,7 +11,7 @@
 #include "base/notify.h"
 #include "io/timer.h"
 
-static struct timer *watchdog, *patience;
+static struct timer *watchdog, *connect_timer;
 static bool ready;
 
 static void
@@ -30,7 +33,7 @@ void
 service_manager_begin(struct event_base *base)
 {
 	watchdog = timer_new(base, on_watchdog, NULL);
-	patience = timer_new(base, on_connect_timeout, NULL);
+	connect_timer = timer_new(base, on_connect_timeout, NULL);
 	if (notify_watchdog_ms() > 0)
 		timer_set(watchdog, 0);
 }
@@ -39,7 +42,7 @@ void
 service_manager_connecting(void)
 {
 	notify_send("STATUS=connecting to ZooKeeper");
-	timer_set(patience, NOTIFY_PATIENCE_MS);
+	timer_set(connect_timer, NOTIFY_PATIENCE_MS);
 }
 
 void

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * service_manager.h: what the service manager hears from a daemon's loop: that it runs, and once that the daemon is
- * ready. Without a service manager all of this does nothing (base/notify.h). One loop in a process has it.
+ * service_manager.h: sends watchdog keep-alives and the readiness notification to the service manager (systemd).
+ * Without a service manager, these functions do nothing (see base/notify.h). Only one event loop in a process may use
+ * them.
  */
 #pragma once
 
@@ -9,9 +10,12 @@
 
 struct event_base;
 
-/* From now on the manager hears that the loop runs, as often as it wants to. */
+/* Starts sending watchdog keep-alives from the event loop, if the service manager expects them. Call this first. */
 void service_manager_begin(struct event_base *base);
-/* The daemon connects to ZooKeeper, and counts as ready after NOTIFY_PATIENCE_MS at the latest. */
+/*
+ * Reports that the daemon is connecting to ZooKeeper. If that takes longer than NOTIFY_PATIENCE_MS, the daemon is
+ * reported as ready anyway.
+ */
 void service_manager_connecting(void);
-/* The daemon is ready. Only the first call is told. */
+/* Reports that the daemon is ready. Calls after the first have no effect. */
 void service_manager_ready(void);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * snapshot.c: encodes and decodes the snapshots for the HTTP process; see snapshot.h.
+ */
 #include "config.h"
 
 #include "daemon/snapshot.h"
@@ -10,8 +13,10 @@
 #include "base/log.h"
 #include "core/util/alloc.h"
 
-/* Before the checks and the metrics. The log's settings come along, so that they change in every process at once.
- * tests/cli/web.py spells this, too. */
+/*
+ * Precedes the checks and the metrics in an encoded snapshot. The log settings are included so that a reload changes
+ * them in all processes. tests/cli/web.py duplicates this layout.
+ */
 struct header {
 	size_t checks_len;
 	enum log_level level;

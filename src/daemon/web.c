@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * web.c: serves the health and metrics endpoints from snapshots of the daemon's state; see web.h.
+ */
 #include "config.h"
 
 #include "daemon/web.h"
@@ -28,7 +31,7 @@
 #include "io/timer.h"
 
 #define METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
-#define ANSWERS_MAX 64 /* kinds of answer that are counted: paths and codes are few */
+#define ANSWERS_MAX 64 /* distinct pairs of path and status code that are counted; only a few occur */
 
 struct answer_count {
 	const char *path;
@@ -38,9 +41,9 @@ struct answer_count {
 
 struct source {
 	struct snapshot snapshot;
-	int64_t taken_ms; /* the last one */
-	int64_t asked_ms; /* since when it owes us the next one; 0 = it does not */
-	bool there;
+	int64_t taken_ms; /* when the last snapshot was received */
+	int64_t asked_ms; /* when the outstanding snapshot was first requested; 0 = none outstanding */
+	bool has_snapshot;
 };
 
 typedef void web_page(struct web *web, struct http_request *request);
@@ -48,10 +51,10 @@ typedef void web_page(struct web *web, struct http_request *request);
 struct page {
 	const char *path;
 	web_page *page;
-	int sources; /* it tells of so many */
+	int sources; /* the page needs snapshots from this many sources, in the order of enum web_source */
 };
 
-/* A request that is answered when the sources of its page have said how they are, or are silent. */
+/* A request that is deferred until every source of its page has sent a snapshot or has timed out. */
 struct waiting {
 	struct http_request *request;
 	const struct page *page;
@@ -62,15 +65,15 @@ struct web {
 	struct web_conf conf;
 	struct http_server *http;
 	struct source sources[WEB_SOURCES];
-	int64_t asked_ms; /* last */
+	int64_t asked_ms; /* when snapshots were last requested */
 	struct waiting *waiting;
 	int waiting_count;
-	struct timer *late; /* while there are any: somebody may have become silent */
+	struct timer *late; /* runs while requests are waiting; fires when a source may have timed out */
 	struct answer_count answers[ANSWERS_MAX];
 	int answer_count;
 };
 
-/* How long it has not said what it was asked. */
+/* Returns how long a requested snapshot from the source has been outstanding, or 0 if none is. */
 static int64_t
 silent_ms(const struct web *web, int source)
 {
@@ -86,11 +89,11 @@ is_responsive(const struct web *web, int source)
 }
 
 static void
-reply_silent(const struct web *web, struct http_request *request)
+reply_unresponsive(const struct web *web, struct http_request *request)
 {
 	char text[96];
 
-	snprintf(text, sizeof text, "the main loop has not answered for %lld s\n",
+	snprintf(text, sizeof text, "the main loop has not responded for %lld s\n",
 	    (long long)silent_ms(web, WEB_MAIN) / 1000);
 	http_reply(request, 503, text);
 }
@@ -104,8 +107,8 @@ page_root(struct web *web, struct http_request *request)
 
 	snprintf(text, sizeof text,
 	    "%s " PACKAGE_VERSION "\n\n"
-	    "/livez            200 while the main loop turns\n"
-	    "/readyz           200 when it does what it is for; ?verbose shows each check\n"
+	    "/livez            200 while the main loop responds\n"
+	    "/readyz           200 when all readiness checks pass; ?verbose shows each check\n"
 	    "/metrics          for Prometheus\n"
 	    "%s\nSee %s(8).\n",
 	    web->conf.program, web->conf.paths ? web->conf.paths : "", web->conf.program);
@@ -118,7 +121,7 @@ page_livez(struct web *web, struct http_request *request)
 	if (is_responsive(web, WEB_MAIN))
 		http_reply(request, 200, "ok\n");
 	else
-		reply_silent(web, request);
+		reply_unresponsive(web, request);
 }
 
 static bool
@@ -127,8 +130,9 @@ add_checks(const struct web *web, enum web_source source, const char *name, char
 	const struct source *from = &web->sources[source];
 	size_t len = strlen(text);
 
-	if (!from->there || !is_responsive(web, source)) {
-		snprintf(text + len, size - len, "[-]%s %s\n", name, from->there ? "gives no sign" : "has not begun");
+	if (!from->has_snapshot || !is_responsive(web, source)) {
+		snprintf(text + len, size - len, "[-]%s %s\n", name,
+		    from->has_snapshot ? "is not responding" : "has not started");
 		return false;
 	}
 	snprintf(text + len, size - len, "[+]%s ok\n%s", name, from->snapshot.checks);
@@ -156,7 +160,7 @@ add_log(const struct web *web, struct metrics *metrics)
 	const char *const names[WEB_SOURCES] = { "main", web->conf.second };
 
 	for (int i = 0; i < WEB_SOURCES; i++)
-		if (names[i] && web->sources[i].there)
+		if (names[i] && web->sources[i].has_snapshot)
 			metrics_add(metrics, METRIC_LOG_LINES, (double)web->sources[i].snapshot.log_dropped, names[i],
 			    NULL);
 	metrics_add(metrics, METRIC_LOG_LINES, (double)log_dropped(), "http", NULL);
@@ -168,8 +172,8 @@ page_metrics(struct web *web, struct http_request *request)
 	struct metrics metrics = { 0 };
 	char code[16];
 
-	if (!is_responsive(web, WEB_MAIN) || !web->sources[WEB_MAIN].there) {
-		reply_silent(web, request); /* old values would look like present ones */
+	if (!is_responsive(web, WEB_MAIN) || !web->sources[WEB_MAIN].has_snapshot) {
+		reply_unresponsive(web, request); /* stale values would be mistaken for current ones */
 		return;
 	}
 	metrics_add(&metrics, METRIC_BUILD_INFO, 1, PACKAGE_VERSION, NULL);
@@ -181,10 +185,10 @@ page_metrics(struct web *web, struct http_request *request)
 	metrics_value(&metrics, METRIC_HTTP_DROPPED, (double)http_server_dropped(web->http));
 	add_log(web, &metrics);
 	for (int i = 0; i < WEB_SOURCES; i++) {
-		const struct metrics *told = &web->sources[i].snapshot.metrics;
+		const struct metrics *received = &web->sources[i].snapshot.metrics;
 
-		if (told->text && is_responsive(web, i))
-			metrics_text(&metrics, told->text, told->len);
+		if (received->text && is_responsive(web, i))
+			metrics_text(&metrics, received->text, received->len);
 	}
 	http_reply_as(request, 200, METRICS_TYPE, metrics.text, metrics.len);
 	metrics_free(&metrics);
@@ -199,18 +203,18 @@ static const struct page pages[] = {
 };
 #define PAGES (sizeof pages / sizeof pages[0])
 
-/* ---- asking first ---- */
+/* ---- snapshot refresh ---- */
 
 static bool
-is_old(const struct web *web, int source)
+is_stale(const struct web *web, int source)
 {
 	const struct source *from = &web->sources[source];
 
 	return (source == WEB_MAIN || web->conf.second) &&
-	    (!from->there || clock_boot_ms() - from->taken_ms > WEB_FRESH_MS);
+	    (!from->has_snapshot || clock_boot_ms() - from->taken_ms > WEB_FRESH_MS);
 }
 
-/* Asks for what is old of that which the page tells. */
+/* Requests new snapshots if any that the page needs is stale. */
 static void
 request_snapshots(struct web *web, const struct page *page)
 {
@@ -218,14 +222,15 @@ request_snapshots(struct web *web, const struct page *page)
 	bool any = false;
 
 	for (int i = 0; i < page->sources; i++) {
-		if (!is_old(web, i))
+		if (!is_stale(web, i))
 			continue;
 		any = true;
 		if (!web->sources[i].asked_ms)
 			web->sources[i].asked_ms = now_ms;
 	}
 	/*
-	 * Again, but not at once, while there is no answer: a question can be lost with whom it was to be passed on to.
+	 * Repeat an unanswered request, at a limited rate. A request is lost if the process that it was forwarded to
+	 * has died.
 	 */
 	if (!any || (web->asked_ms && now_ms - web->asked_ms < WEB_FRESH_MS))
 		return;
@@ -233,17 +238,17 @@ request_snapshots(struct web *web, const struct page *page)
 	channel_send(web->conf.channel, HTTP_PROCESS_ASKS, 1);
 }
 
-/* Nothing of it is still to be told. */
+/* Returns true if the page can be served: each of its sources has a fresh snapshot or has timed out. */
 static bool
-all_known(const struct web *web, const struct page *page)
+can_serve(const struct web *web, const struct page *page)
 {
 	for (int i = 0; i < page->sources; i++)
-		if (is_old(web, i) && is_responsive(web, i))
+		if (is_stale(web, i) && is_responsive(web, i))
 			return false;
 	return true;
 }
 
-/* When the next one may have become silent. */
+/* Sets the timer to the earliest time at which a source can time out. */
 static void
 set_late_timer(struct web *web)
 {
@@ -265,7 +270,7 @@ answer_waiting(struct web *web)
 	if (!web->waiting)
 		return;
 	DL_FOREACH_SAFE (web->waiting, waiting, next) {
-		if (!all_known(web, waiting->page))
+		if (!can_serve(web, waiting->page))
 			continue;
 		DL_DELETE(web->waiting, waiting);
 		web->waiting_count--;
@@ -298,7 +303,7 @@ web_serve(struct web *web, const struct page *page, struct http_request *request
 {
 	if (web->conf.channel)
 		request_snapshots(web, page);
-	if (!web->conf.channel || all_known(web, page)) {
+	if (!web->conf.channel || can_serve(web, page)) {
 		page->page(web, request);
 		return;
 	}
@@ -326,7 +331,7 @@ is_other(const struct web *web, const char *path)
 	return web->conf.prefix && strncmp(path, web->conf.prefix, strlen(web->conf.prefix)) == 0;
 }
 
-/* A path as a label: one of few. */
+/* Maps a path to one of a few fixed strings, so that clients cannot create arbitrary metric labels. */
 static const char *
 path_label(const struct web *web, const char *path)
 {
@@ -375,7 +380,7 @@ on_request(void *context, struct http_request *request)
 		http_reply(request, 404, "not found; / lists the pages\n");
 }
 
-/* ---- life ---- */
+/* ---- setup and teardown ---- */
 
 struct web *
 web_new(struct event_base *base, int fd, const struct web_conf *conf)
@@ -401,7 +406,7 @@ web_free(struct web *web)
 	if (!web)
 		return;
 	DL_FOREACH_SAFE (web->waiting, waiting, next) {
-		http_reply(waiting->request, 503, "ends\n");
+		http_reply(waiting->request, 503, "shutting down\n");
 		free(waiting);
 	}
 	http_server_free(web->http);
@@ -425,7 +430,7 @@ web_receive_snapshot(struct web *web, enum web_source source, const char *data, 
 	into->snapshot = snapshot;
 	into->taken_ms = clock_boot_ms();
 	into->asked_ms = 0;
-	into->there = true;
+	into->has_snapshot = true;
 	answer_waiting(web);
 }
 
@@ -438,7 +443,7 @@ web_confine(void)
 	signal(SIGINT, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGXFSZ, SIG_IGN); /* a file at our size limit is a full disk */
+	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
 	prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
 	setrlimit(RLIMIT_NPROC, &none);
 }
@@ -450,7 +455,7 @@ web_enter_sandbox(bool read_files)
 		log_info("HTTP process: running without a seccomp filter: %s", strerror(errno));
 }
 
-/* ---- an HTTP process that does nothing else ---- */
+/* ---- standalone HTTP process ---- */
 
 struct server {
 	struct event_base *base;
@@ -491,7 +496,8 @@ web_run(const char *program, int fd, int listener)
 	if (conf.channel)
 		server.web = web_new(server.base, listener, &conf);
 	if (!server.web) {
-		log_error("HTTP process: the system does not let it start");
+		log_error(
+		    "HTTP process: cannot start: out of system resources; check the limits on open files and memory");
 		return EXIT_SYSTEM;
 	}
 	web_enter_sandbox(false);

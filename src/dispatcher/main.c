@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * main.c: zkq-dispatcher(8): carries out what core/dispatcher.h wants. It decides nothing.
+ * main.c: the zkq-dispatcher(8) program. It handles options, signals and I/O; all decisions are made by the step
+ * function in core/dispatcher.h.
  */
 #include "config.h"
 
@@ -38,16 +39,16 @@
 #include "io/spawn.h"
 #include "zk/link.h"
 
-#define LISTEN_TRIES 300 /* of 10 ms: the HTTP process of a dispatcher that was here before needs a moment to go */
+#define LISTEN_TRIES 300 /* 10 ms apart; the previous dispatcher's HTTP process may still hold the port */
 #define NO_HTTP "none"
-#define NAME_MAX_BYTES 128 /* stands in lists */
+#define NAME_MAX_BYTES 128 /* keeps listings readable */
 
 static struct {
 	const char *name, *http_address;
 	int64_t session_timeout_ms;
 	int max_rate;
 	uint64_t tree_memory;
-} wanted;
+} settings;
 
 static const char *
 check_name(const char *text)
@@ -55,10 +56,10 @@ check_name(const char *text)
 	char safe[NAME_MAX_BYTES + 1];
 	size_t len = strlen(text);
 
-	return len > 0 && len <= NAME_MAX_BYTES && terminal_safe(text, len, safe, sizeof safe) == len &&
-		strcmp(safe, text) == 0
-	    ? NULL
-	    : "a name is 1 to 128 bytes of UTF-8 without control characters";
+	bool valid = len > 0 && len <= NAME_MAX_BYTES && terminal_safe(text, len, safe, sizeof safe) == len &&
+	    strcmp(safe, text) == 0;
+
+	return valid ? NULL : "must be 1 to 128 bytes of UTF-8 without control characters";
 }
 
 static const char *
@@ -71,52 +72,55 @@ static const struct option_row rows[] = {
 	{ .name = "name",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.name,
+	    .into = &settings.name,
 	    .section = "dispatcher",
 	    .check = check_name,
-	    .help = "name that lists show (default: host and process id)" },
+	    .help = "name shown in listings (default: host name and process id)" },
 	{ .name = "session-timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
-	    .into = &wanted.session_timeout_ms,
+	    .into = &settings.session_timeout_ms,
 	    .preset = "10s",
 	    .min = SESSION_MIN_MS,
 	    .max = SESSION_MAX_MS,
 	    .section = "dispatcher",
-	    .help = "ZooKeeper session time-out to ask for" },
+	    .help = "ZooKeeper session timeout to request" },
 	{ .name = "max-rate",
 	    .argument = "NUMBER",
 	    .kind = OPTION_NUMBER,
-	    .into = &wanted.max_rate,
+	    .into = &settings.max_rate,
 	    .min = 1,
 	    .max = 1000000,
 	    .section = "dispatcher",
-	    .help = "start at most this many tasks per second, to leave room for others who use ZooKeeper (default: no "
-		    "limit)" },
+	    .help =
+		"start at most this many tasks per second, to limit the load on a shared ZooKeeper ensemble (default: "
+		"no limit)" },
 	{ .name = "tree-memory",
 	    .argument = "SIZE",
 	    .kind = OPTION_SIZE,
-	    .into = &wanted.tree_memory,
+	    .into = &settings.tree_memory,
 	    .preset = "64M",
 	    .min = 1 << 20,
 	    .max = 1LL << 40,
 	    .section = "dispatcher",
-	    .help =
-		"how much of each ZooKeeper server's heap tasks, results and dead letters can use: a quarter of it" },
+	    .help = "memory that tasks, results and dead letters may use on each ZooKeeper server; set it to a "
+		    "quarter of the heap" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,
 	    .into = &daemon_options.open,
 	    .section = "dispatcher",
 	    .live = true,
-	    .help = "use an open tree, or without a key make one: everybody on the network can then run commands" },
+	    .help =
+		"accept an unprotected tree, or create one if there is no access key; anyone on the network can then "
+		"run commands" },
 	{ .name = "http-address",
 	    .argument = "ADDRESS",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.http_address,
+	    .into = &settings.http_address,
 	    .preset = "127.0.0.1",
 	    .section = "dispatcher",
 	    .check = check_http,
-	    .help = "address for metrics and health, HOST[:PORT] or none; without a port any free one" },
+	    .help = "address for metrics and health checks, HOST[:PORT] or none (default port: any free port)" },
 	{ 0 },
 };
 
@@ -131,16 +135,16 @@ static struct options command = {
 	.service = true,
 	.version = PACKAGE_VERSION,
 	.tables = { daemon_zk_rows, rows, daemon_common_rows },
-	.titles = { "ZooKeeper:", "Dispatcher:", "Log and others:" },
+	.titles = { "ZooKeeper:", "Dispatcher:", "Logging and other options:" },
 };
 
 struct daemon {
 	struct driver driver;
 	struct dispatcher *dispatcher;
-	struct http_process *feed; /* NULL = serves no HTTP */
-	int argc;                  /* the command line, for the HTTP process */
+	struct http_process *http_process; /* NULL if HTTP is not served */
+	int argc;                          /* the command line, for the HTTP process */
 	char **argv;
-	bool makes_tree; /* where there is none */
+	bool creates_tree; /* create the tree if it does not exist */
 };
 
 static void
@@ -161,19 +165,19 @@ execute_effect(void *context, const struct effect *effect)
 }
 
 static void
-on_parent(void *context, const struct raw_reply *reply)
+on_ancestor_created(void *context, const struct raw_reply *reply)
 {
 	(void)context;
 	if (reply->rc == RC_OK)
-		log_info("tree: created what its root %s lies in", daemon_options.root);
+		log_info("tree: created a missing parent znode of %s", daemon_options.root);
 }
 
 /*
- * What the root lies in may be missing, such as a new chroot. What is there stays as it is; what may not be made shows
- * when the tree is.
+ * Creates the ancestors of the root znode, which may be missing, for example with a new chroot. Errors are ignored:
+ * existing znodes are left unchanged, and a permission error is reported when the tree itself is created.
  */
 static void
-make_parents(struct daemon *daemon)
+create_ancestors(struct daemon *daemon)
 {
 	char path[ROOT_MAX + 1];
 
@@ -183,20 +187,23 @@ make_parents(struct daemon *daemon)
 		struct raw_request request = { .kind = REQ_MULTI, .ops = &create, .op_count = 1 };
 
 		*slash = '\0';
-		link_raw(daemon->driver.link, &request, on_parent, NULL);
+		link_raw(daemon->driver.link, &request, on_ancestor_created, NULL);
 		*slash = '/';
 	}
 }
 
-/* Ready with the first session: before, a service that depends on us would find nobody. */
+/*
+ * Handles a ZooKeeper event. Readiness is reported with the first session, so that dependent services do not start
+ * before the dispatcher is reachable.
+ */
 static void
 on_link(void *context, const struct core_event *event)
 {
 	struct daemon *daemon = context;
 	struct core_event copy = *event;
 
-	if (event->kind == EV_CONNECTED && event->session.fresh && daemon->makes_tree)
-		make_parents(daemon);
+	if (event->kind == EV_CONNECTED && event->session.fresh && daemon->creates_tree)
+		create_ancestors(daemon);
 	if (event->kind == EV_CONNECTED) {
 		service_manager_ready();
 		notify_send("STATUS=connected to ZooKeeper");
@@ -211,20 +218,23 @@ on_stop_signal(void *context)
 {
 	struct daemon *daemon = context;
 
-	notify_send("STOPPING=1\nSTATUS=gives up the leadership");
+	notify_send("STOPPING=1\nSTATUS=resigning leadership");
 	driver_step(&daemon->driver, &(struct core_event){ .kind = EV_STOP });
 }
 
-/* A leader says at once in its candidate which keys it presents; another one stands anew. */
+/*
+ * Switches to the reloaded access keys, if they have changed. The leader updates the key list in its candidate znode; a
+ * standby dispatcher rejoins the election with a new session.
+ */
 static void
-present_keys(struct daemon *daemon)
+apply_keys(struct daemon *daemon)
 {
 	struct dispatcher_view view;
 	char marks[KEY_MARKS_MAX];
 
 	if (!driver_set_keys(&daemon->driver, daemon_options.credential.keys, marks))
 		return;
-	log_info("dispatcher: presents the keys %s", marks[0] ? marks : "(none)");
+	log_info("dispatcher: now using the access keys %s", marks[0] ? marks : "(none)");
 	dispatcher_set_keys(daemon->dispatcher, marks);
 	dispatcher_view(daemon->dispatcher, &view);
 	if (view.role != ROLE_LEADER)
@@ -237,11 +247,11 @@ on_reload_signal(void *context)
 {
 	struct daemon *daemon = context;
 
-	log_info("dispatcher: reads its configuration again");
+	log_info("dispatcher: reloading the configuration");
 	daemon_options_reload(&command);
 	if (daemon_keys_read("dispatcher"))
-		present_keys(daemon);
-	http_process_send_snapshot(daemon->feed); /* the HTTP process hears of it with a snapshot */
+		apply_keys(daemon);
+	http_process_send_snapshot(daemon->http_process); /* the snapshot carries the new log settings */
 }
 
 /* ---- the HTTP process ---- */
@@ -258,11 +268,11 @@ static void
 on_child(void *context)
 {
 	struct daemon *daemon = context;
-	pid_t pid = http_process_pid(daemon->feed);
+	pid_t pid = http_process_pid(daemon->http_process);
 	int status;
 
 	if (pid > 0 && waitpid(pid, &status, WNOHANG) == pid)
-		http_process_ended(daemon->feed, status);
+		http_process_ended(daemon->http_process, status);
 }
 
 static void
@@ -274,21 +284,21 @@ collect_metrics(void *context, struct snapshot *snapshot)
 	report_collect(daemon->dispatcher, snapshot);
 }
 
-/* Returns the listening socket, or -1: it goes on without. */
+/* Returns the listening socket, or -1 if HTTP is disabled or unavailable. The dispatcher then runs without HTTP. */
 static int
 listen_http(const char *name)
 {
 	const char *why;
 	int fd;
 
-	if (strcmp(wanted.http_address, NO_HTTP) == 0)
+	if (strcmp(settings.http_address, NO_HTTP) == 0)
 		return -1;
-	for (int i = 1; (fd = listener_open(wanted.http_address, &why)) < 0 && errno == EADDRINUSE && i < LISTEN_TRIES;
-	     i++)
+	for (int i = 1;
+	     (fd = listener_open(settings.http_address, &why)) < 0 && errno == EADDRINUSE && i < LISTEN_TRIES; i++)
 		poll(NULL, 0, 10);
 	if (fd < 0)
-		log_warning("dispatcher %s: cannot serve HTTP at %s: %s; going on without", name, wanted.http_address,
-		    why);
+		log_warning("dispatcher %s: cannot serve HTTP at %s: %s; continuing without metrics and health checks",
+		    name, settings.http_address, why);
 	return fd;
 }
 
@@ -307,11 +317,11 @@ open_http_process(struct daemon *daemon, int listener)
 		return true;
 	if (spawn_init() != 0 || loop_signal(daemon->driver.base, SIGCHLD, on_child, daemon) != 0)
 		return false;
-	daemon->feed = http_process_new(daemon->driver.base, &conf);
+	daemon->http_process = http_process_new(daemon->driver.base, &conf);
 	return true;
 }
 
-/* ---- life ---- */
+/* ---- startup and shutdown ---- */
 
 static bool
 open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener)
@@ -319,7 +329,7 @@ open_all(struct daemon *daemon, const struct dispatcher_conf *conf, int listener
 	const struct driver_conf driver = {
 		.host = conf->host,
 		.boot = conf->boot,
-		.session_timeout_ms = wanted.session_timeout_ms,
+		.session_timeout_ms = settings.session_timeout_ms,
 		.context = daemon,
 		.step = step_dispatcher,
 		.carry_out = execute_effect,
@@ -340,24 +350,29 @@ static int
 dispatcher_run(struct daemon *daemon, const struct dispatcher_conf *conf, int listener)
 {
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGXFSZ, SIG_IGN); /* a file at our size limit is a full disk */
+	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
 	if (!open_all(daemon, conf, listener)) {
-		log_error("dispatcher %s: the system does not let it start", conf->name);
+		log_error("dispatcher %s: cannot start: out of system resources; check the limits on open files and "
+			  "memory",
+		    conf->name);
 		return EXIT_SYSTEM;
 	}
 	service_manager_connecting();
 	driver_step(&daemon->driver, &(struct core_event){ .kind = EV_TICK });
 	int code = driver_run(&daemon->driver);
-	http_process_free(daemon->feed);
+	http_process_free(daemon->http_process);
 	driver_close(&daemon->driver);
 	dispatcher_free(daemon->dispatcher);
 	loop_free(daemon->driver.base);
 	return code;
 }
 
-/* What there is to say instead of making a tree: who may do what in it is for a person to decide. NULL = make it. */
+/*
+ * Returns the message to log if the tree does not exist, formatted in text, or NULL if the dispatcher should create the
+ * tree. It does so only with --open and no access key, because access control is the operator's decision.
+ */
 static const char *
-report_missing_tree(char *text, size_t size)
+missing_tree_message(char *text, size_t size)
 {
 	const struct credential *credential = &daemon_options.credential;
 
@@ -367,8 +382,8 @@ report_missing_tree(char *text, size_t size)
 		snprintf(text, size, "no tree at %s yet: waiting for \"zkq admin init\"", daemon_options.root);
 	else
 		snprintf(text, size,
-		    "no tree at %s, and no key: run \"sudo zkq admin init\", or start with --open to let "
-		    "everybody on the network run commands here",
+		    "no tree at %s, and no key: run \"sudo zkq admin init\", or start with --open to let anyone on "
+		    "the network run commands here",
 		    daemon_options.root);
 	return text;
 }
@@ -378,7 +393,7 @@ dispatcher_serve(int argc, char **argv)
 {
 	struct daemon daemon = { .argc = argc, .argv = argv };
 	char host[256], name[300], boot[BOOT_ID_SIZE], http[ADDRESS_SIZE], marks[KEY_MARKS_MAX],
-	    without[1024 + ROOT_MAX];
+	    no_tree[1024 + ROOT_MAX];
 	struct process self;
 
 	self_host(host, sizeof host);
@@ -387,19 +402,19 @@ dispatcher_serve(int argc, char **argv)
 	acl_key_marks(daemon_options.credential.keys, marks, sizeof marks);
 	struct dispatcher_conf conf = {
 		.keys = marks,
-		.name = wanted.name ? wanted.name : name,
+		.name = settings.name ? settings.name : name,
 		.host = host,
 		.pid = getpid(),
 		.boot = known ? boot : NULL,
 		.start = known ? self.start : 0,
 		.former = parent_candidate(),
 		.seed = random_number(),
-		.max_rate = wanted.max_rate,
-		.tree_bytes = (int64_t)wanted.tree_memory,
-		.no_tree = report_missing_tree(without, sizeof without),
+		.max_rate = settings.max_rate,
+		.tree_bytes = (int64_t)settings.tree_memory,
+		.no_tree = missing_tree_message(no_tree, sizeof no_tree),
 		.waits_for_tree = daemon_options.credential.count > 0,
 	};
-	daemon.makes_tree = !conf.no_tree;
+	daemon.creates_tree = !conf.no_tree;
 	parent_notify();
 	int listener = listen_http(conf.name);
 	if (listener >= 0 && listener_address(listener, host, http)) {
@@ -419,7 +434,7 @@ dispatcher_start(int argc, char **argv)
 		argv[1] = argv[0];
 		argv++;
 		argc--;
-		command.without_files = true; /* what they say has come as options, see daemon/helper.c */
+		command.without_files = true; /* settings from files arrive as options; see daemon/helper.c */
 		self_set_name("zkq-http");
 	} else if ((code = parent_run()) >= 0) {
 		return code;
@@ -441,6 +456,6 @@ dispatcher_start(int argc, char **argv)
 int
 main(int argc, char **argv)
 {
-	output_open(); /* else a socket could become what the log is written to */
+	output_open(); /* otherwise a socket could take the place of a closed stderr and receive the log */
 	return output_close(command.program, dispatcher_start(argc, argv), EXIT_IO);
 }

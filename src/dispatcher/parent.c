@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * parent.c: the parent process, which restarts a killed dispatcher; see parent.h.
+ */
 #include "config.h"
 
 #include "dispatcher/parent.h"
@@ -20,23 +23,30 @@
 #include "io/clock.h"
 
 #define CANDIDATE_SIZE 64
-#define APART_MS 1000 /* from one start to the next: one that is killed by what it reads would do nothing else */
+#define RESTART_INTERVAL_MS 1000 /* minimum time between starts, to avoid a tight crash loop */
 
-static char *candidate; /* in memory that parent and dispatchers share */
-static int killed_by;   /* the signal that has ended the dispatcher before; 0 = there was none */
+static char *candidate; /* name of the candidate znode, in memory shared with the dispatchers */
+static int killed_by;   /* signal that killed the previous dispatcher; 0 = none */
 
-/* Waits for a signal, or until then while there is no dispatcher. Returns the signal, or 0. */
+/*
+ * Waits for one of the signals in wanted. If no dispatcher is running, waits only until until_ms. Returns the signal
+ * number, or 0 if none arrived.
+ */
 static int
 next_signal(const sigset_t *wanted, bool running, int64_t until_ms)
 {
 	int64_t left_ms = until_ms - clock_boot_ms();
 	const struct timespec left = { left_ms / 1000, left_ms % 1000 * 1000000 };
-	int number = running ? sigwaitinfo(wanted, NULL) : left_ms > 0 ? sigtimedwait(wanted, NULL, &left) : 0;
+	int number = 0;
 
+	if (running)
+		number = sigwaitinfo(wanted, NULL);
+	else if (left_ms > 0)
+		number = sigtimedwait(wanted, NULL, &left);
 	return number > 0 ? number : 0;
 }
 
-/* Returns its process id, 0 when the system refuses, or -1 in the new process. */
+/* Forks a dispatcher. Returns its pid in the parent, 0 if fork() fails, and -1 in the child. */
 static pid_t
 start_dispatcher(const sigset_t *mask)
 {
@@ -44,18 +54,18 @@ start_dispatcher(const sigset_t *mask)
 	pid_t child = fork();
 
 	if (child < 0)
-		log_error("dispatcher: cannot be started: %s", strerror(errno));
+		log_error("dispatcher: cannot fork: %s", strerror(errno));
 	if (child != 0)
 		return child < 0 ? 0 : child;
-	/* Should its parent be killed it leaves in good order, so that another one leads at once. */
+	/* If the parent is killed, shut down cleanly so that another dispatcher can take over immediately. */
 	prctl(PR_SET_PDEATHSIG, SIGTERM, 0, 0, 0);
 	if (getppid() != parent)
-		_exit(EXIT_OK); /* killed before the kernel knew */
+		_exit(EXIT_OK); /* the parent died before prctl() took effect */
 	sigprocmask(SIG_SETMASK, mask, NULL);
 	return -1;
 }
 
-/* Ends as the dispatcher did: by that signal. */
+/* Terminates the parent with the signal that killed the dispatcher. */
 static int
 exit_by_signal(int number, const sigset_t *mask)
 {
@@ -68,7 +78,7 @@ exit_by_signal(int number, const sigset_t *mask)
 int
 parent_run(void)
 {
-	static const int passed_on[] = { SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGABRT };
+	static const int forwarded[] = { SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGABRT };
 	int64_t start_ms = 0;
 	bool stopping = false;
 	sigset_t wanted, mask;
@@ -78,18 +88,18 @@ parent_run(void)
 	notify_export();
 	candidate = mmap(NULL, CANDIDATE_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (candidate == MAP_FAILED) {
-		log_error("dispatcher: the system does not let it start: %s", strerror(errno));
+		log_error("dispatcher: cannot allocate shared memory: %s", strerror(errno));
 		return EXIT_SYSTEM;
 	}
-	signal(SIGCHLD, SIG_DFL); /* who started us may have ignored it: then nobody could wait for a child */
+	signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would make waitpid() fail */
 	sigemptyset(&wanted);
 	sigaddset(&wanted, SIGCHLD);
-	for (size_t i = 0; i < sizeof passed_on / sizeof *passed_on; i++)
-		sigaddset(&wanted, passed_on[i]);
+	for (size_t i = 0; i < sizeof forwarded / sizeof *forwarded; i++)
+		sigaddset(&wanted, forwarded[i]);
 	sigprocmask(SIG_BLOCK, &wanted, &mask);
 	for (;;) {
 		if (!child && clock_boot_ms() >= start_ms) {
-			start_ms = clock_boot_ms() + APART_MS;
+			start_ms = clock_boot_ms() + RESTART_INTERVAL_MS;
 			child = start_dispatcher(&mask);
 			if (child < 0)
 				return -1;
@@ -105,7 +115,7 @@ parent_run(void)
 		} else if (number && number != SIGCHLD) {
 			stopping |= number != SIGHUP;
 			if (child && kill(child, number) == 0 && stopping)
-				kill(child, SIGCONT); /* one that somebody has stopped would never hear of it */
+				kill(child, SIGCONT); /* a stopped process would never handle the signal */
 			else if (!child && stopping)
 				return EXIT_OK;
 		}
@@ -121,7 +131,7 @@ parent_candidate(void)
 void
 parent_keep(const char *name)
 {
-	/* Killed in the middle of this, it leaves the name of no znode, which does no harm. */
+	/* A kill during this write leaves a name that matches no znode, which is harmless. */
 	snprintf(candidate, CANDIDATE_SIZE, "%s", name);
 }
 
@@ -129,5 +139,5 @@ void
 parent_notify(void)
 {
 	if (killed_by)
-		log_warning("dispatcher: was killed by signal %d, and is started again", killed_by);
+		log_warning("dispatcher: restarted after being killed by signal %d", killed_by);
 }

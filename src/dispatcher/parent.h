@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * parent.h: the parent process of zkq-dispatcher, which starts the dispatcher again at once when it is killed. Nobody
- * has to wait until the session of the dead one times out: it was waited for, so it is dead for certain, and the next
- * one removes its candidate.
+ * parent.h: the parent process of zkq-dispatcher, which immediately restarts a dispatcher that was killed. The parent
+ * has reaped the old process, so it is certainly dead. Its successor can therefore delete its candidate znode instead
+ * of waiting for its session to expire.
  */
 #pragma once
 
 /*
- * Splits the process in two. Returns -1 in each dispatcher that it starts. In the parent it returns when a dispatcher
- * has ended by itself, with its exit code; it does not return when that was killed by a signal meant for both. Call it
- * before anything else is begun: each dispatcher begins with the memory that the process has now.
+ * Forks the dispatcher and supervises it. Returns -1 in each dispatcher process. In the parent, returns the exit code
+ * when a dispatcher exits; if the dispatcher is killed by a signal during shutdown, the parent dies by the same signal.
+ * Call this before any other initialization, because each dispatcher starts with a copy of the current memory.
  */
 int parent_run(void);
 
 /*
- * For a dispatcher: the candidate of the one that was killed, which the next stand removes. NULL = there is none. Lives
- * until parent_keep().
+ * In a dispatcher, returns the name of the killed predecessor's candidate znode, to be deleted when joining the
+ * election, or NULL if there is none. The string is valid until parent_keep() is called.
  */
 const char *parent_candidate(void);
-/* For a dispatcher: the name of its candidate, kept for the one after it. */
+/* In a dispatcher, saves the name of its candidate znode for its successor. */
 void parent_keep(const char *candidate);
-/* Logs how the one before it was killed, if it was. */
+/* Logs the signal that killed the previous dispatcher, if any. */
 void parent_notify(void);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * report.c: converts the dispatcher's state to readiness checks and metrics; see report.h.
+ */
 #include "config.h"
 
 #include "dispatcher/report.h"
@@ -10,13 +13,13 @@
 #include "daemon/snapshot.h"
 #include "io/clock.h"
 
-/* The queues as they are shown: those beyond METRICS_QUEUES_MAX as one. */
+/* The queues to export. All queues beyond METRICS_QUEUES_MAX are summed in the last entry. */
 struct queues {
 	struct queue_view list[METRICS_QUEUES_MAX + 1];
 	int count;
 };
 
-/* What is counted of each queue, and how it is shown. */
+/* Maps each counter of struct queue_view to its metric and the value of its second label. */
 static const struct count {
 	size_t offset;
 	enum metric metric;
@@ -78,7 +81,7 @@ add_queue(void *context, const struct queue_view *view)
 		*count_of(other, i) += *count_of(view, i);
 }
 
-/* One metric after the other: all values of one must stand together. */
+/* Iterates by metric and then by queue, because all samples of a metric must be consecutive. */
 static void
 collect_queues(const struct queues *queues, struct metrics *metrics)
 {
@@ -112,7 +115,7 @@ add_schedule(void *context, const struct schedule_view *view)
 static void
 collect_leader(const struct dispatcher *dispatcher, const struct dispatcher_view *view, struct metrics *metrics)
 {
-	static struct queues queues; /* large */
+	static struct queues queues; /* too large for the stack */
 
 	metrics_value(metrics, METRIC_EPOCH, (double)view->epoch);
 	queues.count = 0;
@@ -142,7 +145,7 @@ report_collect(const struct dispatcher *dispatcher, struct snapshot *snapshot)
 	dispatcher_view(dispatcher, &view);
 	bool leads = view.role == ROLE_LEADER || view.role == ROLE_TAKING_OVER;
 	snapshot_check(snapshot, "role", view.role == ROLE_LEADER || view.role == ROLE_CANDIDATE,
-	    leads ? "takes over" : "has not stood for election yet");
+	    leads ? "is taking over as leader" : "has not joined the election yet");
 	metrics_value(metrics, METRIC_IS_LEADER, leads);
 	metrics_value(metrics, METRIC_HAS_LEADER, view.has_leader);
 	metrics_add(metrics, METRIC_ELECTIONS, (double)view.elections_won_total, "won", NULL);

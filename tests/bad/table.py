@@ -553,15 +553,15 @@ Command("admin: without a word", ["$ZKQ", "admin"], 64, "no command 'admin'; the
 Command("admin: an unknown word", ["$ZKQ", "admin", "bogus"], 64, "no command 'admin bogus'; the subcommands are init, ")
 for word in ("import", "export", "fsck"):
     Command("admin %s: an operand" % word, ["$ZKQ", "admin", word, "x"], 64, "'x': this command takes no arguments")
-Command("audit: no folder", ["$ZKQ", "audit"], 64, "the folder of a server's transaction log is missing")
+Command("audit: no folder", ["$ZKQ", "audit"], 64, "missing LOGDIR")
 Command("audit: a folder that is none", ["$ZKQ", "audit", "/dev/null"], 66, "/dev/null: Not a directory")
 Command("audit: a folder without a log", "exec $ZKQ audit $DIR", 66, "no files log.<zxid>", files={"x": ""})
 Command("audit: a log of zeros", "exec $ZKQ audit -q $DIR", 75, None, out="^unknown: nothing was changed below the root", files={"log.1": b"\0" * 70000})
 Command("audit: a log that is a text", "exec $ZKQ audit -q $DIR", 75, None, out="^unknown: ", files={"log.1": "no log at all, but long enough\n"})
 Command("audit: a log that is a directory", "mkdir $DIR/log.1; exec $ZKQ audit -q $DIR", 75, None, out="^unknown: ")
-Command("audit: a record of 2 GB", "exec $ZKQ audit $DIR", 75, None, out="a record of an impossible size",
+Command("audit: a record of 2 GB", "exec $ZKQ audit $DIR", 75, None, out="invalid record size",
         files={"log.1": b"ZKLG\0\0\0\2" + bytes(16) + b"\x7f\xff\xff\xff" + bytes(1000)})
-Command("audit: a record of garbage", "exec $ZKQ audit $DIR", 75, None, out="a wrong checksum",
+Command("audit: a record of garbage", "exec $ZKQ audit $DIR", 75, None, out="checksum mismatch",
         files={"log.1": b"ZKLG\0\0\0\2" + bytes(16) + b"\0\0\0\x20" + b"x" * 32 + b"B"})
 Command("audit: a name that is no zxid", "exec $ZKQ audit $DIR", 66, "no files log.<zxid>", files={"log.1g": "", "log.": "", "log.-1": ""})
 Command("audit: since when", "exec $ZKQ audit --since=31.12. $DIR", 64, "option '--since': '31.12.': must be a zxid .*, a time .*")
@@ -638,8 +638,8 @@ NotApplicable("a configuration file of another owner", "whoever starts a program
 
 section("environment: daemons that cannot start")
 for program, call in (("worker", "$WORKER --name=w --state-dir=$DIR/s"), ("dispatcher", "$DISPATCHER")):
-    Command("%s: 4 files may be open" % program, "ulimit -n 4; exec " + call, 71, "only 4 files may be open, but 64 are needed: raise ulimit -n")
-    Command("%s: 60 files may be open" % program, "ulimit -n 60; exec " + call, 71, "only 60 files may be open")
+    Command("%s: 4 files may be open" % program, "ulimit -n 4; exec " + call, 71, "the open file limit is 4, but at least 64 is needed: raise ulimit -n")
+    Command("%s: 60 files may be open" % program, "ulimit -n 60; exec " + call, 71, "the open file limit is 60,")
     Command("%s: an operand" % program, "exec %s x" % call, 64, "x: this program takes no arguments; try")
     Command("%s: a key file that is missing" % program, "exec %s --auth-file=/nonexistent" % call, 78, "cannot open /nonexistent")
     Command("%s: a key file that others can read" % program, "chmod 644 $DIR/c; exec %s --auth-file=$DIR/c" % call, 78, "everybody can read this key",
@@ -683,7 +683,7 @@ for name in ("", "a.b", "x" * 65, "a/b", "\x1b[2J", "\u00e9"):
     Command("worker name %r" % name[:8], ["$WORKER", "--name=" + name], 64, "a worker name is at most 64 letters")
 for name in ("", "x" * 129, "\x1b[2J", "\u202e", b"\xff"):
     Command("dispatcher name %r" % (name[:8],), ["$DISPATCHER", b"--name=" + (name if isinstance(name, bytes) else name.encode())], 64,
-            "a name is 1 to 128 bytes of UTF-8 without control characters")
+            "must be 1 to 128 bytes of UTF-8 without control characters")
 for option, why in (("--slots=0", "a number from 1 to 4096"), ("--slots=4097", "a number from 1 to 4096"), ("--queues=a,,b", "a queue name is"),
                     ("--queues=", "a queue name is"), ("--queues=a,a", "a queue is there twice"), ("--lost-after=1ms", "too short to renew a lease in"),
                     ("--lost-after=25h", "a time from"), ("--session-timeout=1ms", "a time from 500ms"), ("--state-dir=", "the path of a directory"),

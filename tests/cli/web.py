@@ -309,7 +309,7 @@ def full_waiting_list(server):
     released.set()
     code, _, body = read_answer(peers[-1])
     # On a loaded machine the snapshot may have been withheld for more than SILENT_S.
-    if code != 200 and b"has not answered" not in body:
+    if code != 200 and b"has not responded" not in body:
         yield "the newest request got %d %r" % (code, body)
     for peer in peers:
         peer.close()

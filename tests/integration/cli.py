@@ -1657,9 +1657,9 @@ default  key admin   u\\x1b[2J\\xe2\\x80\\xae  w1
 
 def benching():
     """The measurement itself is replaced by fixed figures; doctor.py runs a real one."""
-    words = ["one write at a time: 0.8 ms, 99 of 100 within 2.5 ms\n",
-             "many at once: 12000 creates/s, 150000 operations/s in large transactions\n",
-             "that is enough for 24390 tasks/s submitted in batches, 4444 tasks/s one by one\n"]
+    words = ["sequential writes: median 0.8 ms, 99th percentile 2.5 ms\n",
+             "concurrent writes: 12000 creates/s, 150000 operations/s in large transactions\n",
+             "estimated capacity: 24390 tasks/s submitted in batches, 4444 tasks/s one by one\n"]
     expect("bench", run(["bench"], "figures=1"), 0, out_has=words, err="")
     for redirect in ("> /dev/full", ">&-"):
         expect("bench " + redirect, run(["bench"], "figures=1", redirect=redirect), 74,
@@ -1668,11 +1668,11 @@ def benching():
     expect("bench: another one", run(["bench"], more={"/zkq-bench": b"", "/zkq-bench/lock": b""}), 75,
            err_has="another zkq bench is running")
     expect("bench: nothing above", run(["bench", "--root=/a/b"]), 78,
-           err_has="cannot make /a/b-bench: there is no znode above it")
+           err_has="cannot create /a/b-bench: its parent znode does not exist")
     expect("bench: not allowed", run(["bench"], "cluster.bench=ENOAUTH"), 77)
     for signal in (1, 2, 15):
         expect("bench: signal %d" % signal, run(["bench", "--force"], "cluster.bench.signal=%d" % signal), 128 + signal,
-               out="", err="zkq-bench: stopped; what it wrote is deleted\n")
+               out="", err="zkq-bench: interrupted; the test znodes were deleted\n")
     done = json.loads(run(["bench", "--json"], "figures=1").stdout)
     if done["write_ms"] != 0.75 or done["creates_per_second"] != 12000:
         failures.append("bench --json: %r" % done)

@@ -212,7 +212,7 @@ class Doctor(unittest.TestCase):
                 process.send_signal(signal.SIGINT)
                 process.send_signal(signal.SIGCONT)
                 self.assertEqual(second.returncode, 75)
-                self.assertEqual(process.communicate(timeout=60), ("", "zkq-bench: stopped; what it wrote is deleted\n"))
+                self.assertEqual(process.communicate(timeout=60), ("", "zkq-bench: interrupted; the test znodes were deleted\n"))
                 self.assertEqual(process.returncode, 130)
             self.assertEqual(set(tree(cluster)), before)
             with begin() as process:

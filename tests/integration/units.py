@@ -200,11 +200,11 @@ class Units(unittest.TestCase):
             parent = machine.pid("zkq-dispatcher")
             wait_until(lambda: "default" in machine.run("zkq queue list", check=False), 20, "there is a queue")
             machine.run("kill -9 $(cat /proc/%s/task/%s/children)" % (parent, parent))
-            wait_until(lambda: "started again" in machine.run("journalctl -u zkq-dispatcher"), 20, "there is another one")
+            wait_until(lambda: "restarted after being killed" in machine.run("journalctl -u zkq-dispatcher"), 20, "there is another one")
             wait_until(lambda: machine.run("zkq ping", check=False), 20, "it leads")
             self.assertIn("connected to ZooKeeper", machine.run("systemctl show -P StatusText zkq-dispatcher"))
             machine.run("systemctl reload zkq-dispatcher")
-            wait_until(lambda: "reads its configuration again" in machine.run("journalctl -u zkq-dispatcher"), 20, "it is reloaded")
+            wait_until(lambda: "reloading the configuration" in machine.run("journalctl -u zkq-dispatcher"), 20, "it is reloaded")
             machine.run("sleep 5")      # more than twice the time of the watchdog
             self.assertEqual(machine.pid("zkq-dispatcher"), parent)
             machine.run("systemctl stop zkq-dispatcher")

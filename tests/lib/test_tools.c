@@ -76,7 +76,7 @@ START_TEST(bench_disturbs_nobody)
 	world = write_often;
 	ck_assert_int_eq(invoke("cluster.bench", "{}"), ZKQ_EBUSY);
 	ck_assert_str_eq(error_member("code"), "Contested");
-	ck_assert_int_eq(sscanf(error_member("message"), "others write %d", &others), 1);
+	ck_assert_int_eq(sscanf(error_member("message"), "the ensemble is busy: other clients write %d", &others), 1);
 	ck_assert(others > 40 && others < 60);
 	ck_assert_ptr_null(find_znode("/zkq-bench"));
 	/* The znode of another application stays. */
@@ -148,7 +148,7 @@ START_TEST(invalid_workloads)
 	} cases[] = {
 		{ "{\"slots\":1}\n{\"name\":\"a\"}", "", "workers:2: slots: missing" },
 		{ "{\"slots\":1,\"speed\":\"fast\"}", "", "workers:1: speed: must be a number" },
-		{ "{\"slots\":1,\"speed\":0}", "", "workers:1: speed: must be above 0" },
+		{ "{\"slots\":1,\"speed\":0}", "", "workers:1: speed: must be at least 0.001" },
 		{ "{\"slots\":1}", "{\"run\":1}\n{}", "tasks:2: run: " },
 		{ "{\"slots\":1}", "run 1", "tasks:1: not JSON: " },
 		{ "{\"slots\":1}", "{\"run\":1,\"cpus\":0}", "tasks:1: cpus: must be a number" },

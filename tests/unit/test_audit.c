@@ -362,7 +362,7 @@ static struct server
 run_story(const char *name, const char *id)
 {
 	struct timeline story = { .wanted = id };
-	struct server server = run_script(name, (struct audit_options){ .root = "/zkq", .story = &story });
+	struct server server = run_script(name, (struct audit_options){ .root = "/zkq", .timeline = &story });
 	size_t len = 0;
 
 	for (int i = 0; i < story.count && len < sizeof story_text; i++)
@@ -377,8 +377,8 @@ START_TEST(test_attempts)
 	static const char *const lines[] = {
 		"attempt 1 failed, exit 3, waits 1s\n",
 		"attempt 2 asked to be run later, exit 75, waits 500ms\n",
-		"attempt 3 was ended at its time limit, signal TERM\n",
-		"attempt 4 was stopped and given back: draining, signal TERM\n",
+		"attempt 3 reached its time limit, signal TERM\n",
+		"attempt 4 was stopped and returned: draining, signal TERM\n",
 		"its claim by worker w1 was deleted by hand\n",
 		"dead letter: retries used up, exit 3\n",
 	};
@@ -512,7 +512,7 @@ START_TEST(test_empty_time)
 	struct server run = run_script("good/retry", (struct audit_options){ .root = "/zkq", .since_zxid = INT64_MAX });
 
 	ck_assert_str_eq(audit_verdict_word(audit_verdict(run.audit)), "unknown");
-	ck_assert_str_eq(audit_why_unknown(run.audit), "the log has no transaction of the time that was asked for");
+	ck_assert_str_eq(audit_why_unknown(run.audit), "the log has no transactions in the requested period");
 	server_free(&run);
 }
 END_TEST

@@ -222,14 +222,14 @@ START_TEST(test_damaged)
 	struct told told = read_all();
 	ck_assert_int_eq(told.txns, 30);
 	ck_assert_int_eq(told.damaged, 1);
-	ck_assert_str_eq(told.why, "a wrong checksum");
+	ck_assert_str_eq(told.why, "checksum mismatch");
 	struct server run = audited();
 	ck_assert_str_eq(audit_verdict_word(audit_verdict(run.audit)), "unknown");
 	ck_assert(run.damage);
 	server_free(&run);
 	good[record_at(10) + 8] = 0x7f;
 	put("log.1", good, good_len);
-	ck_assert_str_eq(read_all().why, "a record of an impossible size");
+	ck_assert_str_eq(read_all().why, "invalid record size");
 }
 END_TEST
 
@@ -251,7 +251,7 @@ START_TEST(test_no_log)
 	ck_assert_int_eq(number, 2);
 	free(why);
 	put("log.1", "something else, and long enough", 30);
-	ck_assert_str_eq(read_all().why, "no transaction log of version 2");
+	ck_assert_str_eq(read_all().why, "not a transaction log of version 2");
 }
 END_TEST
 
@@ -313,7 +313,7 @@ START_TEST(test_repeated)
 	put("log.1", other, len);
 	told = read_all();
 	ck_assert_int_eq(told.damaged, 1);
-	ck_assert_str_eq(told.why, "a zxid that is not above the one before it");
+	ck_assert_str_eq(told.why, "zxid does not increase");
 	free(other);
 }
 END_TEST
@@ -356,7 +356,7 @@ START_TEST(test_phantom)
 	put("log.1", good, good_len);
 	struct server run = audited();
 	ck_assert_str_eq(audit_verdict_word(audit_verdict(run.audit)), "unknown");
-	ck_assert(strstr(audit_why_unknown(run.audit), "not the one that the server had"));
+	ck_assert(strstr(audit_why_unknown(run.audit), "does not match the server's digest"));
 	server_free(&run);
 }
 END_TEST

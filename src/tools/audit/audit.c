@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * audit.c: passes each transaction to the rules, and detects gaps in the log; see audit.h.
+ */
 #include "tools/audit/audit.h"
 
 #include <stdio.h>
@@ -25,11 +28,11 @@
 #include "tools/audit/tree.h"
 #include "tools/audit/worker.h"
 
-#define LONG_FOLDER 4096 /* children of a folder: zkq never comes near it */
-#define MISSING "what follows the end of an epoch does not fit what was before: transactions are missing"
+#define CHILDREN_MAX 4096 /* limit on the children of one znode; zkq stays far below it */
+#define MISSING "transactions are missing: the log contradicts itself after a change of epoch"
 
 static void
-on_contradicted(void *context, const char *path, const char *what)
+on_contradiction(void *context, const char *path, const char *what)
 {
 	const struct step *step = context;
 
@@ -39,7 +42,7 @@ on_contradicted(void *context, const char *path, const char *what)
 		step->audit->wrong_tree = true;
 }
 
-/* Who made the transaction. */
+/* Identifies the author of the transaction. */
 static void
 find_actor(struct step *step)
 {
@@ -70,7 +73,7 @@ ephemeral_gone(void *context, const char *path)
 		job_abandon(step->audit, &node);
 }
 
-/* A session ends, and with it the candidate or the worker that it stood for. */
+/* Handles the end of a session, which removes its candidate, live- and job znodes. */
 static void
 handle_session_close(struct step *step)
 {
@@ -98,9 +101,9 @@ count_refused(struct step *step)
 		step->audit->totals.refused_worker++;
 }
 
-/* Parses the paths; false when nothing of ours is changed. */
+/* Parses the path of each change. Returns false if none is in the zkq tree. */
 static bool
-audit_parse(struct step *step)
+parse_paths(struct step *step)
 {
 	struct audit *audit = step->audit;
 	const struct txn *txn = step->txn;
@@ -136,7 +139,7 @@ root_changed(struct step *step, const struct change *change)
 		audit->lowest->fence = (uint64_t)fence;
 }
 
-/* I7: a worker tells what became of its claims. What there is to do it hears from others. */
+/* I7: a worker only records the outcome of its claims. It never creates tasks or requests. */
 static void
 check_author(const struct step *step, const struct change *change, const struct node *node)
 {
@@ -145,7 +148,7 @@ check_author(const struct step *step, const struct change *change, const struct 
 	if (change->kind == CHANGE_CREATE && step->session->role == ROLE_WORKER &&
 	    (kind == NODE_SEGMENT || kind == NODE_TASK || kind == NODE_BATCH || kind == NODE_CONDITION ||
 		kind == NODE_REQUEST))
-		finding_fault(step, "I7", "%s is made by a worker", change->path);
+		finding_fault(step, "I7", "%s is created by a worker", change->path);
 }
 
 static void
@@ -223,24 +226,24 @@ audit_change(struct step *step, const struct change *change, const struct node *
 }
 
 static void
-note_long_dir(struct step *step, const struct change *change, const struct node *node)
+check_child_count(struct step *step, const struct change *change, const struct node *node)
 {
 	struct audit_totals *totals = &step->audit->totals;
 	const char *slash = strrchr(change->path, '/');
-	char folder[PATH_BUFFER];
+	char parent[PATH_BUFFER];
 
 	if (node->kind == NODE_INBOX_TASK || node->kind == NODE_KEY || node->kind == NODE_HOOK ||
 	    node->kind == NODE_JOB || node->kind == NODE_JOB_DATA || !slash || slash - change->path >= PATH_BUFFER)
 		return;
-	memcpy(folder, change->path, (size_t)(slash - change->path));
-	folder[slash - change->path] = '\0';
-	const int children = tree_children(step->audit->tree, folder);
+	memcpy(parent, change->path, (size_t)(slash - change->path));
+	parent[slash - change->path] = '\0';
+	const int children = tree_children(step->audit->tree, parent);
 	if (children <= totals->longest_folder_children)
 		return;
 	totals->longest_folder_children = children;
-	snprintf(totals->longest_folder, sizeof totals->longest_folder, "%s", folder);
-	if (children == LONG_FOLDER + 1)
-		finding_fault(step, "I20", "%s has more than %d children", folder, LONG_FOLDER);
+	snprintf(totals->longest_folder, sizeof totals->longest_folder, "%s", parent);
+	if (children == CHILDREN_MAX + 1)
+		finding_fault(step, "I20", "%s has more than %d children", parent, CHILDREN_MAX);
 }
 
 static void
@@ -249,7 +252,7 @@ process_changes(struct step *step)
 	struct audit *audit = step->audit;
 	const struct txn *txn = step->txn;
 
-	if (!audit_parse(step))
+	if (!parse_paths(step))
 		return;
 	audit->totals.ours++;
 	step->session = session_get(audit, txn->session);
@@ -265,7 +268,7 @@ process_changes(struct step *step)
 	range_check(step, txn, audit->nodes);
 }
 
-/* ---- what is missing ---- */
+/* ---- gap detection ---- */
 
 static void
 audit_begin(struct audit *audit, bool whole)
@@ -298,18 +301,18 @@ audit_can_decide(const struct audit *audit, const struct txn *txn)
 }
 
 /*
- * Whether the digest of this transaction must be checked before the rules look at it: it is the first of the log, or of
- * an epoch.
+ * Returns true if the digest of this transaction must be verified before the rules run, because it is the first usable
+ * digest of the log or of an epoch.
  */
 static bool
-is_first(const struct audit *audit, const struct txn *txn)
+needs_digest_check(const struct audit *audit, const struct txn *txn)
 {
 	return audit_can_decide(audit, txn) && (audit->tree->digests == 0 || txn->zxid >> 32 != audit->sure_epoch);
 }
 
 /*
- * Zxids do not tell whether something is missing before the log, or at the end of the last epoch. The digest does. So
- * the tree is brought up to date first, and judged only if it is right.
+ * Zxids cannot show whether transactions are missing before the log or at the end of the previous epoch, but the digest
+ * can. Therefore apply the transaction to the tree first, and discard the earlier state if the digest differs.
  */
 static void
 begin_epoch(struct step *step)
@@ -319,7 +322,7 @@ begin_epoch(struct step *step)
 	const int findings = audit->finding_count;
 	const int64_t digests = audit->tree->digests;
 
-	tree_apply(audit->tree, step->txn, on_contradicted, step);
+	tree_apply(audit->tree, step->txn, on_contradiction, step);
 	audit->wrong_tree = false;
 	if (audit->tree->whole) {
 		audit->sure_zxid = audit->changed_zxid;
@@ -328,20 +331,21 @@ begin_epoch(struct step *step)
 	finding_drop(audit, findings);
 	audit->totals = totals;
 	if (digests > 0) {
-		audit_gap(audit, "the end of an epoch is missing: the tree is not the one that the server had");
+		audit_gap(audit,
+		    "the end of an epoch is missing: the replayed tree does not match the server's digest");
 	} else {
 		audit_forget(audit);
 		audit_begin(audit, false);
 	}
 	audit->totals.known_from_zxid = step->txn->zxid;
 	audit->totals.known_from_ms = step->txn->wall_ms;
-	tree_apply(audit->tree, step->txn, on_contradicted, step);
+	tree_apply(audit->tree, step->txn, on_contradiction, step);
 }
 
 /*
- * Zxids begin anew with each epoch, so they do not tell whether the end of the last one is missing. If nothing else
- * tells, this is remembered as a doubt: what does not fit from then on is no fault, but shows that something is
- * missing.
+ * The zxid counter restarts with each epoch, so it cannot show whether the end of the previous epoch is missing.
+ * Without other evidence, mark the log as suspect: a later contradiction then counts as proof of a gap, not as a
+ * violation.
  */
 static void
 note_possible_gap(struct audit *audit, const struct txn *txn)
@@ -354,8 +358,8 @@ note_possible_gap(struct audit *audit, const struct txn *txn)
 }
 
 /*
- * The digest does not fit. If none did before, the tree was simply not empty when the log began. Otherwise transactions
- * are missing, or were never committed.
+ * Handles a digest mismatch. If no digest has matched yet, the tree was simply not empty when the log began. Otherwise,
+ * transactions are missing or were never committed.
  */
 static void
 handle_digest_mismatch(struct audit *audit)
@@ -366,10 +370,11 @@ handle_digest_mismatch(struct audit *audit)
 	}
 	audit->wrong_tree = false;
 	audit_gap(audit,
-	    "the tree is not the one that the server had: transactions are missing, or were never committed");
+	    "the replayed tree does not match the server's digest: transactions are missing, or were never "
+	    "committed");
 }
 
-/* ---- a transaction ---- */
+/* ---- transaction processing ---- */
 
 void
 audit_process(struct audit *audit, const struct txn *txn)
@@ -394,7 +399,7 @@ audit_process(struct audit *audit, const struct txn *txn)
 		count_refused(&step);
 		return;
 	}
-	const bool first = is_first(audit, txn);
+	const bool first = needs_digest_check(audit, txn);
 	if (first)
 		begin_epoch(&step);
 	if (audit_can_decide(audit, txn))
@@ -412,14 +417,14 @@ audit_process(struct audit *audit, const struct txn *txn)
 		process_changes(&step);
 	bool whole = audit->tree->whole;
 	if (!first)
-		tree_apply(audit->tree, txn, on_contradicted, &step);
+		tree_apply(audit->tree, txn, on_contradiction, &step);
 	if (whole && !audit->tree->whole) {
 		handle_digest_mismatch(audit);
 		return;
 	}
 	for (int i = 0; step.nodes && i < txn->count; i++)
 		if (txn->changes[i].kind == CHANGE_CREATE && audit->nodes[i].kind != NODE_KINDS)
-			note_long_dir(&step, &txn->changes[i], &audit->nodes[i]);
+			check_child_count(&step, &txn->changes[i], &audit->nodes[i]);
 	if (step.session) {
 		queue_check(&step);
 		job_check(&step);
@@ -427,13 +432,13 @@ audit_process(struct audit *audit, const struct txn *txn)
 		order_pause(&step);
 		task_state_forget_ended(&step);
 	}
-	if (audit->refuted) { /* all that rested on what was before is forgotten */
+	if (audit->refuted) { /* discard all state from before the gap */
 		audit->refuted = false;
 		audit_gap(audit, MISSING);
 	}
 }
 
-/* ---- beginning, end ---- */
+/* ---- setup and verdict ---- */
 
 struct audit *
 audit_new(const struct audit_options *options)
@@ -516,7 +521,7 @@ audit_verdict_word(enum verdict verdict)
 enum verdict
 audit_verdict(const struct audit *audit)
 {
-	/* A fault of a server may be the cause of all others. */
+	/* A server error takes precedence, because it may have caused all other violations. */
 	if (audit->totals.server_faults)
 		return VERDICT_SERVER;
 	if (audit->totals.faults)
@@ -532,8 +537,8 @@ audit_why_unknown(const struct audit *audit)
 	if (audit->why_unknown)
 		return audit->why_unknown;
 	if (totals->txns && !totals->within)
-		return "the log has no transaction of the time that was asked for";
+		return "the log has no transactions in the requested period";
 	if (!totals->ours)
-		return "nothing was changed below the root: is the tree below another one (--root)?";
-	return totals->accepted + totals->unborn == 0 ? "there was no task" : NULL;
+		return "nothing was changed below the root znode; check --root";
+	return totals->accepted + totals->unborn == 0 ? "the log contains no tasks" : NULL;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * audit.h: judges what the transaction log of a ZooKeeper server says about a tree of zkq. It trusts nothing that zkq's
- * programs say of themselves: who did something is the session that ZooKeeper recorded, when is the zxid.
+ * audit.h: checks the transaction log of a ZooKeeper server against the invariants of a zkq tree. The audit does not
+ * trust what zkq's programs report about themselves: the author of a change is the session that ZooKeeper recorded, and
+ * its position in time is the zxid.
  *
- * Rules have the ids that zkq-audit(1) lists: I3, I5 ... Memory that runs out ends the program.
+ * Rules are identified as in zkq-audit(1): I3, I5 and so on. Running out of memory terminates the program.
  */
 #pragma once
 
@@ -17,21 +18,24 @@ enum verdict {
 };
 const char *audit_verdict_word(enum verdict verdict);
 
-/* What options point to is borrowed until audit_free(). */
+/* Creates an audit. The options are copied, but the data that they point to is borrowed until audit_free(). */
 struct audit *audit_new(const struct audit_options *options);
 void audit_free(struct audit *audit);
-/* The next transaction of the log. */
+/* Checks the next transaction of the log and updates the audit's state. */
 void audit_process(struct audit *audit, const struct txn *txn);
 /*
- * Transactions are missing before the next one, or it is not known what they were: all that was known is forgotten, and
- * what follows is judged as a log that begins there. why: static.
+ * Reports that transactions before the next one are missing or unreadable. The audit discards its knowledge of the tree
+ * and treats the rest like a log that starts there. why must be a static string.
  */
 void audit_gap(struct audit *audit, const char *why);
-/* Whether the digest of the next transaction will tell that something is missing before it. */
+/* Returns true if the digest of txn, the next transaction, will show whether transactions are missing before it. */
 bool audit_can_decide(const struct audit *audit, const struct txn *txn);
-/* The log does not go as far as the history does: nothing is said of what it lacks. Before audit_end(). why: static. */
+/*
+ * Reports that the log ends before the ensemble's history does, which disables the end-of-log checks. Call this before
+ * audit_end(). why must be a static string.
+ */
 void audit_cut(struct audit *audit, const char *why);
-/* After the last transaction: what can be said at the end only. */
+/* Runs the end-of-log checks. Call this after the last transaction. */
 void audit_end(struct audit *audit);
 enum verdict audit_verdict(const struct audit *audit);
-const char *audit_why_unknown(const struct audit *audit); /* a phrase, or NULL */
+const char *audit_why_unknown(const struct audit *audit); /* reason for an unknown verdict, or NULL */

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * candidate.c: tracks election candidates and checks the leader's identity; see candidate.h.
+ */
 #include "tools/audit/candidate.h"
 
 #include <stdio.h>
@@ -20,7 +23,7 @@ candidate_find(const struct audit *audit, const char *path)
 	return NULL;
 }
 
-/* Finds who leads now. A candidate without a session was made by hand, and does not count. */
+/* Determines the current leader. A candidate that is not ephemeral was created manually and is ignored. */
 static void
 find_leader(struct step *step)
 {
@@ -43,8 +46,8 @@ find_leader(struct step *step)
 }
 
 /*
- * The candidate of an import is named after its session, so it is known even if the log begins in the middle of the
- * import.
+ * Returns true for the candidate of an import. Its name starts with the session id, so it is recognized even if the log
+ * begins in the middle of the import.
  */
 static bool
 is_import(const struct node *node, int64_t session)
@@ -78,11 +81,9 @@ candidate_add(struct step *step, const char *path, const struct node *node, int6
 	return candidate;
 }
 
-/*
- * An import that stopped half-way leaves queues unfinished. These are not judged: a second import will complete them.
- */
+/* An interrupted import leaves queues incomplete. Stop checking those, because a second import will complete them. */
 static void
-import_ends(struct audit *audit)
+end_import(struct audit *audit)
 {
 	audit->importing--;
 	for (struct queue *queue = audit->queues; queue; queue = queue->hh.next)
@@ -106,7 +107,7 @@ candidate_remove(struct step *step, const char *path)
 	if (candidate->owner)
 		session_get(audit, candidate->owner)->candidates--;
 	if (candidate->importing)
-		import_ends(audit);
+		end_import(audit);
 	find_leader(step);
 	free(candidate->path);
 	free(candidate);
@@ -119,7 +120,8 @@ candidate_changed(struct step *step, const struct change *change, const struct n
 		struct candidate *candidate =
 		    candidate_add(step, change->path, node, change->ephemeral ? step->txn->session : 0);
 
-		candidate->fence = (uint64_t)step->txn->zxid; /* until the root record names another one */
+		/* the default, unless the root record sets another value */
+		candidate->fence = (uint64_t)step->txn->zxid;
 		record_string(record_read(step->audit, change), candidate->importing ? "host" : "name",
 		    step->session->name, sizeof step->session->name);
 	} else if (change->kind == CHANGE_DELETE) {
@@ -141,8 +143,9 @@ candidate_acts(struct step *step, const char *path, const struct node *node)
 	if (!candidate || candidate->owner != step->txn->session) {
 		finding_fault(step, "I6", "%s is checked by a session that does not own it", path);
 	} else if (candidate != audit->lowest && !candidate->importing) {
-		finding_fault(step, "I6", "%s is checked by who acts as the leader, but %s is the lowest candidate",
-		    path, audit->lowest->path);
+		finding_fault(step, "I6",
+		    "%s is checked by a session acting as the leader, but %s is the lowest candidate", path,
+		    audit->lowest->path);
 	} else {
 		step->good = true;
 	}

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * claim.c: checks the creation and deletion of claims, and retry records; see claim.h.
+ */
 #include "tools/audit/claim.h"
 
 #include <stdio.h>
@@ -28,9 +31,9 @@ fence_order(struct fence a, struct fence b)
 	return a.counter < b.counter ? -1 : a.counter > b.counter;
 }
 
-/* Whether the transaction has such a change in this worker's folder. */
+/* Returns true if the transaction has a matching change for the same worker incarnation as the node "of". */
 static bool
-in_dir(const struct step *step, enum change_kind change_kind, enum node_kind kind, const struct node *of)
+has_worker_change(const struct step *step, enum change_kind change_kind, enum node_kind kind, const struct node *of)
 {
 	for (int i = 0; i < step->txn->count; i++)
 		if (step->txn->changes[i].kind == change_kind && step->nodes[i].kind == kind &&
@@ -39,7 +42,7 @@ in_dir(const struct step *step, enum change_kind change_kind, enum node_kind kin
 	return false;
 }
 
-/* A claim of an unknown task: the task was there before the log began, unless the log began with an empty tree. */
+/* Handles a claim for an unknown task. Unless the log began with an empty tree, assume that the task predates it. */
 static void
 assume_existing(struct audit *audit, struct task *task, const struct node *node)
 {
@@ -53,7 +56,7 @@ assume_existing(struct audit *audit, struct task *task, const struct node *node)
 	audit->totals.unborn++;
 }
 
-/* ---- assigned ---- */
+/* ---- claim creation ---- */
 
 static void
 check_delay(struct step *step, const struct task *task)
@@ -66,23 +69,25 @@ check_delay(struct step *step, const struct task *task)
 		    (double)left_ms / 1000);
 }
 
-/* Fences must grow: for each task, for each worker, and from leader to leader. */
+/* I10: fencing tokens must increase for each task, for each worker, and from one leader to the next. */
 static void
 check_fence(struct step *step, const struct task *task, struct worker *worker, struct fence fence)
 {
 	struct audit *audit = step->audit;
-	const struct fence last = task->claims_ever && fence_order(fence, task->last_fence) <= 0 ? task->last_fence
-	    : fence_order(fence, worker->last_fence) <= 0                                        ? worker->last_fence
-							  : (struct fence){ .leader = audit->last_leader };
+	struct fence last = { .leader = audit->last_leader };
 	char text[33], before[33];
 
+	if (task->claims_ever && fence_order(fence, task->last_fence) <= 0)
+		last = task->last_fence;
+	else if (fence_order(fence, worker->last_fence) <= 0)
+		last = worker->last_fence;
 	fence_write(fence, text);
 	fence_write(last, before);
 	if (fence_order(fence, last) <= 0)
-		finding_fault(step, "I10", "task %s gets fence %s, which is not above %s", audit_task_words(task), text,
-		    before);
+		finding_fault(step, "I10", "task %s gets fencing token %s, which is not greater than %s",
+		    audit_task_words(task), text, before);
 	if (step->good && audit->lowest && audit->lowest->fence && fence.leader != audit->lowest->fence)
-		finding_fault(step, "I10", "fence %s of task %s is not of the leader that assigns it", text,
+		finding_fault(step, "I10", "fencing token %s of task %s does not belong to the assigning leader", text,
 		    audit_task_words(task));
 	worker->last_fence = fence;
 	if (fence.leader > audit->last_leader)
@@ -94,17 +99,17 @@ check_assigned(struct step *step, const struct change *change, const struct node
     struct worker *worker)
 {
 	if (step->actor != ACTOR_LEADER) {
-		session_by_hand(step, &task->by_hand, "I6", change->path, "made");
+		session_by_hand(step, &task->by_hand, "I6", change->path, "created");
 		return;
 	}
-	if (!in_dir(step, CHANGE_CHECK, NODE_LIVE, node))
-		finding_fault(step, "I4", "task %s is assigned to %s without a check of the worker's life",
+	if (!has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
+		finding_fault(step, "I4", "task %s is assigned to %s without a check of the worker's live- znode",
 		    audit_task_words(task), worker->key);
 	if (node->n <= worker->highest_n)
 		finding_fault(step, "I4", "claim number %llu is used again in %s", (unsigned long long)node->n,
 		    worker->key);
 	if (task->runs_known && node->run != task->runs + 1 && !task->by_hand)
-		finding_fault(step, "I4", "task %s is assigned as attempt %u after %u recorded ones",
+		finding_fault(step, "I4", "task %s is assigned as attempt %u after %u recorded attempts",
 		    audit_task_words(task), node->run, task->runs);
 	condition_check_claim(step, task, node);
 	job_check_claim(step, task, node);
@@ -163,7 +168,7 @@ claim_assigned(struct step *step, const struct change *change, const struct node
 	    worker->key + strlen(worker->name) + 1, node->run);
 }
 
-/* ---- taken away ---- */
+/* ---- claim deletion ---- */
 
 static bool
 ends_here(const struct step *step, const struct node *node)
@@ -172,16 +177,16 @@ ends_here(const struct step *step, const struct node *node)
 	    step_find_same(step, CHANGE_CREATE, NODE_DEAD, node);
 }
 
-/* The retry record that is written together with the end of the claim; NULL = none. */
+/* Returns the task's retry record if this transaction writes it, or NULL. */
 static const struct node *
-run_recorded(const struct step *step, const struct node *node)
+find_retry_record(const struct step *step, const struct node *node)
 {
 	const struct node *made = step_find_same(step, CHANGE_CREATE, NODE_RETRY, node);
 
 	return made ? made : step_find_same(step, CHANGE_SET, NODE_RETRY, node);
 }
 
-/* I11: a claim is taken from a lost worker only after its lease. */
+/* I11: a claim is revoked from a lost worker only after the worker's lease has expired. */
 static void
 check_revoked(struct step *step, const struct node *node, const struct task *task, const struct worker *worker)
 {
@@ -192,32 +197,33 @@ check_revoked(struct step *step, const struct node *node, const struct task *tas
 	if (!worker)
 		return;
 	if (worker->lives)
-		finding_fault(step, "I11", "task %s is taken from %s, which has a session", audit_task_words(task),
-		    worker->key);
-	else if (!in_dir(step, CHANGE_CHECK, NODE_FOLDER, node))
-		finding_fault(step, "I11", "task %s is taken from %s without a check of its report",
+		finding_fault(step, "I11", "task %s is revoked from %s, which still has a session",
+		    audit_task_words(task), worker->key);
+	else if (!has_worker_change(step, CHANGE_CHECK, NODE_FOLDER, node))
+		finding_fault(step, "I11", "task %s is revoked from %s without a check of its report",
 		    audit_task_words(task), worker->key);
 	else if (task_mode(step->audit, task) != MODE_OVERLAP && worker->lost_zxid && worker->lost_after_ms &&
 	    worker->lost_zxid >= step->audit->clock_zxid && since_ms < worker->lost_after_ms - grace_ms)
 		finding_fault(step, "I11",
-		    "task %s is taken from %s %.1f s after its session was gone: its lease is %.1f s",
+		    "task %s is revoked from %s %.1f s after its session ended, but its lease is %.1f s",
 		    audit_task_words(task), worker->key, (double)since_ms / 1000, (double)worker->lost_after_ms / 1000);
 }
 
 static bool
-taken_by_worker(const struct step *step, const struct node *node, const struct worker *worker)
+deleted_by_worker(const struct step *step, const struct node *node, const struct worker *worker)
 {
 	if (step->actor != ACTOR_WORKER && step->actor != ACTOR_LEFT)
 		return false;
 	if (step->worker && strcmp(step->worker->name, node->worker) != 0)
 		return false;
-	/* A worker may also clean up after its own earlier incarnation, which has no session any more. */
+	/* A worker may also delete the claims of its earlier incarnation, once that has no session. */
 	return step->worker == worker || !worker || !worker->lives;
 }
 
-/* Counts and tells how a claim ended, when the task did not end with it. */
+/* Counts a claim that ended without ending its task, and adds it to the timeline. */
 static void
-count_taken(struct step *step, struct task *task, const struct node *node, const struct worker *worker, bool by_leader)
+count_deleted(struct step *step, struct task *task, const struct node *node, const struct worker *worker,
+    bool by_leader)
 {
 	struct audit_totals *totals = &step->audit->totals;
 	char words[WORKER_NAME_MAX + 64];
@@ -229,45 +235,45 @@ count_taken(struct step *step, struct task *task, const struct node *node, const
 		if (worker && worker->last_owner)
 			session_get(step->audit, worker->last_owner)->lost++;
 		task->before = BEFORE_LOST;
-		snprintf(words, sizeof words, "taken from worker %s, whose session was gone", node->worker);
-		timeline_attempt(step, task, node, run_recorded(step, node), words);
+		snprintf(words, sizeof words, "revoked from worker %s, whose session had ended", node->worker);
+		timeline_attempt(step, task, node, find_retry_record(step, node), words);
 		return;
 	}
 	totals->returned++;
 	task->returned++;
 	step->session->returned++;
 	task->before = step->worker == worker ? BEFORE_RETURNED : BEFORE_LOST;
-	snprintf(words, sizeof words, "given back by worker %s%s", node->worker,
-	    step->worker == worker ? "" : "'s next life");
-	timeline_attempt(step, task, node, run_recorded(step, node), words);
+	snprintf(words, sizeof words, "returned by worker %s%s", node->worker,
+	    step->worker == worker ? "" : "'s next incarnation");
+	timeline_attempt(step, task, node, find_retry_record(step, node), words);
 }
 
-/* I9 */
+/* I9: an at-most-once task that was marked as started must not become waiting again. */
 static void
-check_once(struct step *step, const struct task *task, const struct claim *claim, const struct worker *worker,
+check_at_most_once(struct step *step, const struct task *task, const struct claim *claim, const struct worker *worker,
     bool by_leader)
 {
-	/* The worker itself may return a marked task: it knows when the process could not be started. */
+	/* The worker itself may return a marked task, because it knows when the process failed to start. */
 	if (claim->version > 0 && task_mode(step->audit, task) == MODE_AT_MOST_ONCE &&
 	    (by_leader || step->worker != worker))
-		finding_fault(step, "I9", "task %s may start once, was marked as started, and waits again",
+		finding_fault(step, "I9", "at-most-once task %s is requeued after it was marked as started",
 		    audit_task_words(task));
 }
 
 static void
-check_taken(struct step *step, const struct change *change, const struct node *node, struct task *task,
+check_deleted(struct step *step, const struct change *change, const struct node *node, struct task *task,
     const struct claim *claim, const struct worker *worker)
 {
 	const bool ends = ends_here(step, node), by_leader = step->actor == ACTOR_LEADER;
-	const bool unmade = step_find_same(step, CHANGE_DELETE, NODE_TASK, node) != NULL;
-	const bool stays = !ends && !unmade && (task->in_tasks || !task->known);
+	const bool task_deleted = step_find_same(step, CHANGE_DELETE, NODE_TASK, node) != NULL;
+	const bool stays = !ends && !task_deleted && (task->in_tasks || !task->known);
 
 	if (by_leader) {
 		check_revoked(step, node, task, worker);
-		if (stays && !run_recorded(step, node))
-			finding_fault(step, "I4", "task %s is taken from %s and its attempt is not recorded",
+		if (stays && !find_retry_record(step, node))
+			finding_fault(step, "I4", "task %s is revoked from %s, but its attempt is not recorded",
 			    audit_task_words(task), worker ? worker->key : node->worker);
-	} else if (!taken_by_worker(step, node, worker)) {
+	} else if (!deleted_by_worker(step, node, worker)) {
 		if (step->actor == ACTOR_WORKER)
 			finding_fault(step, "I7", "%s is deleted by worker %s", change->path, step->worker->key);
 		else
@@ -277,9 +283,9 @@ check_taken(struct step *step, const struct change *change, const struct node *n
 		return;
 	}
 	if (!ends)
-		count_taken(step, task, node, worker, by_leader);
+		count_deleted(step, task, node, worker, by_leader);
 	if (claim && stays)
-		check_once(step, task, claim, worker, by_leader);
+		check_at_most_once(step, task, claim, worker, by_leader);
 }
 
 static void
@@ -304,7 +310,7 @@ claim_forget(struct audit *audit, struct task *task)
 }
 
 static void
-handle_taken(struct step *step, const struct change *change, const struct node *node)
+handle_deleted(struct step *step, const struct change *change, const struct node *node)
 {
 	struct task *task = task_touch(step->audit, node);
 	struct claim *claim = task_claim(step->audit, change->path);
@@ -313,7 +319,7 @@ handle_taken(struct step *step, const struct change *change, const struct node *
 
 	if (!claim)
 		assume_existing(step->audit, task, node);
-	check_taken(step, change, node, task, claim, worker);
+	check_deleted(step, change, node, task, claim, worker);
 	ledger_taken(step, task, node);
 	if (!claim)
 		return;
@@ -322,7 +328,7 @@ handle_taken(struct step *step, const struct change *change, const struct node *
 	claim_drop(step->audit, claim);
 }
 
-/* The worker marks the claim as started, or writes a progress message. */
+/* Checks a write to a claim, by which the worker marks it as started or reports progress. */
 static void
 claim_marked(struct step *step, const struct change *change, const struct node *node)
 {
@@ -331,7 +337,8 @@ claim_marked(struct step *step, const struct change *change, const struct node *
 
 	if (step->actor != ACTOR_WORKER)
 		session_by_hand(step, &task->by_hand, "I7", change->path, "changed");
-	else if (strcmp(step->worker->name, node->worker) != 0 || !in_dir(step, CHANGE_CHECK, NODE_LIVE, node))
+	else if (strcmp(step->worker->name, node->worker) != 0 ||
+	    !has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
 		finding_fault(step, "I7", "%s is marked by worker %s", change->path, step->worker->key);
 	if (!claim)
 		return;
@@ -346,15 +353,16 @@ claim_changed(struct step *step, const struct change *change, const struct node 
 	if (node->kind == NODE_ORDER) {
 		struct worker *worker = worker_get(step->audit, node->worker, node->inc);
 
-		worker->orders += change->kind == CHANGE_CREATE       ? 1
-		    : change->kind == CHANGE_DELETE && worker->orders ? -1
-								      : 0;
+		if (change->kind == CHANGE_CREATE)
+			worker->orders++;
+		else if (change->kind == CHANGE_DELETE && worker->orders)
+			worker->orders--;
 		if (change->kind == CHANGE_CREATE && step->actor != ACTOR_LEADER)
-			session_by_hand(step, NULL, "I6", change->path, "made");
+			session_by_hand(step, NULL, "I6", change->path, "created");
 	} else if (change->kind == CHANGE_CREATE) {
 		claim_assigned(step, change, node);
 	} else if (change->kind == CHANGE_DELETE) {
-		handle_taken(step, change, node);
+		handle_deleted(step, change, node);
 	} else if (node->together <= 1) {
 		claim_marked(step, change, node);
 	} else if (step->actor == ACTOR_WORKER) {
@@ -364,7 +372,7 @@ claim_changed(struct step *step, const struct change *change, const struct node 
 	}
 }
 
-/* ---- what is recorded of attempts, and asked ---- */
+/* ---- retry records ---- */
 
 void
 claim_retry(struct step *step, const struct change *change, const struct node *node)
@@ -375,10 +383,10 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 	double number;
 
 	if (change->kind == CHANGE_DELETE) {
-		task->retry_there = task->hold_wanted = false;
+		task->has_retry_record = task->hold_wanted = false;
 		return;
 	}
-	task->retry_there = true;
+	task->has_retry_record = true;
 	const bool runs_there = record_number(record, "runs", &number) && number >= 0 && number < UINT32_MAX;
 	const bool held = condition_takes_hold(step, task, node) && (!task->runs_known || number == (double)task->runs);
 	task->runs_known = runs_there;
@@ -386,7 +394,7 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 	if (step->actor != ACTOR_LEADER && step->actor != ACTOR_WORKER)
 		session_by_hand(step, &task->by_hand, "I7", change->path, "written");
 	else if (!claim && !held)
-		finding_fault(step, "I4", "an attempt of %s is recorded, but no claim of it ends",
+		finding_fault(step, "I4", "an attempt of %s is recorded, but none of its claims ends",
 		    audit_task_words(task));
 	else if (claim && task->runs_known && number != (double)claim->run)
 		finding_fault(step, "I4", "%.0f attempts of %s are recorded when attempt %u ends", number,
@@ -408,7 +416,7 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 	}
 }
 
-/* ---- after the transaction ---- */
+/* ---- checks after the transaction ---- */
 
 void
 claim_check(struct step *step, struct task *task)
@@ -422,7 +430,7 @@ claim_check(struct step *step, struct task *task)
 		session_fault(step, "I4", "%s claims a task that is not in tasks", task->claims->path);
 	if (task->claims && task->held_now)
 		finding_fault(step, "I4", "task %s is held while it is claimed", audit_task_words(task));
-	if (task->in_tasks && task->made_now && !task->claims && !task->claims_ever && !task->by_hand &&
+	if (task->in_tasks && task->just_created && !task->claims && !task->claims_ever && !task->by_hand &&
 	    !task->requested && !task->in_job)
 		order_wait(step->audit, task);
 	if (!task->in_tasks || task->claims || task->requested || task->by_hand)
@@ -430,26 +438,27 @@ claim_check(struct step *step, struct task *task)
 	order_count(step->audit, task);
 }
 
-/* What was written about a task that has ended, and is still there long after that. */
+/* Returns the kind of znode that remains for a task that ended before since_ms, or NULL if there is none. */
 static const char *
-claim_left(const struct task *task, int64_t since_ms)
+find_leftover(const struct task *task, int64_t since_ms)
 {
 	if (task->in_tasks || !task->ended_ms || task->ended_ms >= since_ms || task->by_hand)
 		return NULL;
-	return task->retry_there                          ? "retry record"
-	    : task->conditions                            ? "condition"
-	    : task->asked_ms && task->asked_ms < since_ms ? "request"
-							  : NULL;
+	if (task->has_retry_record)
+		return "retry record";
+	if (task->conditions)
+		return "condition";
+	return task->asked_ms && task->asked_ms < since_ms ? "request" : NULL;
 }
 
 void
 claim_end(struct audit *audit)
 {
 	for (const struct task *task = audit->tasks; task; task = task->hh.next) {
-		const char *left = claim_left(task, audit->now_ms - LEFT_GRACE_MS);
+		const char *left = find_leftover(task, audit->now_ms - LEFT_GRACE_MS);
 
 		if (left && queue_segment(audit, task->key.queue, task->key.seg)->there)
-			finding_end(audit, "I20", task->ended_zxid, "task %s has ended, and its %s stays",
+			finding_end(audit, "I20", task->ended_zxid, "task %s has ended, but its %s was not removed",
 			    audit_task_words(task), left);
 	}
 }

@@ -1,22 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * claim.h: who holds a task.
+ * claim.h: checks claims, which assign a task to a worker.
  *
- * I4: a task has at most one claim, and only while it is in tasks. The leader makes it, and checks that the worker is
- * there. It has a new number and the next attempt, and never claims a task that is delayed, or has a condition that is
- * not met. I9: a task that may start at most once is not assigned again after it was marked as started. I10: fences
- * only grow. I11: a claim is revoked when lost_after has passed since the session of its worker ended, with a check of
- * the worker's report.
+ * I4: a task has at most one claim, and only while the task is in tasks. The leader creates the claim, with a check
+ * that the worker is live. A claim has a new number and the next attempt number, and is never created for a task that
+ * is delayed or has an unmet condition.
+ *
+ * I9: an at-most-once task is not assigned again after it was marked as started.
+ *
+ * I10: fencing tokens only increase.
+ *
+ * I11: a claim is revoked only when lost_after has passed since its worker's session ended, and with a check of the
+ * worker's report.
  */
 #pragma once
 
 #include "tools/audit/step.h"
 
 void claim_changed(struct step *step, const struct change *change, const struct node *node);
-/* The record of a task's earlier attempts. */
+/* Checks a change to a retry record, which lists the earlier attempts of a task. */
 void claim_retry(struct step *step, const struct change *change, const struct node *node);
-/* After the changes of a transaction, for each task that was touched; and after the last one. */
+/* claim_check() runs after each transaction for every task that it touched; claim_end() runs at the end of the log. */
 void claim_check(struct step *step, struct task *task);
 void claim_end(struct audit *audit);
-/* All claims of the task. */
+/* Frees all claims of the task. */
 void claim_forget(struct audit *audit, struct task *task);

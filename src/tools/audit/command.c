@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq audit: zkq-audit, which is a program of its own. */
+/*
+ * command.c: the "zkq audit" command, which executes the separate zkq-audit program.
+ */
 #include "config.h"
 
 #include "cli/common/cli.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * compare.c: reads the logs of several servers in parallel and compares them; see compare.h.
+ */
 #include "tools/audit/compare.h"
 
 #include <stdlib.h>
@@ -6,14 +9,15 @@
 
 #include "core/util/alloc.h"
 
+/* The read position in one server's log. */
 struct head {
 	struct txnlog *log;
-	bool there;
+	bool has_txn;
 	struct txn txn;
 	struct txnlog_place place;
 	int64_t last;
-	bool lacking; /* another server has something between the last transaction and this one */
-	int group;    /* servers with transactions in common have the same number here */
+	bool lacking; /* another log has a zxid between last and the current transaction */
+	int group;    /* logs that share a transaction have the same group number */
 };
 
 static void
@@ -21,14 +25,14 @@ advance(struct head *head)
 {
 	enum txnlog_result result;
 
-	head->last = head->there ? head->txn.zxid : 0;
+	head->last = head->has_txn ? head->txn.zxid : 0;
 	head->lacking = false;
 	while ((result = txnlog_next(head->log, &head->txn, &head->place)) == TXNLOG_DAMAGED)
 		;
-	head->there = result == TXNLOG_TXN;
+	head->has_txn = result == TXNLOG_TXN;
 }
 
-/* The leader among the servers logs a refused transaction in another form than the others do. */
+/* Refused transactions are compared by session and cxid, because the ZooKeeper leader logs them differently. */
 static bool
 same_txn(const struct head *a, const struct head *b)
 {
@@ -38,7 +42,7 @@ same_txn(const struct head *a, const struct head *b)
 }
 
 static void
-record_difference(struct zxids *zxids, int64_t zxid)
+append_zxid(struct zxids *zxids, int64_t zxid)
 {
 	if (zxids->count == zxids->room) {
 		zxids->room = zxids->room ? zxids->room * 2 : 16;
@@ -47,24 +51,27 @@ record_difference(struct zxids *zxids, int64_t zxid)
 	zxids->list[zxids->count++] = zxid;
 }
 
-/* Notes what the other servers have right before this transaction of the server. */
+/* Records what the other logs show about a possible gap just before the current transaction of server "at". */
 static void
 note_previous(const struct head *heads, int count, int at, struct server *server)
 {
 	const struct head *head = &heads[at];
 
 	if (head->lacking) {
-		record_difference(&server->behind, head->txn.zxid);
+		append_zxid(&server->behind, head->txn.zxid);
 		return;
 	}
 	for (int i = 0; i < count && head->last >> 32 != head->txn.zxid >> 32; i++)
-		if (i != at && heads[i].there && heads[i].txn.zxid == head->txn.zxid && heads[i].last == head->last) {
-			record_difference(&server->joined, head->txn.zxid);
+		if (i != at && heads[i].has_txn && heads[i].txn.zxid == head->txn.zxid && heads[i].last == head->last) {
+			append_zxid(&server->joined, head->txn.zxid);
 			return;
 		}
 }
 
-/* Compares what two servers have for the same zxid. met: for each pair of servers, whether they ever differed. */
+/*
+ * Compares the transactions that logs a and b have for the same zxid. If they differ, records that in the matrix met
+ * and returns true. Otherwise, merges the groups of the two logs.
+ */
 static bool
 compare_pair(struct head *heads, int count, int a, int b, bool *met)
 {
@@ -80,7 +87,7 @@ compare_pair(struct head *heads, int count, int a, int b, bool *met)
 	return false;
 }
 
-/* Compares the lowest zxid that is left. False when none is. */
+/* Compares the logs at the lowest remaining zxid. Returns false when all logs are exhausted. */
 static bool
 compare_one(struct head *heads, struct server *servers, int count, bool *met, struct comparison *agreement)
 {
@@ -90,19 +97,19 @@ compare_one(struct head *heads, struct server *servers, int count, bool *met, st
 	bool differ = false;
 
 	for (int i = 0; i < count; i++)
-		if (heads[i].there && heads[i].txn.zxid < zxid)
+		if (heads[i].has_txn && heads[i].txn.zxid < zxid)
 			zxid = heads[i].txn.zxid;
 	if (zxid == INT64_MAX)
 		return false;
 	for (int i = 0; i < count; i++)
-		if (heads[i].there && heads[i].txn.zxid == zxid) {
+		if (heads[i].has_txn && heads[i].txn.zxid == zxid) {
 			differ |= first >= 0 && compare_pair(heads, count, first, i, met);
 			first = first >= 0 ? first : i;
 			have++;
 		}
 	for (int i = 0; i < count; i++) {
 		servers[i].last_zxid = zxid;
-		if (!heads[i].there || heads[i].txn.zxid == zxid || !heads[i].last)
+		if (!heads[i].has_txn || heads[i].txn.zxid == zxid || !heads[i].last)
 			continue;
 		heads[i].lacking = true;
 		servers[i].missing++;
@@ -113,10 +120,10 @@ compare_one(struct head *heads, struct server *servers, int count, bool *met, st
 	if (differ && !agreement->different++)
 		agreement->first_different = zxid;
 	for (int i = 0; i < count; i++)
-		if (heads[i].there && heads[i].txn.zxid == zxid)
+		if (heads[i].has_txn && heads[i].txn.zxid == zxid)
 			note_previous(heads, count, i, &servers[i]);
 	for (int i = 0; i < count; i++)
-		if (heads[i].there && heads[i].txn.zxid == zxid)
+		if (heads[i].has_txn && heads[i].txn.zxid == zxid)
 			advance(&heads[i]);
 	return true;
 }
@@ -142,7 +149,7 @@ compare_servers(struct server *servers, int count, struct comparison *agreement,
 		agreement->strangers |= met[i] && heads[i / count].group != heads[i % count].group;
 	for (int i = 0; i < count; i++) {
 		txnlog_close(heads[i].log);
-		if (agreement->strangers) /* what such logs say of each other means nothing */
+		if (agreement->strangers) /* logs of different ensembles prove nothing about each other */
 			servers[i].last_zxid = servers[i].behind.count = servers[i].joined.count = 0;
 	}
 	free(heads);
@@ -150,7 +157,7 @@ compare_servers(struct server *servers, int count, struct comparison *agreement,
 	return good;
 }
 
-/* ---- the verdict ---- */
+/* ---- verdict ---- */
 
 bool
 compare_lost(const struct server *server)
@@ -166,7 +173,7 @@ compare_is_reference(const struct comparison *agreement, int server)
 	return agreement->history < 0 || agreement->history == server;
 }
 
-/* Whether the trees have different names. Only needed for logs without a common zxid. */
+/* Returns true if the trees have different cluster names. Needed only for logs without a common zxid. */
 static bool
 other_clusters(const struct server *servers, int count)
 {
@@ -180,7 +187,7 @@ other_clusters(const struct server *servers, int count)
 }
 
 static bool
-is_history(const struct server *server)
+is_authoritative(const struct server *server)
 {
 	const struct audit_totals *totals = &server->audit->totals;
 
@@ -206,7 +213,9 @@ verdict_of(const struct server *servers, int count, const struct comparison *agr
 	}
 	if (agreement->strangers)
 		return VERDICT_UNKNOWN;
-	return agreement->different ? VERDICT_SERVER : valid ? VERDICT_VALID : VERDICT_UNKNOWN;
+	if (agreement->different)
+		return VERDICT_SERVER;
+	return valid ? VERDICT_VALID : VERDICT_UNKNOWN;
 }
 
 void
@@ -216,7 +225,7 @@ compare_check(const struct server *servers, int count, struct comparison *agreem
 		agreement->strangers = other_clusters(servers, count);
 	agreement->history = -1;
 	for (int i = count; i-- > 0 && !agreement->strangers;)
-		if (is_history(&servers[i]))
+		if (is_authoritative(&servers[i]))
 			agreement->history = i;
 	agreement->verdict = verdict_of(servers, count, agreement);
 }

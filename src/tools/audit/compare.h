@@ -1,32 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * compare.h: what the logs of several servers say of the same zxids.
+ * compare.h: compares the logs of several servers, zxid by zxid, and combines their verdicts.
  */
 #pragma once
 
 #include "tools/audit/server.h"
 
 struct comparison {
-	int64_t compared;  /* zxids that more than one has */
-	int64_t different; /* of these, with other contents: a fault of the servers */
+	int64_t compared;  /* number of zxids that occur in more than one log */
+	int64_t different; /* compared zxids whose contents differ, which is a ZooKeeper error */
 	int64_t first_different;
-	bool strangers; /* two of them have zxids in common, and not one transaction: they are of different ensembles */
-	int history;    /* the server whose log is the history of the ensemble; -1 = none */
-	enum verdict verdict; /* on them all */
+	/* the logs come from different ensembles: for example, they share zxids but not a single transaction */
+	bool strangers;
+	int history;          /* index of the server with the authoritative log; -1 = none */
+	enum verdict verdict; /* overall verdict */
 };
 
-/* Compares them, and tells each server what the others have; before they are judged. False when one cannot be read. */
+/*
+ * Compares the logs, and records in each server which transactions the others have. Call this before server_check().
+ * Returns false and fills failure if a log cannot be read.
+ */
 bool compare_servers(struct server *servers, int count, struct comparison *agreement, struct failure *failure);
 /*
- * A log that has no gap, agrees with the servers' digests and goes as far as any other is the history: it alone is
- * judged, and the others must say nothing else. Without one the verdict is the worst of all; but one valid log is
- * enough.
+ * Computes the overall verdict. A log is authoritative if it has no gaps, matches the servers' digests, and extends as
+ * far as any other. If there is such a log, only its verdict counts, and the others must not contradict it. Otherwise a
+ * violation in any log decides the verdict; without violations, one valid log makes it valid.
  */
 void compare_check(const struct server *servers, int count, struct comparison *agreement);
 /*
- * A log without gaps whose every digest fits is the history; what most servers had written, and is not in it, they have
- * lost.
+ * Returns true if ZooKeeper has lost committed transactions: a majority of servers logged transactions that are absent
+ * from this server's log, although this log has no gaps and all its digests match.
  */
 bool compare_lost(const struct server *server);
-/* Whether what the log of this server says for itself counts. */
+/* Returns true if the findings of this server's log count towards the verdict. */
 bool compare_is_reference(const struct comparison *agreement, int server);

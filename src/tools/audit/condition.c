@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * condition.c: checks conditions, dependencies and requests; see condition.h.
+ */
 #include "tools/audit/condition.h"
 
 #include <stdio.h>
@@ -14,7 +17,7 @@
 
 /* ---- conditions ---- */
 
-/* Where the task points to it, or would. */
+/* Returns the list link that points to the named condition, or the link at the end if the task lacks it. */
 static struct task_condition **
 condition_place(struct task *task, const char *word)
 {
@@ -52,20 +55,21 @@ condition_forget_all(struct task *task)
 }
 
 static void
-check_made(struct step *step, const struct change *change, const struct node *node, struct task *task, const char *word)
+check_created(struct step *step, const struct change *change, const struct node *node, struct task *task,
+    const char *word)
 {
 	struct task_condition **at = condition_place(task, word);
 	const bool with_task = step->actor == ACTOR_OTHER && step_find_same(step, CHANGE_CREATE, NODE_TASK, node);
 
-	/* The leader may not have seen yet what a person made later. */
+	/* Ignore a condition that an operator added later, because the leader may not have seen it yet. */
 	if (step->actor != ACTOR_LEADER && step->actor != ACTOR_IMPORT && !with_task) {
-		session_by_hand(step, NULL, "I6", change->path, "made");
+		session_by_hand(step, NULL, "I6", change->path, "created");
 		return;
 	}
 	if (step->actor == ACTOR_LEADER && node->condition.kind == CONDITION_HOLD)
 		task->held_now = true;
-	task->requested = true; /* its place in the order is not known */
-	timeline_add(step, task, "has the condition %s now", word);
+	task->requested = true; /* exempt the task from the order check */
+	timeline_add(step, task, "condition %s added", word);
 	if (*at)
 		return;
 	*at = xcalloc(1, sizeof **at + strlen(word) + 1);
@@ -74,7 +78,7 @@ check_made(struct step *step, const struct change *change, const struct node *no
 	(*at)->time_ms = node->condition.time_ms;
 }
 
-/* Returns the task that a dependency names, or NULL if the log does not show what became of it. */
+/* Returns the task that a dependency names, or NULL if the log does not show its state. */
 static const struct task *
 find_dependency(const struct step *step, const char *text)
 {
@@ -105,7 +109,7 @@ scan_after_fail(const struct step *step, struct task *task)
 	return count;
 }
 
-/* The leader deletes a dependency of a live task. Returns why it must not, or NULL. */
+/* Checks the leader's deletion of a dependency of a live task. Returns why it is still unmet, or NULL if it is met. */
 static const char *
 unmet_reason(const struct step *step, struct task *task, const struct condition *condition)
 {
@@ -129,7 +133,7 @@ check_met(struct step *step, struct task *task, const struct condition *conditio
 	const char *why = unmet_reason(step, task, condition);
 
 	if (why)
-		finding_fault(step, "I21", "task %s goes on, although %s, for which it waits, %s",
+		finding_fault(step, "I21", "task %s is unblocked, although its dependency %s %s",
 		    audit_task_words(task), condition->text, why);
 }
 
@@ -141,7 +145,7 @@ condition_changed(struct step *step, const struct change *change, const struct n
 	struct task_condition **at = condition_place(task, word);
 
 	if (change->kind == CHANGE_CREATE) {
-		check_made(step, change, node, task, word);
+		check_created(step, change, node, task, word);
 	} else if (change->kind == CHANGE_SET) {
 		session_by_hand(step, NULL, "I6", change->path, "changed");
 	} else {
@@ -149,7 +153,7 @@ condition_changed(struct step *step, const struct change *change, const struct n
 			step->session->requests++;
 		else if (step->actor != ACTOR_LEADER)
 			session_by_hand(step, NULL, "I6", change->path, "deleted");
-		timeline_add(step, task, "its condition %s is over", word);
+		timeline_add(step, task, "condition %s removed", word);
 		if (step->actor == ACTOR_LEADER && task->in_tasks && node->condition.kind >= CONDITION_AFTER &&
 		    node->condition.kind <= CONDITION_AFTER_FAIL)
 			check_met(step, task, &node->condition);
@@ -160,10 +164,22 @@ condition_changed(struct step *step, const struct change *change, const struct n
 
 /* ---- requests ---- */
 
+static const char *
+request_kind(const json_t *record)
+{
+	const json_t *hold = json_object_get(record, "hold");
+
+	if (json_object_get(record, "end"))
+		return "cancel";
+	if (hold)
+		return json_is_true(hold) ? "hold" : "release";
+	return json_object_get(record, "worker") ? "move" : "change";
+}
+
 static void
 record_request(struct step *step, const struct change *change, const struct node *request, const char *token)
 {
-	const json_t *record = record_read(step->audit, change), *hold = json_object_get(record, "hold");
+	const json_t *record = record_read(step->audit, change);
 	struct node node = *request;
 
 	if (!token || strlen(token) > TOKEN_MAX || !task_find(step->audit, node.queue, node.seg, token))
@@ -173,12 +189,7 @@ record_request(struct step *step, const struct change *change, const struct node
 	task->requested = true;
 	task->no_deps |= json_is_true(json_object_get(record, "no_deps"));
 	task->end_asked |= json_object_get(record, "end") != NULL;
-	timeline_add(step, task, "a %s is asked for",
-	    json_object_get(record, "end")          ? "cancel"
-		: json_is_true(hold)                ? "hold"
-		: hold                              ? "release"
-		: json_object_get(record, "worker") ? "move"
-						    : "change");
+	timeline_add(step, task, "%s requested", request_kind(record));
 }
 
 void
@@ -205,18 +216,21 @@ condition_request(struct step *step, const struct change *change, const struct n
 		record_request(step, change, node, json_string_value(token));
 }
 
-/* ---- what they forbid ---- */
+/* ---- checks of new claims ---- */
 
-/* Of an attempt after the first one the times say nothing. The worker looks whether it is too late for that one. */
+/*
+ * Checks that the first attempt is not assigned before its start time. Times do not restrict later attempts, and the
+ * start deadline is enforced by the worker.
+ */
 static void
 check_time(struct step *step, const struct task *task, const struct task_condition *condition, uint32_t run)
 {
-	/* a clock that is set back was there already */
+	/* Use the latest time ever seen, because the clock may have been set back after the start time. */
 	const int64_t left_ms = condition->time_ms - step->audit->highest_ms;
 
 	if (condition->kind == CONDITION_AT && run == 1 && left_ms > CLOCK_GRACE_MS)
-		finding_fault(step, "I21", "task %s is assigned %.1f s before the time for which it was submitted",
-		    audit_task_words(task), (double)left_ms / 1000);
+		finding_fault(step, "I21", "task %s is assigned %.1f s before its start time", audit_task_words(task),
+		    (double)left_ms / 1000);
 }
 
 static bool
@@ -225,7 +239,7 @@ names_worker(const char *word, const char *worker)
 	return (strncmp(word, "to.", 3) == 0 || strncmp(word, "on.", 3) == 0) && strcmp(word + 3, worker) == 0;
 }
 
-/* job.c checks these conditions. */
+/* Returns true for the conditions that job.c checks. */
 static bool
 names_members(enum condition_kind kind)
 {
@@ -243,13 +257,16 @@ condition_check_entry(struct step *step, const struct task *entry, const struct 
 			    audit_task_words(member), condition->word);
 }
 
-/* The drain itself may be gone, because an operator can end it at any moment. */
+/*
+ * Checks that a task that needs a drained worker is the worker's only claim. The drain itself is not checked, because
+ * an operator can end it at any moment.
+ */
 static void
 check_empty(struct step *step, const struct task *task, const struct node *claim)
 {
 	if (worker_get(step->audit, claim->worker, claim->inc)->claims > 0)
 		finding_fault(step, "I4",
-		    "task %s needs a drained worker, and is assigned to %s, which has other claims",
+		    "task %s needs a drained worker, but is assigned to %s, which has other claims",
 		    audit_task_words(task), claim->worker);
 }
 

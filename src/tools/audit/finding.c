@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * finding.c: records findings, and filters them by --since and --until; see finding.h.
+ */
 #include "tools/audit/finding.h"
 
 #include <stdarg.h>
@@ -10,7 +13,7 @@
 #include "core/util/alloc.h"
 #include "tools/audit/step.h"
 
-#define SOON_TXNS 1000 /* of an epoch: what the servers lost shows within so many */
+#define SOON_TXNS 1000 /* data that ZooKeeper lost in an election shows within this many transactions */
 
 bool
 finding_within(const struct audit *audit, int64_t zxid, int64_t wall_ms)
@@ -106,5 +109,5 @@ finding_bound(const char *text, bool utc, int64_t now_ms, int64_t *zxid, int64_t
 		return read_zxid(text, zxid);
 	if (timestamp_parse(text, utc, now_ms, wall_ms) == NULL)
 		return NULL;
-	return "must be a zxid (0x10000002f), a time (2026-11-20 08:30, 08:30, yesterday) or how long ago (2h)";
+	return "must be a zxid (0x10000002f), a time (2026-11-20 08:30, 08:30, yesterday) or an age (2h)";
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * history.c: reads a client history and compares it with the log; see history.h.
+ */
 #include "tools/audit/history.h"
 
 #include <stdlib.h>
@@ -9,40 +12,40 @@
 #include "tools/audit/record.h"
 #include "tools/audit/task.h"
 
-#define NAME_MOST 128
+#define TASK_NAME_MAX 128
 #define NS_PER_MS 1000000.0
 
 enum client_outcome {
-	TOLD_NONE,
-	TOLD_OK,
-	TOLD_FAIL,
-	TOLD_INFO
+	OUTCOME_NONE,
+	OUTCOME_OK,
+	OUTCOME_FAIL,
+	OUTCOME_INFO
 };
 
-/* A task that a client asked for. */
+/* A task that a client tried to submit. */
 struct wanted {
-	char name[NAME_MOST + 1];
-	bool keyed;  /* with an idempotency key: another one may stand for it */
-	bool writes; /* starts something that writes to the ledger */
-	enum client_outcome told;
-	char id[ID_MAX + 1];    /* the id that the client was told */
-	char again[ID_MAX + 1]; /* the id that a second submission with the same key was told, if another one */
-	int seen;               /* how often it is in the log */
+	char name[TASK_NAME_MAX + 1];
+	bool keyed;  /* has an idempotency key, so an earlier task may stand in for it */
+	bool writes; /* the task's command writes to the ledger */
+	enum client_outcome outcome;
+	char id[ID_MAX + 1];    /* the id that the client received */
+	char again[ID_MAX + 1]; /* a different id received for a second submission with the same key */
+	int seen;               /* number of times that it was accepted in the log */
 	UT_hash_handle hh;
-	struct wanted *next; /* of the same operation */
+	struct wanted *next; /* next task of the same operation */
 };
 
 struct operation {
-	char key[64];         /* who and number */
+	char key[64];         /* client name and operation number */
 	struct wanted *tasks; /* in order */
-	char id[ID_MAX + 1];  /* of a cancel */
+	char id[ID_MAX + 1];  /* for a cancel, the id of its task */
 	UT_hash_handle hh;
 };
 
 struct stop {
 	char worker[WORKER_NAME_MAX + 1];
 	char key[64];
-	int64_t from_ms, to_ms; /* 0 = until the end */
+	int64_t from_ms, to_ms; /* to_ms 0 = until the end of the history */
 	struct stop *next;
 };
 
@@ -52,7 +55,7 @@ struct history {
 	struct stop *stops;
 };
 
-/* ---- what clients say ---- */
+/* ---- reading the history ---- */
 
 static int64_t
 ms_of(const json_t *line)
@@ -99,7 +102,7 @@ record_request(struct audit *audit, const json_t *line)
 {
 	struct operation *operation = operation_of(audit->history, line);
 	struct wanted **end = &operation->tasks;
-	char name[NAME_MOST + 1];
+	char name[TASK_NAME_MAX + 1];
 	const json_t *task;
 	size_t i;
 
@@ -122,7 +125,7 @@ record_request(struct audit *audit, const json_t *line)
 
 /* Each id in an answer acknowledges its task, even if the answer as a whole is a failure. */
 static void
-record_answer(struct audit *audit, const json_t *line, enum client_outcome told)
+record_answer(struct audit *audit, const json_t *line, enum client_outcome outcome)
 {
 	const json_t *ids = json_object_get(line, "ids");
 	size_t i = 0;
@@ -130,11 +133,11 @@ record_answer(struct audit *audit, const json_t *line, enum client_outcome told)
 	for (struct wanted *wanted = operation_of(audit->history, line)->tasks; wanted; wanted = wanted->next) {
 		const char *id = json_string_value(json_array_get(ids, i++));
 
-		audit->totals.acknowledged += told == TOLD_OK;
+		audit->totals.acknowledged += outcome == OUTCOME_OK;
 		if (id && strlen(id) <= ID_MAX)
 			strcpy(wanted->id[0] && strcmp(wanted->id, id) != 0 ? wanted->again : wanted->id, id);
-		if (wanted->told != TOLD_OK)
-			wanted->told = id ? TOLD_OK : told;
+		if (wanted->outcome != OUTCOME_OK)
+			wanted->outcome = id ? OUTCOME_OK : outcome;
 	}
 }
 
@@ -193,7 +196,7 @@ history_mark(struct audit *audit, const json_t *line)
 }
 
 static bool
-take_line(struct audit *audit, const json_t *line)
+parse_line(struct audit *audit, const json_t *line)
 {
 	char op[16], type[16];
 
@@ -201,11 +204,10 @@ take_line(struct audit *audit, const json_t *line)
 		return false;
 	if (strcmp(op, "submit") == 0 && strcmp(type, "invoke") == 0)
 		record_request(audit, line);
+	else if (strcmp(op, "submit") == 0 && strcmp(type, "ok") == 0)
+		record_answer(audit, line, OUTCOME_OK);
 	else if (strcmp(op, "submit") == 0)
-		record_answer(audit, line,
-		    strcmp(type, "ok") == 0         ? TOLD_OK
-			: strcmp(type, "fail") == 0 ? TOLD_FAIL
-						    : TOLD_INFO);
+		record_answer(audit, line, strcmp(type, "fail") == 0 ? OUTCOME_FAIL : OUTCOME_INFO);
 	else if (strcmp(op, "cancel") == 0)
 		history_cancel(audit, line, type);
 	else if (strcmp(op, "fault") == 0)
@@ -218,21 +220,21 @@ take_line(struct audit *audit, const json_t *line)
 char *
 history_read(struct audit *audit, FILE *file)
 {
-	char *text = NULL, *wrong = NULL;
+	char *text = NULL, *error = NULL;
 	size_t room = 0;
 	ssize_t len;
 
 	audit->totals.has_history = true;
 	audit->history = xcalloc(1, sizeof *audit->history);
-	for (long number = 1; !wrong && (len = getline(&text, &room, file)) >= 0; number++) {
+	for (long number = 1; !error && (len = getline(&text, &room, file)) >= 0; number++) {
 		json_t *line = json_loadb(text, (size_t)len, 0, NULL);
 
-		if (text[strspn(text, " \n")] && !take_line(audit, line))
-			wrong = xasprintf("line %ld: must be a JSON object with \"op\" and \"type\"", number);
+		if (text[strspn(text, " \n")] && !parse_line(audit, line))
+			error = xasprintf("line %ld: must be a JSON object with \"op\" and \"type\"", number);
 		json_decref(line);
 	}
 	free(text);
-	return wrong;
+	return error;
 }
 
 void
@@ -266,31 +268,31 @@ history_free(struct audit *audit)
 	audit->history = NULL;
 }
 
-/* ---- the log ---- */
+/* ---- comparison with the log ---- */
 
-/* task: NULL if it became a dead letter at once. */
+/* Matches a payload with the history by its name. task is NULL if it became a dead letter immediately. */
 static void
 note_name(const struct step *step, const json_t *payload, struct task *task)
 {
-	char name[NAME_MOST + 1];
+	char name[TASK_NAME_MAX + 1];
 
 	if (!record_string(payload, "name", name, sizeof name))
-		return; /* not from one of these clients */
+		return; /* not submitted by the recorded clients */
 	struct wanted *wanted = wanted_find(step->audit->history, name);
 	if (wanted && task)
 		task->writes = wanted->writes;
 	if (json_object_get(payload, "retry_of") || json_object_get(payload, "schedule") ||
 	    json_object_get(payload, "hook_of"))
-		return; /* a retry, or the task of a schedule or hook: no operation of a client */
+		return; /* retries and tasks of schedules or hooks are not client submissions */
 	if (wanted) {
 		wanted->seen++;
 		return;
 	}
 	step->audit->totals.unexpected++;
-	finding_fault(step, "I1", "a task named '%s' is accepted, which no client asked for", name);
+	finding_fault(step, "I1", "a task named '%s' is accepted, but no client submitted it", name);
 }
 
-/* The payload of a task in a batch, which the same transaction creates. */
+/* Returns the payload of a batched task from the batch that the same transaction creates, or NULL. */
 static const json_t *
 batch_payload(const struct step *step, const struct node *node)
 {
@@ -333,7 +335,10 @@ history_stopped(const struct audit *audit, const char *worker, int64_t from_ms, 
 	return false;
 }
 
-/* id: "" if the client was told none, as for inbox tasks: then the task is looked for by its name. */
+/*
+ * Checks that an acknowledged task is in the log. text is the id that the client received. If it is empty, as for inbox
+ * tasks, the task is looked up by name.
+ */
 static void
 check_acknowledged(struct audit *audit, const struct wanted *wanted, const char *text)
 {
@@ -343,22 +348,22 @@ check_acknowledged(struct audit *audit, const struct wanted *wanted, const char 
 		    : wanted->seen || wanted->keyed)
 		return;
 	audit->totals.lost++;
-	finding_end(audit, "I1", 0, "task '%s' %s was acknowledged, and the log has none", wanted->name, text);
+	finding_end(audit, "I1", 0, "task '%s' %s was acknowledged, but is not in the log", wanted->name, text);
 }
 
 static void
 check_wanted(struct audit *audit, const struct wanted *wanted)
 {
-	if (wanted->told == TOLD_OK)
+	if (wanted->outcome == OUTCOME_OK)
 		check_acknowledged(audit, wanted, wanted->id);
 	if (wanted->again[0])
 		check_acknowledged(audit, wanted, wanted->again);
-	if (wanted->told == TOLD_FAIL && wanted->seen && !wanted->keyed)
-		finding_end(audit, "I1", 0, "task '%s' was refused, and is there all the same", wanted->name);
+	if (wanted->outcome == OUTCOME_FAIL && wanted->seen && !wanted->keyed)
+		finding_end(audit, "I1", 0, "task '%s' was refused, but is in the log", wanted->name);
 	if (wanted->seen > 1)
-		finding_end(audit, wanted->told == TOLD_OK ? "I1" : "I2", 0,
-		    "task '%s' was asked for once, and is there %d times", wanted->name, wanted->seen);
-	if (wanted->seen && (wanted->told == TOLD_INFO || wanted->told == TOLD_NONE))
+		finding_end(audit, wanted->outcome == OUTCOME_OK ? "I1" : "I2", 0,
+		    "task '%s' was submitted once, but is in the log %d times", wanted->name, wanted->seen);
+	if (wanted->seen && (wanted->outcome == OUTCOME_INFO || wanted->outcome == OUTCOME_NONE))
 		audit->totals.recovered++;
 }
 
@@ -369,7 +374,7 @@ history_end(struct audit *audit)
 
 	if (!history)
 		return;
-	/* In a log with gaps, a task may be missing although it was there. */
+	/* In an incomplete log, a missing task proves nothing. */
 	if (audit->totals.whole && !audit->totals.gaps)
 		for (const struct wanted *wanted = history->wanted; wanted; wanted = wanted->hh.next)
 			check_wanted(audit, wanted);

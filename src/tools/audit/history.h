@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.h: what clients asked for and were told, and which faults were made meanwhile: compared with the log. The
- * format is that of zkq-audit(1).
+ * history.h: compares the log with a client history, a file that records the clients' requests, the replies that they
+ * received, and the faults injected meanwhile. zkq-audit(1) describes the format.
  *
- * I1: what was acknowledged is there, and nothing is there that nobody asked for. I2: what nobody knows of is there
- * once at most.
+ * I1: every acknowledged task exists, and no task exists that no client submitted.
+ *
+ * I2: a task whose submission had an unknown outcome exists at most once.
  */
 #pragma once
 
@@ -19,13 +20,16 @@ struct cancelled {
 	struct cancelled *next;
 };
 
-/* Before the log. Returns NULL, or what is wrong, to be freed. */
+/* Reads the history; call this before processing the log. Returns NULL, or an error message that the caller frees. */
 char *history_read(struct audit *audit, FILE *file);
-/* A task was accepted: its name, from its payload, is noted when there is a history. */
+/* Matches an accepted task with the history, by the name in its payload. Does nothing without a history. */
 void history_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task);
-/* The same for a dead letter made of an inbox task. */
+/* Like history_accepted(), for an inbox task that became a dead letter immediately. */
 void history_buried(const struct step *step, const struct change *change);
-/* Whether a worker's runner was stopped at some time between. worker: "w1.aaaaaaaa". */
+/*
+ * Returns true if the history shows that the worker's runner was suspended at any time between from_ms and to_ms.
+ * worker includes the incarnation, as in "w1.aaaaaaaa".
+ */
 bool history_stopped(const struct audit *audit, const char *worker, int64_t from_ms, int64_t to_ms);
 void history_end(struct audit *audit);
 void history_free(struct audit *audit);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * hook.c: checks that hook records are created and consumed atomically; see hook.h.
+ */
 #include "tools/audit/hook.h"
 
 #include <string.h>
@@ -19,7 +22,7 @@ hook_record_changed(struct step *step, const struct change *change, const struct
 		finding_fault(step, "I26", "%s is created without the result of its task", change->path);
 }
 
-/* Only the result of a failure contains the task, so only those are checked. An invalid task has no hooks. */
+/* Only failures are checked, because only their results contain the task with its hooks. An invalid task has none. */
 void
 hook_result_changed(struct step *step, const struct change *change, const struct node *node)
 {
@@ -39,7 +42,10 @@ hook_result_changed(struct step *step, const struct change *change, const struct
 			finding_fault(step, "I26", "%s is created without its hook record", change->path);
 }
 
-/* The leader may also rename a hook task, or move one from the inbox or a schedule that a user has written. */
+/*
+ * A hook task must replace a hook record. The exceptions are a task that the leader renames, and a task that a user
+ * wrote into the inbox or a schedule.
+ */
 void
 hook_task_changed(struct step *step, const struct change *change, const struct node *node)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hook.h: rule I26. A hook record is created with the result that fires it, and deleted with the creation of its tasks.
- * Each function judges one change of the current transaction.
+ * hook.h: checks rule I26. A hook record is created in the same transaction as the result that triggers it, and deleted
+ * in the transaction that creates its tasks. Each function checks one change of the current transaction.
  */
 #pragma once
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * inbox.c: checks the leader's moves of inbox tasks; see inbox.h.
+ */
 #include "tools/audit/inbox.h"
 
 #include <stdlib.h>
@@ -17,8 +20,9 @@ struct inbox_task {
 };
 
 /*
- * The leader deletes an inbox task: the same transaction must make a task or a dead letter, and an entry in moved that
- * names it. A duplicate creates nothing: the transaction checks its idempotency key, and the entry names the original.
+ * Checks the leader's deletion of an inbox task. The same transaction must create a task or a dead letter, and an entry
+ * in moved that names it. For a duplicate, the transaction instead checks the idempotency key, and the entry names the
+ * original task.
  */
 static void
 check_move(struct step *step, const struct node *inbox)
@@ -45,7 +49,9 @@ check_move(struct step *step, const struct node *inbox)
 		return;
 	}
 	step->audit->totals.lost++;
-	finding_fault(step, "I3", "inbox task %s of queue %s leaves with %d entries in moved and becomes %d tasks",
+	finding_fault(step, "I3",
+	    "inbox task %s of queue %s is deleted with %d entries in moved and %d resulting tasks; expected one of "
+	    "each",
 	    inbox->text, inbox->queue, entries, made);
 }
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inbox.h: tasks that clients without a library left in an inbox. I3: one leaves by becoming a task or a dead letter.
+ * inbox.h: checks inbox tasks, which are submitted by plain ZooKeeper clients without libzkq.
+ *
+ * I3: an inbox task leaves the inbox only by becoming a task or a dead letter.
  */
 #pragma once
 
 #include "tools/audit/step.h"
 
-/* Such a task, or the entry that tells what became of it. */
+/* Checks a change to an inbox task, or to the entry in moved that records what it became. */
 void inbox_changed(struct step *step, const struct change *change, const struct node *node);
 void audit_inbox_end(struct audit *audit);
 void inbox_forget_all(struct audit *audit);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job.c: checks the job rules J1 to J6; see job.h.
+ */
 #include "tools/audit/job.h"
 
 #include <stdlib.h>
@@ -50,20 +53,20 @@ struct job {
 	bool by_hand;  /* an operator changed it, so it is no longer checked */
 	int64_t accepted_zxid;
 	int64_t changed_ms; /* when its phase last changed, or a member ended */
-	struct task *entry; /* NULL unless it is known and live */
-	int size;           /* according to its record */
-	int created;        /* members */
-	int counts[STATES]; /* of members, by their state */
+	struct task *entry; /* the job's entry; NULL unless it is known and live */
+	int size;           /* number of members according to the job's record */
+	int created;        /* number of members created in the log */
+	int counts[STATES]; /* number of members in each state */
 	int live_ordinary;  /* live members that are not final */
 	int claimed;        /* members that have a claim */
-	int failed_claims;  /* members that failed in their turn: with a claim, or because their worker was down */
+	int failed_claims;  /* members that failed with a claim, or because their worker was down */
 	uint8_t *states;    /* by member number; retention may remove the results before the job ends */
 	uint32_t room;
-	char *met; /* the last "needs" condition that was found to be met: a whole stage has the same one */
+	char *met; /* cache of the last "needs" condition found to be met; a whole stage shares it */
 	UT_hash_handle hh;
 };
 
-/* An unknown word counts as a failure. */
+/* Converts the name of a final state. An unknown name counts as a failure. */
 static enum member_state
 parse_state(const char *word)
 {
@@ -73,7 +76,7 @@ parse_state(const char *word)
 	return STATE_FAILED;
 }
 
-/* token: of the job, or of one of its members. */
+/* Returns the job, and creates it on first use. token belongs to the job or to one of its members. */
 static struct job *
 get_job(struct audit *audit, const char *queue, const char *token)
 {
@@ -90,7 +93,7 @@ get_job(struct audit *audit, const char *queue, const char *token)
 	return job;
 }
 
-/* Returns NULL if the task is not a member. number may be NULL. */
+/* Returns the job of a member, or NULL for any other task. Stores the member's number unless number is NULL. */
 static struct job *
 job_of_member(struct audit *audit, const struct task *task, uint32_t *number)
 {
@@ -123,7 +126,7 @@ set_phase(const struct audit *audit, struct job *job, enum job_phase phase)
 	job->changed_ms = audit->now_ms;
 }
 
-/* Whether the log proves that the job has not been accepted. */
+/* Returns true if the log proves that the job has not been accepted. */
 static bool
 is_unaccepted(const struct audit *audit, const struct job *job)
 {
@@ -250,8 +253,8 @@ entry_limit(const struct job *job, enum condition_kind kind)
 }
 
 /*
- * A member keeps its place among the max-running ones until the leader knows how it ended. So at most max-running
- * members can have failed or be running beyond the failures that max-fails allows.
+ * J3: checks max-running and max-fails. A member counts as running until the leader knows how it ended, so the failed
+ * and running members together can exceed max-fails by at most max-running.
  */
 static void
 check_limits(struct step *step, const struct job *job, const struct task *task)
@@ -309,7 +312,7 @@ check_member_claim(struct step *step, struct job *job, const struct task *task, 
 	if (is_unaccepted(step->audit, job))
 		finding_fault(step, "J1", "member %s is assigned, although its job was not accepted",
 		    audit_task_words(task));
-	/* The cancel may be older than the log if the entry is. */
+	/* Final members still run after the job is cancelled. If the entry predates the log, the cancel may too. */
 	if (job->entry && !(task->final && (job->entry->end_asked || !job->entry->born)))
 		condition_check_entry(step, job->entry, task, claim);
 	check_limits(step, job, task);
@@ -336,12 +339,12 @@ job_check_claim(struct step *step, struct task *task, const struct node *claim)
 	task->takes_place = true;
 }
 
-/* ---- after the transaction ---- */
+/* ---- checks after the transaction ---- */
 
 static bool
 has_ended_now(const struct step *step, const struct task *task)
 {
-	return task->unmade_now && task->ended_zxid == step->txn->zxid;
+	return task->just_deleted && task->ended_zxid == step->txn->zxid;
 }
 
 static void
@@ -396,9 +399,9 @@ check_member(struct step *step, struct job *job, struct task *task, uint32_t num
 {
 	job->by_hand |= task->by_hand;
 	task->in_job = true;
-	if (task->made_now && !task->unmade_now) /* otherwise its priority was changed */
+	if (task->just_created && !task->just_deleted) /* creation plus deletion is a priority change */
 		member_created(step, job, task, number);
-	if (task->unmade_now && !task->in_tasks)
+	if (task->just_deleted && !task->in_tasks)
 		member_deleted(step, job, task, number);
 	if (!job->by_hand)
 		check_mark(step, task);
@@ -433,7 +436,7 @@ check_job_result(struct step *step, const struct job *job, const struct task *en
 	    step_find(step, CHANGE_CREATE, NODE_RESULT, entry->key.queue, entry->key.seg, entry->key.token);
 
 	if (job->phase != JOB_ENDED)
-		finding_fault(step, "J5", "job %s ends, but its record stays", audit_task_words(entry));
+		finding_fault(step, "J5", "job %s ends, but its record is not deleted", audit_task_words(entry));
 	if (job->counts[LIVE_MEMBER])
 		finding_fault(step, "J5", "job %s ends while %d of its members have not ended", audit_task_words(entry),
 		    job->counts[LIVE_MEMBER]);
@@ -452,7 +455,7 @@ check_entry(struct step *step, struct job *job, struct task *entry)
 		return;
 	if (has_ended_now(step, entry))
 		check_job_result(step, job, entry);
-	if (!entry->made_now || entry->unmade_now)
+	if (!entry->just_created || entry->just_deleted)
 		return;
 	if (job->accepted_zxid != step->txn->zxid)
 		finding_fault(step, "J2", "the entry of job %s is created without its record", audit_task_words(entry));
@@ -476,7 +479,7 @@ job_check(struct step *step)
 			check_entry(step, get_job(audit, task->key.queue, task->key.token), task);
 }
 
-/* ---- at the end of the log ---- */
+/* ---- checks at the end of the log ---- */
 
 void
 job_end(struct audit *audit)
@@ -485,8 +488,8 @@ job_end(struct audit *audit)
 
 	for (const struct job *job = audit->jobs; job; job = job->hh.next)
 		if (job->phase == JOB_ABANDONED && job->counts[LIVE_MEMBER] && job->changed_ms < since_ms)
-			finding_end(audit, "I20", 0, "job %s was abandoned, and %d of its members stay", job->name,
-			    job->counts[LIVE_MEMBER]);
+			finding_end(audit, "I20", 0, "job %s was abandoned, but %d of its members were not removed",
+			    job->name, job->counts[LIVE_MEMBER]);
 	for (const struct task *task = audit->tasks; task; task = task->hh.next) {
 		const struct job *job = job_of_member(audit, task, NULL);
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ledger.c: reads a ledger of task executions and compares it with the log; see ledger.h.
+ */
 #include "tools/audit/ledger.h"
 
 #include <inttypes.h>
@@ -12,38 +15,38 @@
 #include "tools/audit/record.h"
 #include "tools/audit/task.h"
 
-#define LINE_MOST 4096
+#define LEDGER_LINE_MAX 4096
 #define NS_PER_MS 1000000
 #define EFFECT_GRACE_MS 1000 /* allowed difference between the clocks of a host and of the servers */
 
-/* A claim of a task, as the log has it. */
+/* A claim of a task, as recorded in the log. */
 struct assignment {
 	struct fence fence;
 	uint32_t run;
-	char folder[WORKER_NAME_MAX + INC_MAX + 2];
-	int64_t from_ms, to_ms; /* to_ms 0: it is still there */
+	char worker[WORKER_NAME_MAX + INC_MAX + 2];
+	int64_t from_ms, to_ms; /* to_ms 0 = the claim still exists */
 	struct assignment *next;
 };
 
 struct evidence {
 	struct assignment *assignments;
-	struct fence fence; /* of the result */
+	struct fence fence; /* fencing token in the result */
 	bool ended, has_exit;
 	int exit_code;
 };
 
-/* A process, as it described itself in the ledger. */
+/* A process of a task, as recorded in the ledger. */
 struct ran {
 	char id[ID_MAX + 1];
 	uint32_t attempt;
 	struct fence fence;
-	char folder[WORKER_NAME_MAX + INC_MAX + 2], boot[40];
+	char worker[WORKER_NAME_MAX + INC_MAX + 2], boot[40];
 	long pid;
-	int64_t from_ns, to_ns; /* boot time of its first and last line */
+	int64_t from_ns, to_ns; /* time since boot of its first and last ledger line */
 	int64_t from_wall_ns, to_wall_ns;
 	bool started, ended;
 	int code;
-	struct ran *next; /* of the same task */
+	struct ran *next; /* next process of the same task */
 };
 
 struct effects {
@@ -58,7 +61,7 @@ same_fence(struct fence a, struct fence b)
 	return a.leader == b.leader && a.counter == b.counter;
 }
 
-/* ---- what the log says ---- */
+/* ---- evidence from the log ---- */
 
 static struct evidence *
 evidence_of(const struct step *step, struct task *task)
@@ -93,7 +96,7 @@ ledger_assigned(const struct step *step, struct task *task, const struct node *c
 	struct assignment *assignment = xcalloc(1, sizeof *assignment);
 	assignment->fence = claim->fence;
 	assignment->run = claim->run;
-	snprintf(assignment->folder, sizeof assignment->folder, "%s.%s", claim->worker, claim->inc);
+	snprintf(assignment->worker, sizeof assignment->worker, "%s.%s", claim->worker, claim->inc);
 	assignment->from_ms = step->txn->wall_ms;
 	assignment->next = evidence->assignments;
 	evidence->assignments = assignment;
@@ -127,10 +130,10 @@ ledger_ended(const struct step *step, struct task *task, const struct change *ch
 	evidence->exit_code = evidence->has_exit ? (int)code : 0;
 }
 
-/* ---- what the tasks say ---- */
+/* ---- reading the ledger ---- */
 
 struct line {
-	char what[8], id[ID_MAX + 1], fence[40], folder[WORKER_NAME_MAX + INC_MAX + 2], host[256], boot[40], code[16];
+	char what[8], id[ID_MAX + 1], fence[40], worker[WORKER_NAME_MAX + INC_MAX + 2], host[256], boot[40], code[16];
 	unsigned attempt;
 	long pid;
 	int64_t boot_ns, wall_ns;
@@ -142,7 +145,7 @@ read_line(const char *text, struct line *line)
 	char version[8];
 
 	return sscanf(text, "%7s %7s %66s %u %39s %73s %255s %39s %ld %" SCNd64 " %" SCNd64 " %15s", version,
-		   line->what, line->id, &line->attempt, line->fence, line->folder, line->host, line->boot, &line->pid,
+		   line->what, line->id, &line->attempt, line->fence, line->worker, line->host, line->boot, &line->pid,
 		   &line->boot_ns, &line->wall_ns, line->code) == 12 &&
 	    strcmp(version, "zkq1") == 0 &&
 	    (strcmp(line->what, "start") == 0 || strcmp(line->what, "beat") == 0 || strcmp(line->what, "end") == 0);
@@ -165,7 +168,7 @@ effect_of(struct audit *audit, const struct line *line, struct fence fence)
 			return effect;
 	struct ran *effect = xcalloc(1, sizeof *effect);
 	strcpy(effect->id, line->id);
-	strcpy(effect->folder, line->folder);
+	strcpy(effect->worker, line->worker);
 	strcpy(effect->boot, line->boot);
 	effect->attempt = line->attempt;
 	effect->fence = fence;
@@ -178,7 +181,7 @@ effect_of(struct audit *audit, const struct line *line, struct fence fence)
 }
 
 static void
-take_line(struct audit *audit, const struct line *line)
+record_line(struct audit *audit, const struct line *line)
 {
 	struct fence fence = { 0 };
 
@@ -200,7 +203,7 @@ take_line(struct audit *audit, const struct line *line)
 char *
 ledger_read(struct audit *audit, FILE *file)
 {
-	char text[LINE_MOST];
+	char text[LEDGER_LINE_MAX];
 	struct line line;
 
 	audit->totals.has_ledger = true;
@@ -209,15 +212,15 @@ ledger_read(struct audit *audit, FILE *file)
 			continue;
 		if (!read_line(text, &line))
 			return xasprintf(
-			    "line %ld: 'zkq1 start|beat|end ID ATTEMPT FENCE WORKER HOST BOOT PID BOOTTIME "
-			    "WALLTIME CODE' is wanted",
+			    "line %ld: expected 'zkq1 start|beat|end ID ATTEMPT FENCE WORKER HOST BOOT PID BOOTTIME"
+			    " WALLTIME CODE'",
 			    number);
-		take_line(audit, &line);
+		record_line(audit, &line);
 	}
 	return NULL;
 }
 
-/* How often the task started, and its last start by the wall clock in ms. */
+/* Returns how often the task started, and stores the wall-clock time of its last start in *last_ms. */
 static int
 starts_of(const struct audit *audit, const char *id, int64_t *last_ms)
 {
@@ -250,7 +253,7 @@ ledger_free(struct audit *audit)
 	}
 }
 
-/* ---- compared ---- */
+/* ---- comparison ---- */
 
 static const struct assignment *
 assignment_of(const struct task *task, const struct ran *effect)
@@ -262,7 +265,7 @@ assignment_of(const struct task *task, const struct ran *effect)
 	return NULL;
 }
 
-/* I8, I10, I12 */
+/* I8, I10, I12: checks that the process matches a claim in the log, and ran only while that claim existed. */
 static void
 check_effect(struct audit *audit, const struct task *task, const struct ran *effect)
 {
@@ -274,22 +277,22 @@ check_effect(struct audit *audit, const struct task *task, const struct ran *eff
 	if (!assignment) {
 		if (task->born)
 			finding_end(audit, "I8", task->created_zxid,
-			    "task %s ran with fence %s (pid %ld), which was never assigned", effect->id, fence,
+			    "task %s ran with fencing token %s (pid %ld), which was never assigned", effect->id, fence,
 			    effect->pid);
 		return;
 	}
 	if (from_ms < assignment->from_ms - EFFECT_GRACE_MS)
 		finding_end(audit, "I8", task->created_zxid, "task %s ran %.1f s before its attempt %u was assigned",
 		    effect->id, (double)(assignment->from_ms - from_ms) / 1000, assignment->run);
-	if (effect->attempt != assignment->run || strcmp(effect->folder, assignment->folder) != 0)
+	if (effect->attempt != assignment->run || strcmp(effect->worker, assignment->worker) != 0)
 		finding_end(audit, "I10", task->created_zxid,
-		    "task %s was told attempt %u of worker %s: the log says %u of %s", effect->id, effect->attempt,
-		    effect->folder, assignment->run, assignment->folder);
+		    "task %s ran as attempt %u on worker %s, but the log shows attempt %u on %s", effect->id,
+		    effect->attempt, effect->worker, assignment->run, assignment->worker);
 	if (assignment->to_ms && to_ms > assignment->to_ms + EFFECT_GRACE_MS &&
-	    !history_stopped(audit, effect->folder, assignment->to_ms, to_ms) && task_mode(audit, task) != MODE_OVERLAP)
+	    !history_stopped(audit, effect->worker, assignment->to_ms, to_ms) && task_mode(audit, task) != MODE_OVERLAP)
 		finding_end(audit, "I12", task->created_zxid,
-		    "task %s: a process of attempt %u (pid %ld) lives on %.1f s after its claim", effect->id,
-		    assignment->run, effect->pid, (double)(to_ms - assignment->to_ms) / 1000);
+		    "task %s: a process of attempt %u (pid %ld) was still running %.1f s after its claim ended",
+		    effect->id, assignment->run, effect->pid, (double)(to_ms - assignment->to_ms) / 1000);
 }
 
 static bool
@@ -301,7 +304,7 @@ overlap(const struct ran *a, const struct ran *b)
 	    b->from_wall_ns + EFFECT_GRACE_MS * NS_PER_MS < a->to_wall_ns;
 }
 
-/* I11 */
+/* I11: checks that no two processes of an exclusive task ran at the same time. */
 static void
 check_copies(struct audit *audit, const struct task *task, const struct effects *effects)
 {
@@ -312,7 +315,7 @@ check_copies(struct audit *audit, const struct task *task, const struct effects 
 			if (!overlap(a, b) || task_mode(audit, task) == MODE_OVERLAP)
 				continue;
 			audit->totals.overlaps++;
-			if (history_stopped(audit, older->folder, older->from_wall_ns / NS_PER_MS,
+			if (history_stopped(audit, older->worker, older->from_wall_ns / NS_PER_MS,
 				older->to_wall_ns / NS_PER_MS))
 				continue;
 			finding_end(audit, "I11", task->created_zxid,
@@ -321,7 +324,7 @@ check_copies(struct audit *audit, const struct task *task, const struct effects 
 		}
 }
 
-/* I14 */
+/* I14: checks the exit code in the result against the ledger. */
 static void
 check_code(struct audit *audit, const struct task *task)
 {
@@ -338,16 +341,16 @@ check_code(struct audit *audit, const struct task *task)
 			continue;
 		ran = true;
 		if (effect->ended && effect->code != evidence->exit_code)
-			finding_end(audit, "I14", task->ended_zxid, "task %s ended with %d, and %d is recorded", id,
-			    effect->code, evidence->exit_code);
+			finding_end(audit, "I14", task->ended_zxid, "task %s exited with code %d, but %d is recorded",
+			    id, effect->code, evidence->exit_code);
 		else if (!effect->ended && strcmp(task->state, "timeout") != 0 && strcmp(task->state, "cancelled") != 0)
 			finding_end(audit, "I14", task->ended_zxid,
-			    "task %s is recorded with exit code %d, and it did not get to its end", id,
+			    "task %s is recorded with exit code %d, but its process did not finish", id,
 			    evidence->exit_code);
 	}
 	if (!ran && task->writes)
 		finding_end(audit, "I14", task->ended_zxid,
-		    "task %s is recorded with exit code %d, and that attempt never ran", id, evidence->exit_code);
+		    "task %s is recorded with exit code %d, but that attempt never ran", id, evidence->exit_code);
 }
 
 static void
@@ -358,7 +361,7 @@ check_cancelled(struct audit *audit, const struct cancelled *cancelled)
 
 	/* Only a start after the cancel counts: earlier attempts may have run. */
 	if (starts && last_ms > cancelled->at_ms)
-		finding_end(audit, "I13", 0, "task %s was cancelled%s, and starts after that", cancelled->id,
+		finding_end(audit, "I13", 0, "task %s was cancelled%s, but started afterwards", cancelled->id,
 		    cancelled->running ? "" : " while it waited");
 }
 
@@ -373,14 +376,14 @@ ledger_end(struct audit *audit)
 
 		if (!task) {
 			if (audit->totals.whole)
-				finding_end(audit, "I8", 0, "task %s ran, and was never accepted", effects->id);
+				finding_end(audit, "I8", 0, "task %s ran, but was never accepted", effects->id);
 			continue;
 		}
 		for (const struct ran *effect = effects->first; effect; effect = effect->next)
 			check_effect(audit, task, effect);
 		check_copies(audit, task, effects);
 		if (task_mode(audit, task) == MODE_AT_MOST_ONCE && starts_of(audit, effects->id, &last_ms) > 1)
-			finding_end(audit, "I9", task->created_zxid, "task %s may start once, and started %d times",
+			finding_end(audit, "I9", task->created_zxid, "at-most-once task %s started %d times",
 			    effects->id, starts_of(audit, effects->id, &last_ms));
 	}
 	for (const struct task *task = audit->tasks; task; task = task->hh.next)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq-audit: judges the transaction logs of ZooKeeper servers. It shares only base and the spelling of paths with the
- * other programs: if it used their rules, it would share their mistakes, and could not find them.
+ * main.c: the zkq-audit(1) program, which audits the transaction logs of ZooKeeper servers. It shares only src/base and
+ * the path encoding with the other programs. If it used their rules, it would share their bugs and could not find them.
  */
 #include "config.h"
 
@@ -24,8 +24,8 @@
 #include "tools/audit/report.h"
 
 static const char *since, *until, *task;
-static struct timeline story;
-static struct audit_options judging;
+static struct timeline timeline;
+static struct audit_options audit_settings;
 static struct server *servers;
 static int server_count;
 
@@ -36,52 +36,66 @@ static const struct option_row own_options[] = {
 	    .into = &settings.root,
 	    .preset = "/zkq",
 	    .env = "ZKQ_ROOT",
-	    .help = "root of the tree, with the chroot of the connect string before it" },
+	    .help = "root znode of the tree, including any chroot of the connect string" },
 	{ .name = "since",
 	    .argument = "TIME",
 	    .kind = OPTION_TEXT,
 	    .into = &since,
-	    .help = "tell what happened from then on: a time, how long ago, or a zxid" },
-	{ .name = "until", .argument = "TIME", .kind = OPTION_TEXT, .into = &until, .help = "and until then" },
+	    .help = "report only events after TIME: a date or time, an age such as 2h, or a zxid" },
+	{ .name = "until",
+	    .argument = "TIME",
+	    .kind = OPTION_TEXT,
+	    .into = &until,
+	    .help = "report only events up to TIME" },
 	{ .name = "task",
 	    .argument = "ID",
 	    .kind = OPTION_TEXT,
 	    .into = &task,
-	    .help = "the whole story of one task: its id, the beginning of it, or last" },
+	    .help = "show the timeline of one task: its id, a prefix of the id, or last" },
 	{ .name = "ledger",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
-	    .into = &judging.ledger,
-	    .help = "what tasks wrote of their runs" },
+	    .into = &audit_settings.ledger,
+	    .help = "compare the log with a ledger written by the tasks" },
 	{ .name = "history",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
-	    .into = &judging.history,
-	    .help = "what clients asked for and were told" },
+	    .into = &audit_settings.history,
+	    .help = "compare the log with a history of client requests and replies" },
 	{ .name = "strict",
 	    .kind = OPTION_FLAG,
-	    .into = &judging.strict,
-	    .help = "what was changed by hand is a fault" },
-	{ .name = "drained", .kind = OPTION_FLAG, .into = &judging.drained, .help = "every task must have ended" },
+	    .into = &audit_settings.strict,
+	    .help = "treat manual changes as violations" },
+	{ .name = "drained",
+	    .kind = OPTION_FLAG,
+	    .into = &audit_settings.drained,
+	    .help = "require that every task has ended" },
 	{ 0 },
 };
 
 static const struct option_row common_options[] = {
 	{ .name = "json", .kind = OPTION_FLAG, .into = &settings.json, .help = "print JSON" },
-	{ .name = "utc", .kind = OPTION_FLAG, .into = &settings.utc, .help = "times in UTC instead of local time" },
-	{ .letter = 'q', .name = "quiet", .kind = OPTION_FLAG, .into = &settings.quiet, .help = "only the verdict" },
+	{ .name = "utc",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.utc,
+	    .help = "show times in UTC instead of local time" },
+	{ .letter = 'q',
+	    .name = "quiet",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.quiet,
+	    .help = "print only the verdict" },
 	{ .letter = 'v',
 	    .name = "verbose",
 	    .kind = OPTION_FLAG,
 	    .into = &settings.verbose,
-	    .help = "all sessions and findings" },
+	    .help = "show all sessions and findings" },
 	{ .letter = 'h', .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
 	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
 	{ .letter = 'V', .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
 	{ 0 },
 };
 
-/* id may be NULL or empty. */
+/* Prints an error as a zkq.error/1 object. id may be NULL or empty. */
 static void
 print_json_error(int code, const char *word, const char *id, bool retry_safe, const char *text)
 {
@@ -120,7 +134,7 @@ static const struct options options = {
 	.wrong = usage_error,
 };
 
-/* Says why nothing can be told; returns code. id may be NULL. */
+/* Prints an error that prevents the audit, and returns code. word is the JSON error code; id may be NULL. */
 static int __attribute__((format(printf, 4, 5)))
 audit_fail(int code, const char *word, const char *id, const char *format, ...)
 {
@@ -136,12 +150,9 @@ audit_fail(int code, const char *word, const char *id, const char *format, ...)
 	return code;
 }
 
-/* ---- the command line ---- */
+/* ---- command line ---- */
 
-/*
- * Reads --since or --until: a zxid, or a time. Returns 0, or OPTIONS_WRONG after having said what is wrong; so do the
- * next ones.
- */
+/* Parses --since or --until, which is a zxid or a time. Returns 0, or OPTIONS_WRONG after printing an error. */
 static int
 read_bound(const char *name, const char *text, int64_t *zxid, int64_t *wall_ms)
 {
@@ -155,42 +166,41 @@ read_settings(void)
 {
 	const char *root = settings.root;
 
-	if (read_bound("since", since, &judging.since_zxid, &judging.since_ms) ||
-	    read_bound("until", until, &judging.until_zxid, &judging.until_ms))
+	if (read_bound("since", since, &audit_settings.since_zxid, &audit_settings.since_ms) ||
+	    read_bound("until", until, &audit_settings.until_zxid, &audit_settings.until_ms))
 		return OPTIONS_WRONG;
 	/* A zxid and a time cannot be compared before the log is read. */
-	if ((judging.until_zxid && judging.until_zxid < judging.since_zxid) ||
-	    (judging.until_ms && judging.until_ms < judging.since_ms))
+	if ((audit_settings.until_zxid && audit_settings.until_zxid < audit_settings.since_zxid) ||
+	    (audit_settings.until_ms && audit_settings.until_ms < audit_settings.since_ms))
 		return options_error(&options, "option '--until': '%s' is before '%s' of --since", until, since);
 	if (root[0] != '/' || !root[1] || root[strlen(root) - 1] == '/')
 		return options_error(&options, "option '--root': '%s': must be a path such as /zkq", root);
 	return 0;
 }
 
-/* An operand is a server: one folder, or several with ':' between them. */
+/* Parses the operands. Each names one server, as a colon-separated list of directories. */
 static int
 read_servers(char **operands, int count)
 {
 	if (count == 0)
 		return options_error(&options,
-		    "the folder of a server's transaction log is missing: its dataLogDir, or dataDir where there is "
-		    "none");
+		    "missing LOGDIR: specify a server's dataLogDir, or its dataDir if dataLogDir is not set");
 	servers = xcalloc((size_t)count, sizeof *servers);
 	for (; server_count < count; server_count++) {
 		struct server *server = &servers[server_count];
 		char *text = operands[server_count], *save = NULL;
 		const char **folders = xcalloc((strlen(text) / 2 + 1), sizeof *folders);
 
-		for (char *folder = strtok_r(text, ":", &save); folder; folder = strtok_r(NULL, ":", &save))
-			folders[server->count++] = folder;
+		for (char *directory = strtok_r(text, ":", &save); directory; directory = strtok_r(NULL, ":", &save))
+			folders[server->count++] = directory;
 		server->folders = folders;
 		if (!server->count)
-			return options_error(&options, "'%s': must be the path of a folder", text);
+			return options_error(&options, "'%s': must be the path of a directory", text);
 	}
 	return 0;
 }
 
-/* A server that has just joined, or whose files were purged, says nothing. It is left out, unless there is no other. */
+/* Drops servers without log files (newly joined or purged), unless that would leave none. */
 static void
 drop_empty(void)
 {
@@ -204,13 +214,13 @@ drop_empty(void)
 		if (!settings.quiet) {
 			fputs("zkq-audit: ", stderr);
 			terminal_write(stderr, servers[i].folders[0], strlen(servers[i].folders[0]), false);
-			fputs(": no files log.<zxid>: it is left out\n", stderr);
+			fputs(": no files log.<zxid>; skipping this server\n", stderr);
 		}
 		memmove(&servers[i], &servers[i + 1], (size_t)(--server_count - i) * sizeof *servers);
 	}
 }
 
-/* Whether it may be the id of a task, its beginning, or that of its last part. */
+/* Returns true if text can be a task id, a prefix of one, or a prefix of its token. */
 static bool
 audit_looks_like_id(const char *text)
 {
@@ -223,7 +233,7 @@ audit_looks_like_id(const char *text)
 	return end >= 4 && !text[end];
 }
 
-/* Which task --task names. Returns 0, or the exit code. */
+/* Validates the argument of --task and resolves "last". Returns 0, or the exit code. */
 static int
 audit_read_task(void)
 {
@@ -232,46 +242,43 @@ audit_read_task(void)
 	if (strcmp(task, "last") == 0) {
 		if (!last_id_read(NULL, settings.root, last, sizeof last))
 			return audit_fail(EXIT_NO, "NotFound", NULL,
-			    "last: nothing was submitted to a tree with root %s by this user on this host: name the "
-			    "task",
+			    "last: this user has submitted nothing from this host to the tree %s; specify a task id",
 			    settings.root);
 		task = last;
 	}
-	return audit_looks_like_id(task)
-	    ? 0
-	    : audit_fail(EXIT_DATA, "Invalid", NULL, "no task id: '%s' (ids look like default.4.k3v9q7xa2m4t)", task);
+	return audit_looks_like_id(task) ? 0
+					 : audit_fail(EXIT_DATA, "Invalid", NULL,
+					       "invalid task id '%s' (ids look like default.4.k3v9q7xa2m4t)", task);
 }
 
-/* ---- the verdict ---- */
+/* ---- verdict ---- */
 
 static int
 report_read_error(struct failure *failure)
 {
-	const bool malformed = failure->number == SERVER_MALFORMED,
-		   refused = failure->number == EACCES || failure->number == EPERM;
+	int code;
 
-	audit_fail(malformed ? EXIT_DATA
-		: refused    ? EXIT_NOT_ALLOWED
-			     : EXIT_NO_INPUT,
-	    malformed     ? "Invalid"
-		: refused ? "NotAllowed"
-			  : "NoInput",
-	    NULL, "%s", failure->why);
+	if (failure->number == SERVER_MALFORMED)
+		code = audit_fail(EXIT_DATA, "Invalid", NULL, "%s", failure->why);
+	else if (failure->number == EACCES || failure->number == EPERM)
+		code = audit_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, "%s", failure->why);
+	else
+		code = audit_fail(EXIT_NO_INPUT, "NoInput", NULL, "%s", failure->why);
 	free(failure->why);
-	return malformed ? EXIT_DATA : refused ? EXIT_NOT_ALLOWED : EXIT_NO_INPUT;
+	return code;
 }
 
-/* Finds the task that is meant. Returns 0, or the exit code. */
+/* Selects the task that --task refers to. Returns 0, or the exit code. */
 static int
 choose_timeline(void)
 {
 	char names[TIMELINE_NAMES_MAX];
-	const int total = timeline_choose(&story, names);
+	const int total = timeline_choose(&timeline, names);
 
 	if (total > 1)
-		return audit_fail(EXIT_DATA, "Ambiguous", task, "%s: %d ids begin like this: %s; type more of it", task,
-		    total, names);
-	return total ? 0 : audit_fail(EXIT_NO, "NotFound", task, "%s: the log says nothing of this task", task);
+		return audit_fail(EXIT_DATA, "Ambiguous", task,
+		    "%s: ambiguous prefix matches %d ids: %s; specify more characters", task, total, names);
+	return total ? 0 : audit_fail(EXIT_NO, "NotFound", task, "%s: task not found in the log", task);
 }
 
 static int
@@ -283,19 +290,19 @@ check_servers(void)
 	bool good = server_count < 2 || compare_servers(servers, server_count, &agreement, &failure);
 
 	for (int i = 0; i < server_count && good; i++) {
-		story.server = i;
-		good = server_check(&servers[i], &judging, &failure);
+		timeline.server = i;
+		good = server_check(&servers[i], &audit_settings, &failure);
 	}
 	if (!good || (task && (code = choose_timeline()) != 0))
 		return good ? code : report_read_error(&failure);
 	compare_check(servers, server_count, &agreement);
 	if (settings.json)
-		report_json(servers, server_count, &agreement, task ? &story : NULL);
+		report_json(servers, server_count, &agreement, task ? &timeline : NULL);
 	else
-		report_print(servers, server_count, &agreement, task ? &story : NULL);
-	return agreement.verdict == VERDICT_VALID  ? EXIT_OK
-	    : agreement.verdict == VERDICT_UNKNOWN ? EXIT_TEMPORARY
-						   : EXIT_NO;
+		report_print(servers, server_count, &agreement, task ? &timeline : NULL);
+	if (agreement.verdict == VERDICT_VALID)
+		return EXIT_OK;
+	return agreement.verdict == VERDICT_UNKNOWN ? EXIT_TEMPORARY : EXIT_NO;
 }
 
 static int
@@ -310,22 +317,22 @@ audit_run(int argc, char **argv)
 		return EXIT_USAGE;
 	if (task && (code = audit_read_task()) != 0)
 		return code;
-	judging.root = settings.root;
-	judging.every_session = settings.verbose;
-	judging.story = task ? &story : NULL;
-	story.wanted = task;
+	audit_settings.root = settings.root;
+	audit_settings.every_session = settings.verbose;
+	audit_settings.timeline = task ? &timeline : NULL;
+	timeline.wanted = task;
 	drop_empty();
 	code = check_servers();
 	for (int i = 0; i < server_count; i++)
 		server_free(&servers[i]);
-	timeline_free(&story);
+	timeline_free(&timeline);
 	return code;
 }
 
 int
 main(int argc, char **argv)
 {
-	/* A record that cannot be parsed for lack of memory must not become a finding. */
+	/* Abort when out of memory, so that a failed parse is never reported as a violation. */
 	json_set_alloc_funcs(xmalloc, free);
 	output_open();
 	if (!setlocale(LC_CTYPE, "C.UTF-8"))

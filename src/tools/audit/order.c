@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * order.c: checks assignment order and progress; see order.h.
+ */
 #include "tools/audit/order.h"
 
 #include <stdlib.h>
@@ -8,9 +11,9 @@
 #include "tools/audit/finding.h"
 #include "tools/audit/task.h"
 
-#define ORDER_GRACE_MS 10000 /* after an assignment with unknown outcome the leader waits before it tries again */
+#define ORDER_GRACE_MS 10000 /* allows for the leader's pause after an assignment with an unknown outcome */
 #define ROUND_MS 1000
-#define RECOVERY_MS 30000 /* after the last fault, assigning must go on within this time */
+#define RECOVERY_MS 30000 /* assignment must resume within this time after the last injected fault */
 
 /* Tasks of one queue, class and priority that were never assigned, in order of submission. */
 struct waiters {
@@ -23,7 +26,7 @@ struct waiters {
 	UT_hash_handle hh;
 };
 
-/* Those of the task's queue and class that have this priority. */
+/* Returns the list for the task's queue and class with this priority, and creates it on first use. */
 static struct waiters *
 waiters_of(struct audit *audit, const struct task *task, uint8_t priority)
 {
@@ -77,9 +80,12 @@ order_leave(struct task *task)
 	task->overtaken_ms = 0; /* only the first assignment is checked */
 }
 
-/* The first of the waiting tasks of the same queue and class with this priority; NULL if it came only lately. */
+/*
+ * Returns the oldest waiting task with the same queue and class and this priority. Returns NULL if there is none, or if
+ * it was created within the grace period or in an earlier ZooKeeper epoch.
+ */
 static struct task *
-passed_over(const struct step *step, const struct task *task, uint8_t priority)
+oldest_waiter(const struct step *step, const struct task *task, uint8_t priority)
 {
 	struct task *first = waiters_of(step->audit, task, priority)->first;
 
@@ -90,8 +96,8 @@ passed_over(const struct step *step, const struct task *task, uint8_t priority)
 }
 
 /*
- * One round assigns many tasks, with a transaction for each worker, in any order. So a task was only passed over if it
- * still waits a while later.
+ * A placement round assigns many tasks, with one transaction per worker, in any order. A task therefore counts as
+ * overtaken only if it is still waiting ROUND_MS later.
  */
 void
 order_claimed(struct step *step, struct task *task)
@@ -105,7 +111,7 @@ order_claimed(struct step *step, struct task *task)
 		    (double)(now_ms - task->overtaken_ms) / 1000, audit_task_words(task),
 		    (double)(now_ms - task->created_ms) / 1000);
 	for (uint8_t priority = task->name.priority; task->waiters && priority <= PRIORITY_MAX; priority++) {
-		struct task *first = passed_over(step, task, priority);
+		struct task *first = oldest_waiter(step, task, priority);
 
 		if (first && first != task && !first->overtaken_ms &&
 		    (priority > task->name.priority || first->created_zxid < task->created_zxid))
@@ -129,7 +135,7 @@ order_count(struct audit *audit, struct task *task)
 	}
 }
 
-/* I16: how long tasks have waited since the last fault ended. */
+/* I16: returns how long tasks have waited without any assignment since the last injected fault ended. */
 static int64_t
 since_heal(const struct audit *audit)
 {

@@ -1,20 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * order.h: the order in which tasks are assigned.
+ * order.h: checks the order in which tasks are assigned.
  *
- * I18: among the tasks of one queue and class, higher priority comes first, then the older task. I16: after faults,
- * work goes on.
+ * I18: within one queue and class, tasks are assigned by priority, and then oldest first.
+ *
+ * I16: assignment resumes after the last injected fault.
  */
 #pragma once
 
 #include "tools/audit/step.h"
 
-/* The task waits for its first claim, or does no more. */
+/* Add the task to, or remove it from, the list of tasks waiting for their first claim. */
 void order_wait(struct audit *audit, struct task *task);
 void order_leave(struct task *task);
-/* It got it. */
+/* Checks the order when the task receives a claim. */
 void order_claimed(struct step *step, struct task *task);
-/* Keeps count of the tasks that wait to be assigned, and of the times in which none is. */
+/* order_count() maintains the number of assignable tasks; order_pause() measures how long none is assigned. */
 void order_count(struct audit *audit, struct task *task);
 void order_pause(struct step *step);
 void order_end(struct audit *audit);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue.c: checks changes to queues, classes, segments and batches; see queue.h.
+ */
 #include "tools/audit/queue.h"
 
 #include <stdlib.h>
@@ -77,7 +80,7 @@ queue_class(const struct audit *audit, const char *queue, uint64_t hash)
 /* ---- records ---- */
 
 static void
-configured(struct step *step, struct queue *queue, const struct change *change)
+config_changed(struct step *step, struct queue *queue, const struct change *change)
 {
 	if (change->kind == CHANGE_DELETE) {
 		if (step->actor != ACTOR_LEADER)
@@ -93,9 +96,9 @@ configured(struct step *step, struct queue *queue, const struct change *change)
 	queue->deleting = json_is_true(json_object_get(record, "deleting"));
 	bool deleted = json_is_true(json_object_get(record, "deleted"));
 	if (deleted && !queue->deleted && step->actor != ACTOR_LEADER)
-		session_by_hand(step, NULL, "I6", change->path, "said to be deleted");
+		session_by_hand(step, NULL, "I6", change->path, "marked as deleted");
 	if (deleted && queue->known && queue->open)
-		session_fault(step, "I4", "queue %s is said to be deleted while a segment of it is open", queue->name);
+		session_fault(step, "I4", "queue %s is marked as deleted while it has an open segment", queue->name);
 	queue->deleted = deleted;
 }
 
@@ -114,9 +117,12 @@ class_changed(struct step *step, const struct change *change, const struct node 
 		class->key.hash = node->hash;
 		HASH_ADD(hh, step->audit->classes, key, sizeof class->key, class);
 	}
-	class->mode = strcmp(mode, "non-exclusive") == 0 ? MODE_OVERLAP
-	    : strcmp(mode, "at-most-once") == 0          ? MODE_AT_MOST_ONCE
-							 : MODE_EXCLUSIVE;
+	if (strcmp(mode, "non-exclusive") == 0)
+		class->mode = MODE_OVERLAP;
+	else if (strcmp(mode, "at-most-once") == 0)
+		class->mode = MODE_AT_MOST_ONCE;
+	else
+		class->mode = MODE_EXCLUSIVE;
 	class->marks = class->mode == MODE_AT_MOST_ONCE ||
 	    (record_string(record, "on_lost", on_lost, sizeof on_lost) && strcmp(on_lost, "requeue") != 0);
 }
@@ -124,14 +130,15 @@ class_changed(struct step *step, const struct change *change, const struct node 
 /* ---- tasks/<seg> ---- */
 
 static void
-queue_made(struct step *step, struct segment *segment, struct queue *queue, const struct change *change)
+segment_created(struct step *step, struct segment *segment, struct queue *queue, const struct change *change)
 {
 	if (segment->gone)
-		session_fault(step, "I4", "segment %s is made a second time: ids are used again", change->path);
+		session_fault(step, "I4", "segment %s is created a second time, so task ids are reused", change->path);
 	if (queue->known && !step_find(step, CHANGE_CREATE, NODE_QUEUE, queue->name, UINT32_MAX, NULL) &&
 	    !step_find(step, CHANGE_SET, NODE_TASKS, queue->name, UINT32_MAX, NULL) &&
-	    !step_find(step, CHANGE_CREATE, NODE_TASKS, queue->name, UINT32_MAX, NULL)) /* after somebody deleted it */
-		session_by_hand(step, NULL, "I4", change->path, "made without telling which segment is open now");
+	    /* recreated after a manual deletion */
+	    !step_find(step, CHANGE_CREATE, NODE_TASKS, queue->name, UINT32_MAX, NULL))
+		session_by_hand(step, NULL, "I4", change->path, "created without updating the tail record");
 	segment->there = segment->known = true;
 	segment->closed = false;
 	queue->open++;
@@ -139,7 +146,7 @@ queue_made(struct step *step, struct segment *segment, struct queue *queue, cons
 }
 
 static void
-queue_closed(struct step *step, struct segment *segment, struct queue *queue)
+segment_closed(struct step *step, struct segment *segment, struct queue *queue)
 {
 	if (!segment->closed && segment->known)
 		queue->open--;
@@ -150,7 +157,7 @@ queue_closed(struct step *step, struct segment *segment, struct queue *queue)
 }
 
 static void
-removed(struct step *step, struct segment *segment, struct queue *queue, const struct change *change)
+segment_deleted(struct step *step, struct segment *segment, struct queue *queue, const struct change *change)
 {
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, NULL, "I6", change->path, "deleted");
@@ -164,7 +171,7 @@ removed(struct step *step, struct segment *segment, struct queue *queue, const s
 	segment->empty_ms = 0;
 }
 
-/* ---- its batches, its results ---- */
+/* ---- batches and done/<seg> ---- */
 
 static void
 batch_changed(struct step *step, const struct change *change, const struct node *node)
@@ -180,7 +187,7 @@ batch_changed(struct step *step, const struct change *change, const struct node 
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, NULL, "I6", change->path, "deleted");
 	else if (batch->refs > 0 && !queue_may_go(step->audit, node->queue))
-		finding_fault(step, "I3", "%s is deleted, and %d tasks have their payload in it", change->path,
+		finding_fault(step, "I3", "%s is deleted, but still holds the payloads of %d tasks", change->path,
 		    batch->refs);
 	HASH_DEL(segment->batches, batch);
 	free(batch);
@@ -215,18 +222,18 @@ queue_changed(struct step *step, const struct change *change, const struct node 
 
 	switch (node->kind) {
 	case NODE_QUEUE:
-		configured(step, queue, change);
+		config_changed(step, queue, change);
 		break;
 	case NODE_CLASS:
 		class_changed(step, change, node);
 		break;
 	case NODE_SEGMENT:
 		if (change->kind == CHANGE_CREATE)
-			queue_made(step, segment, queue, change);
+			segment_created(step, segment, queue, change);
 		else if (change->kind == CHANGE_SET)
-			queue_closed(step, segment, queue);
+			segment_closed(step, segment, queue);
 		else
-			removed(step, segment, queue, change);
+			segment_deleted(step, segment, queue, change);
 		break;
 	case NODE_BATCH:
 		batch_changed(step, change, node);
@@ -234,7 +241,7 @@ queue_changed(struct step *step, const struct change *change, const struct node 
 	case NODE_DONE_SEG:
 		done_changed(step, change, node);
 		break;
-	case NODE_TASK_CHILD: /* a stranger's; the worker removes it with the task */
+	case NODE_TASK_CHILD: /* created by another client; the worker deletes it with the task */
 		if (change->kind == CHANGE_DELETE && step->actor == ACTOR_OTHER)
 			session_by_hand(step, NULL, "I7", change->path, "deleted");
 		break;
@@ -243,7 +250,7 @@ queue_changed(struct step *step, const struct change *change, const struct node 
 	}
 }
 
-/* ---- after the transaction ---- */
+/* ---- checks after the transaction ---- */
 
 void
 queue_check(struct step *step)
@@ -257,8 +264,8 @@ queue_check(struct step *step)
 		if (!queue->known || queue->deleting || queue->deleted || queue->open == 1)
 			continue;
 		if (session_blame(step) == BLAME_HAND) {
-			session_by_hand(step, NULL, "I4", queue->name, "left with none or several open segments");
-			queue->known = false; /* not judged from here on */
+			session_by_hand(step, NULL, "I4", queue->name, "left without exactly one open segment");
+			queue->known = false; /* stop checking this queue */
 			continue;
 		}
 		finding_fault(step, "I4", "queue %s has %d open segments", queue->name, queue->open);
@@ -281,7 +288,7 @@ queue_end(struct audit *audit)
 	for (const struct segment *segment = audit->segments; segment; segment = segment->hh.next)
 		if (segment->known && segment->empty_ms && segment->empty_ms < since_ms &&
 		    !queue_get(audit, segment->key.queue)->deleting)
-			finding_end(audit, "I20", 0, "segment %u of queue %s is closed and has no tasks, and stays",
+			finding_end(audit, "I20", 0, "segment %u of queue %s is closed and empty, but was not removed",
 			    segment->key.seg, segment->key.queue);
 }
 

@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.h: queues with their segments, classes of tasks and batches of payloads.
+ * queue.h: checks queues with their segments, task classes and payload batches.
  *
- * I4: exactly one segment of a queue is open, and none comes back; a segment goes when it is closed, by the leader. I3:
- * a batch with payloads stays as long as a task needs it. I6: marks and deletions are the leader's. I20: empty segments
- * are removed.
+ * I4: exactly one segment of a queue is open, and a segment number is never reused. Only the leader deletes a segment,
+ * and only a closed one.
+ *
+ * I3: a batch exists for as long as a task needs its payload.
+ *
+ * I6: only the leader sets retention marks and deletes znodes.
+ *
+ * I20: empty segments are eventually removed.
  */
 #pragma once
 
 #include "tools/audit/step.h"
 
-/* Whether a task may run twice at once, when its worker is lost, or never a second time. */
+/* Execution modes: never two copies at once; copies may overlap when a worker is lost; never started twice. */
 enum mode {
 	MODE_EXCLUSIVE,
 	MODE_OVERLAP,
@@ -29,13 +34,13 @@ struct segment {
 		char queue[QUEUE_NAME_MAX + 1];
 		uint32_t seg;
 	} key;
-	bool there, known; /* tasks/<seg>; whether its creation was seen */
-	bool gone;         /* it was deleted: its number must not come back */
+	bool there, known; /* there: tasks/<seg> exists; known: its creation is in the log */
+	bool gone;         /* the segment was deleted, so its number must not be reused */
 	bool closed;
-	int live;             /* tasks in it */
-	int64_t last_seq;     /* the highest number of its tasks + 1 */
-	int64_t empty_ms;     /* since when it is closed and without tasks */
-	int32_t done_version; /* of done/<seg> */
+	int live;             /* number of tasks in the segment */
+	int64_t last_seq;     /* highest sequence number of its tasks, plus 1 */
+	int64_t empty_ms;     /* since when the segment has been closed and empty; 0 = it is not */
+	int32_t done_version; /* znode version of done/<seg> */
 	bool done_there;
 	struct task *tasks;
 	struct batch *batches;
@@ -45,34 +50,34 @@ struct segment {
 struct queue {
 	char name[QUEUE_NAME_MAX + 1];
 	bool deleting, deleted;
-	bool known; /* its creation was seen */
-	bool told;  /* its record was seen: what it says of its deletion is known */
-	int open;   /* segments */
+	bool known; /* the queue's creation is in the log */
+	bool told;  /* the queue's record is in the log, so deleting and deleted are valid */
+	int open;   /* number of open segments */
 	bool touched;
 	UT_hash_handle hh;
 };
 
 struct class
-{ /* of tasks that ask for the same */
+{ /* tasks with identical requirements */
 	struct {
 		char queue[QUEUE_NAME_MAX + 1];
 		uint64_t hash;
 	} key;
 	enum mode mode;
-	bool marks; /* its claims must show whether the task was started */
+	bool marks; /* claims of this class must be marked when the task starts */
 	UT_hash_handle hh;
 };
 
-/* These find it, or make it known. */
+/* Return the object, and create it on first use. The audit owns it. */
 struct queue *queue_get(struct audit *audit, const char *name);
 struct segment *queue_segment(struct audit *audit, const char *queue, uint32_t seg);
 struct batch *queue_batch(struct segment *segment, const char *name);
-/* Whether the leader may remove what is in it: it is deleted, or the log does not tell whether it is. */
+/* Returns true if the leader may remove the queue's contents: it is deleted, or the log does not show its state. */
 bool queue_may_go(struct audit *audit, const char *name);
-/* NULL = it was made before the log began. */
+/* Returns NULL if the class was created before the log began. */
 struct class *queue_class(const struct audit *audit, const char *queue, uint64_t hash);
 void queue_changed(struct step *step, const struct change *change, const struct node *node);
-/* After the changes of a transaction, and after the last one. */
+/* queue_check() runs after each transaction, and queue_end() at the end of the log. */
 void queue_check(struct step *step);
 void queue_end(struct audit *audit);
 void queue_forget_batches(struct segment *segment);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * range.c: expands range znodes into single claims; see range.h.
+ */
 #include "tools/audit/range.h"
 
 #include <stdlib.h>
@@ -9,36 +12,36 @@
 #include "tools/audit/session.h"
 #include "tools/audit/task.h"
 
-struct range { /* a znode that claims many tasks */
+struct range { /* a znode that claims several tasks */
 	char *path;
-	int held;           /* claims of it that are there */
-	bool known;         /* ... of which each is known */
-	struct range *next; /* of those that claim nothing any more */
+	int held;           /* number of its claims that still exist */
+	bool known;         /* all of its claims are known */
+	struct range *next; /* next range in audit->empty_ranges */
 };
 
 enum claim_outcome {
-	FATE_TAKEN, /* the claim is taken away, if it is there */
-	FATE_ENDS,  /* it ends with its task */
+	FATE_TAKEN, /* the claim is returned or revoked, if it exists */
+	FATE_ENDS,  /* the claim ends with its task */
 	FATE_MOVES,
 };
 
-/* A znode of many that is checked or deleted. */
+/* A range znode that the current transaction checks or deletes. */
 struct held {
 	const struct node *node;
 	bool deleted;
-	uint8_t fates[MULTI_TASKS_MAX]; /* by place */
+	uint8_t fates[MULTI_TASKS_MAX]; /* enum claim_outcome for each position in the range */
 };
 
 struct expansion {
-	struct txn txn; /* with its own changes */
+	struct txn txn; /* the rewritten transaction, which owns its array of changes */
 	struct node *nodes;
-	char **paths; /* paths that were made here; NULL = it is the log's */
+	char **paths; /* paths allocated here; NULL = the path is in the log's buffer */
 	struct held *held;
 	int held_count, held_room;
 };
 
 static bool
-is_many(const struct node *node)
+is_range(const struct node *node)
 {
 	return node->kind == NODE_CLAIM && node->together > 1;
 }
@@ -50,7 +53,7 @@ may_move(const struct step *step)
 	return step->actor == ACTOR_WORKER || step->actor == ACTOR_LEFT;
 }
 
-/* The claim at that place, as if it had a znode of its own. */
+/* Returns the claim at that position in the range, as if it had a znode of its own. */
 static struct node
 single_claim(const struct node *znode, int place)
 {
@@ -74,7 +77,7 @@ find_claim(const struct step *step, const struct node *one)
 	return write_path(step, one, path) ? task_claim(step->audit, path) : NULL;
 }
 
-/* ---- the transaction anew ---- */
+/* ---- building the rewritten transaction ---- */
 
 static void
 range_add(struct expansion *expansion, const struct change *change, const struct node *node)
@@ -122,7 +125,7 @@ range_begin(struct step *step)
 	for (int i = 0; i < step->txn->count; i++) {
 		const enum change_kind kind = step->txn->changes[i].kind;
 
-		if (!is_many(&step->nodes[i]) || (kind != CHANGE_CHECK && kind != CHANGE_DELETE))
+		if (!is_range(&step->nodes[i]) || (kind != CHANGE_CHECK && kind != CHANGE_DELETE))
 			continue;
 		if (expansion->held_count == expansion->held_room) {
 			expansion->held_room = expansion->held_room ? expansion->held_room * 2 : 8;
@@ -135,9 +138,9 @@ range_begin(struct step *step)
 	return expansion;
 }
 
-/* ---- which claims are meant ---- */
+/* ---- identifying the affected claims ---- */
 
-/* Finds the znode that claims the task, and the place of the task in it. */
+/* Finds the range that claims the task, and stores the task's position in *place. Returns NULL if there is none. */
 static struct held *
 find_task(struct expansion *expansion, const struct node *task, int *place)
 {
@@ -155,7 +158,7 @@ find_task(struct expansion *expansion, const struct node *task, int *place)
 	return NULL;
 }
 
-/* Finds the same claim, unchanged, in one of the znodes that are deleted. */
+/* Finds the identical claim in a range that this transaction deletes, which means that the claim is being moved. */
 static struct held *
 find_same(const struct step *step, struct expansion *expansion, const struct node *one, int *place)
 {
@@ -176,7 +179,7 @@ find_same(const struct step *step, struct expansion *expansion, const struct nod
 	return NULL;
 }
 
-/* Whether the task ends: the leader also deletes a task to make it anew with another priority. */
+/* Returns true if the change ends a task. The leader also deletes and recreates a task to change its priority. */
 static bool
 task_ends(const struct step *step, int at)
 {
@@ -211,8 +214,8 @@ set_outcomes(struct step *step, struct expansion *expansion)
 }
 
 /*
- * If the znode was there before the log began, nobody knows which claims are left. Then the retry records of the
- * transaction tell.
+ * Returns true if deleting the range removes this claim. If the range predates the log, its remaining claims are
+ * unknown, and are inferred from the retry records that the transaction writes.
  */
 static bool
 is_taken(const struct step *step, const struct node *one)
@@ -258,7 +261,7 @@ range_expand(struct step *step)
 	int place;
 
 	for (int i = 0; i < step->txn->count && !many; i++)
-		many = is_many(&step->nodes[i]);
+		many = is_range(&step->nodes[i]);
 	if (!many)
 		return;
 	struct expansion *expansion = range_begin(step);
@@ -275,7 +278,7 @@ range_expand(struct step *step)
 		}
 		if (node->kind == NODE_CLAIM && change->kind == CHANGE_CREATE)
 			add_assigned(step, expansion, node);
-		else if (is_many(node) && change->kind == CHANGE_DELETE)
+		else if (is_range(node) && change->kind == CHANGE_DELETE)
 			add_taken(step, expansion, node);
 		else
 			range_add(expansion, change, node);
@@ -285,7 +288,7 @@ range_expand(struct step *step)
 	step->at = 0;
 }
 
-/* ---- what each znode claims ---- */
+/* ---- contents of ranges ---- */
 
 static void
 free_range(struct range *range)
@@ -306,7 +309,7 @@ audit_range_leave(struct audit *audit, struct claim *claim)
 	audit->empty_ranges = range;
 }
 
-/* A new znode with many claims: moves the claims to it. */
+/* Handles the creation of a range znode by attaching its claims to it. */
 static void
 range_join(struct step *step, const struct change *change, const struct node *znode)
 {
@@ -334,7 +337,7 @@ range_join(struct step *step, const struct change *change, const struct node *zn
 	if (range->held)
 		return;
 	if (range->known)
-		session_fault(step, "I20", "%s is made, and claims nothing", change->path);
+		session_fault(step, "I20", "%s is created without claiming any task", change->path);
 	free_range(range);
 }
 
@@ -358,7 +361,7 @@ range_check(struct step *step, const struct txn *txn, const struct node *nodes)
 
 		if (nodes[i].kind != NODE_CLAIM || txn->changes[i].kind != CHANGE_CREATE)
 			continue;
-		if (is_many(&nodes[i]))
+		if (is_range(&nodes[i]))
 			range_join(step, &txn->changes[i], &nodes[i]);
 		else if ((claim = find_claim(step, &nodes[i])))
 			audit_range_leave(audit, claim);
@@ -366,7 +369,7 @@ range_check(struct step *step, const struct txn *txn, const struct node *nodes)
 	while ((empty = audit->empty_ranges)) {
 		audit->empty_ranges = empty->next;
 		if (empty->known && !is_deleted(txn, empty->path))
-			session_fault(step, "I20", "%s claims nothing any more, and stays", empty->path);
+			session_fault(step, "I20", "%s no longer claims any task, but is not deleted", empty->path);
 		free_range(empty);
 	}
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * range.h: znodes that claim many tasks. They are shown to the other rules as one claim for each task.
+ * range.h: handles range znodes, which claim several tasks at once. The other rules see them as one claim per task.
  *
- * Such a znode claims those of its tasks that have not ended: when a task ends, the worker checks the znode instead of
- * deleting it. The worker may also replace the znode by others; then the claims in these go on.
+ * A range znode claims those of its tasks that have not ended: when a task ends, the worker checks the znode instead of
+ * deleting it. The worker may also replace the znode with others, in which case the claims continue in those.
  */
 #pragma once
 
@@ -12,13 +12,13 @@
 struct claim;
 
 /*
- * Replaces the changes of such znodes by changes of one claim for each task, as if each had a znode of its own. The new
- * txn and nodes of the step live until the next call.
+ * Rewrites the step so that each change to a range znode becomes changes to single claims, as if each task had its own
+ * claim znode. The step's new txn and nodes are valid until the next call.
  */
 void range_expand(struct step *step);
-/* After the changes. txn and nodes: as they were before range_expand(). */
+/* Checks the range znodes after all changes are processed. txn and nodes are those from before range_expand(). */
 void range_check(struct step *step, const struct txn *txn, const struct node *nodes);
-/* A claim leaves its znode. If none is left, range_check() expects that the znode is deleted. */
+/* Removes a claim from its range. If the range becomes empty, range_check() expects its znode to be deleted. */
 void audit_range_leave(struct audit *audit, struct claim *claim);
 void range_forget_all(struct audit *audit);
 void range_free(struct audit *audit);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.c: parses the JSON records in znodes; see record.h.
+ */
 #include "tools/audit/record.h"
 
 #include <string.h>
@@ -8,7 +11,7 @@
 json_t *
 record_read(struct audit *audit, const struct change *change)
 {
-	/* Many tasks of one transaction have their payloads in one record. */
+	/* Cache the parsed record, because many tasks of a transaction can share one batch. */
 	if (change->data != audit->record_data) {
 		record_forget(audit);
 		audit->record_data = change->data;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * record.h: the JSON that znodes hold. Read here anew, not by the code that wrote it: a mistake in that one cannot hide
- * itself.
+ * record.h: reads the JSON records in znodes. The audit does not use zkq's own decoder, so that a bug in the codec
+ * cannot hide itself.
  */
 #pragma once
 
@@ -12,9 +12,12 @@
 struct audit;
 struct change;
 
-/* What a change writes; NULL = no JSON. Lives until another change is read, or the next transaction. */
+/*
+ * Returns the parsed data of a change, or NULL if it is not JSON. The result is valid until another change is read or
+ * the next transaction begins.
+ */
 json_t *record_read(struct audit *audit, const struct change *change);
 void record_forget(struct audit *audit);
-/* A member of it; false when there is none such, or its text has no room in buffer. */
+/* Read a member of record. The result is false if it is missing, has another type, or is too long. */
 bool record_string(const json_t *record, const char *name, char *buffer, size_t size);
 bool record_number(const json_t *record, const char *name, double *value);

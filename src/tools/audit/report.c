@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The results as text. */
+/*
+ * report.c: prints the results of the audit as text; see report.h.
+ */
 #include "config.h"
 
 #include "tools/audit/report.h"
@@ -15,13 +17,13 @@
 
 struct settings settings;
 
-#define SHOWN_MAX 20        /* findings, without --verbose */
-#define PAUSE_SHOWN_MS 1000 /* it always takes some time to assign a task */
+#define SHOWN_MAX 20        /* findings and schedules shown without --verbose */
+#define PAUSE_SHOWN_MS 1000 /* shorter pauses in assignment are normal */
 
-/* ---- words ---- */
+/* ---- formatting helpers ---- */
 
 static const char *
-count_words(int64_t count, const char *one, const char *many)
+format_count(int64_t count, const char *one, const char *many)
 {
 	static char texts[4][64];
 	static int at;
@@ -41,12 +43,12 @@ print_part(bool *any, int64_t count, const char *word)
 }
 
 static void
-sanitize(const char *text)
+print_sanitized(const char *text)
 {
 	terminal_write(stdout, text, strlen(text), false);
 }
 
-/* ---- as text ---- */
+/* ---- report sections ---- */
 
 static const char *
 format_time(int64_t wall_ms, char buffer[32])
@@ -60,7 +62,7 @@ print_dirs(const struct server *server)
 	fputs("log       ", stdout);
 	for (int i = 0; i < server->count; i++) {
 		fputs(i ? ", " : "", stdout);
-		sanitize(server->folders[i]);
+		print_sanitized(server->folders[i]);
 	}
 }
 
@@ -71,35 +73,35 @@ print_log(const struct server *server)
 	char from[32], to[32];
 
 	print_dirs(server);
-	printf(": %s, %s\n", count_words(server->log.files, "file", "files"),
-	    count_words(server->log.txns, "transaction", "transactions"));
+	printf(": %s, %s\n", format_count(server->log.files, "file", "files"),
+	    format_count(server->log.txns, "transaction", "transactions"));
 	if (server->log.txns)
 		printf("          0x%llx to 0x%llx, %s to %s\n", (unsigned long long)server->log.first_zxid,
 		    (unsigned long long)server->log.last_zxid, format_time(server->log.first_ms, from),
 		    format_time(server->log.last_ms, to));
 	fputs("          ", stdout);
 	if (totals->gaps && totals->known_from_zxid)
-		printf("%s: judged from 0x%llx on, %s", count_words(totals->gaps, "gap", "gaps"),
+		printf("%s: audited from 0x%llx, %s", format_count(totals->gaps, "gap", "gaps"),
 		    (unsigned long long)totals->known_from_zxid, format_time(totals->known_from_ms, from));
 	else if (totals->gaps)
-		printf("%s: nothing is judged", count_words(totals->gaps, "gap", "gaps"));
+		printf("%s: nothing was audited", format_count(totals->gaps, "gap", "gaps"));
 	else if (totals->whole)
-		fputs("whole: it begins with an empty tree", stdout);
+		fputs("complete: the log begins with an empty tree", stdout);
 	else
-		fputs("began before the log: what happened before its first transaction is not judged", stdout);
+		fputs("partial: the tree predates the log, so earlier changes are not audited", stdout);
 	if (totals->digests)
 		printf("; %lld digests agree", (long long)totals->digests);
 	putchar('\n');
 	for (int i = 0; i < GAPS_SHOWN && server->gaps[i]; i++) {
 		fputs("          gap: ", stdout);
-		sanitize(server->gaps[i]);
+		print_sanitized(server->gaps[i]);
 		putchar('\n');
 	}
 	if (server->ends_early)
-		puts("          it ends before another server's: nothing is said of its end");
+		puts("          ends before another server's log: end-of-log checks are skipped");
 	if (server->damage) {
 		fputs("          damaged: ", stdout);
-		sanitize(server->damage);
+		print_sanitized(server->damage);
 		putchar('\n');
 	}
 }
@@ -111,7 +113,7 @@ print_tasks(const struct audit_totals *t)
 
 	printf("tasks     %lld accepted", (long long)t->accepted);
 	if (t->unborn)
-		printf(", %lld that were there before", (long long)t->unborn);
+		printf(", %lld from before the log", (long long)t->unborn);
 	fputs(": ", stdout);
 	print_part(&any, t->done, "done");
 	print_part(&any, t->failed, "failed");
@@ -133,26 +135,26 @@ print_tasks(const struct audit_totals *t)
 	    (long long)t->lost, (long long)t->doubled, (long long)t->unexpected, (long long)t->by_hand);
 	any = false;
 	printf("attempts  %lld assigned, %s more than once", (long long)t->claims,
-	    count_words(t->again, "task", "tasks"));
+	    format_count(t->again, "task", "tasks"));
 	if (t->again) {
 		fputs(": ", stdout);
 		print_part(&any, t->twice_lost_worker, "after a lost worker");
 		print_part(&any, t->twice_retried, "as retries");
 		print_part(&any, t->twice_snoozed, "after a snooze");
-		print_part(&any, t->twice_returned, "after being given back");
+		print_part(&any, t->twice_returned, "after being returned");
 		print_part(&any, t->twice_by_hand, "after a claim was deleted by hand");
-		print_part(&any, t->twice_beside, "beside another claim");
+		print_part(&any, t->twice_beside, "during another claim");
 	}
 	putchar('\n');
 	if (t->has_ledger)
-		printf("ledger    %lld starts, %lld times two copies at once\n", (long long)t->starts,
+		printf("ledger    %lld starts, %lld overlapping copies\n", (long long)t->starts,
 		    (long long)t->overlaps);
 	if (t->has_history)
-		printf("clients   %lld tasks asked for, %lld acknowledged, %lld came out though nobody knew\n",
+		printf("clients   %lld tasks submitted, %lld acknowledged, %lld accepted without acknowledgement\n",
 		    (long long)t->attempted, (long long)t->acknowledged, (long long)t->recovered);
 }
 
-/* Of each schedule that did anything: how many instants came to what. */
+/* Prints the outcomes of the scheduled times for each schedule that had any. */
 static void
 print_schedules(const struct audit *audit)
 {
@@ -167,20 +169,21 @@ print_schedules(const struct audit *audit)
 		}
 		shown++;
 		fputs("schedule  ", stdout);
-		sanitize(schedule->name);
-		printf(": %s: %lld made, %lld skipped, %lld missed\n", count_words(count, "instant", "instants"),
-		    (long long)schedule->made, (long long)schedule->skipped, (long long)schedule->missed);
+		print_sanitized(schedule->name);
+		printf(": %s: %lld made, %lld skipped, %lld missed\n",
+		    format_count(count, "scheduled time", "scheduled times"), (long long)schedule->made,
+		    (long long)schedule->skipped, (long long)schedule->missed);
 		for (const struct reason *reason = schedule->reasons; reason; reason = reason->next) {
 			printf("          %lld without a task: ", (long long)reason->count);
-			sanitize(reason->why);
+			print_sanitized(reason->why);
 			putchar('\n');
 		}
 		if (schedule->set_back)
-			printf("          %s back, as the servers' clock was set back\n",
-			    count_words(schedule->set_back, "time", "times"));
+			printf("          moved back %s, because the servers' clock was set back\n",
+			    format_count(schedule->set_back, "time", "times"));
 	}
 	if (more)
-		printf("          and %s more (-v shows them)\n", count_words(more, "schedule", "schedules"));
+		printf("          and %s more (-v shows them)\n", format_count(more, "schedule", "schedules"));
 }
 
 static void
@@ -190,7 +193,7 @@ print_session(const struct session *session)
 	bool any = false;
 
 	printf("session   0x%llx  %s ", (unsigned long long)session->id, session_role(session));
-	sanitize(session->name);
+	print_sanitized(session->name);
 	printf("  %s to %s", session->opened_ms ? format_time(session->opened_ms, from) : "before the log",
 	    session->closed_ms ? format_time(session->closed_ms, to) : "the end");
 	if (session->leads_from_ms)
@@ -199,16 +202,16 @@ print_session(const struct session *session)
 	print_part(&any, session->submitted, "submitted");
 	print_part(&any, session->assigned, "assigned");
 	print_part(&any, session->finished, "ended");
-	print_part(&any, session->returned, "given back");
-	print_part(&any, session->revoked, "taken from lost workers");
-	print_part(&any, session->lost, "taken from it when it was lost");
+	print_part(&any, session->returned, "returned");
+	print_part(&any, session->revoked, "revoked from lost workers");
+	print_part(&any, session->lost, "revoked when it was lost");
 	print_part(&any, session->requests, session->requests == 1 ? "request" : "requests");
 	print_part(&any, session->hand, session->hand == 1 ? "change by hand" : "changes by hand");
 	puts(any ? "" : "nothing");
 	if (!session->hand_sample)
 		return;
 	fputs("          such as: ", stdout);
-	sanitize(session->hand_sample);
+	print_sanitized(session->hand_sample);
 	putchar('\n');
 }
 
@@ -235,7 +238,7 @@ print_findings(const struct audit *audit)
 		    finding->session ? "" : ": ");
 		if (finding->session)
 			printf(" session 0x%llx: ", (unsigned long long)finding->session);
-		sanitize(finding->text);
+		print_sanitized(finding->text);
 		putchar('\n');
 	}
 	const int64_t all = totals->faults + totals->server_faults + totals->notes;
@@ -244,7 +247,7 @@ print_findings(const struct audit *audit)
 		    settings.verbose ? "" : " (-v shows them)");
 }
 
-/* Whether its log is the same as the first one, so that one report is enough. */
+/* Returns true if the server's log equals the first one, so that one report covers both. */
 static bool
 has_same_log(const struct server *first, const struct server *server, const struct comparison *agreement)
 {
@@ -253,7 +256,7 @@ has_same_log(const struct server *first, const struct server *server, const stru
 	    server->log.last_zxid == first->log.last_zxid && !server->missing && !first->missing;
 }
 
-/* history: the server with the complete log, by which this one is judged, too; NULL = it is judged by its own. */
+/* Prints the report for one server. history is another server whose complete log is audited instead, or NULL. */
 static void
 print_server(const struct server *server, const struct server *history)
 {
@@ -262,8 +265,8 @@ print_server(const struct server *server, const struct server *history)
 
 	print_log(server);
 	if (history) {
-		fputs("          it is judged by the log that is whole: ", stdout);
-		sanitize(history->folders[0]);
+		fputs("          audited using the complete log in: ", stdout);
+		print_sanitized(history->folders[0]);
 		putchar('\n');
 		return;
 	}
@@ -274,15 +277,14 @@ print_server(const struct server *server, const struct server *history)
 		    duration_short(totals->longest_pause_ms, text), format_time(totals->longest_pause_at_ms, time));
 	if (totals->refused_leader + totals->refused_worker)
 		printf("refused   %s of leaders, %lld of workers\n",
-		    count_words(totals->refused_leader, "multi", "multis"), (long long)totals->refused_worker);
+		    format_count(totals->refused_leader, "multi", "multis"), (long long)totals->refused_worker);
 	for (const struct session *session = NULL; (session = session_next(server->audit, session));)
 		if (session_shown(session))
 			print_session(session);
 	print_findings(server->audit);
 	if (totals->faults && totals->fault_after_epoch)
-		puts("          the first one follows a change of ZooKeeper's leader: give the logs of all servers, to "
-		     "see whether "
-		     "they lost anything");
+		puts("          the first violation follows a ZooKeeper leader election; pass the logs of all "
+		     "servers to check whether transactions were lost");
 }
 
 static void
@@ -296,27 +298,27 @@ print_comparison(const struct server *servers, int count, const struct compariso
 		printf(", first 0x%llx", (unsigned long long)agreement->first_different);
 	putchar('\n');
 	if (agreement->strangers) {
-		printf("          %s: they are of different ensembles\n",
-		    agreement->compared ? "two of them have zxids in common, and not one transaction"
-					: "they have no zxid in common, and trees of other clusters");
+		printf("          %s: the logs come from different ensembles\n",
+		    agreement->compared ? "two logs share zxids but no transaction"
+					: "no zxids in common, and different cluster names");
 		return;
 	}
 	for (const struct server *server = servers; server < servers + count; server++) {
 		if (!server->missing)
 			continue;
 		fputs("          ", stdout);
-		sanitize(server->folders[0]);
-		printf(" lacks %s that another one has", count_words(server->missing, "transaction", "transactions"));
+		print_sanitized(server->folders[0]);
+		printf(" lacks %s that another server has",
+		    format_count(server->missing, "transaction", "transactions"));
 		if (compare_lost(server))
-			printf("; most servers had written %lld of them, from 0x%llx on: they were committed, and are "
-			       "lost\n",
+			printf("; %lld of them, starting at 0x%llx, were committed by a majority and have been lost\n",
 			    (long long)server->lost, (unsigned long long)server->first_lost);
 		else
-			puts(": it got a snapshot instead, or they were never committed");
+			puts(": it received a snapshot instead, or they were never committed");
 	}
 }
 
-/* Why the verdict is invalid: zkq is not to blame for changes by hand, nor for tasks that still run. */
+/* Returns the reason for an invalid verdict. Manual changes and unfinished tasks are not attributed to zkq. */
 static const char *
 invalid_reason(const struct server *servers, int count, const struct comparison *agreement)
 {
@@ -351,30 +353,31 @@ verdict_text(const struct server *servers, int count, const struct comparison *a
 	case VERDICT_INVALID:
 		return invalid_reason(servers, count, agreement);
 	case VERDICT_SERVER:
-		return "ZooKeeper itself did what it must not do, or its log contradicts itself";
+		return "ZooKeeper violated its guarantees, or its log contradicts itself";
 	case VERDICT_UNKNOWN:
 		break;
 	}
-	return why ? why : "it cannot be told";
+	return why ? why : "the log is inconclusive";
 }
 
 void
-report_print(const struct server *servers, int count, const struct comparison *agreement, const struct timeline *story)
+report_print(const struct server *servers, int count, const struct comparison *agreement,
+    const struct timeline *timeline)
 {
-	if (story && !settings.quiet)
-		timeline_print(story, settings.utc);
+	if (timeline && !settings.quiet)
+		timeline_print(timeline, settings.utc);
 	for (int i = 0; i < count && !settings.quiet; i++) {
-		if (story && compare_is_reference(agreement, i)) {
-			print_findings(servers[i].audit); /* the verdict is on the whole log */
-		} else if (!story && has_same_log(&servers[0], &servers[i], agreement)) {
+		if (timeline && compare_is_reference(agreement, i)) {
+			print_findings(servers[i].audit); /* the verdict covers the whole log, so show its causes */
+		} else if (!timeline && has_same_log(&servers[0], &servers[i], agreement)) {
 			print_dirs(&servers[i]);
-			puts(": the same transactions as the first one");
-		} else if (!story) {
+			puts(": same transactions as the first log");
+		} else if (!timeline) {
 			print_server(&servers[i],
 			    compare_is_reference(agreement, i) ? NULL : &servers[agreement->history]);
 		}
 	}
-	if (!settings.quiet && !story)
+	if (!settings.quiet && !timeline)
 		print_comparison(servers, count, agreement);
 	printf("%s: %s\n", audit_verdict_word(agreement->verdict), verdict_text(servers, count, agreement));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * report.h: what zkq-audit prints, as text and as JSON.
+ * report.h: prints the results of zkq-audit, as text or as JSON.
  */
 #pragma once
 
@@ -9,16 +9,16 @@
 #include "tools/audit/compare.h"
 #include "tools/audit/timeline.h"
 
-/* What the command line says of it. */
+/* Settings from the command line. */
 struct settings {
 	const char *root;
 	bool json, quiet, verbose, utc;
 };
 extern struct settings settings;
 
-/* story: NULL = none was asked for. */
+/* Prints the report as text. timeline is NULL unless --task was given. */
 void report_print(const struct server *servers, int count, const struct comparison *agreement,
-    const struct timeline *story);
-/* One object with all that was found, zkq.audit/1. */
+    const struct timeline *timeline);
+/* Prints the report as one JSON object with the schema zkq.audit/1. */
 void report_json(const struct server *servers, int count, const struct comparison *agreement,
-    const struct timeline *story);
+    const struct timeline *timeline);

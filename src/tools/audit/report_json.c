@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* With --json: an object for each server, with its totals, findings and sessions. */
+/*
+ * report_json.c: prints the results as JSON, with the totals, findings and sessions of each server.
+ */
 #include "config.h"
 
 #include <stdio.h>
@@ -88,14 +90,14 @@ json_totals(json_t *json, const struct audit_totals *t)
 }
 
 static void
-json_findings(json_t *json, const struct audit *audit, bool judged)
+json_findings(json_t *json, const struct audit *audit, bool audited)
 {
 	static const char *const blames[] = {
 		[BLAME_ZKQ] = "fault", [BLAME_SERVER] = "server", [BLAME_HAND] = "by hand"
 	};
 
 	json_t *findings = put_value(json, "findings", json_array());
-	for (int i = 0; judged && i < audit->finding_count; i++) {
+	for (int i = 0; audited && i < audit->finding_count; i++) {
 		const struct finding *finding = &audit->findings[i];
 		json_t *item = add_value(findings, json_object());
 
@@ -172,7 +174,7 @@ json_task(json_t *json, const struct task *task)
 }
 
 static void
-json_server(json_t *json, const struct server *server, bool judged, bool compared)
+json_server(json_t *json, const struct server *server, bool audited, bool compared)
 {
 	const struct audit_totals *totals = &server->audit->totals;
 
@@ -180,9 +182,9 @@ json_server(json_t *json, const struct server *server, bool judged, bool compare
 	for (int i = 0; i < server->count; i++)
 		add_string(folders, server->folders[i]);
 	put_string_or_null(json, "verdict",
-	    audit_verdict_word(judged ? audit_verdict(server->audit) : VERDICT_UNKNOWN));
+	    audit_verdict_word(audited ? audit_verdict(server->audit) : VERDICT_UNKNOWN));
 	put_string_or_null(json, "why_unknown",
-	    judged ? audit_why_unknown(server->audit) : "it is judged by the log that is whole");
+	    audited ? audit_why_unknown(server->audit) : "audited using another server's complete log");
 	put_int(json, "files", server->log.files);
 	put_int(json, "bytes", server->log.bytes);
 	json_zxid(json, "first_zxid", server->log.first_zxid);
@@ -199,7 +201,7 @@ json_server(json_t *json, const struct server *server, bool judged, bool compare
 		put_int(json, "lost_by_servers", compare_lost(server) ? server->lost : 0);
 	}
 	json_totals(json, totals);
-	json_findings(json, server->audit, judged);
+	json_findings(json, server->audit, audited);
 	json_schedules(json, server->audit);
 	json_sessions(json, server->audit);
 	if (settings.verbose) {
@@ -211,7 +213,8 @@ json_server(json_t *json, const struct server *server, bool judged, bool compare
 }
 
 void
-report_json(const struct server *servers, int count, const struct comparison *agreement, const struct timeline *story)
+report_json(const struct server *servers, int count, const struct comparison *agreement,
+    const struct timeline *timeline)
 {
 	json_t *json = xcheck(json_object());
 
@@ -221,8 +224,8 @@ report_json(const struct server *servers, int count, const struct comparison *ag
 	put_int(json, "compared", agreement->compared);
 	put_int(json, "different", agreement->different);
 	put_bool(json, "different_ensembles", agreement->strangers);
-	if (story)
-		timeline_json(story, json);
+	if (timeline)
+		timeline_json(timeline, json);
 	json_t *list = put_value(json, "servers", json_array());
 	for (int i = 0; i < count; i++)
 		json_server(add_value(list, json_object()), &servers[i], compare_is_reference(agreement, i), count > 1);

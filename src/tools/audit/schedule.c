@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * schedule.c: checks the cursors of schedules; see schedule.h.
+ */
 #include "tools/audit/schedule.h"
 
 #include <stdio.h>
@@ -13,11 +16,11 @@
 
 #define EVERY "@every "
 
-/* What a cursor says. */
+/* The contents of a cursor znode. */
 struct cursor_record {
 	int64_t at_ms, made, skipped, missed;
 	char times[256];
-	const json_t *last; /* the last instants */
+	const json_t *last; /* array of the most recent scheduled times */
 };
 
 static struct schedule *
@@ -42,7 +45,7 @@ whole_number(const json_t *record, const char *name)
 	return json_integer_value(json_object_get(record, name));
 }
 
-/* "at":"2026-12-24T01:30:00.000Z" */
+/* Parses the member "at", which has the form 2026-12-24T01:30:00.000Z. */
 static bool
 parse_at(const json_t *record, int64_t *at_ms)
 {
@@ -61,23 +64,23 @@ parse_at(const json_t *record, int64_t *at_ms)
 }
 
 static bool
-read_cursor(struct audit *audit, const struct change *change, struct cursor_record *said)
+read_cursor(struct audit *audit, const struct change *change, struct cursor_record *cursor)
 {
 	const json_t *record = record_read(audit, change);
 
-	*said = (struct cursor_record){ .made = whole_number(record, "made"),
+	*cursor = (struct cursor_record){ .made = whole_number(record, "made"),
 		.skipped = whole_number(record, "skipped"),
 		.missed = whole_number(record, "missed"),
 		.last = json_object_get(record, "last") };
-	return record_string(record, "times", said->times, sizeof said->times) && parse_at(record, &said->at_ms);
+	return record_string(record, "times", cursor->times, sizeof cursor->times) && parse_at(record, &cursor->at_ms);
 }
 
-/* Ids are left out, so that the same reason is counted as one. */
+/* Counts a reason for a scheduled time without a task. Task ids are removed, so that equal reasons are merged. */
 static void
-count_reason(struct schedule *schedule, const json_t *instant, int64_t count)
+count_reason(struct schedule *schedule, const json_t *run, int64_t count)
 {
-	const char *why = json_string_value(json_object_get(instant, "why"));
-	const char *code = json_string_value(json_object_get(instant, "reason_code"));
+	const char *why = json_string_value(json_object_get(run, "why"));
+	const char *code = json_string_value(json_object_get(run, "reason_code"));
 	char text[128];
 
 	if (code && strcmp(code, "Overlap") == 0)
@@ -94,35 +97,35 @@ count_reason(struct schedule *schedule, const json_t *instant, int64_t count)
 }
 
 /*
- * The instants that this transaction settles: the last count of the list, which may be shorter. made: one of them has a
- * task.
+ * Checks the count scheduled times that this transaction handles, which must be later than from_ms. They are the last
+ * entries of the cursor's list, which may hold fewer. made is the number that should have a task, 0 or 1.
  */
 static void
-check_runs(struct step *step, struct schedule *schedule, const struct cursor_record *said, int64_t count,
+check_runs(struct step *step, struct schedule *schedule, const struct cursor_record *cursor, int64_t count,
     int64_t from_ms, int64_t made)
 {
-	const int64_t listed = (int64_t)json_array_size(said->last), first = listed > count ? listed - count : 0;
+	const int64_t listed = (int64_t)json_array_size(cursor->last), first = listed > count ? listed - count : 0;
 	int64_t at_ms = 0, tasks = 0;
 
 	for (int64_t i = first; i < listed; i++) {
-		const json_t *instant = json_array_get(said->last, (size_t)i);
+		const json_t *run = json_array_get(cursor->last, (size_t)i);
 		const int64_t before_ms = i == first ? from_ms : at_ms;
-		const bool task = json_object_get(instant, "id") != NULL;
+		const bool task = json_object_get(run, "id") != NULL;
 
-		if (!parse_at(instant, &at_ms) || at_ms <= before_ms)
-			finding_fault(step, "I17", "schedule %s settles an instant a second time", schedule->name);
+		if (!parse_at(run, &at_ms) || at_ms <= before_ms)
+			finding_fault(step, "I17", "schedule %s handles a scheduled time twice", schedule->name);
 		else if (at_ms > step->audit->highest_ms + CLOCK_GRACE_MS)
-			finding_fault(step, "I17", "schedule %s settles an instant %lld ms too early", schedule->name,
-			    (long long)(at_ms - step->audit->highest_ms));
+			finding_fault(step, "I17", "schedule %s handles a scheduled time %lld ms too early",
+			    schedule->name, (long long)(at_ms - step->audit->highest_ms));
 		tasks += task;
 		if (!task)
-			count_reason(schedule, instant, i == first ? 1 + count - (listed - first) : 1);
+			count_reason(schedule, run, i == first ? 1 + count - (listed - first) : 1);
 	}
-	if (count && at_ms != said->at_ms)
-		finding_fault(step, "I17", "schedule %s stands at another instant than the last that it settled",
-		    schedule->name);
+	if (count && at_ms != cursor->at_ms)
+		finding_fault(step, "I17",
+		    "the cursor of schedule %s is not at the last scheduled time that it handled", schedule->name);
 	if (tasks != made)
-		finding_fault(step, "I17", "schedule %s counts %lld tasks and names %lld", schedule->name,
+		finding_fault(step, "I17", "schedule %s counts %lld tasks but lists %lld", schedule->name,
 		    (long long)made, (long long)tasks);
 }
 
@@ -134,17 +137,19 @@ check_task(struct step *step, const struct schedule *schedule, const struct chan
 	struct task_id id;
 
 	if ((task != NULL) != (made == 1)) {
-		finding_fault(step, "I17", "schedule %s counts %lld tasks, and %s is created", schedule->name,
+		finding_fault(step, "I17", "schedule %s counts %lld tasks, but %s is created", schedule->name,
 		    (long long)made, task ? "one" : "none");
 		return;
 	}
 	if (task &&
 	    (!record_string(record_read(step->audit, change), "id", text, sizeof text) || !id_parse(text, &id) ||
-		strncmp(id.token, task->task.token, TOKEN_LEN) != 0)) /* task may be a member of the job */
-		finding_fault(step, "I17", "schedule %s names another task than it makes", schedule->name);
+		/* compare a prefix, because the task may be a member of the job */
+		strncmp(id.token, task->task.token, TOKEN_LEN) != 0))
+		finding_fault(step, "I17", "schedule %s records a different task id than the one it creates",
+		    schedule->name);
 }
 
-/* "@every 10s": how many there are between two times; -1 = not told by this. */
+/* For an interval such as "@every 10s", returns the number of scheduled times between two times. Otherwise -1. */
 static int64_t
 count_between(const char *times, int64_t from_ms, int64_t to_ms)
 {
@@ -157,11 +162,11 @@ count_between(const char *times, int64_t from_ms, int64_t to_ms)
 
 static void
 check_cursor(struct step *step, struct schedule *schedule, const struct change *change,
-    const struct cursor_record *said)
+    const struct cursor_record *cursor)
 {
-	const int64_t made = said->made - schedule->last_made, skipped = said->skipped - schedule->last_skipped,
-		      missed = said->missed - schedule->last_missed, count = made + skipped + missed;
-	const bool same = strcmp(said->times, schedule->times) == 0;
+	const int64_t made = cursor->made - schedule->last_made, skipped = cursor->skipped - schedule->last_skipped,
+		      missed = cursor->missed - schedule->last_missed, count = made + skipped + missed;
+	const bool same = strcmp(cursor->times, schedule->times) == 0;
 
 	if (!step_find(step, CHANGE_CHECK, NODE_SCHEDULE, NULL, UINT32_MAX, NULL))
 		finding_fault(step, "I17", "%s is written without a check of its schedule", change->path);
@@ -174,31 +179,32 @@ check_cursor(struct step *step, struct schedule *schedule, const struct change *
 	schedule->skipped += skipped;
 	schedule->missed += missed;
 	check_task(step, schedule, change, made);
-	if (said->at_ms < schedule->at_ms && same) {
+	if (cursor->at_ms < schedule->at_ms && same) {
 		schedule->set_back++;
-		if (count || said->at_ms > step->txn->wall_ms + CLOCK_GRACE_MS || schedule->at_ms <= step->txn->wall_ms)
+		if (count || cursor->at_ms > step->txn->wall_ms + CLOCK_GRACE_MS ||
+		    schedule->at_ms <= step->txn->wall_ms)
 			finding_fault(step, "I17", "the cursor of schedule %s goes back", schedule->name);
 		return;
 	}
-	check_runs(step, schedule, said, count, same ? schedule->at_ms : 0, made);
-	const int64_t there = same ? count_between(said->times, schedule->at_ms, said->at_ms) : -1;
-	if (there >= 0 && there != count)
-		finding_fault(step, "I17", "schedule %s passes %lld instants and counts %lld", schedule->name,
-		    (long long)there, (long long)count);
+	check_runs(step, schedule, cursor, count, same ? schedule->at_ms : 0, made);
+	const int64_t expected = same ? count_between(cursor->times, schedule->at_ms, cursor->at_ms) : -1;
+	if (expected >= 0 && expected != count)
+		finding_fault(step, "I17", "schedule %s advances by %lld scheduled times but counts %lld",
+		    schedule->name, (long long)expected, (long long)count);
 }
 
 static void
 cursor_changed(struct step *step, const struct change *change, const struct node *node)
 {
 	struct schedule *schedule = schedule_get(step->audit, node);
-	struct cursor_record said;
+	struct cursor_record cursor;
 
 	if (step->actor != ACTOR_LEADER && step->actor != ACTOR_IMPORT) {
 		session_by_hand(step, NULL, "I6", change->path, change->kind == CHANGE_DELETE ? "deleted" : "written");
 		schedule->known = false;
 		return;
 	}
-	if (change->kind == CHANGE_DELETE || !read_cursor(step->audit, change, &said)) {
+	if (change->kind == CHANGE_DELETE || !read_cursor(step->audit, change, &cursor)) {
 		schedule->known = false;
 		return;
 	}
@@ -208,13 +214,13 @@ cursor_changed(struct step *step, const struct change *change, const struct node
 		schedule->known = true;
 	}
 	if (schedule->known && step->actor == ACTOR_LEADER)
-		check_cursor(step, schedule, change, &said);
+		check_cursor(step, schedule, change, &cursor);
 	schedule->known = true;
-	schedule->at_ms = said.at_ms;
-	strcpy(schedule->times, said.times);
-	schedule->last_made = said.made;
-	schedule->last_skipped = said.skipped;
-	schedule->last_missed = said.missed;
+	schedule->at_ms = cursor.at_ms;
+	strcpy(schedule->times, cursor.times);
+	schedule->last_made = cursor.made;
+	schedule->last_skipped = cursor.skipped;
+	schedule->last_missed = cursor.missed;
 }
 
 void
@@ -223,7 +229,8 @@ schedule_changed(struct step *step, const struct change *change, const struct no
 	if (node->kind == NODE_CURSOR)
 		cursor_changed(step, change, node);
 	else if (change->kind == CHANGE_CREATE)
-		schedule_get(step->audit, node)->known = false; /* one of this name may have left its cursor */
+		/* an earlier schedule of this name may have left its cursor */
+		schedule_get(step->audit, node)->known = false;
 }
 
 void

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedule.h: what became of the instants of schedules.
+ * schedule.h: checks how the leader handles the scheduled times of each schedule.
  *
- * I17: the leader moves a cursor only forward; it counts each instant once, as made, skipped or missed, and none before
- * its time; and the transaction creates exactly the task that it counts as made.
+ * I17: the leader moves a schedule's cursor only forward. It counts each scheduled time exactly once, as made, skipped
+ * or missed, and never early. The transaction creates exactly the task that it counts as made.
  */
 #pragma once
 
 #include "tools/audit/step.h"
 
-/* Why instants have no task. */
+/* A reason why scheduled times produced no task, and how often it occurred. */
 struct reason {
 	struct reason *next;
 	int64_t count;
@@ -19,17 +19,17 @@ struct reason {
 struct schedule {
 	char *name; /* "default/nightly" */
 	UT_hash_handle hh;
-	bool known;                                   /* its cursor was read, and nothing is missing since */
-	int64_t at_ms;                                /* ... which stood there, */
-	char times[256];                              /* with these times */
-	int64_t last_made, last_skipped, last_missed; /* ... and these numbers */
-	int64_t made, skipped, missed;                /* in this log */
-	int64_t set_back;                             /* so often it went back with the servers' clock */
+	bool known;                                   /* the cursor has been seen, with no gap since */
+	int64_t at_ms;                                /* position of the cursor when last seen */
+	char times[256];                              /* time specification in that cursor */
+	int64_t last_made, last_skipped, last_missed; /* counters in that cursor */
+	int64_t made, skipped, missed;                /* totals within this log */
+	int64_t set_back;                             /* times that the cursor moved back with the servers' clock */
 	struct reason *reasons;
 };
 
-/* A schedule, or its cursor. */
+/* Checks a change to a schedule or to its cursor. */
 void schedule_changed(struct step *step, const struct change *change, const struct node *node);
-/* Transactions are missing: what cursors said counts no more. */
+/* Invalidates the saved cursors, after a gap in the log. */
 void schedule_doubt_all(struct audit *audit);
 void schedule_free_all(struct audit *audit);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * server.c: feeds one server's log to an audit, and records gaps and damage; see server.h.
+ */
 #include "config.h"
 
 #include "tools/audit/server.h"
@@ -16,16 +19,16 @@ static bool
 add_file(struct audit *audit, const char *path, char *(*take)(struct audit *audit, FILE *file), struct failure *failure)
 {
 	FILE *file = path ? fopen(path, "re") : NULL;
-	char *wrong = file ? take(audit, file) : NULL;
+	char *error = file ? take(audit, file) : NULL;
 
-	if (!path || (file && !wrong && !ferror(file))) {
+	if (!path || (file && !error && !ferror(file))) {
 		if (file)
 			fclose(file);
 		return true;
 	}
-	failure->number = wrong ? SERVER_MALFORMED : errno;
-	failure->why = xasprintf("%s: %s", path, wrong ? wrong : strerror(errno));
-	free(wrong);
+	failure->number = error ? SERVER_MALFORMED : errno;
+	failure->why = xasprintf("%s: %s", path, error ? error : strerror(errno));
+	free(error);
 	if (file)
 		fclose(file);
 	return false;
@@ -44,7 +47,7 @@ server_begin(struct server *server, const struct audit_options *options, bool wh
 
 #define UNREADABLE "a part of the log cannot be read"
 
-/* Transactions are missing between before and txn. */
+/* Records that transactions are missing between the zxid before and txn. */
 static void
 note_gap(struct server *server, int64_t before, const struct txn *txn, const struct txnlog_place *place,
     const char *why)
@@ -65,9 +68,9 @@ note_gap(struct server *server, int64_t before, const struct txn *txn, const str
 		    (unsigned long long)before, (unsigned long long)txn->zxid, place->file, (long long)place->offset);
 }
 
-/* Whether zxid is among them. It must grow from call to call. */
+/* Returns true if zxid is in the list. Successive calls must pass increasing zxids. */
 static bool
-is_next(struct zxids *zxids, int64_t zxid)
+contains_zxid(struct zxids *zxids, int64_t zxid)
 {
 	while (zxids->at < zxids->count && zxids->list[zxids->at] < zxid)
 		zxids->at++;
@@ -75,17 +78,18 @@ is_next(struct zxids *zxids, int64_t zxid)
 }
 
 /*
- * before: the last transaction; unread: something after it could not be read. If the same epoch goes on without a hole,
- * nothing was lost with that. Whether the end of an epoch or whole epochs are missing, only digests tell, or else the
- * other servers: what these have need not have been committed, but it may have been.
+ * Checks for a gap, and then audits txn. before is the previous zxid, and unread means that data after it was
+ * unreadable. That loses nothing if the same epoch continues with the next zxid. Only digests or other servers' logs
+ * can show that the end of an epoch, or whole epochs, are missing. Transactions found only in other logs count as a gap
+ * because they may have been committed.
  */
 static void
 process_txn(struct server *server, const struct txn *txn, const struct txnlog_place *place, bool unread, int64_t before)
 {
 	if (place->gap_after || (unread && before && before >> 32 != txn->zxid >> 32) ||
-	    (before && is_next(&server->behind, txn->zxid) && !audit_can_decide(server->audit, txn)))
+	    (before && contains_zxid(&server->behind, txn->zxid) && !audit_can_decide(server->audit, txn)))
 		note_gap(server, before, txn, place, unread ? UNREADABLE : "the log has a gap");
-	else if (is_next(&server->joined, txn->zxid))
+	else if (contains_zxid(&server->joined, txn->zxid))
 		server->audit->joined_zxid = txn->zxid;
 	audit_process(server->audit, txn);
 }

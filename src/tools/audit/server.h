@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * server.h: the log of one server, read and judged.
+ * server.h: reads and audits the log of one ZooKeeper server.
  */
 #pragma once
 
@@ -9,10 +9,10 @@
 
 #define GAPS_SHOWN 8
 
-struct zxids { /* in order */
+struct zxids { /* a list of zxids in ascending order */
 	int64_t *list;
 	int count, room;
-	int at; /* those before it were passed */
+	int at; /* read position; earlier entries have been passed */
 };
 
 struct server {
@@ -21,29 +21,32 @@ struct server {
 
 	struct audit *audit;
 	struct txnlog_totals log;
-	char *damage;           /* what could not be read, and where; NULL = nothing */
-	char *gaps[GAPS_SHOWN]; /* what is missing, and where: the first ones; NULL = no more */
-	bool ends_early;        /* another server's log goes on */
+	char *damage;           /* description and location of the first unreadable part; NULL = none */
+	char *gaps[GAPS_SHOWN]; /* descriptions of the first gaps; unused entries are NULL */
+	bool ends_early;        /* another server's log extends further */
 
-	/* What the logs of the others tell of it: compare.h. */
-	int64_t last_zxid; /* where they end; 0 = not known */
-	int64_t missing;   /* zxids between its first and its last that another one has */
-	int64_t lost;      /* of these: that more than half of all have, so they were committed */
+	/* The remaining members are set by compare_servers(), from the logs of the other servers. */
+	int64_t last_zxid; /* last zxid in any log; 0 = unknown */
+	int64_t missing;   /* zxids within this log's range that only other logs contain */
+	int64_t lost;      /* missing zxids that a majority of the logs contain, so they were committed */
 	int64_t first_lost;
-	struct zxids behind; /* its own that are right behind such ones */
-	struct zxids joined; /* its own that begin an epoch, and another server has the same one before them */
+	struct zxids behind; /* zxids of this log that directly follow missing ones */
+	struct zxids joined; /* zxids that begin an epoch and have the same predecessor in another log */
 };
 
-/* Why nothing can be told. */
+/* An error that prevents the audit. */
 struct failure {
-	char *why;  /* to be freed */
+	char *why;  /* message; the caller frees it */
 	int number; /* an errno, or 0, or SERVER_MALFORMED */
 };
-#define SERVER_MALFORMED (-1) /* a ledger or a history is none */
+#define SERVER_MALFORMED (-1) /* the ledger or history file is invalid */
 
-/* Reads and judges the log in its folders. options->whole is set by the log. False when there is nothing to read. */
+/*
+ * Reads and audits the log in the server's directories. options->whole is ignored and derived from the log. Returns
+ * false and fills failure if the log, the ledger or the history cannot be read.
+ */
 bool server_check(struct server *server, const struct audit_options *options, struct failure *failure);
-/* Frees what was read, not the folders. */
+/* Frees the results, but not the list of directories. */
 void server_free(struct server *server);
-/* Whether the folders are a server's that has written no log yet, or has none left. */
+/* Returns true if the server's directories are readable but contain no log files. */
 bool server_is_empty(const struct server *server);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * session.c: tracks sessions, and attributes changes to zkq or to an operator; see session.h.
+ */
 #include "tools/audit/session.h"
 
 #include <stdio.h>
@@ -9,7 +12,7 @@
 #include "tools/audit/finding.h"
 #include "tools/audit/record.h"
 
-struct closed { /* a session that is over and did nothing worth keeping */
+struct closed { /* a closed session that is not reported, kept to detect later activity */
 	int64_t id, zxid;
 	UT_hash_handle hh;
 };
@@ -58,15 +61,17 @@ session_lives(struct step *step)
 		return; /* the servers themselves delete empty containers and expired znodes */
 	HASH_FIND(hh, audit->sessions, &id, sizeof id, session);
 	HASH_FIND(hh, audit->closed, &id, sizeof id, closed);
-	const int64_t closed_zxid = session && session->closed ? session->closed_zxid : closed ? closed->zxid : 0;
+	int64_t closed_zxid = closed ? closed->zxid : 0;
+	if (session && session->closed)
+		closed_zxid = session->closed_zxid;
 	if (!closed_zxid || step->txn->kind == TXN_OPEN || step->txn->kind == TXN_CLOSE)
 		return;
 	/*
-	 * A leader without followers ends sessions that it does not hear from. That is never committed, but stays in
-	 * its log.
+	 * A ZooKeeper leader that has lost its followers expires the sessions that it cannot reach. Those transactions
+	 * stay in its log without being committed, so only a close that is known to be committed counts.
 	 */
 	if (closed_zxid >> 32 == audit->now_zxid >> 32 || closed_zxid <= audit->sure_zxid) {
-		finding_add(step, BLAME_SERVER, "server", "session 0x%llx does something after its end",
+		finding_add(step, BLAME_SERVER, "server", "session 0x%llx commits a transaction after it was closed",
 		    (unsigned long long)id);
 	} else if (session) {
 		session->closed = false;
@@ -80,7 +85,7 @@ session_opens(struct step *step)
 	struct session *session = session_get(step->audit, step->txn->session);
 
 	if (!session->opened && session->last_ms && step->audit->totals.whole)
-		finding_add(step, BLAME_SERVER, "server", "session 0x%llx begins after it did something",
+		finding_add(step, BLAME_SERVER, "server", "session 0x%llx is opened after its first transaction",
 		    (unsigned long long)session->id);
 	session->opened = true;
 	session->closed = false;
@@ -102,7 +107,7 @@ remember_closed(struct audit *audit, int64_t id, int64_t zxid)
 	closed->zxid = zxid;
 }
 
-/* Whether it did something below the root. */
+/* Returns true if the session belongs to a daemon or an import, or changed the zkq tree. */
 static bool
 is_reported(const struct session *session)
 {
@@ -126,7 +131,7 @@ session_closes(struct step *step)
 	free(session);
 }
 
-/* ---- whose fault it is ---- */
+/* ---- attribution ---- */
 
 enum blame
 session_blame(const struct step *step)
@@ -168,7 +173,7 @@ session_by_hand(const struct step *step, bool *by_hand, const char *rule, const 
 		return;
 	if (blame == BLAME_ZKQ || step->audit->options.strict)
 		finding_add(step, blame, rule,
-		    "%s is %s by %s, which is neither the leader nor the worker of its claim", path, what,
+		    "%s is %s by %s, which is neither the leader nor the worker that holds the claim", path, what,
 		    session_name(session, name));
 	if (blame == BLAME_ZKQ)
 		return;
@@ -182,9 +187,9 @@ session_by_hand(const struct step *step, bool *by_hand, const char *rule, const 
 		session->hand_sample = xasprintf("%s is %s", path, what);
 }
 
-/* ---- at the end ---- */
+/* ---- reporting ---- */
 
-/* Whether it lived in the time that was asked for. */
+/* Returns true if the session existed during the period given by --since and --until. */
 static bool
 lived_within(const struct audit *audit, const struct session *session)
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * step.c: searches the changes of the current transaction; see step.h.
+ */
 #include "tools/audit/step.h"
 
 #include <string.h>
@@ -11,7 +14,7 @@ step_find(const struct step *step, enum change_kind kind, enum node_kind node_ki
 {
 	const int count = step->txn->count, near = step->at > NEAR ? step->at - NEAR : 0;
 
-	/* Related changes are mostly close together: so begin a little before the current one. */
+	/* Related changes are usually close together, so start the search just before the current one. */
 	for (int i = 0; i < count; i++) {
 		const int at = (near + i) % count;
 		const struct node *node = &step->nodes[at];

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task.c: looks up tasks and claims; see task.h.
+ */
 #include "tools/audit/task.h"
 
 #include <string.h>
@@ -68,7 +71,9 @@ task_mode(const struct audit *audit, const struct task *task)
 {
 	const struct class *class = queue_class(audit, task->key.queue, task->name.class_hash);
 
-	return class ? class->mode : audit->totals.whole ? MODE_EXCLUSIVE : MODE_OVERLAP;
+	if (class)
+		return class->mode;
+	return audit->totals.whole ? MODE_EXCLUSIVE : MODE_OVERLAP;
 }
 
 bool
@@ -88,5 +93,7 @@ task_place(const struct task *task)
 		return "dead";
 	if (task->in_tasks)
 		return task->claims ? "running" : "waiting";
-	return task->removed ? "removed" : task->by_hand ? "by hand" : "lost";
+	if (task->removed)
+		return "removed";
+	return task->by_hand ? "by hand" : "lost";
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_state.c: checks the creation and deletion of tasks, results and dead letters; see task_state.h.
+ */
 #include "tools/audit/task_state.h"
 
 #include <stdlib.h>
@@ -20,12 +23,13 @@
 
 /* ---- tasks ---- */
 
-/* Whether this transaction replaces the task's znode by one with another name: that is how its priority changes. */
+/* Returns true if this transaction replaces the task's znode under a new name, which is how its priority changes. */
 static bool
-is_change(const struct step *step, const struct task *task, const struct node *node)
+is_rename(const struct step *step, const struct task *task, const struct node *node)
 {
-	return task->unmade_now && task->name.seq == node->task.seq && task->name.class_hash == node->task.class_hash &&
-	    task->name.key_hash == node->task.key_hash && step_find_same(step, CHANGE_DELETE, NODE_TASK, node);
+	return task->just_deleted && task->name.seq == node->task.seq &&
+	    task->name.class_hash == node->task.class_hash && task->name.key_hash == node->task.key_hash &&
+	    step_find_same(step, CHANGE_DELETE, NODE_TASK, node);
 }
 
 static struct batch *
@@ -38,9 +42,9 @@ batch_of(struct audit *audit, const struct node *node)
 	return queue_batch(queue_segment(audit, node->queue, node->seg), name);
 }
 
-/* Whoever submits must check that the segment is open: it has version 0 then. */
+/* Returns true if the transaction checks that the segment is open (version 0), as every submit must. */
 static bool
-open_checked(const struct step *step, const struct node *node)
+checks_segment_open(const struct step *step, const struct node *node)
 {
 	for (int i = 0; i < step->txn->count; i++)
 		if (step->txn->changes[i].kind == CHANGE_CHECK && step->nodes[i].kind == NODE_SEGMENT &&
@@ -50,7 +54,7 @@ open_checked(const struct step *step, const struct node *node)
 }
 
 static void
-renamed(struct step *step, struct task *task, const struct node *node)
+check_renamed(struct step *step, struct task *task, const struct node *node)
 {
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, &task->by_hand, "I6", audit_task_words(task), "renamed");
@@ -58,6 +62,17 @@ renamed(struct step *step, struct task *task, const struct node *node)
 		finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_words(task));
 	task->name = node->task;
 	timeline_add(step, task, "changed: priority %u", node->task.priority);
+}
+
+/* Returns the timeline suffix for a task that was not submitted directly by a client, or "". */
+static const char *
+describe_origin(const struct step *step)
+{
+	if (step->actor != ACTOR_LEADER)
+		return step->actor == ACTOR_IMPORT ? ", from an export" : "";
+	if (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL))
+		return ", from the inbox";
+	return step_find(step, CHANGE_DELETE, NODE_HOOK, NULL, UINT32_MAX, NULL) ? ", for a hook" : ", from a schedule";
 }
 
 static void
@@ -72,26 +87,20 @@ count_accepted(struct step *step, struct task *task, const struct node *node, co
 	task->runs_known = true;
 	audit->totals.accepted++;
 	step->session->submitted += step->actor == ACTOR_OTHER || step->actor == ACTOR_IMPORT;
-	task->requested |= step->actor == ACTOR_IMPORT; /* its place in the order is not known */
+	task->requested |= step->actor == ACTOR_IMPORT; /* exempt imported tasks from the order check */
 	struct segment *segment = queue_segment(audit, node->queue, node->seg);
 	if (node->task.seq < segment->last_seq)
 		session_by_hand(step, &task->by_hand, "I18", change->path,
-		    "made with a number below that of an earlier task");
+		    "created with a lower sequence number than an earlier task");
 	else
 		segment->last_seq = (int64_t)node->task.seq + 1;
 	if (step->actor != ACTOR_IMPORT && !token_is_member(node->task.token, NULL, NULL))
 		history_accepted(step, node, change, task);
-	if (!open_checked(step, node))
+	if (!checks_segment_open(step, node))
 		session_by_hand(step, &task->by_hand, "I4", change->path,
-		    "made without a check that its segment is open");
+		    "created without a check that its segment is open");
 	const bool again = record_string(record_read(audit, change), "retry_of", of, sizeof of);
-	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority,
-	    step->actor == ACTOR_LEADER
-		? (step_find(step, CHANGE_DELETE, NODE_INBOX_TASK, NULL, UINT32_MAX, NULL)    ? ", out of the inbox"
-			  : step_find(step, CHANGE_DELETE, NODE_HOOK, NULL, UINT32_MAX, NULL) ? ", for a hook"
-											      : ", of a schedule")
-		: step->actor == ACTOR_IMPORT ? ", from an export"
-					      : "",
+	timeline_add(step, task, "accepted, priority %u%s%s%s", node->task.priority, describe_origin(step),
 	    again ? ", a retry of " : "", again ? of : "");
 }
 
@@ -104,22 +113,22 @@ task_created(struct step *step, const struct change *change, const struct node *
 	if (batch)
 		batch->refs++;
 	segment->live++;
-	if (is_change(step, task, node)) {
-		renamed(step, task, node);
+	if (is_rename(step, task, node)) {
+		check_renamed(step, task, node);
 	} else if (task->born || task->results || task->letters) {
 		if (!task->by_hand)
-			finding_add(step, session_blame_double(step), "I3", "task %s is made a second time",
+			finding_add(step, session_blame_double(step), "I3", "task %s is created a second time",
 			    audit_task_words(task));
 		task->by_hand |= session_blame_double(step) == BLAME_HAND;
 	} else {
 		count_accepted(step, task, node, change);
 	}
 	if (batch && !batch->there && segment->known && !task->by_hand)
-		session_fault(step, "I3", "task %s has its payload in a batch that is not there",
+		session_fault(step, "I3", "task %s has its payload in a batch that does not exist",
 		    audit_task_words(task));
 	task->in_tasks++;
 	task->born = task->known = true;
-	task->made_now = true;
+	task->just_created = true;
 }
 
 static void
@@ -136,7 +145,7 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 	if (task->in_tasks)
 		task->in_tasks--;
 	task->known = true;
-	task->unmade_now = true;
+	task->just_deleted = true;
 	if (step->actor == ACTOR_LEADER && queue->deleted) {
 		task->removed = true;
 		step->audit->totals.with_queue++;
@@ -218,14 +227,14 @@ check_result_author(struct step *step, const struct change *change, const struct
 	const json_t *record = record_read(step->audit, change);
 	fence_write(claim->fence, text);
 	if (record_string(record, "fence", fence, sizeof fence) && strcmp(fence, text) != 0)
-		finding_fault(step, "I10", "the result of %s is of fence %s, its claim of %s", audit_task_words(task),
-		    fence, text);
+		finding_fault(step, "I10", "the result of %s has fencing token %s, but its claim has %s",
+		    audit_task_words(task), fence, text);
 	if (record_number(record, "attempt", &attempt) && attempt != (double)claim->run)
-		finding_fault(step, "I10", "the result of %s is of attempt %.0f, its claim of %u",
+		finding_fault(step, "I10", "the result of %s has attempt %.0f, but its claim has %u",
 		    audit_task_words(task), attempt, claim->run);
 }
 
-/* Whether a person discards or retries a dead letter: the same transaction puts a result in its place. */
+/* Returns true if a user discards or retries a dead letter, which replaces it with a result in one transaction. */
 static bool
 is_discard(const struct step *step, const struct node *node, const struct task *task)
 {
@@ -253,7 +262,7 @@ result_created(struct step *step, const struct change *change, const struct node
 	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
 		totals->unexpected++;
 		if (session_blame(step) == BLAME_ZKQ)
-			finding_fault(step, "I3", "a result of task %s, which was never accepted",
+			finding_fault(step, "I3", "task %s gets a result, but was never accepted",
 			    audit_task_words(task));
 	} else if (!task->known && !from_inbox) {
 		totals->unborn++;
@@ -285,7 +294,7 @@ result_created(struct step *step, const struct change *change, const struct node
 		timeline_end(step, task, change, dead);
 }
 
-/* People may remove dead letters. A result must replace them, as long as there is a folder for it. */
+/* A user may delete a dead letter, but must replace it with a result for as long as done/<seg> exists. */
 static void
 dead_removed(struct step *step, const struct change *change, const struct node *node, struct task *task)
 {
@@ -298,10 +307,11 @@ dead_removed(struct step *step, const struct change *change, const struct node *
 		session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
 	else
 		step->session->requests++;
-	timeline_add(step, task,
-	    step_find(step, CHANGE_CREATE, NODE_TASK, NULL, UINT32_MAX, NULL) ? "dead letter retried"
-		: segment->done_there                                         ? "its dead letter was deleted by hand"
-									      : "dead letter discarded");
+	if (step_find(step, CHANGE_CREATE, NODE_TASK, NULL, UINT32_MAX, NULL))
+		timeline_add(step, task, "dead letter retried");
+	else
+		timeline_add(step, task,
+		    segment->done_there ? "its dead letter was deleted by hand" : "dead letter discarded");
 }
 
 static void
@@ -319,7 +329,8 @@ result_deleted(struct step *step, const struct change *change, const struct node
 	if (step->actor == ACTOR_LEADER) {
 		task->removed = true;
 		if (segment->done_there && segment->known && segment->done_version < 2)
-			finding_fault(step, "I3", "the %s of %s is removed without retention's mark on its folder",
+			finding_fault(step, "I3",
+			    "the %s of %s is removed without a retention mark on its parent znode",
 			    dead ? "dead letter" : "result", audit_task_words(task));
 		timeline_add(step, task, "its %s was removed by retention", dead ? "dead letter" : "result");
 		return;
@@ -350,7 +361,7 @@ task_state_ended(struct step *step, const struct change *change, const struct no
 	}
 }
 
-/* ---- each task that was touched, after the transaction ---- */
+/* ---- checks after the transaction ---- */
 
 static void
 check_place(struct step *step, struct task *task)
@@ -368,8 +379,7 @@ check_place(struct step *step, struct task *task)
 		step->audit->totals.by_hand += !task->removed;
 	} else if (!task->removed) {
 		step->audit->totals.lost++;
-		finding_fault(step, "I3", "task %s is in none of tasks, done and dead: it is lost",
-		    audit_task_words(task));
+		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_words(task));
 	}
 	task->lost_told = true;
 }
@@ -384,7 +394,7 @@ task_state_check(struct step *step)
 		next = task->touched;
 		check_place(step, task);
 		claim_check(step, task);
-		task->made_now = task->unmade_now = task->held_now = false;
+		task->just_created = task->just_deleted = task->held_now = false;
 		task->is_touched = false;
 		task->touched = NULL;
 	}
@@ -403,11 +413,11 @@ task_state_end(struct audit *audit)
 			audit->totals.waiting++;
 		if (audit->options.drained)
 			finding_end(audit, "I15", task->created_zxid, "task %s has not ended: it %s",
-			    audit_task_words(task), task->claims ? "has a claim" : "waits");
+			    audit_task_words(task), task->claims ? "has a claim" : "is waiting");
 	}
 }
 
-/* ---- forgetting ---- */
+/* ---- cleanup ---- */
 
 static void
 forget_segment(struct audit *audit, struct segment *segment)
@@ -427,7 +437,7 @@ forget_segment(struct audit *audit, struct segment *segment)
 	queue_forget_batches(segment);
 }
 
-/* Forgets the tasks of a segment when nothing of them is left; dead letters may stay longer than results. */
+/* Frees the tasks of a segment once none has a znode left. Dead letters may be retained longer than results. */
 static void
 forget_ended(struct audit *audit, struct segment *segment)
 {

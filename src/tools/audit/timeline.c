@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * timeline.c: collects and prints the events of one task; see timeline.h.
+ */
 #include "config.h"
 
 #include "tools/audit/timeline.h"
@@ -17,14 +20,14 @@
 #include "tools/audit/session.h"
 #include "tools/audit/task.h"
 
-#define NAMED_MAX 5 /* ids that a message names */
+#define NAMED_MAX 5 /* ids listed in the error about an ambiguous prefix */
 
-/* ---- telling it ---- */
+/* ---- collecting events ---- */
 
 static bool
 is_wanted(const struct audit *audit, const struct task *task)
 {
-	const char *wanted = audit->options.story ? audit->options.story->wanted : NULL;
+	const char *wanted = audit->options.timeline ? audit->options.timeline->wanted : NULL;
 
 	return wanted &&
 	    strncmp(strchr(wanted, '.') ? audit_task_words(task) : task->key.token, wanted, strlen(wanted)) == 0;
@@ -33,20 +36,20 @@ is_wanted(const struct audit *audit, const struct task *task)
 void
 timeline_add(const struct step *step, const struct task *task, const char *format, ...)
 {
-	struct timeline *story = step->audit->options.story;
+	struct timeline *timeline = step->audit->options.timeline;
 	char who[128];
 	va_list list;
 
 	if (!is_wanted(step->audit, task))
 		return;
-	if ((story->count & (story->count - 1)) == 0)
-		story->lines =
-		    xreallocarray(story->lines, story->count ? (size_t)story->count * 2 : 1, sizeof *story->lines);
+	if ((timeline->count & (timeline->count - 1)) == 0)
+		timeline->lines = xreallocarray(timeline->lines, timeline->count ? (size_t)timeline->count * 2 : 1,
+		    sizeof *timeline->lines);
 	va_start(list, format);
-	story->lines[story->count++] = (struct timeline_entry){ .id = xstrdup(audit_task_words(task)),
+	timeline->lines[timeline->count++] = (struct timeline_entry){ .id = xstrdup(audit_task_words(task)),
 		.text = xvasprintf(format, list),
 		.who = xstrdup(session_name(step->session, who)),
-		.server = story->server,
+		.server = timeline->server,
 		.zxid = step->txn->zxid,
 		.wall_ms = step->txn->wall_ms,
 		.session = step->txn->session };
@@ -54,18 +57,18 @@ timeline_add(const struct step *step, const struct task *task, const char *forma
 }
 
 /*
- * ": no such file, exit 3", to be freed. said: the words before it; if the reason only repeats them, otherwise takes
- * its place.
+ * Returns a suffix such as ": no such file, exit 3", which the caller frees. If the record's reason is missing or only
+ * repeats preceding, the text that the suffix follows, then otherwise is used as the reason.
  */
 static char *
-describe_end(const json_t *record, const char *said, const char *otherwise)
+describe_end(const json_t *record, const char *preceding, const char *otherwise)
 {
 	const char *reason = json_string_value(json_object_get(record, "reason"));
 	const int code = (int)json_integer_value(json_object_get(record, "exit"));
 	const int signal = (int)json_integer_value(json_object_get(record, "signal"));
 	char end[32] = "";
 
-	if (!reason || !*reason || strcmp(reason, said) == 0)
+	if (!reason || !*reason || strcmp(reason, preceding) == 0)
 		reason = otherwise;
 	if (signal && sigabbrev_np(signal))
 		snprintf(end, sizeof end, ", signal %s", sigabbrev_np(signal));
@@ -77,8 +80,8 @@ describe_end(const json_t *record, const char *said, const char *otherwise)
 static const char *
 describe_attempt(const char *state)
 {
-	static const char *const words[][2] = { { "failed", "failed" }, { "timeout", "was ended at its time limit" },
-		{ "snoozed", "asked to be run later" }, { "returned", "was stopped and given back" },
+	static const char *const words[][2] = { { "failed", "failed" }, { "timeout", "reached its time limit" },
+		{ "snoozed", "asked to be run later" }, { "returned", "was stopped and returned" },
 		{ "lost", "counts as lost" }, { "done", "ended and is restarted" } };
 
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
@@ -109,7 +112,8 @@ timeline_attempt(struct step *step, const struct task *task, const struct node *
 	timeline_add(step, task, "%s%sattempt %u %s%s%s%s%s", lost ? otherwise : "", lost ? ": " : "", claim->run,
 	    describe_attempt(state), end, delay_ms > 0 ? ", waits " : "",
 	    delay_ms > 0 ? duration_exact(delay_ms, delay) : "",
-	    json_is_true(json_object_get(retry, "suspect")) ? "; a suspect, to run alone" : "");
+	    json_is_true(json_object_get(retry, "suspect")) ? "; suspected of crashing its worker, so it will run alone"
+							    : "");
 	free(end);
 }
 
@@ -140,17 +144,17 @@ timeline_discarded(struct step *step, const struct task *task, const struct chan
 		timeline_add(step, task, "dead letter discarded");
 }
 
-/* ---- all of it ---- */
+/* ---- selection and output ---- */
 
 void
-timeline_free(struct timeline *story)
+timeline_free(struct timeline *timeline)
 {
-	for (int i = 0; i < story->count; i++) {
-		free(story->lines[i].id);
-		free(story->lines[i].who);
-		free(story->lines[i].text);
+	for (int i = 0; i < timeline->count; i++) {
+		free(timeline->lines[i].id);
+		free(timeline->lines[i].who);
+		free(timeline->lines[i].text);
 	}
-	free(story->lines);
+	free(timeline->lines);
 }
 
 static bool
@@ -160,63 +164,64 @@ is_complete(const char *id, const char *wanted)
 }
 
 static bool
-is_first(const struct timeline *story, int index)
+is_first(const struct timeline *timeline, int index)
 {
 	for (int i = 0; i < index; i++)
-		if (strcmp(story->lines[i].id, story->lines[index].id) == 0)
+		if (strcmp(timeline->lines[i].id, timeline->lines[index].id) == 0)
 			return false;
 	return true;
 }
 
 int
-timeline_choose(struct timeline *story, char names[TIMELINE_NAMES_MAX])
+timeline_choose(struct timeline *timeline, char names[TIMELINE_NAMES_MAX])
 {
-	const char *wanted = story->wanted;
+	const char *wanted = timeline->wanted;
 	int total = 0, most = 0;
 	size_t len = 0;
 
-	for (int i = 0; i < story->count && !(total == 1 && is_complete(story->id, wanted)); i++) {
-		if (is_complete(story->lines[i].id, wanted))
+	for (int i = 0; i < timeline->count && !(total == 1 && is_complete(timeline->id, wanted)); i++) {
+		if (is_complete(timeline->lines[i].id, wanted))
 			total = 0;
-		else if (!is_first(story, i))
+		else if (!is_first(timeline, i))
 			continue;
-		story->id = story->lines[i].id;
+		timeline->id = timeline->lines[i].id;
 		if (total++ < NAMED_MAX)
-			len +=
-			    (size_t)snprintf(names + len, TIMELINE_NAMES_MAX - len, "%s%s", len ? ", " : "", story->id);
+			len += (size_t)snprintf(names + len, TIMELINE_NAMES_MAX - len, "%s%s", len ? ", " : "",
+			    timeline->id);
 	}
 	if (total > NAMED_MAX)
 		snprintf(names + len, TIMELINE_NAMES_MAX - len, " ...");
-	for (int server = 0; server <= story->server && total == 1; server++) {
+	for (int server = 0; server <= timeline->server && total == 1; server++) {
 		int count = 0;
 
-		for (int i = 0; i < story->count; i++)
-			count += story->lines[i].server == server && strcmp(story->lines[i].id, story->id) == 0;
+		for (int i = 0; i < timeline->count; i++)
+			count +=
+			    timeline->lines[i].server == server && strcmp(timeline->lines[i].id, timeline->id) == 0;
 		if (count > most) {
 			most = count;
-			story->teller = server;
+			timeline->best_server = server;
 		}
 	}
 	return total;
 }
 
 static bool
-is_reported(const struct timeline *story, const struct timeline_entry *line)
+is_reported(const struct timeline *timeline, const struct timeline_entry *line)
 {
-	return line->server == story->teller && strcmp(line->id, story->id) == 0;
+	return line->server == timeline->best_server && strcmp(line->id, timeline->id) == 0;
 }
 
 void
-timeline_print(const struct timeline *story, bool utc)
+timeline_print(const struct timeline *timeline, bool utc)
 {
 	char when[32];
 
-	if (strcmp(story->id, story->wanted) != 0)
-		printf("%s\n", story->id);
-	for (int i = 0; i < story->count; i++) {
-		const struct timeline_entry *line = &story->lines[i];
+	if (strcmp(timeline->id, timeline->wanted) != 0)
+		printf("%s\n", timeline->id);
+	for (int i = 0; i < timeline->count; i++) {
+		const struct timeline_entry *line = &timeline->lines[i];
 
-		if (!is_reported(story, line))
+		if (!is_reported(timeline, line))
 			continue;
 		printf("%s  0x%llx  session 0x%llx, ", timestamp_format(line->wall_ms, utc, when),
 		    (unsigned long long)line->zxid, (unsigned long long)line->session);
@@ -228,14 +233,14 @@ timeline_print(const struct timeline *story, bool utc)
 }
 
 void
-timeline_json(const struct timeline *story, json_t *json)
+timeline_json(const struct timeline *timeline, json_t *json)
 {
-	put_string_or_null(json, "task", story->id);
+	put_string_or_null(json, "task", timeline->id);
 	json_t *entries = put_value(json, "story", json_array());
-	for (int i = 0; i < story->count; i++) {
-		const struct timeline_entry *line = &story->lines[i];
+	for (int i = 0; i < timeline->count; i++) {
+		const struct timeline_entry *line = &timeline->lines[i];
 
-		if (!is_reported(story, line))
+		if (!is_reported(timeline, line))
 			continue;
 		json_t *item = add_value(entries, json_object());
 		put_time(item, "at", line->wall_ms);

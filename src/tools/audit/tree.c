@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tree.c: replays transactions on a model of ZooKeeper's data tree; see tree.h.
+ */
 #include "tools/audit/tree.h"
 
 #include <stdlib.h>
@@ -12,20 +15,20 @@ struct znode {
 	UT_hash_handle hh;
 	int64_t owner;
 	int64_t czxid, mzxid, pzxid, ctime, mtime;
-	int32_t version, cversion, aversion; /* UNKNOWN until the log tells it */
+	int32_t version, cversion, aversion; /* UNKNOWN until the log shows them */
 	int32_t children;
-	uint32_t sum;    /* of path and data; the rest of the digest is of the numbers above */
-	uint32_t digest; /* this znode's part of the tree's */
-	bool guessed;    /* it was there before the log began: only what the log has told since is known */
-	struct znode *next, *previous; /* ephemerals of the same session */
+	uint32_t sum;                  /* CRC of path and data; the digest extends it with the numbers above */
+	uint32_t digest;               /* this znode's contribution to the tree digest */
+	bool guessed;                  /* the znode predates the log, so only later changes are known */
+	struct znode *next, *previous; /* list of the ephemeral znodes of the same session */
 	char path[];
 };
 
 #define UNKNOWN INT32_MIN
 
-#define MISSING "is changed or checked, but is not there"
-#define EXISTS "is made where it is already or has no parent, or deleted with children"
-#define VERSION "is changed or checked at a version that it has not"
+#define MISSING "is changed or checked, but does not exist"
+#define EXISTS "is created although it exists or has no parent, or is deleted although it has children"
+#define VERSION "is changed or checked with the wrong version"
 
 struct owner {
 	int64_t session;
@@ -33,7 +36,7 @@ struct owner {
 	UT_hash_handle hh;
 };
 
-/* What a transaction is applied with. */
+/* The context for applying one transaction. */
 struct step {
 	struct tree *tree;
 	const struct txn *txn;
@@ -49,10 +52,10 @@ report_contradiction(const struct step *step, const char *path, const char *what
 		step->contradict(step->context, path, what);
 }
 
-/* ---- the digest, as org.apache.zookeeper.server.DigestCalculator has it in version 2 ---- */
+/* ---- digest (version 2 of org.apache.zookeeper.server.DigestCalculator) ---- */
 
 static void
-tree_put(unsigned char *bytes, uint64_t value, int size)
+put_big_endian(unsigned char *bytes, uint64_t value, int size)
 {
 	for (int i = 0; i < size; i++)
 		bytes[i] = (unsigned char)(value >> (size - 1 - i) * 8);
@@ -64,9 +67,9 @@ has_digest(const char *path)
 	return strncmp(path, "/zookeeper/", 11) != 0;
 }
 
-/* Brings the tree's digest up to date with a znode that is new or has changed. */
+/* Updates the tree digest for a new or changed znode. */
 static void
-tree_count(struct tree *tree, struct znode *node)
+update_digest(struct tree *tree, struct znode *node)
 {
 	unsigned char numbers[60];
 	const int64_t longs[] = { node->czxid, node->mzxid, node->pzxid, node->ctime, node->mtime };
@@ -75,10 +78,10 @@ tree_count(struct tree *tree, struct znode *node)
 	if (!has_digest(node->path) || !tree->whole)
 		return;
 	for (int i = 0; i < 5; i++)
-		tree_put(numbers + i * 8, (uint64_t)longs[i], 8);
+		put_big_endian(numbers + i * 8, (uint64_t)longs[i], 8);
 	for (int i = 0; i < 3; i++)
-		tree_put(numbers + 40 + i * 4, (uint32_t)ints[i], 4);
-	tree_put(numbers + 52, (uint64_t)node->owner, 8);
+		put_big_endian(numbers + 40 + i * 4, (uint32_t)ints[i], 4);
+	put_big_endian(numbers + 52, (uint64_t)node->owner, 8);
 	tree->digest -= node->digest;
 	node->digest = (uint32_t)crc32(node->sum, numbers, sizeof numbers);
 	tree->digest += node->digest;
@@ -122,7 +125,7 @@ tree_add(struct tree *tree, const char *path, size_t len)
 	return node;
 }
 
-/* A znode from before the log began: nothing else is known about it. */
+/* Adds a znode that predates the log, with unknown versions. */
 static struct znode *
 add_guessed(struct tree *tree, const char *path, size_t len)
 {
@@ -163,7 +166,7 @@ clear_owner(struct tree *tree, struct znode *node)
 	else if (owner->first == node)
 		owner->first = node->next;
 	else
-		return; /* a container */
+		return; /* a container znode, which is in no session's list */
 	if (node->next)
 		node->next->previous = node->previous;
 	node->next = node->previous = NULL;
@@ -180,16 +183,16 @@ apply_create(const struct step *step, const struct change *change)
 {
 	struct tree *tree = step->tree;
 	const struct txn *txn = step->txn;
-	const size_t folder_len = parent_len(change->path);
+	const size_t prefix_len = parent_len(change->path);
 	struct znode *node = find_node(tree, change->path, strlen(change->path)),
-		     *folder = find_node(tree, change->path, folder_len);
+		     *parent = find_node(tree, change->path, prefix_len);
 
 	if (node && !node->guessed)
 		report_contradiction(step, change->path, EXISTS);
-	if (!folder && tree->whole)
+	if (!parent && tree->whole)
 		report_contradiction(step, change->path, EXISTS);
-	if (!folder)
-		folder = add_guessed(tree, change->path, folder_len);
+	if (!parent)
+		parent = add_guessed(tree, change->path, prefix_len);
 	if (!node)
 		node = tree_add(tree, change->path, strlen(change->path));
 	else if (node->owner)
@@ -202,32 +205,33 @@ apply_create(const struct step *step, const struct change *change)
 	set_data(node, change->data, change->len);
 	if (change->ephemeral)
 		set_owner(tree, node, txn->session);
-	folder->children++;
-	const int32_t version = change->version != -1 ? change->version
-	    : folder->cversion == UNKNOWN             ? UNKNOWN
-						      : folder->cversion + 1;
-	if (version > folder->cversion) {
-		folder->cversion = version;
-		folder->pzxid = txn->zxid;
+	parent->children++;
+	int32_t version = change->version;
+
+	if (version == -1)
+		version = parent->cversion == UNKNOWN ? UNKNOWN : parent->cversion + 1;
+	if (version > parent->cversion) {
+		parent->cversion = version;
+		parent->pzxid = txn->zxid;
 	}
-	tree_count(tree, folder);
-	tree_count(tree, node);
+	update_digest(tree, parent);
+	update_digest(tree, node);
 }
 
 static void
 remove_node(struct tree *tree, struct znode *node, int64_t zxid)
 {
-	struct znode *folder = find_node(tree, node->path, parent_len(node->path));
+	struct znode *parent = find_node(tree, node->path, parent_len(node->path));
 
 	tree->digest -= node->digest;
 	if (node->owner)
 		clear_owner(tree, node);
 	HASH_DEL(tree->nodes, node);
-	if (folder) {
-		folder->children--;
-		if (zxid > folder->pzxid)
-			folder->pzxid = zxid;
-		tree_count(tree, folder);
+	if (parent) {
+		parent->children--;
+		if (zxid > parent->pzxid)
+			parent->pzxid = zxid;
+		update_digest(tree, parent);
 	}
 	free(node);
 }
@@ -245,7 +249,10 @@ apply_delete(const struct step *step, const char *path)
 		report_contradiction(step, path, MISSING);
 }
 
-/* The znode that a change or a check is about. If it is from before the log began, it is added. */
+/*
+ * Returns the znode of a change or check. An unknown znode is assumed to predate the log and is added, unless the whole
+ * tree is known; then a contradiction is reported and NULL is returned.
+ */
 static struct znode *
 find_or_assume(const struct step *step, const char *path)
 {
@@ -273,7 +280,7 @@ apply_set(const struct step *step, const struct change *change)
 	node->mzxid = step->txn->zxid;
 	node->mtime = step->txn->wall_ms;
 	set_data(node, change->data, change->len);
-	tree_count(step->tree, node);
+	update_digest(step->tree, node);
 }
 
 static void
@@ -310,7 +317,7 @@ apply_change(const struct step *step, const struct change *change)
 	case CHANGE_ACL:
 		if ((node = find_or_assume(step, change->path))) {
 			node->aversion = change->version;
-			tree_count(step->tree, node);
+			update_digest(step->tree, node);
 		}
 		break;
 	case CHANGE_ERROR:
@@ -345,13 +352,13 @@ apply_close(const struct step *step)
 			return;
 	}
 	for (struct znode *node = owner ? owner->first : NULL; node; node = node->next)
-		report_contradiction(step, node->path, "is an ephemeral that outlives its session");
+		report_contradiction(step, node->path, "is an ephemeral znode that outlives its session");
 }
 
 void
-tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *told, void *context)
+tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *contradict, void *context)
 {
-	const struct step step = { .tree = tree, .txn = txn, .contradict = told, .context = context };
+	const struct step step = { .tree = tree, .txn = txn, .contradict = contradict, .context = context };
 
 	if (txn->kind == TXN_CHANGES)
 		for (int i = 0; i < txn->count; i++)
@@ -368,7 +375,7 @@ tree_apply(struct tree *tree, const struct txn *txn, tree_contradiction *told, v
 	tree->whole = false;
 }
 
-/* ---- making, asking ---- */
+/* ---- setup and queries ---- */
 
 struct tree *
 tree_new(bool whole)
@@ -378,7 +385,7 @@ tree_new(bool whole)
 
 	tree->whole = whole;
 	for (size_t i = 0; i < sizeof first / sizeof first[0] && whole; i++)
-		tree_count(tree, tree_add(tree, first[i], strlen(first[i])));
+		update_digest(tree, tree_add(tree, first[i], strlen(first[i])));
 	if (whole)
 		find_node(tree, "", 0)->children = 1;
 	return tree;
@@ -412,11 +419,11 @@ tree_children(const struct tree *tree, const char *path)
 }
 
 void
-tree_each_owned(const struct tree *tree, int64_t session, tree_see *see, void *context)
+tree_each_owned(const struct tree *tree, int64_t session, tree_visitor *visit, void *context)
 {
 	struct owner *owner;
 
 	HASH_FIND(hh, tree->owners, &session, sizeof session, owner);
 	for (const struct znode *node = owner ? owner->first : NULL; node; node = node->next)
-		see(context, node->path);
+		visit(context, node->path);
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * txn.c: decodes a transaction from ZooKeeper's jute encoding; see txn.h.
+ */
 #include "tools/audit/txn.h"
 
 #include <stdlib.h>
@@ -6,7 +9,7 @@
 
 #include "core/util/alloc.h"
 
-/* Types of transactions, as org.apache.zookeeper.ZooDefs.OpCode has them. */
+/* Transaction types, from org.apache.zookeeper.ZooDefs.OpCode. */
 enum {
 	TYPE_CREATE = 1,
 	TYPE_DELETE = 2,
@@ -24,11 +27,11 @@ enum {
 	TYPE_ERROR = -1,
 };
 
-#define DIGEST_SIZE 12 /* int version, long digest: behind every transaction that changed something */
+#define DIGEST_SIZE 12 /* int version and long digest, appended to every successful transaction */
 #define CONTAINER_OWNER INT64_MIN
-#define TTL_OWNER ((int64_t)0xff00000000000000ULL) /* and the time to live in the low bytes */
+#define TTL_OWNER ((int64_t)0xff00000000000000ULL) /* the low bytes hold the time to live */
 
-/* Reads jute, ZooKeeper's encoding: everything is big-endian. After the first thing that is wrong, nothing counts. */
+/* A reader for jute, ZooKeeper's big-endian encoding. The first error is kept in why, and all later reads fail. */
 struct jute {
 	unsigned char *at, *end;
 	const char *why;
@@ -48,7 +51,7 @@ txn_take(struct jute *jute, int size)
 	uint64_t value = 0;
 
 	if (jute->end - jute->at < size) {
-		txn_fail(jute, "it ends too early");
+		txn_fail(jute, "truncated transaction");
 		return 0;
 	}
 	for (int i = 0; i < size; i++)
@@ -68,7 +71,7 @@ take_long(struct jute *jute)
 	return (int64_t)txn_take(jute, 8);
 }
 
-/* Bytes with their length before them; NULL and -1 when there are none. */
+/* Reads a length-prefixed buffer. For a null buffer or an error, returns NULL and sets *len to -1. */
 static char *
 take_buffer(struct jute *jute, int32_t *len)
 {
@@ -78,7 +81,7 @@ take_buffer(struct jute *jute, int32_t *len)
 		return NULL;
 	}
 	if (jute->end - jute->at < *len) {
-		txn_fail(jute, "a field is longer than the rest");
+		txn_fail(jute, "a field extends beyond the record");
 		*len = -1;
 		return NULL;
 	}
@@ -87,7 +90,7 @@ take_buffer(struct jute *jute, int32_t *len)
 	return data;
 }
 
-/* A path, moved one byte to the front, over its length, so that there is room for its NUL. */
+/* Reads a path. It is moved back by one byte, into its length field, to make room for a terminating NUL. */
 static const char *
 take_path(struct jute *jute)
 {
@@ -97,7 +100,7 @@ take_path(struct jute *jute)
 	if (len < 0)
 		return "";
 	if (memchr(data, '\0', (size_t)len)) {
-		txn_fail(jute, "a path holds a NUL byte");
+		txn_fail(jute, "a path contains a NUL byte");
 		return "";
 	}
 	memmove(data - 1, data, (size_t)len);
@@ -165,7 +168,7 @@ read_change(struct jute *jute, int32_t type, struct change *change)
 	case TYPE_CHECK:
 		change->kind = CHANGE_CHECK;
 		change->path = take_path(jute);
-		/* The log holds one more than the version that was there, whatever was asked for. */
+		/* The log stores the znode's actual version plus one, regardless of the version in the request. */
 		change->version = (int32_t)((uint32_t)take_int(jute) - 1);
 		break;
 	case TYPE_ERROR:
@@ -173,17 +176,17 @@ read_change(struct jute *jute, int32_t type, struct change *change)
 		change->error = take_int(jute);
 		break;
 	default:
-		txn_fail(jute, "a type that is not known");
+		txn_fail(jute, "unknown transaction type");
 		break;
 	}
 }
 
-/* Room for so many changes, of which each takes at least least bytes. */
+/* Allocates count changes. Fails if the remaining input cannot hold that many of at least min_bytes each. */
 static bool
-begin_changes(struct jute *jute, struct txn *txn, int32_t count, int least)
+begin_changes(struct jute *jute, struct txn *txn, int32_t count, int min_bytes)
 {
-	if (count > TXN_CHANGES_MAX || count > (jute->end - jute->at) / least) {
-		txn_fail(jute, "more parts than fit");
+	if (count > TXN_CHANGES_MAX || count > (jute->end - jute->at) / min_bytes) {
+		txn_fail(jute, "invalid number of operations");
 		return false;
 	}
 	if (count > txn->room) {
@@ -216,7 +219,7 @@ static void
 read_close(struct jute *jute, struct txn *txn)
 {
 	txn->kind = TXN_CLOSE;
-	/* Servers before 3.6 list nothing: then only a digest can follow. */
+	/* Servers before 3.6 do not list the ephemeral znodes, so at most a digest follows. */
 	txn->closed_told = jute->end - jute->at > DIGEST_SIZE || jute->end - jute->at == 4;
 	if (jute->end - jute->at <= DIGEST_SIZE || !begin_changes(jute, txn, take_int(jute), 4))
 		return;
@@ -256,7 +259,7 @@ txn_decode(void *body, size_t len, struct txn *txn, const char **why)
 		read_one(&jute, type, txn);
 	}
 	if (!jute.why && txn->zxid <= 0)
-		txn_fail(&jute, "its zxid is none");
+		txn_fail(&jute, "invalid zxid");
 	if (!jute.why && txn->kind != TXN_REFUSED && jute.end - jute.at >= DIGEST_SIZE) {
 		jute.at = jute.end - DIGEST_SIZE;
 		take_int(&jute);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txn.h: one transaction of ZooKeeper's log: who changed what, at which zxid. ZooKeeper 3.5 to 3.9 write it so; the
- * bytes are foreign and may be anything.
+ * txn.h: decodes one transaction of ZooKeeper's log, in the format of ZooKeeper 3.5 to 3.9. The input is untrusted.
  */
 #pragma once
 
@@ -20,42 +19,43 @@ enum change_kind {
 
 struct change {
 	enum change_kind kind;
-	const char *path; /* "" of an ERROR */
+	const char *path; /* "" for CHANGE_ERROR */
 	const char *data; /* CREATE, SET; not NUL-terminated */
-	int32_t len;      /* of the data; -1 = none, which is not the same as 0 bytes for nobody but the digest */
-	int32_t version;  /* CREATE: the parent's child version; SET, ACL: the new one; CHECK: the one that was there */
-	bool ephemeral;   /* CREATE: the session's */
-	int64_t owner;    /* CREATE: what stands in its place in containers and in znodes with a time to live */
-	int32_t error;    /* ERROR: of a multi that was refused, the first that is not 0 says why */
+	int32_t len;      /* length of data; -1 = null, which only the digest distinguishes from empty */
+	/* CREATE: the parent's child version; SET, ACL: the new version; CHECK: the existing version */
+	int32_t version;
+	bool ephemeral; /* CREATE: the znode is owned by the session */
+	int64_t owner;  /* CREATE: the special owner value of a container or TTL znode */
+	int32_t error;  /* ERROR: in a refused multi, the first nonzero value is the cause */
 };
 
 enum txn_kind {
 	TXN_CHANGES, /* one change, or a multi of several */
-	TXN_REFUSED, /* nothing was done: changes are what was wanted, as far as the log tells */
+	TXN_REFUSED, /* nothing was applied; changes holds the operations as far as they were logged */
 	TXN_OPEN,    /* a session begins */
-	TXN_CLOSE,   /* a session ends, and its ephemerals with it */
+	TXN_CLOSE,   /* a session ends, and its ephemeral znodes are deleted */
 };
 
 struct txn {
 	int64_t session;
 	int32_t cxid;
 	int64_t zxid;
-	int64_t wall_ms; /* by the clock of the server that led then */
+	int64_t wall_ms; /* timestamp from the ZooKeeper leader's clock */
 	enum txn_kind kind;
-	int32_t timeout_ms;     /* OPEN */
-	struct change *changes; /* CLOSE: the deletes of its ephemerals */
+	int32_t timeout_ms;     /* OPEN: the session timeout */
+	struct change *changes; /* for CLOSE, the deletions of the ephemeral znodes */
 	int count, room;
-	bool closed_told; /* CLOSE: older servers do not list them */
+	bool closed_told; /* CLOSE: changes lists the ephemeral znodes; older servers omit them */
 	bool has_digest;
-	uint64_t digest; /* of the whole tree after it, as the server reckoned */
+	uint64_t digest; /* the server's digest of the whole tree after this transaction */
 };
 
-#define TXN_CHANGES_MAX 100000 /* a request has less than 1 MB, and a change more than 10 bytes */
+#define TXN_CHANGES_MAX 100000 /* a request is smaller than 1 MB, and a change is larger than 10 bytes */
 
 /*
- * Reads len bytes. Paths get their NUL in them, and txn points there. txn is zero before the first call, and keeps its
- * room for changes from call to call until txn_free(). False when they are no transaction; then *why is a static
- * phrase.
+ * Decodes the len bytes of body into txn, which then points into body. body is modified in place to NUL-terminate the
+ * paths. Zero txn before the first call; it reuses its array of changes until txn_free(). If the data is malformed,
+ * returns false and sets *why to a static message.
  */
 bool txn_decode(void *body, size_t len, struct txn *txn, const char **why);
 void txn_free(struct txn *txn);

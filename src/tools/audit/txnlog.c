@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * txnlog.c: reads the log.<zxid> files of a ZooKeeper server; see txnlog.h.
+ */
 #include "tools/audit/txnlog.h"
 
 #include <dirent.h>
@@ -11,18 +14,18 @@
 
 #include "core/util/alloc.h"
 
-#define MAGIC "ZKLG\0\0\0\2" /* and version 2 */
-#define HEADER_SIZE 16       /* magic, version, id of the database */
+#define MAGIC "ZKLG\0\0\0\2" /* includes the format version, 2 */
+#define HEADER_SIZE 16       /* magic, version, database id */
 #define RECORD_HEADER 12     /* long checksum, int length */
 #define FILES_MAX 100000
 
 struct file {
 	char *path;
-	int64_t begin; /* zxid that its name tells */
+	int64_t begin; /* zxid in the file name */
 };
 
-/* What is remembered of the last transactions: a server that comes back may write some of them once more. */
-#define RECENT 16384 /* a power of two; a follower is brought up to date with at most 500 */
+/* Recent transactions are remembered to detect duplicates, because a restarted server may log some again. */
+#define RECENT 16384 /* a power of two; a follower catches up with at most 500 transactions */
 struct recent {
 	int64_t zxid, session;
 	int32_t cxid;
@@ -34,19 +37,19 @@ struct txnlog {
 	struct recent recent[RECENT];
 	struct file *files;
 	int count, room;
-	int at; /* the file that is read */
+	int at; /* index of the current file */
 	FILE *file;
-	int64_t offset;        /* in it */
-	unsigned char *buffer; /* what was read last */
+	int64_t offset;        /* read position in the current file */
+	unsigned char *buffer; /* the bytes read last */
 	size_t size;
-	bool fresh; /* nothing was taken from it yet */
+	bool fresh; /* no transaction of the current file has been returned yet */
 	struct txn txn;
 	struct txnlog_totals totals;
-	int64_t snapshot; /* the oldest one, 0 = none */
-	bool keeper;      /* a folder has the log of a ClickHouse Keeper */
+	int64_t snapshot; /* zxid of the oldest snapshot; 0 = none */
+	bool keeper;      /* a directory contains the log of a ClickHouse Keeper */
 };
 
-/* ---- its files ---- */
+/* ---- files ---- */
 
 static int
 file_order(const void *a, const void *b)
@@ -58,7 +61,7 @@ file_order(const void *a, const void *b)
 	return strcmp(left->path, right->path);
 }
 
-/* The zxid behind "log." or "snapshot.", -1 when the name is another one. */
+/* Returns the zxid in a file name that starts with prefix, or -1 if the name has another form. */
 static int64_t
 name_zxid(const char *name, const char *prefix)
 {
@@ -74,31 +77,31 @@ name_zxid(const char *name, const char *prefix)
 }
 
 static void
-add_file(struct txnlog *log, const char *folder, const char *name, int64_t begin)
+add_file(struct txnlog *log, const char *directory, const char *name, int64_t begin)
 {
 	if (log->count == log->room) {
 		log->room = log->room ? log->room * 2 : 16;
 		log->files = xreallocarray(log->files, (size_t)log->room, sizeof *log->files);
 	}
-	log->files[log->count++] = (struct file){ .path = xasprintf("%s/%s", folder, name), .begin = begin };
+	log->files[log->count++] = (struct file){ .path = xasprintf("%s/%s", directory, name), .begin = begin };
 }
 
 static bool
-add_directory(struct txnlog *log, const char *folder, char **why, int *number)
+add_directory(struct txnlog *log, const char *directory, char **why, int *number)
 {
 	struct dirent *entry;
-	DIR *dir = opendir(folder);
+	DIR *dir = opendir(directory);
 
 	if (!dir) {
 		*number = errno;
-		*why = xasprintf("%s: %s", folder, strerror(errno));
+		*why = xasprintf("%s: %s", directory, strerror(errno));
 		return false;
 	}
 	while ((entry = readdir(dir)) && log->count < FILES_MAX) {
 		int64_t begin = name_zxid(entry->d_name, "log."), snapshot = name_zxid(entry->d_name, "snapshot.");
 
 		if (begin >= 0)
-			add_file(log, folder, entry->d_name, begin);
+			add_file(log, directory, entry->d_name, begin);
 		log->keeper |= strncmp(entry->d_name, "changelog_", sizeof "changelog_" - 1) == 0;
 		if (snapshot > 0 && (!log->snapshot || snapshot < log->snapshot))
 			log->snapshot = snapshot;
@@ -121,7 +124,7 @@ add_path(struct txnlog *log, const char *path, char **why, int *number)
 	if (good && log->count == before) {
 		*why = xasprintf(log->keeper
 			? "%s: this is the log of a ClickHouse Keeper, which zkq-audit cannot read"
-			: "%s: no files log.<zxid>: a server's dataLogDir, or its version-2, is wanted",
+			: "%s: no files log.<zxid>; specify a server's dataLogDir or its version-2 subdirectory",
 		    path);
 		good = false;
 	}
@@ -167,9 +170,9 @@ txnlog_totals(const struct txnlog *log)
 	return &log->totals;
 }
 
-/* ---- their bytes ---- */
+/* ---- records ---- */
 
-/* Reads the next bytes; false when the file ends before, or cannot be read. */
+/* Reads want bytes into the buffer. Returns false at the end of the file or on a read error. */
 static bool
 txnlog_take(struct txnlog *log, size_t want)
 {
@@ -208,7 +211,7 @@ report_damage(struct txnlog *log, struct txnlog_place *place, const char *why)
 	return leave_file(log, TXNLOG_DAMAGED);
 }
 
-/* Whether there is nothing but zeros: a file that a server had just made when it ended. */
+/* Returns true if the file contains only zeros, as when a server stopped just after creating it. */
 static bool
 only_zeros(FILE *file)
 {
@@ -220,7 +223,7 @@ only_zeros(FILE *file)
 	return byte == EOF && !ferror(file);
 }
 
-/* Opens the next file. TXNLOG_TXN = it is open. */
+/* Opens the next file and checks its header. Returns TXNLOG_TXN on success. */
 static enum txnlog_result
 next_file(struct txnlog *log, struct txnlog_place *place)
 {
@@ -239,14 +242,14 @@ next_file(struct txnlog *log, struct txnlog_place *place)
 		if (ferror(log->file))
 			return report_damage(log, place, strerror(errno));
 		if (!only_zeros(log->file))
-			return report_damage(log, place, "no transaction log of version 2");
+			return report_damage(log, place, "not a transaction log of version 2");
 		leave_file(log, TXNLOG_END);
 	}
 	log->at = log->count;
 	return TXNLOG_END;
 }
 
-/* The next record of the open file, in the buffer; END = of this file. */
+/* Reads the next record of the open file into the buffer. TXNLOG_END means the end of this file. */
 static enum txnlog_result
 next_record(struct txnlog *log, size_t *len, struct txnlog_place *place)
 {
@@ -255,10 +258,10 @@ next_record(struct txnlog *log, size_t *len, struct txnlog_place *place)
 		return ferror(log->file) ? report_damage(log, place, strerror(errno)) : leave_file(log, TXNLOG_END);
 	const uint64_t sum = big_endian(log->buffer, 8);
 	const int32_t size = (int32_t)(uint32_t)big_endian(log->buffer + 8, 4);
-	if (size == 0) /* the zeros that servers put behind the last record, to be overwritten */
+	if (size == 0) /* servers preallocate the rest of the file with zeros */
 		return leave_file(log, TXNLOG_END);
 	if (size < 0 || size > TXNLOG_RECORD_MAX)
-		return report_damage(log, place, "a record of an impossible size");
+		return report_damage(log, place, "invalid record size");
 	if (!txnlog_take(log, (size_t)size + 1) || log->buffer[size] != 'B') {
 		log->totals.torn = !ferror(log->file);
 		return log->totals.torn ? leave_file(log, TXNLOG_END) : report_damage(log, place, strerror(errno));
@@ -267,14 +270,14 @@ next_record(struct txnlog *log, size_t *len, struct txnlog_place *place)
 	place->sum = (uint32_t)sum;
 	return sum == adler32(adler32(0, NULL, 0), log->buffer, (uInt)size)
 	    ? TXNLOG_TXN
-	    : report_damage(log, place, "a wrong checksum");
+	    : report_damage(log, place, "checksum mismatch");
 }
 
-/* ---- its transactions ---- */
+/* ---- transactions ---- */
 
 /*
- * Whether another file replaces this record: the server cut its log back and began a new file, or the same file was
- * given twice.
+ * Returns true if another file replaces this record: the server truncated its log and started a new file, or the same
+ * file was given twice.
  */
 static bool
 is_superseded(const struct txnlog *log, int64_t zxid)
@@ -289,11 +292,11 @@ is_superseded(const struct txnlog *log, int64_t zxid)
 static struct recent *
 recent_of(struct txnlog *log, int64_t zxid)
 {
-	/* The counter begins anew in each epoch: keep epochs apart. */
+	/* The counter restarts in each epoch, so mix the epoch into the index. */
 	return &log->recent[(zxid + (zxid >> 32) * 4099) & (RECENT - 1)];
 }
 
-/* Whether the server has logged the same transaction before. A refused one may have another form the second time. */
+/* Returns true if the server logged this transaction before. A refused one may be encoded differently. */
 static bool
 is_repeated(struct txnlog *log, const struct txn *txn, uint32_t sum)
 {
@@ -320,11 +323,13 @@ accept_record(struct txnlog *log, const struct txn *txn, struct txnlog_place *pl
 	if (!totals->txns) {
 		totals->first_zxid = txn->zxid;
 		totals->first_ms = txn->wall_ms;
-		/* A snapshot at the very beginning of the first epoch is one of nothing. */
+		/*
+		 * A snapshot at the very start of the first epoch is empty, so it does not imply earlier transactions.
+		 */
 		totals->began_before = txn->zxid >> 32 > 1 || (txn->zxid & 0xffffffff) != 1 ||
 		    (log->snapshot && log->snapshot < txn->zxid && log->snapshot != INT64_C(1) << 32);
 	} else if (txn->zxid <= before) {
-		return report_damage(log, place, "a zxid that is not above the one before it");
+		return report_damage(log, place, "zxid does not increase");
 	} else if (!is_next(before, txn->zxid)) {
 		place->gap_after = before;
 	}

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * worker.c: checks the sessions and reports of workers; see worker.h.
+ */
 #include "tools/audit/worker.h"
 
 #include <stdio.h>
@@ -150,7 +153,7 @@ tally_find(const struct worker *worker, const char *queue)
 	return tally;
 }
 
-/* counts: of all queues, as the report has it. tally: what was recorded of this one, NULL = nothing. */
+/* Compares one queue's entry in counts, from the report, with tally, the results in the log (NULL if none). */
 static void
 check_count(struct step *step, const struct worker *worker, const json_t *counts, const char *queue,
     const struct tally *tally)
@@ -162,11 +165,11 @@ check_count(struct step *step, const struct worker *worker, const json_t *counts
 
 	if (done != (double)was_done || failed != (double)had_failed)
 		finding_fault(step, "I19",
-		    "the report of %s counts %.0f done and %.0f failed of queue %s: %llu and %llu were recorded",
+		    "the report of %s counts %.0f done and %.0f failed in queue %s, but the log has %llu and %llu",
 		    worker->key, done, failed, queue, (unsigned long long)was_done, (unsigned long long)had_failed);
 }
 
-/* I19: what a report says it recorded. */
+/* I19: checks the counts in a worker's report against the results that it wrote. */
 static void
 check_counts(struct step *step, const struct worker *worker, const json_t *report)
 {
@@ -182,14 +185,14 @@ check_counts(struct step *step, const struct worker *worker, const json_t *repor
 }
 
 /*
- * Whether the session may write the report: it is the worker, or registers in this transaction, or is its next
- * incarnation; or it leads, and sends the worker away.
+ * Returns true if the session may write the worker's report. It must be the worker itself or its next incarnation, be
+ * registering the worker in this transaction, or be the leader evicting the worker.
  */
 static bool
 may_report(const struct step *step, const struct worker *worker)
 {
 	if (worker->last_owner == 0)
-		return true; /* it was there before the log began */
+		return true; /* the worker predates the log */
 	if (step->worker && strcmp(step->worker->name, worker->name) == 0)
 		return true;
 	for (int i = 0; i < step->txn->count; i++)
@@ -222,7 +225,7 @@ report_changed(struct step *step, const struct change *change, const struct node
 	}
 	if (record_number(report, "lost_after", &lost_after)) {
 		if (worker->lost_after_ms && worker->lost_after_ms != (int64_t)(lost_after * 1000 + 0.5))
-			session_fault(step, "I11", "the report of %s changes lost_after, which its leases rest on",
+			session_fault(step, "I11", "the report of %s changes lost_after, on which its lease is based",
 			    worker->key);
 		worker->lost_after_ms = (int64_t)(lost_after * 1000 + 0.5);
 	}
@@ -247,11 +250,13 @@ live_changed(struct step *step, const struct change *change, const struct node *
 		if (!live)
 			add_live(step, worker, node->r, change->ephemeral ? step->txn->session : 0);
 		if (!change->ephemeral)
-			session_by_hand(step, NULL, "I7", change->path, "made without a session behind it");
+			session_by_hand(step, NULL, "I7", change->path, "created as a persistent znode");
 	} else if (change->kind == CHANGE_DELETE) {
-		bool next_life = step->session->role == ROLE_WORKER && strcmp(step->session->name, worker->name) == 0;
+		bool next_incarnation =
+		    step->session->role == ROLE_WORKER && strcmp(step->session->name, worker->name) == 0;
 
-		if (live && live->owner != step->txn->session && !next_life && !may_report(step, worker) && live->owner)
+		if (live && live->owner != step->txn->session && !next_incarnation && !may_report(step, worker) &&
+		    live->owner)
 			session_by_hand(step, NULL, "I7", change->path, "deleted");
 		worker_remove_live(step, worker, node->r);
 	}
@@ -287,7 +292,7 @@ worker_count(struct step *step, const char *queue, bool done)
 		tally->failed++;
 }
 
-/* Whether the folder holds znodes that are not zkq's: then it cannot be deleted. */
+/* Returns true if the worker's znode has children that zkq did not create, which prevent its deletion. */
 static bool
 has_foreign_znodes(const struct audit *audit, const struct worker *worker)
 {
@@ -310,7 +315,7 @@ worker_end(struct audit *audit)
 		if (worker->born && !worker->lives && !worker->claims && worker->idle_ms &&
 		    audit->now_ms - worker->idle_ms > limit_ms && !has_foreign_znodes(audit, worker))
 			finding_end(audit, "I20", 0,
-			    "the folder of worker %s has neither a session nor a claim, and stays", worker->key);
+			    "worker %s has neither a session nor a claim, but its znode was not removed", worker->key);
 	}
 }
 

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.h: one incarnation of a worker: its folder, with its report, its claims and the znodes of its sessions.
+ * worker.h: checks each incarnation of a worker. Its znode below assign holds its report, and is the parent of its
+ * claims and of an ephemeral live- znode for each of its sessions.
  *
- * I7: what only a worker may do is done in a multi that begins with a check of its own live-. I11: its lease does not
- * change.
- * I19: its reports count what it recorded. I20: no folder stays behind.
+ * I7: every change reserved for a worker is made in a transaction that starts with a check of its own live- znode.
+ *
+ * I11: a worker's lost_after, on which its lease is based, never changes.
+ *
+ * I19: the counts in a worker's report match the results that it wrote.
+ *
+ * I20: the znode of a departed worker is eventually removed.
  */
 #pragma once
 
@@ -23,37 +28,40 @@ struct tally {
 };
 
 struct worker {
-	char key[WORKER_NAME_MAX + INC_MAX + 2]; /* "w1.aaaaaaaa" */
+	char key[WORKER_NAME_MAX + INC_MAX + 2]; /* name and incarnation, such as "w1.aaaaaaaa" */
 	char name[WORKER_NAME_MAX + 1];
-	bool born;    /* its creation was seen */
-	bool counted; /* and every result that it wrote; not of one that was deleted, and made again */
+	bool born;    /* the incarnation's creation is in the log */
+	bool counted; /* all its results are in the log; false if its znode was deleted and recreated */
 	struct live *lives;
-	int64_t last_owner;         /* of the last live- */
-	int64_t lost_zxid, lost_ms; /* since when there is none; 0 = there is, or it is not known */
-	int64_t lost_after_ms;      /* 0 = not known */
+	int64_t last_owner;         /* session that owned its latest live- znode */
+	int64_t lost_zxid, lost_ms; /* since when it has had no live- znode; 0 = it has one, or unknown */
+	int64_t lost_after_ms;      /* 0 = unknown */
 	uint64_t highest_n;
 	struct fence last_fence;
 	int claims, orders;
-	int64_t idle_ms;       /* since when there is neither live- nor claim */
-	struct tally *tallies; /* results that it wrote */
+	int64_t idle_ms;       /* since when it has had neither a live- znode nor a claim */
+	struct tally *tallies; /* results that it wrote, counted by queue */
 	UT_hash_handle hh;
 };
 
-/* NULL = there is none. */
+/* Returns NULL if the incarnation is unknown. */
 struct worker *worker_find(const struct audit *audit, const char *name, const char *inc);
-/* Finds it, or makes it known. */
+/* Returns the incarnation, and creates it on first use. The audit owns it. */
 struct worker *worker_get(struct audit *audit, const char *name, const char *inc);
-/* The step begins with the check of a live-: sets its actor and worker, and whether it is who it says. */
+/*
+ * Handles a transaction that starts with a check of a live- znode. Sets step->actor and step->worker, and sets
+ * step->good if the session owns that znode.
+ */
 void worker_acts(struct step *step, const char *path, const struct node *node);
 /*
- * The same of a worker that has left, and gives back what came meanwhile: it sets its report instead of checking a
- * live-.
+ * Like worker_acts(), for a worker that has left and returns the claims that arrived meanwhile. Such a transaction sets
+ * the worker's report instead of checking a live- znode. Does nothing for other transactions.
  */
 void worker_acts_left(struct step *step);
 void worker_remove_live(struct step *step, struct worker *worker, uint32_t r);
-/* Its znode, its folder, or a live- in it. */
+/* Checks a change to a worker's registration, its report, or one of its live- znodes. */
 void worker_changed(struct step *step, const struct change *change, const struct node *node);
-/* The worker of the step wrote a result. */
+/* Counts a result written by step->worker. */
 void worker_count(struct step *step, const char *queue, bool done);
 void worker_end(struct audit *audit);
 void worker_forget_all(struct audit *audit);

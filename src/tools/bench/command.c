@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq bench: how fast the ensemble writes, and how many tasks a second it allows for. */
+/*
+ * command.c: the "zkq bench" command, which prints the ensemble's write speed and the task rate that it supports.
+ */
 #include "config.h"
 
 #include <stdio.h>
@@ -13,18 +15,18 @@ static const struct option_row rows[] = {
 	{ .name = "force",
 	    .kind = OPTION_FLAG,
 	    .into = &force,
-	    .help = "measure even if others write, and slow them down" },
+	    .help = "measure even if the ensemble is busy, which slows down its other clients" },
 	{ 0 },
 };
 
 static void
 print_results(const json_t *reply)
 {
-	printf("one write at a time: %.1f ms, 99 of 100 within %.1f ms\n", get_real(reply, "write_ms"),
+	printf("sequential writes: median %.1f ms, 99th percentile %.1f ms\n", get_real(reply, "write_ms"),
 	    get_real(reply, "write_p99_ms"));
-	printf("many at once: %.0f creates/s, %.0f operations/s in large transactions\n",
+	printf("concurrent writes: %.0f creates/s, %.0f operations/s in large transactions\n",
 	    get_real(reply, "creates_per_second"), get_real(reply, "operations_per_second"));
-	printf("that is enough for %.0f tasks/s submitted in batches, %.0f tasks/s one by one\n",
+	printf("estimated capacity: %.0f tasks/s submitted in batches, %.0f tasks/s one by one\n",
 	    get_real(reply, "tasks_per_second"), get_real(reply, "single_tasks_per_second"));
 }
 
@@ -36,7 +38,7 @@ cmd_bench(int argc, char **argv)
 	cli_cancel_on_signal();
 	const int error = cli_try("cluster.bench", json_pack("{sb}", "force", force), NULL, NULL, &reply);
 	if (error == ZKQ_ECANCELLED) {
-		cli_message("stopped; what it wrote is deleted");
+		cli_message("interrupted; the test znodes were deleted");
 		return EXIT_SIGNAL + cli_signal;
 	}
 	if (error != ZKQ_OK)

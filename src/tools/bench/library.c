@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * library.c: cluster.bench, which measures how fast the ensemble writes: one znode at a time, many at once, and in
- * large transactions.
+ * library.c: the method cluster.bench, which measures the ensemble's write speed in three phases: sequential creates,
+ * concurrent creates, and large transactions. Each phase ends at a count limit or a time limit.
  *
- * All znodes are ephemeral children of ROOT-bench, and the first of them is a lock. If the process dies, the servers
- * remove them with its session. The next run then finds at most the empty parent, and removes it.
+ * All test znodes are ephemeral children of ROOT-bench, and the first one serves as a lock. If the process dies, the
+ * servers delete them with its session. The next run then finds at most the empty parent znode, and deletes it.
  */
 #include "config.h"
 
@@ -13,36 +13,36 @@
 #include "lib/api/method.h"
 #include "lib/handle/loop.h"
 
-#define BYTES 300          /* in each znode, as in a small task */
-#define ALONE_MAX 1000     /* writes one at a time, for the first ... */
-#define ALONE_MS 1000      /* ... of three parts; each ends by its count or by its time */
-#define CREATES 20000      /* many on their way */
-#define CREATES_FLIGHT 900 /* more only wait: a server takes 1,000 requests of everybody together */
+#define BYTES 300           /* data in each znode, typical of a small task */
+#define SEQUENTIAL_MAX 1000 /* count limit of the sequential phase */
+#define SEQUENTIAL_MS 1000  /* time limit of the sequential phase */
+#define CREATES 20000       /* count limit of the concurrent phase */
+#define CREATES_FLIGHT 900  /* a server processes at most 1,000 outstanding requests from all clients */
 #define MULTIS 2000
-#define MULTI_PAIRS 50  /* each a create and a delete: 100 operations */
+#define MULTI_PAIRS 50  /* create and delete pairs in a transaction: 100 operations */
 #define MULTIS_FLIGHT 6 /* more would only wait in the queue of the ZooKeeper leader */
-#define PART_MS 2000    /* for each of the other two parts */
+#define PHASE_MS 2000   /* time limit of each of the other two phases */
 /*
- * At most so many znodes exist at a time. When a session ends, one transaction names all its ephemeral znodes, and one
- * above 1 MB (jute.maxbuffer) keeps the servers from starting (ZOOKEEPER-4306).
+ * Limit on the test znodes that exist at once. When a session ends, one transaction lists all its ephemeral znodes, and
+ * a transaction above 1 MB (jute.maxbuffer) prevents the servers from starting (ZOOKEEPER-4306).
  */
 #define ROUND 2000
-#define QUIET 20 /* transactions of others per second; if there are more, somebody would notice us */
+#define QUIET 20 /* above this many foreign transactions per second, the ensemble counts as busy */
 #define TRIES 10
-/* What a task costs the ensemble under load, from its submission to its result, as tests/bench/run counts it. */
+/* ZooKeeper requests and operations per task under load, from submission to result, as measured by tests/bench/run. */
 #define REQUESTS_BATCH 0.1 /* submitted in batches of 100 */
-#define REQUESTS_ALONE 2.5
+#define REQUESTS_SINGLE 2.5
 #define OPERATIONS 5
 
 struct bench {
 	struct zkq_call *call;
-	char *folder, *lock;
+	char *parent, *lock;
 	char *paths[ROUND];
 	int64_t count;         /* znodes created */
-	struct raw_reply last; /* only rc and stat */
+	struct raw_reply last; /* the last reply; only rc and stat are set */
 	double last_ms;        /* when that reply arrived */
-	int error;             /* ends the measurement */
-	/* Results; rates are per second: */
+	int error;             /* a ZKQ_E* code, which ends the measurement */
+	/* Results. Rates are per second, and others is the rate of transactions by other clients. */
 	double write_ms, write_p99_ms, others, creates, operations;
 };
 
@@ -64,7 +64,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 	call_wake(bench->call);
 }
 
-/* creates is the number of znodes that the transaction creates. If it is not 0, a refusal ends the measurement. */
+/* Sends a transaction that creates the given number of test znodes. If that is not 0, a failure ends the run. */
 static void
 bench_send(struct bench *bench, struct raw_op *ops, int count, int creates)
 {
@@ -73,18 +73,21 @@ bench_send(struct bench *bench, struct raw_op *ops, int count, int creates)
 	call_send(bench->call, &request, on_reply, bench, (uint64_t)creates);
 }
 
-/* Unlike call_drain(), this continues after a cancellation, which ends the measurement but not the cleanup. */
+/*
+ * Waits until at most max_outstanding requests remain, and returns false on an error. Unlike call_drain(), it keeps
+ * waiting after a cancellation, which must end the measurement but not the cleanup.
+ */
 static bool
-wait_for(struct bench *bench, int most)
+wait_for(struct bench *bench, int max_outstanding)
 {
 	struct zkq_call *call = bench->call;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && (call->cancelled || call->outstanding > most)) {
+	while (error == ZKQ_OK && (call->cancelled || call->outstanding > max_outstanding)) {
 		if (call->cancelled && bench->error == ZKQ_OK)
 			bench->error = ZKQ_ECANCELLED;
 		call->cancelled = false;
-		if (call->outstanding > most)
+		if (call->outstanding > max_outstanding)
 			error = call_wait(call, NEVER);
 	}
 	if (error != ZKQ_OK)
@@ -109,18 +112,18 @@ bench_delete(const char *path)
 	return (struct raw_op){ .kind = OP_DELETE, .path = path, .version = ANY_VERSION };
 }
 
-/* ---- the folder ---- */
+/* ---- parent znode and lock ---- */
 
-/* Creates the parent, unless an earlier run has left it, and the lock. Returns whether we hold the lock. */
+/* Creates the lock, and the parent znode unless an earlier run has left it. Returns true if the lock was acquired. */
 static bool
 bench_begin(struct bench *bench)
 {
-	struct raw_op ops[] = { { .kind = OP_CREATE, .path = bench->folder, .acl = NODE_STRANGER },
+	struct raw_op ops[] = { { .kind = OP_CREATE, .path = bench->parent, .acl = NODE_STRANGER },
 		bench_create(bench->lock) };
 	enum rc rc = RC_NODEEXISTS;
 	bool left = false;
 
-	/* Somebody may take the folder away between the two. */
+	/* Alternate between both cases, because another run may create or delete the parent meanwhile. */
 	for (int i = 0; i < TRIES && (left ? rc == RC_NONODE : rc == RC_NODEEXISTS); i++) {
 		left = i % 2;
 		bench_send(bench, ops + left, 2 - left, 0);
@@ -135,19 +138,19 @@ bench_begin(struct bench *bench)
 		bench->error = call_fail(bench->call, ZKQ_EBUSY,
 		    "another zkq bench is running, or was killed within the last seconds");
 	} else if (rc == RC_NONODE) {
-		bench->error = call_fail(bench->call, ZKQ_ECONFIG, "cannot make %s-bench: there is no znode above it",
-		    bench->call->handle->relative_root);
+		bench->error = call_fail(bench->call, ZKQ_ECONFIG,
+		    "cannot create %s-bench: its parent znode does not exist", bench->call->handle->relative_root);
 	} else {
 		bench->error = error_of_rc(rc);
 	}
 	return false;
 }
 
-/* Leaves a folder that is not empty, or that somebody has written something into. */
+/* Deletes the lock, and also the parent znode unless it has other children or its data was modified. */
 static void
 bench_end(struct bench *bench)
 {
-	struct raw_op ops[] = { bench_delete(bench->lock), { .kind = OP_DELETE, .path = bench->folder, .version = 0 } };
+	struct raw_op ops[] = { bench_delete(bench->lock), { .kind = OP_DELETE, .path = bench->parent, .version = 0 } };
 
 	bench_send(bench, ops, 2, 0);
 	if (wait_for(bench, 0) && bench->last.rc != RC_OK) {
@@ -156,7 +159,7 @@ bench_end(struct bench *bench)
 	}
 }
 
-/* ---- the three parts ---- */
+/* ---- measurement phases ---- */
 
 static int
 bench_compare(const void *a, const void *b)
@@ -166,27 +169,27 @@ bench_compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* The last change of the folder's children. */
+/* Returns the zxid of the last change to the parent znode's children, or 0 on failure. */
 static int64_t
 last_zxid(struct bench *bench)
 {
-	call_send(bench->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = bench->folder }, on_reply, bench, 0);
+	call_send(bench->call, &(struct raw_request){ .kind = REQ_EXISTS, .path = bench->parent }, on_reply, bench, 0);
 	return wait_for(bench, 0) && bench->last.rc == RC_OK ? bench->last.stat.pzxid : 0;
 }
 
 /*
- * Also deletes each znode, but does not measure that. Transactions are numbered: what the numbers grow by beyond ours,
- * others have written.
+ * Measures the latency of sequential creates; the deletions between them are not timed. Also estimates the write rate
+ * of other clients, from how much the zxid grows beyond this client's own transactions.
  */
 static void
 measure_latency(struct bench *bench)
 {
-	double took[ALONE_MAX];
+	double took[SEQUENTIAL_MAX];
 	int count = 0;
 	int64_t zxid = last_zxid(bench), begin_ms = link_now_ms(), ms = 0;
 	struct raw_op made = bench_create(bench->paths[0]), gone = bench_delete(bench->paths[0]);
 
-	while (count < ALONE_MAX && ms < ALONE_MS && bench->error == ZKQ_OK) {
+	while (count < SEQUENTIAL_MAX && ms < SEQUENTIAL_MS && bench->error == ZKQ_OK) {
 		double sent_ms = loop_precise_ms();
 		bench_send(bench, &made, 1, 1);
 		if (!wait_for(bench, 0))
@@ -205,7 +208,7 @@ measure_latency(struct bench *bench)
 	bench->write_p99_ms = took[count * 99 / 100];
 }
 
-/* Deletes the first count of the paths. */
+/* Deletes the first count test znodes. */
 static void
 bench_sweep(struct bench *bench, int count)
 {
@@ -224,17 +227,17 @@ bench_sweep(struct bench *bench, int count)
 	wait_for(bench, 0);
 }
 
-/* Creates in rounds. The time for deleting between them does not count. */
+/* Measures concurrent creates, in rounds of at most ROUND znodes. The deletions between rounds are not timed. */
 static void
 measure_creates(struct bench *bench)
 {
 	int64_t ms = 0, before = bench->count;
 
-	while (bench->count - before < CREATES && ms < PART_MS && bench->error == ZKQ_OK) {
+	while (bench->count - before < CREATES && ms < PHASE_MS && bench->error == ZKQ_OK) {
 		int64_t begin_ms = link_now_ms();
 		int sent = 0;
 
-		while (sent < ROUND && ms + link_now_ms() - begin_ms < PART_MS && bench->error == ZKQ_OK) {
+		while (sent < ROUND && ms + link_now_ms() - begin_ms < PHASE_MS && bench->error == ZKQ_OK) {
 			struct raw_op made = bench_create(bench->paths[sent++]);
 
 			bench_send(bench, &made, 1, 1);
@@ -249,7 +252,7 @@ measure_creates(struct bench *bench)
 	bench->creates = (double)(bench->count - before) * 1000 / (double)(ms > 0 ? ms : 1);
 }
 
-/* Nobody ever sees these znodes: the transaction that creates them deletes them, too. */
+/* Measures large transactions. Each deletes the znodes that it creates, so they are never visible. */
 static void
 measure_multis(struct bench *bench)
 {
@@ -260,7 +263,7 @@ measure_multis(struct bench *bench)
 		ops[i] = bench_create(bench->paths[i]);
 		ops[MULTI_PAIRS + i] = bench_delete(bench->paths[i]);
 	}
-	for (int i = 0; i < MULTIS && ms < PART_MS && bench->error == ZKQ_OK; i++) {
+	for (int i = 0; i < MULTIS && ms < PHASE_MS && bench->error == ZKQ_OK; i++) {
 		bench_send(bench, ops, 2 * MULTI_PAIRS, MULTI_PAIRS);
 		if (!wait_for(bench, MULTIS_FLIGHT - 1))
 			return;
@@ -272,9 +275,12 @@ measure_multis(struct bench *bench)
 	bench->operations = (double)(bench->count - before) * 2000 / (double)(ms > 0 ? ms : 1);
 }
 
-/* ---- the whole ---- */
+/* ---- method ---- */
 
-/* Returns tasks per second, if each takes this many requests. A single create is one request and one operation. */
+/*
+ * Estimates tasks per second if each task needs this many requests and OPERATIONS operations. The cost of a request is
+ * derived from a single create, which is one request plus one operation.
+ */
 static double
 task_rate(const struct bench *bench, double requests)
 {
@@ -291,8 +297,8 @@ measure(struct bench *bench, bool force)
 	if (bench->error == ZKQ_OK && bench->others > QUIET && !force) {
 		put_string(bench->call->error, "code", "Contested");
 		bench->error = call_fail(bench->call, ZKQ_EBUSY,
-		    "others write %.0f transactions a second here, and would be slowed down; one write at a time takes "
-		    "%.1f ms; --force measures anyway",
+		    "the ensemble is busy: other clients write %.0f transactions per second and would be slowed "
+		    "down (write latency: %.1f ms); use --force to measure anyway",
 		    bench->others, bench->write_ms);
 	}
 	if (bench->error == ZKQ_OK)
@@ -306,11 +312,11 @@ run_bench(struct zkq_call *call, const json_t *request)
 {
 	struct bench bench = { .call = call };
 
-	call->reads = true; /* nothing that it writes is permanent, so the outcome is never unknown */
-	bench.folder = arena_printf(&call->arena, "%s-bench", call->handle->root);
-	bench.lock = arena_printf(&call->arena, "%s/lock", bench.folder);
+	call->reads = true; /* the method writes nothing permanent, so its outcome is never unknown */
+	bench.parent = arena_printf(&call->arena, "%s-bench", call->handle->root);
+	bench.lock = arena_printf(&call->arena, "%s/lock", bench.parent);
 	for (int i = 0; i < ROUND; i++)
-		bench.paths[i] = arena_printf(&call->arena, "%s/%d", bench.folder, i);
+		bench.paths[i] = arena_printf(&call->arena, "%s/%d", bench.parent, i);
 	if (call->cancelled)
 		return ZKQ_ECANCELLED;
 	if (!bench_begin(&bench))
@@ -323,7 +329,7 @@ run_bench(struct zkq_call *call, const json_t *request)
 	put_real(call->reply, "creates_per_second", bench.creates);
 	put_real(call->reply, "operations_per_second", bench.operations);
 	put_real(call->reply, "tasks_per_second", task_rate(&bench, REQUESTS_BATCH));
-	put_real(call->reply, "single_tasks_per_second", task_rate(&bench, REQUESTS_ALONE));
+	put_real(call->reply, "single_tasks_per_second", task_rate(&bench, REQUESTS_SINGLE));
 	return bench.error;
 }
 

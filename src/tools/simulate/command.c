@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq simulate: what would become of a workload, with each policy. */
+/*
+ * command.c: the "zkq simulate" command, which predicts how a workload would run under each placement policy.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -27,7 +29,7 @@ static const struct option_row rows[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &policy,
 	    .preset = "all",
-	    .help = "how to choose a worker for a task: see zkq-queue(1)" },
+	    .help = "placement policy to simulate; see zkq-queue(1)" },
 	{ .name = "seed",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
@@ -35,7 +37,7 @@ static const struct option_row rows[] = {
 	    .preset = "1",
 	    .min = 0,
 	    .max = 2147483647,
-	    .help = "start value for policies that choose at random" },
+	    .help = "random seed for policies that use one" },
 	{ 0 },
 };
 
@@ -62,7 +64,7 @@ put_file(json_t *request, const char *key, const char *name)
 		return cli_fail_file(EXIT_NO_INPUT, "read", name);
 	const ssize_t len = getdelim(&text, &room, '\0', file);
 	if (len > 0 && text[len - 1] == '\0')
-		code = cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s: holds a NUL byte", name);
+		code = cli_fail(EXIT_DATA, "Invalid", NULL, false, "%s: contains a NUL byte", name);
 	else if (!feof(file))
 		code = cli_fail_file(EXIT_IO, "read", name);
 	else
@@ -86,7 +88,7 @@ format_result(const json_t *result, json_t *cells)
 
 static const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_result, NULL };
 
-/* "tasks.jsonl:3: 20 tasks never start: NoMatch: gpu: has 1, needs 2 (node-4)" */
+/* Prints a line such as "tasks.jsonl:3: 20 tasks never start: NoMatch: gpu: has 1, needs 2 (node-4)". */
 static void
 print_misfit(const json_t *misfit)
 {
@@ -98,7 +100,7 @@ print_misfit(const json_t *misfit)
 	    lacks ? lacks : "", worker ? " (" : "", worker ? worker : "", worker ? ")" : "");
 }
 
-/* The message about an invalid line begins with the member of the request, which the name of the file replaces. */
+/* Reports an error. A message about an invalid line starts with a request member; show the file name instead. */
 static int
 report_error(json_t *reply)
 {
@@ -149,7 +151,7 @@ cmd_simulate(int argc, char **argv)
 
 const struct command command_simulate = {
 	.name = "simulate",
-	.about = "try a workload with each policy, without running it",
+	.about = "compare placement policies on a workload without running it",
 	.usage = "zkq simulate --workers FILE --tasks FILE [OPTIONS]",
 	.examples = "zkq simulate --workers nodes.jsonl --tasks night.jsonl",
 	.options = rows,

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine.c: a discrete-event simulation of task placement; see engine.h.
+ */
 #include "tools/simulate/engine.h"
 
 #include <stdlib.h>
@@ -9,15 +12,15 @@
 #define NONE (-1)
 
 struct sim_worker {
-	struct place_worker place; /* the first member */
+	struct place_worker place; /* must be first, because callbacks cast from it */
 	char (*queues)[QUEUE_NAME_MAX + 1];
 	struct labels labels;
-	double speed, busy_ms; /* busy: slots times milliseconds, in all */
+	double speed, busy_ms; /* busy_ms: total slot-milliseconds used */
 };
 
 struct sim_class {
-	struct round_class sched;                            /* the first member */
-	int first[PRIORITY_MAX + 1], last[PRIORITY_MAX + 1]; /* waiting tasks, NONE = none */
+	struct round_class sched;                            /* must be first, because callbacks cast from it */
+	int first[PRIORITY_MAX + 1], last[PRIORITY_MAX + 1]; /* waiting tasks by priority; NONE = empty */
 };
 
 struct running {
@@ -32,16 +35,16 @@ struct simulation {
 	struct round_queue *queues;
 	struct sim_worker *workers;
 	struct sim_class *classes;
-	int *next; /* of each task: the one behind it in its line */
+	int *next; /* for each task, the next one in its waiting list */
 	int64_t *waits;
-	struct running *running; /* a heap: what ends first is on top */
+	struct running *running; /* min-heap ordered by end time */
 	int running_count;
 	int64_t now_ms;
 	struct rng rng;
 	struct arena arena;
 };
 
-/* ---- what runs ---- */
+/* ---- heap of running tasks ---- */
 
 static void
 add_running(struct simulation *sim, struct running one)
@@ -70,14 +73,14 @@ take_first(struct simulation *sim)
 	return first;
 }
 
-/* What its next report would say. */
+/* Updates the load that the worker would report, taking the share of used slots as its CPU usage. */
 static void
 update_load(struct sim_worker *worker)
 {
 	worker->place.load.cpu_busy = 1 - (double)worker->place.load.free / (double)worker->place.load.slots;
 }
 
-/* ---- what the scheduler asks for ---- */
+/* ---- placement callbacks ---- */
 
 static bool
 first_of(void *context, const struct round_line *line, int priority, struct round_task *first)
@@ -129,10 +132,10 @@ count_class(void *context, const struct round_class *class, const struct place_w
 	return count;
 }
 
-/* ---- time ---- */
+/* ---- event loop ---- */
 
 static void
-add_arrivals(struct simulation *sim, int index)
+add_arrival(struct simulation *sim, int index)
 {
 	const struct simulate_task *task = &sim->input->tasks[index];
 	struct sim_class *class = &sim->classes[task->class];
@@ -147,7 +150,7 @@ add_arrivals(struct simulation *sim, int index)
 }
 
 static void
-simulate_end(struct simulation *sim)
+finish_next_task(struct simulation *sim)
 {
 	struct running one = take_first(sim);
 	const struct simulate_task *task = &sim->input->tasks[one.task];
@@ -157,7 +160,7 @@ simulate_end(struct simulation *sim)
 	sim->result->makespan_ms = one.end_ms - sim->input->tasks[0].at_ms;
 }
 
-/* All that happens until the time of the next round, then the round. */
+/* Repeatedly advances to the next round, processes the arrivals and completions until then, and places tasks. */
 static void
 simulate_run(struct simulation *sim)
 {
@@ -173,9 +176,9 @@ simulate_run(struct simulation *sim)
 		sim->now_ms = sim->round.now_ms = sim->now_ms > round_ms ? sim->now_ms : round_ms;
 		round_ms = sim->now_ms + input->pause_ms;
 		while (next < input->task_count && input->tasks[next].at_ms <= sim->now_ms)
-			add_arrivals(sim, next++);
+			add_arrival(sim, next++);
 		while (sim->running_count && sim->running[0].end_ms <= sim->now_ms)
-			simulate_end(sim);
+			finish_next_task(sim);
 		round_place(&sim->round, &sim->arena);
 		arena_reset(&sim->arena);
 		sim->result->rounds++;
@@ -183,7 +186,7 @@ simulate_run(struct simulation *sim)
 	sim->result->never = input->task_count - sim->result->started;
 }
 
-/* ---- before and after ---- */
+/* ---- setup and results ---- */
 
 static void
 begin_worker(struct simulation *sim, int index)
@@ -287,7 +290,7 @@ summarize(const struct simulation *sim)
 		const struct simulate_task *task = &input->tasks[i];
 
 		if (sim->classes[task->class].sched.waiting[task->priority])
-			continue; /* fits nowhere */
+			continue; /* the class fits no worker */
 		work += (double)task->run_ms * (double)sim->classes[task->class].sched.place.placing.need.slots / UNIT;
 		double end = (double)(task->at_ms - input->tasks[0].at_ms) + (double)task->run_ms / fastest;
 		if (end > last)
@@ -307,7 +310,7 @@ summarize(const struct simulation *sim)
 }
 
 static int64_t
-has(const struct place_worker *worker, const char *what)
+capacity_of(const struct place_worker *worker, const char *what)
 {
 	return strcmp(what, "cpus") ? amount_of(worker->all, what) : worker->load.slots;
 }
@@ -328,10 +331,10 @@ report_misfits(const struct simulation *sim, int index)
 		const char *about = NULL;
 		enum refusal one = place_match(&class->sched.place, &sim->workers[i].place, &about);
 
-		/* Later ones are asked when the earlier ones do not hold. */
+		/* Report the worker that comes closest. A higher refusal value means that more checks were passed. */
 		if (one > refusal ||
 		    (one == refusal && one == REFUSAL_TOO_SMALL && !strcmp(about, what) &&
-			has(&sim->workers[i].place, what) > has(nearest, what))) {
+			capacity_of(&sim->workers[i].place, what) > capacity_of(nearest, what))) {
 			refusal = one;
 			nearest = &sim->workers[i].place;
 			what = about;

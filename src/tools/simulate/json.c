@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * json.c: parses the input lines of zkq simulate; see json.h.
+ */
 #include <string.h>
 
 #include "codec/json.h"
@@ -19,7 +22,7 @@ simulation_read_worker(struct arena *arena, const char *line, size_t len, struct
 	struct reader reader;
 
 	memset(worker, 0, sizeof *worker);
-	if (reader_open(&reader, arena, line, len, 2)) { /* the version of a worker's record in the tree */
+	if (reader_open(&reader, arena, line, len, 2)) { /* format version of a worker record in ZooKeeper */
 		reader.asked = &asked;
 		struct reader asking = reader_that_asks(&reader);
 		struct rec_worker unused = { .slots = 0 };
@@ -36,9 +39,9 @@ simulation_read_worker(struct arena *arena, const char *line, size_t len, struct
 		}
 		worker->worker.speed = read_double(&reader, "speed", 0, 1);
 		if (worker->worker.speed < SPEED_MIN)
-			reader_fail(&reader, "speed", "must be above 0, at least 0.001");
+			reader_fail(&reader, "speed", "must be at least 0.001");
 		worker->count = (int)read_int(&reader, "count", 1, SIMULATION_WORKERS_MAX, 1);
-		fields_read(&asking, worker_fields, &unused); /* so that a record from the tree is accepted */
+		fields_read(&asking, worker_fields, &unused); /* accept the other members of a real worker record */
 		reader_reject_unknown(&reader, "zkq-simulate(1)");
 		if (reader_close(&reader))
 			return true;
@@ -71,9 +74,9 @@ simulation_read_task(struct arena *arena, const char *line, size_t len, struct s
 		task->task.at_ms = read_ms(&reader, "at", 0);
 		task->task.run_ms = read_ms(&reader, "run", 0);
 		if (task->task.run_ms < 1)
-			reader_fail(&reader, "run", "how many seconds does it run? At least 0.001");
+			reader_fail(&reader, "run", "must be the run time in seconds, at least 0.001");
 		task->count = (int)read_int(&reader, "count", 1, SIMULATION_TASKS_MAX, 1);
-		request_task_fields(&reader); /* so that a file for zkq submit is accepted */
+		request_task_fields(&reader); /* accept the other members of a zkq submit file */
 		reader_reject_unknown(&reader, "zkq-simulate(1)");
 		task->class_text = reader.why ? NULL : class_text_of(arena, &spec);
 		if (reader_close(&reader))
