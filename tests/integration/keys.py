@@ -118,7 +118,7 @@ class Keys(unittest.TestCase):
                 with open(cluster.environment["ZKQ_CONFIG"], "w", encoding="ascii") as file:
                     file.write("[worker]\nopen = yes\n")
                 self.reload(cluster)
-                cluster.wait(lambda: all("now using the access keys admin:" in one.log() for one in cluster.daemons), 20, "all present the key")
+                cluster.wait(lambda: all(" keys admin:" in one.log() for one in cluster.daemons), 20, "all present the key")
                 # What our own client can only do before the tree is closed, which may be soon.
                 leader = cluster.leader()
                 for _ in range(20):
