@@ -145,6 +145,12 @@ START_TEST(refuses_other_methods)
 
 	for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
 		ck_assert_int_eq(invoke("cluster.watch", "{'method':'%s'}", methods[i]), ZKQ_EREQUEST);
+	/* The refused method does not run. */
+	writes_sent = 0;
+	ck_assert_int_eq(invoke("cluster.watch", "{'method':'limit.set','request':{'name':'l','max':1}}"),
+	    ZKQ_EREQUEST);
+	run_for(100);
+	ck_assert_int_eq(writes_sent, 0);
 	ck_assert_int_eq(invoke("cluster.watch", "{'method':'task.list','request':{'count':'x'}}"), ZKQ_EREQUEST);
 	ck_assert_int_eq(invoke("cluster.watch", "{'method':'task.list','request':{'queue':'other'}}"), ZKQ_ENOQUEUE);
 	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "other: no such queue"));

@@ -16,7 +16,7 @@
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
 /* The longest wait for the names of the queues, which only improve an error message. */
 #define HINT_TIMEOUT_MS 2000
-/* The first picture is read at full speed, by the calls that start this soon after the first one that uses the cache. */
+/* The first picture is read at full speed: by the calls that start this soon after the first use of the cache. */
 #define UNPACED_MS 2000
 
 static void
@@ -72,7 +72,7 @@ run_method(struct zkq_call *call)
 {
 	const struct method *method = call->method;
 	call->reads = method->reads;
-	int error = params_validate(call, method->params);
+	int error = call->cancelled ? ZKQ_ECANCELLED : params_validate(call, method->params);
 	if (error != ZKQ_OK)
 		return error;
 	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
@@ -119,6 +119,7 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	call->handle = handle;
 	call->method = method_find(method ? method : "");
 	call->run = run_call;
+	call->start_call = zkq_call_json;
 	call->on_item = on_item;
 	call->on_reply = on_reply;
 	call->context = context;
@@ -137,15 +138,6 @@ zkq_call_json(struct zkq *handle, const char *method, struct json_t *request, zk
 	if (!call->method)
 		call_fail(call, ZKQ_EREQUEST, "unknown method '%.80s'; see zkq-api(7)", method ? method : "");
 	return ZKQ_OK;
-}
-
-void
-zkq_call_cancel(struct zkq_call *call)
-{
-	if (!call)
-		return;
-	call->cancelled = true;
-	call_wake(call);
 }
 
 /* ---- JSON as text ---- */

@@ -3,8 +3,8 @@
  * watch.c: the method cluster.watch, which repeats a reading method and delivers its reply whenever that differs.
  *
  * Each round is a call of its own that reads through the cache of the handle (handle/cache.h). The next round begins
- * after a ZooKeeper watch has fired, and requests only what has changed. A busy cluster makes the reply older, and never
- * increases the load on ZooKeeper beyond the budget of the handle.
+ * after a ZooKeeper watch has fired, and requests only what has changed. A busy cluster makes the reply older, and
+ * never increases the load on ZooKeeper beyond the budget of the handle.
  */
 #include "config.h"
 
@@ -34,15 +34,11 @@ struct watch {
 	bool connected;               /* as last delivered */
 };
 
-static const char *
-check_method(const char *name)
+static bool
+can_follow(const struct method *method)
 {
-	const struct method *method = method_find(name);
-
-	if (method && method->reads && !method->offline && method->timeout_ms >= 0 && strcmp(name, "cluster.watch") &&
-	    strncmp(name, "admin.", strlen("admin.")))
-		return NULL;
-	return "a method that only reads and ends by itself, such as task.list or cluster.overview";
+	return method && method->reads && !method->offline && method->timeout_ms >= 0 &&
+	    strcmp(method->name, "cluster.watch") != 0 && strncmp(method->name, "admin.", strlen("admin.")) != 0;
 }
 
 /* reply is NULL if it has not changed. */
@@ -102,7 +98,7 @@ start_round(struct watch *watch)
 	else
 		json_object_set(request, "timeout_seconds", json_object_get(call->request, "timeout_seconds"));
 	call->watch_fired = false;
-	const int error = zkq_call_json(call->handle, get_string(call->request, "method"), request, NULL,
+	const int error = call->start_call(call->handle, get_string(call->request, "method"), request, NULL,
 	    on_round_ended, watch, &watch->round);
 	if (error == ZKQ_OK)
 		watch->round->watched = true;
@@ -140,6 +136,10 @@ run_watch(struct zkq_call *call, const json_t *request)
 	call->handle->watch_count++;
 	call_set_timeout(call, -1);
 	int error = start_round(&watch);
+	/* The round has not run yet, and is cancelled below. */
+	if (error == ZKQ_OK && !can_follow(watch.round->method))
+		error = call_fail(call, ZKQ_EREQUEST,
+		    "method: expected one that only reads and ends by itself, such as task.list");
 	while (error == ZKQ_OK)
 		error = advance(&watch);
 	call->handle->watch_count--;
@@ -154,7 +154,7 @@ const struct method method_cluster_watch = {
 	.name = "cluster.watch",
 	.params =
 	    (const struct param[]){
-		{ "method", PARAM_STRING, .required = true, .check = check_method },
+		{ "method", PARAM_STRING, .required = true },
 		{ "request", .type = PARAM_OBJECT },
 		{ "interval_seconds", PARAM_SECONDS, .min = 100 },
 		{ "sliding", PARAM_STRINGS, .words = "since until" },

@@ -78,6 +78,15 @@ call_wake(struct zkq_call *call)
 }
 
 void
+zkq_call_cancel(struct zkq_call *call)
+{
+	if (!call)
+		return;
+	call->cancelled = true;
+	call_wake(call);
+}
+
+void
 call_progress(struct zkq_call *call)
 {
 	call->deadline_ms = call->timeout_ms == NEVER ? NEVER : link_now_ms() + call->timeout_ms;

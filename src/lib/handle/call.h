@@ -41,6 +41,9 @@ struct zkq_call {
 	bool paced;          /* its requests wait for the budget of the handle */
 	int unsent;          /* requests that call_read() has yet to send in its current pass */
 	int64_t busy_ms;     /* with watched: how long the method has computed */
+	/* zkq_call_json(), for a method that starts another one. The table of methods is above them all. */
+	int (*start_call)(struct zkq *handle, const char *method, json_t *request, zkq_json_item_fn *on_item,
+	    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started);
 
 	/* Private: */
 	int snapshots;         /* with cached: how many it holds */
