@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * acl.c: access key ids and the ACLs of new znodes.
+ */
 #include "zk/acl.h"
 
 #include <nettle/base64.h>
@@ -8,7 +11,7 @@
 
 #include "codec/json.h"
 
-#define MARK_LETTERS 8 /* of the hash, which is not to be had by guessing */
+#define FINGERPRINT_CHARS 8 /* characters of the hash that appear in a fingerprint */
 #define PERM_ALL (PERM_READ | PERM_WRITE | PERM_CREATE | PERM_DELETE | PERM_ADMIN)
 
 void
@@ -50,7 +53,7 @@ acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1])
 int
 acl_key_mark(const char *id, char *mark, size_t size)
 {
-	return snprintf(mark, size, "%.*s", (int)strcspn(id, ":") + 1 + MARK_LETTERS, id);
+	return snprintf(mark, size, "%.*s", (int)strcspn(id, ":") + 1 + FINGERPRINT_CHARS, id);
 }
 
 void

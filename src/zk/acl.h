@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * acl.h: who may do what with a znode that we create. ZooKeeper's ACLs are not inherited: every create
- * asks here.
+ * acl.h: access key ids, and the ACL of each znode that zkq creates. ZooKeeper ACLs are not inherited, so every create
+ * operation gets its ACL from acl_for().
  */
 #pragma once
 
@@ -11,32 +11,37 @@
 #include "codec/raw.h"
 #include "core/limits.h"
 
-/* What the record of the tree's root says: who may open the tree. */
+/* The access keys of a tree, as listed in the record of its root znode. */
 struct keys {
-	int format; /* 0 = no tree, or one that is being imported */
-	int count;  /* 0 = none */
-	bool open;  /* then: everybody may do everything with the root itself, and so with what is created */
-	char ids[KEYS_MAX][KEY_ID_MAX + 1]; /* "NAME:HASH", as ZooKeeper's digest scheme has it */
+	int format; /* tree format version; 0 = no tree, or one that is being imported */
+	int count;  /* number of ids; 0 = the root lists no access keys */
+	bool open;  /* if count is 0: the root grants all permissions to world:anyone, and new znodes do too */
+	char ids[KEYS_MAX][KEY_ID_MAX + 1]; /* "NAME:HASH", in the format of ZooKeeper's digest scheme */
 	bool closing;                       /* as in struct rec_root */
 	int64_t root_czxid;
 	int32_t root_acl_version;
 };
 
-#define ACL_MAX (2 * KEYS_MAX + 1) /* the access keys, their seals (trust.h), and read access for everybody */
+#define ACL_MAX (2 * KEYS_MAX + 1) /* the access keys, their seals (trust.h), and one entry for world read access */
 
-/* Takes the keys of a root's record; none when it is no such record. */
+/* Fills keys from the len bytes of a root znode's data. Data that is not a valid root record yields no access keys. */
 void acl_read_keys(struct keys *keys, const char *data, size_t len);
-/* Writes the id of a key, len bytes "digest:NAME:SECRET". False when it is none, or too long. */
+/*
+ * Computes the ZooKeeper digest id of an access key, which is len bytes of the form "digest:NAME:SECRET". Returns false
+ * if the key is malformed or its name is too long.
+ */
 bool acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1]);
-/* The beginning of an id, by which people can tell keys apart. Returns the length that it needs, as snprintf() does. */
+/* Writes the fingerprint of an access key: a prefix of its id, for display. Returns the length as snprintf() does. */
 int acl_key_mark(const char *id, char *mark, size_t size);
-/* The same for several keys, a line each: their marks with spaces between. What does not fit is left out. */
+/* Writes the fingerprints of keys (one access key per line), separated by spaces. Omits those that do not fit. */
 void acl_key_marks(const char *keys, char *marks, size_t size);
-/* Whether one of the keys, a line each, has that id. */
+/* Returns true if keys (one access key per line) contains the access key with the given id. */
 bool acl_key_presented(const char *keys, const char *id);
+/* Returns true if the ACL grants all permissions to every client. */
 bool acl_is_open(const struct raw_acl *acl, int count);
 /*
- * The ACL of a znode of that kind, in acl, which borrows from keys; returns its length. Without keys it belongs to all
- * that the session presents (authenticated), or to everybody.
+ * Fills acl for a new znode of the given kind and returns the number of entries. The entries point into keys. If the
+ * tree lists no access keys, an authenticated session restricts the znode to its own credentials, unless the root is
+ * open; otherwise the znode is open to every client.
  */
 int acl_for(enum node_kind kind, const struct keys *keys, bool authenticated, struct raw_acl acl[ACL_MAX]);

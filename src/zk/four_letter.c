@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In two rounds: a connection to every address of every server, of which the first to stand names the address;
- * then one connection for each word. All of a round at once.
+ * four_letter.c: queries ZooKeeper servers with four-letter commands.
+ *
+ * The first round connects to every address of every server and selects, per server, the first address that accepted.
+ * The second round opens one connection per command to that address. The connections of a round run in parallel.
  */
 #include "zk/four_letter.h"
 
@@ -23,25 +25,27 @@
 #include "core/util/alloc.h"
 
 #define TEXT_MAX (64 * 1024)
-#define ADDRESSES_MAX 4 /* of one server that are tried */
-#define LARGE_MS 300    /* a server that refuses a length closes within this */
+#define ADDRESSES_MAX 4 /* addresses tried per server */
+#define LARGE_MS 300    /* a server that rejects a request length closes the connection within this time */
 
-/* The length of a request of REQUEST_BYTES_MAX, as it begins: a server with a smaller jute.maxbuffer closes at
- * once. Nothing follows, so nothing is done. */
+/*
+ * A pseudo command that tests jute.maxbuffer. It sends only the length prefix of a request of REQUEST_BYTES_MAX bytes,
+ * and a server with a smaller limit closes the connection immediately. No request body follows, so nothing is executed.
+ */
 #define LARGE FOUR_LETTER_COUNT
 
-static const char *const spelled[FOUR_LETTER_COUNT] = { "srvr", "conf", "mntr" };
+static const char *const command_names[FOUR_LETTER_COUNT] = { "srvr", "conf", "mntr" };
 
 struct exchange {
 	int server;
-	int what; /* a word, LARGE, or -1: connect only */
-	int fd;   /* -1 = over */
+	int command; /* an enum four_letter_command, LARGE, or -1 to connect only */
+	int fd;      /* -1 = the exchange has finished */
 	struct sockaddr_storage to;
 	socklen_t to_len;
 	bool connected, closed;
-	int error; /* errno of the connection */
+	int error; /* errno value of a failed connect or send; 0 = none */
 	int64_t began_ms, until_ms;
-	int took_ms; /* to connect */
+	int took_ms; /* time taken to connect */
 	char *text;
 	size_t len;
 };
@@ -56,124 +60,125 @@ monotonic_ms(void)
 }
 
 static void
-end_exchange(struct exchange *talk)
+end_exchange(struct exchange *exchange)
 {
-	if (talk->fd >= 0)
-		close(talk->fd);
-	talk->fd = -1;
+	if (exchange->fd >= 0)
+		close(exchange->fd);
+	exchange->fd = -1;
 }
 
 static void
-begin_exchange(struct exchange *talk, int64_t until_ms)
+begin_exchange(struct exchange *exchange, int64_t until_ms)
 {
-	talk->began_ms = monotonic_ms();
-	talk->until_ms = until_ms;
-	talk->fd = socket(talk->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (talk->fd < 0 || (connect(talk->fd, (struct sockaddr *)&talk->to, talk->to_len) && errno != EINPROGRESS)) {
-		talk->error = errno;
-		end_exchange(talk);
+	exchange->began_ms = monotonic_ms();
+	exchange->until_ms = until_ms;
+	exchange->fd = socket(exchange->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (exchange->fd < 0 ||
+	    (connect(exchange->fd, (struct sockaddr *)&exchange->to, exchange->to_len) && errno != EINPROGRESS)) {
+		exchange->error = errno;
+		end_exchange(exchange);
 	}
 }
 
 static void
-send_command(struct exchange *talk)
+send_command(struct exchange *exchange)
 {
 	uint32_t length = htonl(REQUEST_BYTES_MAX);
-	const void *bytes = talk->what == LARGE ? (const void *)&length : spelled[talk->what];
+	const void *bytes = exchange->command == LARGE ? (const void *)&length : command_names[exchange->command];
 
-	if (send(talk->fd, bytes, 4, MSG_NOSIGNAL) != 4) {
-		talk->error = errno;
-		end_exchange(talk);
-	} else if (talk->what == LARGE && talk->until_ms > monotonic_ms() + LARGE_MS) {
-		talk->until_ms = monotonic_ms() + LARGE_MS;
+	if (send(exchange->fd, bytes, 4, MSG_NOSIGNAL) != 4) {
+		exchange->error = errno;
+		end_exchange(exchange);
+	} else if (exchange->command == LARGE && exchange->until_ms > monotonic_ms() + LARGE_MS) {
+		exchange->until_ms = monotonic_ms() + LARGE_MS;
 	}
 }
 
 static void
-on_connected(struct exchange *talk)
+on_connected(struct exchange *exchange)
 {
-	socklen_t size = sizeof talk->error;
+	socklen_t size = sizeof exchange->error;
 
-	if (getsockopt(talk->fd, SOL_SOCKET, SO_ERROR, &talk->error, &size) || talk->error) {
-		end_exchange(talk);
+	if (getsockopt(exchange->fd, SOL_SOCKET, SO_ERROR, &exchange->error, &size) || exchange->error) {
+		end_exchange(exchange);
 		return;
 	}
-	talk->connected = true;
-	talk->took_ms = (int)(monotonic_ms() - talk->began_ms);
-	if (talk->what < 0)
-		end_exchange(talk);
+	exchange->connected = true;
+	exchange->took_ms = (int)(monotonic_ms() - exchange->began_ms);
+	if (exchange->command < 0)
+		end_exchange(exchange);
 	else
-		send_command(talk);
+		send_command(exchange);
 }
 
 static void
-on_readable(struct exchange *talk)
+on_readable(struct exchange *exchange)
 {
 	char buffer[8192];
-	ssize_t len = recv(talk->fd, buffer, sizeof buffer, 0);
+	ssize_t len = recv(exchange->fd, buffer, sizeof buffer, 0);
 
 	if (len < 0 && (errno == EAGAIN || errno == EINTR))
 		return;
 	if (len <= 0) {
-		talk->closed = true;
-		end_exchange(talk);
+		exchange->closed = true;
+		end_exchange(exchange);
 		return;
 	}
-	if (talk->len + (size_t)len >= TEXT_MAX) {
-		end_exchange(talk); /* the beginning will do */
+	if (exchange->len + (size_t)len >= TEXT_MAX) {
+		end_exchange(exchange); /* keep the truncated reply */
 		return;
 	}
-	talk->text = xrealloc(talk->text, talk->len + (size_t)len + 1);
-	memcpy(talk->text + talk->len, buffer, (size_t)len);
-	talk->len += (size_t)len;
-	talk->text[talk->len] = '\0';
+	exchange->text = xrealloc(exchange->text, exchange->len + (size_t)len + 1);
+	memcpy(exchange->text + exchange->len, buffer, (size_t)len);
+	exchange->len += (size_t)len;
+	exchange->text[exchange->len] = '\0';
 }
 
-/* One turn; false when all talks are over. */
+/* Waits for I/O once and advances the exchanges. Returns false when all of them have finished. */
 static bool
-poll_once(struct exchange *talks, int count, struct pollfd *fds)
+poll_once(struct exchange *exchanges, int count, struct pollfd *fds)
 {
 	int64_t now = monotonic_ms(), until = INT64_MAX;
 
 	for (int i = 0; i < count; i++) {
-		if (talks[i].fd >= 0 && talks[i].until_ms <= now)
-			end_exchange(&talks[i]);
-		fds[i] = (struct pollfd){ .fd = talks[i].fd, .events = talks[i].connected ? POLLIN : POLLOUT };
-		if (talks[i].fd >= 0 && talks[i].until_ms < until)
-			until = talks[i].until_ms;
+		if (exchanges[i].fd >= 0 && exchanges[i].until_ms <= now)
+			end_exchange(&exchanges[i]);
+		fds[i] = (struct pollfd){ .fd = exchanges[i].fd, .events = exchanges[i].connected ? POLLIN : POLLOUT };
+		if (exchanges[i].fd >= 0 && exchanges[i].until_ms < until)
+			until = exchanges[i].until_ms;
 	}
 	if (until == INT64_MAX)
 		return false;
 	if (poll(fds, (nfds_t)count, (int)(until - now)) <= 0)
 		return true;
 	for (int i = 0; i < count; i++) {
-		if (talks[i].fd < 0 || !fds[i].revents)
+		if (exchanges[i].fd < 0 || !fds[i].revents)
 			continue;
-		if (talks[i].connected)
-			on_readable(&talks[i]);
+		if (exchanges[i].connected)
+			on_readable(&exchanges[i]);
 		else
-			on_connected(&talks[i]);
+			on_connected(&exchanges[i]);
 	}
 	return true;
 }
 
 static void
-run_exchanges(struct exchange *talks, int count, int timeout_ms)
+run_exchanges(struct exchange *exchanges, int count, int timeout_ms)
 {
 	struct pollfd *fds = xcalloc((size_t)count + 1, sizeof *fds);
 
 	for (int i = 0; i < count; i++)
-		begin_exchange(&talks[i], monotonic_ms() + timeout_ms);
-	while (poll_once(talks, count, fds))
+		begin_exchange(&exchanges[i], monotonic_ms() + timeout_ms);
+	while (poll_once(exchanges, count, fds))
 		;
 	free(fds);
 }
 
-/* ---- names ---- */
+/* ---- addresses ---- */
 
-/* Appends a talk for every address of the server. */
+/* Resolves the server's name and appends a connect-only exchange for each of its addresses. */
 static void
-resolve_server(struct four_letter_server *server, int index, struct exchange *talks, int *count)
+resolve_server(struct four_letter_server *server, int index, struct exchange *exchanges, int *count)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM }, *found;
 	struct server_name name;
@@ -192,10 +197,10 @@ resolve_server(struct four_letter_server *server, int index, struct exchange *ta
 		return;
 	}
 	for (struct addrinfo *at = found; at && used < ADDRESSES_MAX; at = at->ai_next, used++) {
-		struct exchange *talk = &talks[(*count)++];
+		struct exchange *exchange = &exchanges[(*count)++];
 
-		*talk = (struct exchange){ .server = index, .what = -1, .fd = -1, .to_len = at->ai_addrlen };
-		memcpy(&talk->to, at->ai_addr, at->ai_addrlen);
+		*exchange = (struct exchange){ .server = index, .command = -1, .fd = -1, .to_len = at->ai_addrlen };
+		memcpy(&exchange->to, at->ai_addr, at->ai_addrlen);
 	}
 	freeaddrinfo(found);
 }
@@ -220,11 +225,11 @@ failure_reason(int error)
 	}
 }
 
-/* Only an address of this machine can be bound. */
+/* Returns true if the server's address belongs to this machine, which is the case if a socket can be bound to it. */
 static bool
-is_local(const struct exchange *talk)
+is_local(const struct exchange *exchange)
 {
-	struct sockaddr_storage address = talk->to;
+	struct sockaddr_storage address = exchange->to;
 	int fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
 	if (fd < 0)
@@ -233,115 +238,116 @@ is_local(const struct exchange *talk)
 		((struct sockaddr_in *)&address)->sin_port = 0;
 	else
 		((struct sockaddr_in6 *)&address)->sin6_port = 0;
-	const bool local = bind(fd, (struct sockaddr *)&address, talk->to_len) == 0;
+	const bool local = bind(fd, (struct sockaddr *)&address, exchange->to_len) == 0;
 	close(fd);
 	return local;
 }
 
-/* Finds the address of each server; talks come back as one connection for each that has one. */
+/* Evaluates the first round: records each server's first reachable address, or the reason why there is none. */
 static void
-resolve_all(struct four_letter *words, struct exchange *talks, int count)
+record_addresses(struct four_letter *result, struct exchange *exchanges, int count)
 {
 	for (int i = 0; i < count; i++) {
-		struct exchange *talk = &talks[i];
-		struct four_letter_server *server = &words->servers[talk->server];
+		struct exchange *exchange = &exchanges[i];
+		struct four_letter_server *server = &result->servers[exchange->server];
 		char host[NI_MAXHOST], port[NI_MAXSERV];
 
-		if (!talk->connected && !server->address[0])
-			server->why = failure_reason(talk->error);
-		if (!talk->connected && !server->address[0])
-			server->refused = talk->error == ECONNREFUSED;
-		if (!talk->connected || server->address[0])
+		if (!exchange->connected && !server->address[0])
+			server->why = failure_reason(exchange->error);
+		if (!exchange->connected && !server->address[0])
+			server->refused = exchange->error == ECONNREFUSED;
+		if (!exchange->connected || server->address[0])
 			continue;
 		server->why = NULL;
-		server->local = is_local(talk);
-		server->connect_ms = talk->took_ms;
-		if (getnameinfo((struct sockaddr *)&talk->to, talk->to_len, host, sizeof host, port, sizeof port,
-			NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		server->local = is_local(exchange);
+		server->connect_ms = exchange->took_ms;
+		if (getnameinfo((struct sockaddr *)&exchange->to, exchange->to_len, host, sizeof host, port,
+			sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
 			snprintf(server->address, sizeof server->address, "%.50s:%.8s", host, port);
 	}
 }
 
 static void
-store_answer(struct four_letter_server *server, struct exchange *talk)
+store_answer(struct four_letter_server *server, struct exchange *exchange)
 {
-	if (talk->what == LARGE) {
-		server->large_known = talk->connected && !talk->error;
-		server->large_ok = !talk->closed;
+	if (exchange->command == LARGE) {
+		server->large_known = exchange->connected && !exchange->error;
+		server->large_ok = !exchange->closed;
 		return;
 	}
-	if (!talk->len)
+	if (!exchange->len)
 		return;
-	if (strstr(talk->text, "not in the whitelist")) {
-		server->state[talk->what] = FOUR_LETTER_DENIED;
+	if (strstr(exchange->text, "not in the whitelist")) {
+		server->state[exchange->command] = FOUR_LETTER_DENIED;
 		return;
 	}
-	server->state[talk->what] = FOUR_LETTER_ANSWERED;
-	server->text[talk->what] = talk->text;
-	talk->text = NULL;
+	server->state[exchange->command] = FOUR_LETTER_ANSWERED;
+	server->text[exchange->command] = exchange->text;
+	exchange->text = NULL;
 }
 
-/* ---- the whole ---- */
+/* ---- queries ---- */
 
 static int
-split_servers(const char *hosts, struct four_letter *words)
+split_servers(const char *hosts, struct four_letter *result)
 {
 	int most = 1;
 
 	for (const char *p = hosts; *p; p++)
 		most += *p == ',';
-	words->servers = xcalloc((size_t)most, sizeof *words->servers);
+	result->servers = xcalloc((size_t)most, sizeof *result->servers);
 	for (const char *p = hosts; *p;) {
 		size_t len = strcspn(p, ",");
 
 		if (len)
-			snprintf(words->servers[words->count++].name, sizeof words->servers[0].name, "%.*s", (int)len,
-			    p);
+			snprintf(result->servers[result->count++].name, sizeof result->servers[0].name, "%.*s",
+			    (int)len, p);
 		p += len + (p[len] == ',');
 	}
 	return most;
 }
 
-/* The first address of each that can be reached, once for each word. */
+/* Prepares one exchange per command for the first reachable address of each server. Returns their number. */
 static int
-second_round(const struct four_letter *words, const struct exchange *first, int first_count, struct exchange *talks)
+prepare_commands(const struct four_letter *result, const struct exchange *first, int first_count,
+    struct exchange *exchanges)
 {
 	int count = 0;
 
-	for (int s = 0; s < words->count; s++) {
+	for (int s = 0; s < result->count; s++) {
 		int i = 0;
 
 		while (i < first_count && !(first[i].server == s && first[i].connected))
 			i++;
-		for (int what = 0; i < first_count && what <= LARGE; what++)
-			talks[count++] = (struct exchange){
-				.server = s, .what = what, .fd = -1, .to = first[i].to, .to_len = first[i].to_len
+		for (int command = 0; i < first_count && command <= LARGE; command++)
+			exchanges[count++] = (struct exchange){
+				.server = s, .command = command, .fd = -1, .to = first[i].to, .to_len = first[i].to_len
 			};
 	}
 	return count;
 }
 
 static struct four_letter *
-query_servers(const char *hosts, int timeout_ms, bool speak)
+query_servers(const char *hosts, int timeout_ms, bool send_commands)
 {
-	struct four_letter *words = xcalloc(1, sizeof *words);
-	int most = split_servers(hosts, words), first_count = 0;
+	struct four_letter *result = xcalloc(1, sizeof *result);
+	int most = split_servers(hosts, result), first_count = 0;
 	struct exchange *first = xcalloc((size_t)most * ADDRESSES_MAX, sizeof *first);
-	struct exchange *talks = xcalloc((size_t)most * (FOUR_LETTER_COUNT + 1), sizeof *talks);
+	struct exchange *exchanges = xcalloc((size_t)most * (FOUR_LETTER_COUNT + 1), sizeof *exchanges);
 
-	for (int i = 0; i < words->count; i++)
-		resolve_server(&words->servers[i], i, first, &first_count);
+	for (int i = 0; i < result->count; i++)
+		resolve_server(&result->servers[i], i, first, &first_count);
 	run_exchanges(first, first_count, timeout_ms / 2);
-	resolve_all(words, first, first_count);
-	int count = speak ? second_round(words, first, first_count, talks) : 0;
-	run_exchanges(talks, count, timeout_ms / 2);
+	record_addresses(result, first, first_count);
+	int count = send_commands ? prepare_commands(result, first, first_count, exchanges) : 0;
+	run_exchanges(exchanges, count, timeout_ms / 2);
 	for (int i = 0; i < count; i++) {
-		store_answer(&words->servers[talks[i].server], &talks[i]);
-		free(talks[i].text);
+		store_answer(&result->servers[exchanges[i].server], &exchanges[i]);
+		free(exchanges[i].text);
 	}
 	free(first);
-	free(talks);
-	return words;
+	free(exchanges);
+	return result;
 }
 
 struct four_letter *
@@ -357,13 +363,13 @@ four_letter_probe(const char *hosts, int timeout_ms)
 }
 
 void
-four_letter_free(struct four_letter *words)
+four_letter_free(struct four_letter *result)
 {
-	if (!words)
+	if (!result)
 		return;
-	for (int i = 0; i < words->count; i++)
+	for (int i = 0; i < result->count; i++)
 		for (int k = 0; k < FOUR_LETTER_COUNT; k++)
-			free(words->servers[i].text[k]);
-	free(words->servers);
-	free(words);
+			free(result->servers[i].text[k]);
+	free(result->servers);
+	free(result);
 }

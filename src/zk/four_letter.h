@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * four_letter.h: what each server of an ensemble tells without a session: the four-letter words, which an operator's
- * configuration may forbid (all but srvr, by default). For people and for diagnosis; nothing may depend on it.
+ * four_letter.h: queries ZooKeeper servers with four-letter commands, which need no session. The server configuration
+ * may disable them (by default all except srvr), so the results serve only for diagnosis.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 #define FOUR_LETTER_REFUSED "connection refused"
 #define FOUR_LETTER_CLOSED_AT_ONCE \
 	"connections are taken and closed at once: maxClientCnxns reached for this host, or no quorum"
-/* To who has had a session: then the server may also be behind what it has seen. */
+/* Variant for a client that has had a session: a server also rejects a client that has seen a newer zxid. */
 #define FOUR_LETTER_CLOSED_AGAIN FOUR_LETTER_CLOSED_AT_ONCE ", or the servers have lost data that were there before"
 
 enum four_letter_command {
@@ -21,21 +21,21 @@ enum four_letter_command {
 };
 
 enum four_letter_state {
-	FOUR_LETTER_SILENT,   /* no answer: not reachable, or closed without one */
-	FOUR_LETTER_DENIED,   /* not in the whitelist of the server */
-	FOUR_LETTER_ANSWERED, /* text */
+	FOUR_LETTER_SILENT,   /* the server is unreachable, or closed the connection without a reply */
+	FOUR_LETTER_DENIED,   /* the command is not in the server's whitelist */
+	FOUR_LETTER_ANSWERED, /* the reply is in four_letter_server.text */
 };
 
 struct four_letter_server {
-	char name[304];   /* "zk1:2181" as in hosts */
-	const char *why;  /* static phrase: why it cannot be reached; NULL = it can */
-	bool refused;     /* its host says so itself, or there is none of that name: waiting would not help */
-	char address[64]; /* that answered */
-	bool local;       /* that address belongs to this machine */
+	char name[304];   /* as written in the host list, such as "zk1:2181" */
+	const char *why;  /* static text explaining why the server is unreachable; NULL = reachable */
+	bool refused;     /* the connection was refused or the host name is unknown, so waiting would not help */
+	char address[64]; /* numeric address and port that accepted the connection */
+	bool local;       /* the address belongs to this machine */
 	int connect_ms;
 	enum four_letter_state state[FOUR_LETTER_COUNT];
-	char *text[FOUR_LETTER_COUNT]; /* NUL-terminated, at most 64 KiB of it; NULL unless FOUR_LETTER_ANSWERED */
-	bool large_known, large_ok;    /* whether it takes requests of REQUEST_BYTES_MAX: jute.maxbuffer */
+	char *text[FOUR_LETTER_COUNT]; /* NUL-terminated reply, at most 64 KiB; NULL unless FOUR_LETTER_ANSWERED */
+	bool large_known, large_ok;    /* large_ok, valid if large_known: jute.maxbuffer allows REQUEST_BYTES_MAX */
 };
 
 struct four_letter {
@@ -43,9 +43,11 @@ struct four_letter {
 	int count;
 };
 
-/* Asks every server of "host[:port],...", all at once. Blocks for at most about timeout_ms, and as long as the
- * name servers let it. */
+/*
+ * Sends all commands to every server of "host[:port],..." in parallel. Blocks for about timeout_ms at most, plus the
+ * time of the DNS lookups. The caller frees the result with four_letter_free().
+ */
 struct four_letter *four_letter_query(const char *hosts, int timeout_ms);
-/* The same without a word: only whether each takes connections. */
+/* Like four_letter_query(), but only tests whether each server accepts connections. */
 struct four_letter *four_letter_probe(const char *hosts, int timeout_ms);
 void four_letter_free(struct four_letter *words);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * link.c: translates between the requests and events of the core and a ZooKeeper handle.
+ */
 #include "zk/link.h"
 
 #include <stdlib.h>
@@ -12,15 +15,15 @@
 #include "core/util/alloc.h"
 #include "core/util/arena.h"
 
-/* A request on its way; its address is the cookie. */
+/* An outstanding request. The address of this structure is the cookie passed to zk_send(). */
 struct pending {
 	struct pending *prev, *next;
 	struct wire_pending wire;
-	enum rc refused;     /* RC_OK, or why it never reached zk */
-	link_raw_fn *on_raw; /* of link_raw(): then wire is not used */
+	enum rc refused;     /* RC_OK, or the error that prevented encoding the request */
+	link_raw_fn *on_raw; /* callback of link_raw(); if set, wire is unused */
 	void *raw_context;
-	uint64_t acl_number; /* the ACL request that precedes this read, or that this is; 0 = none */
-	struct link *link;   /* of an ACL request, and so is: */
+	uint64_t acl_number; /* serial number of this ACL request, or of the one preceding this read; 0 = none */
+	struct link *link;   /* link and acl_kind are set only in ACL requests */
 	enum node_kind acl_kind;
 };
 
@@ -38,17 +41,17 @@ struct link {
 	void (*on_state)(void *, enum zk_state, const char *);
 	void *context, *state_context;
 	struct link_counts counts;
-	struct arena arena;         /* of the event that is being delivered */
-	struct arena request_arena; /* of the request that is being sent */
-	struct pending *pending;    /* all of them */
-	char uuid[UUID_LEN + 1];    /* of the session */
+	struct arena arena;         /* memory for the event being delivered */
+	struct arena request_arena; /* memory for the request being sent */
+	struct pending *pending;    /* list of all outstanding requests */
+	char uuid[UUID_LEN + 1];    /* random identifier of the current session */
 	uint64_t acl_requests;
 	struct checked_acl checked;
 	bool freeing;
 };
 
 static int64_t
-link_clock_ms(clockid_t clock)
+read_clock_ms(clockid_t clock)
 {
 	struct timespec now;
 
@@ -59,13 +62,13 @@ link_clock_ms(clockid_t clock)
 int64_t
 link_now_ms(void)
 {
-	return link_clock_ms(CLOCK_BOOTTIME);
+	return read_clock_ms(CLOCK_BOOTTIME);
 }
 
 int64_t
 link_wall_ms(void)
 {
-	return link_clock_ms(CLOCK_REALTIME);
+	return read_clock_ms(CLOCK_REALTIME);
 }
 
 /* ---- events ---- */
@@ -85,7 +88,7 @@ emit_event(struct link *link, const struct core_event *event)
 }
 
 static void
-link_forget(struct link *link, struct pending *pending)
+free_pending(struct link *link, struct pending *pending)
 {
 	DL_DELETE(link->pending, pending);
 	if (!pending->on_raw)
@@ -115,7 +118,7 @@ result_of(enum rc rc)
 }
 
 static void
-link_count(struct link *link, const struct zk_reply *reply)
+count_reply(struct link *link, const struct zk_reply *reply)
 {
 	enum link_result result = result_of(reply->rc);
 
@@ -162,7 +165,7 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	if (pending->on_raw) {
 		if (!link->freeing)
 			pending->on_raw(pending->raw_context, raw);
-		link_forget(link, pending);
+		free_pending(link, pending);
 		return;
 	}
 	if (refused.rc == RC_OK && raw->rc == RC_OK)
@@ -170,9 +173,9 @@ on_reply(void *context, uint64_t cookie, const struct raw_reply *raw)
 	wire_reply(&link->arena, link->root, &pending->wire, refused.rc == RC_OK ? raw : &refused, event.now_ms,
 	    &event.reply);
 	event.reply.unprotected = unprotected;
-	link_count(link, &event.reply);
+	count_reply(link, &event.reply);
 	emit_event(link, &event);
-	link_forget(link, pending); /* the event's node borrows from it */
+	free_pending(link, pending); /* only now, because the event's node points into pending */
 }
 
 static void
@@ -191,7 +194,7 @@ new_uuid(char uuid[UUID_LEN + 1])
 {
 	unsigned char bytes[UUID_LEN / 2];
 
-	/* Up to 256 bytes it neither fails nor comes short once the system has booted. */
+	/* Requests of up to 256 bytes neither fail nor return short once the entropy pool is initialized. */
 	while (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes)
 		;
 	for (size_t i = 0; i < sizeof bytes; i++) {
@@ -235,7 +238,7 @@ on_zk_state(void *context, enum zk_state state, int64_t session_id, int32_t time
 		event = event_of(EV_EXPIRED);
 		emit_event(link, &event);
 		break;
-	case ZK_AUTH_FAILED: /* an EV_EXPIRED came before it where there was a session */
+	case ZK_AUTH_FAILED: /* if a session existed, EV_EXPIRED has already been delivered */
 	case ZK_UNRESOLVED:
 		break;
 	}
@@ -244,7 +247,7 @@ on_zk_state(void *context, enum zk_state state, int64_t session_id, int32_t time
 /* ---- requests ---- */
 
 static void
-link_keep(struct link *link, struct pending *pending)
+add_pending(struct link *link, struct pending *pending)
 {
 	pending->refused = RC_OK;
 	DL_APPEND(link->pending, pending);
@@ -258,7 +261,7 @@ pending_new(struct link *link, const struct zk_request *request)
 	wire_pending_init(&pending->wire, request, link_now_ms());
 	pending->on_raw = NULL;
 	pending->acl_number = 0;
-	link_keep(link, pending);
+	add_pending(link, pending);
 	return pending;
 }
 
@@ -285,7 +288,7 @@ request_acl(struct link *link, const char *path, enum node_kind kind)
 		.link = link,
 		.acl_number = ++link->acl_requests,
 		.acl_kind = kind };
-	link_keep(link, pending);
+	add_pending(link, pending);
 	zk_send(link->zk, (uintptr_t)pending, &raw);
 	return link->acl_requests;
 }
@@ -293,7 +296,7 @@ request_acl(struct link *link, const char *path, enum node_kind kind)
 void
 link_request(struct link *link, const struct zk_request *request)
 {
-	struct raw_request raw, none = { .kind = REQ_EXISTS }; /* without a path: zk refuses it, later */
+	struct raw_request raw, none = { .kind = REQ_EXISTS }; /* has no path, so zk_send() fails it asynchronously */
 	struct pending *pending;
 
 	if (link->freeing)
@@ -315,11 +318,11 @@ link_raw(struct link *link, const struct raw_request *raw, link_raw_fn *on_raw, 
 	struct pending *pending = xmalloc(sizeof *pending);
 	pending->on_raw = on_raw;
 	pending->raw_context = context;
-	link_keep(link, pending);
+	add_pending(link, pending);
 	zk_send(link->zk, (uintptr_t)pending, raw);
 }
 
-/* ---- the rest ---- */
+/* ---- lifecycle and accessors ---- */
 
 struct link *
 link_new(const struct zk_conf *conf, const char *root, link_event_fn *on_event, void *context)
@@ -348,7 +351,7 @@ link_free(struct link *link)
 	link->freeing = true;
 	zk_free(link->zk);
 	while (link->pending)
-		link_forget(link, link->pending);
+		free_pending(link, link->pending);
 	arena_free(&link->arena);
 	arena_free(&link->request_arena);
 	free(link->root);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * mailbox.c: a message queue from other threads to the event loop, signaled through an eventfd.
+ */
 #include "zk/mailbox.h"
 
 #include <pthread.h>
@@ -11,10 +14,10 @@
 #include "core/util/alloc.h"
 
 struct mailbox {
-	pthread_mutex_t lock; /* of all below but fd */
+	pthread_mutex_t lock; /* protects all members except fd */
 	struct message *first, **end;
-	bool closed; /* the owner is gone; only threads of mailbox_run() are left */
-	int threads; /* of mailbox_run() */
+	bool closed; /* mailbox_free() was called; the last remaining thread destroys the mailbox */
+	int threads; /* number of running mailbox_run() threads */
 	int fd;
 };
 
@@ -79,12 +82,12 @@ mailbox_wake(struct mailbox *box)
 {
 	uint64_t one = 1;
 
-	/* It can only fail when the counter is full: then the descriptor is readable already. */
+	/* The write fails only if the eventfd counter is full, and then the descriptor is already readable. */
 	ssize_t written = write(box->fd, &one, sizeof one);
 	(void)written;
 }
 
-/* With the lock. */
+/* Appends a message to the queue. The caller must hold the lock. */
 static void
 append(struct mailbox *box, struct message *message)
 {
@@ -93,7 +96,9 @@ append(struct mailbox *box, struct message *message)
 	message->next = NULL;
 	*box->end = message;
 	box->end = &message->next;
-	/* Under the lock: once it is released, an owner that polls may take the message and free the box. */
+	/*
+	 * Wake the owner while holding the lock: after the unlock, the owner may take the message and free the mailbox.
+	 */
 	if (was_empty)
 		mailbox_wake(box);
 }
@@ -111,7 +116,7 @@ mailbox_take(struct mailbox *box)
 {
 	uint64_t count;
 
-	/* Quiet first, take then: what is posted in between makes it readable again. */
+	/* Reset the eventfd before taking the list, so that a message posted in between cannot lose its wake-up. */
 	ssize_t got = read(box->fd, &count, sizeof count);
 	(void)got;
 	pthread_mutex_lock(&box->lock);
@@ -125,27 +130,27 @@ mailbox_take(struct mailbox *box)
 static void *
 thread_main(void *context)
 {
-	struct thread_job errand = *(struct thread_job *)context;
-	struct mailbox *box = errand.box;
+	struct thread_job job = *(struct thread_job *)context;
+	struct mailbox *box = job.box;
 
 	free(context);
-	errand.work(errand.message);
+	job.work(job.message);
 	pthread_mutex_lock(&box->lock);
 	box->threads--;
 	bool closed = box->closed, last = closed && box->threads == 0;
 	if (!closed)
-		append(box, errand.message);
+		append(box, job.message);
 	pthread_mutex_unlock(&box->lock);
 	if (closed)
-		errand.dispose(errand.message);
+		job.dispose(job.message);
 	if (last)
 		mailbox_destroy(box);
 	return NULL;
 }
 
-/* The thread takes no signals: they belong to the loop. */
+/* Starts a detached thread for the job. The thread blocks all signals, because the event loop handles them. */
 static bool
-start_detached(struct thread_job *errand)
+start_detached(struct thread_job *job)
 {
 	pthread_attr_t attributes;
 	pthread_t thread;
@@ -156,7 +161,7 @@ start_detached(struct thread_job *errand)
 	pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
-	int error = pthread_create(&thread, &attributes, thread_main, errand);
+	int error = pthread_create(&thread, &attributes, thread_main, job);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	pthread_attr_destroy(&attributes);
 	return error == 0;
@@ -166,17 +171,17 @@ bool
 mailbox_run(struct mailbox *box, void (*work)(struct message *message), void (*dispose)(struct message *message),
     struct message *message)
 {
-	struct thread_job *errand = xmalloc(sizeof *errand);
+	struct thread_job *job = xmalloc(sizeof *job);
 
-	*errand = (struct thread_job){ box, work, dispose, message };
+	*job = (struct thread_job){ box, work, dispose, message };
 	pthread_mutex_lock(&box->lock);
 	box->threads++;
 	pthread_mutex_unlock(&box->lock);
-	if (start_detached(errand))
+	if (start_detached(job))
 		return true;
 	pthread_mutex_lock(&box->lock);
 	box->threads--;
 	pthread_mutex_unlock(&box->lock);
-	free(errand);
+	free(job);
 	return false;
 }

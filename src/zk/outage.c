@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * outage.c: decides when a ZooKeeper outage is logged.
+ */
 #include "zk/outage.h"
 
 #include <stdio.h>
@@ -24,14 +27,14 @@ outage_state(struct outage *outage, enum zk_state state, const char *detail, int
 			snprintf(outage->detail, sizeof outage->detail, "%s", detail);
 		return false;
 	}
-	bool news = outage->said;
-	if (news)
+	bool was_logged = outage->said;
+	if (was_logged)
 		snprintf(line, size, "ZooKeeper: connected after %lld s",
 		    (long long)(now_ms - outage->since_ms) / 1000);
 	outage->connected = true;
 	outage->said = false;
 	outage->detail[0] = '\0';
-	return news;
+	return was_logged;
 }
 
 void
@@ -40,7 +43,10 @@ outage_trouble(struct outage *outage, const char *why, int64_t now_ms)
 	if (outage->connected || !why)
 		return;
 	snprintf(outage->detail, sizeof outage->detail, "%s", why);
-	/* That no server runs is what an outage mostly is: what is met when one runs again is news still. */
+	/*
+	 * "Connection refused" is the usual cause, so it does not count as an explanation: a more specific cause that
+	 * appears once a server is running again is still logged immediately.
+	 */
 	if (strcmp(why, FOUR_LETTER_REFUSED) == 0)
 		return;
 	if (outage->said && !outage->explained)

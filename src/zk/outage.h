@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * outage.h: what a daemon says of a ZooKeeper that it cannot reach: soon, then now and again, and once
- * when it is back. No clock and no log of its own.
+ * outage.h: rate-limits a daemon's log messages about an unreachable ZooKeeper ensemble: one shortly after the outage
+ * begins, periodic reminders, and one when it ends. The caller supplies the time and writes the log lines.
  */
 #pragma once
 
@@ -11,27 +11,30 @@
 
 #include "zk/zk.h"
 
-#define OUTAGE_FIRST_MS 3000 /* shorter ones are no news */
+#define OUTAGE_FIRST_MS 3000 /* shorter outages are not logged */
 #define OUTAGE_AGAIN_MS 60000
-#define OUTAGE_LOOK_MS 3000 /* a reason may show later: it is looked for so often */
+#define OUTAGE_LOOK_MS 3000 /* how often to check for the cause, which may become known only later */
 
 struct outage {
 	bool connected, said, explained;
 	int64_t since_ms, due_ms;
-	char detail[256]; /* what the handle last said of it */
+	char detail[256]; /* the most recently reported cause; "" = unknown */
 };
 
-/* Not connected since now_ms. */
+/* Starts an outage at now_ms. */
 void outage_begin(struct outage *outage, int64_t now_ms);
-/* A state of the handle, see link_on_state(). True: line is to be logged as good news. */
+/*
+ * Records a session state change (see link_on_state()). Returns true, with a message in line, if a logged outage has
+ * ended.
+ */
 bool outage_state(struct outage *outage, enum zk_state state, const char *detail, int64_t now_ms, char *line,
     size_t size);
 /*
- * What the attempts to connect meet, see zk_trouble(); NULL = nothing to tell. The first time in an outage it is news
- * at once.
+ * Records why connection attempts fail (see zk_trouble()); NULL = unknown. If the outage was already logged without a
+ * specific cause, the next warning becomes due immediately.
  */
 void outage_trouble(struct outage *outage, const char *why, int64_t now_ms);
-/* True: line is to be logged as a warning now. */
+/* Returns true, with a message in line, if a warning about the outage is due now. */
 bool outage_due(struct outage *outage, const char *hosts, int64_t now_ms, char *line, size_t size);
-/* Milliseconds until outage_trouble() and outage_due() are to be called again; -1 = not while connected. */
+/* Returns the milliseconds until outage_trouble() and outage_due() should be called again, or -1 while connected. */
 int64_t outage_wait_ms(const struct outage *outage, int64_t now_ms);

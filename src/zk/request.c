@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * request.c: validates, measures and copies raw requests.
+ */
 #include "zk/request.h"
 
 #include <stdlib.h>
@@ -7,7 +10,7 @@
 #include "codec/path.h"
 #include "core/util/alloc.h"
 
-#define OVERHEAD 100 /* headers and lengths of a request; the same of an op, with its ACL */
+#define OVERHEAD 100 /* bytes allowed for headers and length fields: per request, and per operation with its ACL */
 
 static size_t
 op_bytes(const struct raw_op *op)
@@ -24,10 +27,11 @@ request_bytes(const struct raw_request *raw)
 {
 	size_t bytes = OVERHEAD;
 
-	if (raw->kind != REQ_MULTI)
-		return raw->path && path_ok(raw->path) && strlen(raw->path) < REQUEST_BYTES_MAX - OVERHEAD
-		    ? bytes + strlen(raw->path)
-		    : 0;
+	if (raw->kind != REQ_MULTI) {
+		if (!raw->path || !path_ok(raw->path) || strlen(raw->path) >= REQUEST_BYTES_MAX - OVERHEAD)
+			return 0;
+		return bytes + strlen(raw->path);
+	}
 	if (raw->op_count <= 0)
 		return 0;
 	for (int i = 0; i < raw->op_count; i++) {
@@ -40,9 +44,9 @@ request_bytes(const struct raw_request *raw)
 	return bytes;
 }
 
-/* Copies to *at, which moves on. */
+/* Copies len bytes and a terminating NUL to *at, advances *at, and returns the copy. */
 static const char *
-request_put(char **at, const char *data, size_t len)
+append_bytes(char **at, const char *data, size_t len)
 {
 	char *to = *at;
 
@@ -71,18 +75,18 @@ request_copy(const struct raw_request *raw)
 	copy->acl = acl;
 	for (int i = 0; i < raw->acl_count; i++) {
 		acl[i].perms = raw->acl[i].perms;
-		acl[i].scheme = request_put(&at, raw->acl[i].scheme, strlen(raw->acl[i].scheme));
-		acl[i].id = request_put(&at, raw->acl[i].id, strlen(raw->acl[i].id));
+		acl[i].scheme = append_bytes(&at, raw->acl[i].scheme, strlen(raw->acl[i].scheme));
+		acl[i].id = append_bytes(&at, raw->acl[i].id, strlen(raw->acl[i].id));
 	}
 	if (raw->kind != REQ_MULTI) {
-		copy->path = request_put(&at, raw->path, strlen(raw->path));
+		copy->path = append_bytes(&at, raw->path, strlen(raw->path));
 		return copy;
 	}
 	copy->ops = ops;
 	for (size_t i = 0; i < count; i++) {
 		ops[i] = raw->ops[i];
-		ops[i].path = request_put(&at, raw->ops[i].path, strlen(raw->ops[i].path));
-		ops[i].data = request_put(&at, raw->ops[i].data, raw->ops[i].len);
+		ops[i].path = append_bytes(&at, raw->ops[i].path, strlen(raw->ops[i].path));
+		ops[i].data = append_bytes(&at, raw->ops[i].data, raw->ops[i].len);
 	}
 	return copy;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request.h: raw requests, checked, measured and copied. Inside zk/ only.
+ * request.h: validates, measures and copies raw requests. Internal to zk/.
  */
 #pragma once
 
@@ -8,8 +8,10 @@
 
 #include "codec/raw.h"
 
-/* An estimate, rather too large, of what it takes on the wire; 0 when it is malformed or larger than
- * REQUEST_BYTES_MAX and must not be given to the library. */
+/*
+ * Returns an upper estimate of the request's size on the wire. Returns 0 if the request is malformed or exceeds
+ * REQUEST_BYTES_MAX; such a request must not be passed to the client library.
+ */
 size_t request_bytes(const struct raw_request *raw);
-/* A copy with all that it points to, in one block for free(). */
+/* Returns a deep copy in a single allocation, which the caller releases with free(). */
 struct raw_request *request_copy(const struct raw_request *raw);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * resolve.c: resolves the host names of ZooKeeper servers to numeric addresses.
+ */
 #include "zk/resolve.h"
 
 #include <netdb.h>
@@ -10,8 +13,8 @@
 #include "codec/connect.h"
 #include "core/util/alloc.h"
 
-#define SERVERS_MAX 64        /* an ensemble has 3 to 7; each may have a few addresses */
-#define SERVER_SIZE (46 + 40) /* address, zone, colon, port */
+#define SERVERS_MAX 64        /* an ensemble has 3 to 7 servers, each with a few addresses at most */
+#define SERVER_SIZE (46 + 40) /* room for an IPv6 address, its zone, a colon and the port */
 
 struct servers {
 	char list[SERVERS_MAX][SERVER_SIZE];
@@ -33,7 +36,7 @@ resolve_is_literal(const char *hosts)
 }
 
 static void
-resolve_add(struct servers *servers, const char *address, int port)
+add_server(struct servers *servers, const char *address, int port)
 {
 	char server[SERVER_SIZE];
 
@@ -46,14 +49,14 @@ resolve_add(struct servers *servers, const char *address, int port)
 	memcpy(servers->list[servers->count++], server, sizeof server);
 }
 
-/* Adds every address of host; the phrase of what went wrong, or NULL. */
+/* Adds every address of the named server to servers. Returns NULL on success, or a static error text. */
 static const char *
 look_up(struct servers *servers, const struct server_name *name)
 {
 	struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM }, *found;
 
 	if (name->literal) {
-		resolve_add(servers, name->host, name->port);
+		add_server(servers, name->host, name->port);
 		return NULL;
 	}
 	int error = getaddrinfo(name->host, NULL, &hints, &found);
@@ -64,14 +67,14 @@ look_up(struct servers *servers, const struct server_name *name)
 
 		if (getnameinfo(at->ai_addr, at->ai_addrlen, address, sizeof address, NULL, 0, NI_NUMERICHOST) == 0 &&
 		    host_is_literal(address))
-			resolve_add(servers, address, name->port);
+			add_server(servers, address, name->port);
 	}
 	freeaddrinfo(found);
 	return NULL;
 }
 
 static char *
-resolve_join(const struct servers *servers)
+join_servers(const struct servers *servers)
 {
 	char *text = xmalloc((size_t)(servers->count + 1) * (SERVER_SIZE + 1));
 	char *at = text;
@@ -102,13 +105,13 @@ resolve_hosts(const char *hosts, const char **why)
 		hosts += len + (hosts[len] == ',');
 	}
 	if (servers->count)
-		text = resolve_join(servers);
+		text = join_servers(servers);
 	free(servers);
 	return text;
 }
 
 static bool
-resolve_holds(const char *servers, const char *server, size_t len)
+contains_server(const char *servers, const char *server, size_t len)
 {
 	while (*servers) {
 		size_t this = strcspn(servers, ",");
@@ -121,12 +124,12 @@ resolve_holds(const char *servers, const char *server, size_t len)
 }
 
 static bool
-holds_all(const char *servers, const char *others)
+contains_all(const char *servers, const char *others)
 {
 	while (*others) {
 		size_t len = strcspn(others, ",");
 
-		if (!resolve_holds(servers, others, len))
+		if (!contains_server(servers, others, len))
 			return false;
 		others += len + (others[len] == ',');
 	}
@@ -136,5 +139,5 @@ holds_all(const char *servers, const char *others)
 bool
 resolve_same(const char *a, const char *b)
 {
-	return holds_all(a, b) && holds_all(b, a);
+	return contains_all(a, b) && contains_all(b, a);
 }

@@ -1,21 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * resolve.h: host names into what the client library should connect to. The library is given literals
- * only: left to resolve names itself, it does so on every turn of its loop, and a name server that does
- * not answer then kills the session silently.
+ * resolve.h: resolves the host names of ZooKeeper servers. The client library gets only numeric addresses, because it
+ * would resolve names on every iteration of its I/O loop, and an unresponsive DNS server would then make the session
+ * expire without any error.
  */
 #pragma once
 
 #include <stdbool.h>
 
-/* Whether every server in "host[:port],..." is a literal: then resolve_hosts() does not block. */
+/* Returns true if every server in "host[:port],..." is a numeric address, so that resolve_hosts() will not block. */
 bool resolve_is_literal(const char *hosts);
 
-/* Resolves "host[:port],..." into "10.0.0.1:2181,fd00::1:2181,..." as the library wants it: literals without
- * brackets, nothing twice but to make the count odd (with an even one the library leaves half of
- * them untried after a failed pass). What cannot be resolved is left out. Blocks as long as the name
- * servers let it. Returns new memory, or NULL when nothing was found; then *why is a static phrase. */
+/*
+ * Resolves "host[:port],..." into the client library's format, "10.0.0.1:2181,fd00::1:2181,...", without brackets.
+ * Duplicates and unresolvable names are omitted. The first address is repeated if that makes the count odd, because
+ * with an even count the library skips half of the servers after a failed pass.
+ *
+ * Blocks during DNS lookups. Returns a string that the caller frees, or NULL with a static reason in *why if no address
+ * was found.
+ */
 char *resolve_hosts(const char *hosts, const char **why);
 
-/* Whether two such texts name the same servers, in whatever order. */
+/* Returns true if two results of resolve_hosts() contain the same servers, in any order. */
 bool resolve_same(const char *a, const char *b);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * session.c: the binding to the ZooKeeper C client library.
+ */
 #include "zk/session.h"
 
 #include <arpa/inet.h>
@@ -22,31 +25,31 @@ struct session {
 	zhandle_t *handle;
 	struct mailbox *box;
 	uint64_t generation;
-	char *auth;              /* lines "scheme:credential" */
-	char *auth_due;          /* those that the library did not take yet */
-	const struct keys *keys; /* of creates */
-	const char *root;        /* where they stand, or NULL */
-	atomic_int changes;      /* of root */
+	char *auth;              /* one "scheme:credential" per line */
+	char *auth_due;          /* the tail of auth that the library has not accepted yet */
+	const struct keys *keys; /* access keys for the ACLs of new znodes */
+	const char *root;        /* path of the znode that lists the access keys, or NULL */
+	atomic_int changes;      /* number of watch events for root */
 };
 
 #define SEQUENCE_DIGITS 10
 
-/* ---- the library's log ---- */
+/* ---- client library log ---- */
 
 /*
- * What the library met last: it hides its sockets, and only its log tells a server that is not there from one that
- * takes connections and closes them.
+ * The cause of the last failed connection attempt. The library does not expose its sockets, so only its log
+ * distinguishes a server that is down from one that accepts connections and then closes them.
  */
-enum met {
-	MET_NOTHING,
-	MET_REFUSED,
-	MET_CLOSED_AT_ONCE
+enum connect_failure {
+	FAILURE_NONE,
+	FAILURE_REFUSED,
+	FAILURE_CLOSED_AT_ONCE
 };
 
-static atomic_int met;
+static atomic_int connect_failure;
 static atomic_bool ever_connected;
 
-/* Takes a line of the library's log; runs on any thread. */
+/* Log callback of the client library: extracts the cause of connection failures. May run on any thread. */
 static void
 on_log(const char *line)
 {
@@ -54,30 +57,30 @@ on_log(const char *line)
 
 	if (!line)
 		return;
-	/* A connection that is reset before the library looks at it is called refused, too. */
+	/* The library also logs "refused" for a connection that was reset before its first use. */
 	if (strstr(line, "failed while receiving a server response") ||
 	    strstr(line, "failed to send a handshake packet") || (refused && strstr(line, "reset by peer")))
-		atomic_store(&met, MET_CLOSED_AT_ONCE);
+		atomic_store(&connect_failure, FAILURE_CLOSED_AT_ONCE);
 	else if (refused)
-		atomic_store(&met, strstr(line, "Connection refused") ? MET_REFUSED : MET_NOTHING);
+		atomic_store(&connect_failure, strstr(line, "Connection refused") ? FAILURE_REFUSED : FAILURE_NONE);
 }
 
 const char *
 session_trouble(void)
 {
-	switch (atomic_load(&met)) {
-	case MET_REFUSED:
+	switch (atomic_load(&connect_failure)) {
+	case FAILURE_REFUSED:
 		return FOUR_LETTER_REFUSED;
-	case MET_CLOSED_AT_ONCE:
+	case FAILURE_CLOSED_AT_ONCE:
 		return atomic_load(&ever_connected) ? FOUR_LETTER_CLOSED_AGAIN : FOUR_LETTER_CLOSED_AT_ONCE;
 	default:
 		return NULL;
 	}
 }
 
-/* ---- codes ---- */
+/* ---- error codes ---- */
 
-#define QUOTA_EXCEEDED (-125) /* servers since 3.7 say it; the library's header does not know it */
+#define QUOTA_EXCEEDED (-125) /* returned by servers since 3.7, but missing from the library's header */
 
 static enum rc
 rc_of(int code)
@@ -100,7 +103,7 @@ rc_of(int code)
 	case ZRUNTIMEINCONSISTENCY:
 	case ZDATAINCONSISTENCY:
 	case ZSYSTEMERROR:
-	case ZINVALIDSTATE: /* this and the next are the library's, about whatever was on its way */
+	case ZINVALIDSTATE: /* the library reports this code and the next for any request in flight */
 	case ZSSLCONNECTIONERROR:
 	case ZSESSIONEXPIRED:
 	case ZAUTHFAILED:
@@ -113,7 +116,7 @@ rc_of(int code)
 		return RC_INVALID;
 	case QUOTA_EXCEEDED:
 		return RC_QUOTA;
-	case ZTHROTTLEDOP: /* the server is overloaded, and threw the request away unread */
+	case ZTHROTTLEDOP: /* the overloaded server dropped the request without processing it */
 	case ZSESSIONCLOSEDREQUIRESASLAUTH:
 		return RC_NOTSENT;
 	default:
@@ -121,7 +124,7 @@ rc_of(int code)
 	}
 }
 
-/* ---- callbacks: on the library's threads ---- */
+/* ---- callbacks (run on the library's threads) ---- */
 
 static void
 complete_flight(struct flight *flight)
@@ -129,7 +132,7 @@ complete_flight(struct flight *flight)
 	mailbox_post(flight->session->box, &flight->post.message);
 }
 
-/* What the library was given to hand back. */
+/* Converts the context pointer of a completion callback back to its flight. */
 static struct flight *
 flight_of(const void *data)
 {
@@ -182,7 +185,7 @@ on_stat(int code, const struct Stat *stat, const void *data)
 	complete_flight(flight);
 }
 
-/* All names in one block behind their pointers. */
+/* Copies the child names into one allocation: a NULL-terminated pointer array followed by the strings. */
 static void
 copy_children(struct flight *flight, const struct String_vector *strings)
 {
@@ -215,7 +218,7 @@ on_children(int code, const struct String_vector *strings, const struct Stat *st
 	complete_flight(flight);
 }
 
-/* All strings in one block behind the entries. */
+/* Copies the ACL into one allocation: the entries followed by their strings. */
 static void
 copy_acl(struct flight *flight, const struct ACL_vector *acl)
 {
@@ -268,14 +271,17 @@ on_sync(int code, const char *value, const void *data)
 	complete_flight(flight);
 }
 
-/* What the sets of a multi leave, the last one at last. */
+/* Returns the Stat buffer that all set operations of a multi share. It ends up with the result of the last one. */
 static struct Stat *
 set_stat(const struct flight *flight)
 {
 	return (struct Stat *)(flight->results + flight->op_count);
 }
 
-/* The library marks those behind the refused one with a code that otherwise means a broken connection. */
+/*
+ * Completes a multi. The library marks the operations after the failed one with ZRUNTIMEINCONSISTENCY, which elsewhere
+ * means a broken connection; here it means that they were rolled back.
+ */
 static void
 on_multi(int code, const void *data)
 {
@@ -291,7 +297,10 @@ on_multi(int code, const void *data)
 
 		if (reason && flight->failed_op < 0)
 			flight->failed_op = i;
-		flight->raw_results[i].rc = code == ZOK ? RC_OK : reason ? rc_of(err) : RC_ROLLEDBACK;
+		if (code == ZOK)
+			flight->raw_results[i].rc = RC_OK;
+		else
+			flight->raw_results[i].rc = reason ? rc_of(err) : RC_ROLLEDBACK;
 		flight->raw_results[i].created = code == ZOK ? flight->results[i].value : NULL;
 	}
 	complete_flight(flight);
@@ -334,7 +343,7 @@ watch_kind_of(int type, enum watch_kind *kind)
 	return true;
 }
 
-/* The one watcher, with the one context: of all watches and of the session. */
+/* The handle's only watcher callback, which receives both watch events and session events. */
 static void
 on_event(zhandle_t *handle, int type, int state, const char *path, void *context)
 {
@@ -343,9 +352,10 @@ on_event(zhandle_t *handle, int type, int state, const char *path, void *context
 
 	if (type == ZOO_SESSION_EVENT) {
 		/*
-		 * What ended a connection that stood reads the same, but does not keep the next one from coming about.
+		 * The loss of an established connection is logged like a failed attempt, but does not explain why a
+		 * reconnect fails. Clear the recorded cause.
 		 */
-		atomic_store(&met, MET_NOTHING);
+		atomic_store(&connect_failure, FAILURE_NONE);
 		post_state(session, handle, state);
 		return;
 	}
@@ -376,8 +386,8 @@ session_authenticate(struct session *session)
 
 		snprintf(scheme, sizeof scheme, "%.*s", begin, session->auth_due);
 		/*
-		 * No completion: the library would call it with its own lock held. A credential that cannot work shows
-		 * as a state of the session.
+		 * Pass no completion callback, because the library would call it with its own lock held. A rejected
+		 * credential is reported as a session state instead.
 		 */
 		if (begin < len &&
 		    zoo_add_auth(session->handle, scheme, session->auth_due + begin + 1, len - begin - 1, NULL, NULL) !=
@@ -397,7 +407,7 @@ session_present(struct session *session, const char *more)
 	session_authenticate(session);
 }
 
-/* The library's threads take no signals: they belong to the loop. */
+/* Creates the library handle with all signals blocked, so that the library's threads leave them to the event loop. */
 static zhandle_t *
 open_handle(struct session *session, const char *servers, int timeout_ms)
 {
@@ -408,7 +418,7 @@ open_handle(struct session *session, const char *servers, int timeout_ms)
 	sigprocmask(SIG_SETMASK, &all, &before);
 	zhandle_t *handle = zookeeper_init2(servers, on_event, timeout_ms, NULL, session, 0, on_log);
 	sigprocmask(SIG_SETMASK, &before, NULL);
-	/* else it resolves the servers on every turn of its loop */
+	/* By default the library resolves the servers again on every iteration of its I/O loop. */
 	if (handle)
 		zoo_set_servers_resolution_delay(handle, -1);
 	return handle;
@@ -478,7 +488,10 @@ session_new_flight(void)
 	return xcalloc(1, sizeof(struct flight));
 }
 
-/* Results, a stat, raw results and room for the created paths: they must live until the library has answered. */
+/*
+ * Allocates the buffers of a multi in one block: results, a Stat, raw results, and space for the created paths. Returns
+ * the start of that space. The block must stay valid until the library has replied.
+ */
 static char *
 prepare_results(struct flight *flight, const struct raw_request *raw)
 {
@@ -494,7 +507,7 @@ prepare_results(struct flight *flight, const struct raw_request *raw)
 	return (char *)(flight->raw_results + count);
 }
 
-/* As the library wants it. */
+/* An ACL in the client library's representation. */
 struct acl {
 	struct ACL_vector vector;
 	struct ACL list[ACL_MAX];
@@ -524,7 +537,8 @@ static void
 prepare_op(const struct session *session, const struct raw_op *raw, zoo_op_t *op, struct acl *acl, struct Stat *stat,
     char **buffer)
 {
-	size_t size = strlen(raw->path) + SEQUENCE_DIGITS + 2; /* a short buffer would be filled with a part */
+	/* the library would silently truncate the created path */
+	size_t size = strlen(raw->path) + SEQUENCE_DIGITS + 2;
 	int mode =
 	    (raw->flags & CREATE_EPHEMERAL ? ZOO_EPHEMERAL : 0) | (raw->flags & CREATE_SEQUENCE ? ZOO_SEQUENCE : 0);
 
@@ -548,7 +562,9 @@ prepare_op(const struct session *session, const struct raw_op *raw, zoo_op_t *op
 static enum sent
 sent_of(int code)
 {
-	return code == ZOK ? SENT_YES : code == ZINVALIDSTATE ? SENT_NO : SENT_BROKEN;
+	if (code == ZOK)
+		return SENT_YES;
+	return code == ZINVALIDSTATE ? SENT_NO : SENT_BROKEN;
 }
 
 static enum sent
@@ -560,7 +576,9 @@ send_multi(struct session *session, struct flight *flight, const struct raw_requ
 
 	for (int i = 0; i < raw->op_count; i++)
 		prepare_op(session, &raw->ops[i], &ops[i], &acls[i], set_stat(flight), &buffer);
-	/* As late as can be: on a handle that is done for, the library frees what it never set. */
+	/*
+	 * Check the handle as late as possible: on an unrecoverable handle, zoo_amulti() frees uninitialized pointers.
+	 */
 	int code = is_unrecoverable(session->handle)
 	    ? ZINVALIDSTATE
 	    : zoo_amulti(session->handle, raw->op_count, ops, flight->results, on_multi, flight);
@@ -600,7 +618,7 @@ session_send(struct session *session, struct flight *flight, const struct raw_re
 	return SENT_BROKEN;
 }
 
-/* ---- where it is connected ---- */
+/* ---- connection addresses ---- */
 
 bool
 session_believes_connected(struct session *session)
@@ -619,15 +637,15 @@ server_address(struct session *session, struct sockaddr_storage *address, sockle
 static bool
 address_text(const struct sockaddr_storage *address, char *buffer, size_t size, int *port)
 {
-	const struct sockaddr_in *four = (const struct sockaddr_in *)address;
-	const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)address;
+	const struct sockaddr_in *ipv4 = (const struct sockaddr_in *)address;
+	const struct sockaddr_in6 *ipv6 = (const struct sockaddr_in6 *)address;
 
 	if (address->ss_family == AF_INET) {
-		*port = ntohs(four->sin_port);
-		return inet_ntop(AF_INET, &four->sin_addr, buffer, (socklen_t)size) != NULL;
+		*port = ntohs(ipv4->sin_port);
+		return inet_ntop(AF_INET, &ipv4->sin_addr, buffer, (socklen_t)size) != NULL;
 	}
-	*port = ntohs(six->sin6_port);
-	return address->ss_family == AF_INET6 && inet_ntop(AF_INET6, &six->sin6_addr, buffer, (socklen_t)size) != NULL;
+	*port = ntohs(ipv6->sin6_port);
+	return address->ss_family == AF_INET6 && inet_ntop(AF_INET6, &ipv6->sin6_addr, buffer, (socklen_t)size) != NULL;
 }
 
 bool
@@ -642,8 +660,10 @@ session_server(struct session *session, char *buffer, size_t size)
 	    snprintf(buffer, size, "%s:%d", text, port) < (int)size;
 }
 
-/* The library hides its socket: ask the system which address it would use to reach that server. A datagram
- * socket sends nothing when it is connected. */
+/*
+ * The library does not expose its socket, so ask the kernel which source address it would use to reach the server.
+ * Connecting a datagram socket sends no packet.
+ */
 bool
 session_local_address(struct session *session, char *buffer, size_t size)
 {

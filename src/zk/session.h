@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * session.h: one handle of ZooKeeper's client library, and requests on their way through it. session.c is the
- * only file that includes zookeeper.h. Inside zk/ only.
+ * session.h: wraps one handle of the ZooKeeper C client library and the requests in flight on it. Internal to zk/;
+ * session.c is the only file that includes zookeeper.h.
  *
- * All functions are called by the owner's thread. The library's callbacks run on its own threads: they copy,
- * post a message to the mailbox and return.
+ * All functions run on the owner's thread. The library's callbacks run on its own threads, and only copy their
+ * arguments into a message for the mailbox.
  */
 #pragma once
 
@@ -22,11 +22,11 @@ enum post_kind {
 	POST_RESOLVED
 };
 
-/* What comes through the mailbox. Freed by whoever takes it. */
+/* Header of every message in the mailbox. The receiver frees the message. */
 struct post {
 	struct message message;
 	enum post_kind kind;
-	uint64_t generation; /* of the session that it is about */
+	uint64_t generation; /* identifies the session that produced the message */
 };
 
 enum session_state {
@@ -52,18 +52,18 @@ struct watch_post {
 struct session;
 struct zoo_op_result;
 
-/* A request from zk_send() until its reply callback. It is its own message in the mailbox. */
+/* A request, from zk_send() until its reply callback. The same structure is posted to the mailbox as the reply. */
 struct flight {
 	struct post post;
-	struct flight *prev, *next; /* in the owner's lists */
-	struct session *session;    /* that it was sent in */
+	struct flight *prev, *next; /* links in one of the lists of struct zk */
+	struct session *session;    /* the session in which the request was sent */
 	uint64_t cookie;
-	bool own; /* asked by zk.c itself, which has no cookie for it */
+	bool own; /* an internal request of zk.c, which has no cookie */
 	enum zk_request_kind kind;
-	size_t bytes; /* estimate of its size on the wire */
+	size_t bytes; /* estimated size on the wire */
 	int64_t sent_ms;
-	struct raw_request *queued; /* a copy while it waits for the window, else NULL */
-	/* the answer; written on the library's thread before it is posted */
+	struct raw_request *queued; /* copy of the request while it waits to be sent, otherwise NULL */
+	/* The remaining members hold the reply. The library's thread writes them before it posts the flight. */
 	enum rc rc;
 	bool needs_sasl; /* GET: the server has closed the session because it did not authenticate with SASL */
 	struct znode_stat stat;
@@ -71,50 +71,56 @@ struct flight {
 	size_t len;
 	char **children;
 	int child_count;
-	struct raw_acl *acl; /* ACL: a block with its strings */
+	struct raw_acl *acl; /* ACL: the entries and their strings, in one allocation */
 	int acl_count;
-	struct zoo_op_result *results; /* MULTI: what the library fills in; begins a block with all below */
+	struct zoo_op_result *results; /* MULTI: filled in by the library; the allocation includes raw_results */
 	struct raw_result *raw_results;
 	int op_count, failed_op;
 };
 
 /* Returns a zeroed flight. */
 struct flight *session_new_flight(void);
-/* Frees the flight and all it holds; NULL is harmless. Only when the library does not know it (any more). */
+/* Frees the flight (which may be NULL) and its buffers. The client library must no longer reference it. */
 void session_free_flight(struct flight *flight);
 
-/* Begins to connect to literal servers; events come to box. auth: lines "scheme:credential", each presented; "" = none.
- * NULL when the library refuses: errno tells why. */
+/*
+ * Starts connecting to servers, a list of numeric addresses. Events are posted to box. auth has one "scheme:credential"
+ * per line, or is empty. Returns NULL and sets errno if the library cannot create the handle.
+ */
 struct session *session_open(const char *servers, int timeout_ms, const char *auth, struct mailbox *box,
     uint64_t generation);
 /*
- * The keys that ACLs of new znodes are made of (see acl_for()), and root, the znode that names them. Both are borrowed
- * until the session is closed. Watches of root are not posted, but counted: session_changes(). To be called before
- * anything is sent.
+ * Sets the access keys from which the ACLs of new znodes are built (see acl_for()), and the path of the root znode that
+ * lists them. Both must stay valid until the session is closed. Watch events for root are not posted but counted; see
+ * session_changes(). Must be called before any request is sent.
  */
 void session_keys(struct session *session, const char *root, const struct keys *keys);
-/* How often the znode of session_keys() has changed since the session began. It may change again at any moment. */
+/* Returns the number of watch events for the root znode in this session. The count may increase at any moment. */
 int session_changes(struct session *session);
-/* Ends the session at the server when connected, else just forgets it. When it returns, the library calls
- * nothing any more; flights that it has not posted by then it never will. Blocks: see zk_free(). */
+/*
+ * Closes the session on the server if connected, and frees the handle. No callback runs after this returns, so flights
+ * not posted by then will never be posted. May block; see zk_free().
+ */
 void session_close(struct session *session);
 
 enum sent {
 	SENT_YES,
-	SENT_NO,     /* the session is over or not there yet */
-	SENT_BROKEN, /* the library failed half-way and may or may not know the flight: close the session */
+	SENT_NO,     /* not sent: the session has ended or is not yet established */
+	SENT_BROKEN, /* the library failed midway and may still reference the flight; close the session */
 };
-/* raw has been checked with request_bytes(). */
+/* Passes a request to the client library. The caller must have validated raw with request_bytes(). */
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);
-/* More keys, a line each, for as long as the session lives. */
+/* Adds access keys (one per line) to the session. They cannot be removed from it again. */
 void session_present(struct session *session, const char *more);
-/* To be called when connected: presents the keys that could not be presented before. */
+/* Sends the access keys that the library has not accepted yet. Call this after each connect. */
 void session_authenticate(struct session *session);
-/* What the library believes at this moment. */
+/* Returns true if the client library considers itself connected, even if that event has not been delivered yet. */
 bool session_believes_connected(struct session *session);
 bool session_local_address(struct session *session, char *buffer, size_t size);
-/* "10.0.0.1:2181" of the server; false when not connected. */
+/* Writes the address of the connected server, such as "10.0.0.1:2181". Returns false if not connected. */
 bool session_server(struct session *session, char *buffer, size_t size);
-/* Why no connection comes about, when it is something that the library does not tell by its states; a static phrase, or
- * NULL. The last of any session of this process: to be asked while there is no connection. Any thread. */
+/*
+ * Returns a static text explaining why connection attempts fail, or NULL if the cause is unknown. The value is shared
+ * by all sessions of the process and is meaningful only while disconnected. Thread-safe.
+ */
 const char *session_trouble(void);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * trust.c: seals ACLs, and classifies trees and znodes by their ACLs.
+ */
 #include "zk/trust.h"
 
 #include <assert.h>
@@ -59,7 +62,7 @@ trust_seal(struct sealed_acl *acl, const char *auth, const struct znode_stat *st
 	}
 }
 
-/* A root that names no access keys leaves the choice to its clients. */
+/* Returns true if the root's record lists this access key. A root that lists no access keys accepts any. */
 static bool
 names_key(const struct keys *keys, const char *key, size_t len)
 {
@@ -92,8 +95,9 @@ trust_is_sealed(const struct keys *keys, const char *auth, const struct raw_repl
 /* ---- ACLs ---- */
 
 /*
- * Only the names are compared: while an access key is replaced, ACLs contain an older one of the same name. This is
- * safe because callers also require that a key holder chose the ACL.
+ * Returns true if the ACL entry belongs to an access key of the tree or of auth. Only the names are compared, because
+ * during key rotation ACLs contain an older key of the same name. This is safe because callers also require that a key
+ * holder chose the ACL.
  */
 static bool
 is_key_holder(const struct keys *keys, const char *auth, const struct raw_acl *entry)
@@ -160,7 +164,10 @@ trust_is_guarded(enum node_kind kind)
 	    kind == NODE_SCHEDULES || kind == NODE_REQUESTS || kind == NODE_HOOKS;
 }
 
-/* zkq never modifies these, so their readers reject any data version above 0 without looking at the ACL. */
+/*
+ * Returns true for the kinds of znodes that zkq never modifies. Their readers reject any data version above 0 without
+ * reading the ACL.
+ */
 static bool
 is_immutable(enum node_kind kind)
 {
@@ -177,7 +184,10 @@ enum znode_trust
 trust_znode(enum node_kind kind, const struct keys *keys, const char *auth, const struct raw_reply *reply)
 {
 	const bool record = trust_is_user_record(kind), changed = reply->stat.version > 0;
-	/* Parents keep their old seals for a moment after all access keys were replaced; their queue must go on. */
+	/*
+	 * Only user records need the seal of a currently listed access key. Parent znodes briefly keep their old seals
+	 * after all access keys were replaced, and their queue must keep running meanwhile.
+	 */
 	const bool forgeable = trust_is_guarded(kind) && reply->stat.acl_version > 0 &&
 	    !trust_is_sealed(record ? keys : NULL, auth, reply);
 

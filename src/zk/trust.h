@@ -41,7 +41,7 @@ struct sealed_acl {
 
 /* Classifies an existing tree by its root. keys comes from the root's record. auth must not be empty. */
 enum tree_trust trust_tree(const struct keys *keys, const char *auth, const struct raw_reply *reply);
-/* Whether the znodes of such a tree are checked with trust_znode(). */
+/* Returns true if znodes in a tree with this trust level must be checked with trust_znode(). */
 bool trust_checks_znodes(enum tree_trust trust);
 /* Classifies a znode of that kind in a tree whose root names keys. */
 enum znode_trust trust_znode(enum node_kind kind, const struct keys *keys, const char *auth,

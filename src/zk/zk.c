@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life of a handle, on the owner's thread:
+ * zk.c: the state machine of a ZooKeeper handle, which runs on the owner's thread.
  *
- *     RESOLVING --names known--> OPEN --session over, or told to--> WAITING --after a while--> RESOLVING
- *         └── nothing found ──────────────────────────────────────────▲
+ *     RESOLVING -> OPEN        the host names were resolved
+ *     RESOLVING -> WAITING     no address was found
+ *     OPEN      -> WAITING     the session ended, or the owner requested a new one
+ *     WAITING   -> RESOLVING   the retry delay has elapsed
  *
- * While OPEN the library reconnects by itself; that shows as connected coming and going. Every flight is in
- * exactly one list: queued (behind the window), out (the library has it), or refused (to be answered by
- * ourselves). A session is closed at the end of a dispatch only, never from within a callback.
+ * In OPEN the client library reconnects by itself, which only toggles zk.connected. Every flight is in exactly one
+ * list: queued (not yet sent), out (passed to the library), or refused (failed locally, not yet reported). A session is
+ * closed only at the end of zk_dispatch(), never inside a callback.
  */
 #include "zk/zk.h"
 
@@ -30,24 +32,30 @@
  * timeout.
  */
 #define BYTES_IN_FLIGHT_MAX (8 * 1024 * 1024)
-#define REOPEN_MIN_MS 200   /* first pause before a new session, then doubled: at random below that, so that a */
-#define REOPEN_MAX_MS 10000 /* fleet that lost its sessions together does not come back together */
 /*
- * timeouts that a session lives before the next pause is short again: servers that are too busy for all of a fleet lose
- * it again and again else
+ * The delay before a new session is random, up to a bound that doubles from REOPEN_MIN_MS to REOPEN_MAX_MS. Clients
+ * that lost their sessions together therefore do not reconnect together.
+ */
+#define REOPEN_MIN_MS 200
+#define REOPEN_MAX_MS 10000
+/*
+ * A session must last this many session timeouts before the backoff is reset. Otherwise an overloaded ensemble would
+ * keep losing and regaining all its clients.
  */
 #define STEADY_FACTOR 3
-#define AUTH_PAUSE_MS 5000     /* a credential does not become right quickly */
-#define RESOLVE_AGAIN_MS 30000 /* while disconnected: the servers may have moved */
-#define GIVE_UP_FACTOR 10      /* session timeouts without a connection, and at least */
+#define AUTH_PAUSE_MS 5000     /* retry delay after an authentication failure, which is rarely transient */
+#define RESOLVE_AGAIN_MS 30000 /* interval of DNS lookups while disconnected; the servers may have moved */
 /*
- * so long: then another session. The old one could only live if all servers were down together; but servers that lost
- * their data refuse it without saying that it is over
+ * A session is abandoned after GIVE_UP_FACTOR session timeouts without a connection, but at least GIVE_UP_MS. It could
+ * still be alive only if all servers were down together. Waiting for the expiry is not enough, because servers that
+ * have lost their data reject the session without reporting it as expired.
  */
+#define GIVE_UP_FACTOR 10
 #define GIVE_UP_MS 30000
-#define UNSAID_MS 1000        /* what the library knows reaches us within this */
-#define RECHECK_PAUSE_MS 1000 /* before a refused tree, or one of another format, is checked again */
-#define REFUSE_PAUSE_MS 20    /* before a caller hears that a request was not sent although there is a session */
+#define STATE_DELAY_MS 1000    /* time allowed for a state change of the library to reach the mailbox */
+#define TIMEOUT_MAX_MS 3600000 /* keeps the result of zk_timeout() within an int */
+#define RECHECK_PAUSE_MS 1000  /* before a refused tree, or one of another format, is checked again */
+#define REFUSE_PAUSE_MS 20     /* delay before reporting RC_NOTSENT while connected; slows down retries */
 
 enum phase {
 	PHASE_RESOLVING,
@@ -57,8 +65,8 @@ enum phase {
 
 struct resolution {
 	struct post post;
-	char *hosts;   /* asked for */
-	char *servers; /* found, or NULL: then why */
+	char *hosts;   /* the host list to resolve */
+	char *servers; /* the resulting addresses, or NULL with the reason in why */
 	const char *why;
 };
 
@@ -69,42 +77,44 @@ struct zk {
 	void *context;
 	struct rng rng;
 	struct mailbox *box;
-	struct message *backlog, **backlog_end; /* taken from the box, not delivered yet */
+	struct message *backlog, **backlog_end; /* messages taken from the mailbox but not yet delivered */
 
 	enum phase phase;
-	int64_t retry_ms;  /* WAITING: when to go on */
-	unsigned failures; /* since a session that lasted */
-	bool resolving;    /* a thread looks up names */
-	char *servers;     /* that the session was opened with */
+	int64_t retry_ms;  /* PHASE_WAITING: time of the next attempt */
+	unsigned failures; /* failed attempts since the last stable session */
+	bool resolving;    /* a host name lookup is in progress */
+	char *servers;     /* the addresses with which the session was opened */
 
-	struct session *session; /* OPEN */
+	struct session *session; /* set in PHASE_OPEN */
 	uint64_t generation;
 	bool connected;
-	int64_t session_id; /* 0 = this session never was connected */
-	int64_t begun_ms;   /* when it first was */
+	int64_t session_id; /* 0 = this session has never been connected */
+	int64_t begun_ms;   /* time of the session's first connection */
 	int32_t timeout_ms;
-	int64_t lost_ms;   /* since when, while not connected */
-	int64_t looked_ms; /* when that was last looked into */
-	bool must_close;   /* at the end of the dispatch */
-	const char *why;   /* of that, static, may be NULL */
-	bool auth_failed;  /* the reason */
-	bool unsaid;       /* the library says that it is connected but has not told us */
+	int64_t lost_ms;    /* while disconnected: time at which the connection was lost */
+	int64_t checked_ms; /* while disconnected: time of the last check_session() */
+	bool must_close;    /* close the session at the end of zk_dispatch() */
+	const char *why;    /* static reason for must_close, or NULL */
+	bool auth_failed;   /* the reason for must_close is a rejected credential */
+	bool state_pending; /* the library is connected, but its state message has not arrived */
 	bool freeing;
 
 	struct keys keys;
-	bool keys_known; /* as they were after so many changes of the root in this session: */
+	bool keys_known; /* keys is valid as long as session_changes() equals keys_changes */
 	int keys_changes;
-	bool keys_asked; /* on its way */
-	bool format_ok;  /* the root has been read, and it is missing or has no other format */
-	/* what is asked next: GET; EXISTS, which leaves a watch, where there is no root; ACL, if we have access keys */
-	enum zk_request_kind keys_by;
-	int64_t keys_ask_ms; /* not before, after a failure */
+	bool keys_in_flight; /* a request for the root znode is in flight */
+	bool format_ok;      /* the root has been read, and is either missing or in a supported format */
+	/*
+	 * The next request for the root: GET; EXISTS, to set a watch if it is missing; or ACL, if we have access keys.
+	 */
+	enum zk_request_kind keys_request;
+	int64_t keys_retry_ms; /* earliest time for that request after a failure */
 	enum zk_accept accept;
 	enum tree_trust trust, refusal;
 	bool tree_used; /* this session has accepted a tree, so it may own ephemeral znodes there */
 
-	struct flight *queued, *out, *refused; /* lists */
-	int64_t refuse_ms;                     /* when the refused ones are told, or 0 = at once */
+	struct flight *queued, *out, *refused; /* the three lists of flights; see the top of this file */
+	int64_t refuse_ms;                     /* time at which to report the refused flights; 0 = immediately */
 	int out_count;
 	size_t out_bytes;
 };
@@ -119,8 +129,8 @@ zk_now_ms(void)
 }
 
 /*
- * The server is overloaded, although there is a session. Callers try again when they hear that a
- * request was not sent, so they hear it a little later.
+ * Delays the report of unsent requests while connected, which means that the server is overloaded. Callers retry as
+ * soon as they get RC_NOTSENT, so the delay prevents a busy loop.
  */
 static void
 back_off(struct zk *zk)
@@ -130,7 +140,7 @@ back_off(struct zk *zk)
 }
 
 static void
-zk_refuse(struct zk *zk, struct flight *flight, enum rc rc)
+refuse_request(struct zk *zk, struct flight *flight, enum rc rc)
 {
 	flight->rc = rc;
 	if (rc == RC_NOTSENT)
@@ -146,15 +156,15 @@ refuse_queued(struct zk *zk)
 
 	while ((flight = zk->queued)) {
 		DL_DELETE(zk->queued, flight);
-		zk_refuse(zk, flight, RC_NOTSENT);
+		refuse_request(zk, flight, RC_NOTSENT);
 	}
 }
 
-/* ---- keys ---- */
+/* ---- access keys ---- */
 
-/* Requests whose ACLs are made from the root's record. */
+/* Returns true if the request creates a znode, whose ACL is built from the access keys in the root's record. */
 static bool
-wants_keys(const struct raw_request *raw)
+creates_znode(const struct raw_request *raw)
 {
 	bool wants = false;
 
@@ -186,11 +196,14 @@ is_accepted(const struct zk *zk, enum tree_trust trust)
 	    (trust == TREE_OPEN && zk->accept == ZK_ACCEPT_OPEN);
 }
 
-/* Ends a check of the root. */
+/* Records the result of a check of the root znode. If the tree is not accepted, schedules another check. */
 static void
 set_trust(struct zk *zk, enum tree_trust trust)
 {
-	/* A new tree is foreign for a moment, until its creator has sealed it. */
+	/*
+	 * A new tree looks foreign until its creator has sealed it, so report TREE_FOREIGN only when seen twice in a
+	 * row.
+	 */
 	const bool confirmed = trust != TREE_FOREIGN || zk->trust == TREE_FOREIGN;
 
 	zk->trust = trust;
@@ -200,13 +213,13 @@ set_trust(struct zk *zk, enum tree_trust trust)
 		zk->tree_used |= zk->keys.format != 0;
 		return;
 	}
-	zk->keys_ask_ms = zk_now_ms() + RECHECK_PAUSE_MS; /* a change of an ACL triggers no watch */
+	zk->keys_retry_ms = zk_now_ms() + RECHECK_PAUSE_MS; /* poll, because an ACL change triggers no watch */
 	if (zk->tree_used && confirmed)
-		close_soon(zk, "the tree is no longer trusted"); /* another dispatcher can then take over */
+		close_soon(zk, "the tree is no longer trusted"); /* lets another dispatcher take over */
 }
 
 static void
-take_root_acl(struct zk *zk, const struct flight *flight)
+on_root_acl(struct zk *zk, const struct flight *flight)
 {
 	const struct raw_reply reply = { .stat = flight->stat, .acl = flight->acl, .acl_count = flight->acl_count };
 
@@ -217,45 +230,45 @@ take_root_acl(struct zk *zk, const struct flight *flight)
 }
 
 static void
-take_keys(struct zk *zk, const struct flight *flight)
+on_root_reply(struct zk *zk, const struct flight *flight)
 {
 	bool lost = flight->rc == RC_UNKNOWN || flight->rc == RC_NOTSENT;
 
-	zk->keys_asked = false;
+	zk->keys_in_flight = false;
 	if (flight->needs_sasl) {
 		zk->trust = zk->refusal = TREE_NEEDS_SASL;
 		close_soon(zk, "the ensemble requires SASL");
 	}
 	if (lost) {
-		zk->keys_ask_ms = zk_now_ms() + REFUSE_PAUSE_MS;
+		zk->keys_retry_ms = zk_now_ms() + REFUSE_PAUSE_MS;
 		return;
 	}
-	zk->keys_by = REQ_GET;
+	zk->keys_request = REQ_GET;
 	if (flight->rc == RC_OK && flight->kind == REQ_GET)
 		acl_read_keys(&zk->keys, flight->data ? flight->data : "", flight->len);
 	if (flight->rc != RC_OK)
 		zk->keys = (struct keys){ .count = 0 };
 	zk->format_ok = !zk_other_format(zk);
 	if (!zk->format_ok) {
-		zk->keys_ask_ms = zk_now_ms() + RECHECK_PAUSE_MS;
+		zk->keys_retry_ms = zk_now_ms() + RECHECK_PAUSE_MS;
 		return;
 	}
 	if (flight->rc == RC_OK && flight->kind == REQ_GET) {
 		zk->keys.root_czxid = flight->stat.czxid;
 		zk->keys.root_acl_version = flight->stat.acl_version;
 		if (*zk->auth)
-			zk->keys_by = REQ_ACL;
+			zk->keys_request = REQ_ACL;
 		else
 			set_trust(zk, TREE_UNCHECKED);
 	} else if (flight->rc == RC_OK && flight->kind == REQ_ACL) {
-		take_root_acl(zk, flight);
+		on_root_acl(zk, flight);
 	} else if (flight->rc == RC_NONODE && flight->kind == REQ_GET) {
-		zk->keys_by = REQ_EXISTS;
+		zk->keys_request = REQ_EXISTS;
 	} else if (flight->rc == RC_NONODE && flight->kind == REQ_EXISTS) {
 		set_trust(zk, TREE_UNCHECKED);
 	} else if (flight->rc != RC_OK && flight->rc != RC_NONODE) {
 		set_trust(zk, *zk->auth ? TREE_LOCKED : TREE_UNCHECKED);
-	} /* else the root was created or deleted between two requests: read it again */
+	} /* Otherwise the root was created or deleted between two requests, and will be read again. */
 }
 
 int
@@ -264,7 +277,7 @@ zk_other_format(const struct zk *zk)
 	return zk->keys.format == TREE_FORMAT ? 0 : zk->keys.format;
 }
 
-/* ---- telling the owner ---- */
+/* ---- callbacks to the owner ---- */
 
 static void
 report_state(struct zk *zk, enum zk_state state, bool fresh, const char *detail)
@@ -280,7 +293,7 @@ report_reply(struct zk *zk, struct flight *flight)
 	struct raw_reply raw = { .rc = flight->rc, .failed_op = -1 };
 
 	if (flight->own) {
-		take_keys(zk, flight);
+		on_root_reply(zk, flight);
 		session_free_flight(flight);
 		return;
 	}
@@ -302,7 +315,7 @@ report_reply(struct zk *zk, struct flight *flight)
 	session_free_flight(flight);
 }
 
-/* Answers the requests that never reached a server. Those that are refused while this runs wait for the next call. */
+/* Completes the requests that no server processed. Requests refused during these callbacks wait for the next call. */
 static void
 report_refused(struct zk *zk)
 {
@@ -314,7 +327,7 @@ report_refused(struct zk *zk)
 	zk->refused = NULL;
 	while ((flight = now)) {
 		DL_DELETE(now, flight);
-		flight->raw_results = NULL; /* an op in it was never looked at by a server */
+		flight->raw_results = NULL; /* no server processed the operations, so there are no results */
 		report_reply(zk, flight);
 	}
 }
@@ -324,10 +337,11 @@ report_refused(struct zk *zk)
 static bool
 may_send(const struct zk *zk, const struct raw_request *raw, size_t bytes)
 {
-	return zk->out_count < REQUESTS_IN_FLIGHT_MAX &&
-	    (zk->out_count == 0 || zk->out_bytes + bytes <= BYTES_IN_FLIGHT_MAX) &&
-	    (keys_current(zk) || (!*zk->auth && !wants_keys(raw))) &&
-	    (raw->kind != REQ_MULTI || !zk->root || zk->format_ok);
+	const bool bytes_fit = zk->out_count == 0 || zk->out_bytes + bytes <= BYTES_IN_FLIGHT_MAX;
+	const bool keys_ready = keys_current(zk) || (!*zk->auth && !creates_znode(raw));
+	const bool format_ready = raw->kind != REQ_MULTI || !zk->root || zk->format_ok;
+
+	return zk->out_count < REQUESTS_IN_FLIGHT_MAX && bytes_fit && keys_ready && format_ready;
 }
 
 static void
@@ -336,7 +350,7 @@ send_to_library(struct zk *zk, struct flight *flight, const struct raw_request *
 	enum sent sent = session_send(zk->session, flight, raw);
 
 	if (sent == SENT_NO) {
-		zk_refuse(zk, flight, RC_NOTSENT);
+		refuse_request(zk, flight, RC_NOTSENT);
 		return;
 	}
 	flight->sent_ms = zk_now_ms();
@@ -366,17 +380,19 @@ send_queued(struct zk *zk)
 static void
 request_keys(struct zk *zk)
 {
-	struct raw_request raw = { .kind = zk->keys_by, .path = zk->root, .watch = true };
+	struct raw_request raw = { .kind = zk->keys_request, .path = zk->root, .watch = true };
 
-	if (!zk->connected || zk->must_close || zk->keys_asked || keys_current(zk) || zk_now_ms() < zk->keys_ask_ms)
+	if (!zk->connected || zk->must_close || zk->keys_in_flight || keys_current(zk) ||
+	    zk_now_ms() < zk->keys_retry_ms)
 		return;
 	struct flight *flight = session_new_flight();
-	flight->own = zk->keys_asked = true;
+	flight->own = zk->keys_in_flight = true;
 	flight->kind = raw.kind;
 	flight->bytes = request_bytes(&raw);
 	zk->keys_known = false;
 	if (raw.kind != REQ_ACL)
-		zk->keys_changes = session_changes(zk->session); /* before it is read: one more after that is seen */
+		/* Sample the counter before the read, so that any later change invalidates the result. */
+		zk->keys_changes = session_changes(zk->session);
 	send_to_library(zk, flight, &raw);
 }
 
@@ -389,9 +405,9 @@ zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw)
 	flight->kind = raw->kind;
 	flight->bytes = request_bytes(raw);
 	if (flight->bytes == 0) {
-		zk_refuse(zk, flight, RC_INVALID);
+		refuse_request(zk, flight, RC_INVALID);
 	} else if (!zk->connected) {
-		zk_refuse(zk, flight, RC_NOTSENT);
+		refuse_request(zk, flight, RC_NOTSENT);
 	} else if (!zk->queued && may_send(zk, raw, flight->bytes)) {
 		send_to_library(zk, flight, raw);
 	} else {
@@ -400,7 +416,7 @@ zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw)
 	}
 }
 
-/* ---- what comes from the library ---- */
+/* ---- events from the client library ---- */
 
 static void
 lose_connection(struct zk *zk)
@@ -408,7 +424,7 @@ lose_connection(struct zk *zk)
 	if (!zk->connected)
 		return;
 	zk->connected = false;
-	zk->lost_ms = zk->looked_ms = zk_now_ms();
+	zk->lost_ms = zk->checked_ms = zk_now_ms();
 	refuse_queued(zk);
 	report_state(zk, ZK_DISCONNECTED, false, NULL);
 }
@@ -419,11 +435,11 @@ on_reply(struct zk *zk, struct flight *flight)
 	DL_DELETE(zk->out, flight);
 	zk->out_count--;
 	zk->out_bytes -= flight->bytes;
-	/* The library sometimes fails the requests of a lost connection before it says that the connection is lost. */
+	/* The library sometimes fails the outstanding requests before it reports the connection loss. */
 	if (flight->rc == RC_UNKNOWN && zk->session && !zk->must_close)
 		lose_connection(zk);
 	if (flight->rc == RC_NOTSENT)
-		zk_refuse(zk, flight, RC_NOTSENT);
+		refuse_request(zk, flight, RC_NOTSENT);
 	else
 		report_reply(zk, flight);
 }
@@ -434,17 +450,17 @@ on_connected(struct zk *zk, const struct state_post *post)
 	bool fresh = zk->session_id != post->session_id;
 	char server[80];
 
-	lose_connection(zk);    /* connected again, and no word of it before: it was away */
-	zk->keys_known = false; /* a change meanwhile is told after the first requests */
-	zk->keys_by = REQ_GET;
+	lose_connection(zk);    /* if the disconnect was never reported, report it now */
+	zk->keys_known = false; /* the watch event for a change during the outage would arrive too late */
+	zk->keys_request = REQ_GET;
 	session_authenticate(zk->session);
 	zk->connected = true;
 	zk->session_id = post->session_id;
 	zk->timeout_ms = post->timeout_ms;
 	if (fresh)
 		zk->begun_ms = zk_now_ms();
-	zk->unsaid = false;
-	request_keys(zk); /* first of all: no other answer is to be believed before the format is known */
+	zk->state_pending = false;
+	request_keys(zk); /* must be the first request: no other reply is usable until the tree format is known */
 	report_state(zk, ZK_CONNECTED, fresh, session_server(zk->session, server, sizeof server) ? server : NULL);
 }
 
@@ -492,7 +508,7 @@ resolution_free(struct resolution *resolution)
 	free(resolution);
 }
 
-/* On a thread of its own. */
+/* Resolves the host names. Runs on a separate thread, unless all of them are numeric addresses. */
 static void
 resolution_work(struct message *message)
 {
@@ -507,7 +523,7 @@ resolution_dispose(struct message *message)
 	resolution_free((struct resolution *)message);
 }
 
-/* Takes servers. */
+/* Opens a session with the given addresses, or schedules a retry. Takes ownership of servers. */
 static void
 open_session(struct zk *zk, char *servers)
 {
@@ -522,7 +538,7 @@ open_session(struct zk *zk, char *servers)
 		session_keys(zk->session, zk->root, &zk->keys);
 		zk->keys_known = false;
 		zk->phase = PHASE_OPEN;
-		zk->lost_ms = zk->looked_ms = zk_now_ms();
+		zk->lost_ms = zk->checked_ms = zk_now_ms();
 		return;
 	}
 	snprintf(detail, sizeof detail, "the client library refused to start: %s", strerror(errno));
@@ -547,14 +563,17 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 		wait_before_opening(zk, 0);
 		report_state(zk, ZK_UNRESOLVED, false, why);
 	} else if (zk->phase == PHASE_OPEN && !zk->connected && servers && !resolve_same(servers, zk->servers)) {
-		close_soon(zk, "the servers have moved"); /* asked again while disconnected */
+		close_soon(zk, "the servers have moved"); /* result of a lookup repeated while disconnected */
 	}
 	free(servers);
 }
 
-/* Literals are known at once; else a thread asks and POST_RESOLVED follows. */
+/*
+ * Starts resolving the host names; the result arrives as POST_RESOLVED. Only names that need DNS use a thread. Returns
+ * false if that thread cannot be created.
+ */
 static bool
-zk_resolve(struct zk *zk)
+start_resolving(struct zk *zk)
 {
 	struct resolution *resolution = xcalloc(1, sizeof *resolution);
 
@@ -575,17 +594,17 @@ zk_resolve(struct zk *zk)
 }
 
 static void
-zk_begin(struct zk *zk)
+start_connecting(struct zk *zk)
 {
 	zk->phase = PHASE_RESOLVING;
-	if (!zk->resolving && !zk_resolve(zk))
+	if (!zk->resolving && !start_resolving(zk))
 		wait_before_opening(zk, 0);
 }
 
 /* ---- messages ---- */
 
 static void
-process_messages(struct zk *zk)
+fetch_messages(struct zk *zk)
 {
 	struct message *message = mailbox_take(zk->box);
 
@@ -631,7 +650,7 @@ deliver(struct zk *zk, struct post *post)
 
 /* ---- closing ---- */
 
-/* Closes the library's handle and answers for all that was out. */
+/* Closes the library's handle and completes all outstanding requests. */
 static void
 close_session(struct zk *zk)
 {
@@ -641,9 +660,9 @@ close_session(struct zk *zk)
 	session_close(zk->session);
 	zk->session = NULL;
 	refuse_queued(zk);
-	process_messages(zk);
+	fetch_messages(zk);
 	while (zk->backlog)
-		deliver(zk, next_message(zk)); /* replies that did come; the rest is of a session that is gone */
+		deliver(zk, next_message(zk)); /* delivers replies; watch and state events are now stale */
 	while ((flight = zk->out)) {
 		DL_DELETE(zk->out, flight);
 		flight->rc = RC_UNKNOWN;
@@ -654,12 +673,12 @@ close_session(struct zk *zk)
 }
 
 /*
- * Whether the server threw it away although it had heard from us within the time-out, as the library gives up a
- * connection that is silent for two thirds of that. Servers that never restore a session do so each time; it does not
- * tell that they are busy.
+ * Returns true if the server dropped the session before it could have timed out. The library abandons a connection
+ * after two thirds of the timeout in silence, so the session should survive the remaining third. Servers that never
+ * restore sessions do this on every reconnect; it does not indicate overload and needs no backoff.
  */
 static bool
-not_restored(const struct zk *zk)
+expired_early(const struct zk *zk)
 {
 	return zk->session_id && !zk->connected && zk_now_ms() - zk->lost_ms < zk->timeout_ms / 3;
 }
@@ -670,7 +689,7 @@ end_session(struct zk *zk)
 	bool auth_failed = zk->auth_failed;
 	const char *why = zk->why;
 
-	if (not_restored(zk) ||
+	if (expired_early(zk) ||
 	    (zk->session_id && zk_now_ms() - zk->begun_ms >= (int64_t)STEADY_FACTOR * zk->timeout_ms))
 		zk->failures = 0;
 	wait_before_opening(zk, auth_failed || zk->trust == TREE_NEEDS_SASL ? AUTH_PAUSE_MS : 0);
@@ -681,24 +700,24 @@ end_session(struct zk *zk)
 	zk->session_id = 0;
 	if (auth_failed)
 		report_state(zk, ZK_AUTH_FAILED, false, why);
-	zk->must_close = zk->auth_failed = false; /* also when a callback asked for what is being done */
+	zk->must_close = zk->auth_failed = false; /* also discards a close requested by one of the callbacks above */
 	zk->why = NULL;
 }
 
-/* When the session must be looked at although nothing arrives. */
+/* Returns the time at which check_session() must run even if no message arrives, or INT64_MAX for never. */
 static int64_t
 next_deadline(const struct zk *zk)
 {
-	int64_t patience = 2LL * (zk->timeout_ms ? zk->timeout_ms : zk->session_timeout_ms);
+	int64_t max_wait_ms = 2LL * (zk->timeout_ms ? zk->timeout_ms : zk->session_timeout_ms);
 
 	if (zk->phase == PHASE_WAITING)
 		return zk->retry_ms;
 	if (zk->phase != PHASE_OPEN)
 		return INT64_MAX;
 	if (zk->connected)
-		return zk->out ? zk->out->sent_ms + patience : INT64_MAX;
-	return zk->looked_ms + (patience < RESOLVE_AGAIN_MS ? patience : RESOLVE_AGAIN_MS) +
-	    (zk->unsaid ? UNSAID_MS : 0);
+		return zk->out ? zk->out->sent_ms + max_wait_ms : INT64_MAX;
+	return zk->checked_ms + (max_wait_ms < RESOLVE_AGAIN_MS ? max_wait_ms : RESOLVE_AGAIN_MS) +
+	    (zk->state_pending ? STATE_DELAY_MS : 0);
 }
 
 static int64_t
@@ -717,26 +736,26 @@ check_session(struct zk *zk)
 	if (now < next_deadline(zk))
 		return;
 	if (zk->phase == PHASE_WAITING) {
-		zk_begin(zk);
+		start_connecting(zk);
 		return;
 	}
 	if (zk->connected) {
 		close_soon(zk, "a request was never answered");
 	} else if (session_believes_connected(zk->session)) {
-		if (zk->unsaid)
+		if (zk->state_pending)
 			close_soon(zk, "the client library did not say that it is connected");
-		zk->unsaid = true; /* or its message came just now: look again */
+		zk->state_pending = true; /* the state message may be in transit, so check once more */
 	} else if (zk->session_id && now - zk->lost_ms > give_up_ms(zk)) {
 		close_soon(zk, "no connection for too long");
 	} else {
-		zk->looked_ms = now;
-		zk->unsaid = false;
+		zk->checked_ms = now;
+		zk->state_pending = false;
 		if (!zk->resolving && !resolve_is_literal(zk->hosts))
-			zk_resolve(zk);
+			start_resolving(zk);
 	}
 }
 
-/* ---- public ---- */
+/* ---- public functions ---- */
 
 struct zk *
 zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *context)
@@ -760,7 +779,7 @@ zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *c
 		free(zk);
 		return NULL;
 	}
-	zk->phase = PHASE_WAITING; /* for the first dispatch */
+	zk->phase = PHASE_WAITING; /* the first zk_dispatch() starts connecting */
 	mailbox_wake(zk->box);
 	return zk;
 }
@@ -771,13 +790,13 @@ zk_free(struct zk *zk)
 	if (!zk)
 		return;
 	zk->freeing = true;
-	zk->phase = PHASE_WAITING; /* nothing new is begun */
+	zk->phase = PHASE_WAITING; /* makes close_soon() and zk_new_session() no-ops */
 	close_session(zk);
 	report_refused(zk);
-	/* What was sent from within these last callbacks has nobody left to ask. */
+	/* Drop the requests that the callbacks above have sent, without replying. */
 	for (struct flight *flight; (flight = zk->refused); session_free_flight(flight))
 		DL_DELETE(zk->refused, flight);
-	/* Only a resolution can have come since. */
+	/* With the session closed, the mailbox can contain only results of host name lookups. */
 	for (struct message *left = mailbox_free(zk->box), *next; left; left = next) {
 		next = left->next;
 		resolution_dispose(left);
@@ -803,7 +822,7 @@ static void
 recheck_root(struct zk *zk)
 {
 	zk->keys_known = false;
-	zk->keys_ask_ms = 0;
+	zk->keys_retry_ms = 0;
 	mailbox_wake(zk->box);
 }
 
@@ -813,7 +832,7 @@ zk_set_accept(struct zk *zk, enum zk_accept accept)
 	if (accept == zk->accept)
 		return;
 	zk->accept = accept;
-	/* These requests were made for a tree that passes the check. */
+	/* The queued requests assume a trusted tree, so they must not be sent to an unchecked one. */
 	if (accept == ZK_ACCEPT_ANY)
 		refuse_queued(zk);
 	if (zk->refusal != TREE_NEEDS_SASL)
@@ -821,7 +840,7 @@ zk_set_accept(struct zk *zk, enum zk_accept accept)
 	recheck_root(zk);
 }
 
-/* Whether text has that line. */
+/* Returns true if one of the lines of text equals the len bytes at line. */
 static bool
 has_line(const char *text, const char *line, size_t len)
 {
@@ -835,7 +854,7 @@ has_line(const char *text, const char *line, size_t len)
 	return false;
 }
 
-/* The lines of text that other has not, in more unless that is NULL; returns how many. */
+/* Counts the lines of text that do not occur in other, and copies them to more unless it is NULL. */
 static int
 lines_without(const char *text, const char *other, char *more)
 {
@@ -864,7 +883,7 @@ zk_set_auth(struct zk *zk, const char *auth)
 		zk_new_session(zk);
 	} else if (added && zk->session) {
 		session_present(zk->session, more);
-		recheck_root(zk); /* perhaps the root may be read now */
+		recheck_root(zk); /* the new access keys may grant access to the root */
 	}
 	free(zk->auth);
 	zk->auth = xstrdup(auth);
@@ -893,18 +912,20 @@ zk_timeout(const struct zk *zk)
 		return 0;
 	if (zk->refused && zk->refuse_ms < at)
 		at = zk->refuse_ms;
-	if (zk->connected && !zk->keys_asked && !keys_current(zk) && zk->keys_ask_ms < at)
-		at = zk->keys_ask_ms;
+	if (zk->connected && !zk->keys_in_flight && !keys_current(zk) && zk->keys_retry_ms < at)
+		at = zk->keys_retry_ms;
 	if (at == INT64_MAX)
 		return -1;
 	int64_t left = at - zk_now_ms();
-	return left < 0 ? 0 : left > 3600000 ? 3600000 : (int)left;
+	if (left < 0)
+		return 0;
+	return left > TIMEOUT_MAX_MS ? TIMEOUT_MAX_MS : (int)left;
 }
 
 void
 zk_dispatch(struct zk *zk)
 {
-	process_messages(zk);
+	fetch_messages(zk);
 	report_refused(zk);
 	for (int count = 0; zk->backlog && count < ZK_DISPATCH_MAX && !zk->must_close; count++)
 		deliver(zk, next_message(zk));

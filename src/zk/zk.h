@@ -1,21 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zk.h: ZooKeeper sessions on one thread. No static state; several handles are possible. Only
- * zk/session.c includes zookeeper.h, only zk/mailbox.c uses pthread.
+ * zk.h: a single-threaded, asynchronous ZooKeeper client. A process may have several handles. Only zk/session.c
+ * includes zookeeper.h, and only zk/mailbox.c uses pthreads.
  *
- * The owner polls zk_fd() for reading and calls zk_dispatch() when it is readable or when
- * zk_timeout() has passed. All callbacks run inside zk_dispatch(), on the caller's thread; they may
- * call zk_send() but neither zk_dispatch() nor zk_free().
+ * The owner polls zk_fd() for reading, and calls zk_dispatch() when it is readable or zk_timeout() has elapsed. All
+ * callbacks run inside zk_dispatch() on the caller's thread. They may call zk_send(), but not zk_dispatch() or
+ * zk_free().
  *
- * Life of a handle: it resolves the host names itself (again for each new session; IPv4 and IPv6
- * literals, an odd count), connects, and keeps trying for ever with jitter. When the session expires it
- * closes the library's handle, completes what is outstanding as RC_UNKNOWN, says ZK_EXPIRED and
- * opens a new session by itself.
+ * A handle resolves the host names before each new session, connects, and retries forever with jitter. When the session
+ * expires, the handle completes outstanding requests with RC_UNKNOWN, reports ZK_EXPIRED and opens a new session.
  *
- * A session that is cut off stays ZK_DISCONNECTED for as long as no server says that it is over: the library never
- * decides that by itself. It is given up and ended in the same way when it has been away for ten session timeouts (at
- * least 30 s), when the servers' names have come to mean others meanwhile, or when the library has not answered a
- * request for two session timeouts although it is connected.
+ * The client library never expires a session by itself: a disconnected session stays ZK_DISCONNECTED until a server
+ * reports the expiry. The handle therefore also treats a session as expired if it has been disconnected for ten session
+ * timeouts (at least 30 s), if the host names resolve to other addresses while it is disconnected, or if a request gets
+ * no reply for two session timeouts while it is connected.
  */
 #pragma once
 
@@ -34,88 +32,96 @@
 
 struct zk;
 
-/* The trees that a handle with access keys works on. For any other, requests wait; see zk_refusal(). */
+/* Which trees a handle with access keys accepts. Requests for any other tree are held back; see zk_refusal(). */
 enum zk_accept {
 	ZK_ACCEPT_CLOSED,
-	ZK_ACCEPT_OPEN, /* closed and open ones */
+	ZK_ACCEPT_OPEN, /* accept both closed and open trees */
 	ZK_ACCEPT_ANY
 };
 
 struct zk_conf {
-	const char *hosts; /* "host[:port],..." without chroot; copied like all strings here */
+	const char *hosts; /* "host[:port],..." without a chroot suffix; zk_new() copies all strings */
 	int session_timeout_ms;
 	/*
-	 * keys, "digest:NAME:SECRET", one a line; NULL or "" = none. With them every create is readable and writable by
-	 * who has one of them, without by everybody
+	 * Access keys, one "digest:NAME:SECRET" per line; NULL or "" = none. With access keys, new znodes are
+	 * accessible only to key holders; without, to every client.
 	 */
 	const char *auth;
-	uint64_t seed; /* jitter */
+	uint64_t seed; /* seeds the jitter of reconnection delays */
 	/*
-	 * path of the znode whose record names the keys that may open what is created, also by others; NULL = none.
-	 * What creates waits until it was read in this session, and again after each change. Its watches are not told.
-	 * If the handle has access keys, all other requests also wait until the tree is accepted.
+	 * Path of the root znode, whose record lists the access keys for the ACLs of new znodes; NULL = none. Requests
+	 * that create znodes wait until the root has been read in this session, and again after each change to it.
+	 * Watch events for the root are not delivered. If the handle has access keys, all other requests also wait
+	 * until the tree is accepted.
 	 */
 	const char *root;
 	enum zk_accept accept;
 };
 
 enum zk_state {
-	ZK_CONNECTED, /* session id and timeout are valid; fresh = a new session */
+	ZK_CONNECTED, /* the session id and timeout are valid; fresh is true for a new session */
 	ZK_DISCONNECTED,
 	ZK_EXPIRED,
-	ZK_AUTH_FAILED, /* the credential cannot work; a new session is tried all the same, slowly */
-	ZK_UNRESOLVED,  /* no host name could be resolved; tried again */
+	ZK_AUTH_FAILED, /* the server rejected the credential; a new session is attempted after a long delay */
+	ZK_UNRESOLVED,  /* no host name could be resolved; the handle will retry */
 };
 
 struct zk_callbacks {
-	/* Exactly one per zk_send(). raw and all in it live until the callback returns. */
+	/* Called exactly once per zk_send(). raw and its contents are valid until the callback returns. */
 	void (*reply)(void *context, uint64_t cookie, const struct raw_reply *raw);
 	void (*watch)(void *context, enum watch_kind kind, const char *path);
-	/* detail: text for the log, may be NULL. */
+	/* Reports a session state change. detail is a text for the log, or NULL. */
 	void (*state)(void *context, enum zk_state state, int64_t session_id, int32_t timeout_ms, bool fresh,
 	    const char *detail);
 };
 
-/* Starts at once; never blocks. NULL when memory or descriptors run out. */
+/*
+ * Creates a handle, which starts connecting at the first zk_dispatch(). Never blocks. Returns NULL if out of memory or
+ * descriptors.
+ */
 struct zk *zk_new(const struct zk_conf *conf, const struct zk_callbacks *callbacks, void *context);
 /*
- * Closes the session (ephemerals go at once when connected) and completes what is outstanding as RC_UNKNOWN through the
- * reply callback; what is sent from within these callbacks is dropped. May block for about 3 s when the server does not
- * answer.
+ * Closes the session, which deletes its ephemeral znodes immediately if it is connected. Outstanding requests complete
+ * with RC_UNKNOWN through the reply callback; requests sent from those callbacks are dropped. May block for about 3 s
+ * if the server does not respond.
  */
 void zk_free(struct zk *zk);
 /*
- * From now on it presents these keys, as in the configuration: more of them in the session that it has, and when one is
- * gone in a new one. Returns false if it presents exactly these keys already.
+ * Replaces the access keys (see zk_conf.auth). New keys are added to the current session; removing a key starts a new
+ * session. Returns false if the set of keys is unchanged.
  */
 bool zk_set_auth(struct zk *zk, const char *auth);
-/* Closes the present session and opens a fresh one: ZK_EXPIRED, later ZK_CONNECTED. Safe inside callbacks. */
+/*
+ * Closes the current session and opens a new one, reporting ZK_EXPIRED and later ZK_CONNECTED. Safe inside callbacks.
+ */
 void zk_new_session(struct zk *zk);
-/* Readable when zk_dispatch() has work. Belongs to zk. */
+/* Returns a descriptor that is readable when zk_dispatch() has work. The caller must not close it. */
 int zk_fd(const struct zk *zk);
-/* Makes it readable without a reason. Safe in a signal handler. */
+/* Makes zk_fd() readable. Async-signal-safe. */
 void zk_wake(struct zk *zk);
-/* Milliseconds until zk_dispatch() must be called even if the descriptor stays quiet; -1 = no need. */
+/*
+ * Returns the milliseconds until zk_dispatch() must be called even if zk_fd() is not readable, or -1 for no deadline.
+ */
 int zk_timeout(const struct zk *zk);
-/* Delivers what has arrived, at most ZK_DISPATCH_MAX messages, and does what is due. */
+/* Delivers at most ZK_DISPATCH_MAX pending messages to the callbacks, handles timeouts and sends queued requests. */
 void zk_dispatch(struct zk *zk);
 
-#define ZK_DISPATCH_MAX 512 /* then back to the loop: timers must run */
+#define ZK_DISPATCH_MAX 512 /* bounds one call, so that the caller's timers are not starved */
 
 /*
- * Queues a request in order; sends it when fewer than REQUESTS_IN_FLIGHT_MAX are out. Copies all it needs. Without a
- * connected session, or when the server was too busy to look at it, the reply is RC_NOTSENT; it comes from a later
- * zk_dispatch(), never from within zk_send(). Too large or malformed: RC_INVALID the same way.
+ * Queues a copy of a request. Requests are sent in order, with at most REQUESTS_IN_FLIGHT_MAX outstanding. The reply is
+ * RC_NOTSENT if there is no connection or the server throttled the request, and RC_INVALID if the request is too large
+ * or malformed. Replies always come from a later zk_dispatch(), never from zk_send() itself.
  */
 void zk_send(struct zk *zk, uint64_t cookie, const struct raw_request *raw);
 bool zk_connected(const struct zk *zk);
-/* The local address of the connection, "10.0.0.7" or "fd00::7"; false when not connected. */
+/* Writes the local address of the connection, such as "10.0.0.7" or "fd00::7". Returns false if not connected. */
 bool zk_local_address(const struct zk *zk, char *buffer, size_t size);
 
-/* "10.0.0.1:2181" of the server that it is connected to; false when not connected. */
+/* Writes the address of the connected server, such as "10.0.0.1:2181". Returns false if not connected. */
 bool zk_server(const struct zk *zk, char *buffer, size_t size);
 
-/* The keys that creates name now; none before root was read. */
+/* Returns the access keys used for the ACLs of new znodes. The list is empty until the root has been read. */
 const struct keys *zk_keys(const struct zk *zk);
 
 /* Whether zk_keys() and zk_trust() describe the present root. */
@@ -140,5 +146,5 @@ bool zk_may_check_znodes(const struct zk *zk);
  */
 int zk_other_format(const struct zk *zk);
 
-/* Why there is no connection, as a static phrase; NULL when there is one, or when nothing can be told. */
+/* Returns a static text explaining why there is no connection, or NULL if connected or if the cause is unknown. */
 const char *zk_trouble(const struct zk *zk);
