@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * alarm.c: one-shot CLOCK_BOOTTIME timers, implemented with timerfd.
+ */
 #include "config.h"
 
 #include "io/alarm.h"
@@ -25,7 +28,7 @@ on_readable(evutil_socket_t fd, short what, void *context)
 	uint64_t times;
 
 	(void)what;
-	/* Nothing to read: it was set anew between the wake-up and this call. */
+	/* The read fails if the alarm was set again between the wake-up and this callback. */
 	if (read(fd, &times, sizeof times) != sizeof times)
 		return;
 	alarm->at_ms = INT64_MAX;
@@ -74,7 +77,7 @@ alarm_set(struct alarm *alarm, int64_t at_ms)
 		return;
 	alarm->at_ms = at_ms;
 	if (at_ms != INT64_MAX) {
-		/* All zero would stop the timer. */
+		/* An it_value of zero would disarm the timer. */
 		if (at_ms < 1)
 			at_ms = 1;
 		when.it_value.tv_sec = (time_t)(at_ms / 1000);

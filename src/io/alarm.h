@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * alarm.h: a call at a time of CLOCK_BOOTTIME, which goes on while the machine is suspended
- * (libevent's own timers do not).
+ * alarm.h: one-shot timers on CLOCK_BOOTTIME. Unlike libevent's timers, they keep counting while the machine is
+ * suspended.
  */
 #pragma once
 
@@ -10,8 +10,11 @@
 struct alarm;
 struct event_base;
 
-/* NULL when the system refuses. on_time is called in the loop once for each alarm_set(). */
+/* Creates an unset alarm, which calls on_time from the event loop when it expires. Returns NULL on a system error. */
 struct alarm *alarm_new(struct event_base *base, void (*on_time)(void *context), void *context);
 void alarm_free(struct alarm *alarm);
-/* Replaces what was set. INT64_MAX = not at all; a time that has passed = as soon as the loop runs. */
+/*
+ * Sets the alarm to at_ms of clock_boot_ms(), replacing any earlier setting. INT64_MAX cancels it. A time in the past
+ * fires on the next loop iteration.
+ */
 void alarm_set(struct alarm *alarm, int64_t at_ms);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * capture.c: writes a task's stdout and stderr to size-limited files.
+ */
 #include "config.h"
 
 #include "io/capture.h"
@@ -16,16 +19,17 @@
 #include "io/pipes.h"
 #include "io/timestamp_writer.h"
 
-#define REST_MAX (4 * 1024 * 1024) /* after the end: a pipe holds 1 MiB at most, so more is somebody else's doing */
+/* limit of the final drain: a pipe holds at most 1 MiB, so more comes from an orphaned process */
+#define FINAL_DRAIN_MAX (4 * 1024 * 1024)
 #define PIECE_MAX (64 * 1024)
 
 const char *const capture_words[CAPTURE_STREAMS] = { "stdout", "stderr" };
 
-/* The last bytes of something long. */
-struct rest {
+/* A buffer that keeps only the last max bytes appended to it. */
+struct tail_buffer {
 	struct evbuffer *kept;
 	size_t max;
-	uint64_t total; /* bytes ever put in */
+	uint64_t total; /* bytes appended so far, including those discarded */
 };
 
 struct stream {
@@ -33,38 +37,38 @@ struct stream {
 	enum capture_stream kind;
 	int file; /* -1 = not open */
 	uint64_t bytes, in_file, dropped;
-	bool failed;     /* the file is given up; what it has stays */
-	struct rest end; /* what came behind the head */
-	struct timestamp_writer marker;
+	bool failed;            /* a write failed; the file keeps its contents but gets no more */
+	struct tail_buffer end; /* output beyond head_bytes */
+	struct timestamp_writer timestamps;
 };
 
 struct capture {
 	struct capture_conf conf;
-	struct owner owner; /* conf.owner */
+	struct owner owner; /* the copy that conf.owner points to */
 	struct pipes *pipes;
 	struct stream streams[CAPTURE_STREAMS];
-	uint64_t bytes; /* of both: the number of the next one */
-	struct rest tail;
+	uint64_t bytes; /* total of both streams, and thus the sequence number of the next byte */
+	struct tail_buffer tail;
 	int error;
 };
 
 static void
-append_tail(struct rest *rest, const char *data, size_t len)
+append_tail(struct tail_buffer *buffer, const char *data, size_t len)
 {
-	rest->total += len;
-	if (len > rest->max) {
-		data += len - rest->max;
-		len = rest->max;
+	buffer->total += len;
+	if (len > buffer->max) {
+		data += len - buffer->max;
+		len = buffer->max;
 	}
-	size_t there = evbuffer_get_length(rest->kept);
-	if (there + len > rest->max)
-		evbuffer_drain(rest->kept, there + len - rest->max);
-	if (evbuffer_add(rest->kept, data, len) != 0)
+	size_t buffered = evbuffer_get_length(buffer->kept);
+	if (buffered + len > buffer->max)
+		evbuffer_drain(buffer->kept, buffered + len - buffer->max);
+	if (evbuffer_add(buffer->kept, data, len) != 0)
 		out_of_memory();
 }
 
 static void
-give_up(struct stream *stream, int error)
+fail_stream(struct stream *stream, int error)
 {
 	stream->failed = true;
 	if (!stream->capture->error)
@@ -83,13 +87,13 @@ capture_create_file(const struct capture *capture, const char *word, const char 
 		return -1;
 	snprintf(name, sizeof name, "%s.%s%s", conf->prefix, word, suffix);
 	int file = openat(folder, name, flags, 0600);
-	/* A run that was given back without being counted left it, and perhaps times that would not be ours. */
+	/* The file is left from a run that did not count as an attempt. Replace it, and remove its timestamps too. */
 	if (file < 0 && errno == EEXIST && unlinkat(folder, name, 0) == 0) {
 		snprintf(times, sizeof times, "%s" TIMESTAMPS_SUFFIX, name);
 		unlinkat(folder, times, 0);
 		file = openat(folder, name, flags, 0600);
 	}
-	/* Who cannot be given it does not read it. */
+	/* Ignore a failure here: its only effect is that the owner cannot read the file directly. */
 	if (file >= 0)
 		directory_set_owner(file, conf->owner);
 	int error = errno;
@@ -111,10 +115,10 @@ open_file(struct stream *stream)
 {
 	const struct capture_conf *conf = &stream->capture->conf;
 
-	errno = ENOENT; /* when no files are kept */
+	errno = ENOENT; /* the error if logs_fd is -1 */
 	stream->file = capture_create_file(stream->capture, capture_words[stream->kind], "");
 	if (stream->file < 0) {
-		give_up(stream, errno);
+		fail_stream(stream, errno);
 		return false;
 	}
 	if (conf->opened)
@@ -122,7 +126,7 @@ open_file(struct stream *stream)
 	return true;
 }
 
-/* Writes to the file as long as that works; returns how much of it is there now. */
+/* Appends data to the stream's file, stopping at the first error. Returns the number of bytes written. */
 static size_t
 write_to_file(struct stream *stream, const char *data, size_t len)
 {
@@ -135,7 +139,7 @@ write_to_file(struct stream *stream, const char *data, size_t len)
 		if (wrote < 0 && errno == EINTR)
 			continue;
 		if (wrote <= 0) {
-			give_up(stream, wrote < 0 ? errno : EIO);
+			fail_stream(stream, wrote < 0 ? errno : EIO);
 			break;
 		}
 		done += (size_t)wrote;
@@ -153,20 +157,20 @@ on_data(void *context, int number, const char *data, size_t len)
 
 	stream->bytes += len;
 	append_tail(&capture->tail, data, len);
-	/* The file comes before its marks: when it replaces an old one, that one's marks are removed, too. */
+	/* Open the file before writing timestamps, because replacing an old file also removes its timestamp file. */
 	if (head > 0 && !stream->failed && (stream->file >= 0 || open_file(stream)))
-		timestamp_writer_head(&stream->marker, stream->in_file, capture->bytes);
+		timestamp_writer_head(&stream->timestamps, stream->in_file, capture->bytes);
 	size_t done = write_to_file(stream, data, head);
 	stream->in_file += done;
-	/* After a failure nothing more is kept: a file with a hole that is not marked would lie. */
+	/* Drop everything after a write error, because a file with an unmarked gap would be misleading. */
 	if (stream->failed) {
 		stream->dropped += len - done;
 	} else if (len > head) {
-		timestamp_writer_end(&stream->marker, stream->end.total, capture->bytes + head);
+		timestamp_writer_end(&stream->timestamps, stream->end.total, capture->bytes + head);
 		append_tail(&stream->end, data + head, len - head);
 	}
 	capture->bytes += len;
-	stream->marker.number = capture->bytes;
+	stream->timestamps.number = capture->bytes;
 }
 
 struct capture *
@@ -179,7 +183,7 @@ capture_new(struct event_base *base, const struct capture_conf *conf)
 		capture->owner = *conf->owner;
 		capture->conf.owner = &capture->owner;
 	}
-	capture->tail = (struct rest){ .kept = xcheck(evbuffer_new()), .max = conf->tail_bytes };
+	capture->tail = (struct tail_buffer){ .kept = xcheck(evbuffer_new()), .max = conf->tail_bytes };
 	capture->conf.folder = xstrdup(conf->folder);
 	capture->conf.prefix = xstrdup(conf->prefix);
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {
@@ -189,7 +193,8 @@ capture_new(struct event_base *base, const struct capture_conf *conf)
 			.kind = (enum capture_stream)i,
 			.file = -1,
 			.end = { .kept = xcheck(evbuffer_new()), .max = conf->end_bytes },
-			.marker = timestamp_writer_new(conf->head_bytes, conf->end_bytes, make_timestamps, stream) };
+			.timestamps =
+			    timestamp_writer_new(conf->head_bytes, conf->end_bytes, make_timestamps, stream) };
 	}
 	capture->pipes = pipes_new(base, on_data, capture);
 	if (capture->pipes)
@@ -211,7 +216,7 @@ capture_free(struct capture *capture)
 
 		if (stream->file >= 0)
 			close(stream->file);
-		timestamp_writer_free(&stream->marker);
+		timestamp_writer_free(&stream->timestamps);
 		if (stream->end.kept)
 			evbuffer_free(stream->end.kept);
 	}
@@ -228,7 +233,7 @@ capture_fd(const struct capture *capture, enum capture_stream stream)
 	return pipes_end(capture->pipes, (int)stream);
 }
 
-/* Puts the kept end behind the head, with a mark where something is missing. */
+/* Appends the buffered end of the stream to its file, after a notice of any dropped bytes, and closes the file. */
 static void
 finish_stream(struct stream *stream)
 {
@@ -242,17 +247,17 @@ finish_stream(struct stream *stream)
 		    ? 0
 		    : snprintf(line, sizeof line, "\n[zkq: %llu bytes dropped]\n", (unsigned long long)lost);
 
-		timestamp_writer_put_end(&stream->marker, stream->in_file, stream->in_file + (uint64_t)len, lost);
+		timestamp_writer_put_end(&stream->timestamps, stream->in_file, stream->in_file + (uint64_t)len, lost);
 		write_to_file(stream, line, (size_t)len);
 		stream->dropped += lost;
 		while ((len = evbuffer_remove(kept, piece, sizeof piece)) > 0)
 			stream->dropped += (size_t)len - write_to_file(stream, piece, (size_t)len);
 	}
-	/* Some file systems say only here that the disk is full. */
+	/* Some file systems report a full disk only on close(). */
 	if (stream->file >= 0 && close(stream->file) != 0 && errno != EINTR)
-		give_up(stream, errno);
+		fail_stream(stream, errno);
 	stream->file = -1;
-	timestamp_writer_free(&stream->marker);
+	timestamp_writer_free(&stream->timestamps);
 }
 
 void
@@ -261,7 +266,7 @@ capture_finish(struct capture *capture, struct capture_result *result)
 	memset(result, 0, sizeof *result);
 	pipes_close_ends(capture->pipes);
 	result->complete = true;
-	pipes_drain(capture->pipes, REST_MAX);
+	pipes_drain(capture->pipes, FINAL_DRAIN_MAX);
 	pipes_free(capture->pipes);
 	capture->pipes = NULL;
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cgroup.c: per-task control groups (cgroup v2).
+ */
 #include "config.h"
 
 #include "io/cgroup.h"
@@ -13,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -20,40 +24,43 @@
 #include "core/util/alloc.h"
 #include "io/directory.h"
 
-/* No group may have processes beside groups whose use is limited: ours move into this one below it. */
+/* cgroup v2 forbids processes in a group whose children have controllers, so ours move to this leaf group. */
 #define LEAF "/zkq-runner"
 
 #define DEFAULT_WEIGHT 100   /* cpu.weight of a new group */
-#define DEPTH_MAX 16         /* of the groups that a task has made and that are removed with its own */
-#define SPARES_MAX 256       /* more short tasks rarely end at once */
-#define PROCESSES_MAX "4096" /* of a task, threads counted: others can still start some when it makes more and more */
+#define WEIGHT_MAX 10000     /* the kernel's limit for cpu.weight */
+#define DEPTH_MAX 16         /* nesting depth up to which groups created by a task are removed */
+#define SPARES_MAX 256       /* sub-groups kept for reuse; more short tasks rarely end at once */
+#define PROCESSES_MAX "4096" /* pids.max of a task (includes threads), so that a fork bomb cannot starve other tasks */
 
 struct cgroup {
-	int fd; /* of the group's directory */
+	int fd; /* the group's directory */
 	char path[PATH_MAX];
 	uint64_t last_number;
 	uint64_t spares[SPARES_MAX]; /* numbers of sub-groups that can be reused */
 	int spare_count;
-	bool limits_processes;          /* the groups below it have the pids controller */
-	bool forbidden[UINT16_MAX + 1]; /* by port; the kernel attaches only 64 programs to a group */
+	bool limits_processes; /* the groups below it have the pids controller */
+	/* ports already blocked; the kernel attaches at most 64 BPF programs to a group */
+	bool forbidden[UINT16_MAX + 1];
 };
 
-static char whose[32] = "/proc/self/cgroup";
-static char last_known[PATH_MAX]; /* the group of that process, which is still needed after its death */
+static char proc_file[32] = "/proc/self/cgroup";
+/* cached path of our own group; still needed after the process of cgroup_of() has died */
+static char cached_group[PATH_MAX];
 
 void
 cgroup_of(pid_t pid)
 {
 	if (pid)
-		snprintf(whose, sizeof whose, "/proc/%d/cgroup", (int)pid);
+		snprintf(proc_file, sizeof proc_file, "/proc/%d/cgroup", (int)pid);
 }
 
-/* Our own group's directory; false when there is no version 2 hierarchy. */
+/* Writes the directory of our own group to path. Returns false if there is no cgroup v2 hierarchy. */
 static bool
 own_group(char *path, size_t size)
 {
 	char line[PATH_MAX + 256], mount[PATH_MAX] = "";
-	char *group = last_known;
+	char *group = cached_group;
 	FILE *file = fopen("/proc/self/mountinfo", "re");
 
 	if (!file)
@@ -64,7 +71,7 @@ own_group(char *path, size_t size)
 			sscanf(line, "%*s %*s %*s %*s %4095s", mount);
 	}
 	fclose(file);
-	file = *group ? NULL : fopen(whose, "re");
+	file = *group ? NULL : fopen(proc_file, "re");
 	while (file && !*group && fgets(line, sizeof line, file))
 		sscanf(line, "0::%4095[^\n]", group);
 	if (file)
@@ -79,8 +86,8 @@ own_group(char *path, size_t size)
 }
 
 /*
- * The smallest limit in that file of our group and those above it: the first number, or, of a time in a period, the
- * whole processors that it comes to. 0 = there is none.
+ * Returns the smallest limit in the control file name of our group and its ancestors, or 0 if there is none. A "quota
+ * period" pair, as in cpu.max, is converted to whole CPUs.
  */
 static uint64_t
 smallest_limit(const char *name)
@@ -129,9 +136,9 @@ group_path(const char *name, char *path, size_t size)
 	return len > 0 && (size_t)len < size;
 }
 
-/* Writes a setting of the group at path; 0, or -1 with errno. */
+/* Writes value to a control file of the group at path. Returns 0, or -1 with errno. */
 static int
-cgroup_set(const char *path, const char *name, const char *value)
+write_control(const char *path, const char *name, const char *value)
 {
 	char file[PATH_MAX + 64];
 
@@ -147,22 +154,23 @@ cgroup_set(const char *path, const char *name, const char *value)
 }
 
 /*
- * Lets the groups below path be limited; false with errno. Without memory nothing is: a group that has processes may
- * let others share processors, and from then on none of these can have a process.
+ * Enables the memory, cpu and pids controllers for the children of the group at path. Returns false with errno if
+ * memory cannot be enabled, and then enables none: the kernel accepts cpu even in a group that has processes, but its
+ * children could then no longer hold any.
  */
 static bool
-enable_controller(const char *path)
+enable_controllers(const char *path)
 {
-	if (cgroup_set(path, "cgroup.subtree_control", "+memory") != 0)
+	if (write_control(path, "cgroup.subtree_control", "+memory") != 0)
 		return false;
-	cgroup_set(path, "cgroup.subtree_control", "+cpu");
-	cgroup_set(path, "cgroup.subtree_control", "+pids");
+	write_control(path, "cgroup.subtree_control", "+cpu");
+	write_control(path, "cgroup.subtree_control", "+pids");
 	return true;
 }
 
 /*
- * Where the group is ours alone, as a service's with Delegate=yes, its tasks can be limited. Elsewhere all stays as it
- * was.
+ * Enables resource limits for tasks if we are alone in our group, as in a systemd service with Delegate=yes. Otherwise
+ * leaves the hierarchy unchanged.
  */
 static void
 enable_limits(const char *group)
@@ -171,19 +179,19 @@ enable_limits(const char *group)
 
 	if (!own_group(own, sizeof own))
 		return;
-	if (!enable_controller(own)) {
+	if (!enable_controllers(own)) {
 		if (errno != EBUSY)
 			return;
 		snprintf(leaf, sizeof leaf, "%s" LEAF, own);
-		if ((mkdir(leaf, 0755) != 0 && errno != EEXIST) || cgroup_set(leaf, "cgroup.procs", "0") != 0)
+		if ((mkdir(leaf, 0755) != 0 && errno != EEXIST) || write_control(leaf, "cgroup.procs", "0") != 0)
 			return;
-		if (!enable_controller(own)) {
-			cgroup_set(own, "cgroup.procs", "0");
+		if (!enable_controllers(own)) {
+			write_control(own, "cgroup.procs", "0");
 			rmdir(leaf);
 			return;
 		}
 	}
-	enable_controller(group);
+	enable_controllers(group);
 }
 
 struct cgroup *
@@ -216,7 +224,10 @@ cgroup_new(const char *name)
 	return cgroup;
 }
 
-/* Whether a small file of the group child below the directory fd contains text. False with errno 0 if it does not. */
+/*
+ * Returns true if the small file child/name below directory fd contains text. Otherwise errno is 0 if the file was
+ * read, or the cause of the failure.
+ */
 static bool
 file_contains(int fd, const char *child, const char *name, const char *text)
 {
@@ -245,7 +256,7 @@ cgroup_contains(const struct cgroup *cgroup, pid_t pid)
 	return file_contains(AT_FDCWD, directory, "cgroup", part);
 }
 
-/* Runs a program at each bind(2) of that kind below the group: return port != the forbidden one. */
+/* Attaches a BPF program that makes bind(2) to port fail in the group and below. kind selects IPv4 or IPv6. */
 static bool
 forbid_bind(int group, enum bpf_attach_type kind, int port)
 {
@@ -261,7 +272,7 @@ forbid_bind(int group, enum bpf_attach_type kind, int port)
 	};
 	union bpf_attr load, attach;
 
-	/* The kernel wants zeros behind what a command uses. */
+	/* The kernel requires the unused part of the union to be zero. */
 	memset(&load, 0, sizeof load);
 	load.prog_type = BPF_PROG_TYPE_CGROUP_SOCK_ADDR;
 	load.expected_attach_type = kind;
@@ -314,17 +325,17 @@ cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, in
 	int64_t weight = cpus / 10;
 
 	snprintf(path, sizeof path, "%s/%s", cgroup->path, child);
-	snprintf(value, sizeof value, "%lld", (long long)(weight < 1 ? 1 : weight > 10000 ? 10000 : weight));
+	snprintf(value, sizeof value, "%lld", (long long)MAX(1, MIN(weight, WEIGHT_MAX)));
 	if (weight != DEFAULT_WEIGHT)
-		cgroup_set(path, "cpu.weight", value);
+		write_control(path, "cpu.weight", value);
 	if (cgroup->limits_processes)
-		cgroup_set(path, "pids.max", PROCESSES_MAX);
+		write_control(path, "pids.max", PROCESSES_MAX);
 	if (!memory_bytes)
 		return true;
 	snprintf(value, sizeof value, "%llu", (unsigned long long)memory_bytes);
-	cgroup_set(path, "memory.oom.group", "1");
-	cgroup_set(path, "memory.swap.max", "0"); /* absent where there is no swap */
-	return cgroup_set(path, "memory.max", value) == 0;
+	write_control(path, "memory.oom.group", "1");
+	write_control(path, "memory.swap.max", "0"); /* the file is absent on systems without swap */
+	return write_control(path, "memory.max", value) == 0;
 }
 
 bool
@@ -343,7 +354,7 @@ cgroup_out_of_memory(const struct cgroup *cgroup, const char *child)
 	return count > 0;
 }
 
-/* Failures are ignored, because the callers check the state of the group afterwards. */
+/* Writes 1 or 0 to a control file. Errors are ignored, because the callers check the group's state afterwards. */
 static void
 set_switch(int fd, const char *child, const char *name, bool on)
 {
@@ -423,7 +434,7 @@ remove_tree(int parent, const char *name, int depth)
 	unlinkat(parent, name, AT_REMOVEDIR);
 }
 
-/* Whether the group provably has no process, also in the groups below it. */
+/* Returns true if the group and its descendants are known to have no process, or if the group no longer exists. */
 static bool
 is_empty(int fd, const char *child)
 {

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cgroup.h: control groups (version 2) below our own, one per task, where the system lets us make them. Nothing that
- * a task starts gets out of its group, whatever it does with sessions and environments.
+ * cgroup.h: per-task control groups (cgroup v2) below our own group, where the system delegates them to us. A task's
+ * processes cannot leave their group by changing their session or environment.
+ *
+ * A struct cgroup is one group that holds a sub-group for each task. The argument child is the name of a sub-group.
  */
 #pragma once
 
@@ -11,14 +13,12 @@
 
 struct cgroup;
 
-/* From now on "our own group" means the group of that process. */
+/* Makes this module use the cgroup of process pid as "our own group". 0 has no effect. */
 void cgroup_of(pid_t pid);
-/* Whole processors, at least 1, and bytes of memory that our own group may use; 0 = no limit is set. */
+/* Return the limits of our own group: whole CPUs (at least 1) and bytes of memory. 0 = unlimited. */
 uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
-/*
- * Makes a group named name below our own. NULL when that cannot be done (no version 2, not delegated, no cgroup.kill).
- */
+/* Creates the group name below our own. Returns NULL if cgroup v2, delegation or cgroup.kill is not available. */
 struct cgroup *cgroup_new(const char *name);
 /* Opens the group that another process of our own group has made. NULL if there is none. */
 struct cgroup *cgroup_open(const char *name);
@@ -28,7 +28,7 @@ bool cgroup_has_controller(const struct cgroup *cgroup, const char *controller);
 bool cgroup_contains(const struct cgroup *cgroup, pid_t pid);
 /* Removes the group and its sub-groups if they are empty. */
 void cgroup_free(struct cgroup *cgroup);
-/* Lets no process in its sub-groups listen at that port, which others in the system may. False with errno. */
+/* Prevents processes in the sub-groups from binding to a port. Returns false and sets errno on failure. */
 bool cgroup_forbid_port(struct cgroup *cgroup, int port);
 /*
  * Returns the number, above 0, whose decimal form names the next sub-group. With may_reuse, this is one that was passed
@@ -37,19 +37,19 @@ bool cgroup_forbid_port(struct cgroup *cgroup, int port);
 uint64_t cgroup_next_number(struct cgroup *cgroup, bool may_reuse);
 /* Whether the sub-group has neither processes nor groups below it. */
 bool cgroup_is_unused(const struct cgroup *cgroup, const char *child);
-/* Keeps an unused sub-group for reuse, or else removes it. Nothing may act on it any more. */
+/* Keeps an unused sub-group for reuse, or removes it. The caller must not use the sub-group afterwards. */
 void cgroup_release(struct cgroup *cgroup, uint64_t number, bool reuse);
-/* Makes the sub-group child; returns a descriptor for spawn.cgroup_fd, to be closed by the caller, or -1. */
+/* Creates a sub-group if necessary. Returns a descriptor for spawn.cgroup_fd, which the caller closes, or -1. */
 int cgroup_make(struct cgroup *cgroup, const char *child);
 /*
- * Limits a sub-group: the memory of all its processes together (0 = no limit; when they need more all are killed), its
- * share of the processors while others want them, too (cpus: thousandths of one), and how many processes it can have.
- * False when the memory cannot be limited.
+ * Sets the limits of a sub-group: total memory (0 = unlimited; exceeding it kills all its processes), CPU weight under
+ * contention (cpus is in thousandths of a CPU), and the number of processes. Returns false if the memory limit cannot
+ * be set.
  */
 bool cgroup_limit(struct cgroup *cgroup, const char *child, uint64_t memory_bytes, int64_t cpus);
-/* Whether any of it has been killed for want of memory. */
+/* Returns true if the OOM killer has killed a process of the sub-group. */
 bool cgroup_out_of_memory(const struct cgroup *cgroup, const char *child);
-/* SIGKILL to all in it. */
+/* Sends SIGKILL to all processes in the sub-group. */
 void cgroup_kill(struct cgroup *cgroup, const char *child);
 /* Starts to freeze the sub-group, or thaws it. Signals other than SIGKILL do not wake a frozen process. */
 void cgroup_freeze(struct cgroup *cgroup, const char *child, bool frozen);
@@ -57,7 +57,10 @@ void cgroup_freeze(struct cgroup *cgroup, const char *child, bool frozen);
 bool cgroup_is_frozen(const struct cgroup *cgroup, const char *child);
 /* Opens the list of the sub-group's processes for cgroup_each(). The caller closes it. Returns -1 on failure. */
 int cgroup_open_members(const struct cgroup *cgroup, const char *child);
-/* Calls each (may be NULL) for every process that is in the list now, and returns their number. Any thread. */
+/*
+ * Calls each (if not NULL) for every process in the list from cgroup_open_members(), and returns their number. May be
+ * called from any thread.
+ */
 int cgroup_each(int members, void (*each)(void *context, pid_t pid), void *context);
 /* Removes the sub-group and the groups that its processes have made. Returns false while it has a process. */
 bool cgroup_remove(struct cgroup *cgroup, const char *child);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * channel.c: length-prefixed frames over a stream socket.
+ */
 #include "io/channel.h"
 
 #include <errno.h>
@@ -16,7 +19,7 @@
 #include "io/clock.h"
 #include "io/loop.h"
 
-#define READ_MAX (256 * 1024) /* per turn of the loop: others must run, too */
+#define READ_MAX (256 * 1024) /* bytes per loop iteration, so that other events are not starved */
 
 struct channel {
 	int fd;
@@ -24,10 +27,10 @@ struct channel {
 	struct evbuffer *in, *out;
 	const struct channel_callbacks *callbacks;
 	void *context;
-	bool writing;        /* on_writable() will be called */
-	bool waiting;        /* ... when the peer has read */
-	bool calling, freed; /* a callback runs; it has freed the channel */
-	bool over;           /* closed was said */
+	bool writing;        /* on_writable() is scheduled */
+	bool waiting;        /* the socket buffer is full; waiting for the peer to read */
+	bool calling, freed; /* a callback is running; channel_free() was called during it */
+	bool is_closed;      /* the closed callback has been called */
 };
 
 static void
@@ -48,9 +51,9 @@ channel_destroy(struct channel *channel)
 static void
 notify_closed(struct channel *channel)
 {
-	if (channel->over)
+	if (channel->is_closed)
 		return;
-	channel->over = true;
+	channel->is_closed = true;
 	event_del(channel->readable);
 	event_del(channel->writable);
 	channel->calling = true;
@@ -58,7 +61,7 @@ notify_closed(struct channel *channel)
 	channel->calling = false;
 }
 
-/* Hands over the whole frames that have arrived. False: the peer talks nonsense. */
+/* Passes all complete frames in the input buffer to the callback. Returns false if a frame length is invalid. */
 static bool
 deliver_frames(struct channel *channel)
 {
@@ -85,7 +88,7 @@ on_readable(evutil_socket_t fd, short what, void *context)
 	(void)what;
 	if (got < 0 && (errno == EAGAIN || errno == EINTR))
 		return;
-	/* Memory is short here, but the peer lives. Taking it for dead would end the tasks that it runs for us. */
+	/* Do not mistake our own lack of memory for a dead peer: that would end the tasks that the peer runs for us. */
 	if (got < 0 && errno == ENOMEM)
 		out_of_memory();
 	bool open = got > 0;
@@ -108,8 +111,8 @@ on_writable(evutil_socket_t fd, short what, void *context)
 
 	(void)what;
 	/*
-	 * An error here shows as end of file on the reading side, with what the peer still said before it. Nothing may
-	 * follow what is lost: to the peer it is the end, too.
+	 * A write error is reported later as end of file on the reading side, after the peer's remaining frames. Shut
+	 * down our sending side, so that the peer never receives data that follows a gap.
 	 */
 	if (evbuffer_get_length(channel->out) > 0 && evbuffer_write(channel->out, fd) < 0 && errno != EAGAIN &&
 	    errno != EINTR) {
@@ -162,16 +165,13 @@ channel_send(struct channel *channel, const char *data, size_t len)
 {
 	uint32_t prefix = (uint32_t)len;
 
-	if (channel->over || channel->freed)
+	if (channel->is_closed || channel->freed)
 		return 0;
 	if (len > CHANNEL_FRAME_MAX || evbuffer_expand(channel->out, sizeof prefix + len) != 0)
 		return -1;
 	evbuffer_add(channel->out, &prefix, sizeof prefix);
 	evbuffer_add(channel->out, data, len);
-	/*
-	 * Later in this turn of the loop, with all that is still said in it, and without asking the kernel whether it
-	 * may.
-	 */
+	/* Defer the write to the end of this loop iteration, which batches frames and saves a poll for writability. */
 	if (!channel->writing)
 		event_active(channel->writable, EV_WRITE, 0);
 	channel->writing = true;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * channel.h: frames of bytes over a connected stream socket between processes of one program.
- * On the wire: the length in 4 bytes of the machine's order, then the bytes.
+ * channel.h: length-prefixed frames over a connected stream socket between processes of one program. Each frame is a
+ * 4-byte length in host byte order, followed by the payload.
  */
 #pragma once
 
@@ -15,23 +15,25 @@ struct channel;
 struct event_base;
 
 struct channel_callbacks {
-	/* data lives until it returns. */
+	/* Receives one frame. data is valid until the callback returns. */
 	void (*frame)(void *context, const char *data, size_t len);
-	/* What had arrived has been handed over; may be NULL. */
+	/* Called after all frames of one read have been delivered; may be NULL. */
 	void (*rest)(void *context);
-	/* The peer is gone or talks nonsense; nothing more comes. Usually answered by channel_free(). */
+	/* The peer has closed the connection or sent an invalid frame. This is the last callback. */
 	void (*closed)(void *context);
 };
 
-/* Takes fd (closes it, also on failure). Callbacks run in the loop and may call any function of this header.
- * Returns NULL if fd cannot be watched. */
+/*
+ * Creates a channel that owns fd. The callbacks run in the event loop and may call any function in this header,
+ * including channel_free(). Returns NULL, having closed fd, if it cannot be added to the loop.
+ */
 struct channel *channel_new(struct event_base *base, int fd, const struct channel_callbacks *callbacks, void *context);
 void channel_free(struct channel *channel);
-/* Queues a frame; the loop sends it. -1 when memory runs out or the frame is too long. */
+/* Queues a frame for the event loop to send. Returns 0, or -1 if out of memory or the frame is too long. */
 int channel_send(struct channel *channel, const char *data, size_t len);
-/* Sends what is queued before it returns, waiting at most timeout_ms for the peer to read. 0 = all sent. */
+/* Sends all queued frames, blocking for at most timeout_ms. Returns 0 if everything was sent, otherwise -1. */
 int channel_flush(struct channel *channel, int timeout_ms);
-/* Bytes queued and not yet sent. */
+/* Returns the number of bytes queued but not yet sent. */
 size_t channel_queued(const struct channel *channel);
 /* Whether input has arrived that the loop has not read yet. */
 bool channel_has_input(const struct channel *channel);

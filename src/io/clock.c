@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * clock.c: the monotonic clock and the wall clock.
+ */
 #include "io/clock.h"
 
 #include <time.h>

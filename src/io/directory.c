@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * directory.c: helpers for private directories and small state files.
+ */
 #include "config.h"
 
 #include "io/directory.h"
@@ -12,7 +15,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define INODES_MIN 10 /* the output of a task takes five */
+#define INODES_MIN 10 /* fewer free inodes count as a full disk; the output of one task needs five */
 
 int
 directory_open(const char *path)
@@ -60,7 +63,9 @@ directory_given(int fd, const char *name, const struct owner *owner)
 {
 	int folder = directory_open_below(fd, name);
 
-	/* A container may not know the group, which then cannot list the directory. */
+	/*
+	 * In a container the group may be unmapped, so that fchown() fails. The group then cannot list the directory.
+	 */
 	if (folder >= 0 && owner)
 		fchmod(folder, fchown(folder, geteuid(), owner->gid) == 0 ? 0751 : 0711);
 	return folder;
@@ -73,7 +78,7 @@ directory_open_file(int fd, const char *folder, const char *name)
 
 	if (parent < 0)
 		return -1;
-	/* What tasks write to may be a FIFO by now: nobody waits for its other end. */
+	/* Use O_NONBLOCK, because a task may have replaced the file with a FIFO, whose open would block. */
 	int file = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC), error = errno;
 	close(parent);
 	errno = error;
@@ -88,7 +93,7 @@ directory_lock(int fd, int *holder)
 
 	if (file < 0)
 		return -1;
-	/* The file stays open for the life of the process: any close of it would end the lock. */
+	/* Keep the descriptor open until the process exits: closing it would release the lock. */
 	if (fcntl(file, F_SETLK, &lock) == 0)
 		return 0;
 	int error = errno;
@@ -174,9 +179,9 @@ directory_write(int fd, const char *name, const char *text)
 	int file = openat(fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (file < 0)
 		return -1;
-	/* Nothing survives a crash of the machine that this file would have to speak of: no fsync. */
+	/* No fsync is needed: these files describe state that does not survive a machine crash either. */
 	int done = write_all(file, text, strlen(text)), error = errno;
-	/* Some file systems say only here that the disk is full. */
+	/* Some file systems report a full disk only on close(). */
 	if (close(file) != 0 && errno != EINTR && done == 0) {
 		done = -1;
 		error = errno;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * directory.h: directories and small files of a daemon's own.
+ * directory.h: helpers for a daemon's private directories and small state files.
  */
 #pragma once
 
@@ -8,42 +8,46 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Makes path and what is missing above it, mode 0700, and opens it. -1 with errno. */
+/*
+ * Opens the directory path, creating it and its missing parents with mode 0700. Returns a descriptor, or -1 with errno.
+ */
 int directory_open(const char *path);
 /*
- * The same for the directory name in the open directory fd. A symbolic link is not followed, and a name that contains a
- * slash or begins with a dot is refused with EINVAL.
+ * Opens the subdirectory name of the directory fd, creating it with mode 0700 if necessary. Does not follow a symbolic
+ * link, and fails with EINVAL if name contains a slash or begins with a dot. Returns a descriptor, or -1 with errno.
  */
 int directory_open_below(int fd, const char *name);
-/* Who gets a file that root has made: the user, and a group that may read it (0 = only root's). */
+/* Ownership for a file that root creates on behalf of a user. The group gets read access; gid 0 = only root's group. */
 struct owner {
 	uid_t uid;
 	gid_t gid;
 };
-/* Gives an open file to its owner; NULL: it stays as it is. 0, or -1 with errno. */
+/* Sets the owner of an open file, with mode 0640. Does nothing if owner is NULL. Returns 0, or -1 with errno. */
 int directory_set_owner(int fd, const struct owner *owner);
 /*
- * As directory_open_below(), for a directory whose files get this owner. The directory stays ours, so that no other
- * user can place a link in it. The owner's group may list it, and everyone may reach a file in it by name.
+ * Like directory_open_below(), for a directory whose files will belong to owner. We keep ownership of the directory, so
+ * that no other user can place a link in it. The owner's group may list it, and all users may access its files by name.
  */
 int directory_given(int fd, const char *name, const struct owner *owner);
-/* Opens the file folder/name below fd for reading; links are not followed, a FIFO is not waited for. -1 with
- * errno. */
+/*
+ * Opens the file folder/name below fd for reading, without following symbolic links or blocking on a FIFO. Returns a
+ * descriptor, or -1 with errno.
+ */
 int directory_open_file(int fd, const char *folder, const char *name);
 /*
- * Takes a lock, by a file "lock", that ends with this process and is not passed on to children, so that nobody but a
- * living process has it. 0; 1 = process *holder has it (0 = had it just now); -1 with errno. Once per process and
- * folder.
+ * Locks the directory fd through a file named "lock". The lock lasts until this process exits and is not inherited by
+ * children. Call this only once per process and directory. Returns 0 on success, -1 with errno on error, or 1 if
+ * another process holds the lock; *holder is then its pid, or 0 if it has just released the lock.
  */
 int directory_lock(int fd, int *holder);
-/* What is left on the disk of an open folder. */
+/* Free and total space of a file system. */
 struct directory_space {
-	uint64_t bytes, bytes_total; /* free, for this user; 0 = unknown, 1 = none, also when there are hardly inodes */
-	uint64_t inodes, inodes_total; /* total 0 = they are not counted */
+	uint64_t bytes, bytes_total;   /* bytes: free for this user; 0 = unknown, 1 = full or almost out of inodes */
+	uint64_t inodes, inodes_total; /* free and total inodes; a total of 0 = not counted by this file system */
 };
 
 void directory_space(int fd, struct directory_space *space);
-/* Reads a small file; adds a NUL. Returns the length, or -1 with errno (ENOENT ...). */
+/* Reads up to size - 1 bytes of the file name below fd and appends a NUL. Returns the length, or -1 with errno. */
 int directory_read(int fd, const char *name, char *buffer, size_t size);
-/* Replaces a file as a whole. 0, or -1 with errno. */
+/* Atomically replaces the file name below fd with text, without fsync. Returns 0, or -1 with errno. */
 int directory_write(int fd, const char *name, const char *text);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * file_watch.c: file modification events, implemented with inotify.
+ */
 #include "config.h"
 
 #include "io/file_watch.h"
@@ -20,7 +23,7 @@ struct file_watch {
 static void
 on_readable(void *context, int fd)
 {
-	struct file_watch *growth = context;
+	struct file_watch *watch = context;
 	char buffer[4096] __attribute__((aligned(__alignof__(struct inotify_event))));
 	ssize_t len = read(fd, buffer, sizeof buffer);
 
@@ -28,37 +31,37 @@ on_readable(void *context, int fd)
 		const struct inotify_event *event = (const struct inotify_event *)(buffer + at);
 		at += (ssize_t)(sizeof *event + event->len);
 		if (event->wd >= 0 && (event->mask & IN_MODIFY))
-			growth->grown(growth->context, event->wd);
+			watch->grown(watch->context, event->wd);
 	}
 }
 
 struct file_watch *
 file_watch_new(struct event_base *base, void (*grown)(void *context, int number), void *context)
 {
-	struct file_watch *growth = xcalloc(1, sizeof *growth);
+	struct file_watch *watch = xcalloc(1, sizeof *watch);
 
-	growth->grown = grown;
-	growth->context = context;
-	growth->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-	if (growth->fd >= 0 && loop_readable(base, growth->fd, on_readable, growth) == 0)
-		return growth;
-	if (growth->fd >= 0)
-		close(growth->fd);
-	free(growth);
+	watch->grown = grown;
+	watch->context = context;
+	watch->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	if (watch->fd >= 0 && loop_readable(base, watch->fd, on_readable, watch) == 0)
+		return watch;
+	if (watch->fd >= 0)
+		close(watch->fd);
+	free(watch);
 	return NULL;
 }
 
 int
-file_watch_add(struct file_watch *growth, int fd)
+file_watch_add(struct file_watch *watch, int fd)
 {
 	char path[64];
 
 	snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-	return inotify_add_watch(growth->fd, path, IN_MODIFY);
+	return inotify_add_watch(watch->fd, path, IN_MODIFY);
 }
 
 void
-file_watch_remove(struct file_watch *growth, int number)
+file_watch_remove(struct file_watch *watch, int number)
 {
-	inotify_rm_watch(growth->fd, number);
+	inotify_rm_watch(watch->fd, number);
 }

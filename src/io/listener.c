@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * listener.c: listening TCP sockets and their externally reachable addresses.
+ */
 #include "config.h"
 
 #include "io/listener.h"
@@ -16,12 +19,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define NOT_ADDRESS "not HOST[:PORT]"
-#define ADDRESS_TEXT_MAX 256 /* longer ones are no names of hosts */
+#define INVALID_ADDRESS "not HOST[:PORT]"
+#define ADDRESS_TEXT_MAX 256 /* longer than any valid host name */
 #define LOCAL_CONNECT_MS 100 /* a connection to this machine completes at once unless a firewall drops it */
-#define BACKLOG 512          /* connections not yet accepted: beyond, a client tries again after a whole second */
+#define BACKLOG 512          /* when the accept queue is full, clients retry only after a whole second */
 
-/* "::1", "fe80::1%eth0"; scopes may have any name. */
+/* Returns true if host is an IPv6 address, such as "::1" or "fe80::1%eth0". The scope is not validated. */
 static bool
 is_ipv6(const char *host)
 {
@@ -36,9 +39,12 @@ is_ipv6(const char *host)
 	return inet_pton(AF_INET6, number, &address) == 1;
 }
 
-/* Splits in place; "::1" without brackets is a host. *port is NULL if the address has none. */
+/*
+ * Splits address in place into *host and *port, each NULL if absent. A bare IPv6 address such as "::1" is a host.
+ * Returns false on a syntax error.
+ */
 static bool
-listener_split(char *address, const char **host, const char **port)
+split_address(char *address, const char **host, const char **port)
 {
 	char *colon;
 
@@ -89,9 +95,9 @@ listener_fault(const char *address)
 	const char *host, *port;
 	char copy[ADDRESS_TEXT_MAX];
 
-	return *address && strlen(address) < sizeof copy && listener_split(strcpy(copy, address), &host, &port)
+	return *address && strlen(address) < sizeof copy && split_address(strcpy(copy, address), &host, &port)
 	    ? NULL
-	    : NOT_ADDRESS;
+	    : INVALID_ADDRESS;
 }
 
 static int
@@ -120,8 +126,8 @@ listener_open_preferring(const char *address, int preferred_port, bool *taken, c
 
 	errno = 0;
 	*taken = false;
-	if (strlen(address) >= sizeof copy || !listener_split(strcpy(copy, address), &host, &port)) {
-		*why = NOT_ADDRESS;
+	if (strlen(address) >= sizeof copy || !split_address(strcpy(copy, address), &host, &port)) {
+		*why = INVALID_ADDRESS;
 		return -1;
 	}
 	snprintf(preferred, sizeof preferred, "%d", preferred_port);
@@ -140,7 +146,7 @@ listener_open(const char *address, const char **why)
 
 /* ---- addresses that other machines can reach ---- */
 
-/* Returns false unless host and port (which may be NULL) are numeric. */
+/* Converts a numeric host and port (which may be NULL) to a socket address. Returns false if either is not numeric. */
 static bool
 parse_numeric(const char *host, const char *port, struct sockaddr_storage *address)
 {
@@ -155,7 +161,7 @@ parse_numeric(const char *host, const char *port, struct sockaddr_storage *addre
 	return true;
 }
 
-/* Whether it is a loopback address, or an IPv6 link-local one, which has no meaning without the local interface. */
+/* Returns true for a loopback address or an IPv6 link-local address, which other machines cannot use as it is. */
 static bool
 is_local_only(const struct sockaddr *address)
 {
@@ -173,7 +179,7 @@ listener_is_local_only(const char *address)
 	const char *host, *port;
 	char copy[ADDRESS_TEXT_MAX];
 
-	return strlen(address) < sizeof copy && listener_split(strcpy(copy, address), &host, &port) &&
+	return strlen(address) < sizeof copy && split_address(strcpy(copy, address), &host, &port) &&
 	    parse_numeric(host, NULL, &parsed) && is_local_only((struct sockaddr *)&parsed);
 }
 
@@ -185,7 +191,10 @@ format_external(const struct sockaddr *address, char host[ADDRESS_SIZE])
 	return !is_local_only(address) && getnameinfo(address, len, host, ADDRESS_SIZE, NULL, 0, NI_NUMERICHOST) == 0;
 }
 
-/* Connecting a UDP socket selects a route and sends nothing. The destinations are reserved for documentation. */
+/*
+ * Finds the source address of the default route. Connecting a UDP socket selects a route without sending a packet; the
+ * destination addresses used here are reserved for documentation.
+ */
 static bool
 find_default_route_host(int family, char host[ADDRESS_SIZE])
 {
@@ -203,7 +212,7 @@ find_default_route_host(int family, char host[ADDRESS_SIZE])
 	return found;
 }
 
-/* Whether this machine accepts connections at host and port. Port 0 matches any host. */
+/* Returns true if a TCP connection to host and port succeeds. With port 0 it returns true without testing. */
 static bool
 accepts_connections(const char *host, int port)
 {

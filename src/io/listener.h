@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * listener.h: sockets to accept connections on.
+ * listener.h: opens listening TCP sockets and finds the addresses at which clients can reach them.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#define ADDRESS_SIZE 80 /* "[ipv6%scope]:port" */
+#define ADDRESS_SIZE 80 /* buffer size for "[ipv6%scope]:port" */
 
-/* NULL, or a phrase for people: what is wrong with an address, as far as that can be seen without asking anybody. */
+/* Checks the syntax of a listen address without resolving it. Returns NULL if valid, otherwise a static error text. */
 const char *listener_fault(const char *address);
 /*
- * Listens at "host", "host:port", "[ipv6]:port" or ":port"; no port or 0 = any free one, no host = all addresses. Names
- * are resolved, which may block. Returns the descriptor, or -1 and a phrase for people in *why; errno is EADDRINUSE
- * when somebody else listens there.
+ * Listens on "host", "host:port", "[ipv6]:port" or ":port". A missing port or 0 selects any free port, and a missing
+ * host means all addresses. May block during a DNS lookup. Returns a non-blocking socket, or -1 with an error text in
+ * *why; errno is EADDRINUSE if the port is in use.
  */
 int listener_open(const char *address, const char **why);
 /*
@@ -23,8 +23,9 @@ int listener_open(const char *address, const char **why);
  */
 int listener_open_preferring(const char *address, int preferred_port, bool *taken, const char **why);
 /*
- * Where it can be reached: "10.0.0.7:9798". When it listens on all addresses that is host, and false when host is NULL.
- * If other machines could not reach the listener at host, an external address of this machine takes its place.
+ * Writes the address at which clients reach the listening socket fd, such as "10.0.0.7:9798". For a socket bound to all
+ * addresses, host is used, or an external address of this machine if host is unusable from other machines. Returns
+ * false on error, or if host is needed but NULL.
  */
 bool listener_address(int fd, const char *host, char buffer[ADDRESS_SIZE]);
 /* Whether address, HOST[:PORT], is numeric and can be used only on this machine. */

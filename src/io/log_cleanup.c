@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * log_cleanup.c: removes old task output by age, total size and free space.
+ */
 #include "config.h"
 
 #include "io/log_cleanup.h"
@@ -12,19 +15,19 @@
 #include <time.h>
 #include <unistd.h>
 
-#define STEPS 16             /* of age between one and twice as much: ages are sorted to within a sixteenth, */
-#define BUCKETS (48 * STEPS) /* ... whatever the number of folders */
+#define STEPS 16             /* histogram buckets per doubling of age, so ages are accurate to 1/16 */
+#define BUCKETS (48 * STEPS) /* fixed, so memory use does not depend on the number of tasks */
 
 /*
- * A pass reads the directory twice. First it sums up what there is by age, which tells from which age on too much is
- * there or has to go for want of room; then it removes what is as old as that or older than age_max_s.
+ * State of one cleanup, which scans the directory twice. The first scan builds a histogram of disk usage by age, from
+ * which the cutoff age is computed. The second scan removes everything at or beyond the cutoff.
  */
 struct pass {
 	struct log_cleanup *logs;
 	int64_t now_ms;
 	struct sum {
 		uint64_t bytes, inodes;
-	} sums[BUCKETS]; /* the youngest first */
+	} sums[BUCKETS]; /* disk usage by age bucket, youngest first */
 };
 
 struct measure {
@@ -38,7 +41,7 @@ ms_of(const struct timespec *time)
 	return (int64_t)time->tv_sec * 1000 + time->tv_nsec / 1000000;
 }
 
-/* The clock that file times are taken from. */
+/* Reads the coarse clock that the kernel uses for file timestamps, in milliseconds. */
 static int64_t
 file_clock_ms(void)
 {
@@ -48,13 +51,13 @@ file_clock_ms(void)
 	return ms_of(&now);
 }
 
-/* Files from the future, written while the clock was wrong, count as young. */
+/* Returns the histogram bucket of an age. A negative age, caused by a wrong clock, counts as the youngest. */
 static int
 bucket_of(int64_t age_ms)
 {
 	if (age_ms < STEPS)
 		return age_ms < 0 ? 0 : (int)age_ms;
-	int doublings = 63 - __builtin_clzll((unsigned long long)age_ms) - 4; /* 2^4 = STEPS */
+	int doublings = 63 - __builtin_clzll((unsigned long long)age_ms) - 4; /* 4 = log2(STEPS) */
 	int bucket = doublings * STEPS + (int)(age_ms >> doublings);
 	return bucket < BUCKETS ? bucket : BUCKETS - 1;
 }
@@ -68,7 +71,7 @@ add_file(struct measure *measure, const struct stat *stat)
 		measure->newest_ms = ms_of(&stat->st_mtim);
 }
 
-/* Returns NULL if the directory cannot be opened. Follows no link. */
+/* Opens a subdirectory without following a symbolic link. Returns NULL on failure. */
 static DIR *
 open_directory(int parent, const char *name)
 {
@@ -80,20 +83,23 @@ open_directory(int parent, const char *name)
 	return directory;
 }
 
-/* Calls for the folder and each file in it: sums it up, or removes it. False when it cannot be read now. */
+/*
+ * Adds a task's directory and its files to measure, or deletes them if removing is set. Returns false if the directory
+ * cannot be opened or removed.
+ */
 static bool
 walk_directory(int parent, const char *name, bool removing, struct measure *measure)
 {
 	struct dirent *entry;
 	struct stat stat;
-	DIR *folder = open_directory(parent, name);
+	DIR *directory = open_directory(parent, name);
 
-	if (!folder)
+	if (!directory)
 		return false;
-	const int fd = dirfd(folder);
+	const int fd = dirfd(directory);
 	if (!removing && fstat(fd, &stat) == 0)
 		add_file(measure, &stat);
-	while ((entry = readdir(folder))) {
+	while ((entry = readdir(directory))) {
 		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
 			continue;
 		if (removing)
@@ -101,7 +107,7 @@ walk_directory(int parent, const char *name, bool removing, struct measure *meas
 		else if (fstatat(fd, entry->d_name, &stat, AT_SYMLINK_NOFOLLOW) == 0)
 			add_file(measure, &stat);
 	}
-	closedir(folder);
+	closedir(directory);
 	return !removing || unlinkat(parent, name, AT_REMOVEDIR) == 0;
 }
 
@@ -119,20 +125,20 @@ in_use(const struct log_cleanup *logs, const char *name)
 }
 
 /*
- * Goes through all folders that may be removed: adds them up, or removes those whose bucket is from or a later one. A
- * folder that was written to since the pass began may belong to a new task, and stays.
+ * Scans all task directories that are not in use. Adds them to the histogram or, if removing is set, deletes those in
+ * bucket from or older. A directory modified since the cleanup began may belong to a new task and is skipped.
  */
 static void
-read_all(struct pass *pass, bool removing, int from)
+scan_tasks(struct pass *pass, bool removing, int from)
 {
 	struct log_cleanup *logs = pass->logs;
-	DIR *folder = open_directory(logs->fd, ".");
+	DIR *directory = open_directory(logs->fd, ".");
 	const struct dirent *entry;
 
-	while (folder && (entry = readdir(folder))) {
+	while (directory && (entry = readdir(directory))) {
 		struct measure measure = { 0 };
 
-		/* A folder that cannot be read now may be young, and stays. */
+		/* Skip an unreadable directory, because its age is unknown. */
 		if (entry->d_name[0] == '.' || in_use(logs, entry->d_name) ||
 		    !walk_directory(logs->fd, entry->d_name, false, &measure) ||
 		    (measure.newest_ms >= pass->now_ms && measure.newest_ms <= file_clock_ms()))
@@ -146,11 +152,11 @@ read_all(struct pass *pass, bool removing, int from)
 			logs->removed_bytes += measure.sum.bytes;
 		}
 	}
-	if (folder)
-		closedir(folder);
+	if (directory)
+		closedir(directory);
 }
 
-/* The first bucket that is to go. */
+/* Returns the youngest bucket that must be removed to satisfy the age limit, size limit and free space targets. */
 static int
 first_bucket_to_remove(const struct pass *pass)
 {
@@ -180,8 +186,8 @@ log_cleanup_run(struct log_cleanup *logs)
 	logs->removed = logs->removed_bytes = 0;
 	if (logs->in_use_count)
 		qsort(logs->in_use, (size_t)logs->in_use_count, sizeof *logs->in_use, compare_by_name);
-	read_all(&pass, false, 0);
-	read_all(&pass, true, first_bucket_to_remove(&pass));
+	scan_tasks(&pass, false, 0);
+	scan_tasks(&pass, true, first_bucket_to_remove(&pass));
 }
 
 void

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * log_cleanup.h: removes old output from a directory with a folder per task: what has not been written to for a time,
- * and of the rest the oldest, as far as there is too much or too little room.
+ * log_cleanup.h: removes old task output from a directory that has one subdirectory per task. Output beyond a maximum
+ * age is always removed. After that, the oldest output is removed until the size and free space targets are met.
  */
 #pragma once
 
 #include <stdint.h>
 
 struct log_cleanup {
-	int fd; /* the directory */
+	int fd; /* the directory to clean */
 	int64_t age_max_s;
-	uint64_t bytes_max;               /* in all, folders included */
-	uint64_t free_bytes, free_inodes; /* so much is to be removed at least, if there is as much */
-	const char **in_use;              /* folders that stay; sorted by this: */
+	uint64_t bytes_max;               /* limit of the total disk usage, including the subdirectories themselves */
+	uint64_t free_bytes, free_inodes; /* minimum amounts to free, as far as possible */
+	const char **in_use;              /* names of subdirectories to keep; log_cleanup_run() sorts this array */
 	int in_use_count;
-	uint64_t removed, removed_bytes; /* what it has done */
+	uint64_t removed, removed_bytes; /* result: subdirectories and bytes removed by the last run */
 };
 
-/* One pass over all folders: it may take long. What is written to meanwhile stays. */
+/* Performs one cleanup, which may block on the disk for a long time. Subdirectories written to meanwhile are kept. */
 void log_cleanup_run(struct log_cleanup *logs);
 /*
  * Removes the files of all attempts up to and including last from the directory of one task below logs_fd. Their names

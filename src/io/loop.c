@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * loop.c: a thin wrapper around libevent's event loop.
+ */
 #include "io/loop.h"
 
 #include <event2/event.h>
@@ -6,7 +9,7 @@
 
 #include "core/util/alloc.h"
 
-/* What loop_signal() and loop_readable() keep until loop_free(). */
+/* A callback registered by loop_signal() or loop_readable(). loop_free() releases it. */
 static struct watcher {
 	struct watcher *next;
 	struct event_base *base;
@@ -16,28 +19,25 @@ static struct watcher {
 	void *context;
 } * watchers;
 
-static void (*say_trouble)(bool fatal, const char *text);
+static void (*log_callback)(bool fatal, const char *text);
 
 static void
-on_trouble(int severity, const char *text)
+on_libevent_log(int severity, const char *text)
 {
-	say_trouble(severity == EVENT_LOG_ERR, text);
+	log_callback(severity == EVENT_LOG_ERR, text);
 }
 
 void
-loop_on_trouble(void (*say)(bool fatal, const char *text))
+loop_on_trouble(void (*on_message)(bool fatal, const char *text))
 {
-	say_trouble = say;
-	event_set_log_callback(on_trouble);
+	log_callback = on_message;
+	event_set_log_callback(on_libevent_log);
 }
 
 struct event_base *
 loop_new(void)
 {
-	/*
-	 * Timers count from when they are set, not from when the loop last looked at the clock, and by an exact clock:
-	 * none comes early.
-	 */
+	/* Disable the time cache and use the precise clock, so that no timer fires early. */
 	struct event_config *config = event_config_new();
 	struct event_base *base = NULL;
 
@@ -92,7 +92,7 @@ on_watched(evutil_socket_t fd, short what, void *context)
 }
 
 static int
-loop_watch(struct event_base *base, int number, short what, const struct watcher *wanted)
+add_watcher(struct event_base *base, int number, short what, const struct watcher *wanted)
 {
 	struct watcher *watcher = xmalloc(sizeof *watcher);
 	struct event *event = xcheck(event_new(base, number, (short)(what | EV_PERSIST), on_watched, watcher));
@@ -115,7 +115,7 @@ loop_signal(struct event_base *base, int number, void (*on_signal)(void *context
 {
 	struct watcher wanted = { .on_signal = on_signal, .context = context };
 
-	return loop_watch(base, number, EV_SIGNAL, &wanted);
+	return add_watcher(base, number, EV_SIGNAL, &wanted);
 }
 
 int
@@ -123,7 +123,7 @@ loop_readable(struct event_base *base, int fd, void (*on_readable)(void *context
 {
 	struct watcher wanted = { .on_readable = on_readable, .context = context };
 
-	return loop_watch(base, fd, EV_READ, &wanted);
+	return add_watcher(base, fd, EV_READ, &wanted);
 }
 
 void

@@ -1,31 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * loop.h: the loop that a process waits in, and signals and descriptors that wake it.
+ * loop.h: the libevent loop of a process, with callbacks for signals and readable descriptors.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-struct event_base; /* the loop */
+struct event_base; /* libevent's event loop */
 
 /*
- * What libevent itself has to say, in all loops; by default it writes that to stderr. fatal: the process ends when
- * say() returns.
+ * Redirects libevent's own log messages, for all loops, from stderr to a callback. If fatal is true, the process exits
+ * when the callback returns.
  */
-void loop_on_trouble(void (*say)(bool fatal, const char *text));
+void loop_on_trouble(void (*on_message)(bool fatal, const char *text));
 struct event_base *loop_new(void);
 void loop_free(struct event_base *base);
-/* Runs until loop_stop(). 0, or -1 when the system refuses. */
+/* Runs the loop until loop_stop(). Returns 0, or -1 on a system error. */
 int loop_run(struct event_base *base);
 void loop_stop(struct event_base *base);
 
 /*
- * Calls on_signal in the loop for each time that the signal has come (several at once may be one). Until loop_free(). 0
- * or -1.
+ * Calls on_signal from the loop whenever the signal arrives, until loop_free(). Signals that arrive together may be
+ * merged into one call. Returns 0, or -1 on failure.
  */
 int loop_signal(struct event_base *base, int number, void (*on_signal)(void *context), void *context);
-/* The same for a descriptor that becomes readable. */
+/* Calls on_readable from the loop whenever fd is readable, until loop_free(). Returns 0, or -1 on failure. */
 int loop_readable(struct event_base *base, int fd, void (*on_readable)(void *context, int fd), void *context);
-/* Ends the calls for a descriptor of loop_readable(). */
+/* Stops the callbacks that loop_readable() registered for fd. */
 void loop_forget(struct event_base *base, int fd);

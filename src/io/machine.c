@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * machine.c: reads the CPU load and memory of this machine from /proc.
+ */
 #include "config.h"
 
 #include "io/machine.h"
@@ -20,7 +23,7 @@ meminfo(const char *text, const char *field)
 	return line && sscanf(line + strlen(field), " %llu kB", &kib) == 1 ? kib * 1024 : 0;
 }
 
-/* Ticks that all processors had since boot, and of these the idle ones, waiting for a disk included. */
+/* Reads the total and the idle CPU ticks since boot, summed over all CPUs. Idle time includes iowait. */
 static bool
 read_ticks(unsigned long long *all, unsigned long long *idle)
 {
@@ -47,7 +50,7 @@ cpu_busy(void)
 
 	if (!read_ticks(&all, &idle))
 		return -1;
-	/* The kernel may count idle ticks back by a few. */
+	/* The kernel's idle count (through iowait) can decrease slightly between reads. */
 	if (all_before && all > all_before)
 		busy = idle < idle_before ? 1 : 1 - (double)(idle - idle_before) / (double)(all - all_before);
 	all_before = all;

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * machine.h: how busy this machine is.
+ * machine.h: reads the CPU load and memory of this machine from /proc.
  */
 #pragma once
 
 #include <stdint.h>
 
-/* What the machine has to do and to offer; unknown numbers stay 0 (-1 in the first line). */
+/* A sample of the machine's load. Unknown values are -1, except for the memory sizes, where they are 0. */
 struct machine_load {
-	double load1, cpu_busy; /* cpu_busy: share of all processors since the call before */
-	int run_queue;          /* processes that run or want to, without this one */
+	double load1, cpu_busy; /* 1-minute load average; busy fraction of all CPUs since the previous call */
+	int run_queue;          /* runnable processes, excluding this one */
 	uint64_t mem_total_bytes, mem_free_bytes;
 };
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pipes.c: reads two pipes and restores the order of the writes to them.
+ */
 #include "config.h"
 
 #include "io/pipes.h"
@@ -15,20 +18,21 @@
 #include "core/util/alloc.h"
 #include "io/write_order.h"
 
-#define CHUNK (64 * 1024)     /* what a pipe holds */
-#define TURN_MAX (256 * 1024) /* in one turn of the loop: others must run, too */
+#define CHUNK (64 * 1024)     /* default capacity of a pipe */
+#define TURN_MAX (256 * 1024) /* bytes per loop iteration, so that other events are not starved */
+/* Order tracking is suspended after this many consecutive writes to the same pipe. */
 #define ALONE_MAX 1000
-#define TURNS_MAX 32 /* for small writes */
-#define READS_MAX 32 /* in one turn, when both pipes are written to all the time */
+#define TURNS_MAX 32 /* read rounds per pipes_drain() while small writes keep arriving */
+#define READS_MAX 32 /* reads per round, in case both pipes are written continuously */
 
 struct pipe {
 	int number;
 	int read_fd, write_fd; /* -1 = closed */
-	bool closed;           /* by all who could write; see forget_closing() */
+	bool closed;           /* all writers have closed the pipe; see discard_close_event() */
 	struct event *event;
 };
 
-/* Writes whose data has not been taken yet, oldest first: the pipe of each. */
+/* The pipe number of each write whose data has not been delivered yet, oldest first. */
 struct order {
 	unsigned char pipes[2 * WRITE_ORDER_MAX];
 	int count;
@@ -37,9 +41,9 @@ struct order {
 struct pipes {
 	struct pipe both[2];
 	struct order order;
-	bool unwatched; /* writes are not, as they cost a signal each: one pipe alone has many */
-	int alone;      /* writes to one pipe since the other one had any */
-	int lone;       /* the pipe that had data alone last */
+	bool unwatched; /* order tracking, which costs a signal per write, is off because only one pipe is active */
+	int alone;      /* consecutive writes to the same pipe */
+	int lone;       /* the pipe that was most recently the only active one */
 	void (*take)(void *context, int pipe, const char *data, size_t len);
 	void *context;
 };
@@ -57,16 +61,16 @@ close_pipe(struct pipe *pipe)
 	pipe->read_fd = -1;
 }
 
-/* What came of a pipe in one turn. */
+/* The data read from one pipe in one round. */
 struct piece {
-	char data[2 * CHUNK]; /* what was read, and what the pipe held then */
-	size_t len, at;       /* at: so much has been taken */
-	size_t writes;        /* that it came by */
-	size_t each;          /* of these, for each line; 0 = one gave all */
+	char data[2 * CHUNK];   /* room for one more full read after up to CHUNK bytes */
+	size_t len, at;         /* bytes read; bytes already delivered */
+	size_t writes;          /* number of writes that produced the data */
+	size_t writes_per_line; /* writes per line; 0 = a single write produced all data */
 	size_t seen;
 };
 
-/* Adds what is there, a chunk at most. Returns how much that was. */
+/* Appends at most CHUNK bytes from the pipe to piece. Returns the number of bytes read. */
 static size_t
 read_pipe(struct pipe *pipe, struct piece *piece)
 {
@@ -74,7 +78,9 @@ read_pipe(struct pipe *pipe, struct piece *piece)
 
 	while (pipe->read_fd >= 0 && (got = read(pipe->read_fd, piece->data + piece->len, CHUNK)) < 0 && errno == EINTR)
 		;
-	/* With data from before it is closed the next time: that would forget the writes. */
+	/*
+	 * If piece has data, postpone the close to the next round, because closing discards the recorded write order.
+	 */
 	if (piece->len == 0 && (got == 0 || (got < 0 && errno != EAGAIN)))
 		close_pipe(pipe);
 	piece->len += got > 0 ? (size_t)got : 0;
@@ -82,8 +88,8 @@ read_pipe(struct pipe *pipe, struct piece *piece)
 }
 
 /*
- * Reads both pipes in turns until one gives nothing: then all that was written before anything read has been read, too.
- * False: no more than that.
+ * Reads both pipes alternately until one is empty. At that point, everything written before the data in pieces has been
+ * read too. Returns true if more data may be waiting.
  */
 static bool
 read_pipes(struct pipes *pipes, struct piece pieces[2])
@@ -92,19 +98,19 @@ read_pipes(struct pipes *pipes, struct piece pieces[2])
 	int pipe = 1, reads = 1;
 
 	for (int i = 0; i < 2; i++)
-		pieces[i].len = pieces[i].at = pieces[i].writes = pieces[i].each = pieces[i].seen = 0;
+		pieces[i].len = pieces[i].at = pieces[i].writes = pieces[i].writes_per_line = pieces[i].seen = 0;
 	got[0] = read_pipe(&pipes->both[0], &pieces[0]);
 	while ((got[pipe] = read_pipe(&pipes->both[pipe], &pieces[pipe])) > 0) {
 		pipe = !pipe;
 		if (pieces[pipe].len > CHUNK || ++reads == READS_MAX)
 			return true;
 	}
-	/* A short read emptied the pipe: no need to hear so. */
+	/* A short read emptied the pipe, so no further read is needed to confirm that. */
 	return got[0] == CHUNK || got[1] == CHUNK;
 }
 
 static void
-pipes_watch(struct pipes *pipes, bool wanted)
+set_order_tracking(struct pipes *pipes, bool wanted)
 {
 	pipes->unwatched = !wanted;
 	pipes->alone = 0;
@@ -116,7 +122,10 @@ pipes_watch(struct pipes *pipes, bool wanted)
 	}
 }
 
-/* Asks which writes there were. Those that were told of before and gave no data this time were parts of a line. */
+/*
+ * Fetches the new write events and counts the writes of each piece. Events left from the previous round whose pipe has
+ * no new data were partial writes of a line already delivered, and are dropped.
+ */
 static void
 read_write_order(struct pipes *pipes, struct piece pieces[2])
 {
@@ -133,7 +142,10 @@ read_write_order(struct pipes *pipes, struct piece pieces[2])
 		pieces[order->pipes[i]].writes++;
 }
 
-/* Most tasks write to one pipe, or to one for long. */
+/*
+ * Returns true if this round involves only one pipe, so that no ordering is needed. This is the common case. Also turns
+ * order tracking off after ALONE_MAX such writes, and on again when both pipes are active.
+ */
 static bool
 only_one_pipe_active(struct pipes *pipes, const struct piece pieces[2])
 {
@@ -142,21 +154,21 @@ only_one_pipe_active(struct pipes *pipes, const struct piece pieces[2])
 
 	if (pieces[!pipe].len || pieces[!pipe].writes) {
 		if (pipes->unwatched)
-			pipes_watch(pipes, true);
+			set_order_tracking(pipes, true);
 		pipes->alone = 0;
 		return false;
 	}
 	pipes->lone = pipe;
 	pipes->alone += order->count;
 	if (pipes->alone > ALONE_MAX)
-		pipes_watch(pipes, false);
+		set_order_tracking(pipes, false);
 	order->count = 0;
 	return true;
 }
 
-/* Nobody can write to the pipe any more: the kernel tells that as if it had been a write. */
+/* The kernel signals the close of the last writer like a write. Removes that event from the write order. */
 static void
-forget_closing(struct pipe *pipe, struct piece *piece, struct order *order)
+discard_close_event(struct pipe *pipe, struct piece *piece, struct order *order)
 {
 	struct pollfd poll_fd = { .fd = pipe->read_fd };
 	int last = order->count - 1;
@@ -183,26 +195,29 @@ count_lines(const struct piece *piece)
 	return lines;
 }
 
-/* Programs write a line at once, or in a few parts each, or much by one write. False: neither. */
+/*
+ * Determines how the lines of a piece map to its writes. Programs typically use one write per line, a fixed number of
+ * writes per line, or one write for everything. Returns false if there are several writes but more lines than writes.
+ */
 static bool
 divide_writes(struct piece *piece)
 {
 	size_t lines = count_lines(piece);
 
 	if (piece->writes != 1 && lines > 0)
-		piece->each = piece->writes % lines == 0 ? piece->writes / lines : 1;
+		piece->writes_per_line = piece->writes % lines == 0 ? piece->writes / lines : 1;
 	return piece->writes == 1 || piece->writes >= lines;
 }
 
-/* A write: takes the line that it began, or all. */
+/* Processes one write event: delivers the line that this write began, or the whole piece if it was a single write. */
 static void
-take_write(struct pipes *pipes, int pipe, struct piece *piece)
+deliver_write(struct pipes *pipes, int pipe, struct piece *piece)
 {
-	if (piece->each && piece->seen++ % piece->each)
+	if (piece->writes_per_line && piece->seen++ % piece->writes_per_line)
 		return;
 	const char *from = piece->data + piece->at;
 	size_t left = piece->len - piece->at;
-	const char *end = piece->each ? memchr(from, '\n', left) : NULL;
+	const char *end = piece->writes_per_line ? memchr(from, '\n', left) : NULL;
 	size_t len = end ? (size_t)(end + 1 - from) : left;
 
 	pipes->take(pipes->context, pipe, from, len);
@@ -210,21 +225,20 @@ take_write(struct pipes *pipes, int pipe, struct piece *piece)
 }
 
 /*
- * Takes what came in the order in which it was written. That is known line by line, since programs write lines, or much
- * at once; else the pipe that was written to first comes first. Leaves the writes of which the data is still to be
- * read.
+ * Delivers both pieces, interleaved line by line in write order. If the writes cannot be mapped to lines, delivers each
+ * piece whole, starting with the pipe that was written first. Keeps the events whose data has not been read yet.
  */
 static void
-take_pieces(struct pipes *pipes, struct piece pieces[2])
+deliver_pieces(struct pipes *pipes, struct piece pieces[2])
 {
 	struct order *order = &pipes->order;
 	bool known = !only_one_pipe_active(pipes, pieces);
 	int kept = 0;
 
 	for (int i = 0; i < 2 && known; i++)
-		forget_closing(&pipes->both[i], &pieces[i], order);
+		discard_close_event(&pipes->both[i], &pieces[i], order);
 	int first = order->count > 0 ? order->pipes[0] : pipes->lone;
-	/* Data without a write: that was told of in an earlier turn. */
+	/* Data without a write event was signaled in an earlier round, so it is older and goes first. */
 	if (order->count > 0 && pieces[!first].len && !pieces[!first].writes)
 		first = !first;
 	for (int i = 0; i < 2; i++)
@@ -233,7 +247,7 @@ take_pieces(struct pipes *pipes, struct piece pieces[2])
 		int pipe = order->pipes[i];
 
 		if (known && pieces[pipe].at < pieces[pipe].len)
-			take_write(pipes, pipe, &pieces[pipe]);
+			deliver_write(pipes, pipe, &pieces[pipe]);
 		else
 			order->pipes[kept++] = order->pipes[i];
 	}
@@ -246,7 +260,6 @@ take_pieces(struct pipes *pipes, struct piece pieces[2])
 	}
 }
 
-/* Takes what is in the pipes, at most max bytes and a little. */
 void
 pipes_drain(struct pipes *pipes, size_t max)
 {
@@ -258,9 +271,9 @@ pipes_drain(struct pipes *pipes, size_t max)
 	do {
 		more = read_pipes(pipes, pieces);
 		read_write_order(pipes, pieces);
-		take_pieces(pipes, pieces);
+		deliver_pieces(pipes, pieces);
 		taken += pieces[0].len + pieces[1].len;
-		/* What was written meanwhile is there already. */
+		/* Remaining write events mean that more data has arrived meanwhile. */
 		more = more || (pipes->order.count > 0 && ++turn < TURNS_MAX);
 	} while (more && taken < max);
 }
@@ -282,7 +295,7 @@ open_pipe(struct event_base *base, struct pipes *pipes, struct pipe *pipe)
 		return -1;
 	pipe->read_fd = ends[0];
 	pipe->write_fd = ends[1];
-	/* Only our end: the other one's flag would be the task's, too. */
+	/* Make only the read end non-blocking; the task expects a blocking write end. */
 	if (fcntl(ends[0], F_SETFL, O_NONBLOCK) != 0)
 		return -1;
 	write_order_watch(ends[0]);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * poller.c: drives a component with a descriptor and a timeout from the event loop.
+ */
 #include "io/poller.h"
 
 #include <event2/event.h>
@@ -21,8 +24,8 @@ poller_update(struct poller *poller)
 	struct timeval in = { .tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000 };
 
 	/*
-	 * One that is there keeps its timeout when it gets none; to take it out of the loop for that costs two system
-	 * calls.
+	 * event_add() without a timeout would keep a pending event's old one. Remove only the timer, because deleting
+	 * and re-adding the event costs two system calls.
 	 */
 	if (ms < 0)
 		event_remove_timer(poller->event);

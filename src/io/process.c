@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * process.c: inspects and signals other processes through /proc.
+ */
 #include "config.h"
 
 #include "io/process.h"
@@ -31,7 +34,7 @@ process_read(pid_t pid, struct process *process)
 	snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
 	if (directory_read(AT_FDCWD, path, text, sizeof text) <= 0)
 		return false;
-	/* The name in field 2 may hold anything, ')' too: the last one ends it. */
+	/* The command name in field 2 may itself contain ')', so search for the last one. */
 	char *rest = strrchr(text, ')');
 	if (!rest ||
 	    sscanf(rest + 1, " %c %d %d %d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %d %*d %llu",
@@ -61,9 +64,9 @@ process_ended(const struct process *process)
 	return (process->state == 'Z' || process->state == 'X') && process->threads <= 1;
 }
 
-/* What the link /proc/NAME says; "" when there is none. */
+/* Reads the target of the symbolic link at path, or "" on failure. */
 static void
-read_name(const char *path, char *name, size_t size)
+read_link(const char *path, char *name, size_t size)
 {
 	ssize_t len = readlink(path, name, size - 1);
 
@@ -73,11 +76,11 @@ read_name(const char *path, char *name, size_t size)
 bool
 process_boot_id(char id[BOOT_ID_SIZE])
 {
-	static const char *const spaces[] = { "pid", "time" }; /* numbers, and what start times count from */
+	static const char *const spaces[] = { "pid", "time" }; /* these namespaces determine pids and start times */
 	char boot[64], self[16], path[32], name[32];
 
-	/* A /proc that is mounted from outside of our container shows others under our numbers. */
-	read_name("/proc/self", self, sizeof self);
+	/* If /proc was mounted from outside our container, its pids refer to other processes than ours do. */
+	read_link("/proc/self", self, sizeof self);
 	if (atoi(self) != getpid()) {
 		errno = ENXIO;
 		return false;
@@ -87,8 +90,8 @@ process_boot_id(char id[BOOT_ID_SIZE])
 	int len = snprintf(id, BOOT_ID_SIZE, "%.*s", UUID_LEN, boot);
 	for (size_t i = 0; i < sizeof spaces / sizeof *spaces; i++) {
 		snprintf(path, sizeof path, "/proc/self/ns/%s", spaces[i]);
-		/* pid:[4026531836]; "" where the kernel has no such namespaces */
-		read_name(path, name, sizeof name);
+		/* The link reads like "pid:[4026531836]", and is missing if the kernel lacks this namespace type. */
+		read_link(path, name, sizeof name);
 		const char *number = name + strcspn(name, DIGITS);
 		len += snprintf(id + len, (size_t)(BOOT_ID_SIZE - len), "/%.*s", (int)strspn(number, DIGITS), number);
 	}
@@ -101,8 +104,8 @@ process_gone(pid_t pid, uint64_t start)
 	struct process process;
 
 	/*
-	 * Only this proves that there is none. What /proc does not show may be hidden from us, or we have no descriptor
-	 * left.
+	 * Only ESRCH proves that the pid is unused. A read of /proc can also fail because the process is hidden or
+	 * because we are out of descriptors.
 	 */
 	if (kill(pid, 0) != 0 && errno == ESRCH)
 		return true;
@@ -121,7 +124,7 @@ is_numeric(const char *name, pid_t *pid)
 	return true;
 }
 
-/* Kernels without CONFIG_PROC_CHILDREN: the whole table. */
+/* Fallback for kernels without CONFIG_PROC_CHILDREN: finds our children by scanning the whole process table. */
 static int
 children_by_scan(pid_t *pids, int max)
 {
@@ -147,7 +150,7 @@ children_by_scan(pid_t *pids, int max)
 int
 process_children(pid_t *pids, int max)
 {
-	static int fd = -1; /* kept open: asked after the end of every task */
+	static int fd = -1; /* kept open, because it is read after every task */
 	static pid_t owner;
 	char text[64 * 1024];
 	int count = 0;
@@ -186,20 +189,20 @@ process_children(pid_t *pids, int max)
 
 /* ---- marks ---- */
 
-#define MARK_BIT (1ULL << 62) /* far above what anybody would limit, and below "unlimited" */
+#define MARK_BIT (1ULL << 62) /* makes a mark larger than any realistic limit, but below RLIM_INFINITY */
 #define NUMBER_BITS 20
 #define ENVIRON_MAX (256 * 1024)
 
 uint64_t
-process_mark(const char *life, uint64_t number)
+process_mark(const char *incarnation, uint64_t number)
 {
-	return MARK_BIT | strtoull(life, NULL, 36) << NUMBER_BITS | (number & ((1 << NUMBER_BITS) - 1));
+	return MARK_BIT | strtoull(incarnation, NULL, 36) << NUMBER_BITS | (number & ((1 << NUMBER_BITS) - 1));
 }
 
 bool
-process_is_of(uint64_t mark, const char *life)
+process_is_of(uint64_t mark, const char *incarnation)
 {
-	return mark >> NUMBER_BITS == process_mark(life, 0) >> NUMBER_BITS;
+	return mark >> NUMBER_BITS == process_mark(incarnation, 0) >> NUMBER_BITS;
 }
 
 bool
@@ -211,7 +214,7 @@ process_can_mark(void)
 }
 
 static bool
-limit_of(pid_t pid, uint64_t *mark)
+read_locks_limit(pid_t pid, uint64_t *mark)
 {
 	static const char name[] = "Max file locks";
 	struct rlimit limit;
@@ -223,7 +226,7 @@ limit_of(pid_t pid, uint64_t *mark)
 	}
 	if (errno != EPERM)
 		return false;
-	/* It has become another user's. */
+	/* The process belongs to another user, so prlimit() is denied, but /proc still shows its limits. */
 	snprintf(path, sizeof path, "/proc/%d/limits", (int)pid);
 	if (directory_read(AT_FDCWD, path, text, sizeof text) < 0)
 		return false;
@@ -239,11 +242,11 @@ process_marked(pid_t pid, uint64_t *mark)
 	char text[ENVIRON_MAX];
 	char path[64];
 
-	if (!limit_of(pid, mark))
+	if (!read_locks_limit(pid, mark))
 		return false;
 	if (*mark / MARK_BIT == 1)
 		return true;
-	/* Programs such as su set all limits anew, but leave the environment. */
+	/* Fall back to the environment: programs such as su reset all limits but keep it. */
 	snprintf(path, sizeof path, "/proc/%d/environ", (int)pid);
 	ssize_t len = directory_read(AT_FDCWD, path, text, sizeof text);
 	if (len < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM))
@@ -262,7 +265,7 @@ process_hides(void)
 }
 
 bool
-process_each(const char *life, void (*each)(void *context, pid_t pid, uint64_t mark), void *context)
+process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context)
 {
 	DIR *proc = opendir("/proc");
 	const struct dirent *entry;
@@ -276,7 +279,7 @@ process_each(const char *life, void (*each)(void *context, pid_t pid, uint64_t m
 			continue;
 		if (!process_marked(pid, &mark))
 			all = all && errno != EMFILE && errno != ENFILE && errno != ENOMEM;
-		else if (process_is_of(mark, life) && !(process_read(pid, &process) && process_ended(&process)))
+		else if (process_is_of(mark, incarnation) && !(process_read(pid, &process) && process_ended(&process)))
 			each(context, pid, mark);
 	}
 	if (proc)
@@ -290,10 +293,10 @@ process_signal(pid_t pid, uint64_t mark, int number)
 	uint64_t now;
 	int error = 0;
 
-	/* The descriptor is taken, then it is looked at once more: the signal does not reach its successor. */
+	/* Open a pidfd before checking the mark, so that the signal cannot reach a new process that reuses the pid. */
 	int fd = (int)syscall(SYS_pidfd_open, pid, 0);
 	if (fd < 0)
-		return errno == ENOSYS ? kill(pid, number) : -1; /* valgrind has none */
+		return errno == ENOSYS ? kill(pid, number) : -1; /* valgrind does not support pidfd_open */
 	if (process_marked(pid, &now) && now != mark)
 		error = ESRCH;
 	else if (syscall(SYS_pidfd_send_signal, fd, number, NULL, 0) != 0)
@@ -310,7 +313,7 @@ process_pipe(pid_t pid, int fd)
 	char path[64], name[32];
 
 	snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)pid, fd);
-	read_name(path, name, sizeof name);
+	read_link(path, name, sizeof name);
 	return strncmp(name, kind, strlen(kind)) == 0 ? strtoull(name + strlen(kind), NULL, 10) : 0;
 }
 
@@ -320,7 +323,10 @@ process_open_pipe(pid_t pid, int fd)
 	char path[64];
 	struct stat stat;
 
-	/* The process may put anything in its place meanwhile, and the mere opening of some devices does something. */
+	/*
+	 * The process can replace its descriptor at any time, and opening a device may have side effects. Pin the file
+	 * with O_PATH, and open it only after verifying that it is a pipe.
+	 */
 	snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)pid, fd);
 	int seen = open(path, O_PATH | O_CLOEXEC);
 	if (seen < 0)
@@ -348,12 +354,12 @@ sweep_one(void *context, pid_t pid, uint64_t mark)
 }
 
 struct process_sweep
-process_sweep(const char *life)
+process_sweep(const char *incarnation)
 {
 	struct process_sweep sweep = { 0, 0 };
 
-	if (!process_each(life, sweep_one, &sweep)) {
-		/* Not all was looked at: that must not read as "nothing left". */
+	if (!process_each(incarnation, sweep_one, &sweep)) {
+		/* An incomplete scan must not look like "no processes left". */
 		sweep.found++;
 		sweep.refused++;
 	}
@@ -363,15 +369,15 @@ process_sweep(const char *life)
 static int
 count_entries(const char *path)
 {
-	DIR *folder = opendir(path);
+	DIR *directory = opendir(path);
 	const struct dirent *entry;
 	int count = 0;
 
-	if (!folder)
+	if (!directory)
 		return 0;
-	while ((entry = readdir(folder)))
+	while ((entry = readdir(directory)))
 		count += entry->d_name[0] != '.';
-	closedir(folder);
+	closedir(directory);
 	return count;
 }
 

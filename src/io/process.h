@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * process.h: other processes: who they are, whether they are gone, what task they came from, and killing what a life of
- * a worker left.
+ * process.h: inspects other processes through /proc: their identity, whether they have exited, and the task that they
+ * belong to. Also kills the orphaned processes of a worker incarnation.
  */
 #pragma once
 
@@ -14,78 +14,81 @@
 
 struct process {
 	pid_t pid, parent, group, session;
-	char state; /* 'R', 'S', 'Z' ... of the first thread */
+	char state; /* state of the main thread, as in ps(1): 'R', 'S', 'Z', etc. */
 	int threads;
-	uint64_t start; /* clock ticks since boot: with boot id and pid it names one process for ever */
+	uint64_t start; /* start time in clock ticks since boot; unique together with the boot id and pid */
 };
 
-/* False when it cannot be read: it may be gone, or hidden from us. */
+/* Reads /proc/PID/stat. Returns false on failure, which means that the process has exited or is hidden from us. */
 bool process_read(pid_t pid, struct process *process);
 /* Returns the effective user of a process, or (uid_t)-1 if it cannot be seen. */
 uid_t process_user(pid_t pid);
-/* Whether nothing of it runs: its first thread may end long before the others. */
+/* Returns true if all threads of the process have exited. A zombie main thread alone does not prove that. */
 bool process_ended(const struct process *process);
 /*
- * Names the running boot and the PID and time namespaces in which we see process ids and start times: those of two
- * containers have nothing in common.
- * False with errno when the kernel does not say, or when /proc is of another namespace than we are (ENXIO).
+ * Writes an identifier of the current boot and of our PID and time namespaces. Process ids and start times are
+ * comparable only under the same identifier. Returns false with errno if it cannot be read, or with ENXIO if /proc
+ * belongs to another PID namespace.
  */
 bool process_boot_id(char id[BOOT_ID_SIZE]);
 /*
- * Whether it is proved that the process with that pid and start time, of our own process_boot_id(), is gone. A zombie
- * is.
+ * Returns true only if the process with this pid and start time has provably exited; a zombie counts as exited. Both
+ * values must have been obtained under the current process_boot_id().
  */
 bool process_gone(pid_t pid, uint64_t start);
 
-/* Children of this single-threaded process, zombies included, at most max; returns how many there are. */
+/* Stores up to max pids of the children of this process's main thread, including zombies. Returns the total number. */
 int process_children(pid_t *pids, int max);
 
 /*
- * A mark that all processes of a task bear, whatever they do with their sessions, parents, users and environment: the
- * soft limit of file locks. Linux has let everybody inherit that number, and limited nothing by it, since its version
- * 2.4. Their environment has it, too, for those whose limits were set anew.
+ * A mark identifies all processes of a task, even if they change their session, parent, user or environment. It is
+ * stored as the soft limit RLIMIT_LOCKS, which children inherit and which Linux has not enforced since 2.4. It is also
+ * stored in the environment, for processes whose limits were reset.
  *
- * life is an incarnation, number that of a claim.
+ * process_mark() builds a mark from a worker incarnation and a claim number. process_is_of() tests whether a mark
+ * belongs to an incarnation.
  */
 #define PROCESS_MARK_NAME "ZKQ_MARK"
-uint64_t process_mark(const char *life, uint64_t number);
-bool process_is_of(uint64_t mark, const char *life);
-/* Whether our own hard limit leaves room for it. */
+uint64_t process_mark(const char *incarnation, uint64_t number);
+bool process_is_of(uint64_t mark, const char *incarnation);
+/* Returns true if our hard RLIMIT_LOCKS is unlimited, which is required to set marks. */
 bool process_can_mark(void);
 /*
- * False with errno when it cannot be read. What bears no mark has some other number. Reading the environment needs
- * 300 KiB of stack, and blocks while the process holds the lock of its address space.
+ * Reads the mark of a process; an unmarked process yields a value that is not a valid mark. Returns false with errno on
+ * failure. Reading the environment needs 300 KiB of stack, and blocks while the process holds its address space lock.
  */
 bool process_marked(pid_t pid, uint64_t *mark);
-/* Whether /proc shows us no process of other users: then no task of ours may become one (spawn.h). */
+/* Returns true if /proc hides the processes of other users. Tasks must then be prevented from changing their user. */
 bool process_hides(void);
-/* Calls each for all processes with a mark of that life. False when some could not be looked at. */
-bool process_each(const char *life, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
-/* Sends a signal to pid if it still bears that mark. 0, or -1 with errno: ESRCH when it does not. */
+/* Calls each for every live process marked with the incarnation. Returns false if the scan was incomplete. */
+bool process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
+/*
+ * Sends signal number to pid if the process still has this mark. Returns 0, or -1 with errno (ESRCH for another mark).
+ */
 int process_signal(pid_t pid, uint64_t mark, int number);
-/* A number that names the pipe which pid has as its descriptor fd; 0 when that is no pipe, or cannot be seen. */
+/* Returns the inode number of the pipe at descriptor fd of process pid, or 0 if it is not a pipe or not accessible. */
 uint64_t process_pipe(pid_t pid, int fd);
-/* Opens that pipe for reading; -1 with errno. */
+/* Opens the pipe at descriptor fd of process pid for reading. Returns a descriptor, or -1 with errno. */
 int process_open_pipe(pid_t pid, int fd);
 
 struct process_sweep {
-	int found;   /* alive and of that life when they were looked at, or we could not look */
-	int refused; /* of these: they could not be killed */
+	int found;   /* live processes of the incarnation; an incomplete scan counts as one */
+	int refused; /* how many of the processes found could not be killed */
 };
 
 /*
- * One pass over the process table: SIGKILL to all with a mark of that life. New ones may appear while it looks: repeat
- * until nothing is found.
+ * Scans the process table once and sends SIGKILL to every process marked with the incarnation. They may fork during the
+ * scan, so the caller must repeat this until none is found.
  */
-struct process_sweep process_sweep(const char *life);
+struct process_sweep process_sweep(const char *incarnation);
 
-/* What a process uses, for its metrics; unknown numbers are 0. */
+/* Resource usage of a process, for metrics. Unknown values are 0. */
 struct process_use {
 	double cpu_seconds;
 	uint64_t rss_bytes, max_fds;
 	int open_fds;
-	double start_time; /* seconds since 1970 */
+	double start_time; /* seconds since the Unix epoch */
 };
 
-/* Of a process of this user. False when there is none. */
+/* Reads the resource usage of a process of our own user. Returns false if the process does not exist. */
 bool process_use(pid_t pid, struct process_use *use);

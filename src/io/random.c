@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * random.c: random numbers and strings from getrandom(2).
+ */
 #include "io/random.h"
 
 #include <errno.h>
@@ -10,7 +13,9 @@ random_number(void)
 {
 	uint64_t number;
 
-	/* Up to 256 bytes come whole once the kernel's generator is seeded; before that getrandom() waits. */
+	/*
+	 * getrandom() blocks until the kernel's generator is seeded, and then never returns short for up to 256 bytes.
+	 */
 	while (getrandom(&number, sizeof number, 0) != sizeof number) {
 		if (errno != EINTR)
 			abort();
@@ -23,7 +28,7 @@ random_word(char *out, size_t len)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789";
 
-	/* 64 bits modulo 36: the bias is below 2^-58. */
+	/* The modulo bias of a 64-bit number is below 2^-58, which is negligible. */
 	for (size_t i = 0; i < len; i++)
 		out[i] = letters[random_number() % 36];
 	out[len] = '\0';

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * random.h: randomness from the kernel.
+ * random.h: random numbers and strings from getrandom(2).
  */
 #pragma once
 
@@ -8,5 +8,5 @@
 #include <stdint.h>
 
 uint64_t random_number(void);
-/* Writes len characters of [a-z0-9] and a NUL: out holds len + 1. */
+/* Writes len random characters from [a-z0-9] and a NUL. out must have room for len + 1 bytes. */
 void random_word(char *out, size_t len);

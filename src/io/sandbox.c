@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sandbox.c: builds and installs the seccomp filter for HTTP processes.
+ */
 #include "config.h"
 
 #include "io/sandbox.h"
@@ -117,7 +120,7 @@ skip_unless_equal(struct filter *filter, uint32_t value, uint8_t instructions)
 	filter->code[filter->count++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, 0, instructions);
 }
 
-/* Expects the number of the call in the accumulator, and leaves it there. */
+/* Emits instructions that allow a system call. They expect the call number in the BPF accumulator and preserve it. */
 static void
 allow(struct filter *filter, uint32_t call)
 {
@@ -125,7 +128,7 @@ allow(struct filter *filter, uint32_t call)
 	emit(filter, BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
 }
 
-/* Like allow(), if (argument & mask) == value. The argument, counted from 0, must be a 32-bit one. */
+/* Like allow(), but only if (argument & mask) == value. argument is a zero-based index; only 32 bits are compared. */
 static void
 allow_if(struct filter *filter, uint32_t call, size_t argument, uint32_t mask, uint32_t value)
 {
@@ -140,7 +143,7 @@ allow_if(struct filter *filter, uint32_t call, size_t argument, uint32_t mask, u
 static void
 allow_calls(struct filter *filter, bool read_files)
 {
-	/* Other commands, such as F_SETOWN and TIOCSTI, reach other processes. */
+	/* Allow only these commands: others, such as F_SETOWN or the ioctl TIOCSTI, can affect other processes. */
 	static const uint32_t fcntl_commands[] = { F_GETFD, F_SETFD, F_GETFL, F_SETFL };
 
 	for (size_t i = 0; i < sizeof harmless_calls / sizeof *harmless_calls; i++)
@@ -148,7 +151,7 @@ allow_calls(struct filter *filter, bool read_files)
 	for (size_t i = 0; i < sizeof fcntl_commands / sizeof *fcntl_commands; i++)
 		allow_if(filter, SYS_fcntl, 1, UINT32_MAX, fcntl_commands[i]);
 	allow_if(filter, SYS_ioctl, 1, UINT32_MAX, FIONREAD);
-	allow_if(filter, SYS_tgkill, 0, UINT32_MAX, (uint32_t)getpid());   /* abort() */
+	allow_if(filter, SYS_tgkill, 0, UINT32_MAX, (uint32_t)getpid());   /* needed by abort() */
 	allow_if(filter, SYS_connect, 2, UINT32_MAX, sizeof(sa_family_t)); /* AF_UNSPEC, which resets a connection */
 	allow_if(filter, SYS_sendto, 5, UINT32_MAX, 0);                    /* send(), which names no peer */
 	if (!read_files)
@@ -163,7 +166,7 @@ sandbox_enter(bool read_files)
 {
 	struct filter filter = { .count = 0 };
 
-	/* The calls of another ABI have other numbers. */
+	/* Deny system calls of any other ABI, whose numbers have different meanings. */
 	load(&filter, offsetof(struct seccomp_data, arch));
 	filter.code[filter.count++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ARCHITECTURE, 1, 0);
 	emit(&filter, BPF_RET | BPF_K, DENY);

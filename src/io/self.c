@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * self.c: the executable, privileges and resource limits of the current process.
+ */
 #include "config.h"
 
 #include "io/self.h"
@@ -17,7 +20,7 @@
 
 #include "io/cgroup.h"
 
-#define FIRST_PID_NAMESPACE 4026531836UL /* PROC_PID_INIT_INO */
+#define FIRST_PID_NAMESPACE 4026531836UL /* the kernel's PROC_PID_INIT_INO */
 
 const char *
 self_program(void)
@@ -25,7 +28,7 @@ self_program(void)
 	static char path[PATH_MAX];
 	struct stat named, own;
 
-	/* Under an instrumenting interpreter /proc/self/exe is that; its name, as we are told it, is ours. */
+	/* Under valgrind, /proc/self/exe is valgrind itself, but readlink() is intercepted and returns our own path. */
 	ssize_t len = readlink("/proc/self/exe", path, sizeof path - 1);
 	if (len <= 0)
 		return "/proc/self/exe";
@@ -41,7 +44,7 @@ self_outdated(const char *path)
 {
 	struct stat installed, own;
 
-	/* What /proc says of our own name is wrong in another mount namespace than that of who gave us the file. */
+	/* Compare inodes, because the path in /proc is wrong if the file was opened in another mount namespace. */
 	return path[0] == '/' && stat(path, &installed) == 0 && stat("/proc/self/exe", &own) == 0 &&
 	    (installed.st_dev != own.st_dev || installed.st_ino != own.st_ino);
 }
@@ -53,23 +56,23 @@ self_hide(void)
 }
 
 static bool
-exec_self(const char *user, bool with_groups)
+switch_user(const char *user, bool with_groups)
 {
 	errno = 0;
-	const struct passwd *who = getpwnam(user);
+	const struct passwd *account = getpwnam(user);
 
-	if (!who && !errno)
+	if (!account && !errno)
 		errno = ENOENT;
-	/* The user last: it may not do the rest. */
-	return who && (with_groups ? initgroups(user, who->pw_gid) : setgroups(0, NULL)) == 0 &&
-	    setresgid(who->pw_gid, who->pw_gid, who->pw_gid) == 0 &&
-	    setresuid(who->pw_uid, who->pw_uid, who->pw_uid) == 0;
+	/* Change the user id last, because changing the groups requires root. */
+	return account && (with_groups ? initgroups(user, account->pw_gid) : setgroups(0, NULL)) == 0 &&
+	    setresgid(account->pw_gid, account->pw_gid, account->pw_gid) == 0 &&
+	    setresuid(account->pw_uid, account->pw_uid, account->pw_uid) == 0;
 }
 
 bool
 self_confine(const char *user, bool with_groups)
 {
-	bool done = geteuid() != 0 || exec_self(user, with_groups);
+	bool done = geteuid() != 0 || switch_user(user, with_groups);
 	int error = errno;
 
 	prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
@@ -105,7 +108,7 @@ self_files(void)
 	return getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX ? INT_MAX : (int)limit.rlim_cur;
 }
 
-static pid_t owner; /* 0 = we */
+static pid_t owner; /* the process whose limits are reported; 0 = this one */
 
 void
 self_stands_for(pid_t pid)
@@ -133,7 +136,7 @@ self_memory(void)
 {
 	uint64_t allowed = cgroup_memory();
 	long pages = sysconf(_SC_PHYS_PAGES), size = sysconf(_SC_PAGESIZE);
-	uint64_t there = pages > 0 && size > 0 ? (uint64_t)pages * (uint64_t)size : 0;
+	uint64_t physical = pages > 0 && size > 0 ? (uint64_t)pages * (uint64_t)size : 0;
 
-	return allowed && (allowed < there || !there) ? allowed : there;
+	return allowed && (allowed < physical || !physical) ? allowed : physical;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * self.h: this program and this machine.
+ * self.h: the executable, privileges and resource limits of the current process.
  */
 #pragma once
 
@@ -9,34 +9,38 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* A path by which the running program can be executed again: the same file even when another has taken its name. */
+/* Returns a path that executes the running program again, even if its file has since been replaced. */
 const char *self_program(void);
-/* Whether there is another program than the running one at path, as after an upgrade: argv[0], if that is absolute. */
+/*
+ * Returns true if path (usually argv[0]) is absolute and names another file than the running one, as after an upgrade.
+ */
 bool self_outdated(const char *path);
-/* From now on nobody but root looks into this process's memory, environment and descriptors. */
+/* Makes the process non-dumpable, so that only root can inspect its memory, environment and descriptors. */
 void self_hide(void);
 /*
- * The same, and it gives up all rights that are not needed to talk: nothing that it starts gets more than it has. Root
- * becomes that user for good, with or without the user's groups, which may read a key. False with errno when it stays
- * root; ENOENT = there is no such user.
+ * Drops privileges: does self_hide(), sets no_new_privs, and if running as root switches permanently to user.
+ * with_groups keeps the user's supplementary groups, which may be needed to read an access key. Returns false with
+ * errno if the process remains root; ENOENT means that the user does not exist.
  */
 bool self_confine(const char *user, bool with_groups);
 /*
- * What ps(1) and top(1) call this process, of at most 15 characters: one that self_program() started has none of its
- * own.
+ * Sets the process name shown by ps(1) and top(1), at most 15 characters. A process started through self_program()
+ * would otherwise be called "exe".
  */
 void self_set_name(const char *name);
-/* A name for where processes of this host can be told apart by their pids: the host name, and in a pid namespace other
- * than the first one its number behind it. */
-void self_host(char *buffer, size_t size);
-/* How many files this process may have open at once. */
-int self_files(void);
-/* From now on the functions below tell what that process may use: the runner, whose limits hold for tasks. */
-void self_stands_for(pid_t pid);
 /*
- * Processors that this process may use: by its affinity, and by the time that its control group (version 2) allows; at
- * least 1.
+ * Writes a name for the scope in which our pids are unique: the host name, followed by ":" and the PID namespace number
+ * if that is not the initial namespace.
  */
+void self_host(char *buffer, size_t size);
+/* Returns the maximum number of open files of this process. */
+int self_files(void);
+/*
+ * Makes self_cpus() and self_memory() report the limits of process pid. Used for the runner, whose limits tasks
+ * inherit.
+ */
+void self_stands_for(pid_t pid);
+/* Returns the number of usable CPUs (at least 1), considering the CPU affinity and the cgroup v2 quota. */
 int self_cpus(void);
-/* Bytes of memory that it may use: the machine's, or what its control group allows. 0 = unknown. */
+/* Returns the usable memory in bytes: the smaller of physical memory and the cgroup limit, or 0 if unknown. */
 uint64_t self_memory(void);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * spawn.c: starts child processes and explains why a start failed.
+ */
 #include "config.h"
 
 #include "io/spawn.h"
@@ -26,15 +29,15 @@
 #include "io/process.h"
 #include "io/vfork.h"
 
-#define CHILDREN_MAX 8192 /* at once; a worker has slots in the tens or hundreds */
+#define CHILDREN_MAX 8192 /* concurrent children; a worker has tens or hundreds of slots */
 
-/* The children's messages lie in shared memory rather than in a pipe each: no descriptors, nothing to wait for. */
+/* One error slot per child. Unlike a pipe per child, shared memory needs no descriptors and no waiting. */
 static struct spawn_error *errors;
 static int *unused, unused_count;
-/* What the child with that place reads until it is another program: who asked for it has gone on. */
-static struct spawn_request *orders[CHILDREN_MAX];
-static struct rlimit files;
-static bool hides; /* a task that became another user's would be out of our sight */
+/* The parameters of the child in each slot. They are copied, because spawn() returns before the child has used them. */
+static struct spawn_request *requests[CHILDREN_MAX];
+static struct rlimit original_file_limit;
+static bool proc_hides_users; /* /proc hides other users, so a task that changed its user could not be found */
 
 const char *
 spawn_stage_word(enum spawn_stage stage)
@@ -49,12 +52,12 @@ spawn_init(void)
 {
 	if (errors)
 		return 0;
-	/* Our own soft limit is raised to what is allowed; children get the one we were started with. */
-	if (getrlimit(RLIMIT_NOFILE, &files) != 0)
+	/* Raise our soft limit to the hard limit. Children get the original limit back. */
+	if (getrlimit(RLIMIT_NOFILE, &original_file_limit) != 0)
 		return -1;
-	struct rlimit raised = { files.rlim_max, files.rlim_max };
+	struct rlimit raised = { original_file_limit.rlim_max, original_file_limit.rlim_max };
 	setrlimit(RLIMIT_NOFILE, &raised);
-	hides = process_hides();
+	proc_hides_users = process_hides();
 	unused = xcalloc(CHILDREN_MAX, sizeof *unused);
 	errors = mmap(NULL, CHILDREN_MAX * sizeof *errors, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (errors == MAP_FAILED) {
@@ -72,7 +75,7 @@ bool
 spawn_guards_memory(void)
 {
 	FILE *file = fopen("/proc/sys/fs/suid_dumpable", "re");
-	int value = 0; /* a sandbox without the file dumps nothing */
+	int value = 0; /* a sandbox that lacks this file creates no dumps */
 
 	if (file) {
 		if (fscanf(file, "%d", &value) != 1)
@@ -87,20 +90,20 @@ spawn_forget(struct spawn_error *error)
 {
 	if (!error)
 		return;
-	int place = (int)(error - errors);
-	free(orders[place]);
-	orders[place] = NULL;
-	unused[unused_count++] = place;
+	int slot = (int)(error - errors);
+	free(requests[slot]);
+	requests[slot] = NULL;
+	unused[unused_count++] = slot;
 }
 
-/* ---- what a child is to do, in one piece of memory ---- */
+/* ---- copying the parameters into one allocation ---- */
 
 struct spawn_request {
 	struct spawn spawn;
 	struct identity identity;
 	struct spawn_error *error;
 	pid_t parent;
-	const char *room[]; /* for lists; behind them their strings */
+	const char *room[]; /* the argv and environment arrays, followed by the groups and strings */
 };
 
 static size_t
@@ -114,7 +117,7 @@ list_length(const char *const *list, size_t *bytes)
 }
 
 static const char *
-spawn_copy(char **end, const char *string)
+copy_string(char **end, const char *string)
 {
 	const char *start = *end;
 
@@ -132,7 +135,7 @@ copy_list(const char ***room, char **end, const char *const *list)
 	if (!list)
 		return NULL;
 	for (; *list; list++)
-		*(*room)++ = spawn_copy(end, *list);
+		*(*room)++ = copy_string(end, *list);
 	*(*room)++ = NULL;
 	return start;
 }
@@ -147,37 +150,37 @@ new_request(const struct spawn *wanted)
 
 	list_length(texts, &bytes);
 	size_t groups = wanted->identity ? (size_t)wanted->identity->group_count * sizeof(gid_t) : 0;
-	struct spawn_request *order = xmalloc(sizeof *order + strings * sizeof *order->room + groups + bytes);
-	const char **room = order->room;
+	struct spawn_request *request = xmalloc(sizeof *request + strings * sizeof *request->room + groups + bytes);
+	const char **room = request->room;
 	gid_t *own_groups = (gid_t *)(room + strings);
 	char *end = (char *)own_groups + groups;
-	order->spawn = *wanted;
-	order->spawn.argv = copy_list(&room, &end, wanted->argv);
-	order->spawn.environ = copy_list(&room, &end, wanted->environ);
-	order->spawn.program = spawn_copy(&end, wanted->program);
-	order->spawn.path = spawn_copy(&end, wanted->path);
-	order->spawn.cwd = spawn_copy(&end, wanted->cwd);
+	request->spawn = *wanted;
+	request->spawn.argv = copy_list(&room, &end, wanted->argv);
+	request->spawn.environ = copy_list(&room, &end, wanted->environ);
+	request->spawn.program = copy_string(&end, wanted->program);
+	request->spawn.path = copy_string(&end, wanted->path);
+	request->spawn.cwd = copy_string(&end, wanted->cwd);
 	for (int i = 0; i < 2; i++)
-		order->spawn.output_paths[i] = spawn_copy(&end, wanted->output_paths[i]);
+		request->spawn.output_paths[i] = copy_string(&end, wanted->output_paths[i]);
 	if (wanted->identity) {
-		order->identity = *wanted->identity;
-		order->identity.groups = own_groups;
+		request->identity = *wanted->identity;
+		request->identity.groups = own_groups;
 		if (groups)
 			memcpy(own_groups, wanted->identity->groups, groups);
-		order->spawn.identity = &order->identity;
+		request->spawn.identity = &request->identity;
 	}
-	order->parent = getpid();
-	return order;
+	request->parent = getpid();
+	return request;
 }
 
-/* ---- in the child: it may share our memory ---- */
+/* ---- code that runs in the child, which may share our memory ---- */
 
 static void
 reset_signals(void)
 {
 	/*
-	 * The kernel's own struct sigaction, all zero: SIG_DFL. The C library's call leaves out the two signals that it
-	 * uses itself, and they may come to us ignored.
+	 * A zeroed kernel struct sigaction means SIG_DFL. Use the raw system call, because the C library refuses to
+	 * reset its two internal signals, and we may have inherited them as ignored.
 	 */
 	static const unsigned long default_action[8];
 	sigset_t none;
@@ -190,7 +193,10 @@ reset_signals(void)
 	sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-/* Puts the descriptors in their places. Sources are all above the targets (see spawn()). */
+/*
+ * Installs the child's standard and passed descriptors and closes all others. The sources of descriptors 0 to 2 must
+ * not be among those targets.
+ */
 static bool
 place_descriptors(const struct spawn *spawn)
 {
@@ -201,7 +207,7 @@ place_descriptors(const struct spawn *spawn)
 	if ((in != 0 && dup2(in, 0) < 0) || (spawn->out >= 0 && dup2(spawn->out, 1) < 0) ||
 	    (spawn->err >= 0 && dup2(spawn->err, 2) < 0))
 		return false;
-	/* First out of each other's way, then down. */
+	/* Move the passed descriptors above the target range first, so that dup2() cannot overwrite one of them. */
 	int moved[SPAWN_PASS_MAX], count = 0;
 	while (count < SPAWN_PASS_MAX && spawn->pass[count] > 0) {
 		moved[count] = fcntl(spawn->pass[count], F_DUPFD, 3 + SPAWN_PASS_MAX);
@@ -221,15 +227,17 @@ restrict_task(const struct spawn *spawn)
 	struct rlimit none = { 0, 0 }, memory = { spawn->memory_max, spawn->memory_max }, mark;
 
 	umask(022);
-	if (spawn->memory_max && setrlimit(RLIMIT_DATA, &memory) != 0 && errno != EPERM) /* EPERM: already lower */
+	/* EPERM: the limit is already lower */
+	if (spawn->memory_max && setrlimit(RLIMIT_DATA, &memory) != 0 && errno != EPERM)
 		return false;
 	if (setrlimit(RLIMIT_CORE, &none) != 0 || getrlimit(RLIMIT_LOCKS, &mark) != 0)
 		return false;
 	mark.rlim_cur = spawn->mark;
-	return setrlimit(RLIMIT_LOCKS, &mark) == 0 || errno == EPERM; /* EPERM: a sandbox that keeps no such number */
+	/* EPERM: a sandbox that does not support this limit */
+	return setrlimit(RLIMIT_LOCKS, &mark) == 0 || errno == EPERM;
 }
 
-/* 32-bit machines have two of each; the first ones know small numbers only. */
+/* On 32-bit architectures, the calls without the suffix support only 16-bit ids. */
 #ifdef SYS_setgroups32
 #define SETGROUPS SYS_setgroups32
 #define SETRESGID SYS_setresgid32
@@ -241,31 +249,31 @@ restrict_task(const struct spawn *spawn)
 #endif
 
 /*
- * In this order, or the right to do the next is gone. By the kernel's own calls: the C library's are for all threads,
- * take locks, and we share their memory.
+ * Switches to the given identity. The user id changes last, because the other steps need root. Raw system calls are
+ * used because the C library's wrappers take locks and act on all threads of the parent, whose memory we share.
  */
 static bool
-switch_user(const struct identity *who)
+switch_user(const struct identity *identity)
 {
 	struct __user_cap_header_struct head = { .version = _LINUX_CAPABILITY_VERSION_3 };
 	struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = { { 0 } };
 
 	/*
-	 * Whoever has a session's keyring can use the keys in it, those of root's login, too. Where that is refused
-	 * nobody can use any.
+	 * Join a new session keyring, so that the task cannot use the keys of root's login session. If keyctl is denied
+	 * here, the task cannot use keyrings either.
 	 */
 	syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL);
-	if (syscall(SETGROUPS, (size_t)who->group_count, who->groups) != 0 ||
-	    syscall(SETRESGID, who->gid, who->gid, who->gid) != 0 ||
-	    syscall(SETRESUID, who->uid, who->uid, who->uid) != 0)
+	if (syscall(SETGROUPS, (size_t)identity->group_count, identity->groups) != 0 ||
+	    syscall(SETRESGID, identity->gid, identity->gid, identity->gid) != 0 ||
+	    syscall(SETRESUID, identity->uid, identity->uid, identity->uid) != 0)
 		return false;
-	/* What a container may have made inheritable would otherwise stay. */
-	return who->uid == 0 || syscall(SYS_capset, &head, none) == 0;
+	/* Clear the inheritable capabilities, which a container runtime may have set and which survive setresuid(). */
+	return identity->uid == 0 || syscall(SYS_capset, &head, none) == 0;
 }
 
 /*
- * Notes of a file that could not be executed whether it is there, and which program its first line wants in vain.
- * Returns the number to tell.
+ * Diagnoses a file that execve() rejected with errno number. Records in error whether the file exists and whether its
+ * "#!" interpreter is unusable. Returns the errno value to report.
  */
 static int
 inspect_program(const char *file, int number, struct spawn_error *error)
@@ -296,7 +304,7 @@ program_of(const struct spawn *spawn)
 	return spawn->program ? spawn->program : spawn->argv[0];
 }
 
-/* As execvp(3), but with the path of the child's environment and without handing text files to a shell. */
+/* Like execvp(3), but searches spawn->path and never falls back to a shell. Returns an errno value on failure. */
 static int
 exec_in_path(const struct spawn *spawn, struct spawn_error *why)
 {
@@ -319,8 +327,8 @@ exec_in_path(const struct spawn *spawn, struct spawn_error *why)
 			int number = errno;
 			inspect_program(file, number, why);
 			/*
-			 * A file that may not be executed is remembered, but a later one in the path may do. A
-			 * directory that we may not look into holds nothing for us.
+			 * Remember a file without execute permission, but continue, because a later directory may have
+			 * a usable one. EACCES from an inaccessible directory counts as "not found".
 			 */
 			if (number == EACCES && access(file, F_OK) == 0)
 				error = EACCES;
@@ -333,7 +341,7 @@ exec_in_path(const struct spawn *spawn, struct spawn_error *why)
 	}
 }
 
-/* Moves this process into the group. */
+/* Moves the calling process into the cgroup. Returns false on failure. */
 static bool
 join_cgroup(int cgroup_fd)
 {
@@ -345,7 +353,7 @@ join_cgroup(int cgroup_fd)
 	return joined;
 }
 
-/* Makes the directory and goes there. */
+/* Creates the directory cwd with its parents and changes into it. Returns false on failure. */
 static bool
 make_work_directory(const char *cwd)
 {
@@ -386,9 +394,9 @@ redirect_output(const struct spawn *spawn, struct spawn_error *error)
 static void
 run_child(const void *context, bool outside)
 {
-	const struct spawn_request *order = context;
-	const struct spawn *spawn = &order->spawn;
-	struct spawn_error *error = order->error;
+	const struct spawn_request *request = context;
+	const struct spawn *spawn = &request->spawn;
+	struct spawn_error *error = request->error;
 
 	error->stage = SPAWN_SETUP;
 	if (outside && !join_cgroup(spawn->cgroup_fd))
@@ -396,7 +404,7 @@ run_child(const void *context, bool outside)
 	if (spawn->task && setsid() < 0)
 		goto failed;
 	reset_signals();
-	if (!place_descriptors(spawn) || setrlimit(RLIMIT_NOFILE, &files) != 0 ||
+	if (!place_descriptors(spawn) || setrlimit(RLIMIT_NOFILE, &original_file_limit) != 0 ||
 	    (spawn->task && !restrict_task(spawn)))
 		goto failed;
 	/* From here on the process can be found by its cgroup or its mark, so it can be stopped from outside. */
@@ -405,19 +413,20 @@ run_child(const void *context, bool outside)
 		goto failed;
 	if (spawn->identity && !switch_user(spawn->identity))
 		goto failed;
-	if ((spawn->no_new_privileges || (spawn->task && hides)) && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
+	if ((spawn->no_new_privileges || (spawn->task && proc_hides_users)) &&
+	    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
 		goto failed;
-	/* Only now: the kernel forgets what was asked when the user changes. */
+	/* Set the parent death signal only now, because changing the user clears it. */
 	if (spawn->dies_with_us) {
 		if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0)
 			goto failed;
-		if (getppid() != order->parent)
-			_exit(127); /* it ended before what was asked was known to the kernel */
+		if (getppid() != request->parent)
+			_exit(127); /* the parent died before the signal was armed */
 	}
 	error->stage = SPAWN_NICE;
 	if (spawn->nice && setpriority(PRIO_PROCESS, 0, spawn->nice) != 0)
 		goto failed;
-	/* As the user: root may not enter a home on NFS. */
+	/* Change directory as the task's user, because root may have no access to an NFS home directory. */
 	error->stage = SPAWN_CHDIR;
 	if (spawn->cwd && chdir(spawn->cwd) != 0 &&
 	    !(spawn->make_cwd && errno == ENOENT && make_work_directory(spawn->cwd))) {
@@ -426,7 +435,7 @@ run_child(const void *context, bool outside)
 		error->in_root_directory = true;
 	}
 	if (spawn->task)
-		umask(spawn->umask); /* not before: the directory may have been made for all tasks */
+		umask(spawn->umask); /* only now, because a directory created above may be shared by all tasks */
 	error->stage = SPAWN_OUTPUT;
 	if (!redirect_output(spawn, error))
 		goto failed;
@@ -444,14 +453,14 @@ spawn(const struct spawn *wanted, struct spawn_error **error)
 		errno = EAGAIN;
 		return -1;
 	}
-	struct spawn_request *order = new_request(wanted);
-	if (!order)
+	struct spawn_request *request = new_request(wanted);
+	if (!request)
 		return -1;
-	int place = unused[--unused_count];
-	orders[place] = order;
-	order->error = *error = &errors[place];
+	int slot = unused[--unused_count];
+	requests[slot] = request;
+	request->error = *error = &errors[slot];
 	**error = (struct spawn_error){ .stage = SPAWN_FORK };
-	pid_t pid = vfork_run(wanted->cgroup_fd, run_child, order);
+	pid_t pid = vfork_run(wanted->cgroup_fd, run_child, request);
 	if (pid < 0) {
 		int number = errno;
 		spawn_forget(*error);
@@ -461,18 +470,18 @@ spawn(const struct spawn *wanted, struct spawn_error **error)
 	return pid;
 }
 
-#define LACK_SIZE (SPAWN_INTERPRETER + 64)
+#define REASON_SIZE (SPAWN_INTERPRETER + 64)
 
-/* What a file that is there lacks. */
+/* Explains why execve() rejected a file that exists or is inaccessible. Returns text or a static string. */
 static const char *
-missing_interpreter(const struct spawn_error *error, char text[LACK_SIZE])
+exec_failure_reason(const struct spawn_error *error, char text[REASON_SIZE])
 {
 	const char *interpreter = error->interpreter;
 
 	if (strchr(interpreter, '\r'))
 		return SPAWN_CARRIAGE_RETURN;
 	if (interpreter[0]) {
-		snprintf(text, LACK_SIZE, "its first line names %s, which is not there or may not be executed",
+		snprintf(text, REASON_SIZE, "its first line names %s, which is not there or may not be executed",
 		    interpreter);
 		return text;
 	}
@@ -492,11 +501,12 @@ missing_interpreter(const struct spawn_error *error, char text[LACK_SIZE])
 const char *
 spawn_error_text(const struct spawn_error *error, const char *where, char text[SPAWN_WHY])
 {
-	const struct spawn *spawn = &orders[error - errors]->spawn;
+	const struct spawn *spawn = &requests[error - errors]->spawn;
 	const char *program = program_of(spawn), *why = strerror(error->error);
-	const char *cwd = error->in_root_directory ? "/" : spawn->cwd ? spawn->cwd : ".";
+	const char *requested_cwd = spawn->cwd ? spawn->cwd : ".";
+	const char *cwd = error->in_root_directory ? "/" : requested_cwd;
 	const bool relative = program[0] != '/' && strchr(program, '/');
-	char room[LACK_SIZE];
+	char room[REASON_SIZE];
 
 	if (error->stage == SPAWN_CHDIR)
 		snprintf(text, SPAWN_WHY, "cannot enter directory %.300s%s: %s", cwd, where, why);
@@ -509,7 +519,7 @@ spawn_error_text(const struct spawn_error *error, const char *where, char text[S
 		snprintf(text, SPAWN_WHY, "%.120s: %s%s: %s", program, spawn_stage_word(error->stage), where, why);
 	else if (error->there || error->error != ENOENT)
 		snprintf(text, SPAWN_WHY, "%.160s%s%.160s%s: %s", program, relative ? " in " : "", relative ? cwd : "",
-		    where, missing_interpreter(error, room));
+		    where, exec_failure_reason(error, room));
 	else if (program[0] == '/')
 		snprintf(text, SPAWN_WHY, "%.300s: No such file%s", program, where);
 	else if (relative || !spawn->path)

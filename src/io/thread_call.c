@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * thread_call.c: runs blocking calls on a helper thread.
+ */
 #include "config.h"
 
 #include "io/thread_call.h"
@@ -17,7 +20,7 @@
 #define THREAD_STACK (256 * 1024)
 
 struct thread_call {
-	int out, home; /* eventfds: go; it is done */
+	int request_fd, done_fd; /* eventfds that signal a request to the thread and its completion to the loop */
 	void (*run)(void *context), (*back)(void *context);
 	void *context;
 };
@@ -43,16 +46,16 @@ thread_start(void *(*run)(void *context), void *context, size_t stack_bytes)
 }
 
 static void *
-thread_main(void *of)
+thread_main(void *context)
 {
-	const struct thread_call *errand = of;
+	const struct thread_call *call = context;
 	uint64_t one;
 
 	for (;;) {
-		if (read(errand->out, &one, sizeof one) != (ssize_t)sizeof one)
+		if (read(call->request_fd, &one, sizeof one) != (ssize_t)sizeof one)
 			continue;
-		errand->run(errand->context);
-		while (write(errand->home, &one, sizeof one) != (ssize_t)sizeof one)
+		call->run(call->context);
+		while (write(call->done_fd, &one, sizeof one) != (ssize_t)sizeof one)
 			;
 	}
 	return NULL;
@@ -61,33 +64,33 @@ thread_main(void *of)
 static void
 on_completed(void *context, int fd)
 {
-	const struct thread_call *errand = context;
+	const struct thread_call *call = context;
 	uint64_t one;
 
 	if (read(fd, &one, sizeof one) == (ssize_t)sizeof one)
-		errand->back(errand->context);
+		call->back(call->context);
 }
 
 struct thread_call *
 thread_call_new(struct event_base *base, void (*run)(void *context), void (*back)(void *context), void *context)
 {
-	struct thread_call *errand = xmalloc(sizeof *errand);
+	struct thread_call *call = xmalloc(sizeof *call);
 
-	*errand = (struct thread_call){ .out = eventfd(0, EFD_CLOEXEC),
-		.home = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+	*call = (struct thread_call){ .request_fd = eventfd(0, EFD_CLOEXEC),
+		.done_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
 		.run = run,
 		.back = back,
 		.context = context };
-	if (errand->out < 0 || errand->home < 0 || loop_readable(base, errand->home, on_completed, errand) != 0)
+	if (call->request_fd < 0 || call->done_fd < 0 || loop_readable(base, call->done_fd, on_completed, call) != 0)
 		return NULL;
-	return thread_start(thread_main, errand, THREAD_STACK) ? errand : NULL;
+	return thread_start(thread_main, call, THREAD_STACK) ? call : NULL;
 }
 
 void
-thread_call_send(struct thread_call *errand)
+thread_call_send(struct thread_call *call)
 {
 	const uint64_t one = 1;
 
-	while (write(errand->out, &one, sizeof one) != (ssize_t)sizeof one)
+	while (write(call->request_fd, &one, sizeof one) != (ssize_t)sizeof one)
 		;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * thread_call.h: calls that may take long or never return, as on a network mount whose server is gone, made by a thread
- * while the loop goes on.
+ * thread_call.h: runs a function on a helper thread while the event loop continues. Use it for calls that may block
+ * indefinitely, such as file access on an unreachable network mount.
  */
 #pragma once
 
@@ -15,10 +15,10 @@ struct event_base;
 bool thread_start(void *(*run)(void *context), void *context, size_t stack_bytes);
 
 /*
- * For each thread_call_send(), run() is called in a thread and then back() in the loop. The thread lives as long as the
- * process, so context must never be freed. NULL when the system refuses.
+ * Creates a helper thread. For each thread_call_send(), the thread calls run() and then the loop calls back(). The
+ * thread lives until the process exits, so context must never be freed. Returns NULL on a system error.
  */
 struct thread_call *thread_call_new(struct event_base *base, void (*run)(void *context), void (*back)(void *context),
     void *context);
-/* Has the thread call run(). Until back() is called nobody else may touch what run() uses, nor call this again. */
-void thread_call_send(struct thread_call *errand);
+/* Starts one call of run(). Until back() is called, the caller must not touch the data of run() or send again. */
+void thread_call_send(struct thread_call *call);

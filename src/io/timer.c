@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * timer.c: one-shot relative timers, implemented with libevent.
+ */
 #include "io/timer.h"
 
 #include <event2/event.h>

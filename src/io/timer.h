@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * timer.h: a call in the loop after some time.
+ * timer.h: one-shot relative timers in the event loop.
  */
 #pragma once
 
@@ -9,9 +9,9 @@
 struct event_base;
 struct timer;
 
-/* A timer that is not set. For short times, which may stand still while the machine is suspended; else see alarm.h. */
+/* Creates an unset timer. It does not count while the machine is suspended; use alarm.h where that matters. */
 struct timer *timer_new(struct event_base *base, void (*on_time)(void *context), void *context);
 void timer_free(struct timer *timer);
-/* Replaces what was set: one call, in_ms from now (0 = as soon as the loop runs). */
+/* Schedules one call of on_time in in_ms milliseconds (0 = next loop iteration), replacing any earlier setting. */
 void timer_set(struct timer *timer, int64_t in_ms);
 void timer_stop(struct timer *timer);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * timestamp_writer.c: writes the timestamp file of a captured stream.
+ */
 #include "config.h"
 
 #include "io/timestamp_writer.h"
@@ -10,84 +13,83 @@
 #include "io/clock.h"
 
 static void
-put_marks(struct timestamp_writer *marker, const struct timestamp_mark *marks, size_t count)
+put_marks(struct timestamp_writer *writer, const struct timestamp_mark *marks, size_t count)
 {
 	size_t size = count * sizeof *marks;
 
-	if (marker->failed || count == 0)
+	if (writer->failed || count == 0)
 		return;
-	if (marker->file < 0)
-		marker->file = marker->make_file(marker->context);
-	marker->failed = marker->file < 0 || write(marker->file, marks, size) != (ssize_t)size;
-	/* No time is better than that of the last mark for all that follows. */
-	if (marker->failed && marker->file >= 0 && ftruncate(marker->file, 0) != 0)
+	if (writer->file < 0)
+		writer->file = writer->make_file(writer->context);
+	writer->failed = writer->file < 0 || write(writer->file, marks, size) != (ssize_t)size;
+	/* Discard all marks after an error; otherwise readers would apply the last one to all later output. */
+	if (writer->failed && writer->file >= 0 && ftruncate(writer->file, 0) != 0)
 		return;
 }
 
 /*
- * The first mark is written together with the second one, or when something is kept behind the head. A file whose bytes
- * all came at once needs none.
+ * Writes the first mark if it is still deferred. It is deferred until a second mark is needed, so that output that
+ * arrives all at once needs no timestamp file.
  */
 static void
-put_first_mark(struct timestamp_writer *marker)
+put_first_mark(struct timestamp_writer *writer)
 {
-	if (marker->waits)
-		put_marks(marker, &marker->last, 1);
-	marker->waits = false;
+	if (writer->waits)
+		put_marks(writer, &writer->last, 1);
+	writer->waits = false;
 }
 
 static bool
-time_is_due(const struct timestamp_writer *marker, int64_t now_ms)
+time_is_due(const struct timestamp_writer *writer, int64_t now_ms)
 {
-	int64_t since_ms = now_ms - marker->last.value;
+	int64_t since_ms = now_ms - writer->last.value;
 
 	return since_ms < 0 || since_ms >= TIMESTAMP_MS;
 }
 
 void
-timestamp_writer_head(struct timestamp_writer *marker, uint64_t at, uint64_t number)
+timestamp_writer_head(struct timestamp_writer *writer, uint64_t at, uint64_t number)
 {
 	int64_t now_ms = clock_wall_ms();
 	struct timestamp_mark mark = { at, now_ms };
 
-	if (marker->count < marker->max && (marker->count == 0 || time_is_due(marker, now_ms))) {
-		put_first_mark(marker);
-		marker->waits = marker->count++ == 0;
-		if (marker->count == marker->max)
+	if (writer->count < writer->max && (writer->count == 0 || time_is_due(writer, now_ms))) {
+		put_first_mark(writer);
+		writer->waits = writer->count++ == 0;
+		if (writer->count == writer->max)
 			mark.value = 0;
-		marker->last = mark;
-		if (!marker->waits)
-			put_marks(marker, &mark, 1);
+		writer->last = mark;
+		if (!writer->waits)
+			put_marks(writer, &mark, 1);
 	}
-	/* The last of all marks is that of a time which is not known. */
-	if (number != marker->number && marker->count + 1 < marker->max) {
-		put_first_mark(marker);
-		marker->count++;
-		put_marks(marker, &(struct timestamp_mark){ at | TIMESTAMP_NUMBER, (int64_t)number }, 1);
+	/* Reserve the last mark for "time unknown", which the code above writes when the limit is reached. */
+	if (number != writer->number && writer->count + 1 < writer->max) {
+		put_first_mark(writer);
+		writer->count++;
+		put_marks(writer, &(struct timestamp_mark){ at | TIMESTAMP_NUMBER, (int64_t)number }, 1);
 	}
 }
 
-/* Bytes for the end come now; the first of them always get a mark. */
 void
-timestamp_writer_end(struct timestamp_writer *marker, uint64_t at, uint64_t number)
+timestamp_writer_end(struct timestamp_writer *writer, uint64_t at, uint64_t number)
 {
 	int64_t now_ms = clock_wall_ms();
 
-	if (marker->end_total > 0 && number == marker->number && !time_is_due(marker, now_ms))
+	if (writer->end_total > 0 && number == writer->number && !time_is_due(writer, now_ms))
 		return;
-	put_first_mark(marker);
-	if (!marker->end)
-		marker->end = xcalloc(marker->end_size, sizeof *marker->end);
-	marker->last = (struct timestamp_mark){ at, now_ms };
-	marker->end[marker->end_total++ % marker->end_size] = (struct end_mark){ at, number, now_ms };
+	put_first_mark(writer);
+	if (!writer->end)
+		writer->end = xcalloc(writer->end_size, sizeof *writer->end);
+	writer->last = (struct timestamp_mark){ at, now_ms };
+	writer->end[writer->end_total++ % writer->end_size] = (struct end_mark){ at, number, now_ms };
 }
 
-/* Marks of the kept end on their way to the file. */
+/* A write buffer for the marks of the buffered end. */
 struct batch {
-	struct timestamp_writer *marker;
+	struct timestamp_writer *writer;
 	struct timestamp_mark marks[256];
 	size_t count;
-	uint64_t at, number; /* of the last one */
+	uint64_t at, number; /* offset and sequence number of the previous mark; valid if any is set */
 	bool any;
 };
 
@@ -95,7 +97,7 @@ static void
 add_end_mark(struct batch *batch, uint64_t at, uint64_t number, int64_t wall_ms)
 {
 	if (batch->count + 2 > sizeof batch->marks / sizeof *batch->marks) {
-		put_marks(batch->marker, batch->marks, batch->count);
+		put_marks(batch->writer, batch->marks, batch->count);
 		batch->count = 0;
 	}
 	batch->marks[batch->count++] = (struct timestamp_mark){ at, wall_ms };
@@ -107,31 +109,31 @@ add_end_mark(struct batch *batch, uint64_t at, uint64_t number, int64_t wall_ms)
 }
 
 void
-timestamp_writer_put_end(struct timestamp_writer *marker, uint64_t line, uint64_t at, uint64_t lost)
+timestamp_writer_put_end(struct timestamp_writer *writer, uint64_t line, uint64_t at, uint64_t lost)
 {
-	uint64_t i = marker->end_total > marker->end_size ? marker->end_total - marker->end_size : 0;
-	struct batch batch = { .marker = marker };
+	uint64_t i = writer->end_total > writer->end_size ? writer->end_total - writer->end_size : 0;
+	struct batch batch = { .writer = writer };
 
-	if (!marker->end)
+	if (!writer->end)
 		return;
-	/* What holds for the first kept byte: its time is not known when that mark was one too many. */
-	struct end_mark first = marker->end[i % marker->end_size];
+	/* Find the mark that covers the first kept byte. If the ring buffer has overwritten it, the time is unknown. */
+	struct end_mark first = writer->end[i % writer->end_size];
 	if (first.at > lost)
 		first.wall_ms = 0;
 	else
-		while (++i < marker->end_total && marker->end[i % marker->end_size].at <= lost)
-			first = marker->end[i % marker->end_size];
+		while (++i < writer->end_total && writer->end[i % writer->end_size].at <= lost)
+			first = writer->end[i % writer->end_size];
 	first.number += lost - first.at;
-	/* The line about what was dropped: nobody wrote it at any time. */
+	/* The "bytes dropped" notice is not task output, so it has no time. */
 	if (lost > 0)
 		add_end_mark(&batch, line, first.number, 0);
 	add_end_mark(&batch, at, first.number, first.wall_ms);
-	for (; i < marker->end_total; i++) {
-		const struct end_mark *next = &marker->end[i % marker->end_size];
+	for (; i < writer->end_total; i++) {
+		const struct end_mark *next = &writer->end[i % writer->end_size];
 
 		add_end_mark(&batch, at + next->at - lost, next->number, next->wall_ms);
 	}
-	put_marks(marker, batch.marks, batch.count);
+	put_marks(writer, batch.marks, batch.count);
 }
 
 struct timestamp_writer
@@ -147,11 +149,11 @@ timestamp_writer_new(uint64_t head_bytes, size_t end_bytes, int (*make_file)(voi
 }
 
 void
-timestamp_writer_free(struct timestamp_writer *marker)
+timestamp_writer_free(struct timestamp_writer *writer)
 {
-	if (marker->file >= 0)
-		close(marker->file);
-	marker->file = -1;
-	free(marker->end);
-	marker->end = NULL;
+	if (writer->file >= 0)
+		close(writer->file);
+	writer->file = -1;
+	free(writer->end);
+	writer->end = NULL;
 }

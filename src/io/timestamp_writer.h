@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * timestamp_writer.h: writes the marks of a captured file: see timestamps.h, which reads them. When a mark cannot be
- * written there are no more of them, and nothing else happens.
+ * timestamp_writer.h: writes the timestamp file of a captured stream; timestamps.h describes the format. After a write
+ * error the stream has no timestamps, but its capture continues. "Head" and "end" are as in capture.h.
  */
 #pragma once
 
@@ -11,36 +11,36 @@
 
 #include "io/timestamps.h"
 
-/* Of a byte that is kept behind the head of the file; `at` counts from there. */
+/* Arrival time and sequence number of a byte in the buffered end of a stream. at is its offset after the head. */
 struct end_mark {
 	uint64_t at, number;
 	int64_t wall_ms;
 };
 
 struct timestamp_writer {
-	int (*make_file)(void *context); /* for the marks; -1 when it cannot */
+	int (*make_file)(void *context); /* creates the timestamp file; returns a descriptor or -1 */
 	void *context;
 	int file;                   /* -1 = not open */
-	bool failed;                /* given up: the disk is full. The file has been emptied */
-	uint64_t count, max;        /* marks for the head */
-	struct timestamp_mark last; /* of a time */
-	bool waits;                 /* last is the first one and not written: perhaps everything comes at once */
-	uint64_t number;            /* of the next byte, if none of the other stream comes before it */
-	struct end_mark *end;       /* ring */
+	bool failed;                /* a write failed, usually on a full disk, and the file was truncated */
+	uint64_t count, max;        /* marks recorded for the head, and their limit */
+	struct timestamp_mark last; /* the most recent time mark */
+	bool waits;                 /* last is the first mark and is still unwritten, because it may not be needed */
+	uint64_t number;            /* sequence number of the next byte, unless the other stream writes first */
+	struct end_mark *end;       /* ring buffer of end_size marks; end_total have been added */
 	size_t end_size;
 	uint64_t end_total;
 };
 
-/* head_bytes and end_bytes: what is kept of the stream. */
+/* Returns an initialized writer for a stream with the given size limits (see struct capture_conf). */
 struct timestamp_writer timestamp_writer_new(uint64_t head_bytes, size_t end_bytes, int (*make_file)(void *context),
     void *context);
-void timestamp_writer_free(struct timestamp_writer *marker);
-/* Byte `at` of the file, the first of some, comes now, and has that number among the bytes of both streams. */
-void timestamp_writer_head(struct timestamp_writer *marker, uint64_t at, uint64_t number);
-/* The same for bytes that are kept for the end of the file: at counts from the end of its head. */
-void timestamp_writer_end(struct timestamp_writer *marker, uint64_t at, uint64_t number);
+void timestamp_writer_free(struct timestamp_writer *writer);
+/* Records that data arrives now at file offset at. number is the sequence number of its first byte in both streams. */
+void timestamp_writer_head(struct timestamp_writer *writer, uint64_t at, uint64_t number);
+/* Like timestamp_writer_head(), for data that is buffered for the end of the file. at is the offset after the head. */
+void timestamp_writer_end(struct timestamp_writer *writer, uint64_t at, uint64_t number);
 /*
- * What was kept goes to byte `at` of the file; its first `lost` bytes do not, and a line about them stands from byte
- * `line` on.
+ * Writes the marks of the buffered end when it is appended to the file at offset at. lost is the number of bytes
+ * dropped before it, and line is the file offset of the notice about them.
  */
-void timestamp_writer_put_end(struct timestamp_writer *marker, uint64_t line, uint64_t at, uint64_t lost);
+void timestamp_writer_put_end(struct timestamp_writer *writer, uint64_t line, uint64_t at, uint64_t lost);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * timestamps.c: reads the timestamp file of a captured stream.
+ */
 #include "config.h"
 
 #include "io/timestamps.h"
@@ -17,22 +20,22 @@
 
 #define BUFFER 256
 /*
- * A file without marks and written to for longer than that has lost them: the disk was full. More than TIMESTAMP_MS,
- * since a busy machine may pass between the making of a file and what is written to it.
+ * If an output file without marks was modified more than this long after its creation, its marks were lost to a full
+ * disk. The value exceeds TIMESTAMP_MS because a busy machine can delay the first write.
  */
 #define AT_ONCE_MS 200
 
 struct timestamps {
 	int folder_fd, file_fd;
-	int fd; /* -1 = there is no file of marks (yet) */
+	int fd; /* the timestamp file; -1 = it does not exist yet */
 	char *folder, *name;
-	int64_t wall_ms;              /* that holds for what is asked for */
-	struct timestamp_mark number; /* the last one, without TIMESTAMP_NUMBER */
-	bool numbered;                /* there was one */
+	int64_t wall_ms;              /* arrival time at the current offset */
+	struct timestamp_mark number; /* the last sequence number mark, with TIMESTAMP_NUMBER cleared */
+	bool numbered;                /* a sequence number mark has been seen */
 	struct timestamp_mark buffer[BUFFER];
 	size_t used, filled;
-	uint64_t read; /* marks that were read from the file */
-	bool all;      /* no more of them since the last refresh */
+	uint64_t read; /* number of marks read from the file */
+	bool all;      /* end of file was reached since the last refresh */
 };
 
 struct timestamps *
@@ -66,7 +69,7 @@ ms_of(const struct statx_timestamp *time)
 	return time->tv_sec * 1000 + time->tv_nsec / 1000000;
 }
 
-/* When a file without marks was made, if all of it came then. */
+/* Returns the creation time in ms of an output file if all of it was written at once, otherwise 0. */
 static int64_t
 time_of_file(int fd)
 {
@@ -84,7 +87,10 @@ timestamps_refresh(struct timestamps *marks)
 	marks->all = false;
 	if (marks->fd < 0)
 		marks->fd = directory_open_file(marks->folder_fd, marks->folder, marks->name);
-	marks->wall_ms = marks->fd < 0 ? time_of_file(marks->file_fd) : marks->read ? marks->wall_ms : 0;
+	if (marks->fd < 0)
+		marks->wall_ms = time_of_file(marks->file_fd);
+	else if (!marks->read)
+		marks->wall_ms = 0;
 }
 
 static const struct timestamp_mark *
@@ -98,14 +104,14 @@ next_mark(struct timestamps *marks)
 		marks->filled = got > 0 ? (size_t)got / sizeof(struct timestamp_mark) : 0;
 		marks->read += marks->filled;
 		marks->all = marks->filled == 0;
-		/* Later marks may be there: that of what was read before would be a guess. */
+		/* After a read error, later marks may exist, so the previous time cannot be trusted. */
 		if (got < 0)
 			marks->wall_ms = 0;
 	}
 	return marks->used < marks->filled ? &marks->buffer[marks->used] : NULL;
 }
 
-/* Takes the marks of what comes up to the byte; returns the next one. */
+/* Consumes all marks up to and including offset at. Returns the next mark, or NULL if there is none. */
 static const struct timestamp_mark *
 seek_to(struct timestamps *marks, uint64_t at)
 {

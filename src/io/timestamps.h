@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * timestamps.h: when the bytes of a captured file came, and in which order with those of the other stream. Beside the
- * file "1.stdout" lies "1.stdout.times", a row of marks: from byte `at` of the file on, what is there came at a time,
- * up to the next such mark. All bytes of an attempt are numbered as they come, whichever stream they are of: a mark
- * with TIMESTAMP_NUMBER in `at` tells the number of that byte; those behind it have the next ones. timestamp_writer.c
- * writes the marks, each before the bytes that it speaks of, so who has read bytes finds their marks.
+ * timestamps.h: reads the arrival times of captured output, and its order relative to the other stream.
  *
- * A file whose bytes all came within TIMESTAMP_MS and have the numbers from 0 has none: the time when it was made says
- * the rest.
+ * Next to a file such as "1.stdout" is "1.stdout.times", an array of marks. A time mark gives the arrival time of the
+ * bytes from offset `at` up to the next time mark. All bytes of an attempt, in both streams, also have consecutive
+ * sequence numbers. A mark with TIMESTAMP_NUMBER set in `at` gives the sequence number of that byte, and the following
+ * bytes continue from it. timestamp_writer.c writes each mark before the bytes that it describes, so a reader that has
+ * seen the bytes also finds their marks.
+ *
+ * No timestamp file is written if all bytes arrived within TIMESTAMP_MS and are numbered from 0. The creation time of
+ * the output file then serves as their time.
  */
 #pragma once
 
@@ -15,32 +17,35 @@
 #include <stdint.h>
 
 #define TIMESTAMPS_SUFFIX ".times"
-#define TIMESTAMP_MS 10        /* times are as exact as that; so a flood of output costs 100 marks a second */
-#define TIMESTAMP_PER_BYTES 64 /* no more than one mark per so many bytes that may be kept: a quarter of their space */
+#define TIMESTAMP_MS 10        /* resolution of the timestamps; limits continuous output to 100 time marks per second */
+#define TIMESTAMP_PER_BYTES 64 /* at most one mark per this many bytes of output quota, which adds 25 % to it */
 
-/* As it lies in the file, in the machine's own order: nobody else reads it. */
+/* A mark as stored on disk. It is in host byte order, because only this machine reads it. */
 struct timestamp_mark {
 	uint64_t at;
-	int64_t value; /* wall_ms, 0 = not known; or the number */
+	int64_t value; /* wall clock time in ms (0 = unknown), or the sequence number */
 };
 #define TIMESTAMP_NUMBER (1ULL << 63)
 
 struct timestamps;
 
 /*
- * Reads the marks of the file, open as fd, that is folder/name below folder_fd, whether they are there yet or not.
- * Keeps folder_fd and fd, copies the strings.
+ * Creates a reader for the marks of the output file folder/name below folder_fd, which is open as fd. The timestamp
+ * file need not exist yet. Copies the strings, and borrows both descriptors until timestamps_close().
  */
 struct timestamps *timestamps_open(int folder_fd, const char *folder, const char *name, int fd);
 void timestamps_close(struct timestamps *marks);
-/* To be called after bytes have been read and before their times are asked for. */
+/* Looks for new marks. Call this after reading output and before querying its times. */
 void timestamps_refresh(struct timestamps *marks);
-/* When the byte came, 0 = not known. at must not become smaller from call to call. */
+/* Returns the arrival time in ms of the byte at offset at, or 0 if unknown. at must not decrease between calls. */
 int64_t timestamps_time(struct timestamps *marks, uint64_t at);
-/* The number of the byte; *len: so many bytes from it on, at least, came in a row. at as above. */
+/*
+ * Returns the sequence number of the byte at offset at, and sets *len to a number of bytes from there that are known to
+ * be consecutive. at must not decrease between calls.
+ */
 uint64_t timestamps_number(struct timestamps *marks, uint64_t at, uint64_t *len);
 /*
- * Whether the one byte came before the other, or at the same time: by their numbers, or by their times in files of a
- * version that knew none. Both have been asked for.
+ * Returns true if byte at of one stream arrived no later than byte other_at of the other. Compares sequence numbers, or
+ * times for files of older versions that have none. Both offsets must have been queried with a function above.
  */
 bool timestamps_before(const struct timestamps *one, uint64_t at, const struct timestamps *other, uint64_t other_at);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * vfork.h: a child that shares our memory until it becomes another program. To copy a process, as fork(2) does, costs
- * as much as /bin/true does in all.
+ * vfork.h: creates a child that shares our memory until it calls execve(2). Copying the address space, as fork(2) does,
+ * would cost as much as the entire run of /bin/true.
  *
- * While a child shares it, the thread that made it stands still; that may be for ever, where a file server does not
- * answer. So children are made by threads that do nothing else, and who asks goes on as soon as the child is there. For
- * one thread only.
+ * The creating thread is suspended until the child executes or exits, which can take forever on an unreachable file
+ * server. Children are therefore created by dedicated threads, and the caller continues as soon as the child exists.
+ * Only one thread may use this module.
  */
 #pragma once
 
@@ -13,11 +13,11 @@
 #include <sys/types.h>
 
 /*
- * Makes a child that calls run(context, outside), which must not return: it ends in execve(2) or _exit(2), and until
- * then it changes no memory but what is meant for us, takes no lock and allocates nothing. All signals are blocked in
- * it.
+ * Creates a child that calls run(context, outside) with all signals blocked. run must end in execve(2) or _exit(2). It
+ * must not take locks, allocate, or modify memory other than to report to the parent.
  *
- * cgroup_fd: the group that it is born in, or -1. outside: that was not possible, and it should move there by itself.
- * context must stay as it is until the child has been waited for. Returns its pid, or -1 with errno.
+ * cgroup_fd is the cgroup in which the child starts, or -1. If the child could not be created there, outside is true
+ * and run must join the cgroup itself. context must stay unchanged until the child has been reaped. Returns the pid, or
+ * -1 with errno.
  */
 pid_t vfork_run(int cgroup_fd, void (*run)(const void *context, bool outside), const void *context);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * write_order.c: records the order of pipe writes with O_ASYNC and a signalfd.
+ */
 #include "config.h"
 
 #include "io/write_order.h"
@@ -9,8 +12,8 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-static _Thread_local int queue = -1;               /* where the signals are read; -1 = not yet, or not possible */
-static _Thread_local int written[WRITE_ORDER_MAX]; /* descriptors, in the order of the writes */
+static _Thread_local int queue = -1;               /* the signalfd; -1 = not yet created, or unavailable */
+static _Thread_local int written[WRITE_ORDER_MAX]; /* the read descriptor of each recorded write, oldest first */
 static _Thread_local int count;
 
 static int
@@ -26,7 +29,7 @@ open_queue(void)
 
 	if (queue >= 0)
 		return;
-	/* The kernel sends SIGIO instead when it has no room for one more. */
+	/* Ignore SIGIO, which the kernel sends instead when the real-time signal queue is full. */
 	signal(SIGIO, SIG_IGN);
 	sigemptyset(&set);
 	sigaddset(&set, signal_number());
@@ -67,7 +70,7 @@ write_order_forget(int fd)
 	unsigned char order[WRITE_ORDER_MAX];
 
 	fcntl(fd, F_SETFL, O_NONBLOCK);
-	write_order_take(fd, fd, order); /* the next pipe may have the same number */
+	write_order_take(fd, fd, order); /* discard its events, because the descriptor number may be reused */
 }
 
 int

@@ -1,22 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * write_order.h: which of several pipes was written to first. The pipes themselves do not tell that, and who reads them
- * comes later; but the kernel can send their reader a signal for each write, in order. The writer does not notice. All
- * calls for a pipe must come from one thread.
+ * write_order.h: records the order of writes across several pipes. The pipes themselves do not keep that order, but the
+ * kernel can queue a real-time signal to the reader for each write, without affecting the writer. All calls for one
+ * pipe must come from the same thread.
  */
 #pragma once
 
-#define WRITE_ORDER_MAX 1024 /* that are kept: with more between two looks nobody knows the order */
+#define WRITE_ORDER_MAX 1024 /* recorded writes; if more occur between two reads, their order is lost */
 
-/*
- * From now on sees writes to the pipe whose reading end is fd, a non-blocking one. Where the system cannot do that, it
- * sees none.
- */
+/* Starts recording writes to the pipe whose non-blocking read end is fd. Does nothing if the system lacks support. */
 void write_order_watch(int fd);
-/* Ends it: before fd is closed, or when it costs too much. */
+/* Stops recording writes to the pipe and discards its pending events. Must be called before fd is closed. */
 void write_order_forget(int fd);
 /*
- * Takes the writes to the two pipes since the last call, oldest first: order gets 0 or 1 for each. Returns how many
- * there were.
+ * Removes the recorded writes to two pipes and stores them in order, oldest first: 0 for descriptor one, 1 for
+ * descriptor other. Returns their number.
  */
 int write_order_take(int one, int other, unsigned char order[WRITE_ORDER_MAX]);
