@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * conf.c: finds and parses configuration files, using inih.
+ */
 #include "base/conf.h"
 
 #include <ctype.h>
@@ -15,11 +18,11 @@
 #include "base/trusted_path.h"
 #include "core/util/alloc.h"
 
-#define FILE_MAX (256 * 1024) /* a hundred times what a full configuration needs */
+#define FILE_MAX (256 * 1024) /* about a hundred times the size of a complete configuration */
 #define READ_SIZE 8192
-#define VALUES_MAX 1000   /* ten times what there is to set; each is compared with all before it */
-#define KEY_MAX 49        /* of a longer one inih forgets the rest when its value goes on in the next line */
-#define BEGINNING_LEAST 3 /* letters that say what is meant */
+#define VALUES_MAX 1000 /* ten times the number of settings; bounds the quadratic duplicate check */
+#define KEY_MAX 49      /* inih truncates longer keys on continuation lines */
+#define PREFIX_MIN 3    /* shortest prefix for which the full name is suggested */
 #define DISTANCE_MAX 63
 #define WORLD_WRITABLE "everybody can write it: chmod o-w %s"
 
@@ -29,33 +32,33 @@ struct conf_parser {
 	struct conf *conf;
 	const char *file;
 	const char *text, *end;
-	int line; /* of what inih has been given last */
+	int line; /* number of the line last passed to inih */
 	bool indented;
 	int first; /* index of the first value of this file */
 	bool failed;
-	int fail_line; /* 0 = of the whole file */
+	int fail_line; /* line of the error; 0 = the error concerns the whole file */
 	char *why;
 	size_t why_size;
 };
 
 static void __attribute__((format(printf, 3, 4)))
-conf_fail(struct conf_parser *reading, int line, const char *format, ...)
+conf_fail(struct conf_parser *parser, int line, const char *format, ...)
 {
 	va_list list;
 	int len = 0;
 
-	if (reading->failed)
+	if (parser->failed)
 		return;
-	reading->failed = true;
-	reading->fail_line = line;
+	parser->failed = true;
+	parser->fail_line = line;
 	if (line > 0)
-		len = snprintf(reading->why, reading->why_size, "%s:%d: ", reading->file, line);
+		len = snprintf(parser->why, parser->why_size, "%s:%d: ", parser->file, line);
 	else
-		len = snprintf(reading->why, reading->why_size, "%s: ", reading->file);
-	if (len < 0 || (size_t)len >= reading->why_size)
+		len = snprintf(parser->why, parser->why_size, "%s: ", parser->file);
+	if (len < 0 || (size_t)len >= parser->why_size)
 		return;
 	va_start(list, format);
-	vsnprintf(reading->why + len, reading->why_size - (size_t)len, format, list);
+	vsnprintf(parser->why + len, parser->why_size - (size_t)len, format, list);
 	va_end(list);
 }
 
@@ -109,21 +112,21 @@ conf_free(struct conf *conf)
 }
 
 static void
-add_value(struct conf_parser *reading, const char *section, const char *key, const char *text)
+add_value(struct conf_parser *parser, const char *section, const char *key, const char *text)
 {
-	struct conf *conf = reading->conf;
+	struct conf *conf = parser->conf;
 
 	conf->values = xreallocarray(conf->values, (size_t)conf->count + 1, sizeof *conf->values);
 	conf->values[conf->count++] = (struct conf_value){
 		.section = xstrdup(section),
 		.key = xstrdup(key),
 		.text = xstrdup(text),
-		.file = xstrdup(reading->file),
-		.line = reading->line,
+		.file = xstrdup(parser->file),
+		.line = parser->line,
 	};
 }
 
-/* Length of text without a comment behind it, which inih leaves there in lines that go on. */
+/* Returns the length of text without a trailing comment, which inih does not strip from continuation lines. */
 static size_t
 length_without_comment(const char *text)
 {
@@ -137,16 +140,16 @@ length_without_comment(const char *text)
 }
 
 /*
- * A list goes on in lines that begin with a blank. inih takes every such line for more of the value before it: where
- * that does not end with a comma, somebody has indented a key.
+ * Appends an indented continuation line to a list value. inih treats every indented line as a continuation, so require
+ * a trailing comma in the previous line; otherwise the user has probably indented a setting by mistake.
  */
 static void
-continue_list(struct conf_parser *reading, struct conf_value *value, const char *text)
+continue_list(struct conf_parser *parser, struct conf_value *value, const char *text)
 {
 	size_t len = strlen(value->text), more = length_without_comment(text);
 
 	if (value->text[len - 1] != ',') {
-		conf_fail(reading, reading->line, "begins with a space, but '%s' before it does not end with a comma",
+		conf_fail(parser, parser->line, "begins with a space, but '%s' before it does not end with a comma",
 		    value->key);
 		return;
 	}
@@ -158,72 +161,78 @@ continue_list(struct conf_parser *reading, struct conf_value *value, const char 
 static int
 on_value(void *context, const char *section, const char *key, const char *text)
 {
-	struct conf_parser *reading = context;
-	struct conf *conf = reading->conf;
+	struct conf_parser *parser = context;
+	struct conf *conf = parser->conf;
 
-	if (reading->failed)
+	if (parser->failed)
 		return 1;
-	struct conf_value *last = conf->count > reading->first ? &conf->values[conf->count - 1] : NULL;
-	const struct conf_value *other = find_from(conf, reading->first, section, key);
+	struct conf_value *last = conf->count > parser->first ? &conf->values[conf->count - 1] : NULL;
+	const struct conf_value *other = find_from(conf, parser->first, section, key);
 	if (*key == '\0')
-		conf_fail(reading, reading->line, "a value without a key");
+		conf_fail(parser, parser->line, "a value without a key");
 	else if (strlen(key) > KEY_MAX)
-		conf_fail(reading, reading->line, "'%.*s...' is longer than any key", KEY_MAX, key);
+		conf_fail(parser, parser->line, "'%.*s...' is longer than any key", KEY_MAX, key);
 	else if (*section == '\0')
-		conf_fail(reading, reading->line, "'%s' comes before the first [section]", key);
+		conf_fail(parser, parser->line, "'%s' comes before the first [section]", key);
 	else if (*text == '\0')
-		conf_fail(reading, reading->line, "'%s' has no value", key);
-	else if (reading->indented && last && other == last)
-		continue_list(reading, last, text);
+		conf_fail(parser, parser->line, "'%s' has no value", key);
+	else if (parser->indented && last && other == last)
+		continue_list(parser, last, text);
 	else if (other)
-		conf_fail(reading, reading->line, "'%s' is already in line %d", key, other->line);
-	else if (conf->count - reading->first == VALUES_MAX)
-		conf_fail(reading, reading->line, "more than %d settings", VALUES_MAX);
+		conf_fail(parser, parser->line, "'%s' is already in line %d", key, other->line);
+	else if (conf->count - parser->first == VALUES_MAX)
+		conf_fail(parser, parser->line, "more than %d settings", VALUES_MAX);
 	else
-		add_value(reading, section, key, text);
+		add_value(parser, section, key, text);
 	return 1;
 }
 
 /* ---- lines ---- */
 
-/* What inih calls for a line: like fgets(), but never a part of one. */
+/* Line reader for inih. Like fgets(), but fails instead of returning part of a long line. */
 static char *
 next_line(char *buffer, int size, void *context)
 {
-	struct conf_parser *reading = context;
+	struct conf_parser *parser = context;
 
-	if (reading->failed || reading->text == reading->end)
+	if (parser->failed || parser->text == parser->end)
 		return NULL;
-	size_t left = (size_t)(reading->end - reading->text);
-	const char *end = memchr(reading->text, '\n', left);
-	size_t len = end ? (size_t)(end - reading->text) : left;
+	size_t left = (size_t)(parser->end - parser->text);
+	const char *end = memchr(parser->text, '\n', left);
+	size_t len = end ? (size_t)(end - parser->text) : left;
 
-	reading->line++;
-	if (memchr(reading->text, '\0', len)) {
-		conf_fail(reading, reading->line, "has a NUL character: not a text file");
+	parser->line++;
+	if (memchr(parser->text, '\0', len)) {
+		conf_fail(parser, parser->line, "has a NUL character: not a text file");
 		return NULL;
 	}
 	if (len + 1 > (size_t)size) {
-		conf_fail(reading, reading->line,
+		conf_fail(parser, parser->line,
 		    "longer than %d characters; a list may go on in indented lines after a comma", size - 1);
 		return NULL;
 	}
-	memcpy(buffer, reading->text, len);
+	memcpy(buffer, parser->text, len);
 	buffer[len] = '\0';
-	reading->indented = buffer[0] == ' ' || buffer[0] == '\t';
-	reading->text += len + (end ? 1 : 0);
+	parser->indented = buffer[0] == ' ' || buffer[0] == '\t';
+	parser->text += len + (end ? 1 : 0);
 	return buffer;
 }
 
 static const char *
-kind_of(mode_t mode)
+file_type_name(mode_t mode)
 {
-	return S_ISDIR(mode) ? "a directory" : S_ISFIFO(mode) ? "a FIFO" : S_ISSOCK(mode) ? "a socket" : "a device";
+	if (S_ISDIR(mode))
+		return "a directory";
+	if (S_ISFIFO(mode))
+		return "a FIFO";
+	return S_ISSOCK(mode) ? "a socket" : "a device";
 }
 
-/* FILE_MAX bytes and a little more at most: then it is too large. */
+/*
+ * Reads the file into a new buffer. Stops soon after FILE_MAX bytes, so that the caller can detect an oversized file.
+ */
 static char *
-read_all(struct conf_parser *reading, int fd, size_t *len)
+read_all(struct conf_parser *parser, int fd, size_t *len)
 {
 	char *text = NULL;
 	size_t room = 0;
@@ -235,7 +244,7 @@ read_all(struct conf_parser *reading, int fd, size_t *len)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			conf_fail(reading, 0, "cannot read it: %s", strerror(errno));
+			conf_fail(parser, 0, "cannot read it: %s", strerror(errno));
 		if (n <= 0)
 			break;
 		*len += (size_t)n;
@@ -243,28 +252,28 @@ read_all(struct conf_parser *reading, int fd, size_t *len)
 	return text;
 }
 
-/* The whole of the file, or NULL when that failed or it is missing. */
+/* Returns the contents of the file, which the caller frees, or NULL if it is missing or cannot be used. */
 static char *
-conf_load(struct conf_parser *reading, bool may_be_missing, size_t *len)
+conf_load(struct conf_parser *parser, bool may_be_missing, size_t *len)
 {
 	struct stat stat;
 	char *text = NULL;
-	int fd = open(reading->file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	int fd = open(parser->file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 
 	*len = 0;
 	if (fd < 0) {
 		if (!may_be_missing || (errno != ENOENT && errno != ENOTDIR))
-			conf_fail(reading, 0, "cannot open this configuration file: %s", strerror(errno));
+			conf_fail(parser, 0, "cannot open this configuration file: %s", strerror(errno));
 		return NULL;
 	}
 	if (fstat(fd, &stat) != 0) {
-		conf_fail(reading, 0, "cannot read it: %s", strerror(errno));
+		conf_fail(parser, 0, "cannot read it: %s", strerror(errno));
 	} else if (!S_ISREG(stat.st_mode)) {
-		conf_fail(reading, 0, "is %s, not a file", kind_of(stat.st_mode));
+		conf_fail(parser, 0, "is %s, not a file", file_type_name(stat.st_mode));
 	} else if (stat.st_mode & S_IWOTH) {
-		conf_fail(reading, 0, WORLD_WRITABLE, reading->file);
+		conf_fail(parser, 0, WORLD_WRITABLE, parser->file);
 	} else {
-		text = read_all(reading, fd, len);
+		text = read_all(parser, fd, len);
 	}
 	close(fd);
 	return text;
@@ -294,29 +303,29 @@ conf_read_trusted(struct conf *conf, const char *file, bool may_be_missing, char
 bool
 conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, size_t why_size)
 {
-	struct conf_parser reading = {
+	struct conf_parser parser = {
 		.conf = conf, .file = file, .first = conf->count, .why = why, .why_size = why_size
 	};
 	size_t len;
 
 	if (strcmp(file, CONF_NO_FILE) == 0)
 		return true;
-	char *text = conf_load(&reading, may_be_missing, &len);
-	if (text && !reading.failed) {
-		reading.text = text;
-		reading.end = text + len;
-		int wrong_line = ini_parse_stream(next_line, &reading, on_value, &reading);
-		if (wrong_line > 0 && wrong_line < reading.fail_line)
-			reading.failed = false; /* inih goes on after what it cannot read; the first mistake counts */
+	char *text = conf_load(&parser, may_be_missing, &len);
+	if (text && !parser.failed) {
+		parser.text = text;
+		parser.end = text + len;
+		int wrong_line = ini_parse_stream(next_line, &parser, on_value, &parser);
+		if (wrong_line > 0 && wrong_line < parser.fail_line)
+			parser.failed = false; /* inih continues after a syntax error; report the earliest error */
 		if (wrong_line > 0)
-			conf_fail(&reading, wrong_line, "neither [section] nor key = value");
+			conf_fail(&parser, wrong_line, "neither [section] nor key = value");
 		else if (wrong_line < 0)
-			conf_fail(&reading, 0, "cannot read it: out of memory");
-		if (!reading.failed && len > FILE_MAX)
-			conf_fail(&reading, 0, "larger than %d kB", FILE_MAX / 1024);
+			conf_fail(&parser, 0, "cannot read it: out of memory");
+		if (!parser.failed && len > FILE_MAX)
+			conf_fail(&parser, 0, "larger than %d kB", FILE_MAX / 1024);
 	}
 	free(text);
-	return !reading.failed;
+	return !parser.failed;
 }
 
 /* ---- finding the files ---- */
@@ -331,7 +340,7 @@ user_directory(void)
 		path = xasprintf("%s/zkq", base);
 	else if (home && home[0] == '/')
 		path = xasprintf("%s/.config/zkq", home[1] ? home : "");
-	/* sudo may keep the caller's HOME, and a file there could name servers that would receive root's key. */
+	/* sudo may keep the caller's HOME, and a file there could name servers that would receive root's access key. */
 	if (path && trusted_path_check(path, why, sizeof why) == TRUST_REFUSED) {
 		free(path);
 		return NULL;
@@ -351,8 +360,10 @@ conf_locate(struct conf_location *location, const char *file, bool service)
 	} else if (strcmp(file, CONF_NO_FILE) != 0) {
 		const char *slash = strrchr(file, '/');
 
-		location->directories[0] =
-		    slash ? xasprintf("%.*s", slash > file ? (int)(slash - file) : 1, file) : xstrdup(".");
+		if (slash)
+			location->directories[0] = xasprintf("%.*s", slash > file ? (int)(slash - file) : 1, file);
+		else
+			location->directories[0] = xstrdup(".");
 	}
 }
 
@@ -377,7 +388,7 @@ conf_read_all(struct conf *conf, const struct conf_location *location, char *why
 	return good;
 }
 
-/* ---- hints ---- */
+/* ---- spelling suggestions ---- */
 
 bool
 has_word(const char *words, const char *word)
@@ -393,7 +404,9 @@ has_word(const char *words, const char *word)
 static int
 min_of(int a, int b, int c)
 {
-	return a < b ? (a < c ? a : c) : b < c ? b : c;
+	const int least = a < b ? a : b;
+
+	return least < c ? least : c;
 }
 
 int
@@ -424,10 +437,13 @@ void
 nearest_consider(struct nearest *nearest, const char *name)
 {
 	const size_t len = strlen(nearest->wanted);
-	/* Less than half of the letters are to differ. Of a long name not all are compared. */
+	/*
+	 * The cost is twice the edit distance, so a suggestion must differ in fewer than half of the characters. An
+	 * exact match is tested separately, because conf_distance() truncates long names.
+	 */
 	int cost = strcmp(nearest->wanted, name) == 0 ? -1 : 2 * conf_distance(nearest->wanted, name);
 
-	if (len >= BEGINNING_LEAST && cost > 1 && strncmp(nearest->wanted, name, len) == 0)
+	if (len >= PREFIX_MIN && cost > 1 && strncmp(nearest->wanted, name, len) == 0)
 		cost = 1;
 	if (cost >= (nearest->name[0] ? nearest->cost : (int)len))
 		return;

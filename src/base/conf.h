@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * conf.h: configuration files: sections of "key = value", comments after ; or # (see zkq.conf(5)). What keys mean is in
- * the tables of options.h.
+ * conf.h: finds and reads configuration files: sections of "key = value" lines, with comments after ; or # (see
+ * zkq.conf(5)). The option tables of options.h define the meaning of the settings.
  */
 #pragma once
 
@@ -15,19 +15,19 @@ struct conf_value {
 };
 
 struct conf {
-	struct conf_value *values; /* in the order of reading */
+	struct conf_value *values; /* in the order in which they were read */
 	int count;
 };
 
-#define CONF_NO_FILE "/dev/null" /* as the name of a file: nothing is read */
+#define CONF_NO_FILE "/dev/null" /* a configuration file name that means "read no file" */
 
 /*
- * Adds the values of file. A missing one adds none when it may be missing. Never blocks on what is no file. Returns
- * true, or false with one line "file:line: what is wrong" in why. A key that stands twice in a file is wrong; a later
- * file may repeat one of an earlier.
+ * Appends the settings of file to conf. With may_be_missing, a missing file is not an error. Never blocks on a FIFO or
+ * device. A setting may not appear twice in one file, but may override an earlier file. Returns false on error, with
+ * "file:line: problem" in why.
  */
 bool conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, size_t why_size);
-/* Like conf_read(), but root refuses a file that another user can change or replace; see trusted_path.h. */
+/* Like conf_read(), but when running as root, rejects a file that another user can change; see trusted_path.h. */
 bool conf_read_trusted(struct conf *conf, const char *file, bool may_be_missing, char *why, size_t why_size);
 
 #define CONF_SYSTEM_DIRECTORY SYSCONFDIR "/zkq"
@@ -35,34 +35,35 @@ bool conf_read_trusted(struct conf *conf, const char *file, bool may_be_missing,
 
 /* The configuration files of a program. */
 struct conf_location {
-	const char *file;     /* the only one, borrowed; NULL = the system's and the user's */
-	bool service;         /* as root, ignore the home directory and refuse files that other users can change */
-	char *directories[3]; /* of the files, the user's first; ends with NULL */
+	const char *file; /* the only file to read (borrowed); NULL = the system file and the user's file */
+	bool service; /* when running as root, ignore the home directory and reject files that other users can change */
+	char *directories[3]; /* the directories of the files, the user's first; NULL-terminated */
 };
 
-/* file may be NULL or empty. Release the location with conf_location_free(). */
+/* Determines which files to read. file may be NULL or empty for the defaults. Release with conf_location_free(). */
 void conf_locate(struct conf_location *location, const char *file, bool service);
 void conf_location_free(struct conf_location *location);
-/* Reads the files of the location, with the result of conf_read(). The user's file overrides the system's. */
+/* Reads all files of the location, with errors as in conf_read(). The user's file overrides the system file. */
 bool conf_read_all(struct conf *conf, const struct conf_location *location, char *why, size_t why_size);
 
 void conf_free(struct conf *conf);
-/* The last value of the key, or NULL. */
+/* Returns the last value read for key in section, or NULL if there is none. */
 const struct conf_value *conf_find(const struct conf *conf, const char *section, const char *key);
-/* The name in a section of that kind: "render" of "queue render" for "queue"; NULL = it is another section. */
+/* Returns NAME if section has the form "KIND NAME", such as "render" in "queue render"; otherwise NULL. */
 const char *conf_name(const char *section, const char *kind);
-/* Whether any of our programs has that section; [queue NAME] has a name of its own. */
+/* Returns true if any zkq program uses this section. Every [queue NAME] section is known. */
 bool conf_section_known(const char *section);
 
 /* Returns whether word is in a list of words that are separated by spaces. */
 bool has_word(const char *words, const char *word);
 /*
- * How many letters must be changed, put in or left out, or swapped with their neighbour, to make a from b; for hints.
- * Looks at 63 of each.
+ * Returns the edit distance of a and b: the number of insertions, deletions, substitutions and swaps of adjacent
+ * characters (optimal string alignment). Only the first 63 characters of each are compared.
  */
 int conf_distance(const char *a, const char *b);
 /*
- * Of the names that nearest_consider() was told, the one that wanted may be a slip for, or the beginning of; "" = none.
+ * Finds a "did you mean" suggestion. Set wanted in a zeroed structure and pass each valid name to nearest_consider().
+ * name is then the closest one of which wanted is a misspelling or a prefix, or "" if there is none.
  */
 struct nearest {
 	const char *wanted;

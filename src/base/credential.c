@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * credential.c: loads access keys from files and the environment.
+ */
 #include "config.h"
 
 #include "base/credential.h"
@@ -18,10 +21,10 @@
 #include "core/util/alloc.h"
 
 #define FORM "digest:NAME:SECRET"
-#define KEY_FOLDER "keys"
-#define ADMIN "admin" /* the file whose key opens everything: never the one too many */
+#define KEY_DIRECTORY "keys"
+#define ADMIN "admin" /* this key file has full access, so it is read first and never hits the key limit */
 
-/* ---- keys in a text ---- */
+/* ---- parsing ---- */
 
 static bool
 is_well_formed(const char *key, size_t len)
@@ -42,7 +45,7 @@ has_key(const struct credential *credential, const char *key, size_t len)
 	return false;
 }
 
-/* Whether there was room. */
+/* Adds an access key unless it is already present. Returns false if there is no room. */
 static bool
 append_key(struct credential *credential, const char *key, size_t len, const char *from)
 {
@@ -57,7 +60,7 @@ append_key(struct credential *credential, const char *key, size_t len, const cha
 	return true;
 }
 
-/* Takes the keys of text, which is changed. */
+/* Adds the access keys in text, one per line, and modifies text. Returns 0, or an exit code with a message in why. */
 static int
 parse_keys(struct credential *credential, char *text, const char *from, char *why, size_t why_size)
 {
@@ -82,7 +85,9 @@ parse_keys(struct credential *credential, char *text, const char *from, char *wh
 
 /* ---- key files ---- */
 
-/* Everything up to the end or until buffer is full: a pipe gives it in pieces. -1 with errno. */
+/*
+ * Reads until end of file or until buffer is full; a pipe may need several reads. Returns the length, or -1 with errno.
+ */
 static ssize_t
 read_all(int fd, char *buffer, size_t size)
 {
@@ -141,7 +146,7 @@ load_named_file(struct credential *credential, const char *file, char *why, size
 	return code;
 }
 
-/* ---- folders of key files ---- */
+/* ---- key directories ---- */
 
 static int
 is_key_file(const struct dirent *entry)
@@ -159,7 +164,7 @@ compare_by_name(const struct dirent **a, const struct dirent **b)
 	return first ? first : strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* What is no file, or not for us, is passed over. */
+/* Loads a file found in a key directory. Unreadable files and those that are not regular files are skipped. */
 static int
 load_found_file(struct credential *credential, const char *file, char *why, size_t why_size)
 {
@@ -178,9 +183,9 @@ load_found_file(struct credential *credential, const char *file, char *why, size
 }
 
 static int
-load_directory(struct credential *credential, const char *folder, char *why, size_t why_size)
+load_directory(struct credential *credential, const char *directory, char *why, size_t why_size)
 {
-	char *path = xasprintf("%s/" KEY_FOLDER, folder);
+	char *path = xasprintf("%s/" KEY_DIRECTORY, directory);
 	struct dirent **entries;
 	int code = EXIT_OK, count = scandir(path, &entries, is_key_file, compare_by_name);
 
@@ -228,7 +233,7 @@ credential_read(struct credential *credential, const char *file, const char *con
 	return code;
 }
 
-/* ---- for people ---- */
+/* ---- messages ---- */
 
 const char *
 credential_name(const struct credential *credential, int i, int *len)
@@ -243,16 +248,16 @@ credential_name(const struct credential *credential, int i, int *len)
 }
 
 /*
- * Explains who may read a key file that we may not. This never suggests joining its group: the key opens every queue,
- * the caller may be a task, and the file may belong to another tree.
+ * Explains who may read a key file that we cannot. Never suggests joining the file's group, because the key gives
+ * access to every queue, the caller may be a task, and the file may belong to another tree.
  */
 static void
 advise_on_permissions(const char *file, char *text, size_t size)
 {
-	struct stat stat_of;
-	bool known_file = stat(file, &stat_of) == 0;
+	struct stat status;
+	bool known_file = stat(file, &status) == 0;
 	struct group *group =
-	    known_file && (stat_of.st_mode & S_IRGRP) && stat_of.st_gid != 0 ? getgrgid(stat_of.st_gid) : NULL;
+	    known_file && (status.st_mode & S_IRGRP) && status.st_gid != 0 ? getgrgid(status.st_gid) : NULL;
 
 	if (getenv("ZKQ_ID"))
 		snprintf(text, size,
@@ -264,7 +269,7 @@ advise_on_permissions(const char *file, char *text, size_t size)
 		    "%s: only root and group %s can read it: use sudo, ask the administrator, or name another key with "
 		    "--auth-file",
 		    file, group->gr_name);
-	else if (known_file && stat_of.st_uid == 0)
+	else if (known_file && status.st_uid == 0)
 		snprintf(text, size, "%s: only root can read it: use sudo; for daemons, see SECURITY in zkq(7)", file);
 	else
 		snprintf(text, size, "%s: you cannot read it: use sudo, or ask its owner", file);
@@ -290,9 +295,9 @@ credential_advice(const struct credential *credential, char *text, size_t size)
 		return text;
 	}
 	used = (size_t)snprintf(text, size, "no key");
-	for (const char *const *folder = credential->folders; folder && *folder && used < size; folder++)
-		used += (size_t)snprintf(text + used, size - used, "%s%s/" KEY_FOLDER,
-		    folder == credential->folders ? " in " : " or ", *folder);
+	for (const char *const *directory = credential->folders; directory && *directory && used < size; directory++)
+		used += (size_t)snprintf(text + used, size - used, "%s%s/" KEY_DIRECTORY,
+		    directory == credential->folders ? " in " : " or ", *directory);
 	if (used < size)
 		snprintf(text + used, size - used,
 		    ": copy the file from a machine that has it, or name it with --auth-file");

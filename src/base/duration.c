@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * duration.c: parses and formats durations.
+ */
 #include "base/duration.h"
 
 #include <inttypes.h>
@@ -10,7 +13,7 @@
 #define MINUTE (60 * SECOND)
 #define HOUR (60 * MINUTE)
 #define DAY (24 * HOUR)
-#define LONGEST (100LL * 366 * DAY) /* a hundred years: longer is a slip of the pen, and sums stay far from overflow */
+#define LONGEST (100LL * 366 * DAY) /* 100 years: more is surely a typo, and sums cannot overflow */
 
 static const struct unit {
 	const char *word;
@@ -32,7 +35,9 @@ is_digit(char c)
 	return c >= '0' && c <= '9';
 }
 
-/* Reads digits into *value, which stays below LONGEST; false when there are none or too many. */
+/*
+ * Parses a decimal number at *at and advances *at. Returns false if there are no digits or the value exceeds LONGEST.
+ */
 static bool
 read_number(const char **at, int64_t *value)
 {
@@ -51,7 +56,7 @@ read_number(const char **at, int64_t *value)
 	return true;
 }
 
-/* "HH:MM:SS", or Slurm's forms with days: "D-HH", "D-HH:MM" and "D-HH:MM:SS". */
+/* Parses "HH:MM:SS", or Slurm's "D-HH", "D-HH:MM" and "D-HH:MM:SS". Returns NULL or an error text. */
 static const char *
 parse_clock(const char *text, int64_t *ms)
 {
@@ -131,7 +136,7 @@ duration_parse(const char *text, int64_t *ms)
 		} else if (*p) {
 			return "only digits with the units d, h, m, s, ms";
 		} else if (last != INT64_MAX) {
-			return "the last number has no unit"; /* a bare number is in seconds and stands alone */
+			return "the last number has no unit"; /* only a lone number defaults to seconds */
 		}
 		if (unit_ms >= last)
 			return "write each unit once, the largest first";
@@ -146,7 +151,7 @@ duration_parse(const char *text, int64_t *ms)
 	return NULL;
 }
 
-/* Writes at most limit units, beginning with the largest that is not zero. */
+/* Formats ms with at most limit consecutive units, from the largest non-zero unit down to smallest. */
 static const char *
 format_units(int64_t ms, int limit, const struct unit *smallest, char buffer[DURATION_SIZE])
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * last_id.c: the per-user file of the most recently submitted ids.
+ */
 #include "config.h"
 
 #include "base/last_id.h"
@@ -14,19 +17,20 @@
 
 #include "base/trusted_path.h"
 
-#define CLUSTERS_MAX 20 /* lines of the file: one per cluster, the one used last first */
+#define CLUSTERS_MAX 20 /* lines in the file: one per cluster, most recent first */
 #define LINE_SIZE 1024
-#define FILE_MAX (CLUSTERS_MAX * LINE_SIZE) /* what is longer was not written here */
+#define FILE_MAX (CLUSTERS_MAX * LINE_SIZE) /* a larger file cannot have been written by zkq */
 
 /*
- * ZKQ_LAST, else $XDG_STATE_HOME/zkq/last, else ~/.local/state/zkq/last. make: folders that are missing are made, but
- * never a home, nor what XDG_STATE_HOME lies in.
+ * Determines the file's path: $ZKQ_LAST, $XDG_STATE_HOME/zkq/last or ~/.local/state/zkq/last. With make, creates
+ * missing directories, but never the home directory or the parent of $XDG_STATE_HOME. Returns false if there is no
+ * usable path.
  */
 static bool
 path_of(char path[PATH_MAX], bool make)
 {
 	const char *own = getenv("ZKQ_LAST"), *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-	size_t there = 0; /* bytes of path that are not ours to make */
+	size_t existing_len = 0; /* length of the prefix of path that must already exist */
 	char why[256];
 	int len;
 
@@ -35,17 +39,17 @@ path_of(char path[PATH_MAX], bool make)
 		make = false;
 	} else if (state && *state == '/') {
 		len = snprintf(path, PATH_MAX, "%s/zkq/last", state);
-		there = (size_t)(strrchr(state, '/') - state);
+		existing_len = (size_t)(strrchr(state, '/') - state);
 	} else if (home && *home == '/') {
 		len = snprintf(path, PATH_MAX, "%s/.local/state/zkq/last", home);
-		there = strlen(home);
+		existing_len = strlen(home);
 	} else {
 		return false;
 	}
 	/* sudo may keep the caller's HOME; root must not create files there, or follow the links there. */
 	if (len >= PATH_MAX || trusted_path_check(path, why, sizeof why) == TRUST_REFUSED)
 		return false;
-	for (char *slash = path + there + 1; make && (slash = strchr(slash, '/')); slash++) {
+	for (char *slash = path + existing_len + 1; make && (slash = strchr(slash, '/')); slash++) {
 		*slash = '\0';
 		mkdir(path, 0700);
 		*slash = '/';
@@ -53,23 +57,23 @@ path_of(char path[PATH_MAX], bool make)
 	return true;
 }
 
-/* Whether the line "<id> <servers> <root>\n" is of that cluster. */
+/* Returns true if a line of the form "<id> <servers> <root>\n" belongs to the cluster; see last_id_read(). */
 static bool
 is_of_cluster(const char *line, const char *servers, const char *root)
 {
-	const char *space = strchr(line, ' '), *its_servers = space ? space + 1 : "";
-	const size_t servers_len = strcspn(its_servers, " "),
-		     hosts_len = servers ? servers_len : strcspn(its_servers, " /");
+	const char *space = strchr(line, ' '), *line_servers = space ? space + 1 : "";
+	const size_t servers_len = strcspn(line_servers, " "),
+		     hosts_len = servers ? servers_len : strcspn(line_servers, " /");
 	const size_t chroot_len = servers_len - hosts_len;
 
-	if (!its_servers[servers_len])
+	if (!line_servers[servers_len])
 		return false;
-	const char *its_root = its_servers + servers_len + 1;
-	const size_t its_root_len = strcspn(its_root, "\n");
-	if (servers && (strlen(servers) != servers_len || strncmp(servers, its_servers, servers_len) != 0))
+	const char *line_root = line_servers + servers_len + 1;
+	const size_t line_root_len = strcspn(line_root, "\n");
+	if (servers && (strlen(servers) != servers_len || strncmp(servers, line_servers, servers_len) != 0))
 		return false;
-	return strlen(root) == chroot_len + its_root_len && strncmp(root, its_servers + hosts_len, chroot_len) == 0 &&
-	    strncmp(root + chroot_len, its_root, its_root_len) == 0;
+	return strlen(root) == chroot_len + line_root_len && strncmp(root, line_servers + hosts_len, chroot_len) == 0 &&
+	    strncmp(root + chroot_len, line_root, line_root_len) == 0;
 }
 
 static bool
@@ -78,7 +82,7 @@ is_record(const struct stat *stat)
 	return S_ISREG(stat->st_mode) && stat->st_size <= FILE_MAX;
 }
 
-/* NULL when there is none, or something else: a FIFO or a device would be waited for, or read for ever. */
+/* Opens the file for reading. Returns NULL unless it is a small regular file: a FIFO or device could block forever. */
 static FILE *
 open_record(const char *path)
 {
@@ -91,10 +95,7 @@ open_record(const char *path)
 	return in;
 }
 
-/*
- * Whether a new file may take the place of what is there: never that of a device, a link, or a file that is none of
- * ours.
- */
+/* Returns true if path is missing or a small regular file. Devices, links and unrelated files must not be replaced. */
 static bool
 is_replaceable(const char *path)
 {
@@ -103,7 +104,7 @@ is_replaceable(const char *path)
 	return lstat(path, &stat) == 0 ? is_record(&stat) : errno == ENOENT;
 }
 
-/* The other clusters' lines. */
+/* Copies the lines of all other clusters from the file at path to out, up to the limit. */
 static void
 copy_other_clusters(const char *path, const char *servers, const char *root, FILE *out)
 {

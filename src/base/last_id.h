@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * last_id.h: the id that this user submitted last to a cluster, kept in a small file of the user's.
+ * last_id.h: remembers the id of the user's most recent submission to each cluster, so that commands accept the word
+ * "last". The ids are stored in a small per-user file.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Keeps it for these servers and this root. Where that cannot be done, nothing is lost but the word "last".
- * What is there and is no small file stays as it is. */
+/*
+ * Saves id for the cluster given by servers and root. Errors are ignored, because they affect only the word "last".
+ * Never replaces anything other than a small regular file.
+ */
 void last_id_save(const char *servers, const char *root, const char *id);
 /*
- * Copies it to id, which has size bytes. servers NULL: any cluster's whose root, with the chroot of its servers before
- * it, is root. False when none is kept.
+ * Copies the cluster's saved id to id, a buffer of size bytes. If servers is NULL, any cluster matches whose chroot
+ * followed by its root equals root. Returns false if no id is saved.
  */
 bool last_id_read(const char *servers, const char *root, char *id, size_t size);

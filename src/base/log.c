@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * log.c: formats log lines and writes them from a background thread.
+ */
 #include "config.h"
 
 #include "base/log.h"
@@ -17,10 +20,10 @@
 
 #include "base/terminal.h"
 
-#define LINE_SIZE 2048 /* longer messages are cut; longer than any path or id we print */
+#define LINE_SIZE 2048 /* longer messages are truncated; exceeds any path or id that we log */
 #define LINE_MAX_BYTES (2 * LINE_SIZE + 256)
-#define LINES_SIZE (1024 * 1024) /* lines that wait: some ten thousand, more than a busy moment has with --verbose */
-#define ERRORS_SIZE (16 * 1024)  /* of that, room for errors alone: they are why a process ends */
+#define LINES_SIZE (1024 * 1024) /* buffer for about 10,000 lines, enough for a burst with --verbose */
+#define ERRORS_SIZE (16 * 1024)  /* part of the buffer reserved for errors, which explain why a process exits */
 #define FLUSH_MS 1000
 #define WRITER_STACK (128 * 1024)
 
@@ -43,7 +46,10 @@ static struct {
 	void *context;
 } state = { .max = LEVEL_INFO };
 
-/* The variable is inherited by children whose stderr is elsewhere, so device and inode must be ours. */
+/*
+ * Returns true if stderr is the systemd journal. Children with a redirected stderr inherit JOURNAL_STREAM too, so its
+ * device and inode must match.
+ */
 static bool
 stderr_is_journal(void)
 {
@@ -58,35 +64,38 @@ stderr_is_journal(void)
 /* ---- writing ---- */
 
 /*
- * Who reads our stderr may stand still: a terminal after Ctrl-S, a pipe, a file on a dead mount. So a thread writes the
- * lines, and it alone waits. O_NONBLOCK would not do: it holds for all who share that terminal or pipe, such as the
- * user's shell, and does nothing for files.
+ * A buffer of lines for the writer thread. Writing to stderr can block indefinitely: on a terminal after Ctrl-S, a full
+ * pipe or a dead mount. O_NONBLOCK is no solution, because it has no effect on files, and would affect every process
+ * that shares the terminal or pipe, such as the user's shell.
  */
 struct lines {
 	char text[LINES_SIZE];
 	size_t len;
-	uint64_t dropped; /* that came after them and found no room */
+	uint64_t dropped; /* lines dropped after these because the buffer was full */
 };
 
 /*
- * Apart from the writer: that has values from the beginning, and these would be 2 MB of zeros in the file of each
- * program.
+ * The double buffer. It is separate from the initialized struct writer so that it goes into .bss, instead of adding 2
+ * MB of zeros to every executable.
  */
-static struct lines both[2];
+static struct lines buffers[2];
 
 static struct {
-	pthread_mutex_t lock; /* of all below, and of state.format */
+	pthread_mutex_t lock; /* protects the members below and state.format */
 	pthread_cond_t changed;
-	struct lines *next; /* next: those that wait; the thread writes the others */
+	struct lines *next; /* the buffer being filled; the thread writes the other one */
 	bool started, writing;
-	uint64_t dropped; /* in all */
-} writer = { .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .next = both };
+	uint64_t dropped; /* total since the program started */
+} writer = { .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .next = buffers };
 
-/* A line in one write, so that lines of several processes on one stderr do not mix. */
+/*
+ * Writes a line, normally with one write(2), so that lines of processes sharing stderr do not interleave. Returns false
+ * on error.
+ */
 static bool
 put_line(const char *line, size_t len)
 {
-	static bool cut; /* the disk became full within a line */
+	static bool cut; /* the previous line was written only partly, as on a full disk */
 
 	if (cut && write(STDERR_FILENO, "\n", 1) == 1)
 		cut = false;
@@ -95,7 +104,7 @@ put_line(const char *line, size_t len)
 
 		if (n > 0) {
 			at += (size_t)n;
-		} else if (n < 0 && errno == EAGAIN) { /* another program made it non-blocking */
+		} else if (n < 0 && errno == EAGAIN) { /* another process made stderr non-blocking */
 			poll(&(struct pollfd){ .fd = STDERR_FILENO, .events = POLLOUT }, 1, -1);
 		} else if (n == 0 || errno != EINTR) {
 			cut = cut || at > 0;
@@ -119,28 +128,28 @@ report_dropped(uint64_t dropped)
 	return put_line(line, len);
 }
 
-/* Returns how many could not be written. */
+/* Writes a buffer of lines and reports dropped ones. Returns the number of lines that could not be written. */
 static uint64_t
 put_lines(const struct lines *lines)
 {
-	static uint64_t unsaid; /* dropped, and not yet said */
+	static uint64_t unreported; /* dropped lines that have not been reported yet */
 	uint64_t failed = 0;
 
 	for (size_t at = 0; at < lines->len;) {
 		size_t len =
 		    (size_t)((const char *)memchr(lines->text + at, '\n', lines->len - at) + 1 - (lines->text + at));
 
-		if (unsaid && report_dropped(unsaid))
-			unsaid = 0;
-		if (unsaid || !put_line(lines->text + at, len)) {
-			unsaid++;
+		if (unreported && report_dropped(unreported))
+			unreported = 0;
+		if (unreported || !put_line(lines->text + at, len)) {
+			unreported++;
 			failed++;
 		}
 		at += len;
 	}
-	unsaid += lines->dropped;
-	if (unsaid && report_dropped(unsaid))
-		unsaid = 0;
+	unreported += lines->dropped;
+	if (unreported && report_dropped(unreported))
+		unreported = 0;
 	return failed;
 }
 
@@ -153,7 +162,7 @@ write_lines(void *unused)
 		while (writer.next->len == 0)
 			pthread_cond_wait(&writer.changed, &writer.lock);
 		struct lines *lines = writer.next;
-		writer.next = &both[lines == both];
+		writer.next = &buffers[lines == buffers];
 		writer.writing = true;
 		pthread_mutex_unlock(&writer.lock);
 		uint64_t failed = put_lines(lines);
@@ -206,7 +215,7 @@ log_dropped(void)
 	return dropped;
 }
 
-/* Without the thread lines are written at once. */
+/* Starts the writer thread. If that fails, lines are written synchronously. */
 static void
 start_writer(void)
 {
@@ -295,9 +304,9 @@ log_set_sink(log_sink_fn *sink, void *context)
 
 /* ---- lines ---- */
 
-/* text has no control characters left (see terminal_safe()), and is UTF-8. */
+/* Escapes text for a JSON string. text must be UTF-8 without control characters, as from terminal_safe(). */
 static void
-log_escape(const char *text, char *out, size_t size)
+escape_json(const char *text, char *out, size_t size)
 {
 	size_t used = 0;
 
@@ -314,7 +323,7 @@ write_json(char *line, size_t size, const char *stamp, int ms, enum log_level le
 {
 	char escaped[2 * LINE_SIZE];
 
-	log_escape(text, escaped, sizeof escaped);
+	escape_json(text, escaped, sizeof escaped);
 	return snprintf(line, size,
 	    "{\"time\":\"%s.%03dZ\",\"level\":\"%s\",\"program\":\"%s\",\"pid\":%ld,\"message\":\"%s\"}\n", stamp, ms,
 	    levels[level].word, state.program ? state.program : "", (long)getpid(), escaped);
@@ -362,7 +371,7 @@ write_line(enum log_level level, const char *text)
 	if (writer.started)
 		enqueue_line(level, line, len);
 	else
-		put_line(line, len); /* there is nowhere to complain to */
+		put_line(line, len); /* a failure cannot be reported anywhere */
 }
 
 void

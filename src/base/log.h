@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * log.h: what programs say about themselves. One line per message, to stderr unless a sink is set.
+ * log.h: logging. Each message is one line, written to stderr unless a sink is set. Only one thread may log at a time.
  *
- * A line begins with its subject ("session:", "task default.4.k3v9:", "worker w1:") and is made harmless for
- * terminals and log files: control characters inside it are shown as \x1b. With JOURNAL_STREAM naming our stderr, each
- * line gets the journal's priority ("<3>"), else the time in UTC and, unless it is informational, its level.
- * For one thread at a time.
+ * A message begins with its subject ("session:", "task default.4.k3v9:", "worker w1:"). Control characters are escaped,
+ * as in \x1b. If JOURNAL_STREAM identifies our stderr, each line is prefixed with its journal priority ("<3>").
+ * Otherwise it is prefixed with the time in UTC and, except for LEVEL_INFO, its level.
  *
- * After log_open() nothing here waits for whoever reads stderr: a thread writes. When too much waits for it, or it
- * cannot write, lines are dropped, and the log says how many as soon as it can.
+ * After log_open(), a background thread writes the lines, so logging never blocks on stderr. Lines are dropped if the
+ * buffer is full or the write fails, and their number is logged as soon as possible.
  */
 #pragma once
 
@@ -17,38 +16,38 @@
 #include <stdint.h>
 
 enum log_level {
-	LEVEL_ERROR,   /* something asked for could not be done */
-	LEVEL_WARNING, /* something an operator should look at */
-	LEVEL_INFO,    /* what happened, few lines in a quiet hour */
+	LEVEL_ERROR,   /* an operation failed */
+	LEVEL_WARNING, /* an operator should investigate */
+	LEVEL_INFO,    /* normal events; only a few lines per hour on a quiet cluster */
 	LEVEL_DEBUG,
 	LEVELS
 };
 
 enum log_format {
-	LOG_TEXT, /* for people or the journal */
-	LOG_JSON, /* one object a line: time, level, program, pid, message */
+	LOG_TEXT, /* plain text, for terminals, files and the journal */
+	LOG_JSON, /* one object per line: time, level, program, pid, message */
 };
 
 /*
- * program is kept, not copied. Starts the thread that writes; the process then calls log_flush() at exit. Lines above
- * max_level are dropped. Before this call, LEVEL_INFO is the limit.
+ * Starts the writer thread and registers log_flush() with atexit(). program is borrowed. Messages more verbose than
+ * max_level are discarded; before this call the limit is LEVEL_INFO.
  */
 void log_open(const char *program, enum log_level max_level);
-/* Waits until all is written, but at most a second. */
+/* Waits until all queued lines are written, but at most one second. */
 void log_flush(void);
-/* Lines that were dropped since the program began. */
+/* Returns the number of lines dropped since the program started. */
 uint64_t log_dropped(void);
 void log_set_level(enum log_level max_level);
 enum log_level log_get_level(void);
-/* "error", "warning", "info", "debug"; false when text is none of these. */
+/* Parses "error", "warning", "info" or "debug". Returns false for any other text. */
 bool log_level_parse(const char *text, enum log_level *level);
 
 void log_set_format(enum log_format format);
 enum log_format log_get_format(void);
-/* "text", "json"; false when text is neither. */
+/* Parses "text" or "json". Returns false for any other text. */
 bool log_format_parse(const char *text, enum log_format *format);
 
-/* Takes each line instead of stderr: without time, level or newline. NULL = stderr again. */
+/* A sink receives each message, without time, level or newline, in place of stderr. Setting NULL restores stderr. */
 typedef void log_sink_fn(void *context, enum log_level level, const char *line);
 void log_set_sink(log_sink_fn *sink, void *context);
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * members.c: getters and setters for the members of JSON objects.
+ */
 #include "config.h"
 
 #include "base/members.h"
@@ -12,7 +15,7 @@
 #include "core/util/alloc.h"
 
 #define KEY_SIZE 64
-/* A double has no thousandths beyond this value. */
+/* Above this value, a double cannot represent three decimal places. */
 #define THOUSANDTHS_MAX 9e12
 
 const char *
@@ -83,7 +86,7 @@ get_ms(const json_t *object, const char *key, int64_t absent)
 	const json_t *value = json_object_get(object, key);
 	const double seconds = json_number_value(value);
 
-	/* 0 often means "no limit", which is the opposite of a very short time. */
+	/* Round a tiny positive duration up, because 0 often means "no limit". */
 	if (seconds > 0 && seconds < 0.001)
 		return 1;
 	return json_is_number(value) && fabs(seconds) < THOUSANDTHS_MAX ? to_thousandths(seconds) : absent;
@@ -104,7 +107,7 @@ get_time(const json_t *object, const char *key)
 	if (!text || *text)
 		return 0;
 	const int64_t wall_ms = (int64_t)(timegm(&date) - zone.tm_gmtoff) * 1000 + ms;
-	/* Clients use the epoch and earlier times for "long ago", but 0 means that there is no time. */
+	/* Map the epoch and earlier times, which clients use for "long ago", to 1, because 0 means "no time". */
 	return wall_ms > 0 ? wall_ms : 1;
 }
 
@@ -149,7 +152,7 @@ put_string_or_null(json_t *object, const char *key, const char *text)
 		put_value(object, key, json_null());
 }
 
-/* Messages may quote any bytes, and must remain readable. */
+/* Returns text as a JSON string. If text is not valid UTF-8, its non-ASCII bytes become question marks. */
 static json_t *
 readable_string(const char *text)
 {

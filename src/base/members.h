@@ -19,19 +19,19 @@ bool has_string(const json_t *object, const char *key, const char *text);
 char *get_bytes(const json_t *object, const char *key, size_t *len);
 bool get_bool(const json_t *object, const char *key);
 int64_t get_int(const json_t *object, const char *key, int64_t absent);
-/* Returns 0 if the member is absent. */
+/* Returns a number member, or 0 if it is absent. */
 double get_real(const json_t *object, const char *key);
 /* Reads a number of seconds and returns milliseconds. */
 int64_t get_ms(const json_t *object, const char *key, int64_t absent);
 /* Returns milliseconds since 1970, or 0 if the member is absent or is not a valid time. */
 int64_t get_time(const json_t *object, const char *key);
 
-/* Takes ownership of value, and returns it as a borrowed reference. */
+/* Sets a member. Takes ownership of value, and returns it as a borrowed reference. */
 json_t *put_value(json_t *object, const char *key, json_t *value);
-/* Omits the member if text is NULL. */
+/* Sets a string member, or omits it if text is NULL. */
 void put_string(json_t *object, const char *key, const char *text);
 void put_string_or_null(json_t *object, const char *key, const char *text);
-/* For messages: bytes that are not UTF-8 are replaced by question marks. */
+/* Sets a member to a printf-formatted message. If it is not valid UTF-8, non-ASCII bytes become question marks. */
 void put_format(json_t *object, const char *key, const char *format, ...) __attribute__((format(printf, 3, 4)));
 void put_bytes(json_t *object, const char *key, const char *data, size_t len);
 void put_bool(json_t *object, const char *key, bool value);

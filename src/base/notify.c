@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * notify.c: the sd_notify(3) protocol, implemented without libsystemd.
+ */
 #include "base/notify.h"
 
 #include <errno.h>
@@ -14,15 +17,15 @@
 #include "base/log.h"
 
 #define MESSAGE_SIZE 512
-#define WATCHDOG_MIN_MS 10 /* a shorter one is a mistake; it would keep us busy with nothing else */
+#define WATCHDOG_MIN_MS 10 /* lower bound, so that a misconfigured watchdog cannot cause a busy loop */
 
 static struct {
 	struct sockaddr_un address;
-	socklen_t len; /* 0 = nobody to tell */
+	socklen_t len; /* length of address; 0 = no service manager */
 	int64_t watchdog_ms;
 } manager;
 
-/* "/path", or "@name" for the abstract name space. */
+/* Sets manager.address from "/path", or "@name" for the abstract namespace. Returns NULL or an error text. */
 static const char *
 parse_address(const char *text)
 {
@@ -42,7 +45,7 @@ parse_address(const char *text)
 }
 
 static int64_t
-notify_number(const char *text)
+parse_number(const char *text)
 {
 	char *end;
 
@@ -55,14 +58,14 @@ void
 notify_open(void)
 {
 	const char *text = getenv("NOTIFY_SOCKET"), *pid = getenv("WATCHDOG_PID");
-	int64_t usec = notify_number(getenv("WATCHDOG_USEC"));
+	int64_t usec = parse_number(getenv("WATCHDOG_USEC"));
 
 	manager.len = 0;
 	manager.watchdog_ms = 0;
 	const char *why = text && *text ? parse_address(text) : NULL;
 	if (why)
 		log_warning("service manager: cannot use NOTIFY_SOCKET: %s", why);
-	if (manager.len > 0 && usec > 0 && (!pid || notify_number(pid) == getpid()))
+	if (manager.len > 0 && usec > 0 && (!pid || parse_number(pid) == getpid()))
 		manager.watchdog_ms = usec / 2000 < WATCHDOG_MIN_MS ? WATCHDOG_MIN_MS : usec / 2000;
 	unsetenv("NOTIFY_SOCKET");
 	unsetenv("WATCHDOG_USEC");
@@ -72,7 +75,7 @@ notify_open(void)
 void
 notify_export(void)
 {
-	if (notify_number(getenv("WATCHDOG_PID")) == getpid())
+	if (parse_number(getenv("WATCHDOG_PID")) == getpid())
 		unsetenv("WATCHDOG_PID");
 }
 

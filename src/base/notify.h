@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * notify.h: tells the service manager how the process is doing, as sd_notify(3) has it: NOTIFY_SOCKET, WATCHDOG_USEC,
- * WATCHDOG_PID. Without a service manager all of this does nothing.
+ * notify.h: reports the state of the process to systemd with the sd_notify(3) protocol (NOTIFY_SOCKET, WATCHDOG_USEC,
+ * WATCHDOG_PID). Without a service manager, the functions do nothing.
  */
 #pragma once
 
@@ -9,18 +9,18 @@
 #include <stdint.h>
 
 /*
- * Takes the variables out of the environment, so that children do not speak in our name. An address that cannot be used
- * is logged once and forgotten.
+ * Reads the variables and removes them from the environment, so that children cannot send notifications for us. An
+ * invalid socket address is logged and then ignored.
  */
 void notify_open(void);
-/* For a process whose children speak for it: lets the next notify_open() of one take what is meant for this process. */
+/* Lets a child process send notifications on our behalf, by removing a WATCHDOG_PID that names this process. */
 void notify_export(void);
-/* Sends one message, lines of NAME=VALUE; never blocks, never fails loudly. False when nobody has taken it. */
+/* Sends one message of NAME=VALUE lines, without blocking or logging. Returns false if it was not delivered. */
 bool notify_send(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* How often to send "WATCHDOG=1": half of what the manager wants; 0 = it does not. */
+/* Returns the interval for sending "WATCHDOG=1", which is half the watchdog timeout, or 0 if there is no watchdog. */
 int64_t notify_watchdog_ms(void);
 /*
- * Who has no session with ZooKeeper by then is ready all the same. systemctl waits for it, and so does an upgrade of
- * packages: it would last as long as the outage, for ever when it is the upgrade that has stopped ZooKeeper.
+ * After this time a daemon reports readiness even without a ZooKeeper session. systemctl and package upgrades wait for
+ * readiness, so they would otherwise hang for the whole outage, or forever if the upgrade itself stopped ZooKeeper.
  */
 #define NOTIFY_PATIENCE_MS 15000

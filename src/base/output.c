@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * output.c: checked standard output, and JSON and CSV printing.
+ */
 #include "config.h"
 
 #include "base/output.h"
@@ -18,7 +21,10 @@
 void
 output_open(void)
 {
-	/* A file or socket opened later must not become somebody's stdout: a closed 0-2 is made one that fails. */
+	/*
+	 * Occupy closed standard descriptors, so that a file opened later cannot become stdout. /dev/null is opened in
+	 * the wrong direction, so that using them still fails.
+	 */
 	for (int fd = 0; fd <= 2; fd++)
 		if (fcntl(fd, F_GETFD) < 0 && errno == EBADF && open("/dev/null", fd == 0 ? O_WRONLY : O_RDONLY) != fd)
 			_exit(EXIT_SYSTEM);
@@ -31,7 +37,7 @@ output_broken(void)
 	return ferror(stdout);
 }
 
-/* The reader of our pipe went away, as head -1 does: it has what it wanted. */
+/* Returns true if stdout is a pipe whose reader has closed it, as head -1 does. */
 static bool
 reader_gone(void)
 {
@@ -108,7 +114,7 @@ output_csv(FILE *out, const char *text, size_t len)
 void
 output_json(FILE *out, const json_t *value)
 {
-	/* 15 digits print a rounded decimal such as 0.1 as it was written. */
+	/* With 15 significant digits, a decimal such as 0.1 prints without rounding noise. */
 	char *text = xcheck(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15)));
 	const size_t len = strlen(text);
 	size_t written = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * output.h: what a command prints on stdout: checked, as a table, as JSON or as CSV.
+ * output.h: the standard output of commands: detection of write errors, and JSON and CSV output.
  */
 #pragma once
 
@@ -12,23 +12,24 @@
 struct json_t;
 
 /*
- * Flushes and closes stdout. Returns code, or lost_code when something printed did not arrive; then "program: cannot
- * write standard output: ..." is said on stderr. A reader that went away (head -1) is no failure of ours: code,
- * silently; for that, SIGPIPE must be ignored: output_open() does it and makes sure that descriptors 0-2 are taken.
+ * output_open() ignores SIGPIPE and makes sure that descriptors 0 to 2 are in use. Call it at startup.
+ *
+ * output_close() flushes and closes stdout, and returns code. If output was lost, it prints "program: cannot write
+ * standard output: ..." on stderr and returns lost_code instead. A reader that closed the pipe early, as head -1 does,
+ * is not an error.
  */
 void output_open(void);
 int output_close(const char *program, int code, int lost_code);
-/* Whether writing to stdout has failed already: nothing more need be printed. */
+/* Returns true if a write to stdout has already failed, so that the caller can stop printing. */
 bool output_broken(void);
-/*
- * Writes out what was printed. True when that, or something before, is lost; not when the reader of a pipe went away:
- * it has what it wanted.
- */
+/* Flushes stdout. Returns true if any output was lost, except when the reader of a pipe closed it early. */
 bool output_lost(void);
-/* The same, but true also when the reader went away: it may have read none of it. For ids, which nobody else tells. */
+/*
+ * Like output_lost(), but a closed pipe also counts as lost. Use it for new ids, which the user cannot get elsewhere.
+ */
 bool output_unread(void);
 
-/* One field of CSV (RFC 4180): quoted when it must be. Bytes are as they are, on a terminal made harmless. */
+/* Prints one CSV field (RFC 4180), quoted if necessary. Unprintable characters are escaped only on a terminal. */
 void output_csv(FILE *out, const char *text, size_t len);
 /* Prints a JSON value without a newline. Characters that could affect a terminal are escaped. */
 void output_json(FILE *out, const struct json_t *value);

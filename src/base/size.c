@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * size.c: parses and formats sizes in bytes.
+ */
 #include "base/size.h"
 
 #include <inttypes.h>
@@ -8,8 +11,8 @@
 
 static const char letters[] = "KMGTP";
 
-#define MISSING "a unit is missing, such as M or G: a number alone is bytes"
-#define PLAIN_LEAST (1 << 20) /* nobody means fewer bytes: who says 16 or 4096 comes from a tool that counts in mega */
+#define MISSING_UNIT "a unit is missing, such as M or G: a number alone is bytes"
+#define UNITLESS_MIN (1 << 20) /* a smaller number without a unit, such as 4096, was probably meant as megabytes */
 
 const char *
 size_parse(const char *text, uint64_t *bytes)
@@ -34,10 +37,10 @@ size_parse(const char *text, uint64_t *bytes)
 			thousandths += place * (uint64_t)(*p - '0');
 		}
 		if (!*p)
-			return MISSING;
+			return MISSING_UNIT;
 	}
-	if (!*p && sum > 0 && sum < PLAIN_LEAST)
-		return MISSING;
+	if (!*p && sum > 0 && sum < UNITLESS_MIN)
+		return MISSING_UNIT;
 	if (*p) {
 		const char *found = strchr(letters, *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 		const char *rest = p + 1 + (p[1] == 'i');
@@ -56,7 +59,7 @@ size_parse(const char *text, uint64_t *bytes)
 const char *
 size_short(uint64_t bytes, char buffer[SIZE_TEXT])
 {
-	uint64_t parts = bytes; /* 1024ths of the unit; no floating point: its comma would be the locale's */
+	uint64_t parts = bytes; /* in 1/1024 of the unit; %f would use the locale's decimal separator */
 	const char *unit = letters;
 
 	if (bytes < 1024) {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * table.c: lays out and prints text tables.
+ */
 #include "config.h"
 
 #include "base/table.h"
@@ -12,7 +15,8 @@
 #include "core/util/alloc.h"
 
 #define GAP 2          /* spaces between columns */
-#define LAST_WANTED 40 /* columns for the last one, which says why, before others are left out for it */
+#define LAST_MIN 8     /* the last column is never truncated below this width */
+#define LAST_WANTED 40 /* omit other columns until the last one, usually a reason, has this width */
 
 struct cell {
 	char *text;
@@ -22,10 +26,10 @@ struct cell {
 struct table {
 	const struct table_column *columns;
 	int column_count, row_count, row_room;
-	struct cell *cells; /* row by row */
+	struct cell *cells; /* row_count * column_count cells, in row-major order */
 	int *widths;
-	int *shown, shown_count; /* the columns that are printed */
-	bool chosen;             /* by somebody: none of them is left out */
+	int *shown, shown_count; /* indexes of the columns to print */
+	bool chosen;             /* the user selected the columns, so none is omitted */
 	bool continued;          /* earlier rows have been printed */
 };
 
@@ -131,7 +135,7 @@ table_rows(const struct table *table)
 	return table->row_count;
 }
 
-/* Columns that the others leave to the last one on a terminal so wide. */
+/* Returns the width left for the last column on a terminal of the given width. */
 static int
 last_column_width(const struct table *table, int width)
 {
@@ -142,7 +146,7 @@ last_column_width(const struct table *table, int width)
 	return width - used;
 }
 
-/* The shown column that can be missed most easily: its place among them, or -1. */
+/* Returns the position in table->shown of the column to omit first, or -1 if none may be omitted. */
 static int
 least_important_column(const struct table *table)
 {
@@ -157,7 +161,7 @@ least_important_column(const struct table *table)
 	return found;
 }
 
-/* On a narrow terminal: leaves out and shortens other columns until the last one can be read. */
+/* Omits and shrinks other columns until the last one has a readable width. */
 static void
 fit_to_width(struct table *table, int width)
 {
@@ -181,19 +185,21 @@ fit_to_width(struct table *table, int width)
 }
 
 /*
- * room: columns for the last cell, 0 = as many as it needs; it is not padded. *over: by how many columns whole cells
- * before it were too wide for theirs.
+ * Prints the cell at position at of a row. room is the width available to the last cell, or 0 for no limit. *over
+ * accumulates how far untruncated cells have shifted the row, which reduces that width.
  */
 static void
 print_cell(const struct table *table, FILE *out, int at, const char *text, int sgr, int room, int *over)
 {
 	int column = table->shown[at];
 	bool last = at == table->shown_count - 1, whole = table->columns[column].whole;
-	char *cut = terminal_cut(text,
-	    !last                  ? (whole ? 0 : table->widths[column])
-		: room == 0        ? 0
-		: room - *over > 8 ? room - *over
-				   : 8);
+	int limit = 0;
+
+	if (!last && !whole)
+		limit = table->widths[column];
+	else if (last && room != 0)
+		limit = room - *over > LAST_MIN ? room - *over : LAST_MIN;
+	char *cut = terminal_cut(text, limit);
 	int pad = table->widths[column] - terminal_width(cut);
 
 	*over += last || pad > 0 ? 0 : -pad;
@@ -218,7 +224,7 @@ table_print(struct table *table, FILE *out, bool header, bool color, int width)
 	if (width > 0) {
 		fit_to_width(table, width);
 		room = last_column_width(table, width);
-		room = room > 8 ? room : 8;
+		room = room > LAST_MIN ? room : LAST_MIN;
 	}
 	for (int i = 0; header && i < table->shown_count; i++)
 		print_cell(table, out, i, table->columns[table->shown[i]].title, 0, room, &over);

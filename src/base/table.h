@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * table.h: rows of text in columns, as wide as they need be, cut to the terminal. Cells are made harmless.
+ * table.h: prints text tables whose columns fit their contents and the terminal width. Unprintable characters in cells
+ * are escaped.
  */
 #pragma once
 
@@ -11,29 +12,32 @@ struct table;
 
 struct table_column {
 	const char *title;
-	bool right;        /* numbers: aligned to the right */
-	int max;           /* columns at most; 0 = as wide as it is */
-	const char *field; /* its name in a choice of columns */
-	bool extra;        /* shown only when chosen; these come last */
-	int drop;          /* on a narrow terminal: 1 is left out first, then 2 ...; 0 = never */
-	int least;         /* on a narrow terminal: cut to so many columns; 0 = never cut */
-	bool whole; /* ... or, as people copy it, not cut: a longer one moves the rest of its line to the right */
+	bool right;        /* align to the right, as for numbers */
+	int max;           /* maximum width; 0 = unlimited */
+	const char *field; /* the column's name for table_choose() */
+	bool extra;        /* shown only if chosen explicitly; such columns come last */
+	int drop;          /* order in which columns are omitted on a narrow terminal, from 1; 0 = never */
+	int least;         /* minimum width to which a narrow terminal may shrink the column; 0 = never shrink */
+	bool whole;        /* never truncate a cell, because users copy it; a long one shifts the rest of its row */
 };
 
-/* columns is kept until table_free(). */
+/* Creates an empty table. columns must stay valid until table_free(). */
 struct table *table_new(const struct table_column *columns, int count);
 void table_free(struct table *table);
-/* Shows these columns, in this order: "id,state". False when there is no such field; then *wrong (of *len bytes, not
- * ended) is what is meant to be one. NULL chooses all that are not extra. The table must be empty. */
+/*
+ * Selects and orders the columns by a list such as "id,state"; NULL selects all that are not extra. The table must be
+ * empty. Returns false for an unknown field, which *wrong then points to (*len bytes, not NUL-terminated).
+ */
 bool table_choose(struct table *table, const char *fields, const char **wrong, int *len);
-/* Adds count cells (as many as columns) as a row; NULL = "-". They are copied. */
+/* Appends a row. cells has one string per column, which is copied; NULL prints as "-". */
 void table_row(struct table *table, const char *const *cells);
-/* Shows a cell of the last row in a colour: an SGR number such as 31. */
+/* Sets the color of a cell in the last row to an ANSI SGR code, such as 31 for red. */
 void table_color(struct table *table, int column, int sgr);
 int table_rows(const struct table *table);
-/* Removes the rows, after they were printed. Further rows continue the table: its header is not printed again. */
+/* Removes the rows after they were printed. Later rows continue the same table, without a new header. */
 void table_clear(struct table *table);
 /*
- * width: columns of the terminal: the last column is cut there, after others have made room for it; 0 = nothing is cut.
+ * Prints the table. width is the terminal width, or 0 for no limit. To fit it, other columns are omitted or shrunk
+ * first, and then the last column is truncated.
  */
 void table_print(struct table *table, FILE *out, bool header, bool color, int width);

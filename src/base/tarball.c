@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tarball.c: creates and safely unpacks tar archives, using libarchive.
+ */
 #include "config.h"
 
 #include "base/tarball.h"
@@ -58,7 +61,7 @@ fail(struct tarball_report *report, enum tarball_status status, const char *form
 	return false;
 }
 
-/* libarchive depends on libxml2 and ICU. Linking it would add milliseconds to the start of every command. */
+/* Loads libarchive with dlopen(). Linking it, with libxml2 and ICU, would slow the start of every command. */
 static bool
 load_library(struct tarball_report *report)
 {
@@ -119,7 +122,7 @@ tarball_name_of(const char *path)
 	return memmove(name, last, strlen(last) + 1);
 }
 
-/* Adds an entry to *total. Returns false if that exceeds the limit. */
+/* Adds the size of an entry to *total. Reports an error and returns false if the total exceeds the limit. */
 static bool
 count_entry(const char *name, int64_t size, bool sent, uint64_t *total, struct tarball_report *report)
 {
@@ -139,7 +142,7 @@ count_entry(const char *name, int64_t size, bool sent, uint64_t *total, struct t
 struct added_name {
 	char *name;
 	dev_t device;
-	ino_t inode; /* 0 = from memory */
+	ino_t inode; /* 0 = added from memory */
 	UT_hash_handle hh;
 };
 
@@ -199,7 +202,7 @@ tarball_create(int fd, bool to_send, struct tarball_report *report)
 	return writer;
 }
 
-/* Returns false after an error, or if the archive has this file already. */
+/* Writes the header of an entry. Returns false after an error, or if the archive already has this file. */
 static bool
 write_header(struct tarball_writer *writer, const char *name, const struct stat *stat)
 {
@@ -332,14 +335,14 @@ tarball_finish(struct tarball_writer *writer)
 
 /* ---- reading ---- */
 
-/* A file of the archive target->original_fd. */
+/* The contents of one file in the archive at target->original_fd. */
 struct original {
 	char *name, *data;
 	size_t len;
 	UT_hash_handle hh;
 };
 
-/* One of the two passes over an archive. The first only validates. */
+/* State of one pass over an archive. A validating pass always precedes the pass that writes files. */
 struct pass {
 	const struct tarball_target *target;
 	struct tarball_report *report;
@@ -349,7 +352,7 @@ struct pass {
 	uint64_t total;
 	struct archive *archive;
 	struct archive_entry *entry;
-	char *name;   /* of the entry, normalized */
+	char *name;   /* normalized name of the current entry */
 	bool skipped; /* the entry equals its original, and was not placed */
 };
 
@@ -421,7 +424,7 @@ open_parent(const struct pass *pass, const char **base)
 	return fd;
 }
 
-/* Reads the contents of the entry, and compares them with the file. */
+/* Returns true if the current entry has the same contents as the file base in directory parent. Consumes the entry. */
 static bool
 has_same_contents(struct pass *pass, int parent, const char *base)
 {
@@ -439,7 +442,7 @@ has_same_contents(struct pass *pass, int parent, const char *base)
 	return same;
 }
 
-/* The size of the entry has been validated. */
+/* Reads the current entry into pass->originals. validate_entry() has already checked its size. */
 static void
 collect_original(struct pass *pass)
 {
@@ -462,7 +465,10 @@ find_original(const struct pass *pass)
 	return original;
 }
 
-/* The new file gets its name only when it is complete, and differs from original, which may be NULL. */
+/*
+ * Writes the current entry to a temporary file and renames it to base once it is complete. If it equals original (which
+ * may be NULL), the temporary file is discarded instead.
+ */
 static bool
 write_file(struct pass *pass, int parent, const char *base, mode_t mode, const struct original *original)
 {
@@ -539,7 +545,9 @@ read_entries(struct pass *pass)
 	int status;
 
 	while (!pass->report->status && (status = lib.read_next_header(pass->archive, &pass->entry)) != ARCHIVE_EOF) {
-		/* A warning is about a name that the locale cannot represent, whose bytes are still correct. */
+		/*
+		 * Accept ARCHIVE_WARN: it means that the locale cannot represent the name, but the bytes are correct.
+		 */
 		const char *path =
 		    status == ARCHIVE_OK || status == ARCHIVE_WARN ? lib.entry_pathname(pass->entry) : NULL;
 
@@ -561,7 +569,7 @@ run_pass(int fd, struct pass *pass)
 	pass->archive = xcheck(lib.read_new());
 	lseek(fd, 0, SEEK_SET);
 	lib.read_support_format_tar(pass->archive);
-	/* Detecting the compression would also accept many layers of it, which expand without limit. */
+	/* Set the filter explicitly: auto-detection would accept nested compression, which expands without limit. */
 	if (pass->target->sent)
 		lib.read_append_filter(pass->archive, ARCHIVE_FILTER_GZIP);
 	if (lib.read_open_fd(pass->archive, fd, BLOCK_SIZE) == ARCHIVE_OK)

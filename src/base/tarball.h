@@ -11,14 +11,14 @@
 #include <stdint.h>
 
 #define TARBALL_MESSAGE_SIZE 512
-#define TARBALL_SENT_MAX (64 * 1024)              /* compressed; every ZooKeeper server holds it in memory */
-#define TARBALL_UNPACKED_MAX (UINT64_C(64) << 20) /* of sent files; about the most that gzip fits into that */
-#define TARBALL_RETURNED_MAX (UINT64_C(1) << 30)  /* a fifth of the output that a worker keeps */
+#define TARBALL_SENT_MAX (64 * 1024) /* compressed size of sent files; every ZooKeeper server holds them in memory */
+#define TARBALL_UNPACKED_MAX (UINT64_C(64) << 20) /* unpacked size of sent files, near gzip's maximum ratio */
+#define TARBALL_RETURNED_MAX (UINT64_C(1) << 30)  /* size of returned files: a fifth of a worker's output quota */
 
 enum tarball_status {
 	TARBALL_OK,
 	TARBALL_INVALID,   /* an invalid archive, or a file that cannot be packed or must not be replaced */
-	TARBALL_EXISTS,    /* keep_existing applies to a file */
+	TARBALL_EXISTS,    /* keep_existing is set, and a file exists with other contents */
 	TARBALL_TOO_LARGE, /* a limit is exceeded */
 	TARBALL_FAILED,    /* writing failed, or libarchive is missing */
 };
@@ -27,7 +27,7 @@ enum tarball_status {
 struct tarball_report {
 	enum tarball_status status;
 	char message[TARBALL_MESSAGE_SIZE]; /* may contain file names, which can be any bytes */
-	uint64_t bytes;                     /* of an archive that was written */
+	uint64_t bytes;                     /* size of the archive that was written */
 	uint32_t crc32;
 };
 
@@ -59,7 +59,9 @@ struct tarball_target {
 	bool sent;                   /* the archive is compressed and has the limits of sent files */
 	bool keep_existing;          /* fail rather than replace a file that has other contents */
 	const char *const *patterns; /* NULL-terminated; each name must match one or be below a match. NULL = any */
-	/* The archive that was sent, or NULL. A file that equals its copy in there replaces no existing file. */
+	/*
+	 * Descriptor of the archive that was sent, or NULL. A file unchanged from there never replaces an existing one.
+	 */
 	const int *original_fd;
 	void (*on_file)(void *context, const char *name); /* called for each regular file when it is in place */
 	void *context;

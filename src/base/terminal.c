@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * terminal.c: escapes untrusted text for terminals and measures its width.
+ */
 #include "config.h"
 
 #include "base/terminal.h"
@@ -12,12 +15,12 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
-/* Of a longer message only the beginning and the end are shown: whose fault, and what to do. */
+/* A message longer than MESSAGE_MAX bytes is reduced to its first MESSAGE_BEGIN and last MESSAGE_END bytes. */
 #define MESSAGE_MAX 600
 #define MESSAGE_BEGIN 320
 #define MESSAGE_END 240
 
-/* Characters that have no shape of their own but change what others look like, ascending. */
+/* Ranges of characters that are invisible or change how other text is displayed, in ascending order. */
 static const struct range {
 	unsigned from, to;
 } invisible[] = {
@@ -48,7 +51,10 @@ terminal_decode(const char *text, size_t len, unsigned *character, bool *cut)
 	return (int)size;
 }
 
-/* One character of text as it is to be shown: at most 16 bytes to shown. Returns the bytes of text it took. */
+/*
+ * Writes the first character of text to shown, escaped if necessary, and its display width to *width. Returns the
+ * number of bytes consumed.
+ */
 static size_t
 escape_character(const char *text, size_t len, char shown[17], int *width)
 {
@@ -58,7 +64,7 @@ escape_character(const char *text, size_t len, char shown[17], int *width)
 	int size = terminal_decode(text, len, &c, &cut);
 
 	if (size > 0 && terminal_printable(c)) {
-		/* What the locale knows no width for is unassigned: it may mean anything on the terminal. */
+		/* A character without a width in this locale is probably unassigned, so escape it. */
 		int columns = c < 0x80 ? 1 : wcwidth((wchar_t)c);
 
 		if (columns >= 0) {
@@ -140,7 +146,7 @@ terminal_print(const char *text)
 	terminal_write(stdout, text, strlen(text), false);
 }
 
-/* Returns the length of the initial printable ASCII, which needs no decoding. Most table cells have nothing else. */
+/* Returns the length of the printable ASCII prefix of text. This is a fast path for typical table cells. */
 static size_t
 plain_length(const char *text)
 {
@@ -198,8 +204,8 @@ terminal_cut(const char *text, int width)
 }
 
 /*
- * Bytes of an escape sequence that sets colours or erases the rest of the line: ESC [ digits m, ESC [ digits K. 0 =
- * text begins with none. *cut: it may be one when more has come.
+ * Returns the length of the color (ESC [ ... m) or erase-line (ESC [ ... K) sequence at the start of text, or 0 if
+ * there is none. *cut is set if text could be the beginning of such a sequence.
  */
 static size_t
 safe_escape_length(const char *text, size_t len, bool *cut)
@@ -216,7 +222,10 @@ safe_escape_length(const char *text, size_t len, bool *cut)
 	return at < len && (text[at] == 'm' || text[at] == 'K') ? at + 1 : 0;
 }
 
-/* Writes what text begins with and returns how long that is; 0 = its rest is still to come. */
+/*
+ * Writes the first character or escape sequence of text. Returns its length, or 0 if it is incomplete and more data may
+ * follow.
+ */
 static size_t
 write_next(struct terminal_stream *stream, const char *text, size_t len, bool last)
 {
@@ -271,7 +280,7 @@ terminal_stream_write(struct terminal_stream *stream, const char *data, size_t l
 		stream->coloured = false;
 		return;
 	}
-	/* Complete what is held byte by byte; the byte that proves it to be nothing may begin something else. */
+	/* Complete the held sequence one byte at a time, because a byte that invalidates it may start a new one. */
 	for (; stream->held_len > 0 && len > 0; len--) {
 		stream->held[stream->held_len++] = *data++;
 		write_held(stream, false);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * timestamp.c: parses and formats dates and times.
+ */
 #include "config.h"
 
 #include "base/timestamp.h"
@@ -31,13 +34,16 @@ to_calendar(int64_t wall_ms, bool utc)
 	return tm;
 }
 
-/* Whether text is what follows a date: nothing, or the time zone "Z" or "+01:00". *tm becomes *wall_ms. */
+/*
+ * Parses the text after a date, which must be empty or a time zone such as "Z" or "+01:00", and converts *tm to
+ * *wall_ms accordingly. Returns false for any other text.
+ */
 static bool
 parse_zone(const char *text, struct tm *tm, bool utc, int64_t *wall_ms)
 {
 	struct tm offset = { 0 };
 
-	if (*text == '.') /* parts of a second, as in JSON */
+	if (*text == '.') /* skip fractional seconds, as in our JSON output */
 		text += 1 + strspn(text + 1, "0123456789");
 	if (!*text) {
 		*wall_ms = to_wall_ms(tm, utc);
@@ -50,7 +56,7 @@ parse_zone(const char *text, struct tm *tm, bool utc, int64_t *wall_ms)
 	return true;
 }
 
-/* Whether the month has such a day: strptime() takes 30 February. */
+/* Returns true if the day exists in its month. strptime() alone accepts February 30. */
 static bool
 day_exists(const struct tm *tm)
 {
@@ -60,7 +66,7 @@ day_exists(const struct tm *tm)
 	return noon.tm_mday == tm->tm_mday;
 }
 
-/* 0 when it is none. */
+/* Parses a date with an optional time and zone. Returns milliseconds since 1970, or 0 if text is not a date. */
 static int64_t
 parse_date(const char *text, bool utc)
 {
@@ -109,7 +115,7 @@ parse_time_of_day(const char *text, struct tm *clock)
 	return noon || strcasecmp(text, "midnight") == 0;
 }
 
-/* The given time of day, a number of days after the day of now_ms. */
+/* Returns the time, in ms since 1970, of the given time of day on the date that is days after the date of now_ms. */
 static int64_t
 time_on_day(const struct tm *clock, int days, bool utc, int64_t now_ms)
 {
@@ -147,7 +153,9 @@ parse_day_and_time(const char *text, bool utc, int64_t now_ms, enum direction di
 	} else {
 		period = 1;
 	}
-	if (rest ? *rest && (*rest != ' ' || !parse_time_of_day(rest + 1, &clock)) : !parse_time_of_day(text, &clock))
+	if (!rest && !parse_time_of_day(text, &clock))
+		return 0;
+	if (rest && *rest && (*rest != ' ' || !parse_time_of_day(rest + 1, &clock)))
 		return 0;
 	const int64_t found = time_on_day(&clock, days, utc, now_ms);
 	const bool wrong_side = direction == FUTURE ? found <= now_ms : found > now_ms;
@@ -177,7 +185,7 @@ parse_offset(const char *text, int64_t now_ms, enum direction direction)
 	return duration_parse(duration, &ms) ? 0 : now_ms + direction * ms;
 }
 
-/* Returns 0 if the text is not a time. */
+/* Parses any supported time format. Returns milliseconds since 1970, or 0 if text is not a time. */
 static int64_t
 parse_time(const char *text, bool utc, int64_t now_ms, enum direction direction)
 {

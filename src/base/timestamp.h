@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * timestamp.h: points in time as people write them.
+ * timestamp.h: parses and formats dates and times for the command line.
  */
 #pragma once
 
@@ -16,9 +16,9 @@
  */
 const char *timestamp_parse(const char *text, bool utc, int64_t now_ms, int64_t *wall_ms);
 /*
- * The same for a time in the future: weekdays and times of day mean their next occurrence, "tomorrow" is a day, and a
- * duration counts from now ("2h", "+2h", "now + 2 hours"). A time that has passed is an error.
+ * Like timestamp_parse(), for a time in the future. Weekdays and times of day mean their next occurrence, "tomorrow" is
+ * accepted, and a duration counts from now ("2h", "+2h", "now + 2 hours"). A time in the past is an error.
  */
 const char *timestamp_parse_next(const char *text, bool utc, int64_t now_ms, int64_t *wall_ms);
-/* "2026-11-20 08:30:05", with a "Z" behind it in UTC; "-" for 0. Returns buffer. */
+/* Formats a time as "2026-11-20 08:30:05", followed by "Z" if utc is set. 0 becomes "-". Returns buffer. */
 const char *timestamp_format(int64_t wall_ms, bool utc, char buffer[32]);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * trusted_path.c: resolves a path component by component, checking owners and permissions.
+ */
 #include "config.h"
 
 #include "base/trusted_path.h"
@@ -11,15 +14,15 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define LINKS_MAX 40 /* as in the kernel */
+#define LINKS_MAX 40 /* symbolic links per path; the same limit as in the kernel */
 
 struct walk {
 	char resolved[PATH_MAX]; /* the checked prefix, free of symbolic links; "" is the root directory */
 	char rest[PATH_MAX];     /* the components that remain */
-	uid_t system_owner;      /* of "/"; in a user namespace, the real root appears as another user */
+	uid_t system_owner;      /* owner of "/"; in a user namespace, the real root appears as another user */
 	int links;
 	bool in_link;      /* the current component comes from the target of a symbolic link */
-	size_t after_link; /* then: the length of the end of rest that does not */
+	size_t after_link; /* if in_link: length of the tail of rest that follows the link's target */
 	bool make, created;
 	char *why;
 	size_t why_size;
@@ -35,7 +38,10 @@ fail_with_errno(const struct walk *walk, const char *path)
 	return error == ENOENT || error == ENOTDIR ? TRUST_MISSING : TRUST_REFUSED;
 }
 
-/* With an access control list, the group bits stand for all the users and groups that the list names. */
+/*
+ * Returns true if a user other than root may write to the file. With a POSIX ACL, the group write bit covers all users
+ * and groups that the ACL names, so it counts even if the group is root's.
+ */
 static bool
 is_writable_by_others(const char *path, const struct stat *stat)
 {
@@ -140,7 +146,7 @@ check_component(struct walk *walk)
 	struct stat stat;
 
 	walk->created = false;
-	/* A dangling link often means that a disk is not mounted. */
+	/* Never create the target of a link: a dangling link often means that a disk is not mounted. */
 	if (walk->make && !walk->in_link && lstat(path, &stat) != 0 && errno == ENOENT) {
 		walk->created = mkdir(path, 0700) == 0;
 		if (walk->created ? chmod(path, 0755) != 0 : errno != EEXIST)
