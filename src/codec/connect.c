@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connect.c: parses ZooKeeper connect strings.
+ */
 #include "codec/connect.h"
 
 #include <arpa/inet.h>
@@ -36,7 +39,7 @@ host_ok(const char *host)
 	return (len >= 1 && len <= 253 && strspn(host, HOST_LETTERS) == len) || host_is_literal(host);
 }
 
-/* 1 to 65535 without leading zeros. */
+/* Parses a port number from 1 to 65535 without leading zeros. Returns false if text is anything else. */
 static bool
 parse_port(const char *text, int *port)
 {
@@ -103,7 +106,7 @@ connect_string_split(const char *connect, const char *root, char *hosts, size_t 
 	size_t len = strcspn(connect, "/"), used = 0;
 	const char *chroot = strcmp(connect + len, "/") == 0 ? "" : connect + len;
 
-	/* A comma in the chroot: somebody wrote a chroot behind each server instead of once, behind the last one. */
+	/* Reject a comma in the chroot: the user has written a chroot after each server instead of once at the end. */
 	if ((*chroot && (!root_ok(chroot) || strchr(chroot, ','))) || !root_ok(root))
 		return false;
 	for (const char *at = connect, *end = connect + len;; at++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * connect.h: names of servers, as people write them in a connect string. connect_string_split() is in path.h.
+ * connect.h: parses the server names in a ZooKeeper connect string. path.h declares connect_string_split().
  */
 #pragma once
 
@@ -13,13 +13,13 @@
 struct server_name {
 	char host[HOST_SIZE]; /* without brackets */
 	int port;
-	bool literal; /* host is an address of IPv4 or IPv6, not a name */
+	bool literal; /* host is a numeric IPv4 or IPv6 address, not a name */
 };
 
 /*
- * Reads len bytes of "host[:port]". An IPv6 address may have brackets, or none, as the client library wants it: then
- * the last number is the port, unless the text is an address only together with it.
+ * Parses len bytes of the form "host[:port]". Returns false on a syntax error. An IPv6 address may be written with or
+ * without brackets. Without them, the last number is the port, unless the address is incomplete without it.
  */
 bool server_name_parse(const char *text, size_t len, struct server_name *name);
-/* Whether host is an address; IPv6 perhaps with %zone. */
+/* Returns true if host is a numeric IPv4 or IPv6 address. An IPv6 address may have a %zone suffix. */
 bool host_is_literal(const char *host);

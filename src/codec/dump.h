@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dump.h: a tree as lines of JSON: one that describes it, one for each znode, and a last one with their number.
- * zkq-admin(1) describes the fields.
+ * dump.h: the export format of a tree. It has one JSON object per line: a header, one line for each znode, and a
+ * trailer with the number of znodes. zkq-admin(1) describes the fields.
  */
 #pragma once
 
@@ -20,24 +20,24 @@ enum dump_kind {
 
 struct dump {
 	enum dump_kind kind;
-	/* HEAD */
-	const char *root; /* where the tree was; for people */
+	/* DUMP_HEAD */
+	const char *root; /* path of the exported tree; informational only */
 	const char *by;
 	int64_t at_wall_ms;
-	/* ZNODE */
-	const char *path; /* below the root: "queues/default"; "" = the root itself */
+	/* DUMP_ZNODE */
+	const char *path; /* relative to the root, such as "queues/default"; "" = the root itself */
 	const char *data;
 	size_t len;
-	struct znode_stat stat;    /* version, owner, czxid, mzxid, times */
-	const struct raw_acl *acl; /* not decoded: an import writes its own ACLs */
+	struct znode_stat stat;    /* only version, owner, czxid, mzxid and the times are used */
+	const struct raw_acl *acl; /* exported but not decoded, because an import sets its own ACLs */
 	int acl_count;
-	/* END */
-	int64_t count; /* of znodes */
+	/* DUMP_END */
+	int64_t count; /* number of znodes in the export */
 };
 
-/* One line in arena, without a newline.. */
+/* Encodes one line, without a newline, in arena and sets *len. */
 const char *dump_encode(struct arena *arena, const struct dump *dump, size_t *len);
-/* Reads a line. False when it is none; then *why is a phrase for people. */
+/* Decodes one line into *dump, allocating in arena. Returns false if it is invalid, with the reason in *why. */
 bool dump_decode(struct arena *arena, const char *line, size_t len, struct dump *dump, const char **why);
-/* Reads what a znode of an export holds as a record of this kind; false when it is none. */
+/* Decodes the data of an exported znode as a record of the given kind. Returns false if it is empty or invalid. */
 bool dump_record(struct arena *arena, const struct dump *znode, enum record_kind kind, struct record *record);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a name may look like. */
+/*
+ * grammar.c: validates the names of queues, workers, tasks and znodes.
+ */
 #include "codec/grammar.h"
 
 #include <limits.h>
@@ -9,7 +11,7 @@
 #include "core/limits.h"
 #include "core/util/utf8.h"
 
-/* A table, as the letters of random names would be guessed wrong again and again. */
+/* Use a lookup table, because comparisons on random names would cause many branch mispredictions. */
 static const unsigned char byte_kinds[UCHAR_MAX + 1] = {
 	['0' ... '9'] = DIGITS,
 	['a' ... 'f'] = A_TO_F,
@@ -64,8 +66,8 @@ token_ok(const char *token, size_t len)
 }
 
 /*
- * ZooKeeper's own rule, PathUtils.validatePath: no control characters, surrogates, private use or specials. Java stores
- * characters above U+FFFF as surrogates, so these are refused, too.
+ * Follows ZooKeeper's PathUtils.validatePath: no control characters, surrogates, private-use characters or specials.
+ * Java stores characters above U+FFFF as surrogates, so those are rejected too.
  */
 bool
 znode_name_ok(const char *name, size_t len, size_t max)
@@ -111,7 +113,7 @@ resource_name_ok(const char *name)
 	return all_of(name, strlen(name), LOWER_ALNUM | UNDERSCORE, RESOURCE_NAME_MAX) && name[0] >= 'a';
 }
 
-/* "/a/b" ... */
+/* Returns true for a path such as "/a/b": a leading slash and one or more valid components. */
 static bool
 is_absolute_path(const char *path)
 {
@@ -137,9 +139,9 @@ path_ok(const char *path)
 bool
 root_ok(const char *root)
 {
-	static const char servers_own[] = "/zookeeper";
-	size_t len = sizeof servers_own - 1;
+	static const char reserved[] = "/zookeeper";
+	size_t len = sizeof reserved - 1;
 
 	return strlen(root) <= ROOT_MAX && is_absolute_path(root) &&
-	    (strncmp(root, servers_own, len) != 0 || (root[len] && root[len] != '/'));
+	    (strncmp(root, reserved, len) != 0 || (root[len] && root[len] != '/'));
 }

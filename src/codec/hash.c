@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * hash.c: the text hash used in znode names.
+ */
 #include "codec/hash.h"
 
 uint64_t
 text_hash(const char *text, size_t len)
 {
-	uint64_t hash = 0xcbf29ce484222325; /* FNV-1a: offset basis and prime of 64 bits */
+	uint64_t hash = 0xcbf29ce484222325; /* the offset basis of 64-bit FNV-1a; its prime is below */
 
 	for (size_t i = 0; i < len; i++)
 		hash = (hash ^ (unsigned char)text[i]) * 0x100000001b3;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes and reads records. The tables of small records are here, the others in json_result.c, json_report.c and
- * json_queue.c.
+ * json.c: encodes and decodes records by kind. The field tables of small records are here; the others are in the other
+ * json_*.c files.
  */
 #include "codec/json.h"
 
@@ -85,7 +85,7 @@ static const struct field remark_fields[] = { FIELD(rec_remark, "by", by), FIELD
 	TIME(rec_remark, "at", at_wall_ms), END };
 
 static void
-write_asked(struct text *text, const void *record)
+write_changes(struct text *text, const void *record)
 {
 	const struct rec_request *request = record;
 
@@ -129,21 +129,26 @@ read_tokens(struct reader *reader, struct rec_request *request)
 }
 
 static void
-read_asked(struct reader *reader, void *record)
+read_changes(struct reader *reader, void *record)
 {
 	struct rec_request *request = record;
 
-	reader->asked = arena_alloc(reader->arena, sizeof *reader->asked); /* for request_refuse_unknown() */
+	/* track the fields read, for request_refuse_unknown() */
+	reader->asked = arena_alloc(reader->arena, sizeof *reader->asked);
 	const char *end = read_string(reader, "end");
 	const json_t *worker = json_object_get(reader->object, "worker");
 	request->cancel = end != NULL;
 	if (end && strcmp(end, "cancelled") != 0)
 		reader_fail(reader, "end", "must be \"cancelled\"");
 	request->hold = read_field(reader, "hold") ? read_bool(reader, "hold", false) : -1;
-	/* null: 0 */
+	/* An absent start_at becomes -1, and null becomes 0. */
 	request->start_at_ms = json_object_get(reader->object, "start_at") ? read_time(reader, "start_at") : -1;
 	const int max_running = (int)read_int(reader, "max_running", 0, JOB_SIZE_MAX, -1);
-	request->max_running = max_running > 0 ? max_running : max_running == 0 ? -1 : 0;
+	/* In JSON, 0 removes the limit. In the record, that is -1, and 0 means unchanged. */
+	if (max_running == 0)
+		request->max_running = -1;
+	else
+		request->max_running = max_running > 0 ? max_running : 0;
 	request->worker = read_string(reader, "worker");
 	if (json_is_null(worker))
 		request->worker = "";
@@ -159,7 +164,7 @@ request_refuse_unknown(struct reader *reader, void *record)
 	reader_reject_unknown(reader, "zkq-znodes(7)");
 }
 
-static const struct field request_fields[] = { OWN(write_asked, read_asked),
+static const struct field request_fields[] = { OWN(write_changes, read_changes),
 	FIELD(rec_request, "priority", priority, .least = PRIORITY_MIN, .most = PRIORITY_MAX, .absent = -1),
 	FIELD(rec_request, "signal", signal, .least = 1, .most = SIGNAL_MAX),
 	SECONDS(rec_request, "time_limit", time_limit_ms, .absent = -1), FIELD(rec_request, "no_deps", no_deps),
@@ -199,7 +204,7 @@ static const struct field started_fields[] = { OWN(write_started, NULL), FIELD(r
 	SECONDS(rec_started, "time_limit", limit.time_limit_ms),
 	FIELD(rec_started, "time_limit_refused", limit.refused), END };
 
-/* ---- every record ---- */
+/* ---- dispatch by record kind ---- */
 
 static const struct field *const fields_of[REC_KINDS] = {
 	[REC_RESULT] = result_fields,
@@ -227,7 +232,7 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_HOOK] = hook_record_fields,
 };
 
-/* The value of the field "v" that is written, which is also the highest one that is accepted. */
+/* Returns the record version (the field "v") that is written, which is also the highest one accepted. */
 static int
 version_of(enum record_kind kind)
 {
@@ -248,13 +253,16 @@ encode_batch(struct text *text, const struct rec_batch *batch, size_t *len)
 	return text->data;
 }
 
-/* The text that a record was read from, and is written back as it is, or NULL. */
+/* Returns the original text of a queue or class record, which is written back unchanged, or NULL if there is none. */
 static const char *
-own_text(const struct record *record)
+original_text(const struct record *record)
 {
-	const char *text = record->kind == REC_QUEUE ? record->queue.text
-	    : record->kind == REC_CLASS              ? record->class.text
-						     : NULL;
+	const char *text = NULL;
+
+	if (record->kind == REC_QUEUE)
+		text = record->queue.text;
+	else if (record->kind == REC_CLASS)
+		text = record->class.text;
 
 	return text && text[0] ? text : NULL;
 }
@@ -263,7 +271,7 @@ const char *
 record_encode(struct arena *arena, const struct record *record, size_t *len)
 {
 	struct text text;
-	const char *own = own_text(record);
+	const char *own = original_text(record);
 
 	if (own) {
 		*len = strlen(own);
@@ -295,12 +303,16 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 		/* fall through */
 	default:
 		text_open(&text, arena, version_of(record->kind));
-		fields_write(&text, fields_of[record->kind], &record->result); /* a union: all kinds begin there */
+		/* result is the start of the union of all kinds */
+		fields_write(&text, fields_of[record->kind], &record->result);
 		return text_close(&text, len);
 	}
 }
 
-/* People create requests and queues by hand, without data. That is allowed: all fields have their defaults. */
+/*
+ * Returns true if a znode of this kind may have no data, so that all fields take their defaults. Users create such
+ * znodes by hand with other ZooKeeper clients.
+ */
 static bool
 may_be_empty(enum record_kind kind)
 {
@@ -313,14 +325,15 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 {
 	struct reader reader;
 	bool ok = false;
-	const char *text = arena_copy(arena, data, len); /* for its NUL */
+	const char *text = arena_copy(arena, data, len); /* the copy is NUL-terminated */
 
 	if (len == 0 && may_be_empty(record->kind)) {
 		text = "{}";
 		len = 2;
 	}
 	if (reader_open(&reader, arena, text, len, version_of(record->kind))) {
-		fields_read(&reader, fields_of[record->kind], &record->result); /* a union: all kinds begin there */
+		/* result is the start of the union of all kinds */
+		fields_read(&reader, fields_of[record->kind], &record->result);
 		ok = reader_close(&reader);
 	}
 	*why = reader.why;
@@ -328,8 +341,8 @@ decode_object(struct arena *arena, const char *data, size_t len, struct record *
 }
 
 /*
- * A request that is not valid must not be overlooked: somebody may have misspelled the end of a task. So it is read as
- * one that asks for nothing and says what is wrong.
+ * Decodes a request, and never fails. An invalid request, such as a misspelled cancel, must be reported rather than
+ * ignored, so it becomes a request that changes nothing and carries the error in its member wrong.
  */
 static bool
 decode_request(struct arena *arena, const char *data, size_t len, struct record *record, const char **why)

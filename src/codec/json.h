@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json.h: records as one line of JSON each. Only json*.c use jansson.
- * Fields and their types are described in zkq-znodes(7) and zkq-task(5).
+ * json.h: encodes and decodes records and tasks as single-line JSON. Within the codec, only the json*.c files use
+ * jansson. zkq-znodes(7) and zkq-task(5) describe the fields.
  */
 #pragma once
 
@@ -16,17 +16,21 @@
 /* Makes jansson call out_of_memory() when memory runs out. It affects the whole process, so libzkq must not call it. */
 void jansson_use_xmalloc(void);
 
-/* Encodes record as JSON in arena and sets *len. REC_NONE gives "", REC_BYTES the bytes as they are, and REC_TASK and
- * REC_BATCH their texts. */
+/*
+ * Encodes record as JSON in arena and sets *len. REC_NONE yields "", REC_BYTES its raw bytes, and REC_TASK and
+ * REC_BATCH the stored texts of their tasks.
+ */
 const char *record_encode(struct arena *arena, const struct record *record, size_t *len);
 
-/* Reads len bytes as a record of kind. Unknown fields are ignored (rec_queue and rec_task keep them in
- * text). False when the bytes are no such record; then *why is a phrase for people.
- * REC_TASK and REC_REQUEST never fail: what is wrong stands in task.invalid, request.wrong. */
+/*
+ * Decodes len bytes as a record of the given kind, allocating in arena. Unknown fields are ignored, but rec_queue and
+ * rec_task preserve them in their text. Returns false if the data is invalid, with the reason in *why. REC_TASK and
+ * REC_REQUEST never fail; their errors are stored in task.invalid and request.wrong.
+ */
 bool record_decode(struct arena *arena, enum record_kind kind, const char *data, size_t len, struct record *record,
     const char **why);
 
-/* The field "format" of a root record of any version, even one that record_decode() rejects. 0 if there is none. */
+/* Returns the "format" field of a root record, even of one that record_decode() rejects, or 0 if there is none. */
 int record_tree_format(struct arena *arena, const char *data, size_t len);
 
 #define TASK_TYPE_FLAG bool
@@ -35,56 +39,58 @@ int record_tree_format(struct arena *arena, const char *data, size_t len);
 #define TASK_TYPE_TEXT const char *
 #define TASK_MEMBER(key, type, member, ...) TASK_TYPE_##type member;
 
-/* All that a task says: what its runner needs and what a submitter may write. */
+/* The complete specification of a task: every field that a submitter may set and that the runner needs. */
 struct task_spec {
-	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL = noop only */
+	const char *const *argv; /* NULL-terminated, argv[0] not empty; any bytes but NUL. NULL only with noop */
 	bool noop;
-	const char *cwd;            /* absolute; NULL = the worker's */
+	const char *cwd;            /* absolute path; NULL = the worker's default */
 	const char *const *env;     /* NULL-terminated "NAME=VALUE"; NULL = none */
-	const char *const *secrets; /* NULL-terminated names; NULL = none. Decoded: sorted, each once */
+	const char *const *secrets; /* NULL-terminated names, sorted and unique after decoding; NULL = none */
 	const char *input;          /* standard input, any bytes; NULL = empty */
 	size_t input_len;
-	const char *files; /* a tar archive with gzip, for the scratch directory; NULL = none */
+	const char *files; /* gzipped tar archive to unpack in the scratch directory; NULL = none */
 	size_t files_len;
 	bool script;                /* argv[0] is relative to the scratch directory */
 	const char *const *returns; /* NULL-terminated patterns of the files to return; NULL = none */
-	/* Text is NULL if absent. A duration that has a default is negative if it is not to be written. */
+	/* The PLAIN fields of task_fields.h. An absent text is NULL. A negative duration means "use the default". */
 	TASK_FIELDS(TASK_MEMBER, TASK_SKIP, TASK_SKIP, TASK_SKIP)
-	int warn_signal;            /* number; 0 = none */
-	int64_t warn_before_ms;     /* < 0 = not said; decoded: the default then */
-	int priority;               /* < 0 = not said; decoded: the default then */
-	struct retry_policy policy; /* all zero = none; delays < 0 = not said; decoded: the defaults then */
+	int warn_signal;            /* signal number; 0 = none */
+	int64_t warn_before_ms;     /* negative = unset; decoding fills in the default */
+	int priority;               /* negative = unset; decoding fills in the default */
+	struct retry_policy policy; /* all zero = no retries; negative delays = unset, defaulted by decoding */
 	enum class_mode mode;
 	enum on_lost on_lost;
 	struct start_rule when;
 	struct hooks hooks;
-	struct placing placing; /* need.slots 0 = not said */
-	const char *affinity;   /* NULL = none */
-	const char *by;         /* NULL = not said */
+	struct placing placing; /* need.slots is 0 if unset */
+	const char *affinity;   /* affinity key; NULL = none */
+	const char *by;         /* the submitter; NULL = unset */
 	const char *retry_of;   /* the id of the retried task; NULL = none */
-	/* Of a member of a job: */
-	bool has_index; /* it is an element of an array */
+	/* The following fields apply to members of a job. */
+	bool has_index; /* the task is an element of an array, and index is valid */
 	int index;
-	const char *label;             /* of its stage; NULL = none */
-	const char *needs, *needs_any; /* the numbers of the members that it waits for; NULL = none */
+	const char *label;             /* label of the task's stage; NULL = none */
+	const char *needs, *needs_any; /* ranges of the member numbers that the task waits for; NULL = none */
 	bool final;
-	bool job_files; /* the job has its script and sent files */
-	/* Of a hook task: what it is for, NULL for other tasks; and the name and state of the task that has ended. */
+	bool job_files; /* the script and sent files are stored with the job */
+	/* For a hook task: the subject that triggered it, and the ended task's name and state. NULL for other tasks. */
 	const char *hook_of, *hook_name, *hook_state;
-	/* NULL = no schedule made it. */
-	const char *schedule, *instant; /* instant: "2026-12-24T01:30:00Z" */
-	int64_t missed;                 /* instants right before that for which there is no task */
-	const char *key;                /* idempotency key, NULL = none; decoded only */
-	int64_t at_wall_ms;             /* 0 = not said */
-	bool hold;                      /* decoded only; applies only when libzkq submits the task */
+	/* The following fields apply to tasks created by a schedule; schedule is NULL for other tasks. */
+	const char *schedule, *instant; /* instant is the scheduled time, such as "2026-12-24T01:30:00Z" */
+	int64_t missed;                 /* number of immediately preceding scheduled times that got no task */
+	const char *key;                /* idempotency key, NULL = none; decoded but never encoded */
+	int64_t at_wall_ms;             /* time of submission; 0 = unset */
+	bool hold;                      /* decoded but never encoded; applies only when libzkq submits the task */
 };
 
-/* Whether name can be that of a secret, and so of a variable. */
+/* Returns true if name is a valid name for a secret, which is also the name of its environment variable. */
 bool secret_name_ok(const char *name);
 #define SECRET_NAME_PHRASE \
 	"names of secrets are at most 64 letters, digits and _, and do not begin with a digit or ZKQ_"
 
-/* The name that lists show: the task's own, or else that of its program. NULL = none. */
+/*
+ * Returns the name to show in lists: the task's name, or else the base name of its program. NULL if neither is usable.
+ */
 const char *task_label(const struct task_spec *spec);
 /*
  * Returns a command line for display, in arena: valid UTF-8 of at most COMMAND_BYTES, which ends with "..." if it was
@@ -99,9 +105,11 @@ const char *task_output_path(struct arena *arena, const char *pattern, const cha
     uint32_t attempt);
 /* Formats a task in arena. Its strings, except for argv and input, must be UTF-8. The result is not validated. */
 const char *task_encode(struct arena *arena, const struct task_spec *spec, size_t *len);
-/* Reads a task, everything in arena. False when it is invalid (zkq-task(5)); then *why says why. */
+/*
+ * Decodes and validates a task (zkq-task(5)), allocating in arena. Returns false if invalid, with the reason in *why.
+ */
 bool task_decode(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
-/* The same, but unknown fields are refused: for tasks that come from a user's file. */
+/* Like task_decode(), but also rejects unknown fields. Used for tasks from a user's file. */
 bool task_decode_strict(struct arena *arena, const char *data, size_t len, struct task_spec *spec, const char **why);
 
 /*
@@ -120,53 +128,60 @@ struct job_plan;
 struct json_t;
 
 /*
- * Cuts a job in its numbered form (zkq-api(7)) into the parts that transactions create, all in arena. submitted_ms is
- * the time from which "start_in" counts. Returns NULL, or what is wrong; *index is then the position of the stage that
- * is at fault, or -1.
+ * Splits a job in its numbered form (zkq-api(7)) into parts that each fit into one transaction, allocating in arena.
+ * submitted_ms is the time from which "start_in" counts. Returns NULL on success, or an error message; *index is then
+ * the position of the invalid stage, or -1.
  */
 const char *job_compile(struct arena *arena, struct json_t *job, int64_t submitted_ms, struct job_plan *plan,
     int *index);
-/* item is the member's item with spaces between its columns, or NULL. The arguments are valid only during the call. */
+/*
+ * Receives one member of a job. item is its input item, with the columns joined by spaces, or NULL. The arguments are
+ * valid only during the call.
+ */
 typedef void job_member_fn(void *context, uint32_t number, const struct rec_task *task, const char *item);
 /* Calls visit for each member of a stage that job_compile() has accepted, in the order of their numbers. */
 void job_stage_visit(struct json_t *stage, job_member_fn *visit, void *context);
-/* Returns a new object with those members of a job in its numbered form that make up the task of its entry. */
+/* Returns a new JSON object with the fields of a job (in its numbered form) that make up the job's entry task. */
 struct json_t *job_entry_of(const struct json_t *job);
 
-/* The text of the class of such tasks, in arena or static. */
+/* Returns the canonical JSON of the task's class, either in arena or static. */
 const char *class_text_of(struct arena *arena, const struct task_spec *spec);
-/* 0 when key is NULL. */
+/* Returns the hash of an affinity key, which is 0 only if key is NULL. */
 uint64_t affinity_hash(const char *key);
-/* "exclusive", "non-exclusive" ...; "requeue", "fail", "hold". */
+/* Return the JSON spelling of a value, such as "exclusive" or "requeue". */
 const char *class_mode_word(enum class_mode mode);
 const char *on_lost_word(enum on_lost on_lost);
-/* "finish", "requeue", "kill"; NULL is the first. */
+/* Convert between a drain mode and "finish", "requeue" or "kill". A NULL word parses as "finish". */
 const char *drain_mode_word(enum drain_mode mode);
 bool drain_mode_parse(const char *word, enum drain_mode *mode);
 
-/* What is wrong with an idempotency key, as a static phrase, or NULL. */
+/* Validates an idempotency key. Returns NULL if it is valid, otherwise a static error text. */
 const char *task_key_error(const char *key);
 
-/* Whether text is valid as a hook command, or as a target of notifications. The phrases describe valid texts. */
+/* Validate a hook command and a notification target. The phrases below describe valid values in error messages. */
 bool hook_command_ok(const char *text);
 bool notify_target_ok(const char *text);
 #define HOOK_COMMAND_PHRASE "a shell command of 1 to 4096 bytes"
 #define NOTIFY_TARGET_PHRASE "mailto:ADDRESS with one address, or an http:// or https:// URL, in at most 1024 bytes"
 
-/* Canonical class text of a task without special needs, and its hash. */
+/* The canonical class text of a task with default requirements, and its hash. */
 extern const char class_default_text[];
 uint64_t class_default_hash(void);
 
-/* Changes paused, paused_for (for_ms; 0 = without end), paused_by, paused_reason in the text of a queue's
- * configuration, keeping the rest. text may be NULL or empty. NULL if text is not an object. */
+/*
+ * Pauses or resumes a queue in its JSON configuration, preserving all other fields. for_ms is the length of the pause,
+ * or 0 for no limit. text may be NULL or empty. Returns the new text in arena, or NULL if text is not a JSON object.
+ */
 const char *queue_text_paused(struct arena *arena, const char *text, bool paused, int64_t for_ms, const char *by,
     const char *reason, int64_t wall_ms);
-/* The same for deleting and delete_force. */
+/* Like queue_text_paused(), but marks the queue as being deleted. */
 const char *queue_text_deleting(struct arena *arena, const char *text, bool force, const char *by, int64_t wall_ms);
 /*
- * The same for weight, limit, policy and retain_age. weight 0, limit -1, POLICY_UNSAID and retain_age_ms 0 leave the
- * old value; limit 0 removes it. With a retain_age, number and size of the results have no limit any more. A hook
- * command that is NULL and a notify_count of -1 leave the old value; "" and 0 remove it.
+ * Like queue_text_paused(), but applies the weight, limit, policy, retention and hooks in settings.
+ *
+ * These values keep the old setting: weight 0, limit -1, POLICY_UNSAID, retain_age_ms 0, a NULL hook command and
+ * notify_count -1. These remove it: limit 0, an empty hook command and notify_count 0. Setting retain_age_ms also lifts
+ * the limits on the number and size of results.
  */
 const char *queue_text_set(struct arena *arena, const char *text, const struct rec_queue *settings, const char *by,
     int64_t wall_ms);

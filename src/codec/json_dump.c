@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trees as lines of JSON. */
+/*
+ * json_dump.c: encodes and decodes the lines of a tree export; see dump.h.
+ */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>

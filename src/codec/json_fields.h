@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * json_fields.h: writing and reading JSON, field by field; only for the files json*.c.
+ * json_fields.h: field-by-field JSON encoding and decoding. Internal to the codec.
  *
- * Writing appends to a text. Reading asks an object for its fields. The first field that is wrong sets why, and then it
- * does not matter what is read. null means the same as no field.
+ * The text_*() functions append to a growing buffer. The read_*() functions get one field of a parsed object, and treat
+ * null like an absent field. The first invalid field sets reader.why. Later reads are harmless but their results are
+ * meaningless, so callers check for an error only once, at the end.
  */
 #pragma once
 
@@ -24,17 +25,17 @@ struct text {
 	size_t len, room;
 };
 
-/* {"v":version */
+/* Starts a JSON object in arena with its version field: {"v":version */
 void text_open(struct text *text, struct arena *arena, int version);
-/* Appends "}"; returns the text and its length. */
+/* Appends the closing brace. Returns the text and sets *len. */
 const char *text_close(struct text *text, size_t *len);
 void text_raw(struct text *text, const char *bytes, size_t len);
 void text_words(struct text *text, const char *string);
-/* ,"key": */
+/* Appends "key": to an object, preceded by a comma if necessary. */
 void text_key(struct text *text, const char *key);
-/* A JSON string of len bytes; bytes that are not UTF-8 become U+FFFD. */
+/* Appends len bytes as a quoted JSON string. Invalid UTF-8 becomes U+FFFD. */
 void text_quoted(struct text *text, const char *bytes, size_t len);
-/* ,"key":value. Nothing is written for a string that is NULL and a time that is 0. */
+/* These functions append one "key":value pair. A NULL string and a time of 0 are omitted. */
 void text_string(struct text *text, const char *key, const char *value);
 void text_strings(struct text *text, const char *key, const char *const *strings, int count);
 void text_id(struct text *text, const char *key, const struct task_id *id);
@@ -42,19 +43,19 @@ void text_int(struct text *text, const char *key, int64_t value);
 void text_uint(struct text *text, const char *key, uint64_t value);
 void text_bool(struct text *text, const char *key, bool value);
 void text_null(struct text *text, const char *key);
-/* Seconds, with three decimals at most and one at least. */
+/* Appends ms as a number of seconds with one to three decimals. */
 void text_seconds(struct text *text, const char *key, int64_t ms);
-/* value / 1000, with as few decimals as possible. */
+/* Appends value / 1000 with as few decimals as possible. */
 void text_thousandths(struct text *text, const char *key, int64_t value);
 void text_double(struct text *text, const char *key, double value);
 void text_time(struct text *text, const char *key, int64_t wall_ms);
 void text_base64(struct text *text, const char *bytes, size_t len);
-/* The length that text_quoted() would write; 0 when the bytes are not UTF-8 or contain a NUL. */
+/* Returns the length that text_quoted() would write, or 0 if the bytes are not UTF-8 or contain a NUL. */
 size_t text_quoted_len(const char *bytes, size_t len);
 
 /* ---- reading ---- */
 
-/* All fields that were read, so that unknown ones can be found. Some stand there more than once. */
+/* The names of all fields that were read, for detecting unknown ones. May contain duplicates. */
 struct fields_read {
 	const char *keys[128];
 	int count;
@@ -63,49 +64,52 @@ struct fields_read {
 struct reader {
 	struct arena *arena;
 	struct json_t *object;
-	const char *data; /* the text that was parsed, and its length; not of an object in it */
+	const char *data; /* the parsed text and its length; unset in the reader of a nested object */
 	size_t len;
 	const char *why;
-	struct fields_read *asked; /* NULL = unknown fields are ignored */
+	struct fields_read *asked; /* records the fields read; NULL = unknown fields are ignored */
 };
 
-/* False (and nothing to close) when it is no object, or of a version above newest. */
+/*
+ * Parses data and opens a reader on it. Returns false, with reader->why set and nothing to close, if data is not a JSON
+ * object or its version is above newest.
+ */
 bool reader_open(struct reader *reader, struct arena *arena, const char *data, size_t len, int newest);
-/* Whether no field was wrong. */
+/* Releases the parsed object. Returns true if all fields were valid. */
 bool reader_close(struct reader *reader);
-/* Sets why to "key: phrase", unless it is set already. */
+/* Records the error "key: phrase" in reader->why, unless an earlier error is there. */
 void reader_fail(struct reader *reader, const char *key, const char *phrase);
-/* With asked: fails if there is a field that was not read. page: the manual page that lists the fields. */
+/* If reader->asked is set, fails on the first field that was not read. The message refers to the manual page. */
 void reader_reject_unknown(struct reader *reader, const char *page);
 /*
- * A reader of the same object that only marks fields as known. It has failed already, so it does not matter what it
- * reads.
+ * Returns a reader of the same object that only marks fields as known. It starts in the failed state, so it reports no
+ * errors.
  */
 struct reader reader_that_asks(const struct reader *reader);
-/* The field, or NULL. */
+/* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
 struct json_t *read_field(struct reader *reader, const char *key);
 const char *read_string(struct reader *reader, const char *key);
-/* The bytes of a field in base64; NULL when absent. */
+/* Returns the decoded bytes of a base64 field and sets *len, or NULL if the field is absent or invalid. */
 const char *read_base64(struct reader *reader, const char *key, size_t *len);
 int64_t read_int(struct reader *reader, const char *key, int64_t least, int64_t most, int64_t absent);
 uint64_t read_uint(struct reader *reader, const char *key);
 double read_double(struct reader *reader, const char *key, double least, double absent);
 bool read_bool(struct reader *reader, const char *key, bool absent);
-/* Seconds as milliseconds. */
+/* Reads a number of seconds and returns it in milliseconds, or absent if there is no such field. */
 int64_t read_ms(struct reader *reader, const char *key, int64_t absent);
-/* The same for what a person writes: from 0.001 s, or from 0 if zero_too. */
+/* Like read_ms(), for a duration written by a user: it must be at least 0.001 s, or at least 0 if zero_too is set. */
 int64_t read_duration(struct reader *reader, const char *key, bool zero_too, int64_t absent);
 int64_t read_time(struct reader *reader, const char *key);
 bool read_id(struct reader *reader, const char *key, struct task_id *id);
-/* A reader for an object inside; do not close it. False when absent. */
+/* Sets up inner to read a nested object; do not close it. Returns false if the field is absent or not an object. */
 bool read_object(struct reader *reader, const char *key, struct reader *inner);
-/* If something inside was wrong, the outer reader fails, too. */
+/* Propagates an error of the nested reader inner to reader. */
 void read_object_end(struct reader *reader, const char *key, const struct reader *inner);
 
-/* "class", 16 hexadecimal digits; 0 when it is absent. */
+/* Reads the field "class", a hash of 16 hexadecimal digits. Returns 0 if it is absent or invalid. */
 uint64_t read_class_hash(struct reader *reader);
 
-#define SECONDS_MAX 1000000000 /* 31 years: longer durations are mistakes, and ms must fit everywhere */
+#define SECONDS_MAX 1000000000 /* 31 years; anything longer is a mistake, and could overflow in milliseconds */
 
 /* Decodes base64; the result is NUL-terminated. Returns NULL if text is not base64. */
 const char *base64_read(struct arena *arena, const char *text, size_t *len);
@@ -116,28 +120,31 @@ const char *base64_read(struct arena *arena, const char *text, size_t *len);
 size_t value_length(const char *text, size_t len);
 const char *skip_space(const char *text);
 /*
- * Returns the original text of a field's value, and sets *len. object is a valid, NUL-terminated JSON object. Returns
- * NULL if it does not contain the key, including its quotes, literally.
+ * Finds a field in the valid, NUL-terminated JSON object and returns the original text of its value, setting *len.
+ * quoted_key includes its quotes and must match literally. Returns NULL if it is not found.
  */
 const char *value_of(const char *object, size_t object_len, const char *quoted_key, size_t *len);
-/* Copies JSON text onto one line, without white space around it. */
+/* Returns a copy of JSON text in arena, trimmed, and with newlines and tabs replaced by spaces. */
 char *one_line(struct arena *arena, const char *text, size_t len);
 
 /* ---- jansson ---- */
 
 /* Sets a field of an object and takes over the reference to value, which is the result of a jansson constructor. */
 void jansson_set(struct json_t *object, const char *key, struct json_t *value);
-/* Returns the JSON on one line, in arena. */
+/* Serializes json as one line in arena and sets *len. */
 const char *jansson_format(struct arena *arena, const struct json_t *json, size_t *len);
-/* Returns a new reference, or NULL if the data is not JSON. Then *why, unless why is NULL, is the reason, in arena. */
+/*
+ * Parses JSON and returns a new reference. Returns NULL on error, with the reason in *why (in arena) if why is not
+ * NULL.
+ */
 struct json_t *json_read_parse(struct arena *arena, const char *data, size_t len, const char **why);
-/* Whether len bytes are one JSON object. */
+/* Returns true if the len bytes at text are exactly one JSON object. */
 bool is_object(struct arena *arena, const char *text, size_t len);
 
-/* ---- records as tables ---- */
+/* ---- field tables ---- */
 
 enum field_type {
-	FIELD_OWN, /* the default */
+	FIELD_OWN, /* handled by custom functions; the default type of a row */
 	FIELD_END,
 	FIELD_BOOL,
 	FIELD_INT,
@@ -155,42 +162,45 @@ enum field_type {
 	FIELD_LIST
 };
 
-/* A row for each field of a record, by which it is written and read. */
+/* Describes how one field of a record is encoded and decoded. A record's table has one such row per field. */
 struct field {
 	const char *key;
 	enum field_type type;
-	size_t at;           /* where its member is in the record */
-	int64_t least, most; /* of numbers that are read; most 0 = what the type allows. LIST: most items */
-	int64_t absent;      /* the number when there is no such field */
-	bool required;       /* a record without the field is wrong */
-	bool always;   /* else a number is written only if it is above 0; a negative one also if least is negative */
-	bool zero_too; /* 0 is written, too. Implied if absent is -1 */
-	bool lenient;  /* WORD: an unknown word, perhaps of a later version, counts as absent */
-	bool (*ok)(const char *text);        /* STRING: others are wrong; may be NULL */
-	const char *(*word)(unsigned value); /* WORD: the word for a value; NULL = it is not written */
-	bool omit_default;                   /* WORD: the value "absent" is not written */
+	size_t at;           /* offset of the member in the record */
+	int64_t least, most; /* valid range of a number; most 0 = the type's maximum. LIST: maximum length */
+	int64_t absent;      /* value of a number if the field is absent */
+	bool required;       /* a record without the field is invalid */
+	/*
+	 * Always write the field. Otherwise a number is written only if positive, or negative while least is negative.
+	 */
+	bool always;
+	bool zero_too;                       /* also write 0; implied by a negative absent */
+	bool lenient;                        /* WORD: treat an unknown word, perhaps from a later version, as absent */
+	bool (*ok)(const char *text);        /* STRING: validates the value; may be NULL */
+	const char *(*word)(unsigned value); /* WORD: returns the word for a value, or NULL to omit the field */
+	bool omit_default;                   /* WORD: omit the field if its value equals absent */
 	const char *phrase;                  /* STRING, WORD, LIST: the error message */
-	const struct field *fields;          /* OBJECT: of the same record; LIST: of each item */
-	size_t count_at, size;               /* LIST, RANGES: where the number of items is; LIST: the size of one */
-	/* OWN: functions for a special field, for several, or for a check. Either may be NULL. */
+	const struct field *fields;          /* OBJECT: table of nested fields of the same record; LIST: of one item */
+	size_t count_at, size;               /* LIST, RANGES: offset of the item count; LIST: size of one item */
+	/* OWN: custom functions that handle one or more fields, or only validate. Either may be NULL. */
 	void (*write)(struct text *text, const void *record);
 	void (*read)(struct reader *reader, void *record);
 };
 
 #define ROW(record, name, of_type, member) .key = name, .type = of_type, .at = offsetof(struct record, member)
-/* A row of a table. The type follows from the member; other values of the row may follow. */
+/* Defines a row whose field type follows from the C type of the member. Further initializers may follow. */
 #define FIELD(record, name, member, ...) \
 	{ \
 		ROW(record, name, _Generic(((struct record *)0)->member, bool: FIELD_BOOL, \
 	int: FIELD_INT, uint32_t: FIELD_UINT, int64_t: FIELD_INT64, uint64_t: FIELD_INT64, double: FIELD_REAL, \
 	const char *: FIELD_STRING), member), __VA_ARGS__ \
 	}
-/* Members in milliseconds: a duration, a time. */
+/* Defines a row for a member in milliseconds that is encoded as seconds. */
 #define SECONDS(record, name, member, ...) \
 	{ \
 		ROW(record, name, FIELD_SECONDS, member), __VA_ARGS__ \
 	}
-/* A duration that people write: from 0.001 s, or from 0 if zero_too. */
+/* Like SECONDS, for a duration that users write; see read_duration(). */
 #define DURATION(record, name, member, ...) \
 	{ \
 		ROW(record, name, FIELD_DURATION, member), __VA_ARGS__ \
@@ -225,51 +235,51 @@ struct field {
 		.type = FIELD_END \
 	}
 
-/* Writes, and reads, all fields of a table that ends with END. */
+/* Encode and decode all fields of a table, which must end with END. */
 void fields_write(struct text *text, const struct field *fields, const void *record);
 void fields_read(struct reader *reader, const struct field *fields, void *record);
 
 extern const struct field result_fields[], retry_fields[], candidate_fields[], worker_fields[], report_fields[],
     queue_fields[], class_fields[], drain_fields[], schedule_fields[], cursor_fields[], hook_record_fields[];
-/* Of struct hooks, which is part of a task and of a queue. */
+/* The table of struct hooks, which is part of tasks and queues. */
 extern const struct field hooks_fields[];
 extern const struct field job_fields[], job_data_fields[];
-/* Of rec_worker: what it has and serves. */
+/* The part of rec_worker that describes its capacity and the queues that it serves. */
 extern const struct field capacity_fields[];
 
-/* ---- what several records have ---- */
+/* ---- fields shared by several records ---- */
 
-/* The fields of a class or task that say where it may run. Only those that are set are written. */
+/* Encode and decode the placement constraints of a class or task. Unset fields are omitted. */
 void encode_placing(struct text *text, const struct placing *placing);
 void decode_placing(struct reader *reader, struct placing *placing);
-/* "key":{"gpu":2,"mem":1024} */
+/* Encode and decode resource amounts, as in "key":{"gpu":2,"mem":1024}. */
 void encode_amounts(struct text *text, const char *key, const struct amounts *amounts);
 void decode_amounts(struct reader *reader, const char *key, struct amounts *amounts);
 void encode_labels(struct text *text, const struct labels *labels);
 void decode_labels(struct reader *reader, struct labels *labels);
-/* "key":["1-814","816"]: numbers of claims. */
+/* Encode and decode ranges of claim numbers, as in "key":["1-814","816"]. */
 void write_ranges(struct text *text, const char *key, const struct range *ranges, int count);
 const struct range *read_ranges(struct reader *reader, const char *key, int *count);
-/* The fields of a task that decide what follows an attempt. "retries" and "restart" must have been read before. */
+/* Encode and decode the retry fields of a task. Decoding requires policy->retries and policy->restart to be set. */
 void encode_policy(struct text *text, const struct retry_policy *policy);
 void decode_policy(struct reader *reader, struct retry_policy *policy);
 /*
- * near works only with the policy "nearest", affinity only with "hash". Sets that policy if there is none, and refuses
- * others.
+ * Validates the placement policy: "near" requires the policy nearest, and an affinity key requires hash. Sets the
+ * required policy if none was given, and rejects any other.
  */
 void decode_aim(struct reader *reader, struct placing *placing, const char *affinity);
 /* Marks every field that a task may have as known. */
 void request_task_fields(const struct reader *reader);
 /* Returns the text of a task without its sent files. Such a task is invalid, so it cannot run without them. */
 const char *task_text_without_files(struct arena *arena, const char *text);
-/* Sets task.invalid instead of failing. */
+/* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
-/* The text of the task with its new time limit, and what its schedule says. */
+/* Returns the task's JSON with its changed time limit and the fields of its schedule applied, in arena. */
 const char *encode_changed(struct arena *arena, const struct rec_task *task, size_t *len);
 const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
 bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
-/* Expands the stages of a block of a job. The tasks of numbers that the block does not have are invalid. */
+/* Expands a block of a job into its member tasks. Positions that the block does not define are marked invalid. */
 bool decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
-/* The field "job" of a struct rec_result. */
+/* Encode and decode the field "job" of a struct rec_result. */
 void encode_job_result(struct text *text, const void *record);
 void decode_job_result(struct reader *reader, void *record);

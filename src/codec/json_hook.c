@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hooks of tasks and queues, hook records, and hook tasks. */
+/*
+ * json_hook.c: JSON for the hook settings of tasks and queues, for hook records and for hook tasks.
+ */
 #include <jansson.h>
 #include <string.h>
 
@@ -11,7 +13,7 @@
 
 _Static_assert(HOOK_COMMAND_MAX == 4096 && NOTIFY_TARGET_MAX == 1024, "messages name the limits");
 
-/* What class_text_of() returns for a hook task. */
+/* The class of every hook task; must equal the result of class_text_of() for one. */
 static const char hook_class_text[] =
     "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5,\"hook\":true}";
 
@@ -62,7 +64,7 @@ notify_target_ok(const char *text)
 
 	if (strlen(text) > NOTIFY_TARGET_MAX || !utf8_printable(text) || strchr(text, ' '))
 		return false;
-	/* sendmail would take "-" for an option, "|" for a program and "/" for a file. */
+	/* Reject addresses that sendmail would treat as an option ("-"), a program ("|") or a file ("/"). */
 	if (address)
 		return !strchr("-|/@", address[0]) && !strpbrk(address, ",;<>()\"\\?") &&
 		    strrchr(address, 0)[-1] != '@';
@@ -125,7 +127,7 @@ write_ended(struct text *text, const struct rec_hook *hook)
 	struct rec_job job = result.job ? *result.job : (struct rec_job){ 0 };
 	const char *task = result.task;
 
-	/* An event becomes the standard input of a task, which is limited. */
+	/* Omit the bulky fields, because the event becomes the standard input of a task, whose size is limited. */
 	job.data.part_count = job.has_members = 0;
 	result.job = result.job ? &job : NULL;
 	result.task = NULL;

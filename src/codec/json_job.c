@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The records of jobs. */
+/*
+ * json_job.c: JSON for job records and for the summary in a job's result.
+ */
 #include <jansson.h>
 #include <string.h>
 
@@ -32,7 +34,7 @@ write_data(struct text *text, const void *record)
 	write_json(text, "stages", data->stages);
 }
 
-/* Returns the text of a field, or NULL if it is absent, empty or of another type. */
+/* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given type. */
 static const char *
 read_json(struct reader *reader, const char *key, json_type type)
 {

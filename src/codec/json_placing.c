@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tasks need and workers have, as JSON. placing.c checks the values. */
+/*
+ * json_placing.c: JSON for placement constraints, resources and labels. placing.c validates the values.
+ */
 #include <jansson.h>
 #include <string.h>
 
@@ -18,7 +20,7 @@ encode_amounts(struct text *text, const char *key, const struct amounts *amounts
 	for (int i = 0; i < amounts->count; i++) {
 		const struct amount *one = &amounts->list[i];
 
-		if (one->amount <= 0) /* all of it was given back */
+		if (one->amount <= 0) /* the resource has been fully released */
 			continue;
 		if (strcmp(one->name, MEMORY) == 0)
 			text_int(text, one->name, one->amount);
@@ -38,7 +40,7 @@ encode_labels(struct text *text, const struct labels *labels)
 	text_words(text, "}");
 }
 
-/* "" stands for a field that is not set. */
+/* Appends a string field unless value is empty, which means unset. */
 static void
 add_if_set(struct text *text, const char *key, const char *value)
 {
@@ -81,11 +83,11 @@ encode_placing(struct text *text, const struct placing *placing)
 
 /* ---- reading ---- */
 
-/* Takes one member of an object; into: as given to read_each(). Returns what is wrong with it, or NULL. */
-typedef const char *take_one(void *into, const char *name, const json_t *value);
+/* Callback of read_each() for one member of an object. Returns NULL if the member is valid, otherwise an error text. */
+typedef const char *member_fn(void *into, const char *name, const json_t *value);
 
 static void
-read_each(struct reader *reader, const char *key, take_one *take, void *into)
+read_each(struct reader *reader, const char *key, member_fn *take, void *into)
 {
 	struct reader inner;
 	const char *name;
@@ -94,10 +96,10 @@ read_each(struct reader *reader, const char *key, take_one *take, void *into)
 	if (!read_object(reader, key, &inner))
 		return;
 	json_object_foreach (inner.object, name, value) {
-		const char *wrong = take(into, name, value);
+		const char *error = take(into, name, value);
 
-		if (wrong)
-			reader_fail(&inner, name, wrong);
+		if (error)
+			reader_fail(&inner, name, error);
 		if (inner.why)
 			break;
 	}
@@ -107,7 +109,7 @@ read_each(struct reader *reader, const char *key, take_one *take, void *into)
 static const char *
 read_amount(void *amounts, const char *name, const json_t *value)
 {
-	return placing_amount(amounts, name, json_number_value(value)); /* 0 for what is no number */
+	return placing_amount(amounts, name, json_number_value(value)); /* a non-number reads as 0, which is invalid */
 }
 
 void
@@ -150,45 +152,45 @@ read_not_on(struct reader *reader, struct placing *placing)
 	if (array && !json_is_array(array))
 		reader_fail(reader, "not_on", "must be an array of names");
 	json_array_foreach (array, i, item) {
-		const char *wrong = placing_not_on(placing, json_string_value(item));
+		const char *error = placing_not_on(placing, json_string_value(item));
 
-		if (wrong) {
-			reader_fail(reader, "not_on", wrong);
+		if (error) {
+			reader_fail(reader, "not_on", error);
 			return;
 		}
 	}
 }
 
-/* "mutex":"db", or several: limits of 1. */
+/* Reads "mutex", a name or an array of names. Each is shorthand for a limit of 1. */
 static void
 read_mutexes(struct reader *reader, struct placing *placing)
 {
 	json_t *field = read_field(reader, "mutex"), *item;
-	const char *wrong =
+	const char *error =
 	    !field || json_is_string(field) || json_is_array(field) ? NULL : "must be a name, or an array of names";
 	size_t i;
 
 	if (json_is_string(field))
-		wrong = placing_limit(placing, json_string_value(field), 1);
+		error = placing_limit(placing, json_string_value(field), 1);
 	json_array_foreach (field, i, item)
-		if (!wrong)
-			wrong = json_is_string(item) ? placing_limit(placing, json_string_value(item), 1)
+		if (!error)
+			error = json_is_string(item) ? placing_limit(placing, json_string_value(item), 1)
 						     : "must be a name, or an array of names";
-	if (wrong)
-		reader_fail(reader, "mutex", wrong);
+	if (error)
+		reader_fail(reader, "mutex", error);
 }
 
 void
 decode_aim(struct reader *reader, struct placing *placing, const char *affinity)
 {
 	bool near = placing->near[0];
-	enum policy meant = near ? POLICY_NEAREST : POLICY_HASH;
+	enum policy required = near ? POLICY_NEAREST : POLICY_HASH;
 
 	if (near && affinity)
 		reader_fail(reader, "affinity", "no worker is chosen by a key and by a place: leave out this, or near");
 	else if ((near || affinity) && placing->policy == POLICY_UNSAID)
-		placing->policy = meant;
-	else if ((near || affinity) && placing->policy != meant)
+		placing->policy = required;
+	else if ((near || affinity) && placing->policy != required)
 		reader_fail(reader, near ? "near" : "affinity",
 		    near ? "means something to the policy nearest only: leave out the other policy"
 			 : "means something to the policy hash only: leave out the other policy");
@@ -200,25 +202,25 @@ decode_placing(struct reader *reader, struct placing *placing)
 	json_t *cpus = read_field(reader, "cpus"), *memory = read_field(reader, "mem");
 	const char *where = read_string(reader, "where"), *group = read_string(reader, "group"),
 		   *near = read_string(reader, "near");
-	const char *wrong;
+	const char *error;
 
 	placing->need.slots = UNIT;
-	if (cpus && (wrong = placing_cpus(placing, json_number_value(cpus))))
-		reader_fail(reader, "cpus", wrong);
+	if (cpus && (error = placing_cpus(placing, json_number_value(cpus))))
+		reader_fail(reader, "cpus", error);
 	decode_amounts(reader, "resources", &placing->need.resources);
-	if (memory && (wrong = placing_amount(&placing->need.resources, MEMORY, json_number_value(memory))))
-		reader_fail(reader, "mem", wrong);
-	if (where && (wrong = placing_where(reader->arena, placing, where)))
-		reader_fail(reader, "where", wrong);
+	if (memory && (error = placing_amount(&placing->need.resources, MEMORY, json_number_value(memory))))
+		reader_fail(reader, "mem", error);
+	if (where && (error = placing_where(reader->arena, placing, where)))
+		reader_fail(reader, "where", error);
 	read_not_on(reader, placing);
 	read_each(reader, "spread", read_spread, placing);
-	if (group && (wrong = placing_group(placing, group)))
-		reader_fail(reader, "group", wrong);
+	if (group && (error = placing_group(placing, group)))
+		reader_fail(reader, "group", error);
 	read_each(reader, "limits", read_limit, placing);
 	read_mutexes(reader, placing);
-	if ((wrong = placing_policy(&placing->policy, read_string(reader, "policy"))))
-		reader_fail(reader, "policy", wrong);
-	if (near && (wrong = placing_near(placing, near)))
-		reader_fail(reader, "near", wrong);
+	if ((error = placing_policy(&placing->policy, read_string(reader, "policy"))))
+		reader_fail(reader, "policy", error);
+	if (near && (error = placing_near(placing, near)))
+		reader_fail(reader, "near", error);
 	placing->preemptible = read_bool(reader, "preemptible", false);
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fields of a task that say when it is tried again: zkq-task(5). */
+/*
+ * json_policy.c: JSON for the retry policy of a task; see zkq-task(5).
+ */
 #include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
@@ -13,7 +15,7 @@
 #include "core/model/retry.h"
 
 #define EXIT_CODE_MAX 255
-#define ITEM_MAX 32 /* of a list: "SIGVTALRM", "100-200" */
+#define ITEM_MAX 32 /* buffer for one list item, such as "SIGVTALRM" or "100-200" */
 #define TIMEOUT_WORD "timeout"
 
 static void
@@ -28,7 +30,7 @@ has_exit(const struct end_set *set, int code)
 	return set->exits[code / 64] >> code % 64 & 1;
 }
 
-/* Reads an exit code from 1 to 255, without leading zeros; *end points behind it. 0 = there is none. */
+/* Parses an exit code from 1 to 255 without leading zeros, and sets *end after it. Returns 0 if there is none. */
 static int
 parse_exit_code(const char *text, const char **end)
 {
@@ -39,9 +41,7 @@ parse_exit_code(const char *text, const char **end)
 	return code <= EXIT_CODE_MAX ? code : 0;
 }
 
-/*
- * Either the task itself was killed by the signal, or its shell reports so of a child, with exit code 128 + the signal.
- */
+/* Adds a signal to the set, and also exit code 128 + number, which a shell returns if the signal killed its child. */
 static void
 add_signal(struct end_set *set, int number)
 {
@@ -50,8 +50,9 @@ add_signal(struct end_set *set, int number)
 }
 
 /*
- * Adds "75", "1-3", "SIGSEGV" or "timeout" to the set. 137 also stands for the signal KILL, as zkq shows it so. 9 and
- * 15 alone also stand for the signals, as people know these numbers from kill(1). A range means exit codes only.
+ * Adds "75", "1-3", "SIGSEGV" or "timeout" to the set. Returns false if text is invalid. A single code above 128 also
+ * matches its signal, because zkq displays SIGKILL as 137. So do 9 and 15, which users know from kill(1). A range
+ * matches only exit codes.
  */
 static bool
 add_end(struct end_set *set, const char *text)
@@ -82,9 +83,9 @@ add_end(struct end_set *set, const char *text)
 
 /* ---- writing ---- */
 
-/* Exit codes first, then signals, then "timeout". */
+/* Encodes a set as a JSON array: exit codes first, then signals, then "timeout". */
 static void
-add_ends(struct text *text, const char *key, const struct end_set *set)
+write_ends(struct text *text, const char *key, const struct end_set *set)
 {
 	char item[ITEM_MAX];
 
@@ -99,7 +100,7 @@ add_ends(struct text *text, const char *key, const struct end_set *set)
 		for (last = code; last < EXIT_CODE_MAX && has_exit(set, last + 1);)
 			last++;
 		if (last == code && code > SIGNAL_CODE && set->signals >> (code - SIGNAL_CODE - 1) & 1)
-			continue; /* it is written as a signal */
+			continue; /* written as a signal name below */
 		snprintf(item, sizeof item, last > code ? "%s\"%d-%d\"" : "%s\"%d\"", comma, code, last);
 		text_words(text, item);
 		comma = ",";
@@ -124,8 +125,8 @@ encode_policy(struct text *text, const struct retry_policy *policy)
 {
 	char code[ITEM_MAX];
 
-	add_ends(text, "retry_on", &policy->on);
-	add_ends(text, "no_retry_on", &policy->not_on);
+	write_ends(text, "retry_on", &policy->on);
+	write_ends(text, "no_retry_on", &policy->not_on);
 	if ((policy->retries || policy->restart) && policy->delay_ms >= 0)
 		text_seconds(text, "retry_delay", policy->delay_ms);
 	if ((policy->retries || policy->restart) && policy->max_delay_ms >= 0)
@@ -219,15 +220,15 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 	if (policy->restart) {
 		reject_retry_rules(reader);
 	} else if (policy->retries == 0) {
-		static const char *const needy[] = { "retry_on", "no_retry_on", "retry_delay", "retry_max_delay" };
+		static const char *const retry_keys[] = { "retry_on", "no_retry_on", "retry_delay", "retry_max_delay" };
 
-		for (size_t i = 0; i < sizeof needy / sizeof needy[0]; i++)
-			if (read_field(reader, needy[i]))
-				reader_fail(reader, needy[i], "has no effect without retries");
+		for (size_t i = 0; i < sizeof retry_keys / sizeof retry_keys[0]; i++)
+			if (read_field(reader, retry_keys[i]))
+				reader_fail(reader, retry_keys[i], "has no effect without retries");
 	}
 	if (policy->delay_ms >= 0 && policy->max_delay_ms >= 0 && policy->max_delay_ms < policy->delay_ms)
 		reader_fail(reader, "retry_max_delay", "shorter than retry_delay, which is the first delay");
-	/* If only one of the two is set, the default of the other must fit it. */
+	/* If only one of the two delays is set, adjust the default of the other so that they stay in order. */
 	if (policy->delay_ms < 0)
 		policy->delay_ms =
 		    policy->max_delay_ms >= 0 && policy->max_delay_ms < first_ms ? policy->max_delay_ms : first_ms;

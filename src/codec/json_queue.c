@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queues, classes and drains. */
+/*
+ * json_queue.c: JSON for queue configurations, task classes and drain requests.
+ */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -91,7 +93,10 @@ on_lost_word(enum on_lost on_lost)
 	return on_lost_words[on_lost];
 }
 
-/* The class names no image, so that tasks with different images share it. */
+/*
+ * Lists the worker features that a task needs. The image name is left out, so that tasks with different images share a
+ * class.
+ */
 static void
 list_features(const struct task_spec *spec, char features[FEATURES_SIZE])
 {
@@ -194,7 +199,7 @@ const struct field drain_fields[] = { WORD(rec_drain, "mode", mode, drain_mode_w
 	FIELD(rec_drain, "reason", reason), TIME(rec_drain, "at", at_wall_ms), OWN(write_drain_task, read_drain_task),
 	FIELD(rec_drain, "tag", tag), FIELD(rec_drain, "after_failure", after_failure), END };
 
-/* ---- changing single fields of a queue; all others stay, also those that we do not know ---- */
+/* ---- updates of a queue's configuration (unknown fields are preserved) ---- */
 
 /* Sets a string, or removes the field if value is NULL. */
 static void
@@ -230,7 +235,7 @@ begin_change(struct arena *arena, const char *text)
 	return object;
 }
 
-/* Records who changed the object, releases it and returns its text. */
+/* Sets the fields "by" and "at", releases the object, and returns its JSON in arena. */
 static const char *
 end_change(struct arena *arena, json_t *object, const char *by, int64_t wall_ms)
 {

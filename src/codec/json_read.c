@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * json_read.c: parses JSON with jansson and reads typed fields from it.
+ */
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
@@ -24,14 +27,14 @@ reader_fail(struct reader *reader, const char *key, const char *phrase)
 }
 
 /*
- * If an allocation fails, jansson's parser may report a syntax error or continue with a truncated string. Neither may
- * reach the caller, which would quarantine a valid task. Our programs prevent it by giving jansson xmalloc(). libzkq
- * must leave the allocator of its host program alone, and detects the failure by errno.
+ * Parses JSON, and aborts if memory runs out. After a failed allocation, jansson may report a syntax error or truncate
+ * a string, which would make the caller quarantine a valid task. Our programs prevent this by installing xmalloc().
+ * libzkq must not replace the allocator of its host program, so the failure is detected through errno here.
  */
 static json_t *
 load(const char *data, size_t len, size_t flags, json_error_t *error)
 {
-	/* A successful malloc() may set errno too, so one failure is not proof. */
+	/* Retry, because a successful malloc() may also leave errno set to ENOMEM. */
 	for (int tries = 0; tries < PARSE_TRIES; tries++) {
 		errno = 0;
 		json_t *json = json_loadb(data, len, flags | JSON_REJECT_DUPLICATES, error);
@@ -49,7 +52,7 @@ json_read_parse(struct arena *arena, const char *data, size_t len, const char **
 {
 	json_error_t error;
 
-	/* jansson ignores a NUL behind a number. */
+	/* Check for NUL bytes here, because jansson ignores one after a number. */
 	if (len && memchr(data, '\0', len)) {
 		if (why)
 			*why = "not JSON: a NUL byte";
@@ -85,7 +88,7 @@ jansson_format(struct arena *arena, const json_t *json, size_t *len)
 {
 	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15) | JSON_ENCODE_ANY;
 
-	/* json_dumps() would return memory of an allocator that the host program may have replaced. */
+	/* Avoid json_dumps(), whose result comes from an allocator that the host program may have replaced. */
 	*len = json_dumpb(json, NULL, 0, flags);
 	char *text = arena_alloc(arena, *len + 1);
 	if (*len == 0 || json_dumpb(json, text, *len, flags) != *len)
@@ -133,7 +136,7 @@ reader_that_asks(const struct reader *reader)
 
 /* Returns the first field that was not read, or NULL. */
 static const char *
-reader_unasked(const struct reader *reader)
+find_unknown_field(const struct reader *reader)
 {
 	const struct fields_read *asked = reader->asked;
 	const char *key;
@@ -144,7 +147,7 @@ reader_unasked(const struct reader *reader)
 
 		while (asked && at < asked->count && strcmp(asked->keys[at], key) != 0)
 			at++;
-		if (asked && at == asked->count && strcmp(key, "v") != 0) /* reader_open() has read that */
+		if (asked && at == asked->count && strcmp(key, "v") != 0) /* reader_open() has read "v" */
 			return key;
 	}
 	return NULL;
@@ -153,7 +156,7 @@ reader_unasked(const struct reader *reader)
 void
 reader_reject_unknown(struct reader *reader, const char *page)
 {
-	const char *key = reader_unasked(reader);
+	const char *key = find_unknown_field(reader);
 	char phrase[80];
 
 	snprintf(phrase, sizeof phrase, "there is no such field: see %s", page);
@@ -195,7 +198,7 @@ base64_read(struct arena *arena, const char *text, size_t *len)
 	struct base64_decode_ctx decoder;
 
 	*len = 0;
-	/* nettle would skip white space. */
+	/* Reject white space, which nettle would skip. */
 	if (digits % 4 != 0 || strpbrk(text, " \t\n\v\f\r"))
 		return NULL;
 	base64_decode_init(&decoder);
@@ -289,7 +292,7 @@ read_duration(struct reader *reader, const char *key, bool zero_too, int64_t abs
 
 	if (!field)
 		return absent;
-	double seconds = json_number_value(field); /* 0 for what is no number */
+	double seconds = json_number_value(field); /* 0 if the field is not a number */
 	if (json_is_number(field) && seconds >= (zero_too ? 0 : 0.001) && seconds <= SECONDS_MAX)
 		return (int64_t)(seconds * 1000 + 0.5);
 	reader_fail(reader, key,
@@ -305,7 +308,7 @@ read_time(struct reader *reader, const char *key)
 	char whole[25];
 	int64_t wall_ms = 0;
 
-	if (text && strlen(text) == 20 && text[19] == 'Z') { /* people leave out the milliseconds */
+	if (text && strlen(text) == 20 && text[19] == 'Z') { /* accept a time without milliseconds */
 		snprintf(whole, sizeof whole, "%.19s.000Z", text);
 		text = whole;
 	}
@@ -404,7 +407,8 @@ one_line(struct arena *arena, const char *text, size_t len)
 	}
 	char *line = arena_copy(arena, text, len);
 	for (size_t i = 0; i < len; i++)
-		if (line[i] == '\n' || line[i] == '\r' || line[i] == '\t') /* never inside a string */
+		/* valid JSON never has these inside a string */
+		if (line[i] == '\n' || line[i] == '\r' || line[i] == '\t')
 			line[i] = ' ';
 	return line;
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Candidates, workers, and the reports of workers. */
+/*
+ * json_report.c: JSON for leader candidates, worker registrations and worker reports.
+ */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -10,19 +12,19 @@
 #include "codec/path.h"
 #include "codec/placing.h"
 
-/* Far more than a worker writes. */
+/* Sanity limits for decoding, far above anything that a worker writes. */
 #define RANGES_MAX 100000
 #define QUEUES_MAX 1000
 #define SLOTS_MAX 1000000
 
-/* How every record names a process. */
+/* The table rows that identify a process: host, boot id, pid and start time. */
 #define PROCESS(record, member) \
 	FIELD(record, "host", member host), FIELD(record, "boot", member boot), \
 	    FIELD(record, "pid", member pid, .always = true), FIELD(record, "start", member start, .always = true)
 
 /* ---- candidates ---- */
 
-/* Of each kind an object: {"w1.k3v9q7xa":"TEXT"}. */
+/* Field name for each enum known_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
 static const char *const known_keys[KNOWN_AS] = { "excluded", "doubted", "unreadable", "reserved", "cleared" };
 
 static void
@@ -208,7 +210,7 @@ write_ranges(struct text *text, const char *key, const struct range *ranges, int
 	text_words(text, "]");
 }
 
-/* A claim number without leading zeros; *text moves behind it. */
+/* Parses a positive claim number without leading zeros and advances *text. Returns false if there is none. */
 static bool
 parse_claim_number(const char **text, uint64_t *number)
 {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Results, dead letters and retry records. */
+/*
+ * json_result.c: JSON for results, dead letters and retry records.
+ */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
@@ -10,7 +12,7 @@
 #include "codec/path.h"
 #include "codec/time.h"
 
-#define SIGNAL_SAID_MAX 1000
+#define RECORDED_SIGNAL_MAX 1000
 
 /* ---- earlier attempts ---- */
 
@@ -35,7 +37,7 @@ read_attempt_exit(struct reader *reader, void *record)
 static const struct field attempt_fields[] = { FIELD(rec_attempt, "attempt", number, .always = true),
 	FIELD(rec_attempt, "worker", worker),
 	WORD(rec_attempt, "state", end, attempt_end_word, ATTEMPT_ENDS - 1, .required = true),
-	OWN(write_attempt_exit, read_attempt_exit), FIELD(rec_attempt, "signal", signal, .most = SIGNAL_SAID_MAX),
+	OWN(write_attempt_exit, read_attempt_exit), FIELD(rec_attempt, "signal", signal, .most = RECORDED_SIGNAL_MAX),
 	WORD(rec_attempt, "reason_code", reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
 	FIELD(rec_attempt, "reason", reason), TIME(rec_attempt, "started", started_wall_ms),
 	TIME(rec_attempt, "ended", ended_wall_ms), FIELD(rec_attempt, "run_seconds", run_seconds, .always = true),
@@ -66,7 +68,7 @@ read_exit(struct reader *reader, void *record)
 
 	outcome->has_exit = read_field(reader, "exit") != NULL;
 	outcome->exit_code = (int)read_int(reader, "exit", INT32_MIN, INT32_MAX, 0);
-	outcome->signal = (int)read_int(reader, "signal", 0, SIGNAL_SAID_MAX, 0);
+	outcome->signal = (int)read_int(reader, "signal", 0, RECORDED_SIGNAL_MAX, 0);
 }
 
 static void
@@ -87,7 +89,10 @@ read_fence(struct reader *reader, void *record)
 		reader_fail(reader, "fence", "must be 32 hexadecimal digits");
 }
 
-/* Uses base64 also where escapes would more than double the length, so that the size of a result has a limit. */
+/*
+ * Appends bytes as a string, or as KEY_base64 if they are not text or escaping would more than double their length.
+ * This bounds the size of a result.
+ */
 static void
 write_bytes(struct text *text, const char *key, const char *data, size_t len)
 {
@@ -111,7 +116,7 @@ read_bytes(struct reader *reader, const char *key, const char *base64_key, size_
 
 	if (!data)
 		return read_base64(reader, base64_key, len);
-	*len = strlen(data); /* the parser refuses NULs */
+	*len = strlen(data); /* the JSON parser rejects embedded NULs */
 	return data;
 }
 
@@ -150,7 +155,7 @@ static const struct field run_fields[] = { FIELD(rec_result, "attempt", attempt,
 	FIELD(rec_result, "tail_masked", outcome.tail_masked), FIELD(rec_result, "files_bytes", outcome.files_bytes),
 	FIELD(rec_result, "files_crc32", outcome.files_crc32), OWN(write_output, read_output), END };
 
-/* A task that no worker had has no run. */
+/* Appends the fields of the last run. They are omitted for a task that never reached a worker. */
 static void
 write_run(struct text *text, const void *record)
 {
@@ -166,7 +171,7 @@ read_run(struct reader *reader, void *record)
 	fields_read(reader, run_fields, record);
 }
 
-/* If the task did not end well: its text, and what else is needed to submit it again. */
+/* Appends the task's JSON, class and priority, which an unsuccessful result keeps so that it can be resubmitted. */
 static void
 write_task(struct text *text, const void *record)
 {
@@ -185,7 +190,7 @@ write_task(struct text *text, const void *record)
 		    result->outcome.limit.applied ? encode_changed(text->arena, &changed, &len) : result->task;
 
 		task = one_line(text->arena, task, len);
-		/* A dead letter is still waiting to be run, so it keeps its files. */
+		/* A dead letter keeps its sent files, because it may still be run. */
 		if (result->outcome.state != STATE_DEAD)
 			task = task_text_without_files(text->arena, task);
 		text_key(text, "task");
@@ -211,7 +216,7 @@ read_task(struct reader *reader, void *record)
 	result->priority = (int)read_int(reader, "priority", PRIORITY_MIN, PRIORITY_MAX, -1);
 	result->class_hash = read_class_hash(reader);
 	if (read_object(reader, "task", &task)) {
-		const char *at = json_string_value(read_field(&task, "at")); /* may be anything: a user wrote it */
+		const char *at = json_string_value(read_field(&task, "at")); /* user-supplied, so possibly invalid */
 		const char *value = value_of(reader->data, reader->len, "\"task\"", &len);
 
 		if (value)

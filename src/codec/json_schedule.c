@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Schedules, and how far the leader has come with them: zkq-znodes(7). */
+/*
+ * json_schedule.c: JSON for schedules and their cursors, which record the leader's progress; see zkq-znodes(7).
+ */
 #include <jansson.h>
 #include <string.h>
 
@@ -47,7 +49,7 @@ static const struct field exception_fields[] = { TIME(rec_exception, "from", fro
 	TIME(rec_exception, "until", until_ms),
 	FIELD(rec_exception, "offset", offset_s, .least = -24 * 3600, .most = 24 * 3600, .always = true), END };
 
-/* The text of the task stands in the record as it is. */
+/* Embeds the JSON of the schedule's task or job unchanged. */
 static void
 write_template(struct text *text, const void *record)
 {
@@ -60,7 +62,7 @@ write_template(struct text *text, const void *record)
 		text_raw(text, schedule->task.text, schedule->task.len);
 }
 
-/* The size is checked first, because the leader decodes each schedule every minute. */
+/* Compiles the job of a schedule. Its size is checked first, because the leader decodes every schedule each minute. */
 static void
 read_job(struct reader *reader, struct rec_schedule *schedule, json_t *job)
 {

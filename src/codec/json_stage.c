@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The stages of a job: a task, the numbers of the members that are made from it, and their items. job_compile() cuts
- * the stages into blocks, and decode_block() turns a block into ordinary tasks.
+ * json_stage.c: compiles and expands the stages of a job. A stage consists of a task template, the numbers of the
+ * members created from it, and their input items. job_compile() splits the stages into blocks, and decode_block()
+ * expands a block into ordinary tasks.
  */
 #include <jansson.h>
 #include <stdlib.h>
@@ -15,12 +16,12 @@
 #include "core/model/numbers.h"
 #include "core/util/alloc.h"
 
-#define STAGE_BYTES 96         /* of a stage in a block, besides its task, numbers and items */
-#define NUMBER_BYTES 8         /* of a number in a block, at most */
-#define PART_CREATES_MAX 1000  /* keeps the listing of a segment short */
-#define FINAL_BYTES_MAX 262144 /* the final stages are copied into the result of the job */
-#define STAGES_BYTES_MAX 65536 /* so are all stages, if they are no larger than this */
-#define NEEDS_NAME_MAX 100     /* bytes of numbers in the name of one condition */
+#define STAGE_BYTES 96         /* overhead of a stage in a block, excluding its task, numbers and items */
+#define NUMBER_BYTES 8         /* maximum encoded size of one member number in a block */
+#define PART_CREATES_MAX 1000  /* znodes created per part; keeps the listing of a segment short */
+#define FINAL_BYTES_MAX 262144 /* limit for the final stages, which are copied into the job's result */
+#define STAGES_BYTES_MAX 65536 /* up to this size, all stages are copied into the result */
+#define NEEDS_NAME_MAX 100     /* maximum length of the number list in one condition's znode name */
 #define NEEDS_CONDITIONS_MAX 200
 
 /* ---- one stage ---- */
@@ -31,7 +32,7 @@ struct stage {
 	bool expand;
 	int offset;
 	const json_t *items; /* NULL = none */
-	const char *text;    /* of the task, without the fields that the name and the conditions of a member replace */
+	const char *text;    /* the task's JSON without priority and hold, which are stored in znode names */
 	struct task_spec spec;
 };
 
@@ -52,7 +53,7 @@ read_numbers(struct reader *reader, struct stage *stage)
 		stage->last = range.last;
 }
 
-/* Returns NULL, or what is wrong. */
+/* Decodes and validates one stage. Returns NULL on success, otherwise an error message. */
 static const char *
 read_stage(struct arena *arena, json_t *object, struct stage *stage)
 {
@@ -79,7 +80,7 @@ read_stage(struct arena *arena, json_t *object, struct stage *stage)
 	return valid ? NULL : why;
 }
 
-/* Returns the bytes of a column, or NULL if it is neither a string nor {"base64":...}. */
+/* Returns the bytes of one column of an item, or NULL if it is not a string or {"base64":...}, or contains a NUL. */
 static const char *
 read_column(struct arena *arena, const json_t *column)
 {
@@ -107,7 +108,7 @@ read_item(struct arena *arena, const json_t *item, struct template_values *value
 	return count > 0;
 }
 
-/* Decoding has filled in the defaults, which the text of a member should not spell out. */
+/* Resets the fields that decoding filled with defaults, so that a member's JSON does not repeat them. */
 static void
 omit_defaults(struct task_spec *spec)
 {
@@ -127,7 +128,7 @@ omit_defaults(struct task_spec *spec)
 	spec->priority = -1;
 }
 
-/* Returns the task of the member at this position of the stage, or NULL after setting *why. */
+/* Returns the JSON of the member at the given position in the stage, or NULL with an error message in *why. */
 static const char *
 member_text(struct arena *arena, const struct stage *stage, uint32_t position, uint32_t number, const char **why)
 {
@@ -234,27 +235,27 @@ decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch
 	return !reader.why;
 }
 
-/* ---- cutting stages into blocks and parts ---- */
+/* ---- splitting stages into blocks and parts ---- */
 
 struct compiler {
-	struct arena *arena;  /* of the result */
-	struct arena scratch; /* of one member */
+	struct arena *arena;  /* memory for the result */
+	struct arena scratch; /* temporary memory, reset after each member */
 	int64_t submitted_ms;
 	uint64_t fingerprint;
 	bool has_shared;
-	struct number_list regular; /* from 0 to the last member that is not final */
-	size_t stage_bytes;         /* about the size of all stages as JSON */
+	struct number_list regular; /* the range from 0 to the last non-final member */
+	size_t stage_bytes;         /* estimated size of all stages as JSON */
 	struct job_member *members;
 	struct job_block *blocks;
 	struct job_part *parts;
 	int member_count, block_count, part_count;
-	/* The current unit: a block with its members, or one member with its own text. It must not span two parts. */
+	/* The current unit: a block with its members, or one member with its own JSON. A unit never spans two parts. */
 	struct job_part unit;
 	int unit_creates, part_creates;
-	int64_t block;              /* the last block that was begun: its first number, or -1 */
-	struct text text;           /* of the block, if it is still open; else data is NULL */
-	const struct stage *stage;  /* whose members are being added to the block, or NULL */
-	struct number_list numbers; /* of these members */
+	int64_t block;              /* first member number of the most recent block, or -1 */
+	struct text text;           /* JSON of the open block; data is NULL if none is open */
+	const struct stage *stage;  /* the stage whose members are being added to the block, or NULL */
+	struct number_list numbers; /* numbers of the members added from that stage */
 	struct text items;
 };
 
@@ -328,7 +329,10 @@ close_unit(struct compiler *c)
 	c->unit_creates = 0;
 }
 
-/* What a member with so many bytes of text adds to a part. Its class may need a check, and its text a block. */
+/*
+ * Returns the size that a member with bytes of JSON adds to a part. The estimate includes operations for its
+ * conditions, a check of its class, and a block.
+ */
 static struct job_part
 member_size(const struct job_stage *stage, size_t bytes)
 {
@@ -346,7 +350,7 @@ add_to_block(struct compiler *c, const struct stage *stage, const struct job_mem
 	const struct job_part size = member_size(member->stage, bytes);
 	struct job_part joined = join_parts(c->unit, &size);
 
-	/* A large template is stored once per block even if it exceeds the limit alone. */
+	/* Exempt a large template from the data limit, so that it is stored once per block and not once per member. */
 	if (stage->count > 1 && joined.data_bytes <= strlen(stage->text) + BATCH_BYTES_MAX / 2)
 		joined.data_bytes = 0;
 	if (c->unit.member_count && !fits_part(&joined, c->unit_creates + 1 + member->stage->condition_count))
@@ -363,7 +367,10 @@ add_to_block(struct compiler *c, const struct stage *stage, const struct job_mem
 	return true;
 }
 
-/* An array without items differs only in digits, so it is enough to validate its first and its last member. */
+/*
+ * Validates the expanded task of a member. Returns NULL or an error message. The members of an array without items
+ * differ only in their index, so only the first and the last one are checked.
+ */
 static const char *
 check_member(struct compiler *c, const struct stage *stage, uint32_t position, uint32_t number)
 {
@@ -399,7 +406,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 		text_open(&c->text, c->arena, 1);
 		text_words(&c->text, ",\"stages\":[");
 	}
-	/* A block has one name and one segment, so its remaining members get their own texts once it is full. */
+	/* A block cannot be split across znodes, so once it is full, its remaining members get their own JSON. */
 	if (!c->text.data || !add_to_block(c, stage, &member, item)) {
 		close_unit(c);
 		member.text = arena_string(c->arena, member_text(&c->scratch, stage, position, number, &why));
@@ -413,7 +420,10 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 
 /* ---- conditions ---- */
 
-/* Appends conditions for the members that a stage needs. A long list is split, because it is part of a name. */
+/*
+ * Appends conditions for the member numbers that a stage waits for. A long list is split into several conditions,
+ * because it becomes part of a znode name. Returns NULL or an error message.
+ */
 static const char *
 add_needs(struct arena *arena, const struct stage *stage, struct job_stage *common, enum condition_kind kind,
     const char *numbers)
@@ -481,7 +491,7 @@ add_stage(struct compiler *c, const struct stage *stage)
 	return why;
 }
 
-/* Counts the members, and allocates the lists of the compiler. */
+/* Counts the members and allocates the compiler's arrays. Returns NULL or an error message. */
 static const char *
 allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 {
@@ -504,7 +514,7 @@ allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 	return NULL;
 }
 
-/* Sets *index to that of the stage that is wrong. */
+/* Compiles all stages. Returns NULL, or an error message with the position of the invalid stage in *index. */
 static const char *
 add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int *index)
 {

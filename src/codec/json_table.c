@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * json_table.c: encodes and decodes records by interpreting tables of struct field.
+ */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
@@ -10,10 +13,11 @@
 static int64_t
 number_at(const struct field *field, const void *at)
 {
-	return field->type == FIELD_BOOL ? *(const bool *)at
-	    : field->type == FIELD_INT   ? *(const int *)at
-	    : field->type == FIELD_UINT  ? *(const uint32_t *)at
-					 : *(const int64_t *)at;
+	if (field->type == FIELD_BOOL)
+		return *(const bool *)at;
+	if (field->type == FIELD_INT)
+		return *(const int *)at;
+	return field->type == FIELD_UINT ? *(const uint32_t *)at : *(const int64_t *)at;
 }
 
 static void
@@ -21,8 +25,10 @@ write_number(struct text *text, const struct field *field, const void *at)
 {
 	const double value = field->type == FIELD_REAL ? *(const double *)at : (double)number_at(field, at);
 
-	if (!field->always && (value < 0 ? field->least >= 0 : value == 0 && field->absent >= 0 && !field->zero_too))
-		return; /* it is not set */
+	const bool unset = value < 0 ? field->least >= 0 : value == 0 && field->absent >= 0 && !field->zero_too;
+
+	if (unset && !field->always)
+		return;
 	if (field->type == FIELD_REAL)
 		text_double(text, field->key, value);
 	else if (field->type == FIELD_BOOL)
@@ -98,12 +104,18 @@ fields_write(struct text *text, const struct field *fields, const void *record)
 
 /* ---- reading ---- */
 
+static int64_t
+largest_value(enum field_type type)
+{
+	if (type == FIELD_INT)
+		return INT32_MAX;
+	return type == FIELD_UINT ? UINT32_MAX : INT64_MAX;
+}
+
 static void
 read_number(struct reader *reader, const struct field *field, void *at)
 {
-	const int64_t largest = field->type == FIELD_INT ? INT32_MAX
-	    : field->type == FIELD_UINT                  ? UINT32_MAX
-							 : INT64_MAX;
+	const int64_t largest = largest_value(field->type);
 	const int64_t value =
 	    read_int(reader, field->key, field->least, field->most ? field->most : largest, field->absent);
 
@@ -197,7 +209,7 @@ read_row(struct reader *reader, const struct field *field, char *record)
 		break;
 	case FIELD_OBJECT:
 		read_object(reader, field->key, &inner);
-		fields_read(&inner, field->fields, record); /* if there is no object, this sets the defaults */
+		fields_read(&inner, field->fields, record); /* sets the defaults if the object is absent */
 		read_object_end(reader, field->key, &inner);
 		break;
 	case FIELD_LIST:

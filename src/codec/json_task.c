@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tasks: zkq-task(5). Users write them, so nothing in them can be trusted. */
+/*
+ * json_task.c: encodes, decodes and validates tasks; see zkq-task(5). Users write tasks, so no field is trusted.
+ */
 #include <jansson.h>
 #include <math.h>
 #include <signal.h>
@@ -16,14 +18,14 @@
 #include "core/util/alloc.h"
 #include "core/util/utf8.h"
 
-#define NAME_MAX_BYTES 128 /* a label for lists */
+#define NAME_MAX_BYTES 128 /* a task name is only a label for lists */
 #define CWD_MAX_BYTES 4095 /* PATH_MAX - 1 */
-#define KEY_MAX_BYTES 1024 /* ZooKeeper keeps it for days */
+#define KEY_MAX_BYTES 1024 /* idempotency keys stay in ZooKeeper for days */
 #define AFFINITY_MAX_BYTES 256
 #define NEEDS_PHRASE "must be ascending ranges of member numbers, such as 1,5-9"
 #define IMAGE_MAX_BYTES 1024 /* a registry reference with a digest, or a path */
 #define IMAGE_PHRASE "must be a name or path of at most 1024 letters, digits and ._-:/@+ that does not begin with -"
-#define INPUT_MAX (64 * 1024) /* standard input; use a file for more */
+#define INPUT_MAX (64 * 1024) /* standard input is stored in the task; larger input belongs in a file */
 #define OUTPUT_PATH_PHRASE "must be a path other than -, in which { may only begin {id}, {name} or {attempt}"
 
 static bool
@@ -44,7 +46,10 @@ affinity_ok(const char *text)
 	return text[0] && strlen(text) <= AFFINITY_MAX_BYTES;
 }
 
-/* The name is an argument of the worker's image-command, which must not mistake it for an option or expand it. */
+/*
+ * Validates an image name. It becomes an argument of the worker's image-command, so it must not look like an option or
+ * contain characters that a shell would expand.
+ */
 static bool
 image_ok(const char *text)
 {
@@ -64,7 +69,7 @@ task_output_path(struct arena *arena, const char *pattern, const char *id, const
 	const size_t count = sizeof values / sizeof *values;
 	struct text path = { .arena = arena };
 
-	/* A name must not lead to another directory. */
+	/* Sanitize the name, so that it cannot redirect the path to another directory. */
 	for (char *at = safe_name; *at; at++)
 		if (*at == '/' || (*at == '.' && at == safe_name))
 			*at = '_';
@@ -73,7 +78,7 @@ task_output_path(struct arena *arena, const char *pattern, const char *id, const
 
 		while (i < count && strncmp(pattern, values[i][0], strlen(values[i][0])) != 0)
 			i++;
-		/* The template of an array also has replacement strings such as {} and {#}. */
+		/* Allow replacement strings such as {} and {#}, which occur in the template of an array. */
 		if (i == count && *pattern == '{' && pattern[1 + strspn(pattern + 1, "0123456789./#")] != '}')
 			return NULL;
 		text_raw(&path, i < count ? values[i][1] : pattern, i < count ? strlen(values[i][1]) : 1);
@@ -117,7 +122,7 @@ on_lost_name(unsigned on_lost)
 	return on_lost_word(on_lost);
 }
 
-/* In JSON an array of ids; in struct start_rule they are separated by commas. */
+/* The dependency fields. Each is an array of ids in JSON, and a comma-separated string in struct start_rule. */
 static const struct {
 	const char *key;
 	size_t at;
@@ -161,7 +166,7 @@ write_argv(struct text *text, const void *record)
 	text_words(text, "]");
 }
 
-/* If a name comes twice, the later value counts, as in env(1). */
+/* Encodes the environment as an object. If a name occurs twice, the later value wins, as in env(1). */
 static void
 write_env(struct text *text, const void *record)
 {
@@ -305,7 +310,7 @@ write_hooks(struct text *text, const void *record)
 	fields_write(text, hooks_fields, &((const struct task_spec *)record)->hooks);
 }
 
-/* The field "preemptible" has a row of its own. */
+/* Encodes the placement constraints except "preemptible", which has its own row in the table. */
 static void
 write_placement(struct text *text, const void *record)
 {
@@ -322,7 +327,9 @@ task_key_error(const char *key)
 {
 	size_t len = strlen(key);
 
-	return len == 0 || len > KEY_MAX_BYTES ? "must be 1 to 1024 bytes" : utf8_ok(key, len) ? NULL : "not UTF-8";
+	if (len == 0 || len > KEY_MAX_BYTES)
+		return "must be 1 to 1024 bytes";
+	return utf8_ok(key, len) ? NULL : "not UTF-8";
 }
 
 uint64_t
@@ -333,12 +340,12 @@ affinity_hash(const char *key)
 	return key && !hash ? 1 : hash;
 }
 
-/* Reads an array of strings, in base64 or not; the array ends with NULL. */
+/* Reads a non-empty array of strings, optionally base64-encoded. Returns a NULL-terminated array, or NULL on error. */
 static const char *const *
 read_strings(struct reader *reader, const char *key, bool base64)
 {
 	json_t *array = read_field(reader, key);
-	size_t count = json_array_size(array); /* 0 for what is no array */
+	size_t count = json_array_size(array); /* 0 if the field is not an array */
 
 	if (count == 0) {
 		reader_fail(reader, key, "must be an array of strings, not empty");
@@ -428,7 +435,7 @@ secret_name_ok(const char *name)
 	return env_name_ok(name) && strlen(name) <= SECRET_NAME_MAX;
 }
 
-/* The names are sorted, so that their order makes no difference to the class. */
+/* Reads the names of secrets, sorted and without duplicates, so that their order does not affect the task's class. */
 static void
 read_secrets(struct reader *reader, void *record)
 {
@@ -551,7 +558,7 @@ read_after(struct reader *reader, void *record)
 	}
 }
 
-/* The time is only informative, so an invalid one is ignored. */
+/* Reads the submission time. It is only informational, so an invalid value is ignored. */
 static void
 read_submitted(struct reader *reader, void *record)
 {
@@ -597,7 +604,7 @@ read_idempotency_key(struct reader *reader, void *record)
 {
 	struct task_spec *spec = record;
 
-	/* Ignoring the former name would silently allow duplicates. */
+	/* Reject the old field name: ignoring it would silently allow duplicate tasks. */
 	if (read_field(reader, "key"))
 		reader_fail(reader, "key", "this field is now called idempotency_key");
 	spec->key = read_string(reader, "idempotency_key");
@@ -611,7 +618,7 @@ read_hold(struct reader *reader, void *record)
 	((struct task_spec *)record)->hold = read_bool(reader, "hold", false);
 }
 
-/* ---- the tables ---- */
+/* ---- field tables ---- */
 
 #define MEMBER(field_type, member) .type = field_type, .at = offsetof(struct task_spec, member)
 #define AS_FLAG(member, min, max) MEMBER(FIELD_BOOL, member)
@@ -638,7 +645,7 @@ task_encode(struct arena *arena, const struct task_spec *spec, size_t *len)
 	return text_close(&text, len);
 }
 
-/* Fields that contradict each other are refused, so that nobody relies on one of them. */
+/* Rejects fields that contradict the mode at-most-once, because silently ignoring either would mislead the user. */
 static void
 check_at_most_once(struct reader *reader, const struct task_spec *spec)
 {
@@ -684,7 +691,7 @@ read_task(struct reader *reader, struct task_spec *spec)
 	fields_read(reader, task_fields, spec);
 	fields_read(reader, start_fields, spec);
 	if (spec->name && !spec->name[0])
-		spec->name = NULL; /* lists would show nothing */
+		spec->name = NULL; /* treat an empty name as absent */
 	if (when->at_ms && when->in_ms)
 		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
 	if (when->by_ms && when->by_ms <= when->at_ms)
@@ -805,7 +812,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	struct task_spec spec;
 	bool ok = task_decode(arena, data, len, &spec, &task->invalid);
 
-	/* An invalid task keeps its text unchanged: it will be shown in the dead letter. */
+	/* An invalid task keeps its exact text, which is shown in its dead letter. */
 	task->text = ok ? one_line(arena, data, len) : arena_copy(arena, data, len);
 	task->len = ok ? strlen(task->text) : len;
 	task->class_text = class_default_text;
@@ -814,7 +821,7 @@ decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *
 	task->kill_grace_ms = KILL_GRACE_MS;
 	if (!ok)
 		spec.hooks = (struct hooks){ 0 };
-	/* Also for an invalid hook task, or the hooks of its queue would fire in a loop. */
+	/* Keep hook_of even for an invalid hook task; otherwise its failure would fire the queue's hooks in a loop. */
 	spec.hooks.hook_of = spec.hook_of;
 	spec.hooks.schedule = spec.schedule && worker_name_ok(spec.schedule) ? spec.schedule : NULL;
 	task->hooks = hooks_copy(arena, &spec.hooks);
@@ -858,8 +865,8 @@ apply_changes(json_t *object, const struct rec_task *task)
 	if (!task->schedule)
 		return;
 	time_write(task->instant_ms, instant);
-	strcpy(strchr(instant, '.'), "Z"); /* whole seconds */
-	json_object_del(object, "at");     /* that of the schedule */
+	strcpy(strchr(instant, '.'), "Z"); /* truncate to whole seconds */
+	json_object_del(object, "at");     /* the template's "at" is when the schedule was set */
 	if (task->when.by_ms) {
 		char by[25];
 
@@ -871,7 +878,7 @@ apply_changes(json_t *object, const struct rec_task *task)
 	jansson_set(object, "missed", json_integer(task->missed));
 }
 
-/* If it is no JSON object, it stays as it is: such a task never runs. */
+/* Text that is not a JSON object is returned unchanged; such a task never runs. */
 const char *
 encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
 {
@@ -892,7 +899,7 @@ encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
 const char *
 task_text_without_files(struct arena *arena, const char *text)
 {
-	/* Escapes may hide the name of the field. */
+	/* Also parse if there are \u escapes, which could disguise the field name. */
 	const bool must_parse = strstr(text, "files_base64") || strstr(text, "\\u00");
 	json_t *object = must_parse ? json_read_parse(arena, text, strlen(text), NULL) : NULL;
 	size_t len;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * json_write.c: appends JSON values to a growing text buffer.
+ */
 #include <inttypes.h>
 #include <nettle/base64.h>
 #include <stdarg.h>
@@ -68,7 +71,7 @@ text_close(struct text *text, size_t *len)
 	return text->data;
 }
 
-/* The letter of a short escape, or NUL. */
+/* Returns the letter of the byte's two-character JSON escape, such as 'n' for a newline, or NUL if it has none. */
 static char
 escape_of(unsigned char byte)
 {
@@ -92,7 +95,7 @@ void
 text_quoted(struct text *text, const char *bytes, size_t len)
 {
 	const unsigned char *data = (const unsigned char *)bytes;
-	size_t plain = 0; /* start of what has not been copied yet */
+	size_t plain = 0; /* offset of the first byte not yet copied */
 
 	text_words(text, "\"");
 	for (size_t i = 0, step; i < len; i += step) {
@@ -128,7 +131,10 @@ text_quoted_len(const char *bytes, size_t len)
 
 		if (byte == 0)
 			return 0;
-		total += escape_of(byte) ? 2 : byte < 0x20 || byte == 0x7f ? 6 : 1;
+		if (escape_of(byte))
+			total += 2;
+		else
+			total += byte < 0x20 || byte == 0x7f ? 6 : 1;
 	}
 	return total;
 }
@@ -202,7 +208,7 @@ text_null(struct text *text, const char *key)
 	text_words(text, "null");
 }
 
-/* value / 1000; decimals: how many are written at least, 0 or 1 */
+/* Appends value / 1000 as a decimal number. decimals, 0 or 1, is the minimum number of decimal places. */
 static void
 add_thousandths(struct text *text, int64_t value, int decimals)
 {
@@ -237,8 +243,13 @@ text_thousandths(struct text *text, const char *key, int64_t value)
 void
 text_double(struct text *text, const char *key, double value)
 {
-	double most = 9e15; /* a larger double has no thousandths */
-	double kept = value > most ? most : value < -most ? -most : value == value ? value : 0;
+	const double most = 9e15;                 /* larger values would overflow an int64_t in thousandths */
+	double kept = value == value ? value : 0; /* NaN becomes 0 */
+
+	if (kept > most)
+		kept = most;
+	else if (kept < -most)
+		kept = -most;
 
 	text_key(text, key);
 	add_thousandths(text, (int64_t)(kept * 1000 + (kept < 0 ? -0.5 : 0.5)), 1);

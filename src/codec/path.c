@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table with a row for each kind of znode: its parent, and its name, which is a fixed word, or written by one
- * function and read by another. Only the exact spelling that we write is accepted, so two names never mean the same
- * znode.
+ * path.c: converts between struct node and znode paths.
+ *
+ * The table "tree" has one row per kind of znode, with its parent and its name. A name is either a fixed word, or has a
+ * function to write it and one to parse it. Only the canonical spelling is accepted, so two names never denote the same
+ * node.
  */
 #include "codec/path.h"
 
@@ -26,13 +28,13 @@ static const char *const verb_words[VERBS] = {
 	[VERB_LIMIT] = "limit",
 };
 
-/* ---- writing a name ---- */
+/* ---- writing names ---- */
 
 struct out {
 	char *buffer;
 	size_t size, len;
-	bool sequence; /* ZooKeeper will append the digits */
-	bool bad;      /* too long, or a name breaks its grammar */
+	bool sequence; /* omit the sequence number, which ZooKeeper will append */
+	bool bad;      /* the buffer overflowed, or a name is invalid */
 };
 
 static void __attribute__((format(printf, 2, 3))) out_add(struct out *out, const char *format, ...)
@@ -50,7 +52,7 @@ static void __attribute__((format(printf, 2, 3))) out_add(struct out *out, const
 		out->len += (size_t)len;
 }
 
-/* Adds text as it is. */
+/* Appends text without validating it. */
 static void
 out_word(struct out *out, const char *text)
 {
@@ -64,7 +66,7 @@ out_word(struct out *out, const char *text)
 	out->len += len;
 }
 
-/* Adds text if ok, else the whole name is bad. */
+/* Appends text if ok is true; otherwise marks the path as invalid. */
 static void
 out_text(struct out *out, bool ok, const char *text)
 {
@@ -77,13 +79,11 @@ out_text(struct out *out, bool ok, const char *text)
 static void
 out_task(struct out *out, const struct task_name *task, bool sequence)
 {
+	const char *flag = task->whole ? "w" : "";
+
 	if (task->priority > PRIORITY_MAX || task->seq > INT32_MAX)
 		out->bad = true;
-	out_add(out, "%u%s.%016" PRIx64 ".", task->priority,
-	    task->job         ? "j"
-		: task->whole ? "w"
-			      : "",
-	    task->class_hash);
+	out_add(out, "%u%s.%016" PRIx64 ".", task->priority, task->job ? "j" : flag, task->class_hash);
 	if (task->key_hash)
 		out_add(out, "%016" PRIx64 ".", task->key_hash);
 	else
@@ -163,7 +163,7 @@ write_task(struct out *out, const struct node *node)
 	out_task(out, &node->task, out->sequence);
 }
 
-/* The token of a batch, or that of the first possible member of a block. name ends with a NUL. */
+/* Returns true if name is the token of a batch, or of the first possible member of a block. */
 static bool
 batch_ok(const char *name)
 {
@@ -187,7 +187,10 @@ write_job(struct out *out, const struct node *node)
 	out_word(out, node->kind == NODE_JOB_DATA ? ".data" : "");
 }
 
-/* One transaction ends no more members than a block has. */
+/*
+ * Validates a mark, the znode that records unsuccessfully ended job members, and sets *first to its first member. Its
+ * range is limited to the size of a block, because one transaction ends no more members than that.
+ */
 static bool
 mark_ok(const struct node *node, uint32_t *first)
 {
@@ -217,7 +220,7 @@ write_text(struct out *out, const struct node *node)
 	out_text(out, node->text && znode_name_ok(node->text, strlen(node->text), INBOX_NAME_MAX), node->text);
 }
 
-/* c.<token>.<word>, or c.<token>.<word>.<argument>. */
+/* The spelling of each condition in a znode name: c.<token>.<word>, or c.<token>.<word>.<argument>. */
 static const struct condition_word {
 	const char *word;
 	enum {
@@ -232,7 +235,7 @@ static const struct condition_word {
 	[CONDITION_HOLD] = { "hold", NO_ARGUMENT },
 	[CONDITION_TO] = { "to.", A_WORKER },
 	[CONDITION_ON] = { "on.", A_WORKER },
-	[CONDITION_DRAIN] = { "drain.", A_WORKER }, /* a tag is spelled like the name of a worker */
+	[CONDITION_DRAIN] = { "drain.", A_WORKER }, /* a drain tag has the syntax of a worker name */
 	[CONDITION_AT] = { "at.", A_TIME },
 	[CONDITION_START_BY] = { "start-by.", A_TIME },
 	[CONDITION_AFTER] = { "after.", A_TASK },
@@ -251,7 +254,7 @@ needs_ok(const char *text)
 	return numbers_count(text) > 0 && !strchr(text, ':');
 }
 
-/* Whether text is right behind that word; a time is read into *time_ms. */
+/* Returns true if text is a valid argument of the condition word. A time argument is stored in *time_ms. */
 static bool
 argument_ok(const struct condition_word *word, const char *text, int64_t *time_ms)
 {
@@ -300,10 +303,11 @@ write_condition(struct out *out, const struct node *node)
 static const char *
 schedule_suffix(enum node_kind kind)
 {
-	return kind == NODE_CURSOR        ? ".cursor"
-	    : kind == NODE_SCHEDULE_PAUSE ? ".paused"
-	    : kind == NODE_FAILED         ? ".failed"
-					  : "";
+	if (kind == NODE_CURSOR)
+		return ".cursor";
+	if (kind == NODE_SCHEDULE_PAUSE)
+		return ".paused";
+	return kind == NODE_FAILED ? ".failed" : "";
 }
 
 static void
@@ -321,7 +325,10 @@ write_request(struct out *out, const struct node *node)
 	write_token(out, node);
 }
 
-/* A claim of many tasks: all of one batch, and on their first run. */
+/*
+ * Validates a claim that covers several tasks: they must belong to one batch, be on their first run, and their numbers
+ * must not overflow. A claim of a single task always passes.
+ */
 static bool
 claim_many_ok(const struct node *claim)
 {
@@ -376,15 +383,15 @@ write_key_dir(struct out *out, const struct node *node)
 	out_add(out, "%02x", (unsigned)(node->hash >> 56));
 }
 
-/* ---- reading a name ---- */
+/* ---- parsing names ---- */
 
-/* What remains to be read of a name. */
+/* The unparsed remainder of a name; not necessarily NUL-terminated. */
 struct in {
 	const char *text;
 	size_t len;
 };
 
-/* Moves what is before the first stop into part. False when there is no stop. */
+/* Moves the text before the first separator stop into part, and skips the separator. Returns false if there is none. */
 static bool
 in_until(struct in *in, char stop, struct in *part)
 {
@@ -399,7 +406,7 @@ in_until(struct in *in, char stop, struct in *part)
 	return true;
 }
 
-/* The same when it is known where the stop must be. */
+/* Like in_until(), for a part of known length len, which must be followed by stop. */
 static bool
 in_part(struct in *in, size_t len, char stop, struct in *part)
 {
@@ -429,7 +436,7 @@ in_is(struct in in, const char *word)
 	return in.len == strlen(word) && memcmp(in.text, word, in.len) == 0;
 }
 
-/* A whole decimal number from least to most, without leading zeros. */
+/* Parses all of in as a decimal number from least to most, without leading zeros. Returns false otherwise. */
 static bool
 in_number(struct in in, uint64_t least, uint64_t most, uint64_t *number)
 {
@@ -462,7 +469,7 @@ in_number32(struct in in, uint32_t least, uint32_t most, uint32_t *number)
 static bool
 in_hex(struct in in, size_t digits, uint64_t *number)
 {
-	/* The value of each digit + 1; 0 = it is none. */
+	/* Each entry is the digit's value plus 1, so that 0 marks an invalid character. */
 	static const unsigned char values[UCHAR_MAX + 1] = {
 		['0'] = 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, ['a'] = 11, 12, 13, 14, 15, 16
 	};
@@ -516,7 +523,10 @@ in_fence(struct in in, struct fence *fence)
 	    in_hex((struct in){ in.text + 16, 16 }, 16, &fence->counter);
 }
 
-/* Listings consist of them, so nothing is looked for: only the token has no length of its own. */
+/*
+ * Parses the name of a task znode. This is the hot path of large listings, so it uses fixed offsets instead of
+ * searching for separators; only the token has a variable length.
+ */
 static bool
 in_task(struct in in, struct task_name *task)
 {
@@ -543,7 +553,7 @@ in_task(struct in in, struct task_name *task)
 	return seq <= INT32_MAX;
 }
 
-/* When these functions are called, *node has the fields of its folder. They add those of the name. */
+/* The read_*() functions parse one name into *node, which already holds the fields of its parent znode. */
 
 static bool
 read_candidate(struct in in, struct node *node)
@@ -660,7 +670,7 @@ read_condition(struct in in, struct node *node)
 	return znode_name_ok(in.text, in.len, INBOX_NAME_MAX);
 }
 
-/* What is behind its name, if anything, tells the kind. */
+/* Parses a schedule name followed by the suffix that node->kind requires, such as ".cursor". */
 static bool
 read_schedule(struct in in, struct node *node)
 {
@@ -747,7 +757,9 @@ read_text(struct in in, struct node *node)
 #define TOKENS_BELOW(parent) (parent), NULL, write_token, read_token
 #define SEGMENTS_BELOW(parent) (parent), NULL, write_segment, read_segment
 
-/* In the order of core/model/node.h. Every kind but ROOT and STRANGER has a parent. */
+/*
+ * The layout of the tree, in the order of core/model/node.h. Every kind but NODE_ROOT and NODE_STRANGER has a parent.
+ */
 static const struct {
 	enum node_kind parent;
 	const char *word;
@@ -815,7 +827,7 @@ static const struct {
 	[NODE_LIMIT] = { NODE_LIMITS, NULL, write_queue, read_queue },
 };
 
-/* Writes the names from the first below the root to that of kind. */
+/* Appends the path components from below the root down to the node's ancestor of the given kind. */
 static void
 out_path(struct out *out, enum node_kind kind, const struct node *node)
 {
@@ -839,24 +851,27 @@ path_write(const char *root, const struct node *node, bool sequence, char *buffe
 	buffer[0] = '\0';
 	if (sequence && node->kind != NODE_TASK && node->kind != NODE_CANDIDATE)
 		return -1;
-	if (node->kind == NODE_STRANGER || node->kind >= NODE_KINDS) /* we do not know the folder of a stranger */
+	if (node->kind == NODE_STRANGER || node->kind >= NODE_KINDS) /* an unrecognized znode has no known parent */
 		return -1;
 	out_word(&out, root);
 	out_path(&out, node->kind, node);
 	return out.bad ? -1 : (int)out.len;
 }
 
-/* Kinds with a text have no children, so their name is the last part of a path, and ends with a NUL. */
+/*
+ * Parses the name of a child of parent, trying each kind that can occur there. Kinds that set node->text have no
+ * children, so their name is the last component of a path and is NUL-terminated.
+ */
 static void
-child_parse(const struct node *folder, struct in in, struct node *node)
+parse_child(const struct node *parent, struct in in, struct node *node)
 {
-	/* core/model/node.h has parents first */
-	const int first = folder->kind > NODE_ROOT ? (int)folder->kind + 1 : NODE_ROOT + 1;
+	/* In enum node_kind, parents precede their children. */
+	const int first = parent->kind > NODE_ROOT ? (int)parent->kind + 1 : NODE_ROOT + 1;
 
 	for (int kind = first; kind < NODE_KINDS; kind++) {
-		if (tree[kind].parent != folder->kind)
+		if (tree[kind].parent != parent->kind)
 			continue;
-		*node = *folder;
+		*node = *parent;
 		node->kind = (enum node_kind)kind;
 		node->text = NULL;
 		if (tree[kind].word ? in_is(in, tree[kind].word) : tree[kind].read(in, node))
@@ -867,16 +882,16 @@ child_parse(const struct node *folder, struct in in, struct node *node)
 }
 
 void
-name_parse(const struct node *folder, const char *name, struct node *node)
+name_parse(const struct node *parent, const char *name, struct node *node)
 {
-	child_parse(folder, (struct in){ name, strlen(name) }, node);
+	parse_child(parent, (struct in){ name, strlen(name) }, node);
 }
 
 bool
 path_parse(const char *root, const char *path, struct node *node)
 {
 	size_t len = strlen(root);
-	struct node folder;
+	struct node parent;
 
 	if (strncmp(path, root, len) != 0)
 		return false;
@@ -885,8 +900,8 @@ path_parse(const char *root, const char *path, struct node *node)
 		if (*path++ != '/')
 			return false;
 		size_t part = strcspn(path, "/");
-		folder = *node;
-		child_parse(&folder, (struct in){ path, part }, node);
+		parent = *node;
+		parse_child(&parent, (struct in){ path, part }, node);
 		if (node->kind == NODE_STRANGER)
 			return false;
 		path += part;
@@ -894,7 +909,7 @@ path_parse(const char *root, const char *path, struct node *node)
 	return true;
 }
 
-/* ---- ids and fences ---- */
+/* ---- task ids and fencing tokens ---- */
 
 bool
 id_parse(const char *text, struct task_id *id)

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * placing.c: validates placement constraints, resources and labels.
+ */
 #include "codec/placing.h"
 
 #include <math.h>
@@ -12,7 +15,7 @@
 #include "core/placement/where.h"
 #include "core/util/utf8.h"
 
-#define AMOUNT_MAX 1000000 /* thousandths of it are exact in a double */
+#define AMOUNT_MAX 1000000 /* small enough that thousandths are exact in a double */
 #define BYTES_MAX (1LL << 50)
 #define COUNT_MAX 1000000
 #define COUNT_PHRASE "must be a whole number from 1 to 1000000"
@@ -27,7 +30,7 @@ placing_is_plain(const struct placing *placing)
 	    !placing->features[0];
 }
 
-/* The value in thousandths; 0 when it is out of range or has more than three decimals. */
+/* Converts value to thousandths. Returns 0 if it is out of range or has more than three decimals. */
 static int64_t
 to_thousandths(double value)
 {
@@ -57,7 +60,12 @@ const char *
 placing_amount(struct amounts *amounts, const char *name, double amount)
 {
 	bool memory = strcmp(name, MEMORY) == 0;
-	int64_t value = memory ? count_ok(amount, BYTES_MAX) ? (int64_t)amount : 0 : to_thousandths(amount);
+	int64_t value = 0;
+
+	if (!memory)
+		value = to_thousandths(amount);
+	else if (count_ok(amount, BYTES_MAX))
+		value = (int64_t)amount;
 
 	if (!resource_name_ok(name))
 		return NAME_PHRASE;
@@ -74,8 +82,8 @@ placing_amount(struct amounts *amounts, const char *name, double amount)
 }
 
 /*
- * Inserts a zeroed item with that name into a list of count items of size bytes. Items begin with their name and are
- * sorted by it. NULL when the name is there already.
+ * Inserts a zeroed item with the given name into a sorted list of count items of size bytes, each of which begins with
+ * its name. The list must have room. Returns the new item, or NULL if the name already exists.
  */
 static void *
 insert_named(void *list, int count, size_t size, const char *name)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * placing.h: checks and sets what tasks need and workers have, one value at a time, from options or from JSON. Each
- * function returns NULL, or a static phrase that says what is wrong; then it has changed nothing.
+ * placing.h: validates and sets placement constraints, resources and labels one value at a time, for both options and
+ * JSON. The setters return NULL on success. Otherwise they return a static error text and change nothing.
  */
 #pragma once
 
@@ -10,13 +10,13 @@
 #include "core/model/record.h"
 #include "core/util/arena.h"
 
-/* Whether all is as by default: one slot, on any worker. */
+/* Returns true if all constraints have their defaults: one slot, on any worker. */
 bool placing_is_plain(const struct placing *placing);
 const char *placing_cpus(struct placing *placing, double cpus);
-/* In bytes when it is MEMORY. */
+/* Adds an amount of a resource. For MEMORY the amount is in bytes. */
 const char *placing_amount(struct amounts *amounts, const char *name, double amount);
 const char *placing_label(struct labels *labels, const char *name, const char *value);
-/* The phrase is in arena when the expression is wrong. */
+/* Sets the worker selection expression. The text of a syntax error is allocated in arena. */
 const char *placing_where(struct arena *arena, struct placing *placing, const char *expression);
 const char *placing_not_on(struct placing *placing, const char *worker);
 const char *placing_spread(struct placing *placing, const char *label, double max);
@@ -26,5 +26,5 @@ const char *placing_limit(struct placing *placing, const char *name, double max)
 const char *placing_policy(enum policy *policy, const char *word);
 const char *placing_near(struct placing *placing, const char *location);
 
-bool location_ok(const char *text); /* "/eu/fr/par1/r7", or degrees of latitude and longitude: "48.85,2.35" */
+bool location_ok(const char *text); /* a path ("/eu/fr/par1/r7"), or latitude and longitude ("48.85,2.35") */
 #define LOCATION_PHRASE "must be a path such as /eu/fr/par1, or degrees of latitude and longitude such as 48.85,2.35"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * raw.h: requests and replies as ZooKeeper spells them: paths and bytes. zk/ sends these to a
- * server, tests/sim/ensemble.c answers them in memory; codec/wire.c makes them from the core's.
+ * raw.h: ZooKeeper requests and replies at the level of paths and bytes. codec/wire.c builds them from the core's typed
+ * requests. zk/ sends them to a server, and tests/sim/ensemble.c answers them in memory.
  */
 #pragma once
 
@@ -18,10 +18,10 @@ struct raw_op {
 	size_t len;
 	int32_t version;
 	int flags;          /* CREATE_EPHEMERAL, CREATE_SEQUENCE */
-	enum node_kind acl; /* CREATE: acl_for(kind) chooses the ACL */
+	enum node_kind acl; /* CREATE: the kind of znode, from which acl_for() chooses the ACL */
 };
 
-/* One entry of an ACL: what the identity may do. */
+/* One ACL entry: the permissions granted to the identity scheme:id. */
 struct raw_acl {
 	int perms; /* PERM_* */
 	const char *scheme, *id;
@@ -35,7 +35,7 @@ struct raw_acl {
 
 struct raw_request {
 	enum zk_request_kind kind;
-	const char *path; /* all but MULTI */
+	const char *path; /* all kinds except MULTI */
 	bool watch;
 	const struct raw_acl *acl; /* SET_ACL */
 	int acl_count;
@@ -45,7 +45,7 @@ struct raw_request {
 
 struct raw_result {
 	enum rc rc;
-	const char *created; /* CREATE: the full path that it got, when RC_OK */
+	const char *created; /* CREATE with RC_OK: the full path of the new znode */
 };
 
 struct raw_reply {
@@ -53,11 +53,11 @@ struct raw_reply {
 	struct znode_stat stat;
 	const char *data; /* GET */
 	size_t len;
-	const char *const *children; /* LIST: names */
+	const char *const *children; /* LIST: the names of the children */
 	int child_count;
 	const struct raw_acl *acl; /* ACL */
 	int acl_count;
 	const struct raw_result *results; /* MULTI; NULL when the outcome is unknown or nothing was sent */
 	int result_count;
-	int failed_op; /* MULTI: index of the refused op, or -1 */
+	int failed_op; /* MULTI: index of the operation that failed, or -1 */
 };

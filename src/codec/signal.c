@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * signal.c: converts between signal names and numbers.
+ */
 #include "config.h"
 
 #include "codec/signal.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * signal.h: signals by name, as people and tasks spell them.
+ * signal.h: converts between signal names and numbers.
  */
 #pragma once
 
 #define SIGNAL_MAX 64
 
-/* Number of a signal: "USR1", "SIGUSR1", in any case, or a number from 1 to 64. 0 = there is none such. */
+/* Parses a signal: "USR1" or "SIGUSR1" in any case, or a number from 1 to 64. Returns its number, or 0 if invalid. */
 int signal_parse(const char *text);
-/* "USR1"; NULL for a number that has no name (real-time signals). Static. */
+/* Returns the static name of a signal, such as "USR1", or NULL if it has none (real-time signals). */
 const char *signal_word(int number);

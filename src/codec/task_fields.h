@@ -165,7 +165,7 @@
 	INTERNAL("instant", (MEMBER(FIELD_STRING, instant))) \
 	INTERNAL("missed", (MEMBER(FIELD_INT64, missed)))
 
-/* The fields that say when one task starts. A schedule has none of them, and a retry replaces them. */
+/* The fields that determine when a task may start. A schedule's task has none of them, and a retry replaces them. */
 #define TASK_START_FIELDS(BOUND, CUSTOM) \
 	CUSTOM("start_at", TEXT, add_time, (MEMBER(FIELD_TIME, when.at_ms)), \
 	    .name = "start-at", .argument = "WHEN", \
@@ -184,5 +184,5 @@
 	    .help = "start after these tasks have ended, if at least one failed")
 /* clang-format on */
 
-/* For the kinds of rows that a user of the table does not need. */
+/* Pass this macro to TASK_FIELDS for the kinds of rows that should expand to nothing. */
 #define TASK_SKIP(...)

@@ -14,42 +14,42 @@
 #include "core/util/array.h"
 #include "core/util/utf8.h"
 
-#define OTHER_SHELLS "csh tcsh fish" /* whose quoting is not that of POSIX */
+#define OTHER_SHELLS "csh tcsh fish" /* shells with non-POSIX quoting rules */
 #define SHELLS "sh ash bash rbash dash ksh mksh yash zsh " OTHER_SHELLS
 #define SHELL_WRAPPERS "su runuser sg flock" /* these take a user, a group or a lock file before -c */
 #define LITERAL_BRACE "{{}"
-#define NAME_MAX_BYTES 128 /* of the field "name" */
-#define NESTING_MAX 32     /* of quotes and parentheses in a script; deeper levels are not tracked */
-#define DOCUMENTS_MAX 64   /* here-documents that are tracked in a script; each needs a search for its end */
+#define NAME_MAX_BYTES 128 /* limit of the task field "name" */
+#define NESTING_MAX 32     /* depth of quotes and parentheses tracked in a script */
+#define DOCUMENTS_MAX 64   /* here-documents tracked per script; each costs a search for its end */
 #define COLUMN_DIGITS_MAX 3
-#define REFERENCE_BYTES 32 /* that a value may need in addition to its own */
+#define REFERENCE_BYTES 32 /* overhead per substituted value, for its shell variable reference */
 
 /* How the expanded text will be interpreted. */
 enum syntax {
 	SYNTAX_PLAIN,
 	SYNTAX_SCRIPT,    /* by a POSIX shell */
-	SYNTAX_UNGUARDED, /* by a shell for which the quoting is unknown, so only harmless items are allowed */
+	SYNTAX_UNGUARDED, /* by a shell with unknown quoting, so only items without special characters are allowed */
 	SYNTAX_GLOB,
 	SYNTAX_OUTPUT_PATH,
 };
 
 struct replacement {
-	size_t len;       /* of its text; 0 = this is no replacement string */
-	bool number;      /* {#} */
-	int column;       /* from 1; 0 = all columns */
+	size_t len;       /* length of the replacement string; 0 = none was found */
+	bool number;      /* the replacement string is {#} */
+	int column;       /* column number, from 1; 0 = all columns */
 	char modifier[3]; /* "", ".", "/", "//" or "/." */
 };
 
 struct expansion {
 	struct arena *arena;
-	const char *index;          /* in decimal */
-	const char *const *columns; /* of the item; without an item, the index */
+	const char *index;          /* the member's index as a decimal string */
+	const char *const *columns; /* the item's columns, or only the index if there is no item */
 	int column_count;
 	bool has_item;
 	bool has_columns;        /* the item is an array */
-	int replaced;            /* counts the replacement strings that were expanded */
-	size_t bytes;            /* of their values */
-	struct text assignments; /* of the shell variables for the current script */
+	int replaced;            /* number of replacement strings expanded so far */
+	size_t bytes;            /* total size of the substituted values */
+	struct text assignments; /* shell variable assignments to prepend to the current script */
 	const char *why;
 };
 
@@ -60,18 +60,24 @@ struct arguments {
 
 /* The quoting state at a position in a shell script. */
 struct quoting {
-	char open[NESTING_MAX]; /* ', ", (, #, $ (for $') or < (here-document) for each open construct; open[0] is 0 */
+	/* Stack of open constructs: ', ", (, #, $ (for $'...') or < (here-document). open[0] is always 0. */
+	char open[NESTING_MAX];
 	int depth;
-	bool escaped; /* after a backslash */
-	/* The here-documents of the current line, as one: the newlines before their text and after their last line. */
+	bool escaped; /* the previous character was an escaping backslash */
+	/*
+	 * The span of the current line's here-documents: the newlines before their text and after the last delimiter.
+	 */
 	const char *document, *document_end;
-	bool document_quoted; /* the shell expands nothing in them */
+	bool document_quoted; /* a delimiter is quoted, so the shell expands nothing in that span */
 	int documents;
 };
 
 /* ---- replacement strings ---- */
 
-/* ${#} and ${1} belong to the shell, and {3} is more likely a regular expression unless the item has columns. */
+/*
+ * Parses the replacement string at position at of text; len is 0 if there is none. ${#} and ${1} are left to the shell,
+ * and {3} is taken as part of a regular expression unless the item has columns.
+ */
 static struct replacement
 parse_replacement(const struct expansion *expansion, const char *text, const char *at)
 {
@@ -96,7 +102,10 @@ parse_replacement(const struct expansion *expansion, const char *text, const cha
 	return found;
 }
 
-/* Works like basename(1) and dirname(1). The dot at the start of a hidden file's name does not begin an extension. */
+/*
+ * Applies a path modifier: "/" is like basename(1), "//" like dirname(1), "." removes the extension, and "/." does both
+ * "/" and ".". The leading dot of a hidden file does not start an extension.
+ */
 static const char *
 apply_modifier(struct arena *arena, const char *value, const char *modifier)
 {
@@ -122,7 +131,10 @@ apply_modifier(struct arena *arena, const char *value, const char *modifier)
 	return arena_copy(arena, value + start, end - start);
 }
 
-/* Returns the value for a replacement string. A template that repeats a long item must not exhaust the memory. */
+/*
+ * Returns value with the replacement's modifier applied. Also limits the total size of the values, so that a template
+ * that repeats a long item cannot exhaust memory.
+ */
 static const char *
 use_value(struct expansion *expansion, const char *value, const struct replacement *found)
 {
@@ -135,7 +147,10 @@ use_value(struct expansion *expansion, const char *value, const struct replaceme
 
 /* ---- shell scripts ---- */
 
-/* word follows "<<". Without a line that has the delimiter, this is not a here-document but a shift. */
+/*
+ * Records the span of a here-document; word is the text after "<<". If no later line matches the delimiter, the
+ * operator is taken to be an arithmetic shift.
+ */
 static void
 find_document(struct quoting *quoting, const char *word)
 {
@@ -162,13 +177,24 @@ find_document(struct quoting *quoting, const char *word)
 	}
 }
 
-/* Returns whether a reference to a variable would stay as it is. */
+/* Returns true if the shell would not expand a variable reference at the current position. */
 static bool
 is_unexpanded(const struct quoting *quoting)
 {
 	const char open = quoting->open[quoting->depth];
 
 	return open == '$' || (open == '<' && quoting->document_quoted);
+}
+
+/* Returns the character that ends a construct of quoting.open. */
+static char
+closing_character(char open)
+{
+	if (open == '(')
+		return ')';
+	if (open == '#')
+		return '\n';
+	return open == '$' ? '\'' : open;
 }
 
 static void
@@ -182,7 +208,10 @@ track_document(struct quoting *quoting, const char *at)
 	quoting->depth -= quoting->open[quoting->depth] == '<';
 }
 
-/* Advances the state over the character at. A wrong guess can garble an item, but cannot make the shell execute it. */
+/*
+ * Updates the quoting state for the character at position at. A wrong state can garble an item, but can never make the
+ * shell execute it, because items are inserted only as variable references.
+ */
 static void
 track_quoting(struct quoting *quoting, const char *script, const char *at)
 {
@@ -196,7 +225,7 @@ track_quoting(struct quoting *quoting, const char *script, const char *at)
 		return;
 	if (unquoted && before != '<' && strspn(at, "<") == 2 && quoting->documents++ < DOCUMENTS_MAX)
 		find_document(quoting, at + 2);
-	if (open != '<' && *at == (open == '(' ? ')' : open == '#' ? '\n' : open == '$' ? '\'' : open)) {
+	if (open != '<' && *at == closing_character(open)) {
 		quoting->depth--;
 		return;
 	}
@@ -207,8 +236,8 @@ track_quoting(struct quoting *quoting, const char *script, const char *at)
 }
 
 /*
- * The value becomes a variable that is assigned before the script, where the quoting is certain. The script only refers
- * to it, with a form that yields one unchanged word both inside and outside double quotes.
+ * Inserts value into a script safely. It is assigned to a variable before the script, where the quoting is known, and
+ * referenced in a form that yields one unchanged word both inside and outside double quotes.
  */
 static void
 append_reference(struct expansion *expansion, struct text *out, const char *value, const struct quoting *quoting)
@@ -244,7 +273,7 @@ is_command_option(const char *word)
 	return word[0] == '-' && (word[1] == '-' ? strcmp(word, "--command") == 0 : strchr(word, 'c') != NULL);
 }
 
-/* argv[0] is a shell. Returns the position of the script that it is given with -c, or 0. */
+/* Returns the index of the script that the shell argv[0] is given with -c, or 0 if there is none. */
 static int
 find_script(const char *const *argv)
 {
@@ -277,7 +306,7 @@ classify_words(struct arena *arena, const char *const *argv, int count)
 	bool remote = false, unknown_options = false;
 
 	for (int i = 0; i < count; i++) {
-		/* "./script" is a file of the user, and not script(1). */
+		/* "./script" is the user's own file; only a bare "script" as the command means script(1). */
 		const bool is_shell = (!strchr("-+", argv[i][0]) && is_one_of(argv[i], SHELLS " " SHELL_WRAPPERS)) ||
 		    (i == 0 && strcmp(argv[i], "script") == 0);
 		const int script = is_shell ? find_script(argv + i) : 0;
@@ -295,7 +324,7 @@ classify_words(struct arena *arena, const char *const *argv, int count)
 	return syntax;
 }
 
-/* ---- one text ---- */
+/* ---- expanding one string ---- */
 
 static bool
 is_harmless(const char *value)
@@ -320,14 +349,16 @@ append_escaped(struct expansion *expansion, struct text *out, const char *value,
 	}
 }
 
-/* next is the character after the replacement string. */
+/*
+ * Appends the value of a replacement string, escaped for syntax. next is the character that follows it in the template.
+ */
 static void
 append_replacement(struct expansion *expansion, struct text *out, const struct replacement *found, enum syntax syntax,
     const struct quoting *quoting, char next)
 {
 	const int first = found->column ? found->column - 1 : 0;
 	const int end = found->column || found->number ? first + 1 : expansion->column_count;
-	/* An index is safe in a script, except that it would be a file descriptor before a redirection. */
+	/* An index can be inserted literally, except before < or >, where the shell would read it as a descriptor. */
 	const bool is_number = (found->number || !expansion->has_item) && next != '<' && next != '>';
 
 	if (end > expansion->column_count) {
@@ -386,7 +417,7 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 	    : out.data;
 }
 
-/* ---- the fields ---- */
+/* ---- expanding task fields ---- */
 
 static size_t
 count_strings(const char *const *strings)
@@ -423,12 +454,12 @@ expand_argv(struct expansion *expansion, const char *const *template)
 		return template;
 	const char **words =
 	    memcpy(arena_alloc(expansion->arena, (size + 2) * sizeof *words), template, size * sizeof *words);
-	words[size] = "{}"; /* in case the item is appended */
+	words[size] = "{}"; /* classify this extra word too, in case the item must be appended */
 	const enum syntax *syntax = classify_words(expansion->arena, words, (int)size + 1);
 	for (size_t i = 0; i < size; i++)
 		expand_word(expansion, words[i], syntax[i], &argv);
 	if (expansion->has_item && !expansion->replaced) {
-		/* The item would become $0, and the script would succeed without having seen it. */
+		/* An item appended after a script would become $0, and the script would succeed without using it. */
 		if (syntax[size - 1] == SYNTAX_SCRIPT)
 			expansion->why = "argv: the shell command does not use the item; write {} where it belongs";
 		else if (syntax[size] == SYNTAX_SCRIPT)
@@ -442,7 +473,7 @@ expand_argv(struct expansion *expansion, const char *const *template)
 	return result;
 }
 
-/* Only the command of a task can hold bytes that are not UTF-8. path may be NULL. */
+/* Expands a path field, which may be NULL. The result must be UTF-8, because only argv can hold arbitrary bytes. */
 static const char *
 expand_path(struct expansion *expansion, const char *key, const char *path, enum syntax syntax)
 {
@@ -464,7 +495,7 @@ expand_patterns(struct expansion *expansion, const char *const *patterns)
 	return result;
 }
 
-/* A name is only for display, so it is shortened and made printable instead of being refused. */
+/* Expands the task name. It is only for display, so it is truncated and made printable rather than rejected. */
 static const char *
 expand_name(struct expansion *expansion, const char *pattern)
 {
@@ -495,7 +526,7 @@ template_expand(struct arena *arena, struct task_spec *spec, const struct templa
 
 	expansion.columns = expansion.has_item ? values->columns : &expansion.index;
 	expansion.column_count = expansion.has_item ? values->column_count : 1;
-	/* The order matters: the item is appended unless the directory or the command uses a replacement string. */
+	/* The order matters: expand_argv() appends the item unless cwd or argv has used a replacement string. */
 	spec->cwd = expand_path(&expansion, "cwd", spec->cwd, SYNTAX_PLAIN);
 	spec->argv = expand_argv(&expansion, spec->argv);
 	spec->name = expand_name(&expansion, spec->name);

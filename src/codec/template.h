@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * template.h: the replacement strings in the task of an array, such as {} and {#}.
+ * template.h: expands replacement strings, such as {} and {#}, in the task template of an array.
  */
 #pragma once
 
 #include "codec/json.h"
 
-/* What differs between the members of an array. */
+/* The values that are substituted for one member of an array. */
 struct template_values {
 	int index;
-	const char *const *columns; /* of the item: any bytes but NUL */
+	const char *const *columns; /* the columns of the member's item; any bytes but NUL */
 	int column_count;           /* 0 = the array has no items */
-	bool has_columns;           /* the item was split, so {2}, {3} ... are replacement strings */
+	bool has_columns;           /* the item was split into columns, so {2}, {3}, etc. are replacement strings */
 };
 
 /*

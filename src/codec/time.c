@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * time.c: formats and parses the timestamps of records.
+ */
 #include "codec/time.h"
 
 #include <stdio.h>
@@ -19,7 +22,9 @@ time_write(int64_t wall_ms, char buffer[25])
 	if (ms < 0)
 		ms += (int)DAY_MS;
 
-	/* Years have four digits. A clock beyond that is wrong, but the record must stay readable. */
+	/*
+	 * Write a year that does not have four digits as 1970, so that the record stays parsable despite a wrong clock.
+	 */
 	if (days < YEAR_0_DAY || days >= YEAR_10000_DAY)
 		days = ms = 0;
 	date_split(days, &year, &month, &day);
@@ -28,7 +33,7 @@ time_write(int64_t wall_ms, char buffer[25])
 	    (unsigned)ms / 1000u % 60u, (unsigned)ms % 1000u);
 }
 
-/* Reads count digits and then stop; text moves behind it. */
+/* Parses exactly count digits followed by the character stop, and advances *text. Returns false on a mismatch. */
 static bool
 parse_digits(const char **text, int count, char stop, int *number)
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * wire.c: translates between the core's typed requests and replies and raw ones.
+ */
 #include "codec/wire.h"
 
 #include <stdlib.h>
@@ -9,8 +12,8 @@
 #include "core/util/alloc.h"
 
 /*
- * Bytes of an operation in a request besides path and data, rounded up: header, four lengths, version or flags, and an
- * ACL of two entries.
+ * Upper estimate of an operation's size without its path and data: header, four lengths, version or flags, and an ACL
+ * of two entries.
  */
 #define OP_OVERHEAD 100
 
@@ -110,7 +113,7 @@ wire_pending_free(struct wire_pending *pending)
 
 /* ---- replies ---- */
 
-/* Whether the record names the same task as the path of its znode: anybody may have written it. */
+/* Returns false if a result names a different task than the path of its znode. Any client may have written it. */
 static bool
 matches_path(const struct node *node, const struct record *record)
 {
@@ -120,7 +123,7 @@ matches_path(const struct node *node, const struct record *record)
 	return true;
 }
 
-/* Sets the fields that come from the znode, not from its data. */
+/* Sets the record fields that derive from the znode's name or stat rather than from its data. */
 static void
 set_znode_fields(const struct node *node, const struct znode_stat *stat, struct record *record)
 {
@@ -133,11 +136,11 @@ set_znode_fields(const struct node *node, const struct znode_stat *stat, struct 
 }
 
 /*
- * People create these with clients that let everybody write to the znode. So a record that was changed later does not
- * count.
+ * Returns true for records that are valid only if unmodified since their creation. Users create them with other
+ * clients, whose default ACL lets any client change the data.
  */
 static bool
-counts_as_created(enum record_kind kind)
+must_be_unmodified(enum record_kind kind)
 {
 	return kind == REC_DRAIN || kind == REC_LIMIT || kind == REC_HOOK;
 }
@@ -152,7 +155,7 @@ decode_data(struct arena *arena, const struct wire_pending *pending, const struc
 
 	reply->bad = !record_decode(arena, pending->record_kind, data, len, &reply->record, &why) ||
 	    !matches_path(&pending->node, &reply->record) ||
-	    (counts_as_created(pending->record_kind) && raw->stat.version > 0);
+	    (must_be_unmodified(pending->record_kind) && raw->stat.version > 0);
 	if (reply->bad)
 		record_decode(arena, REC_BYTES, data, len, &reply->record, &why);
 	else

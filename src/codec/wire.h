@@ -8,28 +8,33 @@
 #include "core/model/plan.h"
 #include "core/util/arena.h"
 
-/* Makes *raw in arena. RC_OK; RC_INVALID when a name breaks its grammar or the request would be
- * larger than REQUEST_BYTES_MAX (the answer to give the core is then a reply with that rc).
- * raw borrows nothing from the plan: it lives as long as arena. */
+/*
+ * Encodes request as *raw, which lives in arena and borrows nothing from request. Returns RC_OK, or RC_INVALID if a
+ * name is invalid or the request would exceed REQUEST_BYTES_MAX. The caller must then give the core a reply with that
+ * code.
+ */
 enum rc wire_request(struct arena *arena, const char *root, const struct zk_request *request, struct raw_request *raw);
 
-/* What must be kept of a request until its reply is decoded. */
+/* The parts of a request that are needed to decode its reply. */
 struct wire_pending {
 	enum zk_request_kind kind;
 	enum record_kind record_kind;
 	uint32_t tag;
 	uint64_t arg;
 	struct node node;
-	const char *name; /* MULTI, and so are: */
+	const char *name; /* name, ops and op_count apply only to MULTI */
 	struct op_name *ops;
 	int op_count;
 	int64_t sent_ms;
 };
 
-/* Copies what is needed to decode the reply. */
+/* Copies the needed parts of request to *pending. Release them with wire_pending_free(). */
 void wire_pending_init(struct wire_pending *pending, const struct zk_request *request, int64_t now_ms);
 void wire_pending_free(struct wire_pending *pending);
 
-/* Makes the core's reply in arena. NODE_CLASS records get hash_matches, results their ctime. */
+/*
+ * Decodes a raw reply into the core's reply, allocating in arena. Also sets the record fields that derive from the
+ * znode itself, such as hash_matches of a class and ctime_ms of a result.
+ */
 void wire_reply(struct arena *arena, const char *root, const struct wire_pending *pending, const struct raw_reply *raw,
     int64_t now_ms, struct zk_reply *reply);

@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zone_file.c: parses TZif time zone files.
+ */
 #include "codec/zone_file.h"
 
 #include <string.h>
 
-/* Always the same years, so that the same file gives the same record. No schedule is older. */
+/* The range is fixed, so that the same file always yields the same record. No schedule predates it. */
 #define LISTED_FROM_S 1767225600LL  /* 2026-01-01 */
 #define LISTED_UNTIL_S 2145916800LL /* 2038-01-01 */
 
 #define HEADER_SIZE 44
-#define TYPE_SIZE 6         /* offset, whether it is summer time, abbreviation */
-#define COUNT_MAX (1 << 20) /* larger files than anybody has; sums stay small */
+#define TYPE_SIZE 6         /* a local time type: UTC offset, DST flag and abbreviation index */
+#define COUNT_MAX (1 << 20) /* far above any real file; prevents overflow in size computations */
 
-/* What a part of the file has, in numbers: */
+/* The counts in a TZif header, which give the sizes of the following data block. */
 struct counts {
 	size_t utc, standard, leaps, times, types, letters;
 };
@@ -28,7 +31,7 @@ read_number(const unsigned char *p, int bytes)
 	return value;
 }
 
-/* Takes size bytes from what is left; NULL when there are not so many. */
+/* Consumes size bytes at *p and returns a pointer to them, or NULL if fewer are left. */
 static const unsigned char *
 take_bytes(const unsigned char **p, size_t *left, size_t size)
 {
@@ -41,7 +44,7 @@ take_bytes(const unsigned char **p, size_t *left, size_t size)
 	return taken;
 }
 
-/* NULL when it is none. */
+/* Consumes a TZif header and fills in counts. Returns the header, or NULL if it is invalid. */
 static const unsigned char *
 read_header(const unsigned char **p, size_t *left, struct counts *counts)
 {
@@ -60,30 +63,32 @@ read_header(const unsigned char **p, size_t *left, struct counts *counts)
 }
 
 /*
- * Changes of the clock, in order: when, and of which type what it shows from then on. The rule counts from the last one
- * on.
+ * The transitions of a zone file in ascending order: their times, and the index of the local time type that each
+ * starts. The footer's rule applies after the last one.
  */
-struct listing {
+struct transitions {
 	const unsigned char *times, *indices, *types;
 	size_t count, type_count;
 };
 
 static int64_t
-time_listed(const struct listing *listing, size_t i)
+transition_time(const struct transitions *transitions, size_t i)
 {
-	return (int64_t)read_number(listing->times + 8 * i, 8);
+	return (int64_t)read_number(transitions->times + 8 * i, 8);
 }
 
-/* Adds as exceptions what is listed otherwise than the rule says. */
+/*
+ * Adds an exception to zone for each period whose listed offset differs from the rule. Returns NULL or an error text.
+ */
 static const char *
-find_exceptions(const struct listing *listing, struct zone *zone)
+find_exceptions(const struct transitions *transitions, struct zone *zone)
 {
-	for (size_t i = 0; i + 1 < listing->count; i++) {
-		int64_t at_s = time_listed(listing, i), until_s = time_listed(listing, i + 1);
+	for (size_t i = 0; i + 1 < transitions->count; i++) {
+		int64_t at_s = transition_time(transitions, i), until_s = transition_time(transitions, i + 1);
 
-		if (until_s <= at_s || listing->indices[i] >= listing->type_count)
+		if (until_s <= at_s || transitions->indices[i] >= transitions->type_count)
 			return damaged;
-		const int offset_s = (int32_t)read_number(listing->types + TYPE_SIZE * listing->indices[i], 4);
+		const int offset_s = (int32_t)read_number(transitions->types + TYPE_SIZE * transitions->indices[i], 4);
 
 		if (at_s < LISTED_FROM_S)
 			at_s = LISTED_FROM_S;
@@ -107,9 +112,9 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 	const unsigned char *p = bytes;
 	char rule[ZONE_RULE_MAX + 1] = "";
 	struct counts counts;
-	struct listing listing;
+	struct transitions transitions;
 
-	/* All stands twice, the first time with 4 bytes for each time; the rule is the last line. */
+	/* Skip the version 1 data block with 32-bit times. The 64-bit block and the footer with the rule follow it. */
 	const unsigned char *header = read_header(&p, &len, &counts);
 	if (!header)
 		return damaged;
@@ -120,12 +125,12 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 		    counts.utc) ||
 	    !read_header(&p, &len, &counts))
 		return damaged;
-	listing.count = counts.times;
-	listing.type_count = counts.types;
-	listing.times = take_bytes(&p, &len, counts.times * 8);
-	listing.indices = take_bytes(&p, &len, counts.times);
-	listing.types = take_bytes(&p, &len, counts.types * TYPE_SIZE);
-	if (!listing.times || !listing.indices || !listing.types ||
+	transitions.count = counts.times;
+	transitions.type_count = counts.types;
+	transitions.times = take_bytes(&p, &len, counts.times * 8);
+	transitions.indices = take_bytes(&p, &len, counts.times);
+	transitions.types = take_bytes(&p, &len, counts.types * TYPE_SIZE);
+	if (!transitions.times || !transitions.indices || !transitions.types ||
 	    !take_bytes(&p, &len, counts.letters + counts.leaps * 12 + counts.standard + counts.utc))
 		return damaged;
 	if (counts.leaps > 0)
@@ -140,5 +145,5 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 	memcpy(rule, p + 1, (size_t)(end - p) - 1);
 	if (zone_parse(rule, zone))
 		return "has a rule in its last line that is not understood";
-	return find_exceptions(&listing, zone);
+	return find_exceptions(&transitions, zone);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zone_file.h: files of time zones, as /usr/share/zoneinfo has them (RFC 9636).
+ * zone_file.h: parses TZif time zone files, as found in /usr/share/zoneinfo (RFC 9636).
  */
 #pragma once
 
@@ -9,8 +9,8 @@
 #include "core/time/zone.h"
 
 /*
- * Reads the bytes of a file: the rule in its last line, and as exceptions the times from 2026 to 2037 at which the
- * listed changes differ from the rule. No zone file is sure of more. Returns NULL, or a static phrase that says why the
- * zone cannot be used.
+ * Parses the contents of a zone file into *zone. The result is the POSIX TZ rule in the file's footer, plus exceptions
+ * for the periods from 2026 to 2037 in which the listed transitions differ from that rule. Zone files are not reliable
+ * beyond that. Returns NULL, or a static text that explains why the zone cannot be used.
  */
 const char *zone_file_read(const void *bytes, size_t len, struct zone *zone);
