@@ -24,7 +24,7 @@
 #define KEY_MAX 49      /* inih truncates longer keys on continuation lines */
 #define PREFIX_MIN 3    /* shortest prefix for which the full name is suggested */
 #define DISTANCE_MAX 63
-#define WORLD_WRITABLE "everybody can write it: chmod o-w %s"
+#define WORLD_WRITABLE "is world-writable; run: chmod o-w %s"
 
 static const char *const sections[] = { "zookeeper", "log", "dispatcher", "worker", "client" };
 
@@ -149,8 +149,8 @@ continue_list(struct conf_parser *parser, struct conf_value *value, const char *
 	size_t len = strlen(value->text), more = length_without_comment(text);
 
 	if (value->text[len - 1] != ',') {
-		conf_fail(parser, parser->line, "begins with a space, but '%s' before it does not end with a comma",
-		    value->key);
+		conf_fail(parser, parser->line,
+		    "line is indented, but the preceding value of '%s' does not end with a comma", value->key);
 		return;
 	}
 	value->text = xreallocarray(value->text, len + more + 1, 1);
@@ -169,9 +169,9 @@ on_value(void *context, const char *section, const char *key, const char *text)
 	struct conf_value *last = conf->count > parser->first ? &conf->values[conf->count - 1] : NULL;
 	const struct conf_value *other = find_from(conf, parser->first, section, key);
 	if (*key == '\0')
-		conf_fail(parser, parser->line, "a value without a key");
+		conf_fail(parser, parser->line, "missing setting name before '='");
 	else if (strlen(key) > KEY_MAX)
-		conf_fail(parser, parser->line, "'%.*s...' is longer than any key", KEY_MAX, key);
+		conf_fail(parser, parser->line, "setting name '%.*s...' is too long", KEY_MAX, key);
 	else if (*section == '\0')
 		conf_fail(parser, parser->line, "'%s' comes before the first [section]", key);
 	else if (*text == '\0')
@@ -179,7 +179,7 @@ on_value(void *context, const char *section, const char *key, const char *text)
 	else if (parser->indented && last && other == last)
 		continue_list(parser, last, text);
 	else if (other)
-		conf_fail(parser, parser->line, "'%s' is already in line %d", key, other->line);
+		conf_fail(parser, parser->line, "'%s' is already set in line %d", key, other->line);
 	else if (conf->count - parser->first == VALUES_MAX)
 		conf_fail(parser, parser->line, "more than %d settings", VALUES_MAX);
 	else
@@ -203,12 +203,13 @@ next_line(char *buffer, int size, void *context)
 
 	parser->line++;
 	if (memchr(parser->text, '\0', len)) {
-		conf_fail(parser, parser->line, "has a NUL character: not a text file");
+		conf_fail(parser, parser->line, "contains a NUL character: not a text file");
 		return NULL;
 	}
 	if (len + 1 > (size_t)size) {
 		conf_fail(parser, parser->line,
-		    "longer than %d characters; a list may go on in indented lines after a comma", size - 1);
+		    "longer than %d characters; to continue a list, end the line with a comma and indent the next",
+		    size - 1);
 		return NULL;
 	}
 	memcpy(buffer, parser->text, len);
@@ -244,7 +245,7 @@ read_all(struct conf_parser *parser, int fd, size_t *len)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0)
-			conf_fail(parser, 0, "cannot read it: %s", strerror(errno));
+			conf_fail(parser, 0, "cannot read this configuration file: %s", strerror(errno));
 		if (n <= 0)
 			break;
 		*len += (size_t)n;
@@ -267,7 +268,7 @@ conf_load(struct conf_parser *parser, bool may_be_missing, size_t *len)
 		return NULL;
 	}
 	if (fstat(fd, &stat) != 0) {
-		conf_fail(parser, 0, "cannot read it: %s", strerror(errno));
+		conf_fail(parser, 0, "cannot read this configuration file: %s", strerror(errno));
 	} else if (!S_ISREG(stat.st_mode)) {
 		conf_fail(parser, 0, "is %s, not a file", file_type_name(stat.st_mode));
 	} else if (stat.st_mode & S_IWOTH) {
@@ -318,9 +319,9 @@ conf_read(struct conf *conf, const char *file, bool may_be_missing, char *why, s
 		if (wrong_line > 0 && wrong_line < parser.fail_line)
 			parser.failed = false; /* inih continues after a syntax error; report the earliest error */
 		if (wrong_line > 0)
-			conf_fail(&parser, wrong_line, "neither [section] nor key = value");
+			conf_fail(&parser, wrong_line, "syntax error: expected [section] or key = value");
 		else if (wrong_line < 0)
-			conf_fail(&parser, 0, "cannot read it: out of memory");
+			conf_fail(&parser, 0, "cannot read this configuration file: out of memory");
 		if (!parser.failed && len > FILE_MAX)
 			conf_fail(&parser, 0, "larger than %d kB", FILE_MAX / 1024);
 	}

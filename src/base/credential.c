@@ -79,7 +79,7 @@ parse_keys(struct credential *credential, char *text, const char *from, char *wh
 		credential->left_out += len && !append_key(credential, key, len, from);
 	}
 	if (!found)
-		snprintf(why, why_size, "%s: has no key: write a line " FORM, from);
+		snprintf(why, why_size, "%s: contains no access key; expected a line " FORM, from);
 	return found ? EXIT_OK : EXIT_CONFIG;
 }
 
@@ -114,7 +114,7 @@ load_file(struct credential *credential, int fd, const char *file, char *why, si
 	struct stat stat;
 
 	if (fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode) && (stat.st_mode & (S_IROTH | S_IWOTH))) {
-		snprintf(why, why_size, "%s: everybody can read this key: chmod o= %s", file, file);
+		snprintf(why, why_size, "%s: key file is accessible to all users; run: chmod o= %s", file, file);
 		return EXIT_CONFIG;
 	}
 	ssize_t len = read_all(fd, text, sizeof text);
@@ -123,7 +123,7 @@ load_file(struct credential *credential, int fd, const char *file, char *why, si
 		return EXIT_IO;
 	}
 	if (len == sizeof text) {
-		snprintf(why, why_size, "%s: too long for keys: it must have lines " FORM, file);
+		snprintf(why, why_size, "%s: too large for a key file; expected lines " FORM, file);
 		return EXIT_CONFIG;
 	}
 	text[len] = '\0';
@@ -226,7 +226,7 @@ credential_read(struct credential *credential, const char *file, const char *con
 		return code;
 	}
 	if (code == EXIT_OK && credential->left_out) {
-		snprintf(why, why_size, "%s: too many keys: at most %d, and %d bytes, are presented",
+		snprintf(why, why_size, "%s: too many access keys: the limit is %d keys and %d bytes",
 		    file ? file : "ZKQ_AUTH", CREDENTIAL_KEYS_MAX, CREDENTIAL_SIZE);
 		return EXIT_CONFIG;
 	}
@@ -266,8 +266,8 @@ advise_on_permissions(const char *file, char *text, size_t size)
 		    file);
 	else if (group)
 		snprintf(text, size,
-		    "%s: only root and group %s can read it: use sudo, ask the administrator, or name another key with "
-		    "--auth-file",
+		    "%s: only root and group %s can read it: use sudo, ask the administrator, or specify another "
+		    "key with --auth-file",
 		    file, group->gr_name);
 	else if (known_file && status.st_uid == 0)
 		snprintf(text, size, "%s: only root can read it: use sudo; for daemons, see SECURITY in zkq(7)", file);
@@ -286,7 +286,8 @@ credential_advice(const struct credential *credential, char *text, size_t size)
 	}
 	if (credential->count) {
 		snprintf(text, size,
-		    "the key of %s%s does not open this tree, or a part of it: name the right one with --auth-file",
+		    "the access key from %s%s is not valid for this tree or a part of it; specify another "
+		    "with --auth-file",
 		    credential->from[0], credential->count > 1 ? " (and others)" : "");
 		return text;
 	}
@@ -300,7 +301,7 @@ credential_advice(const struct credential *credential, char *text, size_t size)
 		    directory == credential->folders ? " in " : " or ", *directory);
 	if (used < size)
 		snprintf(text + used, size - used,
-		    ": copy the file from a machine that has it, or name it with --auth-file");
+		    ": copy the file from a machine that has it, or specify it with --auth-file");
 	return text;
 }
 
@@ -322,7 +323,7 @@ credential_print(const struct credential *credential, FILE *out)
 		fputs("\n", out);
 	}
 	if (credential->count && strcmp(credential->from[0], "ZKQ_AUTH") != 0 && unused && *unused)
-		fputs("; ZKQ_AUTH is set, too, and not used\n", out);
+		fputs("; ZKQ_AUTH is set but ignored\n", out);
 	if (credential->closed[0]) {
 		fputs("; cannot read ", out);
 		terminal_write(out, credential->closed, strlen(credential->closed), false);

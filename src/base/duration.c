@@ -76,9 +76,9 @@ parse_clock(const char *text, int64_t *ms)
 	if (*p || (!has_days && count < 3))
 		return malformed;
 	if (part[1] > 59 || part[2] > 59)
-		return "minutes and seconds of HH:MM:SS go up to 59";
+		return "minutes and seconds in HH:MM:SS must be at most 59";
 	if (has_days && part[0] > 23)
-		return "hours of D-HH:MM:SS go up to 23";
+		return "hours in D-HH:MM:SS must be at most 23";
 	if (part[0] > LONGEST / HOUR - 1 || days > LONGEST / DAY - 1)
 		return "too long";
 	*ms = days * DAY + part[0] * HOUR + part[1] * MINUTE + part[2] * SECOND;
@@ -118,7 +118,7 @@ duration_parse(const char *text, int64_t *ms)
 		int64_t count, unit_ms = SECOND;
 
 		if (!is_digit(*p))
-			return "only digits with the units d, h, m, s, ms";
+			return "expected whole numbers with the units d, h, m, s, ms";
 		if (!read_number(&p, &count))
 			return "too long";
 		if (p[0] == ' ' && p[1] >= 'a' && p[1] <= 'z')
@@ -134,7 +134,7 @@ duration_parse(const char *text, int64_t *ms)
 			if (p[0] == ' ' && is_digit(p[1]))
 				p++;
 		} else if (*p) {
-			return "only digits with the units d, h, m, s, ms";
+			return "expected whole numbers with the units d, h, m, s, ms";
 		} else if (last != INT64_MAX) {
 			return "the last number has no unit"; /* only a lone number defaults to seconds */
 		}

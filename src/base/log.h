@@ -25,7 +25,7 @@ enum log_level {
 
 enum log_format {
 	LOG_TEXT, /* plain text, for terminals, files and the journal */
-	LOG_JSON, /* one object per line: time, level, program, pid, message */
+	LOG_JSON, /* a JSON object per line: time, level, program, pid, message */
 };
 
 /*

@@ -32,7 +32,7 @@ parse_address(const char *text)
 	size_t len = strlen(text);
 
 	if ((text[0] != '/' && text[0] != '@') || len < 2)
-		return "neither an absolute path nor @ and a name";
+		return "must be an absolute path or @NAME";
 	if (len > sizeof manager.address.sun_path - (text[0] == '/'))
 		return "too long";
 	memset(&manager.address, 0, sizeof manager.address);

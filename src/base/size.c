@@ -11,7 +11,7 @@
 
 static const char letters[] = "KMGTP";
 
-#define MISSING_UNIT "a unit is missing, such as M or G: a number alone is bytes"
+#define MISSING_UNIT "a unit is missing, such as M or G (a plain number means bytes)"
 #define UNITLESS_MIN (1 << 20) /* a smaller number without a unit, such as 4096, was probably meant as megabytes */
 
 const char *
@@ -29,7 +29,7 @@ size_parse(const char *text, uint64_t *bytes)
 	}
 	if (*p == '.') {
 		if (p[1] < '0' || p[1] > '9')
-			return "digits are missing behind the point";
+			return "digits are missing after the decimal point";
 		p++;
 		for (uint64_t place = 100; *p >= '0' && *p <= '9'; p++, place /= 10) {
 			if (!place)

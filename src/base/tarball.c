@@ -516,7 +516,7 @@ place_in(struct pass *pass, int parent, const char *base)
 	if (pass->writing)
 		return write_file(pass, parent, base, mode | S_IRUSR | S_IWUSR, exists ? find_original(pass) : NULL);
 	if (exists && pass->target->keep_existing && !has_same_contents(pass, parent, base))
-		return fail(pass->report, TARBALL_EXISTS, "%.300s exists and has other contents", pass->name);
+		return fail(pass->report, TARBALL_EXISTS, "%.300s already exists with different contents", pass->name);
 	return true;
 }
 

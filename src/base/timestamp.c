@@ -202,7 +202,7 @@ timestamp_parse_next(const char *text, bool utc, int64_t now_ms, int64_t *wall_m
 	const int64_t found = parse_time(text, utc, now_ms, FUTURE);
 
 	if (found <= 0)
-		return "must be a time (18:00, tomorrow 03:00, 2026-12-24 18:00) or how long from now (2h)";
+		return "must be a time (18:00, tomorrow 03:00, 2026-12-24 18:00) or a duration from now (2h)";
 	if (found <= now_ms)
 		return "is in the past";
 	*wall_ms = found;
@@ -215,7 +215,7 @@ timestamp_parse(const char *text, bool utc, int64_t now_ms, int64_t *wall_ms)
 	const int64_t found = strcasecmp(text, "now") == 0 ? now_ms : parse_time(text, utc, now_ms, PAST);
 
 	if (found <= 0)
-		return "must be a time (2026-11-20 08:30, 08:30, yesterday) or how long ago (2h)";
+		return "must be a time (2026-11-20 08:30, 08:30, yesterday) or an age (2h)";
 	*wall_ms = found;
 	return NULL;
 }

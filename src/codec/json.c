@@ -59,7 +59,7 @@ read_keys(struct reader *reader, void *record)
 	json_t *array = read_field(&keys, "admin"), *id;
 	size_t i;
 	if ((array && !json_is_array(array)) || json_array_size(array) > KEYS_MAX)
-		reader_fail(reader, "keys", "must be at most 4 in an array");
+		reader_fail(reader, "keys", "must be an array of at most 4 access key ids");
 	else
 		json_array_foreach (array, i, id) {
 			const char *text = json_string_value(id), *colon = text ? strchr(text, ':') : NULL;
@@ -115,7 +115,7 @@ read_tokens(struct reader *reader, struct rec_request *request)
 	const char **tokens = room ? arena_alloc(reader->arena, room * sizeof *tokens) : NULL;
 
 	if (array && !tokens)
-		reader_fail(reader, "tasks", "must be tokens in an array");
+		reader_fail(reader, "tasks", "must be an array of task tokens");
 	else
 		json_array_foreach (array, i, item) {
 			const char *token = json_string_value(item);
@@ -123,7 +123,7 @@ read_tokens(struct reader *reader, struct rec_request *request)
 			if (token && token_ok(token, strlen(token)))
 				tokens[request->task_count++] = arena_string(reader->arena, token);
 			else
-				reader_fail(reader, "tasks", "must be tokens in an array");
+				reader_fail(reader, "tasks", "must be an array of task tokens");
 		}
 	request->tasks = tokens;
 }

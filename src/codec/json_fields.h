@@ -35,7 +35,7 @@ void text_words(struct text *text, const char *string);
 void text_key(struct text *text, const char *key);
 /* Appends len bytes as a quoted JSON string. Invalid UTF-8 becomes U+FFFD. */
 void text_quoted(struct text *text, const char *bytes, size_t len);
-/* These functions append one "key":value pair. A NULL string and a time of 0 are omitted. */
+/* The following functions append one "key":value pair. A NULL string and a time of 0 are omitted. */
 void text_string(struct text *text, const char *key, const char *value);
 void text_strings(struct text *text, const char *key, const char *const *strings, int count);
 void text_id(struct text *text, const char *key, const struct task_id *id);

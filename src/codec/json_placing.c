@@ -139,7 +139,7 @@ read_limit(void *placing, const char *name, const json_t *value)
 static const char *
 read_spread(void *placing, const char *name, const json_t *value)
 {
-	return ((struct placing *)placing)->spread_max ? "one label is enough"
+	return ((struct placing *)placing)->spread_max ? "only one label is allowed"
 						       : placing_spread(placing, name, json_number_value(value));
 }
 
@@ -187,13 +187,13 @@ decode_aim(struct reader *reader, struct placing *placing, const char *affinity)
 	enum policy required = near ? POLICY_NEAREST : POLICY_HASH;
 
 	if (near && affinity)
-		reader_fail(reader, "affinity", "no worker is chosen by a key and by a place: leave out this, or near");
+		reader_fail(reader, "affinity", "cannot be combined with near; omit one of the two");
 	else if ((near || affinity) && placing->policy == POLICY_UNSAID)
 		placing->policy = required;
 	else if ((near || affinity) && placing->policy != required)
 		reader_fail(reader, near ? "near" : "affinity",
-		    near ? "means something to the policy nearest only: leave out the other policy"
-			 : "means something to the policy hash only: leave out the other policy");
+		    near ? "requires the policy nearest; omit the other policy"
+			 : "requires the policy hash; omit the other policy");
 }
 
 void

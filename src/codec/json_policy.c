@@ -203,7 +203,7 @@ reject_retry_rules(struct reader *reader)
 	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
 		if (read_field(reader, keys[i]))
 			reader_fail(reader, keys[i],
-			    "a service (restart always) runs again after every end; omit one of the two");
+			    "a service (restart always) restarts after every exit; omit one of the two");
 }
 
 void
@@ -227,7 +227,7 @@ decode_policy(struct reader *reader, struct retry_policy *policy)
 				reader_fail(reader, retry_keys[i], "has no effect without retries");
 	}
 	if (policy->delay_ms >= 0 && policy->max_delay_ms >= 0 && policy->max_delay_ms < policy->delay_ms)
-		reader_fail(reader, "retry_max_delay", "shorter than retry_delay, which is the first delay");
+		reader_fail(reader, "retry_max_delay", "must not be shorter than retry_delay");
 	/* If only one of the two delays is set, adjust the default of the other so that they stay in order. */
 	if (policy->delay_ms < 0)
 		policy->delay_ms =

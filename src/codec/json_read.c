@@ -63,7 +63,7 @@ json_read_parse(struct arena *arena, const char *data, size_t len, const char **
 		return json;
 	if (json_error_code(&error) == json_error_null_character)
 		*why = arena_printf(arena,
-		    "a string holds \\u0000 (line %d, column %d): bytes with NUL go into a ..._base64 field",
+		    "a string contains \\u0000 (line %d, column %d); use a ..._base64 field for data with NUL bytes",
 		    error.line, error.column);
 	else
 		*why = arena_printf(arena, "not JSON: %s (line %d, column %d)", error.text, error.line, error.column);
@@ -159,7 +159,7 @@ reader_reject_unknown(struct reader *reader, const char *page)
 	const char *key = find_unknown_field(reader);
 	char phrase[80];
 
-	snprintf(phrase, sizeof phrase, "there is no such field: see %s", page);
+	snprintf(phrase, sizeof phrase, "unknown field; see %s", page);
 	if (key)
 		reader_fail(reader, key, phrase);
 }
@@ -279,7 +279,7 @@ read_ms(struct reader *reader, const char *key, int64_t absent)
 	if (seconds < 0)
 		return absent;
 	if (seconds > SECONDS_MAX) {
-		reader_fail(reader, key, "too many seconds");
+		reader_fail(reader, key, "must be at most 1000000000 seconds");
 		return absent;
 	}
 	return (int64_t)(seconds * 1000 + 0.5);

@@ -313,7 +313,7 @@ check_load(struct reader *reader, void *record)
 	if (report->cpu_busy > 1)
 		reader_fail(reader, "cpu_busy", "must be at most 1");
 	if (report->mem_total_bytes && report->mem_free_bytes > report->mem_total_bytes)
-		reader_fail(reader, "mem_free_bytes", "more than there is");
+		reader_fail(reader, "mem_free_bytes", "exceeds mem_total_bytes");
 }
 
 static const struct field load_fields[] = { FIELD(rec_report, "load1", load1, .absent = -1),
@@ -353,7 +353,7 @@ read_counts(struct reader *reader, void *record)
 		struct reader one;
 
 		if (!queue_name_ok(queue) || !read_object(&inner, queue, &one)) {
-			reader_fail(&inner, queue, "must be a queue and an object");
+			reader_fail(&inner, queue, "must map a queue name to an object");
 			break;
 		}
 		struct queue_count *at = &counts[report->counts_count++];

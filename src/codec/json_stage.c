@@ -201,7 +201,7 @@ decode_stage(struct arena *arena, json_t *object, struct rec_batch *batch)
 	if (why)
 		return why;
 	if (stage.first / MULTI_TASKS_MAX != stage.last / MULTI_TASKS_MAX)
-		return "numbers: not all of one block";
+		return "numbers: must all belong to one block";
 	for (uint32_t position = 0; numbers_next(&numbers, &number); position++) {
 		const char *text = member_text(arena, &stage, position, number, &why);
 		struct rec_task *task = &batch->tasks[number % MULTI_TASKS_MAX];
@@ -230,7 +230,7 @@ decode_block(struct arena *arena, const char *data, size_t len, struct rec_batch
 	}
 	for (int i = 0; i < MULTI_TASKS_MAX; i++)
 		if (!batch->tasks[i].text)
-			batch->tasks[i].invalid = "its block does not contain it";
+			batch->tasks[i].invalid = "the task is missing from its block";
 	*why = reader.why;
 	return !reader.why;
 }

@@ -348,7 +348,7 @@ read_strings(struct reader *reader, const char *key, bool base64)
 	size_t count = json_array_size(array); /* 0 if the field is not an array */
 
 	if (count == 0) {
-		reader_fail(reader, key, "must be an array of strings, not empty");
+		reader_fail(reader, key, "must be a non-empty array of strings");
 		return NULL;
 	}
 	const char **strings = arena_alloc(reader->arena, (count + 1) * sizeof *strings);
@@ -357,7 +357,7 @@ read_strings(struct reader *reader, const char *key, bool base64)
 		size_t len;
 
 		if (!json_is_string(item)) {
-			reader_fail(reader, key, "must be an array of strings, not empty");
+			reader_fail(reader, key, "must be a non-empty array of strings");
 			return NULL;
 		}
 		strings[i] = base64 ? base64_read(reader->arena, json_string_value(item), &len)
@@ -486,7 +486,7 @@ read_files(struct reader *reader, void *record)
 		reader_fail(reader, "files_removed",
 		    "results do not keep the script or files of a task; submit it again");
 	else if (spec->files && (spec->files_len == 0 || spec->files_len > SENT_FILES_MAX))
-		reader_fail(reader, "files_base64", "must be a tar archive with gzip of at most 65536 bytes");
+		reader_fail(reader, "files_base64", "must be a gzipped tar archive of at most 65536 bytes");
 	else if (!spec->files && read_bool(reader, "script", false) && !read_bool(reader, "job_files", false))
 		reader_fail(reader, "script", "requires files_base64");
 }
@@ -519,14 +519,14 @@ read_warning(struct reader *reader, void *record)
 	spec->warn_before_ms = read_duration(reader, "warn_before", true, WARN_BEFORE_MS);
 	if (!word) {
 		if (read_field(reader, "warn_before"))
-			reader_fail(reader, "warn_before", "says when, and warn_signal is missing");
+			reader_fail(reader, "warn_before", "requires warn_signal");
 		return;
 	}
 	spec->warn_signal = signal_parse(word);
 	if (!spec->warn_signal)
 		reader_fail(reader, "warn_signal", "must be a signal, such as USR1");
 	else if (spec->warn_signal == SIGKILL || spec->warn_signal == SIGSTOP)
-		reader_fail(reader, "warn_signal", "KILL and STOP cannot be noticed");
+		reader_fail(reader, "warn_signal", "KILL and STOP cannot be caught; use a signal such as USR1");
 }
 
 static void
@@ -543,14 +543,14 @@ read_after(struct reader *reader, void *record)
 
 		all += json_array_size(array);
 		if (array && (!json_array_size(array) || all > AFTER_MAX)) {
-			reader_fail(reader, key, "must be an array of 1 to 100 ids of tasks");
+			reader_fail(reader, key, "must be an array of 1 to 100 task ids");
 			return;
 		}
 		json_array_foreach (array, k, item) {
 			const char *text = json_string_value(item);
 
 			if (!text || !id_parse(text, &id)) {
-				reader_fail(reader, key, "must be ids of tasks, such as default.4.k3v9q7xa2m4t");
+				reader_fail(reader, key, "must be task ids, such as default.4.k3v9q7xa2m4t");
 				return;
 			}
 			*ids = k ? arena_printf(reader->arena, "%s,%s", *ids, text) : arena_string(reader->arena, text);
@@ -651,16 +651,15 @@ check_at_most_once(struct reader *reader, const struct task_spec *spec)
 {
 	if (spec->placing.preemptible)
 		reader_fail(reader, "preemptible",
-		    "a task that runs at most once cannot stop and start again: leave out one of the two");
+		    "a task that runs at most once cannot be preempted; omit one of the two");
 	if (spec->policy.retries)
-		reader_fail(reader, "retries",
-		    "a task that runs at most once cannot be tried again: leave out one of the two");
+		reader_fail(reader, "retries", "a task that runs at most once cannot be retried; omit one of the two");
 	if (spec->policy.snooze_count)
 		reader_fail(reader, "snooze_on",
-		    "a task that runs at most once cannot be tried again: leave out one of the two");
+		    "a task that runs at most once cannot be retried; omit one of the two");
 	if (read_field(reader, "on_lost") && spec->on_lost != ON_LOST_FAIL)
 		reader_fail(reader, "on_lost",
-		    "a task that runs at most once ends when its worker is lost: leave it out");
+		    "a task that runs at most once always fails when its worker is lost; omit on_lost");
 }
 
 static void
@@ -693,7 +692,7 @@ read_task(struct reader *reader, struct task_spec *spec)
 	if (spec->name && !spec->name[0])
 		spec->name = NULL; /* treat an empty name as absent */
 	if (when->at_ms && when->in_ms)
-		reader_fail(reader, "start_in", "start_at tells the time, too: leave out one of the two");
+		reader_fail(reader, "start_in", "cannot be combined with start_at; omit one of the two");
 	if (when->by_ms && when->by_ms <= when->at_ms)
 		reader_fail(reader, "start_by", "is not after start_at, so the task could never start");
 	if (spec->restart)

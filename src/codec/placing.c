@@ -19,7 +19,7 @@
 #define BYTES_MAX (1LL << 50)
 #define COUNT_MAX 1000000
 #define COUNT_PHRASE "must be a whole number from 1 to 1000000"
-#define NAME_PHRASE "names begin with a letter and are at most 32 of a-z, 0-9 and _"
+#define NAME_PHRASE "names must begin with a letter and have at most 32 characters from a-z, 0-9 and _"
 
 bool
 placing_is_plain(const struct placing *placing)
@@ -70,15 +70,15 @@ placing_amount(struct amounts *amounts, const char *name, double amount)
 	if (!resource_name_ok(name))
 		return NAME_PHRASE;
 	if (strcmp(name, "cpus") == 0)
-		return "CPUs are counted apart: --cpus, or the field cpus beside this one";
+		return "is not a named resource; use --cpus or the field cpus";
 	if (strcmp(name, "slots") == 0)
-		return "slots are taken by --cpus, or the field cpus beside this one";
+		return "is not a named resource; request slots with --cpus or the field cpus";
 	if (!value)
 		return memory ? "must be a whole number of bytes, at most 1125899906842624"
 			      : "must be a number from 0.001 to 1000000 with at most three decimals";
 	if (amount_of(amounts, name))
 		return "given twice";
-	return amount_add(amounts, name, value) ? NULL : "is one too many: at most 16 resources are allowed";
+	return amount_add(amounts, name, value) ? NULL : "at most 16 resources are allowed";
 }
 
 /*
@@ -108,7 +108,7 @@ placing_label(struct labels *labels, const char *name, const char *value)
 	if (!value || strlen(value) > LABEL_VALUE_MAX || !utf8_printable(value))
 		return "must be a string of at most 64 bytes without control characters";
 	if (labels->count == LABELS_MAX)
-		return "is one too many: at most 32 labels are allowed";
+		return "at most 32 labels are allowed";
 	struct label *label = insert_named(labels->list, labels->count, sizeof *label, name);
 	if (!label)
 		return "given twice";
@@ -127,7 +127,7 @@ placing_where(struct arena *arena, struct placing *placing, const char *expressi
 	if (!where_parse(expression, &where, &why, &at))
 		return arena_printf(arena, "%s, at character %d of '%s'", why, at + 1, expression);
 	if (!where.count)
-		return "says nothing: a condition such as zone==eu is missing; leave it out for any worker";
+		return "is empty; give a condition such as zone==eu, or omit it to allow any worker";
 	return where_format(&where, placing->where) ? NULL : "longer than 256 bytes";
 }
 
@@ -135,13 +135,13 @@ const char *
 placing_not_on(struct placing *placing, const char *worker)
 {
 	if (!worker || !worker_name_ok(worker))
-		return "must be the names of workers: that of a host has dashes in place of dots, such as "
+		return "must be worker names; write a host name with dashes instead of dots, such as "
 		       "node-example-com";
 	if (placing->not_on_count < NOT_ON_MAX)
 		placing->not_on_count +=
 		    insert_named(placing->not_on, placing->not_on_count, sizeof placing->not_on[0], worker) != NULL;
 	else
-		return "more than 8 workers: give these a label, and ask for another one";
+		return "at most 8 workers are allowed; to exclude more, label them and use where";
 	return NULL;
 }
 
@@ -170,11 +170,11 @@ const char *
 placing_limit(struct placing *placing, const char *name, double max)
 {
 	if (!queue_name_ok(name))
-		return "names are at most 32 of a-z, 0-9, _ and -, and begin with a letter or digit";
+		return "names must begin with a letter or digit and have at most 32 characters from a-z, 0-9, _ and -";
 	if (!count_ok(max, COUNT_MAX))
 		return COUNT_PHRASE;
 	if (placing->limit_count == LIMITS_MAX)
-		return "is one too many: at most 4 limits are allowed";
+		return "at most 4 limits are allowed";
 	struct limit *limit = insert_named(placing->limits, placing->limit_count, sizeof *limit, name);
 	if (!limit)
 		return "given twice";

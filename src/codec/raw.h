@@ -21,7 +21,7 @@ struct raw_op {
 	enum node_kind acl; /* CREATE: the kind of znode, from which acl_for() chooses the ACL */
 };
 
-/* One ACL entry: the permissions granted to the identity scheme:id. */
+/* An ACL entry: the permissions granted to the identity scheme:id. */
 struct raw_acl {
 	int perms; /* PERM_* */
 	const char *scheme, *id;

@@ -16,7 +16,7 @@
 
 #define OTHER_SHELLS "csh tcsh fish" /* shells with non-POSIX quoting rules */
 #define SHELLS "sh ash bash rbash dash ksh mksh yash zsh " OTHER_SHELLS
-#define SHELL_WRAPPERS "su runuser sg flock" /* these take a user, a group or a lock file before -c */
+#define SHELL_WRAPPERS "su runuser sg flock" /* programs that take a user, a group or a lock file before -c */
 #define LITERAL_BRACE "{{}"
 #define NAME_MAX_BYTES 128 /* limit of the task field "name" */
 #define NESTING_MAX 32     /* depth of quotes and parentheses tracked in a script */

@@ -19,7 +19,7 @@ struct counts {
 	size_t utc, standard, leaps, times, types, letters;
 };
 
-static const char damaged[] = "is no zone file, or damaged";
+static const char damaged[] = "is not a valid time zone file";
 
 static uint64_t
 read_number(const unsigned char *p, int bytes)
@@ -99,7 +99,7 @@ find_exceptions(const struct transitions *transitions, struct zone *zone)
 			const int64_t next_s = period.until_s < until_s ? period.until_s : until_s;
 
 			if (period.offset_s != offset_s && !zone_except(zone, at_s, next_s, offset_s))
-				return "has clocks that follow no rule for years to come";
+				return "has too many irregular future transitions";
 			at_s = next_s;
 		}
 	}
@@ -119,7 +119,7 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 	if (!header)
 		return damaged;
 	if (header[4] < '2')
-		return "is of an old form that has no rule for the years to come";
+		return "is in an old format (TZif version 1) that has no rule for future years";
 	if (!take_bytes(&p, &len,
 		counts.times * 5 + counts.types * TYPE_SIZE + counts.letters + counts.leaps * 8 + counts.standard +
 		    counts.utc) ||
@@ -139,11 +139,11 @@ zone_file_read(const void *bytes, size_t len, struct zone *zone)
 	if (!end)
 		return damaged;
 	if (end == p + 1)
-		return "has no rule for the years to come";
+		return "has no rule for future years";
 	if ((size_t)(end - p) - 1 > ZONE_RULE_MAX || memchr(p, '\0', (size_t)(end - p)))
 		return damaged;
 	memcpy(rule, p + 1, (size_t)(end - p) - 1);
 	if (zone_parse(rule, zone))
-		return "has a rule in its last line that is not understood";
+		return "has an unsupported TZ rule in its last line";
 	return find_exceptions(&transitions, zone);
 }

@@ -76,7 +76,7 @@ read_link(const char *path, char *name, size_t size)
 bool
 process_boot_id(char id[BOOT_ID_SIZE])
 {
-	static const char *const spaces[] = { "pid", "time" }; /* these namespaces determine pids and start times */
+	static const char *const spaces[] = { "pid", "time" }; /* namespaces that determine pids and start times */
 	char boot[64], self[16], path[32], name[32];
 
 	/* If /proc was mounted from outside our container, its pids refer to other processes than ours do. */

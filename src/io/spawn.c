@@ -31,7 +31,7 @@
 
 #define CHILDREN_MAX 8192 /* concurrent children; a worker has tens or hundreds of slots */
 
-/* One error slot per child. Unlike a pipe per child, shared memory needs no descriptors and no waiting. */
+/* An error slot for each child. Unlike a pipe per child, shared memory needs no descriptors and no waiting. */
 static struct spawn_error *errors;
 static int *unused, unused_count;
 /* The parameters of the child in each slot. They are copied, because spawn() returns before the child has used them. */
@@ -481,17 +481,16 @@ exec_failure_reason(const struct spawn_error *error, char text[REASON_SIZE])
 	if (strchr(interpreter, '\r'))
 		return SPAWN_CARRIAGE_RETURN;
 	if (interpreter[0]) {
-		snprintf(text, REASON_SIZE, "its first line names %s, which is not there or may not be executed",
-		    interpreter);
+		snprintf(text, REASON_SIZE, "bad interpreter: %s is missing or not executable", interpreter);
 		return text;
 	}
 	switch (error->error) {
 	case ENOEXEC:
-		return "neither a program for this machine nor a script with a first line such as #!/bin/sh";
+		return "exec format error: not a binary for this machine or a script that starts with #!";
 	case ENOENT:
-		return "the loader that it names is not there: it was built for another system";
+		return "its dynamic loader is missing; it was probably built for another system";
 	case EACCES:
-		return error->there ? "no permission to execute it (chmod +x)"
+		return error->there ? "permission denied: the file is not executable (chmod +x)"
 				    : "permission denied: the task's user cannot enter a directory in this path";
 	default:
 		return strerror(error->error);
@@ -514,7 +513,7 @@ spawn_error_text(const struct spawn_error *error, const char *where, char text[S
 		snprintf(text, SPAWN_WHY, "cannot create the output file %.300s%s: %s",
 		    spawn->output_paths[error->stream != 0], where, why);
 	else if (error->stage == SPAWN_NICE)
-		snprintf(text, SPAWN_WHY, "cannot have niceness %d%s: %s", spawn->nice, where, why);
+		snprintf(text, SPAWN_WHY, "cannot set niceness %d%s: %s", spawn->nice, where, why);
 	else if (error->stage != SPAWN_EXEC)
 		snprintf(text, SPAWN_WHY, "%.120s: %s%s: %s", program, spawn_stage_word(error->stage), where, why);
 	else if (error->there || error->error != ENOENT)

@@ -186,7 +186,7 @@ resolve_server(struct four_letter_server *server, int index, struct exchange *ex
 	int used = 0;
 
 	if (!server_name_parse(server->name, strlen(server->name), &name)) {
-		server->why = "malformed name of a server";
+		server->why = "invalid server name";
 		return;
 	}
 	snprintf(port, sizeof port, "%d", name.port);
@@ -211,12 +211,12 @@ failure_reason(int error)
 	switch (error) {
 	case 0:
 	case ETIMEDOUT:
-		return "no answer: is the host down, or a firewall between?";
+		return "connection timed out: the host may be down or behind a firewall";
 	case ECONNREFUSED:
-		return "connection refused: no server runs there";
+		return "connection refused: no server is listening on this port";
 	case EHOSTUNREACH:
 	case ENETUNREACH:
-		return "no route to the host";
+		return "no route to host";
 	case ECONNRESET:
 	case EPIPE:
 		return FOUR_LETTER_CLOSED_AT_ONCE;

@@ -9,9 +9,9 @@
 
 #define FOUR_LETTER_REFUSED "connection refused"
 #define FOUR_LETTER_CLOSED_AT_ONCE \
-	"connections are taken and closed at once: maxClientCnxns reached for this host, or no quorum"
+	"the server closes connections immediately: maxClientCnxns reached for this host, or no quorum"
 /* Variant for a client that has had a session: a server also rejects a client that has seen a newer zxid. */
-#define FOUR_LETTER_CLOSED_AGAIN FOUR_LETTER_CLOSED_AT_ONCE ", or the servers have lost data that were there before"
+#define FOUR_LETTER_CLOSED_AGAIN FOUR_LETTER_CLOSED_AT_ONCE ", or the ensemble has lost its data"
 
 enum four_letter_command {
 	FOUR_LETTER_SRVR,

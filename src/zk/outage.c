@@ -59,7 +59,7 @@ outage_due(struct outage *outage, const char *hosts, int64_t now_ms, char *line,
 {
 	if (outage->connected || now_ms < outage->due_ms)
 		return false;
-	snprintf(line, size, "ZooKeeper: cannot be reached at %s for %lld s%s%s; trying again", hosts,
+	snprintf(line, size, "ZooKeeper: cannot be reached at %s for %lld s%s%s; retrying", hosts,
 	    (long long)(now_ms - outage->since_ms) / 1000, outage->detail[0] ? ": " : "", outage->detail);
 	outage->said = true;
 	outage->due_ms = now_ms + OUTAGE_AGAIN_MS;

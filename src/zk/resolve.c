@@ -92,10 +92,10 @@ resolve_hosts(const char *hosts, const char **why)
 	struct servers *servers = xcalloc(1, sizeof *servers);
 	char *text = NULL;
 
-	*why = "no server is named";
+	*why = "no servers are configured";
 	while (*hosts) {
 		size_t len = strcspn(hosts, ",");
-		const char *error = "malformed name of a server";
+		const char *error = "invalid server name";
 		struct server_name name;
 
 		if (server_name_parse(hosts, len, &name))

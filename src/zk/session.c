@@ -25,7 +25,7 @@ struct session {
 	zhandle_t *handle;
 	struct mailbox *box;
 	uint64_t generation;
-	char *auth;              /* one "scheme:credential" per line */
+	char *auth;              /* credentials, one "scheme:credential" per line */
 	char *auth_due;          /* the tail of auth that the library has not accepted yet */
 	const struct keys *keys; /* access keys for the ACLs of new znodes */
 	const char *root;        /* path of the znode that lists the access keys, or NULL */

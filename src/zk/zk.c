@@ -358,7 +358,7 @@ send_to_library(struct zk *zk, struct flight *flight, const struct raw_request *
 	zk->out_count++;
 	zk->out_bytes += flight->bytes;
 	if (sent == SENT_BROKEN)
-		close_soon(zk, "the client library could not send");
+		close_soon(zk, "the client library failed to send a request");
 }
 
 static void
@@ -479,7 +479,7 @@ on_state(struct zk *zk, const struct state_post *post)
 		break;
 	case SESSION_AUTH_FAILED:
 		zk->auth_failed = true;
-		close_soon(zk, "the credential was refused");
+		close_soon(zk, "authentication failed");
 	}
 }
 
@@ -541,7 +541,7 @@ open_session(struct zk *zk, char *servers)
 		zk->lost_ms = zk->checked_ms = zk_now_ms();
 		return;
 	}
-	snprintf(detail, sizeof detail, "the client library refused to start: %s", strerror(errno));
+	snprintf(detail, sizeof detail, "cannot initialize the client library: %s", strerror(errno));
 	wait_before_opening(zk, 0);
 	report_state(zk, ZK_UNRESOLVED, false, detail);
 }
@@ -563,7 +563,8 @@ on_resolved(struct zk *zk, struct resolution *resolution)
 		wait_before_opening(zk, 0);
 		report_state(zk, ZK_UNRESOLVED, false, why);
 	} else if (zk->phase == PHASE_OPEN && !zk->connected && servers && !resolve_same(servers, zk->servers)) {
-		close_soon(zk, "the servers have moved"); /* result of a lookup repeated while disconnected */
+		close_soon(zk,
+		    "the server addresses have changed"); /* result of a lookup repeated while disconnected */
 	}
 	free(servers);
 }
@@ -740,13 +741,13 @@ check_session(struct zk *zk)
 		return;
 	}
 	if (zk->connected) {
-		close_soon(zk, "a request was never answered");
+		close_soon(zk, "a request got no reply within two session timeouts");
 	} else if (session_believes_connected(zk->session)) {
 		if (zk->state_pending)
-			close_soon(zk, "the client library did not say that it is connected");
+			close_soon(zk, "the client library did not report its reconnection");
 		zk->state_pending = true; /* the state message may be in transit, so check once more */
 	} else if (zk->session_id && now - zk->lost_ms > give_up_ms(zk)) {
-		close_soon(zk, "no connection for too long");
+		close_soon(zk, "timed out while reconnecting");
 	} else {
 		zk->checked_ms = now;
 		zk->state_pending = false;

@@ -43,14 +43,14 @@ Task("a key twice", '{"argv":["true"],"argv":["false"]}', "not JSON: duplicate o
 Task("a key twice, deeper", '{"argv":["true"],"env":{"A":"1","A":"2"}}', "not JSON: duplicate object key")
 Task("an unknown key in the inbox", '{"argv":["true"],"later":{"x":[1,null]}}', None, DONE, only="inbox")
 for field in ("later", "Argv", "cpu", "memory", "args"):
-    Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": there is no such field: see zkq-task(5)", only="file")
+    Task("an unknown key: " + field, '{"argv":["true"],"%s":1}' % field, field + ": unknown field; see zkq-task(5)", only="file")
 Task("a field of every kind", '{"v":1,"argv":["true"],"mem":268435456,"mutex":"a","by":"x","at":"y","retry_of":"z","idempotency_key":null}', None, DONE)
 Task("bytes that are not UTF-8", b'{"argv":["\xff"]}', "not JSON: unable to decode byte 0xff")
 Task("overlong UTF-8", b'{"argv":["\xc0\xaf"]}', "not JSON: unable to decode byte 0xc0")
 Task("a surrogate as UTF-8", b'{"argv":["\xed\xa0\x80"]}', "not JSON: unable to decode byte 0xed")
 Task("half a surrogate pair", '{"argv":["\\ud800"]}', "not JSON: invalid Unicode")
 Task("NUL behind it", VALID.encode() + b"\0", "contains a NUL byte", inbox_why="not JSON: a NUL byte")
-Task("\\u0000 in a string", '{"argv":["a\\u0000b"]}', "a string holds \\u0000 (line 1, column 19): bytes with NUL go into")
+Task("\\u0000 in a string", '{"argv":["a\\u0000b"]}', "a string contains \\u0000 (line 1, column 19); use a ..._base64 field")
 Task("64 zeros", b"\0" * 64, "a NUL byte", inbox_why="not JSON: a NUL byte")
 Task("lines end with CR alone", '{"argv":["true"]}\r{"argv":["true"]}\r', "not JSON: end of file expected")
 Task("a version to come", '{"v":2,"argv":["true"]}', "v: must be 1")
@@ -59,8 +59,8 @@ Task("a version in words", '{"v":"1","argv":["true"]}', "v: must be 1")
 section("task text: the type of each field")
 WRONG = {"number": "7", "string": '"7"', "boolean": "true", "array": "[]", "object": "{}"}
 FIELDS = {
-    "argv": (("number", "string", "boolean", "array", "object"), "argv: must be an array of strings, not empty"),
-    "argv_base64": (("number", "string", "boolean", "array", "object"), "argv_base64: must be an array of strings, not empty"),
+    "argv": (("number", "string", "boolean", "array", "object"), "argv: must be a non-empty array of strings"),
+    "argv_base64": (("number", "string", "boolean", "array", "object"), "argv_base64: must be a non-empty array of strings"),
     "noop": (("number", "string", "array", "object"), "noop: must be true or false"),
     "name": (("number", "boolean", "array", "object"), "name: must be a string"),
     "cwd": (("number", "boolean", "array", "object"), "cwd: must be a string"),
@@ -125,8 +125,8 @@ Task("time limit of 31 years", '{"argv":["true"],"time_limit":1e9}', None, DONE)
 Task("time limit of 32 years", '{"argv":["true"],"time_limit":1000000001}', "time_limit: must be a number of seconds from 0.001")
 Task("grace 0 and -0", '{"argv":["true"],"kill_grace":-0}', None, DONE)
 Task("a signal that nobody knows", '{"argv":["true"],"warn_signal":"USR3"}', "warn_signal: must be a signal, such as USR1")
-Task("a warning that cannot be noticed", '{"argv":["true"],"warn_signal":"SIGKILL"}', "warn_signal: KILL and STOP cannot be noticed")
-Task("a warning without a signal", '{"argv":["true"],"warn_before":5}', "warn_before: says when, and warn_signal is missing")
+Task("a warning that cannot be noticed", '{"argv":["true"],"warn_signal":"SIGKILL"}', "warn_signal: KILL and STOP cannot be caught; use a signal such as USR1")
+Task("a warning without a signal", '{"argv":["true"],"warn_before":5}', "warn_before: requires warn_signal")
 Task("a warning of -1 s", '{"argv":["true"],"warn_signal":"USR1","warn_before":-1}', "warn_before: must be a number of seconds from 0")
 for field, value in (("retry_on", '["1"]'), ("no_retry_on", '["1"]'), ("retry_delay", "1"), ("retry_max_delay", "1")):
     Task(field + " without retries", '{"argv":["true"],"%s":%s}' % (field, value), field + ": has no effect without retries")
@@ -136,14 +136,14 @@ for value in ("{}", '{"0":1}', '{"75":0}', '{"75":86401}', '{"75":"1"}', "[75]")
     Task("snooze_on " + value, '{"argv":["true"],"snooze_on":%s}' % value, "snooze_on: must be an object of at most 8 exit codes")
 Task("an unknown mode", '{"argv":["true"],"mode":"fast"}', "mode: must be exclusive, non-exclusive or at-most-once")
 Task("an unknown on_lost", '{"argv":["true"],"on_lost":"retry"}', "on_lost: must be requeue, fail or hold")
-Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be tried again")
+Task("at most once, with retries", '{"argv":["true"],"mode":"at-most-once","retries":1}', "retries: a task that runs at most once cannot be retried")
 Task("1,001 retries", '{"argv":["true"],"retries":1001}', "retries: must be a whole number from 0 to 1000")
 NotApplicable("number of attempts 0", "there is no such field: retries counts from 0; the crash limit is not the task's to choose")
 
 section("task text: commands")
 Task("no command", '{"name":"x"}', "argv: missing")
 Task("an empty command", '{"argv":[""]}', "argv: the command is empty")
-Task("null among the arguments", '{"argv":["true",null]}', "argv: must be an array of strings, not empty")
+Task("null among the arguments", '{"argv":["true",null]}', "argv: must be a non-empty array of strings")
 Task("100,000 arguments", '{"argv":[%s]}' % ",".join(['"a"'] * 100000),
      "400010 bytes of JSON: at most 65536 are allowed", inbox_why="larger than 64 KiB")
 Task("16,000 arguments", '{"argv":["true",%s]}' % ",".join(['"a"'] * 16000), None, DONE)
@@ -200,12 +200,12 @@ NotApplicable("gzip bombs", "nothing is ever compressed")
 section("task text: user, dependencies, start time")
 NotApplicable("user unknown, uid 0, -1, 4294967295, with a colon", "a task runs as its worker's user; there is no such field")
 for field in ("after", "after_any", "after_fail"):
-    for title, value, why in (("a string", '"%s"' % ID, "must be an array of 1 to 100 ids"),
-                              ("no ids", "[]", "must be an array of 1 to 100 ids"),
-                              ("a number", "[1]", "must be ids of tasks"), ("a name", '["build"]', "must be ids of tasks")):
+    for title, value, why in (("a string", '"%s"' % ID, "must be an array of 1 to 100 task ids"),
+                              ("no ids", "[]", "must be an array of 1 to 100 task ids"),
+                              ("a number", "[1]", "must be task ids"), ("a name", '["build"]', "must be task ids")):
         Task("%s: %s" % (field, title), '{"argv":["true"],"%s":%s}' % (field, value), "%s: %s" % (field, why))
 Task("after 101 tasks", '{"argv":["true"],"after":[%s]}' % ",".join('"default.1.%012d"' % i for i in range(101)),
-     "after: must be an array of 1 to 100 ids", only="inbox")
+     "after: must be an array of 1 to 100 task ids", only="inbox")
 Task("after an unknown task, in the inbox", '{"argv":["true"],"after":["%s"]}' % ID, None, {"state": "skipped"}, only="inbox")
 Command("after an unknown task", ["$ZKQ", "submit", "--after=" + ID, "true"], 1, "after: %s: no such task" % ID, real=True)
 NotApplicable("dependencies on itself, in a circle", "an id is assigned at submission, so a task can name only earlier tasks")
@@ -336,7 +336,7 @@ for text in ("", "@1s", "USR1@", "USR1@x", "USR1@0", "USR1@-1s", "USR1@1s@1s"):
 for text in ("USR3", "0", "65", "SIG", "10x", "usr 1"):
     Command("a warning by %r" % text, ["$ZKQ", "submit", "--dry-run", "--warn-signal=" + text, "true"], 64,
             "option '--warn-signal': must be a signal, such as USR1")
-Command("a warning by KILL", ["$ZKQ", "submit", "--dry-run", "--warn-signal=kill", "true"], 64, "'--warn-signal': KILL and STOP cannot be noticed")
+Command("a warning by KILL", ["$ZKQ", "submit", "--dry-run", "--warn-signal=kill", "true"], 64, "'--warn-signal': KILL and STOP cannot be caught; use a signal such as USR1")
 Command("a warning before the start", ["$ZKQ", "submit", "--dry-run", "-t", "90s", "--warn-signal=USR1@90s", "true"], 64,
         "'--warn-signal': 90 s before a time limit of 90 s: it must be shorter")
 Command("a usual warning of a short task", ["$ZKQ", "submit", "--dry-run", "-t", "30s", "--warn-signal=USR1", "true"], 64,
@@ -369,7 +369,7 @@ for options, why in ((["--non-exclusive"], "--non-exclusive and --at-most-once e
                      (["--on-lost=requeue"], "'--on-lost': a task that runs at most once")):
     Command("at most once with " + options[0], ["$ZKQ", "submit", "--dry-run", "--at-most-once"] + options + ["true"], 64, why)
 Command("a longest delay that is shorter", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-delay=2s", "--retry-max-delay=1s", "true"], 64,
-        "'--retry-max-delay': shorter than retry_delay")
+        "'--retry-max-delay': must not be shorter than retry_delay")
 Command("all that can be said of failures", ["$ZKQ", "submit", "--dry-run", "-r2", "--retry-on=1-3,segv,timeout", "--no-retry-on=2",
         "--retry-delay=500ms", "--retry-max-delay=4s", "--snooze-on=75:30s", "--on-lost=hold", "true"], 0, None,
         out='"retries":2,"retry_on":\\["1-3","SIGSEGV","timeout"\\],"no_retry_on":\\["2"\\],"retry_delay":0.5,"retry_max_delay":4.0,'
@@ -392,10 +392,10 @@ for text, why in (("gpu=", "must be a name and a number"), ("gpu=x", "must be a 
                   ("gpu=1=2", "must be a name and a number"), ("mem", "must be a size"), ("mem=", "empty"), ("mem=x", "a number is missing"),
                   ("mem=-1G", "a number is missing")):
     Command("resource %r" % text, ["$ZKQ", "submit", "--dry-run", "--res=" + text, "true"], 64, "option '--res': '%s': %s" % (text, why))
-for text, why in (("", "names begin with a letter"), ("GPU", "GPU: names begin with a letter"), ("_a", "names begin"), ("a-b", "names begin"),
-                  ("a" * 33, "names begin"), ("gpu=0", "gpu: must be a number from 0.001"), ("gpu=0.0001", "gpu: must be"),
-                  ("mem=0", "mem: must be a whole number of bytes"), ("cpus=2", "cpus: CPUs are counted apart: --cpus"),
-                  ("slots=2", "slots: slots are taken by --cpus")):
+for text, why in (("", "names must begin with a letter"), ("GPU", "GPU: names must begin with a letter"), ("_a", "names must begin"), ("a-b", "names must begin"),
+                  ("a" * 33, "names must begin"), ("gpu=0", "gpu: must be a number from 0.001"), ("gpu=0.0001", "gpu: must be"),
+                  ("mem=0", "mem: must be a whole number of bytes"), ("cpus=2", "cpus: is not a named resource; use --cpus"),
+                  ("slots=2", "slots: is not a named resource; request slots with --cpus")):
     Command("resource %r" % text, ["$ZKQ", "submit", "--dry-run", "--res=" + text, "true"], 64, "option '--res': .*" + why)
 Command("a resource twice", ["$ZKQ", "submit", "--dry-run", "--res=gpu", "--res=gpu=2", "true"], 64, "'--res': gpu: given twice")
 Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=1G", "true"], 64, "'--mem': given twice")
@@ -404,15 +404,15 @@ for text, why in (("zone=eu", "equal is written =="), ("zone==", "a value is mis
                   ("(a", "closing parenthesis is missing"), ("a)", "a parenthesis is closed that is not open"), ("a & b", "and is written &&"),
                   ("a b", "&& or || is missing"), ("a=='b", "the closing quote is missing"), ("Zone==eu", "the name of a label is missing"),
                   ("a||" * 40 + "a", "more than 32"), ("a" * 300, "longer than 256 bytes"),
-                  ("", "says nothing: a condition such as zone==eu is missing"), (" ", "says nothing"), ("mem>=16g", "cores and mem are numbers, such as 8 or 16G"),
+                  ("", "is empty; give a condition such as zone==eu"), (" ", "is empty"), ("mem>=16g", "cores and mem are numbers, such as 8 or 16G"),
                   ("cores>=abc", "cores and mem are numbers"), ("cores>=8x", "cores and mem are numbers")):
     Command("where %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--where=" + text, "true"], 64, "option '--where': .*" + why)
 for text in ("", "a.b", "w1,,w2", "a b", "\x1b", "w" * 65):
-    Command("not on %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--not-on=" + text, "true"], 64, "'--not-on': .*must be the names of workers")
-Command("not on a host", ["$ZKQ", "submit", "--dry-run", "--not-on=node.example.com", "true"], 64, "has dashes in place of dots")
+    Command("not on %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--not-on=" + text, "true"], 64, "'--not-on': .*must be worker names")
+Command("not on a host", ["$ZKQ", "submit", "--dry-run", "--not-on=node.example.com", "true"], 64, "with dashes instead of dots")
 Command("where twice", ["$ZKQ", "submit", "--dry-run", "--where=zone==eu||ssd", "--where=cores>=8", "--where=gpu", "true"], 0, None,
         out='"where":"\\(zone==eu \\|\\| ssd\\) && cores>=8 && gpu"')
-Command("not on nine", ["$ZKQ", "submit", "--dry-run", "--not-on=1,2,3,4,5,6,7,8,9", "true"], 64, "'--not-on': more than 8 workers: give these a label")
+Command("not on nine", ["$ZKQ", "submit", "--dry-run", "--not-on=1,2,3,4,5,6,7,8,9", "true"], 64, "'--not-on': at most 8 workers are allowed")
 for option in ("--spread", "--limit"):
     for text in ("", "a", "a:", ":1", "a:x", "a:-1", "a:1:2"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "must be a name and a number")
@@ -420,9 +420,9 @@ for option in ("--spread", "--limit"):
         Command("%s %r" % (option, text), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "'%s': a: must be a whole number from 1 to 1000000" % option)
 Command("spread twice", ["$ZKQ", "submit", "--dry-run", "--spread=zone:2", "--spread=host:1", "true"], 64, "'--spread' may be given only once")
 for text in ("", "DB", "-a", "a b", "a" * 33):
-    Command("mutex %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--mutex=" + text, "true"], 64, "'--mutex': .*names are at most 32 of a-z")
+    Command("mutex %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--mutex=" + text, "true"], 64, "'--mutex': .*names must begin with a letter or digit")
 Command("a mutex that is a limit, too", ["$ZKQ", "submit", "--dry-run", "--mutex=db", "--limit=db:3", "true"], 64, "'--mutex': given twice")
-Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': is one too many: at most 4")
+Command("five limits", ["$ZKQ", "submit", "--dry-run"] + ["--mutex=m%d" % n for n in range(5)] + ["true"], 64, "'--mutex': at most 4")
 for text in ("", "Pack", "best", "pack,hash"):
     Command("policy %r" % text, ["$ZKQ", "submit", "--dry-run", "--policy=" + text, "true"], 64, "'--policy': must be random, round-robin, weighted")
 for text in ("", "/", "eu", "/a//b", "91,0", "0,181", "1,2,3", "48.85", "nan,1", "/" + "x" * 200):
@@ -430,12 +430,12 @@ for text in ("", "/", "eu", "/a//b", "91,0", "0,181", "1,2,3", "48.85", "nan,1",
 for option in ("--group", "--affinity"):
     for text in ("", "x" * 300):
         Command("%s %r" % (option, text[:16]), ["$ZKQ", "submit", "--dry-run", option + "=" + text, "true"], 64, "'%s': must be 1 to" % option)
-for words, why in (("--near=/eu --policy=pack", "'--near': means something to the policy nearest only"),
-                   ("--affinity=k --policy=nearest", "'--affinity': means something to the policy hash only"),
-                   ("--affinity=k --near=/eu", "'--affinity': no worker is chosen by a key and by a place: leave out this, or near")):
+for words, why in (("--near=/eu --policy=pack", "'--near': requires the policy nearest"),
+                   ("--affinity=k --policy=nearest", "'--affinity': requires the policy hash"),
+                   ("--affinity=k --near=/eu", "'--affinity': cannot be combined with near; omit one of the two")):
     Command("aim " + words, ["$ZKQ", "submit", "--dry-run"] + words.split() + ["true"], 64, why)
-for role, other, line, why in (("workers", '{"run":1}', '{"slots":4,"cpu":2}', "cpu: there is no such field: see zkq-simulate\\(1\\)"),
-                               ("tasks", '{"slots":4}', '{"run":1,"mutx":"a"}', "mutx: there is no such field: see zkq-simulate\\(1\\)"),
+for role, other, line, why in (("workers", '{"run":1}', '{"slots":4,"cpu":2}', "cpu: unknown field; see zkq-simulate\\(1\\)"),
+                               ("tasks", '{"slots":4}', '{"run":1,"mutx":"a"}', "mutx: unknown field; see zkq-simulate\\(1\\)"),
                                ("tasks", '{"slots":4}', '{"run":1,"where":"mem>=16g"}', "where: cores and mem are numbers")):
     Command("simulate: " + line, ["$ZKQ", "simulate", "--policy=pack", "--workers=" + ("bad" if role == "workers" else "good"),
             "--tasks=" + ("bad" if role == "tasks" else "good")], 65, "^zkq-simulate: bad:1: " + why, files={"bad": line, "good": other})
@@ -443,7 +443,7 @@ Command("simulate: a task as submitted, and a worker's record", ["$ZKQ", "simula
         files={"t": '{"run":1,"v":1,"argv":["true"],"name":"x","stdin":"x","time_limit":5,"mutex":"a","mem":1024}',
                "w": '{"v":1,"inc":"abcdefgh","host":"h","pid":1,"slots":4,"resources":{"mem":4096},"version":"1","at":"2026-11-20T08:31:02.114Z"}'})
 Command("at most once, and preemptible", ["$ZKQ", "submit", "--dry-run", "--at-most-once", "--preemptible", "true"], 64,
-        "'--preemptible': a task that runs at most once cannot stop and start again")
+        "'--preemptible': a task that runs at most once cannot be preempted")
 for text in ("", "x", "1.5", "0x1", "99999999999999999999", "1000000001"):
     Command("a limit of %r" % text, ["$ZKQ", "limit", "set", "db", text], 64, "must be a number from 0 to 1000000000")
 for text in ("", "0", "-1", "1001", "x"):
@@ -494,10 +494,10 @@ Command("variables in a line of 200,000", ["$ZKQ", "submit", "--dry-run", "--env
 Command("variables in a line without =", ["$ZKQ", "submit", "--dry-run", "--env-file=v", "true"], 65, "v, line 2: not of the form NAME=VALUE",
         files={"v": "A=1\nB\n"})
 Command("variables with CR LF", ["$ZKQ", "submit", "--dry-run", "--env-file=v", "true"], 0, None, out='{"A":"1","B":"2"}', files={"v": "A=1\r\nB=2\r\n"})
-Command("a key file that is empty", "exec $ZKQ status --auth-file=$DIR/c", 78, "has no key: write a line digest:NAME:SECRET", files={"c": ""})
-Command("a key file of NULs", ["$ZKQ", "status", "--auth-file=/dev/zero"], 78, "too long for keys")
-Command("a key file of 5,000 bytes", "exec $ZKQ status --auth-file=$DIR/c", 78, "too long for keys", files={"c": "digest:a:" + "x" * 5000})
-Command("a key file that others can read", "chmod 644 $DIR/c; exec $ZKQ status --auth-file=$DIR/c", 78, "everybody can read this key: chmod o= ",
+Command("a key file that is empty", "exec $ZKQ status --auth-file=$DIR/c", 78, "contains no access key; expected a line digest:NAME:SECRET", files={"c": ""})
+Command("a key file of NULs", ["$ZKQ", "status", "--auth-file=/dev/zero"], 78, "too large for a key file")
+Command("a key file of 5,000 bytes", "exec $ZKQ status --auth-file=$DIR/c", 78, "too large for a key file", files={"c": "digest:a:" + "x" * 5000})
+Command("a key file that others can read", "chmod 644 $DIR/c; exec $ZKQ status --auth-file=$DIR/c", 78, "key file is accessible to all users; run: chmod o= ",
         files={"c": "digest:a:b"})
 Command("a key of another form", "exec $ZKQ status --auth-file=$DIR/c", 78, "c: line 1 is not of the form digest:NAME:SECRET", files={"c": "a:b\n"})
 Command("a key in the environment of another form", ["$ZKQ", "status"], 78, "ZKQ_AUTH: line 1 is not of the form", env={"ZKQ_AUTH": "digest::x"})
@@ -614,17 +614,17 @@ Configuration("a directory", os.mkdir, ": is a directory, not a file")
 Configuration("a FIFO", make_fifo, ": is a FIFO, not a file")
 Configuration("a socket", make_socket, ": cannot open this configuration file: No such device")
 Configuration("a link to itself", lambda path: os.symlink(path, path), ": cannot open this configuration file: Too many levels of symbolic links")
-Configuration("writable by everybody", writable_by_all, ": everybody can write it: chmod o-w /")
-Configuration("a NUL", b"[zookeeper]\nroot = /a\0b\n", ":2: has a NUL character: not a text file")
+Configuration("writable by everybody", writable_by_all, ": is world-writable; run: chmod o-w /")
+Configuration("a NUL", b"[zookeeper]\nroot = /a\0b\n", ":2: contains a NUL character: not a text file")
 Configuration("a line of 1 MiB", b"[zookeeper]\nroot = /" + b"x" * 1048576 + b"\n", ":2: longer than [0-9]+ characters")
 Configuration("1 MiB of comments", b"; x\n" * 262144, ": larger than 256 kB")
 Configuration("an unknown key", "[zookeeper]\nrooot = /a\n", ":2: unknown key 'rooot' in \\[zookeeper\\]; did you mean 'root'\?")
 Configuration("an unknown section", "[zookeper]\nroot = /a\n", ":1?2: unknown section \\[zookeper\\]")
-Configuration("a key twice", "[zookeeper]\nroot = /a\nroot = /b\n", ":3: 'root' is already in line 2")
+Configuration("a key twice", "[zookeeper]\nroot = /a\nroot = /b\n", ":3: 'root' is already set in line 2")
 Configuration("a key before any section", "root = /a\n", ":1: 'root' comes before the first \\[section\\]")
 Configuration("a key without value", "[zookeeper]\nroot =\n", ":2: 'root' has no value")
-Configuration("no key", "[zookeeper]\nnonsense\n", ":2: neither \\[section\\] nor key = value")
-Configuration("a section that is not closed", "[zookeeper\nroot = /a\n", ":1: neither")
+Configuration("no key", "[zookeeper]\nnonsense\n", ":2: syntax error: expected \\[section\\] or key = value")
+Configuration("a section that is not closed", "[zookeeper\nroot = /a\n", ":1: syntax error")
 Configuration("ESC in a key", "[zookeeper]\nro\x1b[2Jot = /a\n", ":2: unknown key 'ro\\\\x1b\\[2Jot'")
 Configuration("a wrong word", "[log]\nlog-level = loud\n", ":2: log-level = loud: must be error, warning, info or debug", ("WORKER", "DISPATCHER"))
 Configuration("a wrong unit", "[worker]\ndrain-deadline = 10x\n", ":2: drain-deadline = 10x: ", ("WORKER",))
@@ -642,11 +642,11 @@ for program, call in (("worker", "$WORKER --name=w --state-dir=$DIR/s"), ("dispa
     Command("%s: 60 files may be open" % program, "ulimit -n 60; exec " + call, 71, "the open file limit is 60,")
     Command("%s: an operand" % program, "exec %s x" % call, 64, "x: this program takes no arguments; try")
     Command("%s: a key file that is missing" % program, "exec %s --auth-file=/nonexistent" % call, 78, "cannot open /nonexistent")
-    Command("%s: a key file that others can read" % program, "chmod 644 $DIR/c; exec %s --auth-file=$DIR/c" % call, 78, "everybody can read this key",
+    Command("%s: a key file that others can read" % program, "chmod 644 $DIR/c; exec %s --auth-file=$DIR/c" % call, 78, "key file is accessible to all users",
             files={"c": "digest:a:b"})
     Command("%s: a key of another form" % program, "exec " + call, 78, "ZKQ_AUTH: line 1 is not of the form", env={"ZKQ_AUTH": "nonsense"})
-    Command("%s: a key too long" % program, "exec " + call, 78, "ZKQ_AUTH: too many keys: at most 8, and 4096 bytes, are presented", env={"ZKQ_AUTH": "digest:a:" + "x" * 5000})
-    Command("%s: an empty key file" % program, "exec %s --auth-file=$DIR/c" % call, 78, "has no key", files={"c": "\n"})
+    Command("%s: a key too long" % program, "exec " + call, 78, "ZKQ_AUTH: too many access keys: the limit is 8 keys and 4096 bytes", env={"ZKQ_AUTH": "digest:a:" + "x" * 5000})
+    Command("%s: an empty key file" % program, "exec %s --auth-file=$DIR/c" % call, 78, "contains no access key", files={"c": "\n"})
     for text in ("", "nonsense:99999", "1.2.3.4:-1", "h:", "h:+1", "x:y:z", "::1::", "[h]:1", "[::1", "::1.2.3.4.5"):
         for check in ("", " --check-config"):
             Command("%s: HTTP at %r%s" % (program, text, check), "exec %s '--http-address=%s'%s" % (call, text, check), 64,
@@ -665,13 +665,13 @@ for program in ("ZKQ", "WORKER", "DISPATCHER"):
     Command("%s: key in effect: a file" % program, CHECK + " --auth-file=$DIR/c", files=FILES,
             out="(?s)\\A(?!.*SECRET); key bert ; /[^\n;]*/c\n")
     Command("%s: key in effect: a file before ZKQ_AUTH" % program, CHECK + " --auth-file=$DIR/c", env=AUTH, files=FILES,
-            out="(?s)\\A(?!.*SECRET); key bert ; /[^\n;]*/c\n; ZKQ_AUTH is set, too, and not used\n")
+            out="(?s)\\A(?!.*SECRET); key bert ; /[^\n;]*/c\n; ZKQ_AUTH is set but ignored\n")
     NAMED = "chmod 600 $DIR/c; cd $DIR; exec $%s --check-config --config=conf" % program
     Command("%s: key in effect: a file of the configuration" % program, NAMED, files=FILES, out="; key bert ; c\n")
     Command("%s: key in effect: ZKQ_AUTH before the configuration" % program, NAMED, env=AUTH, files=FILES,
             out="(?s); key anna\\\\x1b ; ZKQ_AUTH\n.*; auth-file is overridden by ZKQ_AUTH\n")
     Command("%s: key in effect: an option before ZKQ_AUTH" % program, NAMED + " --auth-file=c", env=AUTH, files=FILES,
-            out="; key bert ; c\n; ZKQ_AUTH is set, too, and not used\n")
+            out="; key bert ; c\n; ZKQ_AUTH is set but ignored\n")
 Command("zkq: the configuration as JSON", "exec $ZKQ --check-config --json --config=/dev/null --root=/a", env={"ZKQ_AUTH": "digest:anna:SECRET"},
         out="(?s)\\A(?!.*SECRET){\"schema\":\"zkq.config/1\",\"items\":\\[.*{\"section\":\"zookeeper\",\"key\":\"root\",\"value\":\"/a\",\"from\":\"option\"}"
             ".*\"key\":\"auth-file\",\"value\":null,\"from\":null.*\\],\"keys\":\[{\"name\":\"anna\",\"from\":\"ZKQ_AUTH\"}\]}\n\\Z")

@@ -278,7 +278,7 @@ def submitting():
     expect("zkq queue", run(["queue"]), 0, out_has="QUEUE", err="")
     expect("longest queue name", run(["status", "-Q", "a" * 32]), 65, err_has="no such queue")
     expect("wrong key", run(["status"], env={"ZKQ_AUTH": "digest:a:b"}, locked=[QUEUE]), 77,
-           err_has="not allowed: the key of ZKQ_AUTH does not open this tree, or a part of it")
+           err_has="not allowed: the access key from ZKQ_AUTH is not valid for this tree or a part of it")
     there, nowhere = "default.1.k3v9q7xa2m4t", "default.1.k3v9q7xa2m4u"
     for words, code, err in ((["--after=" + there], 0, ""),
                              (["--after", there + "," + nowhere], 1,
@@ -494,7 +494,7 @@ def waiting():
         expect(command + ": not allowed", run([command, "default.1.zzzzzzzzzzzz"], locked=["/zkq"],
             env={"ZKQ_CONFIG": conf}), code,
                err_has=["zkq-%s: not allowed: no key in " % command,
-                        ": copy the file from a machine that has it, or name it with --auth-file\n"])
+                        ": copy the file from a machine that has it, or specify it with --auth-file\n"])
         expect(command + ": no tree", run([command, "default.1.zzzzzzzzzzzz"], more={"/zkq": None}), 125
                if code == 125 else 78,
                err="zkq-%s: no zkq tree here: make it with zkq admin init --zk HOSTS\n" % command)

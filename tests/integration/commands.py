@@ -156,7 +156,7 @@ class Commands(unittest.TestCase):
             if stories.OPTIONS.all:
                 self.assertLess(stamp(submitted()) - stamp(before), 0.2)
             began = time.monotonic()
-            self.assertIn("connection refused: no server runs there", dev.run("status", "-z", "127.0.0.1:1", code=69).stderr)
+            self.assertIn("connection refused: no server is listening on this port", dev.run("status", "-z", "127.0.0.1:1", code=69).stderr)
             if stories.OPTIONS.all:
                 self.assertLess(time.monotonic() - began, 5)
             # What the root lies in need not be there.
@@ -372,7 +372,7 @@ class Commands(unittest.TestCase):
             for command, code in (("show", 77), ("results", 77), ("status", 77), ("wait", 125), ("cancel", 77)):
                 for some in (one, "default.0.aaaaaaaaaaaa", "default.9.aaaaaaaaaaaa"):
                     self.assertEqual(dev.run(command, some, code=code).stderr.count("not allowed"), 1)
-                    self.assertIn("the key of ZKQ_AUTH does not", dev.run("status", some, code=77).stderr)
+                    self.assertIn("the access key from ZKQ_AUTH is not valid", dev.run("status", some, code=77).stderr)
             del dev.environment["ZKQ_AUTH"]
             with open(dev.folder + "/auth", "w", encoding="ascii") as file:
                 file.write(password + "\n")

@@ -105,7 +105,7 @@ class Files(unittest.TestCase):
         client.write("input.txt", "")
         self.assertIn("send it with --send", client.zkq("run", "cat", "input.txt", code=1).stderr)
         client.write("other.sh", "#!/no/interpreter\n")
-        self.assertIn("its first line names /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
+        self.assertIn("bad interpreter: /no/interpreter", client.zkq("run", "./other.sh", code=127).stderr)
         self.wait_until_scratch_is_removed()
 
     def test_local_scripts_that_are_not_sent(self):

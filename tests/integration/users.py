@@ -126,7 +126,7 @@ class Users(unittest.TestCase):
         self.assertEqual(self.run_task("nice", "studio", "--nice=%d" % allowed), "%d\n" % allowed)
         done = self.cluster.zkq("run", "-Q", "studio", "--nice=%d" % refused, "echo", "started", seconds=30)
         self.assertEqual((done.returncode, done.stdout), (126, ""))
-        self.assertIn("cannot have niceness %d on w1: Permission denied; below 0 only root can have it" % refused,
+        self.assertIn("cannot set niceness %d on w1: Permission denied; below 0 only root can have it" % refused,
                       done.stderr)
 
     def test_task_reads_worker_key(self):

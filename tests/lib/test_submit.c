@@ -94,7 +94,7 @@ START_TEST(refused)
 	ck_assert_int_eq(submit("{'noop':true},{}"), ZKQ_EINVAL);
 	ck_assert_str_eq(error_as("index field message"), "1:argv:argv: missing");
 	ck_assert_int_eq(submit("{'noop':true,'own':1}"), ZKQ_EINVAL);
-	ck_assert_str_eq(error_as("message"), "own: there is no such field: see zkq-task(5)");
+	ck_assert_str_eq(error_as("message"), "own: unknown field; see zkq-task(5)");
 	ck_assert_int_eq(submit("7"), ZKQ_EINVAL);
 	ck_assert_int_eq(count_live(), 0);
 	zkq_close(handle);

@@ -445,7 +445,7 @@ read_made(char version, int leaps, int changes, const char *end, struct zone *zo
 
 START_TEST(test_made_files)
 {
-	static const char damaged[] = "is no zone file, or damaged";
+	static const char damaged[] = "is not a valid time zone file";
 	struct zone zone;
 
 	ck_assert_ptr_null(read_made('2', 0, 0, "\nAAA0\n", &zone));
@@ -456,12 +456,13 @@ START_TEST(test_made_files)
 	ck_assert(zone.exceptions[1].from_s == 1767225600 + 3 * 864000 &&
 	    zone.exceptions[1].until_s == 1767225600 + 4 * 864000);
 	ck_assert_int_eq(zone.exceptions[1].offset_s, 3600);
-	ck_assert_str_eq(read_made('2', 0, 40, "\nAAA0\n", &zone), "has clocks that follow no rule for years to come");
-	ck_assert_str_eq(read_made('\0', 0, 0, "", &zone), "is of an old form that has no rule for the years to come");
+	ck_assert_str_eq(read_made('2', 0, 40, "\nAAA0\n", &zone), "has too many irregular future transitions");
+	ck_assert_str_eq(read_made('\0', 0, 0, "", &zone),
+	    "is in an old format (TZif version 1) that has no rule for future years");
 	ck_assert_str_eq(read_made('2', 1, 0, "\nAAA0\n", &zone),
 	    "counts leap seconds: use the zone of that name without \"right/\"");
-	ck_assert_str_eq(read_made('2', 0, 0, "\n\n", &zone), "has no rule for the years to come");
-	ck_assert_str_eq(read_made('2', 0, 0, "\nAAA\n", &zone), "has a rule in its last line that is not understood");
+	ck_assert_str_eq(read_made('2', 0, 0, "\n\n", &zone), "has no rule for future years");
+	ck_assert_str_eq(read_made('2', 0, 0, "\nAAA\n", &zone), "has an unsupported TZ rule in its last line");
 	ck_assert_str_eq(read_made('2', 0, 0, "\nAAA0", &zone), damaged);
 	ck_assert_str_eq(read_made('2', 0, 0, "", &zone), damaged);
 	ck_assert_str_eq(zone_file_read("TZif2", 5, &zone), damaged);

@@ -267,21 +267,21 @@ START_TEST(lists_go_on)
 	ck_assert_str_eq(name, "a,b;c,d");
 	ck_assert_int_eq(slots, 8);
 	refused("[worker]\nslots = 4\n  room = 5K\n",
-	    ":3: begins with a space, but 'slots' before it does not end with a comma");
+	    ":3: line is indented, but the preceding value of 'slots' does not end with a comma");
 }
 END_TEST
 
 START_TEST(bad_words)
 {
 	refused("slots = 4\n", ":1: 'slots' comes before the first [section]");
-	refused("[worker]\nslots\n", ":2: neither [section] nor key = value");
-	refused("[worker\nslots = 4\n", ":1: neither [section] nor key = value");
+	refused("[worker]\nslots\n", ":2: syntax error: expected [section] or key = value");
+	refused("[worker\nslots = 4\n", ":1: syntax error: expected [section] or key = value");
 	refused("[worker]\nslots =\n", ":2: 'slots' has no value");
 	refused("[worker]\nkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk = 4\n",
-	    ":2: 'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk...' is longer than any key");
-	refused("[worker]\n= 4\n", ":2: a value without a key");
-	refused("[worker]\nslots = 4\n\nslots = 5\n", ":4: 'slots' is already in line 2");
-	refused("[worker]\nslots = 4\n[log]\n[worker]\nslots = 4\n", ":5: 'slots' is already in line 2");
+	    ":2: setting name 'kkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkkk...' is too long");
+	refused("[worker]\n= 4\n", ":2: missing setting name before '='");
+	refused("[worker]\nslots = 4\n\nslots = 5\n", ":4: 'slots' is already set in line 2");
+	refused("[worker]\nslots = 4\n[log]\n[worker]\nslots = 4\n", ":5: 'slots' is already set in line 2");
 	refused("[worker]\nsolts = 4\n", ":2: unknown key 'solts' in [worker]; did you mean 'slots'?");
 	refused("[worker]\nlog-level = info\n",
 	    ":2: unknown key 'log-level' in [worker]; did you mean 'log-level' in [log]?");
@@ -315,7 +315,7 @@ START_TEST(bad_files)
 
 	write_bytes(path, nul, sizeof nul - 1);
 	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
-	snprintf(wanted, sizeof wanted, "%s:2: has a NUL character: not a text file", path);
+	snprintf(wanted, sizeof wanted, "%s:2: contains a NUL character: not a text file", path);
 	ck_assert_str_eq(message, wanted);
 
 	memset(line, 'a', size);
@@ -324,7 +324,8 @@ START_TEST(bad_files)
 	write_bytes(path, line, size);
 	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
 	snprintf(wanted, sizeof wanted,
-	    "%s:2: longer than 199 characters; a list may go on in indented lines after a comma", path);
+	    "%s:2: longer than 199 characters; to continue a list, end the line with a comma and indent the next",
+	    path);
 	ck_assert_str_eq(message, wanted);
 	memset(line, '\n', size);
 	write_bytes(path, line, size);
@@ -335,7 +336,7 @@ START_TEST(bad_files)
 	write_file("[worker]\nslots = 4\n");
 	chmod(path, 0666);
 	ck_assert_int_eq(PARSE("-c", path), OPTIONS_WRONG_FILE);
-	snprintf(wanted, sizeof wanted, "%s: everybody can write it: chmod o-w %s", path, path);
+	snprintf(wanted, sizeof wanted, "%s: is world-writable; run: chmod o-w %s", path, path);
 	ck_assert_str_eq(message, wanted);
 
 	unlink(path);

@@ -98,12 +98,12 @@ START_TEST(every_form_of_a_key_file)
 		{ "digest:a:b\ndigest:a:b\n", "digest:a:b" }, { "digest:a: b:c ", "digest:a: b:c " } };
 	static const struct {
 		const char *text, *why;
-	} bad[] = { { "", "has no key" }, { "\r\n\n", "has no key" },
+	} bad[] = { { "", "contains no access key" }, { "\r\n\n", "contains no access key" },
 		{ "a:b\n", "line 1 is not of the form digest:NAME:SECRET" }, { "digest:a:b\ndigest:a\n", "line 2" },
 		{ "digest::b", "line 1" }, { "digest:a:", "line 1" }, { "Digest:a:b", "line 1" },
 		{ "digest:a:1\ndigest:a:2\ndigest:a:3\ndigest:a:4\ndigest:a:5\ndigest:a:6\ndigest:a:7\ndigest:a:"
 		  "8\ndigest:a:9",
-		    "too many keys" } };
+		    "too many access keys" } };
 	char file[100];
 
 	snprintf(file, sizeof file, "%s/file", home);
@@ -116,8 +116,8 @@ START_TEST(every_form_of_a_key_file)
 		expect(file, EXIT_CONFIG, bad[i].why);
 	}
 	put(file, "digest:a:b", 0644);
-	expect(file, EXIT_CONFIG, "everybody can read this key: chmod o= /tmp/");
-	expect("/dev/zero", EXIT_CONFIG, "too long");
+	expect(file, EXIT_CONFIG, "key file is accessible to all users; run: chmod o= /tmp/");
+	expect("/dev/zero", EXIT_CONFIG, "too large");
 	expect("/nonexistent", EXIT_NO_INPUT, "cannot open /nonexistent");
 	expect(home, EXIT_IO, "Is a directory");
 }
@@ -159,7 +159,7 @@ START_TEST(folders_of_key_files)
 	ck_assert(symlink(in(user, "mine"), link) == 0 && symlink("/nonexistent", in(etc, "dangling")) == 0);
 	expect(NULL, EXIT_OK, "digest:mine:b\ndigest:admin:b\ndigest:a:b");
 	put(in(etc, "b"), "digest:b:b", 0604);
-	expect(NULL, EXIT_CONFIG, "/etc/keys/b: everybody can read this key: chmod o= ");
+	expect(NULL, EXIT_CONFIG, "/etc/keys/b: key file is accessible to all users; run: chmod o= ");
 }
 END_TEST
 

@@ -254,8 +254,9 @@ START_TEST(sizes)
 	n = 7;
 	static const char *const bare[] = { "1.5", "16", "4096", "1048575" };
 	for (size_t i = 0; i < sizeof bare / sizeof *bare; i++)
-		ck_assert_str_eq(size_parse(bare[i], &n), "a unit is missing, such as M or G: a number alone is bytes");
-	ck_assert_str_eq(size_parse("1.G", &n), "digits are missing behind the point");
+		ck_assert_str_eq(size_parse(bare[i], &n),
+		    "a unit is missing, such as M or G (a plain number means bytes)");
+	ck_assert_str_eq(size_parse("1.G", &n), "digits are missing after the decimal point");
 	ck_assert_str_eq(size_parse("1.0625G", &n), "more than three decimals");
 	ck_assert_ptr_nonnull(size_parse("16384P", &n));
 	ck_assert_ptr_nonnull(size_parse("", &n));

@@ -236,7 +236,7 @@ START_TEST(words_of_later_versions)
 	add(REQUEST, "{\"v\":1,\"nice\":5}", 0);
 	check();
 	ck_assert_ptr_nonnull(strstr(seen,
-	    "note unknown " REQUEST " keeps its task from starting: nice: there is no such field"));
+	    "note unknown " REQUEST " keeps its task from starting: nice: unknown field"));
 	ck_assert_ptr_null(strstr(seen, CONDITION));
 	add(CONDITION "after.x", "", 0);
 	ck_assert_ptr_nonnull(strstr(check(),

@@ -228,7 +228,7 @@ START_TEST(refuses)
 		{ { "--size=1X" }, "option '--size': '1X': unknown unit (K, M, G, T)" },
 		{ { "--color=red" }, "option '--color': 'red': must be auto, always or never" },
 		{ { "--size=64" },
-		    "option '--size': '64': a unit is missing, such as M or G: a number alone is bytes" },
+		    "option '--size': '64': a unit is missing, such as M or G (a plain number means bytes)" },
 		{ { "--bo\x1bgus" }, "unknown option '--bo\\x1bgus'" },
 	};
 

@@ -58,7 +58,7 @@ START_TEST(a_reason_that_shows_later_is_news)
 	outage_begin(&outage, 0);
 	outage_trouble(&outage, "connection refused", 100);
 	ck_assert(outage_due(&outage, "zk1", OUTAGE_FIRST_MS, line, sizeof line));
-	ck_assert_ptr_nonnull(strstr(line, "for 3 s: connection refused; trying again"));
+	ck_assert_ptr_nonnull(strstr(line, "for 3 s: connection refused; retrying"));
 	outage_trouble(&outage, "connection refused", 6000);
 	ck_assert(!outage_due(&outage, "zk1", 6000, line, sizeof line));
 	outage_trouble(&outage, "full", 7000);

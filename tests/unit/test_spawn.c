@@ -405,7 +405,7 @@ START_TEST(test_niceness)
 	wanted.nice = -20;
 	ck_assert_int_gt(waitpid(spawn(&wanted, &error), &status, 0), 0);
 	ck_assert(error->stage == SPAWN_NICE && error->error == EACCES);
-	ck_assert_str_eq(spawn_error_text(error, " on w1", why), "cannot have niceness -20 on w1: Permission denied");
+	ck_assert_str_eq(spawn_error_text(error, " on w1", why), "cannot set niceness -20 on w1: Permission denied");
 	spawn_forget(error);
 }
 END_TEST
