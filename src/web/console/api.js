@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// The connection to zkq web: single calls, and the one event stream that keeps the replies of the view current.
+
+import { SECOND, ms, now } from './format.js';
+import { page } from './page.js';
+
+const FIRST_DELAY = SECOND;
+const MAX_DELAY = 30 * SECOND;
+const MAX_CONNECTIONS = 6; // that a browser opens to one host
+const MAX_SILENCE = 6 * SECOND; // the server sends its status every 2 s
+
+/** Each member is a time since when something is wrong, except unauthorized and asOf (when the data was current). */
+export const connection = { serverLost: null, zookeeperLost: null, unauthorized: false, asOf: null };
+
+let watches = []; // { name, key, method, request, onItem }
+let replies = new Map(); // by key, so that a reply survives a change of the view
+let source;
+let silenceTimer;
+let retryTimer;
+let frame;
+let releaseLock;
+let delay = FIRST_DELAY;
+
+/** Calls a method. Never throws: a failure is a reply with the member "error". */
+export async function call(method, request, signal) {
+	try {
+		const headers = { 'Content-Type': 'application/json' };
+		const response = await fetch('/v1/' + method, {
+			method: 'POST',
+			headers,
+			body: JSON.stringify(request),
+			signal,
+		});
+		return await response.json();
+	} catch (error) {
+		return { error: { message: error.message } };
+	}
+}
+
+/** Applies the add, remove and replace operations of a JSON patch (RFC 6902). */
+function applyPatch(reply, patch) {
+	const root = { '': reply };
+	for (const { op, path, value } of patch) {
+		const names = path.split('/').map(name => name.replaceAll('~1', '/').replaceAll('~0', '~'));
+		if (names.includes('__proto__')) continue;
+		const last = names.pop();
+		const parent = names.reduce((object, name) => object[name], root);
+		const added = op === 'remove' ? [] : [value];
+		if (Array.isArray(parent))
+			parent.splice(last === '-' ? parent.length : last, op === 'add' ? 0 : 1, ...added);
+		else if (op === 'remove') delete parent[last];
+		else parent[last] = value;
+	}
+	return root[''];
+}
+
+const handlers = {
+	reply: ({ reply }, watch) => replies.set(watch.key, reply),
+	patch: ({ patch }, watch) => replies.set(watch.key, applyPatch(replies.get(watch.key), patch)),
+	item: ({ item }, watch) => watch.onItem(item),
+	end({ reply }, watch) {
+		replies.set(watch.key, reply);
+		if (reply.error && !watch.onItem) reconnectLater();
+	},
+	status(status) {
+		page.status = status;
+		page.clockOffset = ms(status.time) - Date.now();
+		connection.serverLost = null;
+		connection.unauthorized = false;
+		connection.zookeeperLost = status.connected ? null : (connection.zookeeperLost ?? now());
+		connection.asOf = status.as_of ?? connection.asOf;
+		if (![...replies.values()].some(reply => reply.error)) delay = FIRST_DELAY;
+	},
+};
+
+function reconnectLater() {
+	retryTimer ??= setTimeout(connect, delay * (0.75 + Math.random() / 4));
+	delay = Math.min(2 * delay, MAX_DELAY);
+}
+
+async function onBroken() {
+	source.close();
+	clearTimeout(silenceTimer);
+	reconnectLater();
+	// EventSource does not report the HTTP status.
+	const response = await fetch('/v1/session', { signal: AbortSignal.timeout(2 * SECOND) }).catch(() => null);
+	if (source.readyState !== EventSource.CLOSED) return;
+	connection.unauthorized = response?.status === 401;
+	connection.serverLost ??= now();
+	page.redraw();
+}
+
+function expectEvent() {
+	clearTimeout(silenceTimer);
+	silenceTimer = setTimeout(onBroken, MAX_SILENCE);
+}
+
+/** With many visible windows, each closes its stream now and then, so that the others can load and make calls. */
+async function shareConnection(stream) {
+	if (!((await navigator.locks?.query())?.held.length >= MAX_CONNECTIONS) || stream !== source) return;
+	source.close();
+	clearTimeout(silenceTimer);
+	retryTimer ??= setTimeout(connect, SECOND * (1 + 2 * Math.random()));
+}
+
+/** Replaces the stream. A hidden tab has none. */
+export function connect() {
+	source?.close();
+	clearTimeout(silenceTimer);
+	clearTimeout(retryTimer);
+	retryTimer = null;
+	releaseLock?.();
+	if (document.hidden) return;
+	const released = new Promise(resolve => (releaseLock = resolve));
+	navigator.locks?.request('window', { mode: 'shared' }, () => released); // only to count the visible windows
+	let statusCount = 0;
+	const list = JSON.stringify(watches.map(({ method, request }) => ({ method, request })));
+	source = new EventSource('/v1/events?watch=' + encodeURIComponent(list));
+	source.onerror = onBroken;
+	for (const [type, handle] of Object.entries(handlers)) {
+		source.addEventListener(type, event => {
+			const data = JSON.parse(event.data);
+			handle(data, watches[data.watch]);
+			expectEvent();
+			if (type === 'status' && statusCount++ > 0) shareConnection(source);
+			cancelAnimationFrame(frame);
+			frame = requestAnimationFrame(page.redraw);
+		});
+	}
+	expectEvent();
+}
+
+/** Follows { name: [method, request, onItem] }, ignoring false entries. Reconnects only if the calls have changed. */
+export function follow(wanted) {
+	const keys = () => watches.map(watch => watch.key).join();
+	const oldKeys = keys();
+	watches = Object.entries(wanted)
+		.filter(([, entry]) => entry)
+		.map(([name, [method, request = {}, onItem]]) => ({
+			name,
+			method,
+			request,
+			onItem,
+			key: method + JSON.stringify(request),
+		}));
+	if (keys() === oldKeys) return;
+	replies = new Map([...replies].filter(([key]) => watches.some(watch => watch.key === key)));
+	connect();
+}
+
+/** The latest replies of those calls by name, and in "errors" the errors by name. */
+export function latest(wanted) {
+	const data = { errors: {} };
+	for (const [name, entry] of Object.entries(wanted)) {
+		const reply = entry && replies.get(entry[0] + JSON.stringify(entry[1] ?? {}));
+		if (reply?.error) data.errors[name] = reply.error;
+		else if (reply) data[name] = reply;
+	}
+	return data;
+}

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// Starts the console: draws the header and the view that the address names, and handles links and keys.
+//
+// A view is a module with watches(data), which names the calls that it follows (see api.js), and render(data), which
+// describes its elements from their replies (see dom.js), or returns nothing until they have arrived.
+
+import { call, connect, connection, follow, latest } from './api.js';
+import { h, update } from './dom.js';
+import { SECOND, age, clock, duration, now, number, stopwatch, zoneName } from './format.js';
+import { address, amend, go, page, param, setQuery, toggled } from './page.js';
+import { T } from './strings.js';
+import { facts, link, notice } from './widgets.js';
+
+const VIEWS = ['overview', 'jobs', 'job', 'task', 'schedules', 'workers', 'failures'];
+const TABS = { overview: '/', jobs: '/jobs', schedules: '/schedules', workers: '/workers', failures: '/failures' };
+const OLD = 10 * SECOND;
+const STALE = 30 * SECOND; // the header shows the age of old data, and stale data loses its colors
+const CONNECT_TIME = 2 * SECOND; // a new ZooKeeper session may take this long without being reported
+const narrowScreen = matchMedia('(max-width: 999px)'); // as in style.css
+
+const $ = selector => document.querySelector(selector);
+const isZookeeperLost = () => connection.zookeeperLost && age(connection.zookeeperLost) > CONNECT_TIME;
+let scrollTarget = history.state?.scrollY;
+let lastKey;
+let leaderLost;
+let showsKeys = false;
+
+const openSearch = () => setQuery(' ');
+const views = {};
+
+/** Returns a view's module, or nothing while it loads. A browser may remember a failed import, hence the query. */
+function loadView(name) {
+	if (!views[name]?.module && !views[name]?.loading && !connection.serverLost) {
+		const query = views[name] ? '?' + Date.now() : '';
+		const view = (views[name] = { loading: true });
+		import(`./${name}.js${query}`).then(
+			module => {
+				view.module = module;
+				redraw();
+			},
+			() => (view.loading = false),
+		);
+	}
+	return views[name]?.module;
+}
+
+/** The color of the dot in the header, and its text. */
+function health(summary) {
+	const { asOf, serverLost, unauthorized } = connection;
+	if (unauthorized) return ['second', T.header.signedOut];
+	if (serverLost) return ['red', T.header.serverLost(stopwatch(age(serverLost)))];
+	if (asOf && (isZookeeperLost() || age(asOf) > OLD))
+		return [isZookeeperLost() ? 'red' : 'amber', T.header.asOf(clock(asOf, 8), duration(age(asOf)))];
+	if (!summary) return ['second', T.header.connecting];
+	leaderLost = summary.leader ? null : (leaderLost ?? now()); // the cluster does not record this time
+	if (leaderLost) return ['amber', T.header.noLeader(stopwatch(age(leaderLost)))];
+	return [summary.workers ? 'blue' : 'amber', T.header.leader(summary.leader, summary.workers)];
+}
+
+function header(viewName, summary) {
+	const current = { job: 'jobs', task: 'jobs' }[viewName] ?? viewName;
+	const [color, text] = health(summary);
+	const { cluster } = page.status;
+	return h(
+		'header',
+		h('a.logo', { href: address('/') }, 'zkq'),
+		h('span.cluster.cut', { title: cluster }, cluster?.replace(/.*\/(?!zkq$)|[:,].*/g, '')),
+		h(
+			'nav',
+			Object.entries(TABS).map(([name, path]) =>
+				h(
+					'a',
+					{ href: address(path), 'aria-current': name === current && 'page' },
+					T.header[name],
+					name === 'failures' &&
+						summary?.failed > 0 && [' ', h('b.red', number(summary.failed))],
+				),
+			),
+		),
+		h(
+			'button.find',
+			{ onclick: openSearch },
+			page.narrow ? T.header.find : [h('span.cut', T.header.findLong), h('kbd', '/')],
+		),
+		h('span.leader.cut', { title: text }, h('span.dot', { class: color }), text),
+		h('a.wide', { href: toggled('utc'), title: T.keys.list.u }, `${clock(now(), 8)} ${zoneName()}`),
+	);
+}
+
+function connectionNotice({ errors }) {
+	const { asOf, serverLost } = connection;
+	const error = Object.values(errors).find(each => each !== errors.output);
+	if (serverLost) {
+		return notice(T.state.serverLost(page.status.host ?? location.hostname, asOf && duration(age(asOf))), [
+			T.state.ifStopped,
+			['zkq', 'web', '--http-address', `127.0.0.1:${location.port || 8642}`],
+		]);
+	}
+	if (isZookeeperLost())
+		return notice(T.state.zookeeperLost(asOf && clock(asOf, 8)), [T.state.check, ['zkq', 'doctor']]);
+	return error && notice(T.state.error(error));
+}
+
+const keysDialog = () =>
+	h(
+		'dialog',
+		{ 'aria-label': T.keys.title, onclose: () => (showsKeys = false) },
+		h('h2', h('b', T.keys.title)),
+		facts(Object.entries(T.keys.list).map(([key, meaning]) => [h('kbd', key), meaning])),
+		h('p', link(toggled('keys', 'off'), param('keys') ? T.keys.enable : T.keys.disable)),
+	);
+
+function redraw() {
+	const viewName = VIEWS.find(name => name === location.pathname.split('/')[1]) ?? 'overview';
+	const view = loadView(viewName);
+	page.narrow = narrowScreen.matches;
+	page.width = document.body.clientWidth - (page.narrow ? 32 : 80);
+
+	// Which calls a view follows can depend on the replies of its first calls.
+	const watches = known => ({ overview: ['cluster.overview'], ...view?.watches(known) });
+	const wanted = watches(latest(watches({})));
+	const data = latest(wanted);
+	if (view) follow(wanted);
+
+	const alert = connectionNotice(data);
+	const content = view?.render(data);
+	const main = connection.unauthorized
+		? notice(T.state.noKey, [T.state.printLink, ['zkq', 'web', '--print-link']])
+		: [alert, content ?? (!alert && h('p.second', T.loading))];
+	update(
+		document.body,
+		h(
+			'body',
+			header(viewName, data.overview?.summary),
+			h('main', { key: location.pathname, tabindex: -1 }, main),
+			showsKeys
+				? keysDialog()
+				: (param('q') || views.search) && loadView('search')?.searchDialog(data.overview),
+			h('p.toast', { role: 'status' }, page.toast),
+			h('p.unseen', { 'aria-live': 'polite' }, document.title),
+		).children,
+	);
+	document.body.classList.toggle('stale', Boolean(connection.asOf) && age(connection.asOf) > STALE);
+	document.title = $('h1')?.textContent ?? 'zkq';
+	if ($('dialog:not([open])')) {
+		$('dialog').showModal();
+		$('dialog input')?.setSelectionRange(-1, -1);
+	}
+	view?.afterUpdate?.();
+	if (
+		view &&
+		scrollTarget != null &&
+		Object.keys(wanted).every(name => !wanted[name] || wanted[name][2] || data[name])
+	) {
+		scrollTo(0, scrollTarget);
+		scrollTarget = null;
+	}
+}
+
+function moveFocus(step) {
+	const rows = [...document.querySelectorAll('main tbody tr, .workers a')];
+	const index = rows.findIndex(row => row.contains(document.activeElement));
+	const row = rows[index < 0 ? 0 : index + step];
+	row?.focus();
+	return Boolean(row);
+}
+
+/** A handler returns false to leave the key to the browser. */
+const KEYS = {
+	'/': openSearch,
+	'?'() {
+		showsKeys = true;
+		redraw();
+	},
+	j: () => moveFocus(1),
+	k: () => moveFocus(-1),
+	ArrowDown: target => !target.closest('.output') && moveFocus(1),
+	ArrowUp: target => !target.closest('.output') && moveFocus(-1),
+	Enter: target => target.matches('tr') && target.querySelector('a, button')?.click(),
+	c: target => (target.closest('tr, .command') ?? $('main')).querySelector('.command button')?.click(),
+	f: () => $('.output input')?.focus(),
+	u: () => go(toggled('utc'), true),
+};
+
+function onKey(event) {
+	const { key, target } = event;
+	if (event.ctrlKey || event.metaKey || event.altKey || target.closest('input, dialog')) return;
+	// Keys that are typed while the search dialog is loading belong to its query.
+	if (param('q') && key.length === 1) return setQuery(param('q').trimStart() + key);
+	if (param('keys') && key.length === 1) return;
+	const tab = lastKey === 'g' && Object.keys(TABS).find(name => name[0] === key);
+	lastKey = key;
+	if (tab) go(address(TABS[tab]));
+	else if (KEYS[key] && KEYS[key](target) !== false) event.preventDefault();
+}
+
+function onClick(event) {
+	const anchor = event.target.closest('a:not([download])');
+	if (event.target.matches('dialog')) event.target.close(); // its backdrop
+	if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+	event.preventDefault();
+	scrollTarget = null;
+	go(anchor.href);
+}
+
+/** Trades the key in the link for a cookie, and removes it from the address. */
+async function signIn() {
+	const key = new URLSearchParams(location.hash.slice(1)).get('key');
+	if (!key) return;
+	history.replaceState(null, '', amend({}));
+	await call('session', { key });
+	if (connection.unauthorized) connect();
+}
+
+await signIn();
+page.redraw = redraw;
+history.scrollRestoration = 'manual';
+addEventListener('keydown', onKey);
+addEventListener('click', onClick);
+addEventListener('resize', redraw);
+addEventListener('hashchange', signIn);
+addEventListener('pagehide', () => history.replaceState({ scrollY }, ''));
+addEventListener('popstate', () => {
+	scrollTarget = history.state?.scrollY ?? 0;
+	redraw();
+});
+document.addEventListener('visibilitychange', connect);
+setInterval(() => document.hidden || redraw(), SECOND);
+redraw();

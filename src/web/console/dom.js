@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// Describes elements, and updates the document in place so that focus, selection and scroll positions survive.
+// This is the only module that creates nodes. It never parses markup, so text from the cluster cannot become code.
+
+const SVG = 'http://www.w3.org/2000/svg';
+
+/** Control characters except tab and line feed, and Unicode's direction marks, which can disguise text. */
+export const HIDDEN = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+
+/** Replaces hidden characters with escapes such as \x1b. */
+export const visible = text =>
+	String(text).replace(HIDDEN, character => {
+		const code = character.charCodeAt(0);
+		return code < 256
+			? '\\x' + code.toString(16).padStart(2, '0')
+			: '\\u' + code.toString(16).padStart(4, '0');
+	});
+
+const present = value => value != null && value !== false;
+
+/**
+ * Describes an element: h('td.number', { title }, 'text', child). Attributes are optional; "key" identifies the
+ * element among its siblings, and "on..." are handlers. Lists of children are flattened; null and false are omitted.
+ */
+export function h(selector, ...children) {
+	const [tag, ...classes] = selector.split('.');
+	const { key, ...attributes } = children[0]?.constructor === Object && !children[0].tag ? children.shift() : {};
+	attributes.class = [...classes, attributes.class].filter(Boolean).join(' ') || null;
+	return { tag, key, attributes, children: children.flat(Infinity).filter(present) };
+}
+
+function setAttributes(element, attributes) {
+	const old = element.described?.attributes ?? {};
+	for (const name in { ...old, ...attributes }) {
+		const value = attributes[name];
+		if (value === old[name]) continue;
+		if (name.startsWith('on')) element[name] = value;
+		else if (present(value)) element.setAttribute(name, visible(value));
+		else element.removeAttribute(name);
+	}
+}
+
+/** Whether the pointer or a text selection is in a list, whose rows must then stay in place. */
+function isInUse(list) {
+	const selection = getSelection();
+	return (
+		(list.matches(':hover') && matchMedia('(hover: hover)').matches) ||
+		(!selection.isCollapsed && selection.containsNode(list, true))
+	);
+}
+
+/** Returns the rows in their present order, with new ones last. Rows that no longer exist stay, marked as gone. */
+function keepOrder(list, rows) {
+	const byKey = new Map(rows.map(row => [row.key, row]));
+	const kept = [...list.children].map(({ described: old }) => {
+		const row = byKey.get(old.key) ?? { ...old, attributes: { ...old.attributes, class: 'gone' } };
+		byKey.delete(old.key);
+		return row;
+	});
+	return [...kept, ...byKey.values()].slice(0, Math.max(kept.length, rows.length));
+}
+
+function createNode(parent, tag) {
+	if (!tag) return new Text();
+	const isSvg = tag === 'svg' || parent.namespaceURI === SVG;
+	return isSvg ? document.createElementNS(SVG, tag) : document.createElement(tag);
+}
+
+/** Makes the children of parent match the descriptions. */
+export function update(parent, children) {
+	if (parent.localName === 'tbody' && isInUse(parent)) children = keepOrder(parent, children);
+	const identify = (child, counts) => {
+		const kind = `${child?.tag} ${child?.key ?? child?.attributes?.class}`;
+		return kind + (counts[kind] = (counts[kind] ?? 0) + 1);
+	};
+	const oldCounts = {};
+	const newCounts = {};
+	const unused = new Map([...parent.childNodes].map(node => [identify(node.described, oldCounts), node]));
+	const nodes = children.map(child => {
+		const id = identify(child, newCounts);
+		const node = unused.get(id) ?? createNode(parent, child.tag);
+		unused.delete(id);
+		return node;
+	});
+	unused.forEach(node => node.remove());
+
+	let position = parent.firstChild;
+	nodes.forEach((node, i) => {
+		const child = children[i];
+		if (node === position) position = node.nextSibling;
+		else parent.insertBefore(node, position);
+		if (node.described === child) return;
+		if (child.tag) {
+			setAttributes(node, child.attributes);
+			update(node, child.children);
+		} else {
+			node.data = visible(child);
+		}
+		node.described = child;
+	});
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+// The failures of the last 24 hours, grouped by error. The group in ?error=, or else the first, shows its output.
+
+import { styled } from './ansi.js';
+import { box, drawing, horizontal } from './charts.js';
+import { h } from './dom.js';
+import { SECOND, ms, number, when } from './format.js';
+import { address, amend, param, taskAddress } from './page.js';
+import { T } from './strings.js';
+import { command, headline, joined, link, showsTable, table, tableSwitch, taskName, workerLink } from './widgets.js';
+
+const S = T.failures;
+const C = T.column;
+
+export const watches = () => ({ failures: ['failure.list'] });
+
+function histogram({ histogram: counts, count, first, last }) {
+	const picture = drawing();
+	const top = Math.max(3, ...counts);
+	picture.add('edge dotted', horizontal(0, 167, 16.5));
+	counts.forEach((value, i) => value && picture.add('bad', box(3.4 * i, 17, 2.4, -3 - (13 * value) / top)));
+	return picture.svg(167, 17, S.histogram(count, when(first), when(last.ended)));
+}
+
+function errorCell(group, isOpen) {
+	const { last, names, name_count, error_hash: error } = group;
+	const lastTask = taskAddress(last.id);
+	const sources = names.join(', ') + (name_count > names.length ? ', …' : '');
+	return [
+		h(
+			'div.cut',
+			h('a', { href: isOpen || !last.output ? lastTask : amend({ error }) }, h('code', group.title)),
+		),
+		h('div.cut.second', joined([T.ending(last), sources, group.done != null && S.outcome(group)])),
+		isOpen &&
+			h(
+				'blockquote',
+				h(
+					'div.cut.second',
+					S.latest,
+					link(lastTask, taskName(last)),
+					last.worker && [T.task.on, workerLink(last.worker)],
+					S.at(when(last.ended, 8)),
+					group.count > 1 && link(address('/jobs', { error }), S.listAll(group.count)),
+				),
+				last.output
+					?.trimEnd()
+					.split('\n')
+					.map(line => h('div.cut', h('code', styled(line)))),
+			),
+	];
+}
+
+function where({ count, workers, worker_count }) {
+	if (worker_count !== 1) return worker_count > 0 && T.workers.count(worker_count);
+	return count > 1 ? h('b', S.allOn(workers[0])) : workers[0];
+}
+
+const groupTable = (groups, open, more) =>
+	table(
+		'failures stack',
+		[
+			[C.tasks, 52, 'right', group => h('b', number(group.count))],
+			[C.error, 0, '', group => errorCell(group, group === open)],
+			[C.where, 130, '', where],
+			[C.lastDay, 182, 'wide', histogram],
+			[C.last, 70, 'second right', group => when(group.last.ended)],
+			[null, '27%', 'right below', command],
+		],
+		groups,
+		group => group.error_hash,
+		more > 0 && T.more(more),
+	);
+
+const timeTable = ({ groups, retried, histogram_start: start, histogram_step_seconds: step }) =>
+	table(
+		'times',
+		[
+			[C.time, 110, '', row => when(ms(start) + row.i * step * SECOND)],
+			[C.tasks, 70, 'right', row => number(row.count)],
+			[C.error, 0, '', row => h('code', row.title)],
+		],
+		[...groups, ...retried]
+			.flatMap(({ histogram: counts, title }) => counts.map((count, i) => ({ count, i, title })))
+			.filter(row => row.count),
+		row => row.i + row.title,
+	);
+
+export function render({ failures }) {
+	if (!failures) return null;
+	const { groups, retried } = failures;
+	const open = groups.find(group => group.error_hash === param('error')) ?? groups[0];
+	return [
+		h(
+			'div.spread',
+			headline(S.title(failures), S.summary, failures.unexamined > 0 && T.examined(failures)),
+			groups.length + retried.length > 0 && tableSwitch('times'),
+		),
+		showsTable('times')
+			? timeTable(failures)
+			: [
+					groups.length > 0 && groupTable(groups, open, failures.causes - groups.length),
+					retried.length > 0 &&
+						h(
+							'section',
+							h('h2', h('b', S.retried)),
+							groupTable(
+								retried,
+								null,
+								failures.retried_causes - retried.length,
+							),
+						),
+				],
+	];
+}

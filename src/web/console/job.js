@@ -1,0 +1,387 @@
+// SPDX-License-Identifier: Apache-2.0
+// One job: its stages as a graph of squares, how many tasks ran over time, and the tasks that stand out.
+
+import { box, drawing, fit, horizontal, pointable, timeAxis, vertical } from './charts.js';
+import { h } from './dom.js';
+import { SECOND, date, duration, ms, now, number, stopwatch, sum, when } from './format.js';
+import { address, amend, page, param, pathId } from './page.js';
+import { machines, memberAddress, memberAt, memberName, predecessors, scheduleWatch, squareMark } from './stages.js';
+import { T } from './strings.js';
+import {
+	chart,
+	facts,
+	headline,
+	isLive,
+	joined,
+	legend,
+	link,
+	markOf,
+	nameLink,
+	runTime,
+	scheduleAddress,
+	showsTable,
+	table,
+	tableSwitch,
+	taskCommands,
+} from './widgets.js';
+
+const MAX_STAGES = 12; // a larger graph becomes an indented list
+const COLUMN = 106;
+const GAP = 44;
+const LABEL = 42;
+const FACTS = 318; // pixels
+const S = T.job;
+const C = T.column;
+
+export const watches = ({ job }) => ({
+	job: [
+		'job.get',
+		{
+			id: pathId(),
+			first: Number(param('first') ?? NaN) || undefined,
+			last: Number(param('last')) || undefined,
+		},
+	],
+	schedule: scheduleWatch(job?.task),
+});
+
+/** Places each stage in the column after those that it waits for. Large stages share the spare width. */
+function layOut(stages, pitch) {
+	const nodes = stages.map(stage => ({ stage, count: stage.states.length }));
+	const levelOf = (node, depth = 0) =>
+		(node.level ??=
+			depth > nodes.length
+				? 0
+				: Math.max(0, ...predecessors(node.stage).map(i => levelOf(nodes[i], depth + 1) + 1)));
+	nodes.forEach(node => node.stage.final || levelOf(node));
+	const lastLevel = Math.max(-1, ...nodes.map(node => node.level ?? -1));
+	const leaves = nodes.filter(node => node.level === lastLevel);
+	for (const node of nodes) {
+		node.before = node.level == null ? leaves : predecessors(node.stage).map(i => nodes[i]);
+		node.level ??= lastLevel + 1;
+	}
+	const columns = [];
+	nodes.forEach(node => (columns[node.level] ??= []).push(node));
+
+	const place = (node, x, y, width) => {
+		Object.assign(node, { x, y, width, perRow: Math.max(1, Math.floor(width / pitch)) });
+		return y + LABEL + Math.ceil(node.count / node.perRow) * pitch + 8;
+	};
+	// The facts go below the small stages at the end of the graph, or beside the graph.
+	const small = columns.length - 1 - columns.findLastIndex(column => column.length > 1 || column[0].count > 3);
+	const spare = page.width + GAP - columns.length * COLUMN - Math.max(0, FACTS - small * COLUMN);
+	if (page.narrow || stages.length > MAX_STAGES || spare < 0) {
+		const indent = node => Math.min(16 * node.level, page.width / 4);
+		return {
+			nodes,
+			isList: true,
+			height: nodes.reduce((y, node) => place(node, indent(node), y, page.width - indent(node)), 0),
+		};
+	}
+	const wishes = columns.map(column =>
+		Math.max(
+			0,
+			...column.map(
+				({ count, stage }) => Math.max(count * pitch, 7 * stage.name.length) + GAP - COLUMN,
+			),
+		),
+	);
+	const share = Math.min(1, spare / (sum(wishes) || 1));
+	let x = 0;
+	let height = 0;
+	columns.forEach((column, i) => {
+		const width = COLUMN + Math.floor(share * wishes[i]);
+		height = Math.max(
+			height,
+			column.reduce((y, node) => place(node, x, y, width - (wishes[i] ? GAP : 14)), 0),
+		);
+		x += width;
+	});
+	return { nodes, height, small: small > 0 && x > page.width - FACTS };
+}
+
+function graph(job, details) {
+	const { stages, per_square } = job;
+	const pitch = sum(stages.map(stage => stage.states.length)) <= 300 ? 16 : page.narrow ? 8 : 10;
+	const { nodes, height, isList, small } = layOut(stages, pitch);
+	const picture = drawing('edge', 'waiting', 'done');
+	for (const { stage, before, x, y, width, perRow } of nodes) {
+		for (const from of isList ? [] : before)
+			picture.add('edge', `M${from.x + 8} ${from.y + 9.5}H${x - 20.5}V${y + 9.5}H${x - 7}`);
+		picture.label(fit(stage.name, width), x, y + 14, 'label stage');
+		picture.label(
+			fit(
+				S.stage(
+					stage,
+					before.map(node => node.stage.name),
+					isList ? 'list' : width < 160 && 'short',
+				),
+				1.25 * width + 20,
+			),
+			x,
+			y + 31,
+		);
+		[...stage.states].forEach((state, i) => {
+			const at = [
+				x + (i % perRow) * pitch,
+				y + LABEL + Math.floor(i / perRow) * pitch,
+				Math.floor(0.82 * pitch),
+			];
+			picture.shape(squareMark(state), ...at);
+			if ('RW'.includes(state)) picture.shape('retried', ...at);
+		});
+	}
+	const find = (x, y) => {
+		for (const { stage, perRow, count, ...node } of nodes) {
+			const column = Math.floor((x - node.x) / pitch);
+			const i = Math.floor((y - node.y - LABEL) / pitch) * perRow + column;
+			if (column < 0 || column >= perRow || i < 0 || i >= count) continue;
+			const [first, last] = [0, per_square - 1].map(n => memberAt(stage.numbers, i * per_square + n));
+			const title = `${memberName(stage, first)}: ${squareMark(stage.states[i])}`;
+			return { title, href: first === last ? memberAddress(job, first) : amend({ first, last }) };
+		}
+	};
+	return h(
+		'div.graph',
+		{ class: !isList && (small ? 'beside low' : 'beside') },
+		pointable(picture.svg(page.width, height, T.doneOf(job.done, job.size)), find),
+		details,
+	);
+}
+
+const stageTable = job =>
+	table(
+		'stages',
+		[
+			[C.stage, 0, '', stage => stage.name],
+			[
+				C.after,
+				0,
+				'second wide',
+				stage =>
+					predecessors(stage)
+						.map(i => job.stages[i].name)
+						.join(', '),
+			],
+			...['size', 'done', 'failed'].map(name => [
+				C[name],
+				'14%',
+				'right',
+				stage => number(stage[name]),
+			]),
+			[C.now, '14%', 'right blue', stage => number(stage.running)],
+		],
+		job.stages,
+		stage => stage.first,
+	);
+
+/** The durations of the last runs of the job's schedule. The dotted line is their median. */
+function lastRuns({ runs, usual_seconds: usual, name, queue }) {
+	const shown = runs.slice(-14);
+	const picture = drawing();
+	const length = ([due, start, end]) => (start == null ? 0 : (end ?? now() / SECOND - due) - start);
+	const scale = 38 / Math.max(1, usual ?? 0, ...shown.map(length));
+	shown.forEach((run, i) => {
+		const kind = run[3] === 'missed' ? 'missed' : markOf(run[3]);
+		const x = 24 * i;
+		const due = run[0] * SECOND;
+		if (kind === 'done' || kind === 'running')
+			picture.add(kind, box(x, 40, 17, -Math.max(2, scale * length(run))));
+		else picture.shape(kind, x + 3, 27, 11);
+		if ((shown.length - i) % 3 === 1)
+			picture.label(when(due).length > 5 ? date(due, 1) : when(due), x + 8, 53, null, 'middle');
+	});
+	if (usual) {
+		picture.add('capacity dotted', horizontal(0, 24 * shown.length - 6, 40 - scale * usual));
+		picture.label(duration(usual * SECOND), 24 * shown.length, 44 - scale * usual);
+	}
+	return h('a.wide', { href: scheduleAddress(name, queue) }, picture.svg(24 * shown.length + 54, 54, S.lastRuns));
+}
+
+function concurrency(job, stages) {
+	const ROW = 32;
+	const left = page.narrow ? 70 : 120;
+	const right = page.width - (page.narrow ? 0 : 120);
+	const live = isLive(job.task);
+	const start = ms(job.timeline_start);
+	const step = job.timeline_step_seconds * SECOND;
+	const height = ROW * stages.length + 10;
+	const end = Math.max(start + SECOND, live ? now() : ms(job.task.ended), ms(job.expected_end ?? 0));
+	const axis = timeAxis(start, end + (end - start) / 20, left, right, 70);
+	const picture = drawing('grid');
+	axis.ticks.forEach(tick => picture.add('grid', vertical(tick.x, 0, height)));
+	axis.drawLabels(picture, height + 14);
+	stages.forEach((stage, row) => {
+		const base = ROW * (row + 1) - 4.5;
+		const values = stage.at_once ?? [];
+		const scale = 21 / Math.max(1e-9, stage.running, ...values);
+		const from = ms(stage.started);
+		const to = stage.ended ? ms(stage.ended) : now();
+		const x = time => axis.x(Math.min(Math.max(time, from), to));
+		picture.add('grid', horizontal(left, right, base));
+		picture.label(fit(stage.name, left - 10), 0, base - 3, 'label');
+		if (stage.started) {
+			const top = values
+				.map((value, i) => `V${base - scale * value}H${x(start + (i + 1) * step)}`)
+				.join('');
+			picture.add(
+				stage.ended ? 'ended' : 'active',
+				`M${x(from)} ${base}${top}V${base - scale * stage.running}H${x(to)}V${base}z`,
+			);
+			if (!page.narrow) picture.label(duration(to - from), page.width, base - 3, null, 'end');
+		}
+		if (stage.expected_end && !stage.ended) {
+			const next = axis.x(Math.max(now(), ms(stage.expected_start ?? 0)));
+			picture.add(
+				'waiting',
+				box(
+					next,
+					base,
+					Math.max(1, axis.x(ms(stage.expected_end)) - next),
+					-(scale * stage.running || 12),
+				),
+			);
+		}
+	});
+	if (live) picture.add('now', vertical(axis.x(now()), 0, height));
+	return picture.svg(page.width, height + 16, S.concurrency);
+}
+
+const concurrencyTable = job =>
+	table(
+		'concurrency',
+		[
+			[C.stage, 0, '', stage => stage.name],
+			[C.started, 0, 'right', stage => when(stage.started)],
+			[C.ends, 0, 'right', stage => when(stage.ended ?? stage.expected_end)],
+			[C.peak, 0, 'right', stage => number(Math.max(stage.running, ...(stage.at_once ?? [])))],
+		],
+		job.stages,
+		stage => stage.first,
+	);
+
+const notableTable = job =>
+	table(
+		'notable stack',
+		[
+			[
+				C.notable,
+				'19%',
+				'',
+				task =>
+					nameLink(
+						memberAddress(job, task.member),
+						memberName(job.stages[task.stage], task.member),
+					),
+			],
+			[C.state, 110, '', task => task.state],
+			[C.worker, '11%', 'second', task => task.worker],
+			[C.attempt, 80, 'second wide', task => task.attempt],
+			[C.time, 90, 'right', task => stopwatch(runTime(task))],
+			[
+				null,
+				0,
+				'second below',
+				task => S.why(task, runTime(task), job.stages[task.stage].median_seconds * SECOND),
+			],
+		],
+		job.notable,
+		task => task.member,
+	);
+
+export function render({ job, schedule: reply }) {
+	if (!job) return null;
+	const { task, stages } = job;
+	const schedule = reply?.items[0];
+	const { max_running, max_fails } = task.job ?? {};
+	const has = pattern => stages.some(stage => pattern.test(stage.states));
+	const details = facts([
+		[
+			S.from,
+			task.schedule
+				? [T.schedule, ' ', link(scheduleAddress(task.schedule, task.queue), task.schedule)]
+				: task.submitter,
+		],
+		[C.queue, T.queue(task.queue, task.priority ?? stages[0]?.priority)],
+		[S.atOnce, S.limit(max_running)],
+		[
+			S.onFailure,
+			S.failurePolicy(Math.max(0, ...stages.map(stage => stage.retries ?? 0)), max_fails, job.kind),
+		],
+		[S.nextRun, schedule?.next && when(schedule.next)],
+	]);
+	return [
+		h(
+			'div.spread',
+			h(
+				'div',
+				h(
+					'p.crumbs.second',
+					joined(
+						[
+							h('a', { href: address('/jobs') }, T.header.jobs),
+							h(
+								'a',
+								{ href: address('/jobs', { queue: task.queue }) },
+								task.queue,
+							),
+							h('code', job.id),
+						],
+						' / ',
+					),
+				),
+				headline(
+					task.name ?? job.id,
+					S.summary(
+						job,
+						isLive(task),
+						ms(job.expected_end) -
+							ms(task.started) -
+							schedule?.usual_seconds * SECOND,
+					),
+				),
+			),
+			schedule?.runs.length > 1 && lastRuns(schedule),
+		),
+		showsTable('graph')
+			? [stageTable(job), details]
+			: stages[0]?.workers
+				? [machines(job, stages[0]), details]
+				: graph(job, details),
+		h(
+			'div.spread',
+			legend(
+				{
+					...S.legend,
+					failed: has(/f/) && S.legend.failed,
+					cancelled: has(/c/) && S.legend.cancelled,
+				},
+				job.per_square > 1 && S.perSquare(job.per_square),
+				param('last') && link(amend({ first: null, last: null }), S.showAll),
+				job.kind !== 'task' &&
+					h('a.switch', { href: address('/jobs', { job: job.id }) }, S.listTasks),
+				tableSwitch('graph'),
+			),
+			taskCommands(
+				task,
+				[job.kind === 'task' ? ['status'] : ['status', '--members']],
+				job.size - job.done - job.failed,
+				job.failed,
+			),
+		),
+		job.timeline_start &&
+			chart(
+				'concurrency',
+				h('b', S.concurrency),
+				() =>
+					concurrency(
+						job,
+						stages
+							.filter(stage => stage.started || stage.expected_end)
+							.slice(0, MAX_STAGES),
+					),
+				() => concurrencyTable(job),
+			),
+		job.notable?.length > 0 && notableTable(job),
+	];
+}

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+// The list of jobs and single tasks, live ones first. The filters are parameters of the address.
+
+import { h } from './dom.js';
+import { DAY, HOUR, MINUTE, SECOND, duration, now, number, sum, when } from './format.js';
+import { amend, jobAddress, param, taskAddress } from './page.js';
+import { T } from './strings.js';
+import {
+	PAGE_SIZE,
+	command,
+	doneOf,
+	headline,
+	link,
+	mark,
+	markOf,
+	nameLink,
+	pager,
+	progress,
+	runTime,
+	table,
+	taskName,
+} from './widgets.js';
+
+const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'since', 'until', 'job'];
+const FAILED = ['failed', 'timeout', 'lost', 'dead', 'expired'];
+const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
+const FIELDS = (
+	'id name queue state reason job member worker submitted claimed started ended run_seconds error_line ' +
+	'message attempt'
+).split(' ');
+const MAX_EXAMINED = 500; // one second of the server's budget for reads
+const S = T.jobs;
+const C = T.column;
+
+const times = new Map(); // a relative time is resolved once, so that the request stays the same
+
+/** Resolves a time such as "2h". Other values are left to the server. */
+function resolveTime(text) {
+	const [, count, unit] = /^(\d+)([smhd])$/.exec(text) ?? [];
+	if (unit && !times.has(text))
+		times.set(
+			text,
+			new Date(now() - count * { s: SECOND, m: MINUTE, h: HOUR, d: DAY }[unit]).toISOString(),
+		);
+	return times.get(text) ?? text;
+}
+
+/** The request of task.list for the filters that get(name) returns. */
+export const listRequest = (get, count) => ({
+	scope: 'all',
+	newest_first: true,
+	fields: FIELDS,
+	count,
+	max_examined: Number(get('depth')) || MAX_EXAMINED,
+	queue: get('queue'),
+	name: get('name'),
+	worker: get('worker'),
+	submitter: get('user'),
+	schedule: get('schedule'),
+	error: get('error'),
+	since: resolveTime(get('since')),
+	until: resolveTime(get('until')),
+	states: get('state')
+		?.split(',')
+		.flatMap(state => STATES[state] ?? state),
+	ids: get('job') && [get('job') + '[*]'],
+	members: get('worker') && true,
+	offset: Number(get('from')) || undefined,
+});
+
+export const watches = () => ({ list: ['task.list', listRequest(param, PAGE_SIZE)] });
+
+const counts = ({ size, counts: { done, running, ...others } }) => ({
+	size,
+	done,
+	running,
+	failed: sum(FAILED.map(state => others[state])),
+});
+
+export const itemAddress = item => (item.job ? jobAddress : taskAddress)(item.id);
+
+function filters() {
+	const worker = param('worker');
+	const active = FILTERS.filter(param);
+	return h(
+		'div.spread',
+		h(
+			'div.inline.second',
+			['', 'running', 'waiting', 'failed', 'done'].map(state =>
+				h(
+					'a',
+					{
+						href: amend({ state, from: 0 }),
+						'aria-current': state === (param('state') ?? ''),
+					},
+					state || S.all,
+				),
+			),
+			active.map(name =>
+				h(
+					'a.link.cut',
+					{ href: amend({ [name]: null, from: 0 }), title: S.removeFilter },
+					`${name}:${param(name)} ×`,
+				),
+			),
+		),
+		worker ? command({ command: ['zkq', 'worker', 'show', worker] }) : h('span.second.wide', S.hint),
+	);
+}
+
+export function render({ list, overview }) {
+	if (!list) return null;
+	const items = list.items.filter(item => !item.error);
+	const depth = Number(param('depth')) || MAX_EXAMINED;
+	return [
+		headline(
+			S.title(list.matching, list.unexamined, param('state') || FILTERS.some(param)),
+			overview && T.overview.totals(overview.summary),
+		),
+		filters(),
+		table(
+			'jobs',
+			[
+				[
+					C.name,
+					0,
+					'',
+					row => [mark(markOf(row.state)), nameLink(itemAddress(row), taskName(row))],
+				],
+				[C.state, 84, '', row => row.state],
+				[
+					null,
+					'26%',
+					'second',
+					row =>
+						row.job
+							? progress(counts(row.job))
+							: (row.error_line ??
+								row.message ??
+								T.reasons[row.reason] ??
+								row.reason ??
+								T.on(row.worker)),
+				],
+				[
+					C.done,
+					140,
+					'right wide',
+					row => row.job && doneOf(row.job.counts.done, row.job.size),
+				],
+				[
+					C.now,
+					60,
+					'right blue wide',
+					row => row.job?.counts.running > 0 && number(row.job.counts.running),
+				],
+				[
+					C.queueName,
+					'12%',
+					'second wide',
+					row => h('a', { href: amend({ queue: row.queue, from: 0 }) }, row.queue),
+				],
+				[C.submitted, 110, 'right second wide', row => when(row.submitted)],
+				[C.time, 90, 'right second wide', row => duration(runTime(row))],
+			],
+			items,
+			row => row.id,
+			list.unexamined > 0 && [
+				T.examined(list),
+				' ',
+				link(amend({ depth: 4 * depth }), T.searchFurther),
+			],
+		),
+		pager('from', list.matching),
+	];
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// Shows the problems that cluster.overview reports, each with the command that addresses it.
+
+import { h } from './dom.js';
+import { age, duration, when } from './format.js';
+import { address, taskAddress } from './page.js';
+import { T } from './strings.js';
+import { command, mark, scheduleAddress, table } from './widgets.js';
+
+const C = T.column;
+
+export const problemMark = ({ code, level }) =>
+	code === 'ScheduleMissed' ? 'missed' : level === 'error' ? 'failed' : 'warning';
+
+export function problemAddress({ kind, subject, queue, id, code }) {
+	if (kind === 'schedule') return scheduleAddress(subject, queue);
+	if (id) return taskAddress(id);
+	if (code === 'DeadLetters') return address('/failures');
+	return kind === 'worker' ? address('/workers') : kind === 'queue' ? address('/jobs', { queue: subject }) : null;
+}
+
+export const problemTable = (problems, footer) =>
+	table(
+		'problems stack',
+		[
+			[
+				C.problem,
+				0,
+				'',
+				row => [
+					mark(problemMark(row)),
+					h(
+						problemAddress(row) ? 'a' : 'span',
+						{ href: problemAddress(row) },
+						h('b', row.title),
+					),
+				],
+			],
+			[C.detail, 0, 'second below', row => row.detail],
+			[
+				C.since,
+				0,
+				'second right',
+				({ code, since }) =>
+					since &&
+					(code === 'ScheduleMissed'
+						? T.ago(duration(age(since)))
+						: T.since(when(since))),
+			],
+			[C.command, 0, 'right below', command],
+		],
+		problems,
+		row => row.code + row.subject + row.queue,
+		footer,
+	);

@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+// The schedules: one row each, with the runs of the last and the next 24 hours. With ?name=, also a list of the runs.
+
+import { box, drawing, horizontal, pointable, timeAxis, vertical } from './charts.js';
+import { h } from './dom.js';
+import { DAY, HOUR, MINUTE, SECOND, UNKNOWN, clock, duration, ms, now, sum, when, zone } from './format.js';
+import { address, page, param, taskAddress } from './page.js';
+import { problemTable } from './problems.js';
+import { T } from './strings.js';
+import {
+	command,
+	headline,
+	legend,
+	link,
+	mark,
+	markOf,
+	nameLink,
+	notice,
+	pager,
+	scheduleAddress,
+	showsTable,
+	table,
+	tableSwitch,
+} from './widgets.js';
+
+const COUNT = 50;
+const MIN_COUNT = 20; // schedules on a page; the server returns fewer if they have many runs
+const RUNS_KEPT = 50; // by the cluster, for each schedule
+const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
+const BAND = 3; // runs that are closer than this many pixels merge
+const ROW = 33;
+const MIDDLE = 16.5;
+const OTHER_COLUMNS = 140 + 130 + 12 + 180 + 84; // pixels
+const S = T.schedules;
+const C = T.column;
+
+export const watches = () => ({
+	schedules: [
+		'schedule.list',
+		{
+			brief: true,
+			count: COUNT,
+			offset: Number(param('from')) || 0,
+			name: param('name'),
+			queue: param('queue'),
+		},
+	],
+});
+
+function parseRun([seconds, start, end, state, reference]) {
+	const due = seconds * SECOND;
+	const time = offset => (offset == null ? NaN : due + offset * SECOND);
+	const hasTask = reference?.includes('.'); // otherwise it is the code of the reason why there is no task
+	const kind =
+		{ missed: 'missed', expired: 'missed', unknown: 'done' }[state] ??
+		(hasTask ? markOf(state) : 'warning');
+	const length = (time(end) || now()) - (time(start) || (kind === 'waiting' ? due : NaN));
+	return { due, start: time(start), end: time(end), length, state, kind, id: hasTask && reference, reference };
+}
+
+const describe = run =>
+	run.id
+		? S.run(run.state, run.length >= 0 && duration(run.length), run.start - run.due > LATE)
+		: S.noRun(run.state, run.reference);
+
+/** Joins [left, right] pairs, given in order, that are too close to tell apart. */
+function merge(bars) {
+	const bands = [];
+	for (const [left, right] of bars) {
+		const band = bands.at(-1);
+		if (band && left - band.lastLeft < BAND)
+			Object.assign(band, { right: Math.max(right, band.right), lastLeft: left });
+		else bands.push({ left, right, lastLeft: left });
+	}
+	return bands;
+}
+
+function calendarRow(schedule, axis, width) {
+	const picture = drawing('future', 'grid', 'edge', 'upcoming', 'done', 'running');
+	const { x } = axis;
+	const middle = x(now());
+	const runs = schedule.runs
+		.map(parseRun)
+		.filter(run => (run.end || run.due) > axis.start || run.kind === 'running' || run.kind === 'waiting');
+	const usual = (schedule.usual_seconds ?? 0) * SECOND;
+	const done = [];
+	const upcoming = [];
+	picture.add('future', box(middle, 0, width - middle, ROW));
+	axis.ticks.forEach(tick => picture.add(tick.midnight ? 'edge' : 'grid', vertical(tick.x, 0, ROW)));
+	for (const run of runs) {
+		const due = x(run.due);
+		const left = x(run.start || run.due);
+		const isLast = run === runs.at(-1) && !page.narrow;
+		const right = Math.max(left + 2, run.kind === 'running' ? middle : x(run.end || run.due));
+		if (run.kind === 'done' || run.kind === 'cancelled') done.push([left, right]);
+		if (run.kind === 'failed') picture.add('bad', box(left, 7.5, Math.max(3, right - left), 18));
+		if (run.kind === 'warning') picture.add('late', vertical(due, 7.5, 25.5));
+		if (run.kind === 'missed') picture.shape('missed', due - 6, MIDDLE - 6, 12);
+		if (run.kind === 'missed' && isLast) picture.label(run.state, due + 12, 20, 'amber');
+		if (run.kind === 'running') {
+			picture.add('running', box(left, 10.5, right - left, 12));
+			if (run.start + usual > now())
+				picture.add('expected', box(middle, 11, x(run.start + usual) - middle, 11));
+		}
+		if (run.kind === 'waiting' && run.length > LATE) {
+			picture.add('late dotted', horizontal(due, middle, MIDDLE));
+			if (isLast && middle - due > 180)
+				picture.label(T.reasons[schedule.reason], (due + middle) / 2, 12, 'amber', 'middle');
+		}
+		if (run.kind === 'waiting') picture.add('late', vertical(due, 10.5, 22.5));
+		if (run.start - run.due > LATE) {
+			picture.add('late', vertical(due, 10.5, 22.5) + horizontal(due, left, MIDDLE));
+			if (runs.length === 1 && due > 90)
+				picture.label(S.late(duration(run.start - run.due)), due - 6, 20, 'amber', 'end');
+		}
+	}
+	for (const [first, every, count] of schedule.ahead ?? []) {
+		const stride = Math.ceil(60 / every); // one run a minute is enough to form a band
+		for (
+			let time = first;
+			count && time <= first + (count - 1) * every;
+			time += every ? stride * every : Infinity
+		)
+			upcoming.push([x(time * SECOND), x(time * SECOND + usual)]);
+	}
+	if (runs.length >= RUNS_KEPT && x(runs[0].due) > 150)
+		picture.label(S.notKept, x(runs[0].due) - 8, 20, null, 'end');
+	merge(done).forEach(({ left, right }) => picture.add('done', box(left, 10.5, right - left, 12)));
+	for (const { left, right } of merge(upcoming.sort((a, b) => a[0] - b[0])))
+		picture.add(
+			'upcoming',
+			right - left < BAND ? vertical(left, 10.5, 22.5) : box(left, 11, right - left, 11),
+		);
+	picture.add('now', vertical(middle, 0, ROW));
+	return pointable(picture.svg(width, ROW, S.chart(runs.length)), at => {
+		const run = runs.findLast(
+			each => x(each.due) - 4 <= at && at <= x(each.end || each.due + (each.length || 0)) + 6,
+		);
+		const href = run?.id ? taskAddress(run.id) : scheduleAddress(schedule.name, schedule.queue);
+		return run && { title: `${when(run.due)}: ${describe(run)}`, href };
+	});
+}
+
+function calendarHeading(axis, width) {
+	const picture = drawing();
+	const middle = axis.x(now());
+	axis.drawLabels(
+		picture,
+		12,
+		axis.ticks.filter(tick => Math.abs(tick.x - middle) > 32),
+	);
+	picture.label(clock(now()), middle, 12, 'blue', 'middle');
+	return [h('span.unseen', C.runs), picture.svg(width, 16)];
+}
+
+function lastRun({ runs, exit }) {
+	if (!runs.length) return UNKNOWN;
+	const run = parseRun(runs.at(-1));
+	return [mark(run.kind), run.kind === 'failed' && exit ? T.ending({ exit }) : describe(run)];
+}
+
+const nextRun = ({ paused, next }) =>
+	paused ? S.paused : ms(next) - now() < HOUR ? T.in(duration(Math.max(0, ms(next) - now()))) : when(next);
+
+function calendar(schedules) {
+	const width = page.narrow ? page.width : page.width - OTHER_COLUMNS;
+	const axis = timeAxis(now() - DAY, now() + DAY, 0, width, 36, true);
+	return table(
+		'calendar stack',
+		[
+			[C.schedule, 140, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
+			[null, 130, 'second right', row => S.times(row.times, row.zone !== zone() && row.zone)],
+			[calendarHeading(axis, width), 0, 'below', row => calendarRow(row, axis, width)],
+			[C.lastRun, 180, 'last', lastRun],
+			[C.next, 84, 'second right last', nextRun],
+		],
+		schedules,
+		row => row.queue + ' ' + row.name,
+	);
+}
+
+const runTable = schedules =>
+	table(
+		'runs',
+		[
+			[C.schedule, 0, '', run => run.name],
+			[C.due, 110, 'right', run => when(run.due)],
+			[C.started, 130, 'right second wide', run => when(run.start, 8)],
+			[
+				C.state,
+				'40%',
+				'',
+				run => [
+					mark(run.kind),
+					run.id ? link(taskAddress(run.id), describe(run)) : describe(run),
+				],
+			],
+		],
+		schedules.flatMap(({ name, runs }) => runs.map(run => ({ name, ...parseRun(run) })).reverse()),
+		run => run.name + run.due,
+	);
+
+export function render({ schedules: reply }) {
+	if (!reply) return null;
+	const { items, total, attention } = reply;
+	const name = param('name');
+	if (!total && !name)
+		return notice(S.none, [S.create, ['zkq', 'cron', 'set', 'hello', '--at', '*/5 * * * *', '--', 'date']]);
+	const recent = sum(items.map(({ runs }) => runs.map(parseRun).filter(run => run.start > now() - DAY).length));
+	const problems = items.map(item => item.problem).filter(Boolean);
+	return [
+		h(
+			'div.spread',
+			headline(
+				name ?? S.title(attention, total),
+				name
+					? link(address('/schedules'), S.all)
+					: S.summary(
+							items.length,
+							total,
+							recent,
+							items.some(
+								({ runs }) =>
+									runs.at(-RUNS_KEPT)?.[0] * SECOND > now() - DAY,
+							),
+						),
+			),
+			legend(S.legend, !name && tableSwitch('runs')),
+		),
+		name && problems.length > 0 && problemTable(problems),
+		!showsTable('runs') && calendar(items),
+		name &&
+			h(
+				'div.inline.commands',
+				items.map(({ queue }) => [
+					command({ command: ['zkq', 'cron', 'show', '-Q', queue, name] }),
+					command({
+						command: ['zkq', 'cron', 'run', '-Q', queue, name],
+						action: { method: 'schedule.run', request: { name, queue } },
+					}),
+				]),
+			),
+		(name || showsTable('runs')) && runTable(items),
+		pager('from', total, items.length, MIN_COUNT),
+	];
+}

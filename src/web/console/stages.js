@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Interprets the stages in a reply of job.get, for the views of jobs, tasks and workers.
+
+import { h } from './dom.js';
+import { taskAddress } from './page.js';
+import { T } from './strings.js';
+
+const MAX_MACHINES = 240; // each is an element
+
+/** The mark for a character of stage.states. */
+export const squareMark = state =>
+	({ d: 'done', f: 'failed', c: 'cancelled', r: 'running', R: 'running' })[state] ?? 'waiting';
+
+export const scheduleWatch = task =>
+	task?.schedule && ['schedule.list', { brief: true, name: task.schedule, queue: task.queue }];
+
+export const predecessors = stage => [...(stage.after ?? []), ...(stage.after_any ?? [])];
+export const memberName = (stage, member) =>
+	stage.offset == null ? stage.name : `${stage.name} ${member - stage.offset}`;
+
+/** The member number at a position in a list such as "1,5-9,20-100:5", or the last number. */
+export function memberAt(numbers, position) {
+	let member;
+	for (const range of numbers.split(',')) {
+		const [first, last = first, step = 1] = range.split(/[-:]/).map(Number);
+		member = Math.min(first + position * step, last);
+		position -= Math.floor((last - first) / step) + 1;
+		if (position < 0) break;
+	}
+	return member;
+}
+
+export const memberAddress = (job, member) => taskAddress(job.kind === 'task' ? job.id : `${job.id}[${member}]`);
+
+/** The machines of a rolling run, by name. */
+export const machines = (job, stage) =>
+	h(
+		'div.machines',
+		stage.workers.slice(0, MAX_MACHINES).map((name, i) => {
+			const state = squareMark(stage.states[i]);
+			return h(
+				'a.cut',
+				{
+					class: state,
+					title: `${name}: ${state}`,
+					href: memberAddress(job, memberAt(stage.numbers, i)),
+				},
+				name,
+			);
+		}),
+		stage.workers.length > MAX_MACHINES && T.more(stage.workers.length - MAX_MACHINES),
+	);

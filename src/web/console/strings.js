@@ -1,0 +1,483 @@
+// SPDX-License-Identifier: Apache-2.0
+// All text of the console, except what the API delivers. Functions build sentences from values.
+
+import { MINUTE, duration, number, stopwatch, when } from './format.js';
+
+const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
+const tasks = n => count(n, 'task');
+const list = (parts, separator = ', ') => parts.filter(Boolean).join(separator);
+const capitalize = text => text[0].toUpperCase() + text.slice(1);
+const sentences = parts =>
+	list(
+		parts.map(part => part && capitalize(part).replace(/\.?$/, '.')),
+		' ',
+	);
+const attention = (n, noun) => `${count(n, noun)} ${n === 1 ? 'needs' : 'need'} attention.`;
+const words = text => Object.fromEntries(text.split(' ').map(word => [word, word]));
+const atLeast = (isLowerBound, text) => (isLowerBound ? `at least ${text}` : text);
+const pad = text => text.padStart(2, '0');
+
+export const T = {
+	loading: 'Loading…',
+	now: 'now',
+	schedule: 'schedule',
+	details: 'details',
+	previous: 'Previous',
+	next: 'Next',
+	asTable: 'show as table',
+	asChart: 'show as chart',
+	searchFurther: 'Search further',
+	kind: { array: 'array', graph: 'graph', rolling: 'rolling run' },
+	rows: (first, last, total) => `${number(first)} to ${number(last)} of ${number(total)}`,
+	more: n => `${number(n)} more`,
+	of: n => ` of ${number(n)}`,
+	on: worker => worker && `on ${worker}`,
+	in: time => `in ${time}`,
+	ago: time => `${time} ago`,
+	since: time => `since ${time}`,
+	doneOf: (done, size) => `${number(done)} of ${number(size)} done`,
+	queue: (name, priority) => list([name, priority != null && `priority ${priority}`]),
+	examined: reply => ` Examined ${number(reply.examined)} of ${tasks(reply.examined + reply.unexamined)}.`,
+	ending: ({ state, exit, signal }) =>
+		state === 'timeout' ? state : exit ? `exit ${exit}` : signal ? `signal ${signal}` : state,
+
+	run: 'Run',
+	copy: line => `Copy: ${line}`,
+	copied: line => `Copied: ${line}`,
+	copyManually: 'The browser denied access to the clipboard. Copy the command from here:',
+	confirm: (line, n) => `${line}\n\nThis affects ${tasks(n)}. Continue?`,
+	started: line => `Running: ${line}`,
+	succeeded: (line, id) => `Succeeded: ${line}` + (id ? ` (new task ${id})` : ''),
+	failed: (line, error) => `Failed: ${line}: ${list([error.message, error.hint], '; ')}`,
+
+	header: {
+		overview: 'Overview',
+		jobs: 'Jobs',
+		schedules: 'Schedules',
+		workers: 'Workers',
+		failures: 'Failures',
+		find: 'Find',
+		findLong: 'Find a task, job or worker',
+		signedOut: 'not signed in',
+		connecting: 'connecting',
+		noLeader: time => `no leader for ${time}`,
+		leader: (name, workers) => `leader ${name}` + (workers ? '' : ', no workers'),
+		asOf: (time, age) => `as of ${time}, ${age} ago`,
+		serverLost: time => `disconnected for ${time}`,
+	},
+
+	column: {
+		...words('done failed expected now ends why reason waiting oldest by since time state'),
+		...words('submitted after started'),
+		...words('worker attempt due runs group slots usage tasks error where last problem detail command'),
+		running: 'Running',
+		Waiting: 'Waiting',
+		queue: 'Queue',
+		manual: 'Manual settings',
+		name: 'Name',
+		stage: 'Stage',
+		runningCount: 'running',
+		queueName: 'queue',
+		rate: 'done/min',
+		size: 'tasks',
+		peak: 'most at once',
+		notable: 'Notable tasks',
+		schedule: 'Schedule',
+		lastRun: 'Last run',
+		next: 'Next',
+		Worker: 'Worker',
+		unavailable: 'Not accepting tasks',
+		lastDay: 'last 24 hours',
+	},
+
+	// A state is a headline and a text.
+	state: {
+		empty: ['No tasks yet.', 'Submitted tasks appear here immediately.'],
+		noLeader: [
+			'No dispatcher is the leader.',
+			'Running tasks continue, and you can submit new ones. ' +
+				'They start when a dispatcher is running; no task is lost.',
+		],
+		noKey: [
+			'This page needs a key.',
+			'Open the link that zkq web or zkq dev printed. It contains the key.',
+		],
+		unreadable: names => [
+			`Permission denied for ${count(names.length, 'queue')}.`,
+			`All lists and totals omit ${list(names)}. ` +
+				'Start zkq web with an access key that may read them.',
+		],
+		zookeeperLost: time => [
+			'ZooKeeper is not responding.',
+			(time ? `This page shows the state at ${time}. ` : '') +
+				'If the workers cannot reach it either, ' +
+				'their exclusive tasks stop and run again later; no task is lost.',
+		],
+		serverLost: (host, age) => [
+			'The connection to zkq web is lost.',
+			`zkq web on ${host} is not responding. ` +
+				(age ? `The figures below are ${age} old. ` : '') +
+				'This page reconnects automatically.',
+		],
+		error: ({ code, message, hint }) => [
+			code === 'NotFound' ? 'Not found.' : 'The request failed.',
+			list([message, hint], '; '),
+		],
+		startWorker: 'On each machine that runs tasks',
+		submit: 'Submit a task from any machine',
+		startDispatcher: 'On one or two machines',
+		readLog: 'Read its log',
+		check: 'Check each server',
+		checkKey: 'Check the access key',
+		ifStopped: 'If it was stopped',
+		printLink: 'Print the link again',
+	},
+
+	// Why a task waits, by the codes of zkq-status(1).
+	reasons: {
+		Cancelling: 'being cancelled',
+		Held: 'held until released',
+		Dependency: 'other tasks must end first',
+		Submitting: 'the job is being submitted',
+		NoLeader: 'no dispatcher is the leader',
+		TakingOver: 'a new leader is starting',
+		Inbox: 'not yet accepted',
+		WorkerLost: 'the worker was lost',
+		NotStarted: 'assigned, but not started',
+		Delayed: 'start time or retry delay',
+		Unreadable: 'a record is unreadable',
+		QueuePaused: 'the queue is paused',
+		JobLimit: 'the job is at its limit',
+		ClassUnknown: 'requirements are missing',
+		ClassInvalid: 'requirements are invalid',
+		NoWorker: 'no worker serves the queue',
+		NoMatch: 'no worker is suitable',
+		Draining: 'suitable workers are drained',
+		Unfit: 'workers are unhealthy',
+		Limit: 'a limit is reached',
+		NoFreeSlot: 'an idle worker is needed',
+		Failing: 'free workers keep failing',
+		Spread: 'the spread limit is reached',
+		NoResource: 'resources are in use',
+		Priority: 'higher priorities go first',
+		NoSlot: 'all suitable slots are in use',
+		Alone: 'free workers are set aside',
+		Reserved: 'free slots are reserved',
+		Rate: 'the start rate is limited',
+		Ready: 'about to start',
+		Unknown: 'reason not determined',
+	},
+
+	overview: {
+		title: n => (n ? attention(n, 'problem') : 'No problems.'),
+		totals: ({ running, waiting }, history) =>
+			list([
+				`${tasks(running)} running`,
+				`${number(waiting)} waiting`,
+				history &&
+					`${atLeast(history.partial, number(history.done))} done in the last 24 hours`,
+			]) + '.',
+		fewer: hidden => list(['Show fewer', hidden && `${number(hidden)} more are not listed`], '; '),
+		activity: hours =>
+			`Tasks that ended in the last ${hours} hours, and scheduled tasks in the next ${hours}`,
+		step: (time, { done, failed, expected }) =>
+			`${time}: ` +
+			list([
+				done && `${number(done)} done`,
+				failed && `${number(failed)} failed`,
+				expected && `${number(expected)} expected`,
+			]),
+		advice: n => `${count(n, 'recommendation')} for the setup of this cluster`,
+		noneRunning: 'No tasks are running.',
+		noneWaiting: 'No tasks are waiting.',
+		why({ reason, queue, limit, next }, time) {
+			if (limit) return `queue ${queue} is limited to ${number(limit)}`;
+			if (reason === 'QueuePaused' && queue) return `queue ${queue} is paused`;
+			return next ? `delayed; the next at ${time}` : (T.reasons[reason] ?? reason);
+		},
+		manual: {
+			QueuePaused: (row, until) =>
+				`Queue ${row.subject} is paused` + (until ? ` until ${until}` : ''),
+			QueueLimit: row => `Queue ${row.subject} is limited to ${count(row.count, 'running task')}`,
+			Limit: row => `Limit ${row.subject} is set to ${number(row.count)}`,
+			Drain: row =>
+				list([
+					`Worker ${row.subject} is drained`,
+					row.count && `${tasks(row.count)} still running`,
+				]),
+			SchedulePaused: row => `Schedule ${row.subject} is paused`,
+			Held: row => `${tasks(row.count)} held in ${row.subject}`,
+		},
+	},
+
+	jobs: {
+		title: (n, more, filtered) =>
+			!n
+				? 'No jobs or tasks found.'
+				: capitalize(atLeast(more, count(n, 'job or task', 'jobs and tasks'))) +
+					(filtered ? ' found.' : '.'),
+		all: 'all',
+		removeFilter: 'Remove this filter',
+		hint: 'For more filters, press / and type queue:etl since:2h',
+	},
+
+	job: {
+		summary: ({ task, done, failed, size, expected_end }, live, delay) =>
+			sentences([
+				live
+					? task.started
+						? `${task.state} since ${when(task.started)}`
+						: list([task.state, T.reasons[task.reason]], ': ')
+					: `${task.state} at ${when(task.ended)}`,
+				list([`${number(done)} of ${tasks(size)} done`, failed && `${number(failed)} failed`]),
+				live &&
+					expected_end &&
+					list([
+						`expected to end at about ${when(expected_end)}`,
+						delay > 5 * MINUTE && `${duration(delay)} later than usual`,
+					]),
+			]),
+		stage({ size, done, failed, running, final }, after, form) {
+			if (form === 'short' && size > 1 && done < size) return T.doneOf(done, size);
+			const isList = form === 'list';
+			const state =
+				done === size
+					? `${size > 1 ? number(done) : ''} done`.trim()
+					: list([
+							size > 1 && T.doneOf(done, size),
+							running && `${number(running)} running`,
+							failed && `${number(failed)} failed`,
+						]);
+			const order = final
+				? 'always runs'
+				: after.length > 0 && `after ${isList ? list(after) : count(after.length, 'stage')}`;
+			return (isList ? list([state, order], '; ') : state || order) || 'waiting';
+		},
+		legend: {
+			...words('done running waiting'),
+			retried: 'failed before, retried',
+			...words('failed cancelled'),
+		},
+		perSquare: n => `Each square is ${tasks(n)}.`,
+		showAll: 'Show the whole job',
+		listTasks: 'list tasks',
+		lastRuns: 'Durations of the last runs',
+		concurrency: 'Running tasks, by stage',
+		from: 'From',
+		atOnce: 'At once',
+		onFailure: 'On failure',
+		nextRun: 'Next run',
+		limit: n => (n ? `at most ${tasks(n)}` : 'no limit'),
+		failurePolicy: (retries, maxFails, kind) =>
+			list(
+				[
+					retries ? count(retries, 'retry', 'retries') : 'no retries',
+					kind === 'graph' && 'dependent tasks are skipped',
+					maxFails != null && `the job stops after ${count(maxFails + 1, 'failure')}`,
+				],
+				'; ',
+			),
+		why(task, time, median) {
+			if (task.why === 'slow')
+				return `${Math.round(time / median)} times the stage's median (${stopwatch(median)})`;
+			const failure = task.why === 'failed' ? task : (task.attempts?.at(-1) ?? task);
+			return list([task.why === 'retried' && 'retried', T.ending(failure), failure.error_line], ': ');
+		},
+	},
+
+	task: {
+		state: state => ({ dead: 'Failed (dead letter)', timeout: 'Timed out' })[state] ?? capitalize(state),
+		sentences,
+		on: ' on ',
+		by: ' by ',
+		attempts: 'Attempts',
+		task: 'Task',
+		command: 'Command',
+		directory: 'Directory',
+		needs: 'Requires',
+		used: 'Used',
+		submitted: 'Submitted',
+		startsAt: 'Starts at',
+		heldBy: 'Held by',
+		after: 'Runs after',
+		requiredBy: 'Required by',
+		ifLost: 'If worker is lost',
+		retriedAs: 'Retried as',
+		id: 'ID',
+		runTime: (time, live) => (live ? ` for ${time}` : ` after ${time}`),
+		message: text => `Message: ${text}`,
+		usual: time => `usual ${time}`,
+		limit: time => `limit ${time}`,
+		timeBar: (usual, limit) => `usual time ${usual}, limit ${limit}`,
+		waited: time => `started ${time} after the previous attempt ended`,
+		slots: n => count(n, 'slot'),
+		usage: (memory, cpu) => `${memory} of memory, ${cpu} of CPU time`,
+		lost: (state, time) => `${state === 'waiting' ? 'runs again' : `becomes ${state}`} after ${time}`,
+	},
+
+	output: {
+		title: 'Output',
+		find: 'Find in output',
+		download: 'Download',
+		time: ['time ', 'of day', 'since start'],
+		wrap: ['wrap ', 'off', 'on'],
+		attempt: n => `attempt ${n}`,
+		lines: n => count(n, 'line'),
+		stderr: (n, more) => `${number(n)}${more ? '+' : ''} on stderr`,
+		matches: (n, searched, all) =>
+			`${count(n, 'match', 'matches')}${searched < all ? ` in ${count(searched, 'line')}` : ''} `,
+		following: 'Following the output. Scroll up to stop.',
+		resume: 'Follow the output',
+		toEnd: 'Go to the end',
+		notStarted: 'The task has not started.',
+		empty: 'This attempt wrote no output.',
+		complete: 'End of the output.',
+		tailOnly: 'Only the end of the output, which is kept in the result, is available: ',
+	},
+
+	schedules: {
+		title: (n, total) => (n ? attention(n, 'schedule') : `${count(total, 'schedule')}, no problems.`),
+		summary: (shown, total, runs, more) =>
+			`${shown < total ? 'On this page, ' : ''}${count(shown, 'schedule')} ran ` +
+			`${atLeast(more, count(runs, 'time'))} in the last 24 hours.`,
+		none: ['No schedules yet.', 'A schedule runs a command at given times, like cron.'],
+		create: 'Run a command every five minutes',
+		all: 'All schedules',
+		paused: 'paused',
+		legend: {
+			done: 'done (length is run time)',
+			running: 'running',
+			waiting: 'upcoming',
+			...words('failed missed'),
+		},
+		chart: runs => `${count(runs, 'run')} in the last 24 hours`,
+		notKept: 'earlier runs are not kept',
+		late: time => `${time} late`,
+		run: (state, time, late) =>
+			list([state === 'unknown' ? 'result removed' : state, time, late && 'late']),
+		noRun: (state, code) =>
+			list(
+				[
+					state,
+					{
+						Late: 'too late',
+						Overlap: 'still running',
+						Paused: 'paused',
+						QueueFull: 'queue full',
+					}[code] ?? code,
+				],
+				': ',
+			),
+		times: (cron, zone) =>
+			list(
+				[
+					cron
+						.replace(/^\* \* \* \* \*$/, 'every minute')
+						.replace(/^\*\/(\d+) \* \* \* \*$/, 'every $1 min')
+						.replace(/^0 \*\/(\d+) \* \* \*$/, 'every $1 h')
+						.replace(
+							/^(\d+) \* \* \* \*$/,
+							(_, minute) => `hourly at :${pad(minute)}`,
+						)
+						.replace(
+							/^(\d+) (\d+) \* \* \*$/,
+							(_, minute, hour) => `daily ${pad(hour)}:${pad(minute)}`,
+						),
+					zone,
+				],
+				' ',
+			),
+	},
+
+	workers: {
+		title: ({ available, workers }) =>
+			`${number(available)} of ${count(workers, 'worker accepts', 'workers accept')} tasks.`,
+		summary: (reply, many) =>
+			`${count(reply.running, 'task uses', 'tasks use')} ${number(reply.slots_used)} of ` +
+			`${count(reply.slots, 'slot')}.` +
+			(many ? ' Each square is a worker, filled by its slots in use.' : ''),
+		none: ['No workers yet.', 'Tasks wait until a worker is running.'],
+		legend: { slot: 'slot in use', waiting: 'free' },
+		squareLegend: {
+			slot: 'in use',
+			waiting: 'free',
+			warning: 'unhealthy',
+			failed: 'lost',
+			drained: 'drained',
+		},
+		percent: 'percent: the highest of CPU, memory and disk',
+		all: 'all',
+		slotsUsed: 'Slots in use',
+		groupBy: label => `group by ${label}`,
+		unlabeled: label => `no ${label}`,
+		count: n => count(n, 'worker'),
+		state: (state, by) =>
+			({ degraded: 'unhealthy', draining: list(['drained', by], ' by ') })[state] ?? state,
+		usage: (resource, percent) => resource && `${resource} ${percent}%`,
+		slots: (used, slots) => `${number(used)} of ${count(slots, 'slot')} in use`,
+		stillRunning: ({ running, state }) =>
+			`${tasks(running)} ${state === 'lost' ? 'affected' : 'still running'}`,
+		rolling: job =>
+			` runs on ${count(job.size, 'machine')}, ${job.max_running ?? 'all'} at a time: ` +
+			`${number(job.done)} done`,
+		history: hours => ` in the last ${hours} hours.`,
+		shortage: n => ` ${count(n, 'task is', 'tasks are')} waiting for a slot: more workers would help.`,
+	},
+
+	failures: {
+		title: ({ tasks: n, causes, unexamined }) =>
+			!n
+				? unexamined
+					? 'No failures found so far.'
+					: 'No tasks failed.'
+				: capitalize(atLeast(unexamined, tasks(n))) +
+					` failed, with ${count(causes, 'distinct error')}.`,
+		summary: 'In the last 24 hours. Errors that differ only in numbers, paths and IDs are grouped.',
+		retried: 'Failed attempts that were retried automatically',
+		latest: 'Latest: ',
+		at: time => ` at ${time}. `,
+		listAll: n => `List all ${number(n)}`,
+		allOn: worker => `all on ${worker}`,
+		outcome: ({ done, live }) =>
+			list([done && `${number(done)} succeeded later`, live && `${number(live)} in progress`]),
+		histogram: (n, first, last) => `${number(n)} between ${first} and ${last}`,
+	},
+
+	search: {
+		sections: {
+			workers: 'Workers',
+			queues: 'Queues',
+			schedules: 'Schedules',
+			problems: 'Problems',
+			failures: 'Failures',
+			tasks: 'Jobs and tasks',
+			commands: 'Commands',
+		},
+		hint: 'Type a name, an ID or its start, an error, or filters such as state:failed queue:etl since:2h.',
+		keys: { '↑ ↓': 'select', enter: 'open, or copy the command', esc: 'close' },
+		searching: 'searching…',
+		listAll: 'List all matches',
+		ranThere: 'List the tasks that ran there',
+		found: n => `${number(n)} found`,
+		drain: worker => `Drain ${worker}`,
+		failure: (n, time) => `${count(n, 'time')}, last at ${time}`,
+		task: ({ state, worker, id }, ended) =>
+			list([list([state, T.on(worker), ended && `at ${ended}`], ' '), id]),
+	},
+
+	keys: {
+		title: 'Keyboard shortcuts',
+		disable: 'Disable single-key shortcuts',
+		enable: 'Enable single-key shortcuts',
+		list: {
+			'/': 'Search',
+			'g o': 'Overview; likewise g j, g s, g w and g f for the other views',
+			'j k': 'Next and previous row',
+			enter: 'Open the row',
+			c: 'Copy the command',
+			f: 'Find in the output',
+			u: 'Switch between local time and UTC',
+			'?': 'Show this list',
+		},
+	},
+};

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+// One task: its state and the reason for it, its attempts and its definition, beside its output.
+
+import { box, drawing, vertical } from './charts.js';
+import { h } from './dom.js';
+import { SECOND, bytes, duration, ms, stopwatch, when } from './format.js';
+import { outputPane, outputWatch } from './output.js';
+import { address, go, jobAddress, page, param, pathId, taskAddress } from './page.js';
+import { memberName, predecessors, scheduleWatch } from './stages.js';
+import { T } from './strings.js';
+import {
+	facts,
+	isLive,
+	joined,
+	link,
+	mark,
+	markOf,
+	notice,
+	runTime,
+	scheduleAddress,
+	second,
+	taskCommands,
+	taskName,
+	workerLink,
+} from './widgets.js';
+
+export { afterUpdate } from './output.js';
+
+const MAX_ATTEMPTS = 20; // a service may have been restarted many times
+const S = T.task;
+
+/** The attempts that have started, latest first. The task object itself describes the current or final one. */
+function attemptsOf(task) {
+	const earlier = (task.attempts ?? []).filter(({ attempt }) => attempt !== task.attempt || !task.worker);
+	return [...earlier, ...(task.worker && task.attempt ? [task] : [])].reverse().slice(0, MAX_ATTEMPTS);
+}
+
+const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.attempt;
+
+export function watches({ explanation }) {
+	const task = explanation?.items[0];
+	return {
+		explanation: ['task.explain', { ids: [pathId()] }],
+		job: task?.member != null && ['job.get', { id: task.id }],
+		schedule: scheduleWatch(task),
+		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
+	};
+}
+
+function stateLine(task) {
+	const kind = markOf(task.state);
+	const color = { running: 'blue', failed: 'red' }[kind];
+	const why =
+		kind === 'waiting' || task.reason in T.reasons
+			? [T.reasons[task.reason], task.remedy]
+			: [kind === 'failed' && T.ending(task), task.reason, task.message && S.message(task.message)];
+	return h(
+		'p',
+		h('b', { class: color }, S.state(task.state)),
+		task.worker && [S.on, workerLink(task.worker)],
+		runTime(task) >= 0 && S.runTime(stopwatch(runTime(task)), isLive(task)),
+		'. ',
+		second(S.sentences(why)),
+	);
+}
+
+/** The run time so far, compared with the usual time and the time limit. */
+function timeBar(elapsed, usual, limit) {
+	const width = page.narrow ? page.width : 372;
+	const picture = drawing();
+	const x = time => width * Math.min(1, time / (limit || 1.25 * Math.max(usual, elapsed)));
+	picture.add('forecast', box(0, 0, width, 6));
+	picture.add('running', box(0, 0, Math.max(2, x(elapsed)), 6));
+	if (usual) {
+		picture.add('capacity', vertical(x(usual), 0, 11));
+		picture.label(S.usual(stopwatch(usual)), Math.min(x(usual), width - (limit ? 170 : 70)), 25);
+	}
+	if (limit) picture.label(S.limit(stopwatch(limit)), width, 25, null, 'end');
+	return picture.svg(width, 28, S.timeBar(stopwatch(usual), stopwatch(limit)), 'limit');
+}
+
+const attemptRows = attempts =>
+	attempts.map((attempt, i) => {
+		const kind = markOf(attempt.state);
+		const started = attempt.started ?? attempt.claimed;
+		const pause = ms(started) - ms(attempts[i + 1]?.ended);
+		return h(
+			'div.attempt',
+			mark(kind),
+			h('span', attempt.attempt),
+			h('span.cut', { title: attempt.worker }, attempt.worker && workerLink(attempt.worker)),
+			second(when(started, 8)),
+			h('span.right', stopwatch(runTime(attempt))),
+			kind === 'failed' &&
+				h('p.red', joined([T.ending(attempt), attempt.error_line ?? attempt.reason], ': ')),
+			kind === 'cancelled' && h('p.second', joined([attempt.state, attempt.reason], ': ')),
+			pause >= 0 && h('p.second', S.waited(duration(pause))),
+		);
+	});
+
+function details(task, job, stage) {
+	const { cwd, cpus = 1, mem, resources = {}, where } = task.task ?? {};
+	const code = text => text && h('code', text);
+	const later = job?.stages.filter(other => predecessors(other).includes(job.stages.indexOf(stage))) ?? [];
+	const after = [task.after, task.after_any, task.after_fail]
+		.join(' ')
+		.match(/[^\s,]+/g)
+		?.slice(0, MAX_ATTEMPTS);
+	const schedule = task.schedule ?? job?.task.schedule;
+	return facts([
+		[S.command, code(task.command)],
+		[S.directory, code(cwd)],
+		[
+			S.needs,
+			joined(
+				[
+					S.slots(cpus),
+					mem && bytes(mem),
+					...Object.entries(resources).map(pair => pair.join('=')),
+					code(where),
+				],
+				', ',
+			),
+		],
+		[S.used, task.max_rss_bytes && S.usage(bytes(task.max_rss_bytes), duration(task.cpu_seconds * SECOND))],
+		[T.column.queue, T.queue(task.queue, task.priority)],
+		[
+			S.submitted,
+			[
+				when(task.submitted, 8),
+				S.by,
+				schedule
+					? [T.schedule, ' ', link(scheduleAddress(schedule, task.queue), schedule)]
+					: task.submitter,
+			],
+		],
+		[S.startsAt, task.delayed_until && when(task.delayed_until, 8)],
+		[S.heldBy, task.held && joined([task.held.by, task.held.reason], ': ')],
+		[
+			S.after,
+			after &&
+				joined(
+					after.map(id => link(taskAddress(id), id)),
+					', ',
+				),
+		],
+		[S.requiredBy, later.length && link(jobAddress(job.id), later.map(other => other.name).join(', '))],
+		[S.ifLost, task.if_lost && S.lost(task.if_lost, duration(task.lost_after_seconds * SECOND))],
+		[S.retriedAs, task.retried_as && link(taskAddress(task.retried_as), task.retried_as)],
+		[S.id, code(task.id)],
+	]);
+}
+
+export function render({ explanation, job, schedule, output, errors }) {
+	const task = explanation?.items[0];
+	if (!task) return null;
+	if (task.error) return notice(T.state.error(task.error));
+	if (task.job)
+		return void queueMicrotask(
+			() => location.pathname.startsWith('/task/') && go(jobAddress(task.id), true),
+		);
+	const stage = job?.stages.find(({ first, last }) => first <= task.member && task.member <= last);
+	const usual = (stage ? stage.median_seconds : schedule?.items[0]?.usual_seconds) * SECOND;
+	const limit = (task.time_limit_seconds ?? task.task?.time_limit ?? NaN) * SECOND;
+	const attempts = attemptsOf(task);
+	const parent = job
+		? link(jobAddress(job.id), job.task.name ?? job.id)
+		: link(address('/jobs', { queue: task.queue }), task.queue);
+	return h(
+		'div.task',
+		h(
+			'section',
+			h(
+				'p.crumbs.second',
+				joined(
+					[
+						h('a', { href: address('/jobs') }, T.header.jobs),
+						parent,
+						job?.kind === 'graph' && stage?.name,
+					],
+					' / ',
+				),
+			),
+			h('h1', stage ? memberName(stage, task.member) : taskName(task)),
+			stateLine(task),
+			markOf(task.state) === 'running' &&
+				(usual > 0 || limit > 0) &&
+				timeBar(runTime(task), usual, limit),
+			attempts.length > 0 && [h('h2', h('b', S.attempts)), attemptRows(attempts)],
+		),
+		outputPane(
+			task,
+			shownAttempt(task),
+			attempts,
+			output ?? (errors.output && { incomplete: errors.output }),
+		),
+		h(
+			'section',
+			h('h2', h('b', S.task)),
+			details(task, job, stage),
+			taskCommands(task, [isLive(task) ? ['logs', '-f'] : ['logs'], ['explain']]),
+		),
+	);
+}

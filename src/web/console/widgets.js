@@ -1,0 +1,218 @@
+// SPDX-License-Identifier: Apache-2.0
+// The parts that several views use: headlines, state marks, tables, commands and progress bars.
+
+import { call } from './api.js';
+import { drawing } from './charts.js';
+import { h } from './dom.js';
+import { SECOND, age, number, shellLine } from './format.js';
+import { address, amend, page, param, toggled } from './page.js';
+import { T } from './strings.js';
+
+export const PAGE_SIZE = 100; // rows; keeps the document under 3,000 elements
+const TOAST_TIME = 8 * SECOND;
+
+export const second = (...content) => h('span.second', content);
+export const link = (href, ...content) => h('a.link', { href }, content);
+export const nameLink = (href, name) => h('a', { href }, h('b', name));
+export const workerLink = worker => link(address('/jobs', { worker }), worker);
+export const scheduleAddress = (name, queue) => address('/schedules', { name, queue });
+export const joined = (parts, separator = ' \xa0·\xa0 ') =>
+	parts
+		.filter(Boolean)
+		.flatMap(part => [separator, part])
+		.slice(1);
+export const headline = (title, ...text) => h('div', h('h1', title), h('p.second', text));
+export const facts = rows =>
+	h(
+		'dl',
+		rows.map(([name, value]) => (value ? [h('dt', name), h('dd', value)] : null)),
+	);
+
+/** A state of the cluster or of the connection. Each step is [label, argv]. */
+export const notice = ([title, text], ...steps) =>
+	h(
+		'div.notice',
+		headline(title, text),
+		steps.length > 0 &&
+			facts(steps.filter(Boolean).map(([label, argv]) => [label, command({ command: argv })])),
+	);
+
+const MARKS = {
+	waiting: 'waiting held blocked delayed unknown',
+	running: 'running stopping',
+	done: 'done',
+	cancelled: 'cancelled skipped discarded snoozed returned',
+};
+export const markOf = state => Object.keys(MARKS).find(kind => MARKS[kind].split(' ').includes(state)) ?? 'failed';
+export const WORKER_MARKS = {
+	lost: 'failed',
+	degraded: 'warning',
+	draining: 'drained',
+	down: 'cancelled',
+	absent: 'cancelled',
+};
+export const isLive = task => ['waiting', 'running'].includes(markOf(task.state));
+export const taskName = task => (task.name ?? task.id) + (task.member == null ? '' : ` ${task.member}`);
+
+/** How long a task or an attempt has run, or NaN. */
+export const runTime = task =>
+	task.run_seconds * SECOND ||
+	(task.ended ? new Date(task.ended) - new Date(task.started) : age(task.started ?? task.claimed));
+
+export function mark(kind, size = 10) {
+	const picture = drawing();
+	if (kind === 'retried') picture.shape('running', 0, 0, size);
+	picture.shape(kind, 0, 0, size);
+	return picture.svg(size, size, null, 'mark');
+}
+
+/** entries: { mark: word }. */
+export const legend = (entries, ...more) =>
+	h(
+		'div.inline.second',
+		Object.entries(entries).map(([kind, word]) => (word && h('span', mark(kind, 8), word)) || null),
+		more,
+	);
+
+export function progress({ size, done, failed, running }) {
+	let start = 0;
+	const parts = Object.entries({ done, bad: failed, running }).map(([kind, count]) => {
+		const width = count ? Math.max((100 * count) / size, 2) : 0;
+		const x = Math.min(start, 100 - width);
+		start += width;
+		return count > 0 && h('rect', { class: kind, x: x + '%', width: width + '%', height: 8 });
+	});
+	const label = T.doneOf(done, size);
+	return h('svg.progress', { width: '100%', height: 8, role: 'img', 'aria-label': label }, parts);
+}
+
+export const doneOf = (done, size) => [number(done), second(T.of(size))];
+
+let toastTimer;
+
+function toast(text) {
+	page.toast = text;
+	page.redraw();
+	clearTimeout(toastTimer);
+	toastTimer = setTimeout(() => text && toast(''), TOAST_TIME);
+}
+
+export async function copy(argv) {
+	const line = shellLine(argv);
+	try {
+		await navigator.clipboard.writeText(line);
+		toast(T.copied(line));
+	} catch {
+		prompt(T.copyManually, line); // the clipboard needs a secure context and a permission
+	}
+}
+
+async function run(line, { method, request, count }) {
+	if (count > 1 && !confirm(T.confirm(line, count))) return;
+	toast(T.started(line));
+	const reply = await call(method, request);
+	const error = reply.error ?? reply.items?.find(item => item.error)?.error;
+	toast(error ? T.failed(line, error) : T.succeeded(line, reply.id ?? reply.items?.[0]?.retried_as));
+}
+
+/** The box for { command, action }, as the API delivers them. A click copies the command. */
+export function command({ command: argv, action }) {
+	if (!argv) return null;
+	const line = shellLine(argv);
+	const icon = 'M1 3.5h7.5V11H1zM3.5 1H11v7.5';
+	return h(
+		'span.command',
+		h(
+			'button',
+			{ title: T.copy(line), onclick: () => copy(argv) },
+			h('code.cut', line),
+			h('svg', { width: 12, height: 12, 'aria-hidden': true }, h('path', { d: icon })),
+		),
+		action &&
+			page.status.allow_actions &&
+			h('button.run', { 'aria-label': `${T.run} ${line}`, onclick: () => run(line, action) }, T.run),
+	);
+}
+
+/** The commands that apply to a task, or to a job with so many live and failed tasks. */
+export function taskCommands({ id, state, retried_as }, others, live = 1, failed = 1) {
+	const step = (verb, count) => ({
+		command: ['zkq', verb, id],
+		action: { method: 'task.' + verb, request: { ids: [id] }, count },
+	});
+	return h(
+		'div.inline.commands',
+		[
+			markOf(state) === 'failed' && !retried_as && step('retry', failed),
+			state === 'held' && step('release', live),
+			...others.map(words => ({ command: ['zkq', ...words, id] })),
+			isLive({ state }) && step('cancel', live),
+		].map(command),
+	);
+}
+
+const textOf = content =>
+	[content]
+		.flat(Infinity)
+		.map(part => (part?.tag ? textOf(part.children) : part || ''))
+		.join('');
+
+/** Links to the adjacent pages of a list. The parameter "name" holds the number of rows that are skipped. */
+export function pager(name, total, size = PAGE_SIZE, stepBack = size) {
+	const offset = Number(param(name)) || 0;
+	return (
+		(total > size || offset > 0) &&
+		h(
+			'p.inline.second',
+			T.rows(offset + 1, Math.min(offset + size, total), total),
+			offset > 0 && link(amend({ [name]: Math.max(0, offset - stepBack) }), T.previous),
+			offset + size < total && link(amend({ [name]: offset + size }), T.next),
+		)
+	);
+}
+
+/**
+ * A table. A column is [heading, width in pixels or 0, classes, row => content]; the class "wide" hides it on phones.
+ * The first heading is the title of the table. key(row) identifies a row between updates.
+ */
+export function table(name, columns, rows, key, footer) {
+	const offset = Number(param(name + '-from')) || 0;
+	const heading = ([text, width, classes], i) =>
+		h(
+			'th',
+			{ width: width || null, class: classes.match(/right|wide/g)?.join(' '), scope: 'col' },
+			text ? (i ? text : h('b', text)) : h('span.unseen', T.details),
+		);
+	const cell =
+		row =>
+		([, , classes, render]) => {
+			const content = render(row);
+			return h('td', { class: classes, title: textOf(content) || null }, content);
+		};
+	return h(
+		'div',
+		{ class: name },
+		h(
+			'table',
+			h('thead', h('tr', columns.map(heading))),
+			h(
+				'tbody',
+				{ key: amend({ q: null }) },
+				rows
+					.slice(offset, offset + PAGE_SIZE)
+					.map(row => h('tr', { key: key(row), tabindex: -1 }, columns.map(cell(row)))),
+			),
+		),
+		pager(name + '-from', rows.length),
+		(footer && h('p.footer.second', footer)) || null,
+	);
+}
+
+export const showsTable = name => param('table') === name;
+
+/** The link that replaces a chart with a table of the same figures, and back. */
+export const tableSwitch = name =>
+	h('a.switch', { href: toggled('table', name) }, showsTable(name) ? T.asChart : T.asTable);
+
+export const chart = (name, title, drawChart, drawTable) =>
+	h('section', h('div.spread', h('h2', title), tableSwitch(name)), showsTable(name) ? drawTable() : drawChart());
