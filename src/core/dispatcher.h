@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dispatcher.h: the step function of a dispatcher: candidate, new leader, leader.
+ * dispatcher.h: the step function of a dispatcher, which is first a candidate, then takes over, and then leads.
  *
- * Every leader write is a multi that begins with a check of the own candidate znode; NONODE on it
- * means: step down, stand again. All the state of a leader is read from the tree when it takes
- * over; a dispatcher keeps nothing on disk. What each part does is told in src/core/README.
+ * Every write of a leader is a transaction that begins with a check of its own candidate znode. If that check fails
+ * with RC_NONODE, the dispatcher steps down and enters the election again. A new leader reads all of its state from
+ * ZooKeeper; a dispatcher keeps nothing on disk. src/core/README describes the parts.
  */
 #pragma once
 
@@ -18,20 +18,31 @@
 struct dispatcher;
 
 struct dispatcher_conf {
-	const char *name; /* for people: "d1", "host:pid"; copied */
+	const char *name; /* display name, such as "d1" or "host:pid" */
 	const char *host;
 	int64_t pid;
-	const char *boot; /* boot id of the host and start time of the process, as in struct process_id; NULL = */
-	uint64_t start;   /* a dead predecessor is not looked for: it is waited for until its session ends */
-	/* FX_CANDIDATE of a dispatcher that is dead for certain: nobody waits for its session; NULL = none */
+	/*
+	 * Boot id of the host and start time of the process, as in struct process_id. If boot is NULL, the dispatcher
+	 * does not probe for a dead predecessor, but waits until that session expires.
+	 */
+	const char *boot;
+	uint64_t start;
+	/*
+	 * Candidate name (FX_CANDIDATE) of a dispatcher that is known to be dead, so that its session need not expire
+	 * first; NULL = none.
+	 */
 	const char *former;
-	const char *http;    /* may be NULL */
-	uint64_t seed;       /* of the generator: tokens, placement */
-	int max_rate;        /* tasks assigned in a second; 0 = any number */
-	int64_t tree_bytes;  /* what the tree may take of each server's memory; 0 = TREE_BYTES */
-	const char *keys;    /* marks of those that it presents, as in its candidate; may be NULL */
-	const char *no_tree; /* NULL: where there is no tree it makes one. Else it says this, and */
-	bool waits_for_tree; /* ... looks again, or ends with 78. Who has had a tree always looks again */
+	const char *http;    /* address of the HTTP process; may be NULL */
+	uint64_t seed;       /* seed of the random generator for tokens and placement */
+	int max_rate;        /* maximum number of assignments per second; 0 = no limit */
+	int64_t tree_bytes;  /* memory budget of the tree on each ZooKeeper server; 0 = TREE_BYTES */
+	const char *keys;    /* fingerprints of the access keys, as in struct rec_candidate; may be NULL */
+	const char *no_tree; /* message to log if the tree does not exist; NULL = create the tree instead */
+	/*
+	 * After logging no_tree, retry instead of exiting with status 78. A dispatcher that has seen the tree before
+	 * always retries.
+	 */
+	bool waits_for_tree;
 };
 
 enum dispatcher_role {
@@ -42,62 +53,68 @@ enum dispatcher_role {
 };
 
 /*
- * For status lines, metrics and tests; a snapshot, no pointers into the state. What ends in _total only grows as long
- * as this dispatcher leads.
+ * A snapshot for status lines, metrics and tests; it has no pointers into the dispatcher's state. The counters whose
+ * names end in _total never decrease while this dispatcher leads.
  */
 struct dispatcher_view {
 	enum dispatcher_role role;
-	bool has_leader;                          /* it leads, or stands behind another candidate */
-	uint64_t epoch;                           /* with which its fences begin; 0 = it has none yet */
+	bool has_leader;                          /* this dispatcher leads, or another candidate precedes it */
+	uint64_t epoch;                           /* first part of this leader's fencing tokens; 0 = none yet */
 	uint64_t waiting, claimed, held, delayed; /* tasks known to the leader */
-	uint64_t frozen;                          /* of the claimed: assign with unknown outcome */
+	uint64_t frozen;                          /* claimed tasks whose assign transaction has an unknown outcome */
 	uint64_t segments, workers, set_aside;
-	uint64_t assigned_total, revoked_total, refused_total; /* refused: multis that failed a check */
-	uint64_t fenced_total;                                 /* of these: the check of the own candidate */
+	uint64_t assigned_total, revoked_total, refused_total; /* refused: transactions that failed a check */
+	uint64_t fenced_total;                                 /* refusals in which the leadership check failed */
 	uint64_t elections_won_total, elections_lost_total;
-	uint64_t workers_draining, workers_lost; /* of workers */
-	uint64_t slots, slots_used; /* of those that are neither lost nor draining; used: as last reported */
-	struct histogram dispatch;  /* from the first sight of a task to its committed assign */
+	uint64_t workers_draining, workers_lost; /* subsets of workers */
+	uint64_t slots, slots_used; /* slots of workers that are neither lost nor draining; used: as last reported */
+	struct histogram dispatch;  /* latency from first seeing a task until its assignment is committed */
 	int64_t last_assign_wall_ms, last_end_wall_ms; /* 0 = not yet */
 };
 
-/* Tasks that ended or came back while this dispatcher leads. */
+/* Counts of the tasks of a queue that were submitted, assigned, ended or returned while this dispatcher leads. */
 struct queue_counts {
 	uint64_t submitted, assigned;
-	uint64_t done, failed;                            /* as workers report them; failed = every other end there */
-	uint64_t cancelled, expired, skipped, lost, dead; /* by the leader itself */
-	uint64_t worker_lost;                             /* taken back from lost workers */
-	uint64_t retried, timed_out, snoozed; /* given back after an attempt: failed, at its time limit, to run later */
+	uint64_t done, failed;                            /* as reported by workers; failed = any end other than done */
+	uint64_t cancelled, expired, skipped, lost, dead; /* ended by the leader */
+	uint64_t worker_lost;                             /* revoked from lost workers */
+	uint64_t retried, timed_out, snoozed;             /* returned after a failure, a timeout or a snooze request */
 };
 
 struct queue_view {
-	const char *name; /* lives until the next step */
+	const char *name; /* valid until the next step */
 	bool paused;
 	uint64_t waiting, claimed, held, blocked, delayed;
-	uint64_t overdue; /* schedules that are not paused, and have had no task done in time (core/time/schedule.h) */
+	uint64_t overdue; /* active schedules without a successful task in the expected time (core/time/schedule.h) */
 	int64_t waiting_max;
-	int64_t slots_wanted; /* core/tree/demand.h */
-	int64_t oldest_ms;    /* how long the task that waits longest has been seen waiting; -1 = none waits */
+	int64_t slots_wanted; /* additional slots that the queue could use (core/tree/demand.h) */
+	int64_t oldest_ms;    /* waiting time of the oldest waiting task; -1 = no task is waiting */
 	struct queue_counts counts;
 };
 
 struct schedule_view {
-	const char *queue, *name; /* live until the next step */
-	int64_t done_ms;          /* when a task of it last ended as done, or else when it was made; servers' clock */
+	const char *queue, *name; /* valid until the next step */
+	int64_t done_ms;          /* time of the last success, or else of the schedule's creation; server clock */
 };
 
-/* conf's strings are copied. */
+/* Creates a dispatcher, which the caller releases with dispatcher_free(). The strings in conf are copied. */
 struct dispatcher *dispatcher_new(const struct dispatcher_conf *conf);
 void dispatcher_free(struct dispatcher *dispatcher);
-/* FX_PROBE is answered with EV_PROBED. First event: EV_TICK or EV_CONNECTED. Creates what is missing of the tree: its
- * folders, the queue "default", and R when the configuration allows it. */
+/*
+ * Handles one event and appends the resulting effects to plan. The first event must be EV_TICK or EV_CONNECTED, and the
+ * driver must answer FX_PROBE with EV_PROBED. The dispatcher creates missing parts of the tree: the parent znodes, the
+ * queue "default" and, if the configuration allows it, the root.
+ */
 void dispatcher_step(struct dispatcher *dispatcher, const struct core_event *event, struct plan *plan);
-/* It presents other keys now: a leader says so. Any other needs a new session. */
+/*
+ * Records that the session now authenticates with other access keys. A leader publishes their fingerprints in its
+ * candidate znode; a dispatcher that does not lead needs a new session.
+ */
 void dispatcher_set_keys(struct dispatcher *dispatcher, const char *keys);
 void dispatcher_view(const struct dispatcher *dispatcher, struct dispatcher_view *view);
-/* Calls each for every queue that a leader knows, always in the same order; none when it does not lead. */
+/* Calls each() for every queue, in a stable order. Does nothing unless this dispatcher leads. */
 void dispatcher_each_queue(const struct dispatcher *dispatcher, int64_t now_ms,
     void (*each)(void *context, const struct queue_view *view), void *context);
-/* The same for its schedules. */
+/* Calls each() for every schedule. Does nothing unless this dispatcher leads. */
 void dispatcher_each_schedule(const struct dispatcher *dispatcher,
     void (*each)(void *context, const struct schedule_view *view), void *context);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * observer.h: the step function of whoever looks at the tree and writes nothing: zkq explain and status, for instance.
+ * observer.h: the step function of read-only clients, such as zkq explain and zkq status.
  *
- * It reads the tree as a leader does and keeps it in the same structs (tree/tree.h), once and without watches. Then it
- * runs the leader's next round without writing the claims: so it knows which tasks are next, and why each of the others
- * waits.
+ * An observer reads the tree into the same structs as a leader (tree/tree.h), but only once and without watches. It
+ * then runs the leader's next placement round without writing any claims, which shows which tasks start next and why
+ * each of the others waits.
  *
- * What it has not read it does not know. A queue is read whole, or only by its first segments: then its tasks that
- * could start are REASON_UNKNOWN, as others may come before them. All other reasons are those of the whole queue; but
- * where it would be REASON_PRIORITY it may be REASON_NO_SLOT, or another word for that all slots are taken.
+ * A queue is read either completely or only up to its first segments. In the second case, tasks that could start get
+ * REASON_UNKNOWN, because unread tasks may precede them. All other reasons are the same as for a complete read, except
+ * that REASON_PRIORITY may appear as REASON_NO_SLOT or another reason that means that all slots are taken.
  */
 #pragma once
 
@@ -20,10 +20,10 @@ struct task;
 struct tree;
 
 struct observer_conf {
-	int reads_max;    /* requests at a time: bounds what it costs others */
-	bool no_queues;   /* only workers, their claims, and the classes of these are read */
-	int segments_max; /* of each queue that are read, from the first; 0 = all */
-	/* With segments_max: whether that one is read, too. NULL = no other one is. */
+	int reads_max;    /* maximum number of requests in flight, which bounds the load on ZooKeeper */
+	bool no_queues;   /* read only the workers, their claims and the classes of those claims */
+	int segments_max; /* number of leading segments to read in each queue; 0 = all */
+	/* Selects segments to read in addition to the first segments_max; NULL = none. */
 	bool (*wants)(const void *context, const char *queue, uint32_t seg);
 	const void *context;
 };
@@ -31,28 +31,29 @@ struct observer_conf {
 struct observer *observer_new(const struct observer_conf *conf);
 void observer_free(struct observer *observer);
 /*
- * First event: EV_CONNECTED. All effects are reads (FX_REQUEST). Answers that say nothing (RC_UNKNOWN ...) are asked
- * for again.
+ * Handles one event; the first must be EV_CONNECTED. All effects are read requests (FX_REQUEST). A read that gets an
+ * inconclusive reply, such as RC_UNKNOWN, is retried.
  */
 void observer_step(struct observer *observer, const struct core_event *event, struct plan *plan);
-/* Whether all has been read that can be. */
+/* Returns whether everything that is readable has been read. */
 bool observer_done(const struct observer *observer);
 /*
- * When it is done: runs the leader's next round, and calls ask, which may ask for reasons. Then the tree is as it was.
+ * Runs the leader's next placement round, calls ask(), which may call observer_reason(), and then undoes the round.
+ * Call this only after observer_done() has returned true.
  */
 void observer_evaluate(struct observer *observer, void (*ask)(void *context), void *context);
 
 enum observed {
 	OBSERVED_OK,
-	OBSERVED_NO_TREE, /* there is none */
-	OBSERVED_DENIED,  /* a part of it may not be read that everything depends on */
-	OBSERVED_CHANGED, /* a queue was deleted and made again meanwhile: look once more, with a new observer */
+	OBSERVED_NO_TREE, /* the tree does not exist */
+	OBSERVED_DENIED,  /* permission to read an essential part of the tree was denied */
+	OBSERVED_CHANGED, /* a queue was deleted and recreated during the read; retry with a new observer */
 };
 enum observed observer_result(const struct observer *observer);
 /*
- * What was read; lives as long as the observer. After observer_evaluate() the limits and what is reserved are as of its
- * round.
+ * Returns the tree that was read, which the observer owns. After observer_evaluate(), the limits and reservations are
+ * those of the evaluated round.
  */
 struct tree *observer_tree(struct observer *observer);
-/* Only within ask(). */
+/* Returns why the task waits. May be called only from the ask() callback of observer_evaluate(). */
 enum reason observer_reason(struct observer *observer, const struct task *task);

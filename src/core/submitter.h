@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submitter.h: the step function of a client: it submits tasks, waits for results, writes requests about tasks, and
+ * submitter.h: the step function of a client, which submits tasks, waits for results, writes requests about tasks, and
  * discards dead letters. libzkq and the simulator drive it.
  *
- * The caller puts EV_CALL events in and gets FX_ANSWER effects back, matched by call.id.
+ * The caller passes in EV_CALL events and receives FX_ANSWER effects, which it matches by call.id.
  */
 #pragma once
 
@@ -17,40 +17,45 @@
 struct submitter;
 
 enum call_kind {
-	CALL_SUBMIT, /* one answer for each task */
-	CALL_WAIT,   /* one answer for each id, when its result is there */
+	CALL_SUBMIT, /* submit tasks; one answer per task */
+	CALL_WAIT,   /* wait for results; one answer per id, as soon as its result exists */
 	/*
-	 * These write a request, one for all ids of the call that lie in one segment. Answers: ANSWER_REQUESTED when it
-	 * is in the tree, ANSWER_RESULT if the task had ended, or ANSWER_NOTASK.
+	 * The following calls write one request for all ids that are in the same segment. The answer is
+	 * ANSWER_REQUESTED once the request is stored, ANSWER_RESULT if the task has already ended, or ANSWER_NOTASK.
 	 */
 	CALL_CANCEL,
-	CALL_UPDATE, /* to change waiting tasks */
+	CALL_UPDATE, /* change waiting tasks */
 	CALL_HOLD,
-	CALL_SIGNAL,   /* to send a signal to those that are running */
-	CALL_RELEASE,  /* also ANSWER_FREE, when it is not held */
-	CALL_MIGRATE,  /* to run on one worker */
-	CALL_ANYWHERE, /* to run on any worker again; also ANSWER_FREE, when it waits for no certain one */
-	/* These wait until the leader has dealt with the request; ANSWER_RESULT, ANSWER_NOTASK as above. */
-	CALL_CANCELLED, /* as CALL_WAIT, but ANSWER_CANCELLED where no result must be read to know that */
+	CALL_SIGNAL,   /* send a signal to running tasks */
+	CALL_RELEASE,  /* release held tasks; ANSWER_FREE if a task is not held */
+	CALL_MIGRATE,  /* move tasks to a given worker */
+	CALL_ANYWHERE, /* undo CALL_MIGRATE; ANSWER_FREE if a task is not bound to a worker */
 	/*
-	 * an update: ANSWER_UPDATED, ANSWER_BUSY; ANSWER_REFUSED when the data are no valid task, so that it cannot
-	 * have a time limit
+	 * The following calls wait until the leader has applied a request. ANSWER_RESULT and ANSWER_NOTASK are as
+	 * above.
+	 */
+	CALL_CANCELLED, /* like CALL_WAIT, but answers ANSWER_CANCELLED if that is known without reading the result */
+	/*
+	 * Wait for an update: ANSWER_UPDATED or ANSWER_BUSY. ANSWER_REFUSED means that the task's data is invalid, so
+	 * its time limit cannot be set.
 	 */
 	CALL_SETTLE,
-	/* ANSWER_HELD, or ANSWER_FREE when somebody has released it. While the task runs there is no answer */
-	CALL_HELD,
-	CALL_RELEASED, /* a release, a signal, or that it may run anywhere: ANSWER_RELEASED */
-	CALL_MOVED,    /* ANSWER_MOVED when that worker has the task, or it may run anywhere again */
 	/*
-	 * a dead letter becomes a result, discarded: ANSWER_DISCARDED; ANSWER_RESULT when it is one already;
-	 * ANSWER_NOTASK
+	 * Wait for a hold: ANSWER_HELD, or ANSWER_FREE if the task was released again. No answer comes while it runs.
+	 */
+	CALL_HELD,
+	CALL_RELEASED, /* wait for a release, a signal or CALL_ANYWHERE: ANSWER_RELEASED */
+	CALL_MOVED,    /* ANSWER_MOVED once the target worker has the task, or the migration was undone */
+	/*
+	 * Turn a dead letter into a result in state discarded: ANSWER_DISCARDED, ANSWER_RESULT if the task already has
+	 * a result, or ANSWER_NOTASK.
 	 */
 	CALL_DISCARD,
-	/* Gives up the job whose JOB_BEGIN was answered with the one id, unless it is accepted. There is no answer. */
+	/* Abandon a job unless it was accepted. The only id is the answer to its JOB_BEGIN. This call has no answer. */
 	CALL_ABANDON,
 	/*
-	 * the caller of call.id gave up. In the same step each task and request of the call gets its last answer:
-	 * REFUSED_NOTSENT if it is certainly not in the tree, else ANSWER_UNKNOWN. Calls that only wait get none
+	 * Abort the call with this call.id. In the same step, each of its tasks and requests gets a final answer:
+	 * REFUSED_NOTSENT if it was certainly not stored, otherwise ANSWER_UNKNOWN. Calls that only wait get no answer.
 	 */
 	CALL_FORGET,
 };
@@ -72,28 +77,28 @@ enum job_step_kind {
 struct job_step {
 	enum job_step_kind kind;
 	const struct job_plan *plan;
-	char token[TOKEN_LEN + 1];   /* PART, COMMIT: of the job */
-	const struct job_part *part; /* PART */
+	char token[TOKEN_LEN + 1];   /* PART, COMMIT: token of the job */
+	const struct job_part *part; /* PART: the members to create */
 	const uint32_t *part_segs;   /* COMMIT: the segments in the answers to the parts */
 	size_t data_bytes;           /* PART: as in struct job_part, which may be gone when the reply arrives */
 };
 
 struct submit_task {
-	const char *text; /* task JSON, one line; checked and measured by the caller */
+	const char *text; /* the task as one line of JSON; the caller has validated its contents and size */
 	size_t len;
 	int priority;
-	uint64_t class_hash; /* of class_text (codec/json.h computes both) */
+	uint64_t class_hash; /* hash of class_text (codec/json.h computes both) */
 	const char *class_text;
-	uint64_t key_hash;         /* affinity; 0 = none */
+	uint64_t key_hash;         /* hash of the affinity key; 0 = none */
 	const char *key;           /* idempotency key or NULL; such tasks are submitted one by one */
-	uint64_t idempotency_hash; /* of key */
+	uint64_t idempotency_hash; /* hash of key */
 	uint64_t fingerprint;      /* as in struct rec_key */
-	/* what must be so before it starts; a hold gets by and reason of the call */
+	/* Start conditions of the task. A hold records the "by" and "reason" of the call. */
 	const struct condition *conditions;
 	int condition_count;
 	/*
-	 * the dead letter whose place it takes, in the same transaction, or NULL; its record becomes a result,
-	 * discarded. Such tasks are submitted one by one
+	 * The dead letter that this task retries, or NULL. The same transaction turns it into a result in state
+	 * discarded. Such tasks are submitted one by one.
 	 */
 	const struct rec_result *letter;
 	struct job_step job;
@@ -105,49 +110,49 @@ struct submit_task submit_job_step(enum job_step_kind kind, const struct job_pla
 
 struct call {
 	enum call_kind kind;
-	uint64_t id; /* the caller's own, unique */
+	uint64_t id; /* chosen by the caller; must be unique */
 	union {
 		struct {
 			const char *queue;
 			const struct submit_task *tasks; /* copied during the step */
 			int count;
 			bool batch;              /* tasks may share a znode, also with tasks of other calls */
-			const char *by, *reason; /* of holds, and of dead letters that are retried; may be NULL */
+			const char *by, *reason; /* recorded for holds and retried dead letters; may be NULL */
 			int64_t at_wall_ms;
 		} submit;
 		struct {
 			const struct task_id *ids; /* copied during the step */
 			int count;
-			const char *by, *reason; /* of requests, DISCARD */
-			int priority;            /* UPDATE, SETTLE: -1 = as it is */
-			int64_t time_limit_ms;   /* UPDATE, SETTLE: -1 = as it is, 0 = none */
-			int64_t start_at_ms;     /* UPDATE, SETTLE: -1 = as it is, 0 = at once */
+			const char *by, *reason; /* recorded in requests and by DISCARD */
+			int priority;            /* UPDATE, SETTLE: -1 = unchanged */
+			int64_t time_limit_ms;   /* UPDATE, SETTLE: -1 = unchanged, 0 = no limit */
+			int64_t start_at_ms;     /* UPDATE, SETTLE: -1 = unchanged, 0 = immediately */
 			bool no_deps;            /* UPDATE, SETTLE: remove the dependencies */
-			int max_running;         /* UPDATE, SETTLE of a job: -1 = no limit, 0 = as it is */
-			int signal;              /* SIGNAL */
-			const char *to;          /* MIGRATE, MOVED: the worker */
-			/* CANCELLED, SETTLE, HELD, RELEASED, MOVED: of each id, that of ANSWER_REQUESTED; copied */
+			int max_running;         /* UPDATE, SETTLE of a job: -1 = no limit, 0 = unchanged */
+			int signal;              /* SIGNAL: the signal number */
+			const char *to;          /* MIGRATE, MOVED: the target worker */
+			/* CANCELLED, SETTLE, HELD, RELEASED, MOVED: answer.request for each id; copied */
 			const char (*requests)[TOKEN_MAX + 1];
 		} ids;
 	};
 };
 
 enum answer_kind {
-	ANSWER_SUBMITTED, /* accepted: task_id */
-	ANSWER_EXISTS,    /* the key stands for a task already: task_id is that one */
-	ANSWER_REFUSED,   /* definitely not accepted: code, text */
-	ANSWER_UNKNOWN,   /* we cannot find out: task_id (seg as sent) to look for; text */
-	ANSWER_RESULT,    /* all but SUBMIT: the result; record kind result, dead = it lies in dead/ */
-	ANSWER_NOTASK,    /* all but SUBMIT: no such task, or its result was removed by retention */
-	ANSWER_REQUESTED, /* the request is in the tree: request */
-	ANSWER_CANCELLED, /* CANCELLED: it ended so while it waited */
-	ANSWER_UPDATED,   /* SETTLE: the task is as it was to be */
-	ANSWER_HELD,      /* HELD: no attempt begins before somebody releases it */
-	ANSWER_FREE,      /* HELD, RELEASE, ANYWHERE: there is nothing to be released */
-	ANSWER_RELEASED,  /* RELEASED */
-	ANSWER_MOVED,     /* MOVED */
-	ANSWER_DISCARDED, /* DISCARD */
-	ANSWER_BUSY,      /* SETTLE: it is not as it was to be: a worker has it, or somebody else has changed it */
+	ANSWER_SUBMITTED, /* the task was accepted as task_id */
+	ANSWER_EXISTS,    /* the idempotency key already belongs to the task task_id */
+	ANSWER_REFUSED,   /* definitely not accepted; see code and text */
+	ANSWER_UNKNOWN,   /* the outcome is unknown; task_id is the id as sent, and text explains */
+	ANSWER_RESULT,    /* all calls but SUBMIT: the task has ended; see result and dead */
+	ANSWER_NOTASK,    /* all calls but SUBMIT: no such task, or retention has removed its result */
+	ANSWER_REQUESTED, /* the request is stored; see request */
+	ANSWER_CANCELLED, /* CANCELLED: the task was cancelled while it was waiting */
+	ANSWER_UPDATED,   /* SETTLE: the task has the requested values */
+	ANSWER_HELD,      /* HELD: no attempt starts until the task is released */
+	ANSWER_FREE,      /* HELD, RELEASE, ANYWHERE: the task is not held, or not bound to a worker */
+	ANSWER_RELEASED,  /* RELEASED: the request was applied */
+	ANSWER_MOVED,     /* MOVED: the migration has ended */
+	ANSWER_DISCARDED, /* DISCARD: the dead letter is now a result */
+	ANSWER_BUSY,      /* SETTLE: not updated, because a worker has the task or another client changed it */
 };
 
 enum refused_code {
@@ -164,25 +169,25 @@ enum refused_code {
 	REFUSED_PINNED, /* the task cannot move to another worker */
 	REFUSED_KEY,    /* the idempotency key belongs to a different task */
 	REFUSED_NOLETTER
-}; /* NOLETTER: the dead letter is gone */
+}; /* REFUSED_NOLETTER: the dead letter no longer exists */
 
 struct answer {
 	enum answer_kind kind;
 	uint64_t call_id;
-	int index; /* of the task or id in the call */
+	int index; /* position of the task or id in the call */
 	struct task_id task_id;
 	enum refused_code code;
-	const char *text; /* what happened, for people; may be NULL */
+	const char *text; /* human-readable explanation; may be NULL */
 	struct rec_result result;
 	bool dead;
 	bool blocked;                /* UPDATED, BUSY: the task still waits for other tasks */
-	char request[TOKEN_MAX + 1]; /* REQUESTED: by which the calls that wait for it find it */
+	char request[TOKEN_MAX + 1]; /* REQUESTED: identifies the request in calls that wait for it */
 };
 
-/* Above so many ids the folders of results are watched, not each result. */
+/* A wait for more ids than this watches the parent znodes of the results instead of each result. */
 #define WAIT_WATCHES_MAX 256
 
-/* seed: from the system's random source, as tokens must be unique among all submitters. */
+/* Creates a submitter. seed must come from the system's random source, because tokens must be globally unique. */
 struct submitter *submitter_new(uint64_t seed);
 void submitter_free(struct submitter *submitter);
 void submitter_step(struct submitter *submitter, const struct core_event *event, struct plan *plan);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * worker.h: the step function of a worker's coordinator: registration, claims, starts in order of
- * priority, finish batches, returns, reports, orders, drain, the handing back of a dead life's claims.
- * It never touches a process: the runner does, on FX_START, FX_KILL and FX_LEASE.
+ * worker.h: the step function of a worker's coordinator. It registers the worker, starts claimed tasks in order of
+ * priority, records results, returns claims, writes reports, executes orders, drains, and recovers the claims of a dead
+ * incarnation.
+ *
+ * The coordinator never touches a process. The runner does that when it receives FX_START, FX_KILL and FX_LEASE.
  */
 #pragma once
 
@@ -15,10 +17,10 @@
 
 struct worker;
 
-/* Beyond these a worker takes no new tasks; 0 = any will do. */
+/* A worker that exceeds one of these thresholds takes no new tasks; 0 = no threshold. */
 struct health_limits {
-	double load;                       /* load average of the machine, not for each CPU */
-	uint64_t memory_bytes, disk_bytes; /* that must be free */
+	double load;                       /* maximum load average of the machine, not per CPU */
+	uint64_t memory_bytes, disk_bytes; /* minimum free memory and disk space */
 };
 
 /* After a second EV_STOP, the longest time between SIGTERM and SIGKILL; less than systemd waits by default. */
@@ -27,46 +29,46 @@ struct health_limits {
 #define LOG_TOKEN_MAX 64
 
 struct worker_conf {
-	const char *name;                 /* of the worker; copied like all strings here */
-	struct process_id process;        /* of this coordinator */
-	int slots;                        /* > 0; an attempt takes one, or what its class says */
-	const struct resource *resources; /* what else it has; at most RESOURCES_MAX, each name once */
+	const char *name;                 /* worker name; copied, like all strings in this struct */
+	struct process_id process;        /* the coordinator process */
+	int slots;                        /* > 0; an attempt takes one, unless its class asks for another amount */
+	const struct resource *resources; /* other resources; at most RESOURCES_MAX, with unique names */
 	int resource_count;
 	struct labels labels;
-	int weight; /* as in the worker's record, and so is: */
+	int weight; /* weight and location are as in struct rec_worker */
 	const char *location;
-	const char *const *queues; /* that it serves; NULL = EV_QUEUES tells, and nothing is registered before */
+	const char *const *queues; /* queues to serve; NULL = register only after EV_QUEUES has named them */
 	int queue_count;
 	int64_t lost_after_ms;     /* at least lease_smallest_lost_after() */
-	int64_t drain_deadline_ms; /* after EV_STOP: running attempts are stopped then; < 0 = never */
-	int64_t idle_exit_ms;      /* it leaves after this long without a claim; 0 = never */
+	int64_t drain_deadline_ms; /* time from EV_STOP until running attempts are stopped; < 0 = never */
+	int64_t idle_exit_ms;      /* exit after this long without a claim; 0 = never */
 	struct health_limits health;
-	bool health_command;   /* there is one: nothing is taken before the first EV_HEALTH */
+	bool health_command;   /* a health command is configured: take no task before the first EV_HEALTH */
 	const char *log;       /* address of the HTTP process, may be NULL */
 	const char *log_token; /* bearer token for R/logkeys/<name>, may be NULL */
 	const char *version;
-	const char *unenforced; /* what the worker cannot enforce on its machine, for people; NULL = nothing */
-	const char *keys;       /* marks of those that it presents, as in its report; may be NULL */
+	const char *unenforced; /* human-readable list of what the worker cannot enforce; NULL = nothing */
+	const char *keys;       /* fingerprints of the access keys, as in struct rec_report; may be NULL */
 	uint64_t seed;
 };
 
 struct worker_view {
 	bool registered, draining, disk_full;
-	const char *unfit; /* why it takes no new tasks; NULL = it is well. Valid until the next step */
+	const char *unfit; /* why the worker takes no new tasks; NULL = healthy. Valid until the next step */
 	int slots, running, unstarted, ending; /* ending: ended, not yet recorded */
-	int services;                          /* of the running tasks: those that restart always */
+	int services;                          /* running tasks that are services (always restarted) */
 	uint64_t started_total, finished_total, returned_total, revoked_total;
 	int64_t kill_by_ms;    /* the end of the lease */
-	struct histogram wait; /* from the first sight of a claim to its start */
+	struct histogram wait; /* latency from first seeing a claim until its start */
 };
 
 struct worker *worker_new(const struct worker_conf *conf);
 void worker_free(struct worker *worker);
-/* Nothing is registered before both EV_RUNNER_HELLO and EV_CONNECTED were seen. */
+/* Handles one event. The worker registers only after both EV_RUNNER_HELLO and EV_CONNECTED have arrived. */
 void worker_step(struct worker *worker, const struct core_event *event, struct plan *plan);
-/* For the next EV_STOP; < 0 = none. A drain that has begun keeps its deadline. */
+/* Sets the drain deadline for the next EV_STOP; < 0 = none. A drain that has begun keeps its deadline. */
 void worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms);
-/* It presents other keys now, and reports so. */
+/* Records the fingerprints of new access keys, which the worker then publishes in its report. */
 void worker_set_keys(struct worker *worker, const char *keys);
 /* Replaces worker_conf.log_token; the next step publishes it. token is copied. */
 void worker_set_log_token(struct worker *worker, const char *token);

@@ -218,8 +218,8 @@ Command("a start time that daylight saving time skips", ["$ZKQ", "submit", "--dr
         out='"start_at":"2037-03-29T01:30:00', env={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"})
 
 section("times of a schedule")
-for text, why in (("", "0 fields instead of five"), ("60 * * * *", 'minute: "60" is no number from 0 to 59'),
-                  ("0 0 31 2 *", "no such day in this month"), ("*/90 * * * *", "step that is longer than the range"),
+for text, why in (("", "0 fields instead of five"), ("60 * * * *", 'minute: "60" is not a number from 0 to 59'),
+                  ("0 0 31 2 *", "no such day in this month"), ("*/90 * * * *", "step that is larger than its range"),
                   ("0 0 2 * * ?", "the first of these fields is seconds"), ("0 0 * * 5#3", "cannot be expressed"),
                   ("0\uff0c30 * * * *", "byte 2 is not ASCII")):
     Command("times %r" % text, ["$ZKQ", "cron", "set", "x", "--at=" + text, "--", "true"], 64, "option '--at': .*" + why,
@@ -400,12 +400,12 @@ for text, why in (("", "names must begin with a letter"), ("GPU", "GPU: names mu
 Command("a resource twice", ["$ZKQ", "submit", "--dry-run", "--res=gpu", "--res=gpu=2", "true"], 64, "'--res': gpu: given twice")
 Command("memory twice", ["$ZKQ", "submit", "--dry-run", "--mem=1G", "--res=mem=1G", "true"], 64, "'--mem': given twice")
 Command("17 resources", ["$ZKQ", "submit", "--dry-run"] + ["--res=r%d" % n for n in range(17)] + ["true"], 64, "'--res': .*at most 16 resources")
-for text, why in (("zone=eu", "equal is written =="), ("zone==", "a value is missing"), ("==eu", "the name of a label is missing"),
-                  ("(a", "closing parenthesis is missing"), ("a)", "a parenthesis is closed that is not open"), ("a & b", "and is written &&"),
-                  ("a b", "&& or || is missing"), ("a=='b", "the closing quote is missing"), ("Zone==eu", "the name of a label is missing"),
+for text, why in (("zone=eu", "use == to test for equality"), ("zone==", "expected a value"), ("==eu", "expected a label name"),
+                  ("(a", "or a closing parenthesis"), ("a)", "unmatched closing parenthesis"), ("a & b", "use && instead of &"),
+                  ("a b", "expected && or ||"), ("a=='b", "the closing quote is missing"), ("Zone==eu", "expected a label name"),
                   ("a||" * 40 + "a", "more than 32"), ("a" * 300, "longer than 256 bytes"),
-                  ("", "is empty; give a condition such as zone==eu"), (" ", "is empty"), ("mem>=16g", "cores and mem are numbers, such as 8 or 16G"),
-                  ("cores>=abc", "cores and mem are numbers"), ("cores>=8x", "cores and mem are numbers")):
+                  ("", "is empty; give a condition such as zone==eu"), (" ", "is empty"), ("mem>=16g", "cores and mem require a number, such as 8 or 16G"),
+                  ("cores>=abc", "cores and mem require a number"), ("cores>=8x", "cores and mem require a number")):
     Command("where %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--where=" + text, "true"], 64, "option '--where': .*" + why)
 for text in ("", "a.b", "w1,,w2", "a b", "\x1b", "w" * 65):
     Command("not on %r" % text[:16], ["$ZKQ", "submit", "--dry-run", "--not-on=" + text, "true"], 64, "'--not-on': .*must be worker names")
@@ -436,7 +436,7 @@ for words, why in (("--near=/eu --policy=pack", "'--near': requires the policy n
     Command("aim " + words, ["$ZKQ", "submit", "--dry-run"] + words.split() + ["true"], 64, why)
 for role, other, line, why in (("workers", '{"run":1}', '{"slots":4,"cpu":2}', "cpu: unknown field; see zkq-simulate\\(1\\)"),
                                ("tasks", '{"slots":4}', '{"run":1,"mutx":"a"}', "mutx: unknown field; see zkq-simulate\\(1\\)"),
-                               ("tasks", '{"slots":4}', '{"run":1,"where":"mem>=16g"}', "where: cores and mem are numbers")):
+                               ("tasks", '{"slots":4}', '{"run":1,"where":"mem>=16g"}', "where: cores and mem require a number")):
     Command("simulate: " + line, ["$ZKQ", "simulate", "--policy=pack", "--workers=" + ("bad" if role == "workers" else "good"),
             "--tasks=" + ("bad" if role == "tasks" else "good")], 65, "^zkq-simulate: bad:1: " + why, files={"bad": line, "good": other})
 Command("simulate: a task as submitted, and a worker's record", ["$ZKQ", "simulate", "--policy=pack", "--workers=w", "--tasks=t"], 0, None, out="^POLICY",
@@ -727,7 +727,7 @@ Stranger("forged sequence numbers", acts.forged_sequence)
 Stranger("claims of a worker that never was", acts.unknown_worker)
 Stranger("what nobody may read, and reports of other shapes", acts.hidden,
          "not allowed to list the folder of its incarnation abcd1234: it was empty, and is deleted")
-Stranger("junk in a worker's folder", acts.junk_in_worker_folder, "is not a claim; it is ignored")
+Stranger("junk in a worker's folder", acts.junk_in_worker_folder, "in its assignment znode, which is not a claim")
 Stranger("workers that are none", acts.bogus_workers)
 Stranger("a candidate that is no session's", acts.stranger_leads, "belongs to no session, so it is not a dispatcher's; it is removed")
 NotApplicable("the epoch znode deleted or made again", "there is none: a leader's own candidate is its proof")

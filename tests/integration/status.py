@@ -58,7 +58,7 @@ class Status(unittest.TestCase):
                 self.assertTrue(cluster.client.exists(path.removeprefix(cluster.ensemble.chroot)), path)
             cluster.zkq("queue", "pause", "default")
             found = self.item(cluster, high)
-            self.assertEqual((found["reason"], found["remedy"]), ("QueuePaused", "the queue must be resumed: zkq queue resume default"))
+            self.assertEqual((found["reason"], found["remedy"]), ("QueuePaused", "resume the queue: zkq queue resume default"))
             cluster.zkq("queue", "resume", "default")
 
             leader.kill()

@@ -115,7 +115,7 @@ class Closed(unittest.TestCase):
         cluster.wait(lambda: "draining" in cluster.zkq("worker", "list").stdout, 20, "it drains")
         stranger.set(drain, b'{"mode":"kill","leave":true}')
         stranger.set(limit, b'{"max":100}')
-        cluster.wait(lambda: "limit db: somebody has changed its znode, which does not count: it stays at 1" in cluster.leader().log(), 20, "the leader says so")
+        cluster.wait(lambda: "limit db: ignoring a direct change of its znode; the limit stays at 1" in cluster.leader().log(), 20, "the leader says so")
         self.assertEqual(cluster.state(one), "claimed")
         with open(flag, "wb"):
             pass
@@ -168,5 +168,5 @@ class Room(unittest.TestCase):
             return []
         gone = [name for name in names if not cluster.client.exists("%s/inbox/%s" % (QUEUE, name))]
         for name in gone:
-            self.assertEqual(self.letter(cluster, moved_id(cluster, name))["reason"], "the queue is full: submit it again later")
+            self.assertEqual(self.letter(cluster, moved_id(cluster, name))["reason"], "the queue is full; submit the task again later")
         return gone

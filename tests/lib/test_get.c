@@ -219,7 +219,7 @@ START_TEST(inbox_names)
 
 	make("/zkq/queues/default/inbox/%s", "{\"argv\":[\"uname\"],\"name\":\"who\"}", name);
 	ck_assert_str_eq(get(name, "id queue name reason"), "t-0000000000:default:who:NoLeader");
-	check_contains(explain(name, "remedy"), "a dispatcher must be started");
+	check_contains(explain(name, "remedy"), "start a dispatcher");
 	make(CANDIDATE, "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1}");
 	ck_assert_str_eq(get(name, "reason"), "TakingOver");
 	ck_assert_int_eq(do_op(OP_SET, CANDIDATE, LEADING, 0), RC_OK);

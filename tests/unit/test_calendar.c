@@ -131,7 +131,7 @@ START_TEST(test_wrong)
 {
 #define CHECK_DATE " cannot be expressed; let the command check the date, as in \"Other dialects\" in zkq-cron(1)"
 #define FIVE \
-	" instead of five: minute, hour, day of month, month, day of week, such as 30 2 * * * for half past two each " \
+	" instead of five: minute, hour, day of month, month, day of week, such as 30 2 * * * for 02:30 every " \
 	"day"
 	static const struct {
 		const char *text, *why;
@@ -139,10 +139,10 @@ START_TEST(test_wrong)
 		{ "", "0 fields" FIVE },
 		{ "30", "1 field" FIVE },
 		{ "0 30 2 * * *", "6 fields" FIVE },
-		{ "60 * * * *", "minute: \"60\" is no number from 0 to 59" },
-		{ "0 24 * * *", "hour: \"24\" is no number from 0 to 23" },
-		{ "0 0 0 * *", "day of month: \"0\" is no number from 1 to 31" },
-		{ "? 0 * * *", "minute: \"?\" is no number from 0 to 59" },
+		{ "60 * * * *", "minute: \"60\" is not a number from 0 to 59" },
+		{ "0 24 * * *", "hour: \"24\" is not a number from 0 to 23" },
+		{ "0 0 0 * *", "day of month: \"0\" is not a number from 1 to 31" },
+		{ "? 0 * * *", "minute: \"?\" is not a number from 0 to 59" },
 		{ "H(5 * * * *", "minute: \"H(5\" is not a valid range: write H(0-29) or 0~29" },
 		{ "H H 1-7 * 1",
 		    "Jenkins requires both day fields to match, and cron only one of them: restrict only one, "
@@ -153,31 +153,32 @@ START_TEST(test_wrong)
 		{ "0 0 * sept *", "month: \"sept\" is neither a number from 1 to 12 nor a name from jan to dec" },
 		{ "0 0 * * 8", "day of week: \"8\" is neither a number from 0 to 7 nor a name from sun to sat" },
 		{ "0 0 * * mon#2", "day of week: \"mon#2\"" CHECK_DATE },
-		{ "99999999999999999999 * * * *", "minute: \"99999999999999999999\" is no number from 0 to 59" },
-		{ "5, * * * *", "minute: a number is missing beside a comma or hyphen" },
-		{ "5- * * * *", "minute: a number is missing beside a comma or hyphen" },
-		{ ",5 * * * *", "minute: a number is missing beside a comma or hyphen" },
-		{ "-5 * * * *", "minute: \"-5\" is no number from 0 to 59" },
-		{ "5+1 * * * *", "minute: \"5+1\" is not understood: write *, 5, 1-5, 1,3,5 or */10" },
-		{ "*/0 * * * *", "minute: \"*/0\" has no number as its step: write */10 for every tenth" },
+		{ "99999999999999999999 * * * *", "minute: \"99999999999999999999\" is not a number from 0 to 59" },
+		{ "5, * * * *", "minute: missing number before or after a comma or hyphen" },
+		{ "5- * * * *", "minute: missing number before or after a comma or hyphen" },
+		{ ",5 * * * *", "minute: missing number before or after a comma or hyphen" },
+		{ "-5 * * * *", "minute: \"-5\" is not a number from 0 to 59" },
+		{ "5+1 * * * *", "minute: \"5+1\" is invalid: write *, 5, 1-5, 1,3,5 or */10" },
+		{ "*/0 * * * *", "minute: \"*/0\" has an invalid step: write */10 for every tenth value" },
 		{ "*/90 * * * *",
-		    "minute: \"*/90\" has a step that is longer than the range; there is also @every 90m" },
+		    "minute: \"*/90\" has a step that is larger than its range; for long intervals, use @every 90m" },
 		{ "0 22-6 * * *",
-		    "hour: \"22-6\" goes backwards: write the smaller number first, or two ranges with a comma" },
+		    "hour: \"22-6\" is a descending range: write the smaller number first, "
+		    "or two ranges with a comma" },
 		{ "0 0 31 2 *", "day of month: there is no such day in this month" },
 		{ "0 0 30,31 feb */7", "day of month: there is no such day in this month" },
 		{ "0 0 31 4,6,9,11 *", "day of month: there is no such day in any of these months" },
-		{ "\033[2J * * * *", "minute: \"?[2J\" is no number from 0 to 59" },
+		{ "\033[2J * * * *", "minute: \"?[2J\" is not a number from 0 to 59" },
 		{ "0\xef\xbc\x8c * * * *",
 		    "byte 2 is not ASCII; look for full-width or typographic commas, asterisks, dashes and spaces" },
 		{ "@reboot",
-		    "@reboot is not known here: there are @hourly, @daily, @weekly, @monthly, @yearly and @every 90m" },
-		{ "@daily 5", "@daily stands alone: nothing can be behind it" },
-		{ "@every", "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m" },
-		{ "@every 90", "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m" },
-		{ "@every 30m1h", "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m" },
-		{ "@every 0s", "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m" },
-		{ "@every 367d", "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m" },
+		    "@reboot is not supported; use @hourly, @daily, @weekly, @monthly, @yearly or @every 90m" },
+		{ "@daily 5", "unexpected text after @daily" },
+		{ "@every", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
+		{ "@every 90", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
+		{ "@every 30m1h", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
+		{ "@every 0s", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
+		{ "@every 367d", "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m" },
 	};
 	struct cron_expr times;
 	char why[CRON_EXPR_WHY_SIZE], text[CRON_EXPR_MAX + 2];

@@ -2134,7 +2134,7 @@ START_TEST(test_stranger_beyond_tail)
 	ck_assert_int_eq(view.role, ROLE_LEADER);
 	ck_assert_int_eq(view.waiting, 2);
 	ck_assert_str_eq(children(QUEUE "/tasks/99"), "");
-	ck_assert_ptr_nonnull(strstr(notes, "tasks/99 is above its open segment"));
+	ck_assert_ptr_nonnull(strstr(notes, "tasks/99, which is above the open segment"));
 }
 END_TEST
 

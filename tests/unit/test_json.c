@@ -1156,7 +1156,7 @@ START_TEST(bad_places)
 		{ "\"near\":\"eu/fr\"", "near: must be" },
 		{ "\"preemptible\":1", "preemptible: must be true or false" },
 		{ "\"preemptible\":true,\"mode\":\"at-most-once\"", "preemptible: a task that runs at most once" },
-		{ "\"where\":\"zone=eu\"", "where: equal is written ==, at character 5 of 'zone=eu'" },
+		{ "\"where\":\"zone=eu\"", "where: use == to test for equality, at character 5 of 'zone=eu'" },
 		{ "\"where\":7", "where: must be a string" },
 		{ "\"policy\":\"best\"", "policy: must be random, round-robin" },
 		{ "\"policy\":\"\"", "policy: must be" },

@@ -422,7 +422,7 @@ START_TEST(class_too_many)
 	step(&event);
 	const struct answer *answer = want_answer(ANSWER_REFUSED, 10, 0);
 	ck_assert_int_eq(answer->code, REFUSED_CLASSES);
-	ck_assert_ptr_nonnull(strstr(answer->text, "3000 different requirements"));
+	ck_assert_ptr_nonnull(strstr(answer->text, "3000 distinct sets of task requirements"));
 	want_end();
 }
 END_TEST

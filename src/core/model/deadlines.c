@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * deadlines.c: the state machine that pauses and kills an attempt.
+ */
 #include "core/model/deadlines.h"
 
 #include <assert.h>
@@ -27,7 +30,7 @@ freeze_at(const struct lease *lease)
 	return lease->kill_by_ms - lease->freeze_ms;
 }
 
-/* When a freezing or paused attempt is killed unless it is thawed. */
+/* Returns the time at which a freezing or paused attempt is killed unless it is thawed. */
 static int64_t
 pause_end(const struct deadlines *deadlines)
 {

@@ -34,8 +34,8 @@ enum deadline_action {
 	DEADLINE_TIMEOUT,    /* the time limit is reached: send SIGTERM */
 	DEADLINE_FREEZE,     /* start freezing */
 	DEADLINE_PAUSED,     /* report that the attempt is paused */
-	DEADLINE_KILL,       /* it was stopped, and its grace is over: send SIGKILL */
-	DEADLINE_KILL_LEASE, /* it has no lease and cannot be paused any longer: send SIGKILL */
+	DEADLINE_KILL,       /* the attempt was stopped, and its grace time is over: send SIGKILL */
+	DEADLINE_KILL_LEASE, /* the attempt has no lease and cannot stay paused: send SIGKILL */
 };
 
 struct deadlines {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * end_reason.c: the codes and standard texts of end reasons.
+ */
 #include "core/model/end_reason.h"
 
 #include <assert.h>
@@ -12,9 +15,9 @@ static const struct {
 	[END_OUT_OF_MEMORY] = { "OutOfMemory", "out of memory" },
 	[END_MEMORY_LIMIT] = { "MemoryLimit", "possibly out of memory" },
 	[END_CANNOT_EXECUTE] = { "CannotExecute", "the command could not be executed" },
-	[END_RETURN_FAILED] = { "ReturnFailed", "its files or its result file could not be kept" },
+	[END_RETURN_FAILED] = { "ReturnFailed", "the returned files or the result file could not be saved" },
 	[END_INVALID] = { "Invalid", "invalid" },
-	[END_QUEUE_FULL] = { "QueueFull", "the queue is full: submit it again later" },
+	[END_QUEUE_FULL] = { "QueueFull", "the queue is full; submit the task again later" },
 	[END_START_DEADLINE] = { "StartDeadline", "not started in time" },
 	[END_DEPENDENCY] = { "DependencyNotMet", "a dependency can no longer be met" },
 	[END_MAX_FAILS] = { "MaxFails", "too many tasks of its job have failed" },
@@ -29,7 +32,7 @@ static const struct {
 	[END_REVOKED] = { "Revoked", "claim revoked" },
 	[END_SPAWN_FAILED] = { "SpawnFailed", "the worker could not create a process" },
 	[END_UNAVAILABLE] = { "Unavailable", "something that the task needs was unavailable on the worker" },
-	[END_IMPORTED] = { "Imported", "it had started when the tree was exported" },
+	[END_IMPORTED] = { "Imported", "the task had already started when the tree was exported" },
 	[END_DISCARDED] = { "Discarded", "discarded" },
 	[END_RETRIED] = { "Retried", "retried" },
 };

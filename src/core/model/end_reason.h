@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * end_reason.h: why a task or an attempt ended, where its state and exit status do not say so.
+ * end_reason.h: why a task or an attempt ended, where its state and exit status do not explain it.
  *
- * Programs decide by the enum or, in JSON, by its code. The English text beside it is for people and may change. The
+ * Programs must use the enum or, in JSON, its code. The accompanying English text is for display and may change. The
  * reasons for which a task waits are in core/placement/reason.h.
  */
 #pragma once

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * hook.c: copying and merging of hook settings.
+ */
 #include "core/model/hook.h"
 
 #include <assert.h>

@@ -20,7 +20,7 @@ struct hooks {
 	int notify_count;
 	/* Only for a task: */
 	const char *schedule; /* the schedule that created it, or NULL */
-	const char *hook_of;  /* what a hook task is for, else NULL; the end of a hook task fires nothing */
+	const char *hook_of;  /* the subject of a hook task, else NULL; the end of a hook task fires no hooks */
 };
 
 /* The contents of a hook task, from which the codec makes its JSON. */
@@ -28,14 +28,14 @@ struct hook_task {
 	const char *command, *target; /* exactly one is set */
 	const char *input;            /* the events as JSON Lines */
 	const char *subject;          /* the id of the task that has ended, or a summary of the events */
-	const char *name, *state;     /* of that task, for a command; else NULL */
+	const char *name, *state;     /* name and state of the ended task, for a command; else NULL */
 };
 
-/* Whether anything is set. */
+/* Returns whether any member is set. */
 bool hooks_any(const struct hooks *hooks);
 /* Returns a deep copy in arena, or NULL if hooks is NULL or nothing is set. */
 const struct hooks *hooks_copy(struct arena *arena, const struct hooks *hooks);
 /* Adds the targets of hooks, which may be NULL, to record. Copies them into arena, and omits duplicates. */
 void hooks_add_targets(struct arena *arena, const struct hooks *hooks, struct rec_hook *record);
-/* The same for the commands that run after a failure, or else after a success. */
+/* Like hooks_add_targets(), but adds on_end and either on_fail (if failed) or on_done. */
 void hooks_add_commands(struct arena *arena, const struct hooks *hooks, bool failed, struct rec_hook *record);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job.c: the ZooKeeper operations that create a job, and helpers for job records.
+ */
 #include "core/model/job.h"
 
 #include <assert.h>
@@ -82,7 +85,7 @@ add_job_commit(struct plan *plan, struct zk_request *multi, const char *queue, u
 	assert(strlen(token) == TOKEN_LEN);
 	strcpy(name.token, token);
 	entry.task.text = arena_copy(&plan->arena, job->entry.text, job->entry.len);
-	/* Version 1 makes every later request of the submitter fail, above all that which abandons the job. */
+	/* Data version 1 makes any later request of the submitter fail, in particular one that abandons the job. */
 	add_create(plan, multi, node_job(NODE_JOB, queue, token), 0, NULL);
 	add_set(plan, multi, node_job(NODE_JOB, queue, token), 0, &record);
 	add_create(plan, multi, node_job(NODE_JOB_DATA, queue, token), 0, &data);

@@ -8,9 +8,9 @@
 
 #include "core/model/plan.h"
 
-#define JOB_OP_BYTES 640 /* of an operation in a request, besides its data */
+#define JOB_OP_BYTES 640 /* size of an operation in a request, excluding its data */
 
-/* What the members of one stage have in common. */
+/* The settings that all members of a stage share. */
 struct job_stage {
 	int priority;
 	uint64_t class_hash, key_hash;
@@ -22,7 +22,7 @@ struct job_stage {
 struct job_member {
 	uint32_t number;
 	const struct job_stage *stage;
-	const char *text; /* NULL if it is in a block */
+	const char *text; /* NULL if the member's text is in a block */
 };
 
 /* The texts of members whose numbers are from first to first + MULTI_TASKS_MAX - 1. */
@@ -36,13 +36,13 @@ struct job_part {
 	const struct job_member *members;
 	const struct job_block *blocks;
 	int member_count, block_count;
-	size_t data_bytes;    /* of the texts */
+	size_t data_bytes;    /* total size of the texts */
 	size_t request_bytes; /* an upper bound for the operations of add_job_part() and the checks of its classes */
 };
 
 struct job_plan {
-	struct rec_task entry;              /* the task that stands for the job */
-	const struct condition *conditions; /* of the entry */
+	struct rec_task entry;              /* the entry task, which represents the job in its queue */
+	const struct condition *conditions; /* start conditions of the entry task */
 	int condition_count;
 	int size; /* the number of members */
 	const struct job_part *parts;
@@ -64,7 +64,7 @@ void add_job_commit(struct plan *plan, struct zk_request *multi, const char *que
 /* Returns whether one transaction can create the whole job, as that of a schedule does. */
 bool job_fits_transaction(const struct job_plan *job);
 
-/* Deep copies in arena. job may be NULL. */
+/* Return deep copies, allocated in arena. job_record_copy() returns NULL if job is NULL. */
 struct rec_job_data job_data_copy(struct arena *arena, const struct rec_job_data *data);
 const struct rec_job *job_record_copy(struct arena *arena, const struct rec_job *job);
 /* Returns the segment in which the member with this number is, if the job has such a member. */

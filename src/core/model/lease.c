@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * lease.c: lease arithmetic; lease.h derives the formulas.
+ */
 #include "core/model/lease.h"
 
 #include <assert.h>
 
-#define SLACK_MAX_MS 1000 /* for a runner that is scheduled late */
+#define SLACK_MAX_MS 1000 /* allowance for a runner that is scheduled late */
 
 int64_t
 lease_margin(int64_t lost_after_ms)

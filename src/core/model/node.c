@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * node.c: constructors and comparisons for nodes, claims and tokens.
+ */
 #include "core/model/node.h"
 
 #include <assert.h>
@@ -7,7 +10,7 @@
 #include <string.h>
 
 static void
-node_put(char *to, size_t size, const char *from)
+copy_string(char *to, size_t size, const char *from)
 {
 	size_t len = strlen(from);
 
@@ -15,7 +18,7 @@ node_put(char *to, size_t size, const char *from)
 	memcpy(to, from, len + 1);
 }
 
-#define PUT(array, string) node_put(array, sizeof(array), string)
+#define COPY_STRING(array, string) copy_string(array, sizeof(array), string)
 
 struct node
 tree_part(int part)
@@ -23,7 +26,7 @@ tree_part(int part)
 	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_LOGKEYS, NODE_ASSIGN,
 		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER };
 
-	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "all of them");
+	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < TREE_PARTS);
 	return node_plain(kinds[part]);
 }
@@ -34,7 +37,7 @@ queue_part(const char *queue, int part)
 	static const enum node_kind kinds[] = { NODE_CLASSES, NODE_INBOX, NODE_MOVED, NODE_RETRY_ALL, NODE_DONE_ALL,
 		NODE_DEAD_ALL, NODE_JOBS, NODE_REQUESTS, NODE_KEYS, NODE_SCHEDULES, NODE_HOOKS };
 
-	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "all of them");
+	_Static_assert(sizeof kinds / sizeof *kinds == QUEUE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < QUEUE_PARTS);
 	return node_of_queue(kinds[part], queue);
 }
@@ -44,8 +47,8 @@ task_id_of(const char *queue, uint32_t seg, const char *token)
 {
 	struct task_id id = { .seg = seg };
 
-	PUT(id.queue, queue);
-	PUT(id.token, token);
+	COPY_STRING(id.queue, queue);
+	COPY_STRING(id.token, token);
 	return id;
 }
 
@@ -66,7 +69,7 @@ node_of_worker(enum node_kind kind, const char *worker)
 {
 	struct node node = { .kind = kind };
 
-	PUT(node.worker, worker);
+	COPY_STRING(node.worker, worker);
 	return node;
 }
 
@@ -75,7 +78,7 @@ node_dir(const char *worker, const char *inc)
 {
 	struct node node = node_of_worker(NODE_FOLDER, worker);
 
-	PUT(node.inc, inc);
+	COPY_STRING(node.inc, inc);
 	return node;
 }
 
@@ -108,7 +111,7 @@ node_claim(const char *worker, const char *inc, uint64_t n, const char *queue, u
 
 	node.kind = NODE_CLAIM;
 	node.n = n;
-	PUT(node.queue, queue);
+	COPY_STRING(node.queue, queue);
 	node.seg = seg;
 	node.task = *task;
 	node.run = run;
@@ -121,12 +124,15 @@ claim_follows(const struct node *a, const struct node *b)
 {
 	char batch_a[TOKEN_MAX + 1], batch_b[TOKEN_MAX + 1];
 	uint32_t index_a, index_b;
+	const bool consecutive = b->n == a->n + 1 && b->task.seq == a->task.seq + 1 &&
+	    b->fence.leader == a->fence.leader && b->fence.counter == a->fence.counter + 1;
+	const bool first_runs = a->run == 1 && b->run == 1;
+	const bool alike = b->task.priority == a->task.priority && b->task.class_hash == a->task.class_hash &&
+	    b->task.key_hash == a->task.key_hash && b->task.whole == a->task.whole;
 
-	return b->n == a->n + 1 && b->task.seq == a->task.seq + 1 && a->run == 1 && b->run == 1 && a->seg == b->seg &&
-	    b->fence.leader == a->fence.leader && b->fence.counter == a->fence.counter + 1 &&
-	    b->task.priority == a->task.priority && b->task.class_hash == a->task.class_hash &&
-	    b->task.key_hash == a->task.key_hash && b->task.whole == a->task.whole && strcmp(a->queue, b->queue) == 0 &&
-	    token_is_batch(a->task.token, batch_a, &index_a) && token_is_batch(b->task.token, batch_b, &index_b) &&
+	if (!consecutive || !first_runs || !alike || a->seg != b->seg || strcmp(a->queue, b->queue) != 0)
+		return false;
+	return token_is_batch(a->task.token, batch_a, &index_a) && token_is_batch(b->task.token, batch_b, &index_b) &&
 	    index_b == index_a + 1 && strcmp(batch_a, batch_b) == 0;
 }
 
@@ -180,7 +186,7 @@ node_of_queue(enum node_kind kind, const char *queue)
 {
 	struct node node = { .kind = kind };
 
-	PUT(node.queue, queue);
+	COPY_STRING(node.queue, queue);
 	return node;
 }
 
@@ -207,7 +213,7 @@ node_of_token(enum node_kind kind, const char *queue, uint32_t seg, const char *
 {
 	struct node node = node_of_segment(kind, queue, seg);
 
-	PUT(node.task.token, token);
+	COPY_STRING(node.task.token, token);
 	return node;
 }
 
@@ -237,7 +243,7 @@ node_schedule(enum node_kind kind, const char *queue, const char *schedule)
 {
 	struct node node = node_of_queue(kind, queue);
 
-	PUT(node.schedule, schedule);
+	COPY_STRING(node.schedule, schedule);
 	return node;
 }
 
@@ -246,7 +252,7 @@ node_batch(const char *queue, uint32_t seg, const char *batch)
 {
 	struct node node = node_of_segment(NODE_BATCH, queue, seg);
 
-	PUT(node.batch, batch);
+	COPY_STRING(node.batch, batch);
 	return node;
 }
 
@@ -287,7 +293,10 @@ node_shard_of(const char *inbox_name)
 	return (uint32_t)(strtoull(digits, NULL, 10) / SHARD_SIZE);
 }
 
-/* Whether token is TOKEN_LEN characters, the separator and at most so many digits. head and number may be NULL. */
+/*
+ * Returns whether token consists of TOKEN_LEN characters, the separator, and a number with at most "digits" digits. If
+ * so, stores the prefix in head and the number in *number; either may be NULL.
+ */
 static bool
 split_token(const char *token, char separator, size_t digits, char *head, uint32_t *number)
 {

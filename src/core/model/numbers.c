@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * numbers.c: parsing and formatting of sets of member numbers.
+ */
 #include "core/model/numbers.h"
 
 #include <assert.h>
@@ -9,7 +12,7 @@
 
 #define RANGE_SIZE sizeof ",4294967295-4294967295"
 
-/* Returns the text after the number, or NULL. */
+/* Parses a member number. Returns the rest of the text, or NULL if the number is missing or too large. */
 static const char *
 read_number(const char *text, uint32_t *number)
 {

@@ -25,7 +25,7 @@ uint32_t numbers_count(const char *text);
 /* An iterator. Initialize it with { .rest = text }. */
 struct numbers {
 	const char *rest;
-	struct number_range range; /* what is left of the current range */
+	struct number_range range; /* the remainder of the current range */
 };
 
 /* Sets *number to the next number. Returns false if there is none. */

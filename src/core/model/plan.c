@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * plan.c: building plans and interpreting the replies to transactions.
+ */
 #include "core/model/plan.h"
 
 #include <assert.h>
@@ -25,7 +28,7 @@ rc_word(enum rc rc)
 		[RC_UNKNOWN] = "outcome unknown",
 		[RC_NOTSENT] = "not sent",
 		[RC_INVALID] = "invalid request",
-		[RC_QUOTA] = "a quota in ZooKeeper is used up (setquota in zkCli.sh)",
+		[RC_QUOTA] = "ZooKeeper quota exceeded (see setquota in zkCli.sh)",
 		[RC_OTHER] = "refused",
 		[RC_UNTRUSTED] = "ignored, because a client without the access key may have changed it; see zkq doctor",
 	};
@@ -86,9 +89,9 @@ plan_note(struct plan *plan, enum note_level level, const char *format, ...)
 	effect->note.text = arena_string(&plan->arena, text);
 }
 
-/* Makes the plan the owner of the node's text. */
+/* Copies the node's text into the plan's arena, so that it outlives the caller's buffer. */
 static void
-plan_keep(struct plan *plan, struct node *node)
+copy_node_text(struct plan *plan, struct node *node)
 {
 	const char **text = node->kind == NODE_CONDITION ? &node->condition.text : &node->text;
 
@@ -105,7 +108,7 @@ add_request(struct plan *plan, enum zk_request_kind kind, uint32_t tag, uint64_t
 	effect->request.arg = arg;
 	if (node) {
 		effect->request.node = *node;
-		plan_keep(plan, &effect->request.node);
+		copy_node_text(plan, &effect->request.node);
 	}
 	return &effect->request;
 }
@@ -152,13 +155,15 @@ plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg)
 	return multi;
 }
 
-/* The room of a multi's op array is the next power of two of its count, at least 8. */
+/*
+ * Appends an operation. The array's capacity is not stored: it is the count rounded up to a power of two, at least 8.
+ */
 static struct op *
 add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const struct node *node)
 {
 	int count = multi->op_count;
 
-	/* Appending an effect may move the multi. */
+	/* The transaction must be the last effect, because appending an effect may have moved it. */
 	assert(plan->count > 0 && multi == &plan->effects[plan->count - 1].request);
 	assert(multi->kind == REQ_MULTI);
 	if (count == 0 || (count >= 8 && (count & (count - 1)) == 0)) {
@@ -173,7 +178,7 @@ add_op(struct plan *plan, struct zk_request *multi, enum op_kind kind, const str
 	op->kind = kind;
 	op->node = *node;
 	op->item = multi->item;
-	plan_keep(plan, &op->node);
+	copy_node_text(plan, &op->node);
 	multi->op_count++;
 	return op;
 }
@@ -209,8 +214,8 @@ add_check(struct plan *plan, struct zk_request *multi, struct node node, int32_t
 }
 
 /*
- * The bytes of a record that are in use. Results go out by the hundred, and the largest record has ten times their
- * size.
+ * Returns how many bytes of a record must be copied. Results are written by the hundred, and the largest member of the
+ * union is ten times their size.
  */
 static size_t
 used_size(const struct record *record)
@@ -254,7 +259,7 @@ add_delete(struct plan *plan, struct zk_request *multi, struct node node, int32_
 	return multi->op_count - 1;
 }
 
-/* ---- what became of a multi ---- */
+/* ---- transaction outcomes ---- */
 
 struct op_name
 op_name(const struct op *op)

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * plan.h: what goes into a step function and what comes out.
+ * plan.h: the input and output of a step function.
  *
  *     void X_step(struct X *state, const struct core_event *event, struct plan *plan);
  *
- * An event says what happened and what time it is. A plan is the ordered list of effects that the
- * state now wants. The driver carries it out in order and feeds what comes of it back as later
- * events, never from within the step. Drivers: dispatcher/, worker/, lib/ and tests/sim.
+ * An event describes what happened and carries the current time. A plan is the ordered list of effects that the step
+ * requests. The driver executes them in order and feeds their results back as later events, never from within the step.
+ * The drivers are in dispatcher/, workerd/, lib/ and tests/sim.
  *
- * Times named now_ms are CLOCK_BOOTTIME milliseconds (suspend counts); they only grow.
+ * Times named now_ms are CLOCK_BOOTTIME milliseconds, which include suspend and never decrease.
  */
 #pragma once
 
@@ -23,7 +23,7 @@
 
 #define NEVER INT64_MAX
 
-/* ---- ZooKeeper, as the core sees it ---- */
+/* ---- ZooKeeper requests and replies ---- */
 
 enum rc {
 	RC_OK,
@@ -32,18 +32,18 @@ enum rc {
 	RC_BADVERSION,
 	RC_NOTEMPTY,
 	RC_NOAUTH,
-	RC_ROLLEDBACK, /* an op of a failed multi that was not the reason */
-	RC_UNKNOWN,    /* the connection broke: may have been applied, may be applied later, or never */
-	/* definitely not applied: there was no session to send it in, or the server had no time to look at it */
+	RC_ROLLEDBACK, /* an operation that was undone because another one in its transaction failed */
+	RC_UNKNOWN,    /* connection loss: the request may have been applied, be applied later, or never */
+	/* Definitely not applied: there was no session, or the server throttled the request. */
 	RC_NOTSENT,
-	RC_INVALID,   /* refused by us or by the server as malformed or too large: definitely not applied */
-	RC_QUOTA,     /* refused: a quota that somebody has set for a part of the tree is used up */
-	RC_OTHER,     /* any other definite refusal */
+	RC_INVALID,   /* definitely not applied: rejected by zkq or the server as malformed or too large */
+	RC_QUOTA,     /* rejected because a ZooKeeper quota on a part of the tree is exceeded */
+	RC_OTHER,     /* any other definite rejection */
 	RC_UNTRUSTED, /* GET, LIST: a client without an access key may have written the answer; see zk/trust.h */
 	RCS
 };
 
-const char *rc_word(enum rc rc); /* "ok", "no node" ... for notes and stories */
+const char *rc_word(enum rc rc); /* returns a text for log messages, such as "ok" or "no node" */
 
 enum op_kind {
 	OP_CHECK,
@@ -61,63 +61,60 @@ struct op {
 	struct node node;
 	int32_t version; /* CHECK, SET, DELETE: expected data version, or ANY_VERSION */
 	int flags;       /* CREATE */
-	/* CREATE, SET; NULL = no data. Apart, as most ops have none and a record is large */
+	/* CREATE, SET; NULL = no data. A pointer, because records are large and most operations have none. */
 	const struct record *record;
 	int item; /* see struct zk_request */
 };
 
-/*
- * How the reply to a multi tells which op it means: by what it does to which kind of znode, in the words of
- * zkq-znodes(7).
- */
+/* Identifies an operation in the reply to a transaction by its action and its kind of znode, as zkq-znodes(7) does. */
 struct op_name {
 	enum op_kind op;
-	enum node_kind node; /* NODE_STRANGER = no op at all */
+	enum node_kind node; /* NODE_STRANGER = no operation */
 	enum verb verb;      /* NODE_ORDER */
 	int item;            /* see struct zk_request */
 };
 #define NO_OP ((struct op_name){ .item = -1 })
 
 enum zk_request_kind {
-	REQ_MULTI,   /* one or more ops, all or nothing */
-	REQ_GET,     /* data and stat; record_kind says how to decode */
-	REQ_LIST,    /* children and stat of the folder */
-	REQ_EXISTS,  /* stat only; RC_NONODE is an answer (and leaves a watch, if asked for) */
+	REQ_MULTI,   /* a transaction of one or more operations, applied atomically */
+	REQ_GET,     /* data and stat; record_kind selects the decoder */
+	REQ_LIST,    /* children and stat */
+	REQ_EXISTS,  /* stat only; RC_NONODE is a valid result, and also sets a requested watch */
 	REQ_SYNC,    /* the server catches up with its leader before later reads of this session */
-	REQ_ACL,     /* who may do what: raw requests only (codec/raw.h), and so is: */
-	REQ_SET_ACL, /* replaces the ACL of a znode */
+	REQ_ACL,     /* reads the ACL of a znode; raw requests only (codec/raw.h) */
+	REQ_SET_ACL, /* replaces the ACL of a znode; raw requests only */
 };
 #define ZK_REQUEST_KINDS (REQ_SYNC + 1)
 
-/* tag and arg are the caller's own; they come back in the reply, as does the node. */
+/* A ZooKeeper request. The caller chooses tag and arg, which the reply returns together with node. */
 struct zk_request {
 	enum zk_request_kind kind;
 	uint32_t tag;
 	uint64_t arg;
 	struct node node;             /* GET LIST EXISTS SYNC */
 	enum record_kind record_kind; /* GET */
-	bool watch;                   /* GET LIST EXISTS: one-shot; left only when the rc allows (GET, LIST: RC_OK) */
+	bool watch;                   /* GET LIST EXISTS: set a one-shot watch; GET and LIST set it only on RC_OK */
 	struct op *ops;               /* MULTI */
 	int op_count;
-	const char *name; /* MULTI: of the transaction, as in zkq-znodes(7); a constant */
-	/* MULTI: ops added from here on are about this one of the caller's items; -1 (at first) = about none */
+	const char *name; /* MULTI: transaction name as in zkq-znodes(7); a string constant */
+	/* MULTI: the caller's index for the operations added next, so that it can attribute a failure; initially -1. */
 	int item;
 };
 
 struct znode_stat {
 	int64_t czxid, mzxid, pzxid;
-	int64_t ctime_ms, mtime_ms; /* server clock: ages are compared among these only */
-	int32_t version;            /* of the data */
+	int64_t ctime_ms, mtime_ms; /* server clock; compare these only with other server times */
+	int32_t version;            /* data version */
 	int32_t acl_version;
-	int32_t length; /* of the data, bytes */
+	int32_t length; /* data size in bytes */
 	int32_t children;
-	int64_t owner; /* session id of an ephemeral, else 0 */
+	int64_t owner; /* session id if the znode is ephemeral, else 0 */
 };
 
 struct op_result {
 	enum rc rc;
-	int item;            /* of the op */
-	struct node created; /* CREATE: the node with the name that it got */
+	int item;            /* copied from the operation */
+	struct node created; /* CREATE: the created node, including its sequence number */
 };
 
 struct raw_reply; /* codec/raw.h */
@@ -126,63 +123,60 @@ struct zk_reply {
 	uint32_t tag;
 	uint64_t arg;
 	enum zk_request_kind kind;
-	const char *name; /* MULTI: of the request */
-	enum rc rc;       /* MULTI: that of the refused op, or RC_UNKNOWN, RC_NOTSENT ... for the whole */
-	struct node node; /* of the request */
-	struct znode_stat
-	    stat;             /* GET LIST EXISTS when RC_OK; MULTI: what its last SET left, all zero when it has none */
-	struct record record; /* GET when RC_OK; undecodable data comes as REC_BYTES with bad set */
-	bool bad;             /* GET: the data is not what record_kind wants; record.bytes holds it */
+	const char *name; /* MULTI: copied from the request */
+	enum rc rc;       /* MULTI: the error of the failed operation, or of the whole request (RC_UNKNOWN etc.) */
+	struct node node; /* copied from the request */
+	struct znode_stat stat; /* GET LIST EXISTS on RC_OK; MULTI: stat after its last SET, or all zero */
+	struct record record;   /* GET on RC_OK; undecodable data is returned as REC_BYTES with bad set */
+	bool bad;               /* GET: the data cannot be decoded as record_kind; record.bytes holds it */
 	bool unprotected; /* GET: the znode would become RC_UNTRUSTED if it were set, so it must be replaced instead */
-	const struct node *children; /* LIST, in no order; names not of this tree are NODE_STRANGER */
+	const struct node *children; /* LIST: unordered; unrecognized names are NODE_STRANGER */
 	int child_count;
-	const struct op_result *results; /* MULTI; op_count of the request; NULL unless RC_OK or a definite refusal */
+	const struct op_result *results; /* MULTI: one per operation; NULL unless applied or definitely rejected */
 	int result_count;
-	struct op_name refused;      /* MULTI: the op that is the reason why nothing was applied; else NO_OP */
-	int64_t sent_ms;             /* now_ms of the step whose plan held the request */
-	int64_t took_ms;             /* from then to the answer */
-	const struct raw_reply *raw; /* what this was decoded from, for drivers that cache replies */
+	struct op_name refused;      /* MULTI: the operation that made the transaction fail, else NO_OP */
+	int64_t sent_ms;             /* now_ms of the step that issued the request */
+	int64_t took_ms;             /* time from sent_ms to the reply */
+	const struct raw_reply *raw; /* the undecoded reply, for drivers that cache replies */
 };
 
-/* What the reply to a multi says of all its ops, as they are applied together. */
+/* The outcome of a transaction as a whole. */
 enum multi_outcome {
 	MULTI_APPLIED,
-	MULTI_REFUSED, /* nothing was applied, and reply->refused is the op because of which, reply->rc the reason */
-	/*
-	 * nothing was applied, and no op is the reason: the same may be asked again, later; not when rc is RC_INVALID
-	 */
+	MULTI_REFUSED, /* not applied, because the operation reply->refused failed with reply->rc */
+	/* Not applied, although no operation failed. The transaction may be retried later, unless rc is RC_INVALID. */
 	MULTI_NOT_APPLIED,
-	MULTI_UNKNOWN, /* it may have been applied, or may still be: what stands in the tree must be read */
+	MULTI_UNKNOWN, /* may have been applied, or may still be; the caller must read the tree to find out */
 };
 
 enum multi_outcome multi_outcome(const struct zk_reply *reply);
 /*
- * Whether that op on that kind of node was refused for that reason. Which one, if there are several:
- * reply->refused.item.
+ * Returns whether the transaction failed with rc in an operation of this kind on this kind of znode. If it has several
+ * such operations, reply->refused.item identifies the one that failed.
  */
 bool reply_refused(const struct zk_reply *reply, enum op_kind op, enum node_kind node, enum rc rc);
 
-/* ---- what happened ---- */
+/* ---- events ---- */
 
 enum event_kind {
-	EV_TICK,         /* time has passed; also the first event of a state's life */
-	EV_CONNECTED,    /* session.* says which session; also after a reconnect of the same one */
-	EV_DISCONNECTED, /* the session may live on; requests outstanding get RC_UNKNOWN after this event */
+	EV_TICK,         /* time has passed; also the first event after creation */
+	EV_CONNECTED,    /* a session (see session.*) is connected, or has reconnected */
+	EV_DISCONNECTED, /* the session may survive; pending requests get RC_UNKNOWN after this event */
 	/*
-	 * the session is over; requests outstanding got RC_UNKNOWN before this event. The driver is already making a
-	 * new one: EV_CONNECTED follows some day
+	 * The session has ended; pending requests got RC_UNKNOWN before this event. The driver is already opening a new
+	 * session, so EV_CONNECTED follows eventually.
 	 */
 	EV_EXPIRED,
 	EV_REPLY, /* exactly one for each request */
-	EV_WATCH, /* watch.* */
-	EV_STOP,  /* SIGTERM: leave in good order; a second one: at once */
-	/* worker only: from the runner and the driver */
-	EV_RUNNER_HELLO,   /* the runner is there; hello.* is all it holds */
+	EV_WATCH, /* a watch has fired; see watch.* */
+	EV_STOP,  /* SIGTERM: shut down gracefully; on a second one, immediately */
+	/* Worker only, from the runner and the driver: */
+	EV_RUNNER_HELLO,   /* the runner is connected; hello.* lists all of its attempts */
 	EV_RUNNER_STARTED, /* attempt.n has been forked */
-	EV_RUNNER_ENDED,   /* attempt.n is over, nothing of it runs any more; attempt.outcome */
-	/* attempt said.n has a new message or was resumed; repeated after EV_RUNNER_HELLO */
+	EV_RUNNER_ENDED,   /* attempt.n has ended and has no processes left; see attempt.outcome */
+	/* Attempt said.n has a new progress message or was resumed. Repeated after EV_RUNNER_HELLO. */
 	EV_RUNNER_SAID,
-	/* attempt unkillable.n has outlived SIGKILL for long; its end is told as ever, some day */
+	/* Attempt unkillable.n has survived SIGKILL for a long time. EV_RUNNER_ENDED still follows when it ends. */
 	EV_RUNNER_UNKILLABLE,
 	/*
 	 * attempt.n is frozen because its lease was about to end. Repeated after EV_RUNNER_HELLO, and when an FX_THAW
@@ -191,12 +185,12 @@ enum event_kind {
 	EV_RUNNER_PAUSED,
 	EV_RUNNER_PONG, /* answer to FX_PING */
 	EV_PROBED,      /* answer to FX_PROBE */
-	EV_SWEPT,       /* answer to FX_SWEEP: nothing of that life runs any more */
-	EV_LOAD,        /* load.* measured */
-	EV_QUEUES,      /* queues: that the worker serves from now on; it is registered anew when that changes */
-	/* health: what is wrong with the machine, as its directories or the health command tell; NULL = nothing */
+	EV_SWEPT,       /* answer to FX_SWEEP: no process of that incarnation is left */
+	EV_LOAD,        /* a new measurement is in load.* */
+	EV_QUEUES,      /* queues.* lists the queues to serve; a change causes a new registration */
+	/* The result of the directory checks or the health command is in health: the problem, or NULL if healthy. */
 	EV_HEALTH,
-	/* submitter only: what the caller wants */
+	/* Submitter only, from its caller: */
 	EV_CALL, /* call.*: see core/submitter.h */
 };
 
@@ -207,12 +201,12 @@ enum watch_kind {
 	WATCH_CHILDREN
 };
 
-/* What the runner holds of an attempt when a coordinator (re)appears. */
+/* An attempt that the runner has when a coordinator connects or reconnects. */
 struct held_attempt {
 	struct node claim;
-	const struct grant *grant; /* what it was started with; NULL = one slot */
-	bool ended;                /* else it is running, or accepted and not forked yet */
-	struct outcome outcome;    /* when ended */
+	const struct grant *grant; /* the resources granted to it; NULL = one slot */
+	bool ended;                /* false = running, or accepted and not yet forked */
+	struct outcome outcome;    /* valid if ended */
 };
 
 struct call; /* core/submitter.h */
@@ -220,24 +214,24 @@ struct call; /* core/submitter.h */
 struct core_event {
 	enum event_kind kind;
 	int64_t now_ms;
-	int64_t wall_ms; /* for "at" fields only */
-	bool more;       /* another event follows at once: what is wanted is asked for after that */
+	int64_t wall_ms; /* wall-clock time, only for timestamps in records */
+	bool more;       /* another event follows immediately, so new work can be deferred until then */
 	union {
 		struct {
-			int64_t id;              /* of the session: compare with stat.owner */
-			int32_t timeout_ms;      /* as negotiated */
-			bool fresh;              /* not the session of the EV_CONNECTED before */
-			char uuid[UUID_LEN + 1]; /* fresh: new random name for this session */
+			int64_t id;              /* session id, comparable with znode_stat.owner */
+			int32_t timeout_ms;      /* negotiated session timeout */
+			bool fresh;              /* the session differs from that of the previous EV_CONNECTED */
+			char uuid[UUID_LEN + 1]; /* if fresh: a new random name for this session */
 		} session;
 		struct zk_reply reply;
 		struct {
 			enum watch_kind kind;
-			struct node node; /* whose watch fired */
+			struct node node; /* the znode whose watch fired */
 		} watch;
 		struct {
 			char inc[INC_MAX + 1];
-			uint32_t r;                /* registrations that were asked for so far: the next is r + 1 */
-			struct process_id process; /* of the runner */
+			uint32_t r;                /* registrations requested so far; the next one is r + 1 */
+			struct process_id process; /* the runner process */
 			const struct held_attempt *attempts;
 			int count;
 		} hello;
@@ -247,7 +241,7 @@ struct core_event {
 		} attempt;
 		struct ev_progress {
 			uint64_t n;
-			const char *text;      /* NULL = nothing any more */
+			const char *text;      /* progress message; NULL = the message was cleared */
 			double paused_seconds; /* total of the attempt's pauses that have ended */
 			struct limit_change limit;
 		} said;
@@ -257,21 +251,21 @@ struct core_event {
 		} unkillable;
 		const char *health;
 		struct ev_queues {
-			const char *const *names; /* ends with NULL */
-			/* of which it should serve others, and why it does not: "queue a: no user \"b\""; or NULL */
+			const char *const *names; /* NULL-terminated */
+			/* Configured queues that cannot be served, and why: "queue a: no user \"b\""; or NULL. */
 			const char *unserved;
-			const char *users;    /* as in the record */
-			const char *features; /* as in the record */
+			const char *users;    /* as in struct rec_worker */
+			const char *features; /* as in struct rec_worker */
 		} queues;
 		struct {
-			uint64_t arg; /* of the FX_PROBE */
-			bool dead;    /* provably: same host and boot, and no such process with that start time */
+			uint64_t arg; /* copied from FX_PROBE */
+			bool dead;    /* proven dead: same host and boot, and no such process with that start time */
 		} probed;
 		struct {
-			char inc[INC_MAX + 1]; /* of the FX_SWEEP */
+			char inc[INC_MAX + 1]; /* copied from FX_SWEEP */
 		} swept;
 		struct ev_load {
-			double load1, cpu_busy; /* as in rec_report, and so is: */
+			double load1, cpu_busy; /* all members are as in struct rec_report */
 			int run_queue;
 			uint64_t mem_total_bytes, mem_free_bytes, disk_free_bytes;
 		} load;
@@ -279,33 +273,38 @@ struct core_event {
 	};
 };
 
-/* ---- what is wanted ---- */
+/* ---- effects ---- */
 
 enum effect_kind {
-	FX_REQUEST,     /* request */
-	FX_NOTE,        /* note: a line for the log, and the trace of a story */
-	FX_EXIT,        /* exit_code: the program is done */
+	FX_REQUEST,     /* send request to ZooKeeper */
+	FX_NOTE,        /* write note to the log, or to the simulator's trace */
+	FX_EXIT,        /* end the program with exit_code */
 	FX_NEW_SESSION, /* close this session and open a fresh one (EV_EXPIRED, then EV_CONNECTED follow) */
-	/* dispatcher: candidate is its own from now on: for dispatcher_conf.former of who takes its place */
+	/*
+	 * Dispatcher: candidate names its new candidate znode. The driver passes it to a successor as
+	 * dispatcher_conf.former.
+	 */
 	FX_CANDIDATE,
-	/* worker: to the runner, in this order */
+	/* Worker, to the runner, which receives them in plan order: */
 	FX_REGISTERED, /* lease.r: remember this registration number */
-	FX_LEASE,      /* lease.*: exclusive attempts are paused or killed by then unless a later one comes */
+	FX_LEASE,      /* lease.*: pause or kill exclusive attempts by this time unless the lease is renewed */
 	FX_THAW,       /* thaw.*: resume a paused attempt; see deadlines_thaw() */
-	FX_START,      /* start.*: fork; when now is already past the lease the runner refuses (END_LEASE_EXPIRED) */
-	FX_KILL,       /* kill.* */
-	FX_WARN,       /* warn.*: an attempt will be stopped: it gets the signal that its task asked for, if any */
+	FX_START,      /* start.*: fork an attempt; refused with END_LEASE_EXPIRED if the lease has ended */
+	FX_KILL,       /* kill.*: stop an attempt */
+	FX_WARN,       /* warn.*: send the task's warning signal, if it has one, ahead of a stop */
 	FX_LIMIT,      /* limit.*: change the time limit of an attempt; the outcome arrives as EV_RUNNER_SAID */
-	FX_FORGET,     /* kill.n: its result is recorded or void; drop what is held of it */
+	FX_FORGET,     /* kill.n: the attempt's result is recorded or void, so discard its state */
 	FX_PING,       /* answer with EV_RUNNER_PONG */
-	/* worker: to the driver */
-	FX_PROBE, /* probe.*: is that process provably dead? */
-	FX_SWEEP, /* sweep.inc: find and kill what a dead life of this worker left running */
-	/* submitter: to the caller */
+	/* Worker, to the driver: */
+	FX_PROBE, /* probe.*: check whether a process is provably dead */
+	FX_SWEEP, /* sweep.inc: find and kill the orphaned processes of a dead incarnation */
+	/* Submitter, to its caller: */
 	FX_ANSWER, /* answer: see core/submitter.h */
 };
 
-/* DENIED: an error, of rights; the driver adds which keys it presents, and how to get others. */
+/*
+ * Log levels. NOTE_DENIED is a permission error, to which the driver adds the access keys in use and how to get others.
+ */
 enum note_level {
 	NOTE_ERROR,
 	NOTE_DENIED,
@@ -337,7 +336,7 @@ struct effect {
 		} thaw;
 		struct {
 			struct node claim;
-			bool exclusive;   /* dies with the lease */
+			bool exclusive;   /* the attempt must not run without a valid lease */
 			const char *task; /* JSON */
 			size_t task_len;
 			const struct grant *grant;
@@ -346,14 +345,16 @@ struct effect {
 			uint64_t n;
 			enum end_reason reason; /* becomes outcome.reason_code */
 			enum task_state state;  /* becomes outcome.state */
-			int64_t grace_ms; /* SIGTERM, this long, SIGKILL; 0 = SIGKILL at once; < 0 = the task's own */
-			/* first the signal that the task asked for, if any, and the time that it wants after it */
+			/* time from SIGTERM to SIGKILL; 0 = SIGKILL at once; < 0 = the task's setting */
+			int64_t grace_ms;
+			/* First send the task's warning signal, if it has one, and wait for its warning time. */
 			bool warn;
 		} kill;
 		struct fx_warn {
 			uint64_t n;
-			int64_t left_ms; /* until it is stopped; 0 = the signal is sent now, whatever the task said */
-			int signal;      /* not 0: a user's signal, which is sent now instead of the warning signal */
+			/* time until the stop; 0 = send the signal now, regardless of the warning time */
+			int64_t left_ms;
+			int signal; /* not 0: a user's signal, which is sent now instead of the warning signal */
 		} warn;
 		struct fx_limit {
 			uint64_t n;
@@ -364,20 +365,20 @@ struct effect {
 			struct process_id process;
 		} probe;
 		struct {
-			char inc[INC_MAX + 1]; /* "" = any life of this worker name but the present one */
+			char inc[INC_MAX + 1]; /* "" = every incarnation of this worker except the current one */
 		} sweep;
 		const struct answer *answer;
 	};
 };
 
-/* Zero-initialised is a valid empty plan. Everything in it lives until plan_reset(). */
+/* A zero-initialized struct is a valid empty plan. Its contents are valid until plan_reset(). */
 struct plan {
 	struct effect *effects;
 	int count, room;
-	int64_t wake_ms; /* the next EV_TICK must not come later; NEVER = none wanted */
+	int64_t wake_ms; /* latest time for the next EV_TICK; NEVER = no tick is needed */
 	struct arena arena;
-	bool quiet; /* set by the driver: nobody reads notes of NOTE_DEBUG */
-	bool mute;  /* ... nor any other */
+	bool quiet; /* set by the driver: NOTE_DEBUG messages are not logged */
+	bool mute;  /* set by the driver: no messages are logged at all */
 };
 
 /* Empties the plan and sets wake_ms to NEVER. Called by the driver before each step. */
@@ -385,30 +386,34 @@ void plan_reset(struct plan *plan);
 void plan_free(struct plan *plan);
 /* Lowers wake_ms to at_ms. */
 void plan_wake(struct plan *plan, int64_t at_ms);
-/* Appends an effect, zeroed but for its kind. The pointer is valid until the next effect is appended. */
+/*
+ * Appends an effect of this kind with all other members zero. The pointer is valid until the next effect is appended.
+ */
 struct effect *plan_effect(struct plan *plan, enum effect_kind kind);
 void plan_note(struct plan *plan, enum note_level level, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* What tells of each task: its arguments are made only when somebody reads it. */
+/* Logs a per-task debug message. The arguments are evaluated only if debug logging is enabled. */
 #define PLAN_DEBUG(plan, ...) ((plan)->quiet ? (void)0 : plan_note(plan, NOTE_DEBUG, __VA_ARGS__))
 /* Appends a read request. node.text is copied. */
 void plan_get(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, enum record_kind kind, bool watch);
-/* For tables in memory only: nothing in the tree depends on it. */
+/* Returns a hash for in-memory tables. It is never stored in ZooKeeper, so the function may change. */
 uint32_t name_hash(const char *name);
 /*
- * How long to wait before a folder is listed again that had so many names. How long an answer took tells of waiting,
- * not of its cost.
+ * Returns how long to wait before listing a znode again that had this number of children. The pause depends on the size
+ * rather than on the latency of the reply, because latency mostly measures queueing and not cost.
  */
 int64_t list_pause_ms(int names);
 void plan_list(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool watch);
 void plan_exists(struct plan *plan, uint32_t tag, uint64_t arg, struct node node, bool watch);
 void plan_sync(struct plan *plan, uint32_t tag, uint64_t arg, struct node node);
 /*
- * Appends an empty multi for the transaction of that name in zkq-znodes(7); the add_* calls that follow put ops into
- * it. The pointer is valid until the next effect is appended.
+ * Appends an empty transaction, to which the add_*() functions append operations. name is its name in zkq-znodes(7).
+ * The pointer is valid until the next effect is appended.
  */
 struct zk_request *plan_multi(struct plan *plan, const char *name, uint32_t tag, uint64_t arg);
-/* Each appends one op and returns its index in the multi. node.text is copied.
- * The record's strings are not: they must live as long as the plan (use plan->arena). */
+/*
+ * Each of these functions appends one operation and returns its index in the transaction. node.text is copied. The
+ * strings of the record are not, and must live as long as the plan (allocate them in plan->arena).
+ */
 int add_check(struct plan *plan, struct zk_request *multi, struct node node, int32_t version);
 int add_create(struct plan *plan, struct zk_request *multi, struct node node, int flags, const struct record *record);
 int add_set(struct plan *plan, struct zk_request *multi, struct node node, int32_t version,

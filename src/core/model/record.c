@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.c: names of states, and predicates on records.
+ */
 #include "core/model/record.h"
 
 #include <assert.h>
@@ -44,7 +47,7 @@ attempt_end_word(enum attempt_end end)
 }
 
 static bool
-is_among(const struct range *ranges, int count, uint64_t n)
+ranges_contain(const struct range *ranges, int count, uint64_t n)
 {
 	for (int i = 0; i < count; i++)
 		if (n >= ranges[i].from && n <= ranges[i].to)
@@ -55,7 +58,7 @@ is_among(const struct range *ranges, int count, uint64_t n)
 bool
 report_resolves(const struct rec_report *report, uint64_t n)
 {
-	return n <= report->low || is_among(report->done, report->done_count, n);
+	return n <= report->low || ranges_contain(report->done, report->done_count, n);
 }
 
 const char *
@@ -69,7 +72,7 @@ request_token(const struct rec_request *request, const char *own, int i)
 bool
 report_unstarted(const struct rec_report *report, uint64_t n)
 {
-	return is_among(report->unstarted, report->unstarted_count, n);
+	return ranges_contain(report->unstarted, report->unstarted_count, n);
 }
 
 bool
@@ -82,8 +85,9 @@ report_returned(const struct rec_report *report, uint64_t n)
 }
 
 /*
- * Names can be made up without end, one for each task, and so can amounts. Who does so must not keep others from asking
- * for less: they have room for as many more, and what asks for nothing always has, as there are few kinds of it.
+ * Users can invent a new name or amount for every task, and each creates a class. Such tasks must not lock out simpler
+ * ones, so each simpler kind of class gets CLASSES_MAX more entries. Classes without any requirement are always
+ * admitted, because there are only a few of them.
  */
 bool
 class_has_room(const char *text, int64_t count)

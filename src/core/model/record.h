@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * record.h: what znodes carry, as structs. codec/json.c spells them as one line of JSON each.
+ * record.h: the data of znodes, as structs. codec/json.c encodes each record as one line of JSON.
  *
- * All strings are UTF-8, NUL-terminated and borrowed: they live as long as the arena of the
- * event or plan that the record is in. NULL = absent. Times named wall_ms are milliseconds since
- * 1970-01-01 UTC on the writer's clock, for people only; nothing is decided by them.
+ * All strings are UTF-8, NUL-terminated and borrowed: they are valid as long as the arena of the event or plan that
+ * contains the record. NULL means absent. Members named wall_ms are milliseconds since 1970-01-01 UTC on the writer's
+ * clock. They are for display only; no decision depends on them.
  */
 #pragma once
 
@@ -20,28 +20,28 @@
 
 enum record_kind {
 	REC_NONE,      /* no data */
-	REC_BYTES,     /* bytes as they are: inbox tasks, tasks, dead letters on their way */
-	REC_TASK,      /* NODE_TASK, NODE_INBOX_TASK: checked and partly read */
-	REC_BATCH,     /* NODE_BATCH: array of tasks, or a block of a job, whose templates are expanded */
+	REC_BYTES,     /* undecoded bytes: inbox tasks, tasks, and dead letters that are being moved */
+	REC_TASK,      /* NODE_TASK, NODE_INBOX_TASK: validated and partly decoded */
+	REC_BATCH,     /* NODE_BATCH: an array of tasks, or a block of a job with its templates expanded */
 	REC_RESULT,    /* NODE_RESULT, NODE_DEAD */
 	REC_CANDIDATE, /* NODE_CANDIDATE */
 	REC_WORKER,    /* NODE_WORKER */
 	REC_REPORT,    /* NODE_FOLDER */
-	REC_STARTED,   /* NODE_CLAIM marked "started"; a claim without the mark has no data */
+	REC_STARTED,   /* NODE_CLAIM that is marked as started; an unmarked claim has no data */
 	REC_RETRY,     /* NODE_RETRY */
 	REC_TAIL,      /* NODE_TASKS, NODE_RETIRED */
 	REC_QUEUE,     /* NODE_QUEUE */
 	REC_CLASS,     /* NODE_CLASS */
-	REC_STAMP,     /* NODE_DONE_SEG once its segment is deleted */
+	REC_STAMP,     /* NODE_DONE_SEG, after its segment has been deleted */
 	REC_MOVED,     /* NODE_MOVED_TASK */
-	REC_REMARK,    /* NODE_CONDITION, NODE_ORDER: who, when, why */
-	REC_REQUEST,   /* NODE_REQUEST, and the NODE_ORDER "signal" and "limit" */
+	REC_REMARK,    /* NODE_CONDITION, NODE_ORDER: user, time and reason */
+	REC_REQUEST,   /* NODE_REQUEST, and NODE_ORDER with the verb "signal" or "limit" */
 	REC_DRAIN,     /* NODE_DRAIN_WORKER */
 	REC_LIMIT,     /* NODE_LIMIT */
 	REC_KEY,       /* NODE_KEY */
 	REC_ROOT,      /* NODE_ROOT */
 	REC_SCHEDULE,  /* NODE_SCHEDULE */
-	REC_CURSOR,    /* NODE_CURSOR; what pauses a schedule is a REC_REMARK */
+	REC_CURSOR,    /* NODE_CURSOR; the pause znode of a schedule holds a REC_REMARK */
 	REC_JOB,       /* NODE_JOB */
 	REC_JOB_DATA,  /* NODE_JOB_DATA */
 	REC_CLOCK,     /* NODE_CANDIDATES */
@@ -49,14 +49,14 @@ enum record_kind {
 	REC_KINDS
 };
 
-/* ---- what the end of an attempt means: core/model/retry.h ---- */
+/* ---- retry policy (core/model/retry.h) ---- */
 
-/* Ends of attempts, told by what is seen of them. */
+/* A set of ways in which an attempt can end: exit codes, signals and the time limit. */
 struct end_set {
 	bool given;
-	uint64_t exits[4]; /* bit <code> % 64 of word <code> / 64: exit codes 1 to 255 */
-	uint64_t signals;  /* bit <signal> - 1: 1 to 64 */
-	bool timeout;      /* stopped because of its time limit, however it ended then */
+	uint64_t exits[4]; /* exit codes 1 to 255, as bit <code> % 64 of word <code> / 64 */
+	uint64_t signals;  /* signals 1 to 64, as bit <signal> - 1 */
+	bool timeout;      /* stopped at its time limit, regardless of the resulting exit status */
 };
 
 struct snooze_rule {
@@ -64,45 +64,48 @@ struct snooze_rule {
 	int64_t ms;
 };
 
-/* What a task says of its attempts that fail. */
+/* How a task wants its failed attempts to be handled. */
 struct retry_policy {
-	int retries;               /* attempts after the first that failed */
-	struct end_set on, not_on; /* on: only these are tried again; not_on: these are not. Not given = all, none */
-	int64_t delay_ms, max_delay_ms;               /* before the first retry; doubled each time up to max_delay_ms */
-	struct snooze_rule snoozes[SNOOZE_RULES_MAX]; /* exit codes that only mean "later" */
+	int retries;                    /* additional attempts after the first failure */
+	struct end_set on, not_on;      /* retry only the ends in "on" (default: all), and none in "not_on" */
+	int64_t delay_ms, max_delay_ms; /* first retry delay, which doubles up to max_delay_ms */
+	struct snooze_rule snoozes[SNOOZE_RULES_MAX]; /* exit codes that request a later run and are not failures */
 	int snooze_count;
-	bool restart; /* a service: it runs again after every end, with the delays above, until it is cancelled */
+	bool restart; /* a service: restart after every end, with the delays above, until it is cancelled */
 };
 
-/* A task as its submitter wrote it. The core looks at the few fields below and passes the text on. */
+/* A task as it was submitted. The core uses only the fields below, and passes the text on unchanged. */
 struct rec_task {
-	const char *text; /* the JSON object, one line, unknown fields kept */
+	const char *text; /* the JSON object on one line, including unknown fields */
 	size_t len;
-	const char *invalid; /* NULL, or why it is no task: one phrase for people ("argv: missing") */
-	int priority;        /* 0-9; PRIORITY_DEFAULT when absent (only inbox tasks carry it) */
-	uint64_t class_hash; /* of the class text below; only inbox tasks carry what makes a class */
+	const char *invalid; /* NULL if valid, else a short error message ("argv: missing") */
+	int priority;        /* 0-9; PRIORITY_DEFAULT if absent (only inbox tasks have this field) */
+	uint64_t class_hash; /* hash of class_text; only inbox tasks contain the class fields */
 	const char *class_text;
-	uint64_t key_hash;     /* affinity; 0 = none */
-	const char *name;      /* label for lists, may be NULL */
-	const char *submitter; /* its member "by", unless that is longer than REMARK_MAX; may be NULL */
-	const char *command;   /* for its result: task_command(); may be NULL */
+	uint64_t key_hash;     /* hash of the affinity key; 0 = none */
+	const char *name;      /* display name; may be NULL */
+	const char *submitter; /* the field "by"; NULL if absent or longer than REMARK_MAX */
+	const char *command;   /* command line for the result, from task_command(); may be NULL */
 	int64_t time_limit_ms; /* 0 = none */
-	bool set_time_limit;   /* encoding: the text gets this time_limit_ms in place of its own */
-	/* encoding: not NULL: the text gets this, the following, and when.by_ms in place of its own */
+	bool set_time_limit;   /* encoding only: replace the time limit in the text with time_limit_ms */
+	/* Encoding only: if not NULL, schedule, instant_ms, missed and when.by_ms replace the values in the text. */
 	const char *schedule;
-	int64_t instant_ms; /* at which the schedule wants it */
-	int64_t missed;     /* so many before that have no task */
+	int64_t instant_ms; /* scheduled time of this run */
+	int64_t missed;     /* number of earlier scheduled times that got no task */
 	int64_t kill_grace_ms;
 	const char *key;           /* idempotency key, or NULL; only inbox tasks use it and the next two */
-	uint64_t idempotency_hash; /* of key */
+	uint64_t idempotency_hash; /* hash of key */
 	uint64_t fingerprint;      /* as in struct rec_key */
 	bool noop;
-	bool job_files;                    /* its job has its script and sent files: rec_job_data.shared */
-	const struct retry_policy *policy; /* what the end of an attempt means; NULL = the first end is the task's */
-	/* as it was submitted: what counts is its conditions, but for by_ms, which its worker looks at */
+	bool job_files;                    /* the script and files are stored with the job, in rec_job_data.shared */
+	const struct retry_policy *policy; /* NULL = the task ends with its first completed attempt */
+	/*
+	 * The start rule as submitted. The condition znodes are authoritative, except for by_ms, which the worker
+	 * checks.
+	 */
 	struct start_rule when;
 	const struct hooks *hooks;         /* decoded only; NULL = nothing is set */
-	const struct hook_task *hook_task; /* encoding: if not NULL, the text is made from this */
+	const struct hook_task *hook_task; /* encoding only: if not NULL, the text is generated from this */
 };
 
 struct rec_batch {
@@ -110,32 +113,32 @@ struct rec_batch {
 	int count;
 };
 
-/* Whether the outcome of a task lies in done/ or dead/ is the writer's choice of znode. */
+/* States of a task. The writer of a result chooses its znode, below done/ or dead/. */
 enum task_state {
 	STATE_WAITING,
 	STATE_RUNNING,
 	STATE_STOPPING,
 	STATE_HELD,
 	STATE_BLOCKED,
-	STATE_DELAYED, /* live */
+	STATE_DELAYED, /* the states up to here are those of unfinished tasks */
 	STATE_DONE,
 	STATE_FAILED,
 	STATE_TIMEOUT,
 	STATE_CANCELLED,
-	STATE_LOST,      /* done/ */
-	STATE_EXPIRED,   /* done/: it had not started by the time that it names */
-	STATE_SKIPPED,   /* done/: what it waited for can no longer happen */
-	STATE_DISCARDED, /* done/: it was a dead letter */
-	STATE_DEAD,      /* dead/: a person must look at it; reason says why */
+	STATE_LOST,      /* the states from STATE_DONE to here are stored in done/ */
+	STATE_EXPIRED,   /* in done/: not started by its start deadline */
+	STATE_SKIPPED,   /* in done/: a dependency can no longer be met */
+	STATE_DISCARDED, /* in done/: a former dead letter */
+	STATE_DEAD,      /* in dead/: a dead letter, which needs an operator's attention */
 	STATES
 };
 
-/* Lower-case word of a state as it stands in data: "waiting", "done" ... */
+/* Returns the name of a state as it is stored in records, such as "waiting" or "done". */
 const char *task_state_word(enum task_state state);
 /* Whether a task that ended in this state satisfies after-fail. A discarded task does, because it was a dead letter. */
 bool task_state_is_failure(enum task_state state);
 
-/* What became of the orders to change the time limit of a running attempt. */
+/* The effect of orders to change the time limit of a running attempt. */
 struct limit_change {
 	bool applied;
 	int64_t time_limit_ms; /* if applied: the limit in effect; 0 = none */
@@ -144,37 +147,36 @@ struct limit_change {
 
 /* How an attempt ended, as the runner saw it. */
 struct outcome {
-	enum task_state state; /* DONE FAILED TIMEOUT CANCELLED LOST */
+	enum task_state state; /* DONE, FAILED, TIMEOUT, CANCELLED or LOST */
 	enum end_reason reason_code;
-	const char
-	    *reason; /* for people, never compared; NULL = the standard text, which is filled in when it is stored */
+	const char *reason; /* human-readable, never compared; NULL = store the standard text */
 	bool has_exit;
-	int exit_code;                          /* when has_exit */
+	int exit_code;                          /* valid if has_exit */
 	int signal;                             /* 0 = none */
 	int64_t started_wall_ms, ended_wall_ms; /* 0 = never started */
 	double run_seconds, cpu_seconds;
-	double paused_seconds; /* frozen for want of a lease; not part of run_seconds */
+	double paused_seconds; /* time frozen because the lease had expired; not part of run_seconds */
 	uint64_t max_rss_bytes, stdout_bytes, stderr_bytes, dropped_bytes;
 	bool log_complete;
-	bool orphans_killed; /* the main process ended by itself, and other processes outlived their grace */
-	const char *tail;    /* end of output, any bytes */
+	bool orphans_killed; /* processes outlived the main process by more than the grace time and were killed */
+	const char *tail;    /* end of the output; may contain any bytes */
 	size_t tail_len;
 	bool tail_masked;    /* secrets were overwritten, so the tail differs from the output */
-	const char *message; /* what it said of itself last, or NULL */
+	const char *message; /* the task's last progress message, or NULL */
 	struct limit_change limit;
 	const char *result; /* the contents of ZKQ_RESULT_FILE, any bytes; NULL = empty */
 	size_t result_len;
-	uint64_t files_bytes; /* of the archive of returned files on the worker; 0 = none */
+	uint64_t files_bytes; /* size of the archive of returned files on the worker; 0 = none */
 	uint32_t files_crc32;
 };
 
-/* How an attempt that gave no result ended; "failed", "timeout" ... in data. */
+/* How an attempt ended that did not produce the task's result. Stored as "failed", "timeout" and so on. */
 enum attempt_end {
 	ATTEMPT_FAILED,
 	ATTEMPT_TIMEOUT,
-	ATTEMPT_SNOOZED,  /* it asked to be run later */
-	ATTEMPT_RETURNED, /* stopped by its worker and given back: drain, lapsed lease, order */
-	ATTEMPT_LOST,     /* its worker was */
+	ATTEMPT_SNOOZED,  /* the task asked to run again later */
+	ATTEMPT_RETURNED, /* stopped and returned by its worker: drain, expired lease or order */
+	ATTEMPT_LOST,     /* the worker was lost */
 	ATTEMPT_DONE,     /* a service exited with 0 */
 	ATTEMPT_ENDS
 };
@@ -182,29 +184,29 @@ enum attempt_end {
 const char *attempt_end_word(enum attempt_end end);
 
 struct rec_attempt {
-	uint32_t number; /* from 1: the run of its claim */
+	uint32_t number; /* attempt number from 1, equal to the run of its claim */
 	enum attempt_end end;
 	bool has_exit;
-	int exit_code; /* when has_exit */
+	int exit_code; /* valid if has_exit */
 	int signal;    /* 0 = none */
 	enum end_reason reason_code;
 	const char *reason; /* as in struct outcome */
 	const char *worker; /* may be NULL */
-	/* worker's clock; 0 = unknown. Of a lost one ended is when that was seen */
+	/* Worker's clock; 0 = unknown. For a lost attempt, ended_wall_ms is the time at which the loss was detected. */
 	int64_t started_wall_ms, ended_wall_ms;
 	double run_seconds;    /* 0 = unknown */
 	double paused_seconds; /* as in struct outcome */
 	bool orphans_killed;   /* as in struct outcome */
 };
 
-/* The members of a job from this number on are in this segment. */
+/* The members of a job from number "first" up to the next job_place are in segment seg. */
 struct job_place {
 	uint32_t seg, first;
 };
 
-/* What never changes of a job. */
+/* The immutable data of a job. */
 struct rec_job_data {
-	const struct job_place *parts; /* ascending */
+	const struct job_place *parts; /* sorted by first */
 	int part_count;
 	const char *shared; /* a JSON object with the fields of the members that have job_files; NULL = none */
 	const char *stages; /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
@@ -214,13 +216,13 @@ struct rec_job_data {
 struct rec_job {
 	struct task_id id;
 	int size;
-	int counts[STATES]; /* of the members that run or have ended; the others wait */
-	int64_t started_ms; /* when a member was first assigned, by the servers' clock; 0 = none was */
+	int counts[STATES]; /* members per state, if running or ended; the others are waiting */
+	int64_t started_ms; /* time of the first assignment of a member, server clock; 0 = none yet */
 	int max_running;    /* 0 = no limit */
 	int max_fails;      /* -1 = no limit */
-	/* Only in a result: */
+	/* The remaining members are set only in a result. */
 	bool has_members;            /* false if the lists would be too long */
-	const char *members[STATES]; /* the numbers of those that ended in a state other than done; NULL = none */
+	const char *members[STATES]; /* member numbers per final state other than done; NULL = none */
 	struct rec_job_data data;
 };
 
@@ -231,64 +233,68 @@ struct rec_result {
 			char queue[QUEUE_NAME_MAX + 1];
 			uint32_t seg;
 			char token[TOKEN_MAX + 1];
-		}; /* its parts */
+		}; /* the members of id, for direct access */
 	};
 	struct outcome outcome;          /* outcome.state may also be DISCARDED or DEAD here */
 	uint32_t attempt;                /* 0 = never assigned */
 	struct fence fence;              /* zero = never assigned */
 	const char *worker;              /* NULL = none */
-	const char *name;                /* label of the task, may be NULL */
+	const char *name;                /* display name of the task; may be NULL */
 	const char *hook_of;             /* as in struct hooks */
 	const char *submitter, *command; /* as in struct rec_task */
-	const char *by;                  /* who wrote this record: "worker w1", "dispatcher d1" */
-	const char *cancelled_by;        /* who asked for the cancel: "anna@desk3"; NULL = unknown, or not cancelled */
+	const char *by;                  /* author of this record: "worker w1", "dispatcher d1" */
+	const char *cancelled_by; /* user who cancelled the task: "anna@desk3"; NULL = unknown, or not cancelled */
 	int64_t at_wall_ms;
-	const struct rec_attempt *attempts; /* the earlier ones, as in the retry record */
+	const struct rec_attempt *attempts; /* earlier attempts, as in the retry record */
 	int attempt_count;
-	const char *message;       /* the last that the task wrote to ZKQ_MESSAGE_FILE; NULL = nothing */
-	const char *task;          /* of what did not end well: the task's JSON, else NULL; encoded with it: */
-	uint64_t class_hash;       /* 0 = not said */
-	int priority;              /* < 0 = not said; also decoded */
+	const char *message;       /* last text that the task wrote to ZKQ_MESSAGE_FILE; NULL = none */
+	const char *task;          /* the task's JSON if it did not succeed, else NULL */
+	uint64_t class_hash;       /* encoded together with task; 0 = not given */
+	int priority;              /* encoded together with task, and also decoded; < 0 = not given */
 	bool held;                 /* the task was held when it was skipped, so a retry is held too */
 	const struct rec_job *job; /* NULL unless it is the result of a job */
-	int64_t submitted_wall_ms; /* decoded only: what that says, by its submitter's clock; 0 = unknown */
-	int64_t ctime_ms;          /* decoded only: server time of the znode; 0 = unknown */
+	int64_t submitted_wall_ms; /* decoded only: submission time on the submitter's clock; 0 = unknown */
+	int64_t ctime_ms;          /* decoded only: creation time of the znode, server clock; 0 = unknown */
 };
 
-/* What only a leader can know. */
+/* Facts that only the leader knows, and that it publishes in its candidate znode. */
 enum known_kind {
-	KNOWN_EXCLUDED,   /* it gives a worker nothing; text: why */
-	KNOWN_DOUBTED,    /* ... and what its report says of claims counts for nothing */
-	KNOWN_UNREADABLE, /* it assigns none of some tasks, as there is something that it cannot read; text: what */
-	KNOWN_RESERVED,   /* it keeps room on a worker for a task that has waited for long; text: the task's id */
-	KNOWN_CLEARED,    /* ... and tells others to give way to it */
+	KNOWN_EXCLUDED,   /* a worker gets no assignments; text: the reason */
+	KNOWN_DOUBTED,    /* like KNOWN_EXCLUDED, and the claim numbers in the worker's report are ignored */
+	KNOWN_UNREADABLE, /* some tasks are not assigned because a znode is unreadable; text: which znode */
+	KNOWN_RESERVED,   /* capacity on a worker is reserved for a long-waiting task; text: the task id */
+	KNOWN_CLEARED,    /* like KNOWN_RESERVED, and running tasks are preempted for that task */
 	KNOWN_AS
 };
 
 #define UNREADABLE_ALL "*"
 
 struct rec_known {
-	/* "<worker>.<inc>"; which tasks are unreadable: UNREADABLE_ALL, "<queue>", "<queue>.<seg>", or an id */
+	/*
+	 * The subject: "<worker>.<inc>", or for unreadable tasks UNREADABLE_ALL, "<queue>", "<queue>.<seg>" or a task
+	 * id.
+	 */
 	const char *of;
 	enum known_kind as;
 	const char *text;
 };
 
 struct rec_candidate {
-	const char *name; /* of the dispatcher, for people */
+	const char *name; /* display name of the dispatcher */
 	const char *host;
 	int64_t pid;
 	const char *http; /* address of its HTTP process, may be NULL */
 	int64_t at_wall_ms;
-	const char *boot; /* with host, pid and start: its process, as in process_id; NULL = unknown */
+	/* identifies the process together with host, pid and start (struct process_id); NULL = unknown */
+	const char *boot;
 	uint64_t start;
-	/* of a leader: */
-	bool leads;   /* it has read everything, and assigns tasks */
-	int max_rate; /* ... at most so many in a second; 0 = any number */
+	/* Set by a leader: */
+	bool leads;   /* the leader has read the tree and is assigning tasks */
+	int max_rate; /* maximum number of assignments per second; 0 = no limit */
 	const struct rec_known *known;
 	int known_count;
-	bool importing;   /* no dispatcher: an import, which keeps them out meanwhile */
-	const char *keys; /* that it presents, by their marks: "admin:zJ3vQ8kx admin:9kQxW2ab"; NULL = none */
+	bool importing;   /* this candidate is an import, which keeps dispatchers from leading while it runs */
+	const char *keys; /* fingerprints of the access keys in use: "admin:zJ3vQ8kx admin:9kQxW2ab"; NULL = none */
 };
 
 /* Identity of a worker's process: enough for another process on that host to prove it dead. */
@@ -299,13 +305,13 @@ struct process_id {
 	uint64_t start; /* field 22 of /proc/<pid>/stat, clock ticks since boot */
 };
 
-/* A thing that a worker says of itself: zone=eu; a value of "" is a mark: ssd. */
+/* A worker label, such as zone=eu. A label with an empty value is a flag, such as ssd. */
 struct label {
 	char name[RESOURCE_NAME_MAX + 1];
 	char value[LABEL_VALUE_MAX + 1];
 };
 
-/* In order of name, each once. */
+/* Labels sorted by name, without duplicates. */
 struct labels {
 	struct label list[LABELS_MAX + LABELS_ALWAYS];
 	int count;
@@ -313,36 +319,36 @@ struct labels {
 
 struct rec_worker {
 	char inc[INC_MAX + 1];
-	uint32_t r;                /* registration number of the live- znode that belongs to it */
+	uint32_t r;                /* registration number of the corresponding live- znode */
 	struct process_id process; /* the coordinator */
 	int slots;
-	const char *const *queues; /* count strings */
+	const char *const *queues; /* names of the queues that the worker serves */
 	int queue_count;
 	const char *log;          /* address of its HTTP process, may be NULL */
-	const char *version;      /* of zkq */
-	struct amounts resources; /* what there is of each; of an indexed one UNIT for each thing */
-	struct labels labels;     /* those that were configured; core/placement/where.h adds what every worker has */
-	int weight;               /* 1 to WEIGHT_MAX; 0 = not said: as many as it has slots */
-	const char *unserved;     /* queues that it should serve and does not, and why, for people; NULL = none */
+	const char *version;      /* zkq version */
+	struct amounts resources; /* capacity of each resource; an indexed resource counts UNIT per item */
+	struct labels labels;     /* configured labels; core/placement/where.h adds the built-in ones */
+	int weight;               /* 1 to WEIGHT_MAX; 0 = use the number of slots */
+	const char *unserved;     /* human-readable list of configured queues that it cannot serve; NULL = none */
 	/*
-	 * whose rights the tasks of each queue have, as queues, for people: "zkq-task,render"; NULL = the worker's own
-	 * user's
+	 * The user account that runs the tasks of each queue, in the order of queues, for display: "zkq-task,render";
+	 * NULL = the worker's own account.
 	 */
 	const char *users;
-	/* What it provides to the tasks of each queue: "default:image,backup:secret:DB"; NULL = nothing. */
+	/* Features provided to the tasks of each queue: "default:image,backup:secret:DB"; NULL = none. */
 	const char *features;
-	const char *unenforced; /* what the worker cannot enforce on its machine, and why; NULL = nothing */
+	const char *unenforced; /* restrictions that the worker cannot enforce, and why; NULL = none */
 	const char *location;   /* "/eu/fr/par1/r7" or "48.85,2.35"; NULL = none */
 	int64_t at_wall_ms;
 };
 
 struct range {
-	uint64_t from, to; /* both included */
+	uint64_t from, to; /* both inclusive */
 };
 
 struct queue_count {
 	const char *queue;
-	uint64_t done, failed; /* totals of the incarnation; failed = every other end */
+	uint64_t done, failed; /* totals for the incarnation; failed = any end other than done */
 };
 
 /*
@@ -355,63 +361,67 @@ struct streak {
 };
 
 /*
- * So many in a row tell something: three times as many as ever ended well. More than STREAK_MAX where tasks often fail.
+ * Returns how many consecutive failures indicate a faulty worker, given the longest streak that ended in a success:
+ * more than three times as many. For classes that often fail, the result exceeds STREAK_MAX and is never reached.
  */
 int streak_limit(int worst);
 
-/* What a worker reports: the data of its folder. Each report holds the whole truth, so a missed one costs nothing. */
+/*
+ * A worker's report, which is the data of its assignment znode (NODE_FOLDER). Every report contains the complete state,
+ * so the leader may miss one without harm.
+ */
 struct rec_report {
-	int64_t lost_after_ms;     /* fixed for the incarnation */
-	uint32_t r;                /* the registration that wrote it: live-<r> */
-	struct process_id process; /* of the runner: its life is the incarnation's */
-	uint64_t low;              /* every claim number up to this one is resolved */
-	const struct range *done;  /* and these, ascending */
+	int64_t lost_after_ms;     /* constant during the incarnation */
+	uint32_t r;                /* number of the registration (live-<r>) that wrote the report */
+	struct process_id process; /* the runner process, whose lifetime is that of the incarnation */
+	uint64_t low;              /* all claim numbers up to this one are resolved (finished or returned) */
+	const struct range *done;  /* further resolved claim numbers, ascending */
 	int done_count;
-	uint64_t returned_total;       /* how many of the resolved ones were returned, not finished */
-	const uint64_t *returned_last; /* their last RETURNED_LAST_MAX numbers, oldest first */
+	uint64_t returned_total;       /* number of resolved claims that were returned instead of finished */
+	const uint64_t *returned_last; /* the last RETURNED_LAST_MAX returned numbers, oldest first */
 	int returned_count;
 	int slots, in_use; /* in_use: attempts started and not ended */
-	int ahead;         /* unstarted claims it wants beyond its slots */
-	/* claims of its folder that wait for a slot there, ascending; UNSTARTED_MAX ranges at most */
+	int ahead;         /* number of claims to prefetch beyond the slots */
+	/* Claims that wait for a slot on the worker, ascending; at most UNSTARTED_MAX ranges. */
 	const struct range *unstarted;
 	int unstarted_count;
-	bool draining;                /* gives no new work */
-	bool disk_full;               /* as little, until it has room for output again */
-	const char *unfit;            /* as little, and why, for people: "load 31.2 above 16"; NULL = it is well */
-	const struct streak *streaks; /* of classes that have any; STREAKS_MAX at most */
+	bool draining;     /* the worker accepts no new tasks */
+	bool disk_full;    /* no new tasks until there is disk space for output again */
+	const char *unfit; /* why the worker is unhealthy and takes no tasks: "load 31.2 above 16"; NULL = healthy */
+	const struct streak *streaks; /* classes with a failure streak; at most STREAKS_MAX */
 	int streak_count;
 	double load1;         /* load average; < 0 = unknown */
-	double cpu_busy;      /* share of all CPUs that was busy lately, 0 to 1; < 0 = unknown */
-	int run_queue;        /* processes that run or want to; < 0 = unknown */
-	struct amounts taken; /* resources of the tasks that run */
+	double cpu_busy;      /* recent utilization of all CPUs, 0 to 1; < 0 = unknown */
+	int run_queue;        /* number of runnable processes; < 0 = unknown */
+	struct amounts taken; /* resources used by running tasks */
 	uint64_t mem_total_bytes, mem_free_bytes, disk_free_bytes; /* 0 = unknown */
 	double run_seconds_mean;                                   /* smoothed; 0 = unknown */
 	const struct queue_count *counts;
 	int counts_count;
-	int64_t at_wall_ms;     /* its clock, less: */
-	int64_t clock_ahead_ms; /* what it is ahead of the servers', as far as the worker knows */
-	const char *keys;       /* as a candidate's */
+	int64_t at_wall_ms;     /* the worker's clock minus clock_ahead_ms */
+	int64_t clock_ahead_ms; /* the worker's estimate of how far its clock is ahead of the server clock */
+	const char *keys;       /* as in struct rec_candidate */
 };
 
 struct rec_started {
-	const char *message;   /* what the running task says of itself, or NULL */
+	const char *message;   /* progress message of the running task, or NULL */
 	double paused_seconds; /* total of the attempt's pauses that have ended */
 	struct limit_change limit;
 };
 
 struct rec_retry {
 	uint32_t runs;      /* attempts that ended without a result, whatever the reason */
-	uint32_t failures;  /* of these: that used up a retry */
-	uint32_t losses;    /* of these: whose worker was lost */
-	uint32_t crashes;   /* of the losses: while it was marked as started, being a suspect */
-	bool suspect;       /* its last worker was lost: to be placed alone and marked "started" */
-	bool hold;          /* the leader is to hold it before anything else */
-	uint32_t snoozes;   /* of the runs: that only asked to be run later */
-	int64_t snoozed_ms; /* the delays of these, in all */
-	uint32_t backoff;   /* of a service: its restarts since the last long run; each doubles the delay */
-	int64_t delay_ms;   /* it is not assigned before the record's own mtime + this, on the servers' clock */
-	const char *error;  /* last one, for people; may be NULL */
-	const struct rec_attempt *attempts; /* the runs, oldest first: at most the first and the last ATTEMPTS_KEPT */
+	uint32_t failures;  /* runs that used up a retry */
+	uint32_t losses;    /* runs whose worker was lost */
+	uint32_t crashes;   /* losses while the task was a suspect and marked as started */
+	bool suspect;       /* the task may have crashed its worker: run it alone and mark its start */
+	bool hold;          /* the leader must hold the task before it assigns it again */
+	uint32_t snoozes;   /* runs that ended with a request to run later */
+	int64_t snoozed_ms; /* total delay of those snoozes */
+	uint32_t backoff;   /* services: restarts since the last long run; each doubles the delay */
+	int64_t delay_ms;   /* do not assign before this record's mtime plus this delay (server clock) */
+	const char *error;  /* human-readable text of the last error; may be NULL */
+	const struct rec_attempt *attempts; /* oldest first; only the first and the last ATTEMPTS_KEPT */
 	int attempt_count;
 	const char *by;
 	int64_t at_wall_ms;
@@ -419,10 +429,10 @@ struct rec_retry {
 
 struct rec_tail {
 	uint32_t tail;
-	bool full; /* the queue takes no more tasks for now */
+	bool full; /* the queue currently rejects new tasks */
 };
 
-/* Which of the workers that can take a task gets it: core/placement/policy.h. */
+/* Placement policies, which choose among the eligible workers (core/placement/policy.h). */
 enum policy {
 	POLICY_UNSAID,
 	POLICY_RANDOM,
@@ -437,18 +447,18 @@ enum policy {
 
 struct rec_queue {
 	bool paused;
-	int64_t paused_for_ms; /* so long from the writing of the record on; 0 = until it is resumed */
+	int64_t paused_for_ms; /* length of the pause, from the record's mtime; 0 = until resumed */
 	const char *paused_by, *paused_reason;
-	int64_t retain_age_ms, retain_count, retain_bytes; /* defaults of limits.h when absent */
+	int64_t retain_age_ms, retain_count, retain_bytes; /* the defaults of limits.h if absent */
 	int64_t waiting_max;
-	int64_t limit;      /* at most so many of its tasks with workers at once; 0 = no limit */
-	int weight;         /* its share of the workers beside other queues; 1 when absent */
+	int64_t limit;      /* maximum number of tasks assigned to workers at once; 0 = no limit */
+	int weight;         /* share of the workers relative to other queues; 1 if absent */
 	enum policy policy; /* POLICY_UNSAID = the default */
 	struct hooks hooks; /* fire for each task of the queue, in addition to its own */
-	bool deleting;      /* takes no more tasks; deleted when those that it has have ended */
-	bool delete_force;  /* ... these are not waited for */
-	bool deleted;       /* nothing of it counts any more; what is left in it is being removed */
-	uint32_t next;      /* deleted: the first segment that a later queue of this name may have */
+	bool deleting;      /* new tasks are rejected; the queue is deleted when its tasks have ended */
+	bool delete_force;  /* with deleting: do not wait for the remaining tasks */
+	bool deleted;       /* the queue no longer exists; its remaining znodes are being removed */
+	uint32_t next;      /* with deleted: the first segment number for a later queue of this name */
 	const char *text;   /* the JSON as read, so that a rewrite keeps unknown fields; may be NULL */
 };
 
@@ -458,8 +468,10 @@ enum class_mode {
 	MODE_AT_MOST_ONCE
 };
 
-/* What becomes of a task that has started when its worker is lost: it waits again; it ends as lost, in done/; it waits
- * again, held until somebody releases it. */
+/*
+ * What happens to a started task when its worker is lost: it is requeued, it ends in state lost, or it is requeued and
+ * held until a user releases it.
+ */
 enum on_lost {
 	ON_LOST_REQUEUE,
 	ON_LOST_FAIL,
@@ -467,7 +479,8 @@ enum on_lost {
 };
 
 /*
- * At most max tasks that name it are with workers at once, in the whole cluster; limits/<name> may say another number.
+ * A named limit: at most max tasks with this name are assigned at once in the whole cluster. The znode limits/<name>
+ * overrides max.
  */
 struct limit {
 	char name[LIMIT_NAME_MAX + 1];
@@ -479,53 +492,55 @@ struct limit {
 #define FEATURE_SECRET "secret:" /* followed by the name of the secret */
 #define FEATURES_SIZE (sizeof FEATURE_IMAGE + SECRETS_MAX * (sizeof FEATURE_SECRET + SECRET_NAME_MAX))
 
-/* Where tasks may run, and beside what. All zero but need.slots = UNIT: anywhere. */
+/* Placement constraints of a task. With need.slots = UNIT and all else zero, the task may run anywhere. */
 struct placing {
 	struct need need;
-	char where[WHERE_MAX + 1];                    /* core/placement/where.h; "" = anywhere */
-	char not_on[NOT_ON_MAX][WORKER_NAME_MAX + 1]; /* in order */
+	char where[WHERE_MAX + 1];                    /* label expression (core/placement/where.h); "" = anywhere */
+	char not_on[NOT_ON_MAX][WORKER_NAME_MAX + 1]; /* excluded workers, sorted */
 	int not_on_count;
-	/* at most spread_max tasks of the class on workers whose label of this name has */
+	/* Label name: at most spread_max tasks of the class run on workers that share a value of this label. */
 	char spread[RESOURCE_NAME_MAX + 1];
-	int spread_max;                  /* ... the same value; 0 = any number */
-	char group[GROUP_MAX + 1];       /* groups of a queue take turns; "" = the group of all that name none */
-	struct limit limits[LIMITS_MAX]; /* in order of name */
+	int spread_max;                  /* 0 = no limit */
+	char group[GROUP_MAX + 1];       /* the groups of a queue take turns; "" = the default group */
+	struct limit limits[LIMITS_MAX]; /* sorted by name */
 	int limit_count;
-	enum policy policy;           /* POLICY_UNSAID = as the queue says */
+	enum policy policy;           /* POLICY_UNSAID = use the queue's policy */
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
-	bool preemptible;             /* gives way to tasks of a higher priority */
-	bool hook;                    /* of hook tasks: the pause and the limit of the queue do not apply */
-	char features[FEATURES_SIZE]; /* of a class only: those that its tasks need, "image,secret:DB" */
+	bool preemptible;             /* may be stopped for tasks of a higher priority */
+	bool hook;                    /* a hook task, to which the queue's pause and limit do not apply */
+	char features[FEATURES_SIZE]; /* only in a class: required features, such as "image,secret:DB" */
 };
 
-/* What a task needs and how it is treated, without its priority. */
+/* A class: the requirements and failure handling that many tasks share. The priority is not part of it. */
 struct rec_class {
-	uint64_t hash;     /* of text */
+	uint64_t hash;     /* hash of text */
 	bool hash_matches; /* decoded only: the znode's name is the hash of its data */
 	const char *text;  /* canonical JSON */
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
-	bool service; /* its tasks restart always, so they never become suspects or dead letters */
+	bool service; /* tasks are always restarted, and never become suspects or dead letters */
 	struct placing placing;
 };
 
 struct rec_stamp {
-	int64_t count; /* results in the folder when the segment was deleted */
+	int64_t count; /* number of results in done/<seg> when the segment was deleted */
 	int64_t bytes; /* their size, estimated from a sample */
-	bool removing; /* retention has marked it (data version 2 or more) */
-	/* that version only says that dead letters of the segment are removed, or that it has ended twice */
+	bool removing; /* retention has begun to remove the results (data version 2 or higher) */
+	/*
+	 * The high data version only means that dead letters of the segment were removed, or that it was closed twice.
+	 */
 	bool thinned;
 };
 
 struct rec_moved {
 	union {
-		struct task_id id; /* that the inbox task got */
+		struct task_id id; /* the id that was given to the inbox task */
 		struct {
 			char queue[QUEUE_NAME_MAX + 1];
 			uint32_t seg;
 			char token[TOKEN_MAX + 1];
-		}; /* its parts */
+		}; /* the members of id, for direct access */
 	};
 };
 
@@ -535,24 +550,24 @@ struct rec_remark {
 };
 
 /*
- * What a person asks of one task, or of several of a segment. The leader fulfils and deletes it. REQUEST_NOTHING is the
- * value of one that asks for nothing.
+ * A user's request about one task, or about several tasks of a segment. The leader applies the request and deletes it.
+ * REQUEST_NOTHING initializes a request that changes nothing.
  */
 struct rec_request {
-	bool cancel;              /* "end":"cancelled" */
-	int signal;               /* to be sent to it if it is running; 0 = none */
-	int hold;                 /* 1 = it is to be held, 0 = released, -1 = as it is */
-	int priority;             /* -1 = as it is */
-	int64_t time_limit_ms;    /* -1 = as it is, 0 = none */
-	int64_t start_at_ms;      /* when it is to start, if it has not yet; -1 = as it is, 0 = at once */
-	bool no_deps;             /* remove its dependencies */
-	int max_running;          /* of a job: its new limit; -1 = no limit, 0 = as it is */
-	const char *worker;       /* it is to run there, and to move there if it runs; "" = anywhere; NULL = as it is */
-	const char *const *tasks; /* their tokens; none = the task that the znode is named after */
+	bool cancel;              /* encoded as "end":"cancelled" */
+	int signal;               /* signal to send if the task is running; 0 = none */
+	int hold;                 /* 1 = hold, 0 = release, -1 = unchanged */
+	int priority;             /* -1 = unchanged */
+	int64_t time_limit_ms;    /* -1 = unchanged, 0 = no limit */
+	int64_t start_at_ms;      /* start time of an unstarted task; -1 = unchanged, 0 = immediately */
+	bool no_deps;             /* remove the task's dependencies */
+	int max_running;          /* new limit of a job; -1 = no limit, 0 = unchanged */
+	const char *worker;       /* worker to run on, even if the task must move; "" = any; NULL = unchanged */
+	const char *const *tasks; /* tokens of the tasks; if empty, the task that the znode is named after */
 	int task_count;
 	/*
-	 * Decoded only: what of it is not valid, or unknown to this version, or NULL. Then nothing else of it counts,
-	 * and its tasks do not start.
+	 * Decoded only: describes a field that is invalid or unknown to this version, or NULL. If set, the rest of the
+	 * request is ignored and its tasks do not start.
 	 */
 	const char *wrong;
 	const char *by, *reason; /* may be NULL */
@@ -563,37 +578,37 @@ struct rec_request {
 		.hold = -1, .priority = -1, .time_limit_ms = -1, .start_at_ms = -1 \
 	}
 
-/* How a worker that is to take nothing new gets rid of what it has. */
+/* What a draining worker does with its running tasks. */
 enum drain_mode {
-	DRAIN_FINISH,  /* what runs goes on to its end */
-	DRAIN_REQUEUE, /* ... is warned, stopped and given back: counts for nothing */
-	DRAIN_KILL,    /* ... is killed and given back */
+	DRAIN_FINISH,  /* let them finish */
+	DRAIN_REQUEUE, /* warn, stop and return them; the attempt does not count as a failure */
+	DRAIN_KILL,    /* kill and return them */
 };
 
-/* What a person wants of a worker, until it is taken back. */
+/* An operator's order to drain a worker, which applies until it is withdrawn. */
 struct rec_drain {
 	enum drain_mode mode;
-	/* so long from the writing of the record on, what still runs is killed and given back; 0 = never */
+	/* Tasks that still run this long after the record's mtime are killed and returned; 0 = no deadline. */
 	int64_t deadline_ms;
-	bool leave;              /* the worker ends when it has nothing left */
+	bool leave;              /* the worker exits once it has no tasks */
 	const char *by, *reason; /* may be NULL */
 	int64_t at_wall_ms;
 	struct task_id task; /* the one task that the worker still starts (core/leader/pinned.c); token "" = none */
-	const char *tag;     /* of that task's condition; may be NULL */
-	bool after_failure;  /* that task has taken the drain over from one that failed */
+	const char *tag;     /* tag of that task's drain condition; may be NULL */
+	bool after_failure;  /* "task" has inherited the drain from a task that failed */
 };
 
 struct rec_limit {
-	int64_t max;    /* 0 = none of them may run */
+	int64_t max;    /* 0 = no task with this limit may run */
 	const char *by; /* may be NULL */
 	int64_t at_wall_ms;
 };
 
 struct rec_key {
-	uint32_t seg; /* the id that this key stands for; the queue is the key's own */
+	uint32_t seg; /* seg and token form the id of the key's task, in the key's queue */
 	char token[TOKEN_MAX + 1];
-	const char *key;      /* in full, compared against collisions of the hash */
-	uint64_t fingerprint; /* of the task that was submitted with the key (task_fingerprint()); 0 = not compared */
+	const char *key;      /* the full idempotency key, to detect hash collisions */
+	uint64_t fingerprint; /* task_fingerprint() of the task submitted with the key; 0 = do not compare */
 };
 
 /*
@@ -621,30 +636,33 @@ struct rec_clock {
 
 struct rec_root {
 	int format;          /* TREE_FORMAT; 0 = an import of the tree has not finished */
-	const char *cluster; /* random name given at creation; of an import: the hash of its lines */
-	int64_t fence;       /* the number of the last leader; 0 = none has led since this is kept */
-	/* "NAME:HASH" of those that open everything, newest first; none = as creators choose */
+	const char *cluster; /* random name given at creation; during an import, the hash of its input */
+	int64_t fence;       /* fencing number of the last leader; 0 = none recorded yet */
+	/*
+	 * "NAME:HASH" ids of the administrator access keys, newest first; if empty, the creator of a znode sets its
+	 * ACL.
+	 */
 	const char *keys[KEYS_MAX];
 	int key_count;
-	bool closing; /* "zkq admin secure" has begun to close the tree, which counts as open until it has finished */
+	bool closing; /* "zkq admin secure" is in progress; the tree counts as unprotected until it finishes */
 };
 
-/* A time during which the clocks of a zone do not follow its rule: core/time/zone.h. */
+/* A period during which a time zone deviates from its rule (core/time/zone.h). */
 struct rec_exception {
 	int64_t from_ms, until_ms; /* since 1970 */
-	int offset_s;              /* that they are ahead of UTC */
+	int offset_s;              /* seconds ahead of UTC */
 };
 
-/* What happens at an instant when the task of an earlier one has not ended. */
+/* What happens at a scheduled time if the task of an earlier run has not ended. */
 enum overlap {
-	OVERLAP_SKIP,    /* nothing; the instant counts as skipped */
-	OVERLAP_ALLOW,   /* both run */
-	OVERLAP_QUEUE,   /* the new one waits for it; if the old one has not even started, as SKIP */
-	OVERLAP_REPLACE, /* the old one is cancelled, and the new one waits for its end */
+	OVERLAP_SKIP,    /* no task is created; the run counts as skipped */
+	OVERLAP_ALLOW,   /* both tasks run */
+	OVERLAP_QUEUE,   /* the new task waits for the old one; like SKIP if the old one has not started */
+	OVERLAP_REPLACE, /* the old task is cancelled, and the new one waits until it has ended */
 	OVERLAPS
 };
 
-/* What happens to instants that passed while nobody led. */
+/* Which of the scheduled times that passed without a leader are run late. */
 enum catch_up {
 	CATCH_UP_LAST,
 	CATCH_UP_ALL,
@@ -652,29 +670,29 @@ enum catch_up {
 	CATCH_UPS
 };
 
-const char *overlap_word(enum overlap overlap); /* "skip" ... */
+const char *overlap_word(enum overlap overlap); /* returns the stored name, such as "skip" */
 const char *catch_up_word(enum catch_up catch_up);
 
 struct job_plan;
 
-/* A task or a job that is to be made again and again. */
+/* A schedule, which creates a task or a job at recurring times. */
 struct rec_schedule {
-	const char *times;                      /* core/time/cron_expr.h */
+	const char *times;                      /* cron expression (core/time/cron_expr.h) */
 	const char *zone, *rule;                /* "Europe/Berlin" and its rule, core/time/zone.h; NULL = UTC */
-	const struct rec_exception *exceptions; /* of the zone, in order */
+	const struct rec_exception *exceptions; /* periods in which the zone deviates from its rule, sorted */
 	int exception_count;
 	enum overlap overlap;
 	enum catch_up catch_up;
-	int64_t start_within_ms;    /* a task that has not started so long after its instant expires; 0 = never */
-	struct rec_task task;       /* if it starts a job: the entry of that job */
-	const char *job_text;       /* the job in its numbered form; NULL = it starts a single task */
-	const struct job_plan *job; /* decoded only: the same, compiled */
-	bool removed;               /* a person has removed it: the leader deletes it */
+	int64_t start_within_ms;    /* a task expires if not started this long after its scheduled time; 0 = never */
+	struct rec_task task;       /* the task to create, or the entry task of the job */
+	const char *job_text;       /* the job in its numbered form; NULL = the schedule creates a single task */
+	const struct job_plan *job; /* decoded only: job_text, compiled */
+	bool removed;               /* a user has removed the schedule, and the leader will delete it */
 	const char *by;
 	int64_t at_wall_ms;
 };
 
-/* Why an instant of a schedule has no task. zkq-cron(1) describes the codes. */
+/* Why no task was created for a scheduled time. zkq-cron(1) describes the codes. */
 enum no_task_reason {
 	NO_TASK_NONE,
 	NO_TASK_LATE,
@@ -689,31 +707,31 @@ enum no_task_reason {
 /* Returns the stable code, such as "Overlap"; NULL for NO_TASK_NONE. */
 const char *no_task_code(enum no_task_reason reason);
 
-/* What became of an instant. */
+/* The history entry for one scheduled time. */
 struct rec_instant {
 	int64_t at_ms;
-	const char *id;  /* the task that was made, or NULL; then */
-	const char *why; /* none was */
+	const char *id;  /* id of the created task, or NULL */
+	const char *why; /* if id is NULL: why no task was created */
 	enum no_task_reason reason;
 };
 
-/* How far the leader has come with a schedule. It writes this in the transaction that makes the task. */
+/* The leader's progress through a schedule, which it updates in the transaction that creates each task. */
 struct rec_cursor {
-	int64_t at_ms;            /* the last instant that is settled; since 1970, by the servers' clock */
-	const char *times, *zone; /* of the schedule then: with other ones it counts from the change on */
-	struct task_id id;        /* the last task that was made; token "" = none yet */
-	struct task_id before;    /* the task for whose end that one was to wait; token "" = none */
-	int64_t late_ms;          /* instants up to this time are made up for one after the other; 0 = none ever were */
-	/* when a task of it last ended as done, by the servers' clock; 0 = not known. It may be late */
+	int64_t at_ms;            /* last scheduled time that was handled; since 1970, server clock */
+	const char *times, *zone; /* the schedule's values at that time; after a change, counting restarts */
+	struct task_id id;        /* the last task created; token "" = none yet */
+	struct task_id before;    /* the task that the last one had to wait for; token "" = none */
+	int64_t late_ms;          /* scheduled times up to this one are caught up one at a time; 0 = none so far */
+	/* Time of the last successful task, server clock; 0 = unknown. The value may lag behind. */
 	int64_t done_ms;
-	int64_t paused_ms;              /* the last instant that was skipped for a pause; 0 = none */
-	int64_t made, skipped, missed;  /* instants, since the schedule was made */
-	int64_t missed_since;           /* ... missed since the last task was made */
-	const struct rec_instant *last; /* INSTANTS_KEPT at most, oldest first */
+	int64_t paused_ms;              /* last scheduled time that was skipped because of a pause; 0 = none */
+	int64_t made, skipped, missed;  /* counts of scheduled times since the schedule was created */
+	int64_t missed_since;           /* scheduled times missed since the last task was created */
+	const struct rec_instant *last; /* history, oldest first; at most INSTANTS_KEPT entries */
 	int last_count;
 };
 
-/* Events, and the commands and targets that are to get them. */
+/* A hook record: events, and the commands and notification targets that must receive them. */
 struct rec_hook {
 	const char *commands[HOOK_COMMANDS_MAX], *targets[HOOK_TARGETS_MAX];
 	int command_count, target_count;
@@ -721,8 +739,8 @@ struct rec_hook {
 	enum task_state state;
 	const char *schedule;
 	const char *events; /* JSON Lines, see zkq-hooks(7) */
-	int64_t omitted;    /* further events that a digest had no room for */
-	/* Encoding: instead of events, the end of a task or the missed runs of a schedule. */
+	int64_t omitted;    /* number of further events that did not fit into a digest */
+	/* Encoding only: instead of events, the result of a task or the missed runs of a schedule. */
 	const struct rec_result *result;
 	const struct missed_runs {
 		const char *queue, *schedule;
@@ -731,9 +749,10 @@ struct rec_hook {
 	} * missed;
 	/* Decoded only: */
 	int event_count;
-	const char *subject, *name; /* of the first event: the id or "schedule NAME", and the task's name or NULL */
-	const char *recovered;      /* the first event as a recovery */
-	const char *class_text;     /* of hook tasks; static */
+	const char *subject,
+	    *name;              /* From the first event: the task id or "schedule NAME", and the task name or NULL. */
+	const char *recovered;  /* the first event, rewritten as a recovery event */
+	const char *class_text; /* class of hook tasks; a static string */
 	uint64_t class_hash;
 };
 
@@ -772,31 +791,37 @@ struct record {
 	};
 };
 
-/* When the pause of a queue ends, on the servers' clock: 0 = it is not paused, INT64_MAX = when it is resumed.
- * mtime_ms: of the znode that holds the record. */
+/*
+ * Returns the server time at which the pause of a queue ends: 0 if it is not paused, and INT64_MAX if it is paused
+ * until resumed. mtime_ms is the modification time of the queue's znode.
+ */
 int64_t queue_pause_end(const struct rec_queue *queue, int64_t mtime_ms);
-/* Whether a task is a suspect when it has lost so many workers, the last one included. */
+/* Returns whether a task is suspected of crashing workers after this many losses, including the latest. */
 bool lost_is_suspect(uint32_t losses);
-/* Whether the "started" mark decides what becomes of a task of that class whose worker is lost: then it is set before
- * each start. */
+/*
+ * Returns whether the handling of a lost task depends on whether it had started. If so, the worker must mark the claim
+ * as started before each start.
+ */
 bool class_wants_mark(enum class_mode mode, enum on_lost on_lost);
 /*
- * The token of the i-th task that the request is about, from 0; NULL after the last. own: that in the name of its
- * znode.
+ * Returns the token of the request's task number i (from 0), or NULL after the last task. own is the token in the name
+ * of the request's znode.
  */
 const char *request_token(const struct rec_request *request, const char *own, int i);
 /* Whether the request changes only the time limit. Such a request also applies to a running attempt. */
 bool request_is_time_limit(const struct rec_request *request);
-/* Whether claim number n is resolved by the report; whether it is among the last returned ones. */
+/* Return whether the report lists claim number n as resolved, or among the most recently returned claims. */
 bool report_resolves(const struct rec_report *report, uint64_t n);
 bool report_returned(const struct rec_report *report, uint64_t n);
-/* Whether its running tasks may be stopped for more urgent ones: what may run only once would be lost. */
+/*
+ * Returns whether running tasks of a class may be preempted. At-most-once tasks may not, as they could not run again.
+ */
 bool class_yields(const struct placing *placing, enum class_mode mode);
-/* Whether a queue with so many classes may have this one, too. */
+/* Returns whether a queue that has count classes may add the class whose canonical JSON is text. */
 bool class_has_room(const char *text, int64_t count);
-/* Whether that claim had not begun when it was written. */
+/* Returns whether claim number n had not started when the report was written. */
 bool report_unstarted(const struct rec_report *report, uint64_t n);
-/* The largest claim number that it calls resolved. */
+/* Returns the highest claim number that the report lists as resolved. */
 uint64_t report_highest(const struct rec_report *report);
-/* Whether it says that it was written long after the servers wrote it: mtime_ms is its znode's. */
+/* Returns whether the report's timestamp is implausibly far after mtime_ms, the modification time of its znode. */
 bool report_from_future(const struct rec_report *report, int64_t mtime_ms);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * retry.c: retry, snooze and restart decisions, and the history of attempts.
+ */
 #include "core/model/retry.h"
 
 #include <assert.h>
@@ -8,12 +11,14 @@
 #include "core/model/job.h"
 #include "core/util/alloc.h"
 
-#define DOUBLINGS_MAX 40 /* more would not fit; the longest delay is reached long before */
+#define DOUBLINGS_MAX 40 /* prevents overflow; the maximum delay is reached much earlier */
 
 int
 outcome_code(const struct outcome *outcome)
 {
-	return outcome->has_exit ? outcome->exit_code : outcome->signal > 0 ? SIGNAL_CODE + outcome->signal : 0;
+	if (outcome->has_exit)
+		return outcome->exit_code;
+	return outcome->signal > 0 ? SIGNAL_CODE + outcome->signal : 0;
 }
 
 bool
@@ -36,7 +41,7 @@ retry_delay_ms(const struct retry_policy *policy, uint32_t failures)
 	return delay_ms < policy->max_delay_ms ? delay_ms : policy->max_delay_ms;
 }
 
-/* A quarter more or less. */
+/* Returns ms, randomly changed by up to RETRY_JITTER_PERCENT in either direction. */
 static int64_t
 add_jitter(int64_t ms, struct rng *rng)
 {
@@ -87,8 +92,10 @@ retry_decide(const struct retry_policy *policy, const struct rec_retry *past, co
 		return decision;
 	}
 	decision.delay_ms = 0;
-	if (policy->retries <= 0 || (policy->on.given && !end_set_has(&policy->on, outcome)) ||
-	    (policy->not_on.given && end_set_has(&policy->not_on, outcome)))
+	const bool included = !policy->on.given || end_set_has(&policy->on, outcome);
+	const bool excluded = policy->not_on.given && end_set_has(&policy->not_on, outcome);
+
+	if (policy->retries <= 0 || !included || excluded)
 		return decision;
 	if (past->failures >= (uint32_t)policy->retries) {
 		decision.verdict = VERDICT_DEAD;
@@ -114,16 +121,16 @@ loss_limit_reached(uint32_t crashes, uint32_t limit)
 enum loss_action
 loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool started)
 {
-	const bool decides = started && class && class_wants_mark(class->mode, class->on_lost);
+	const bool start_matters = started && class && class_wants_mark(class->mode, class->on_lost);
 	const uint32_t limit = class && class->crash_limit ? class->crash_limit : CRASH_LIMIT;
 
 	if (class && class->service)
 		return FATE_REQUEUE;
-	if (decides && (class->mode == MODE_AT_MOST_ONCE || class->on_lost == ON_LOST_FAIL))
+	if (start_matters && (class->mode == MODE_AT_MOST_ONCE || class->on_lost == ON_LOST_FAIL))
 		return FATE_LOST;
 	if (loss_limit_reached(loss_crashes(past, started), limit))
 		return FATE_DEAD;
-	return decides && class->on_lost == ON_LOST_HOLD ? FATE_HOLD : FATE_REQUEUE;
+	return start_matters && class->on_lost == ON_LOST_HOLD ? FATE_HOLD : FATE_REQUEUE;
 }
 
 struct history *

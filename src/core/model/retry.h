@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retry.h: what the end of an attempt means for its task, and what a retry record keeps of it. The worker that had the
- * attempt decides, from the task itself; when the worker is lost, the leader does: loss_outcome(). Pure functions.
+ * retry.h: what follows the end of an attempt, and what the retry record keeps of it. The worker that ran the attempt
+ * decides from the task's retry policy. If the worker is lost, the leader decides with loss_outcome().
  */
 #pragma once
 
@@ -10,11 +10,11 @@
 #include "core/util/rng.h"
 
 enum verdict {
-	VERDICT_END,     /* the end of the attempt is the task's: a result as it is */
-	VERDICT_RETRY,   /* it waits again, after delay_ms; a failure is counted */
-	VERDICT_SNOOZE,  /* it waits again, after delay_ms; no failure is counted */
-	VERDICT_DEAD,    /* its retries are used up: a dead letter */
-	VERDICT_RESTART, /* a service: it waits again, after delay_ms; no failure is counted */
+	VERDICT_END,     /* the attempt's outcome becomes the task's result */
+	VERDICT_RETRY,   /* requeue after delay_ms, and count a failure */
+	VERDICT_SNOOZE,  /* requeue after delay_ms, without counting a failure */
+	VERDICT_DEAD,    /* the retries are used up, so the task becomes a dead letter */
+	VERDICT_RESTART, /* a service: requeue after delay_ms, without counting a failure */
 };
 
 struct decision {
@@ -23,14 +23,14 @@ struct decision {
 	uint32_t backoff; /* RESTART: the new value for the retry record */
 };
 
-#define SIGNAL_CODE 128 /* a shell ends with this plus the signal of its last child, and zkq shows it so */
+#define SIGNAL_CODE 128 /* like a shell, zkq reports death by signal N as exit code 128 + N */
 
 /*
- * Its exit code, or that of its signal: whether a task itself is killed or a child of its shell is the same to people.
- * 0 = neither.
+ * Returns the exit code, or SIGNAL_CODE plus the signal, or 0 if there is neither. The result is thus the same whether
+ * the task itself or a child of its shell was killed.
  */
 int outcome_code(const struct outcome *outcome);
-/* Whether an end of that outcome is one of the set: FAILED by its exit code or signal, TIMEOUT by that alone. */
+/* Returns whether the set contains the outcome. A timeout matches only set->timeout, whatever its exit status. */
 bool end_set_has(const struct end_set *set, const struct outcome *outcome);
 /*
  * Decides what follows an attempt. A service restarts unless it was cancelled or has expired before its first start.
@@ -39,38 +39,41 @@ bool end_set_has(const struct end_set *set, const struct outcome *outcome);
  */
 struct decision retry_decide(const struct retry_policy *policy, const struct rec_retry *past,
     const struct outcome *outcome, struct rng *rng);
-/* The delay before the failures-th retry (from 1) without jitter. */
+/* Returns the delay, without jitter, before the retry that follows failure number "failures" (from 1). */
 int64_t retry_delay_ms(const struct retry_policy *policy, uint32_t failures);
 
-/* What becomes of a task when the worker that had its claim is lost. */
+/* The action for a task whose worker is lost. */
 enum loss_action {
-	FATE_REQUEUE,    /* it waits for another one */
-	FATE_HOLD,       /* it waits until somebody releases it */
-	FATE_DEAD,       /* too many were lost while it ran there: a dead letter */
-	FATE_LOST,       /* it ends as lost: it must not run twice, or its class wants it so */
-	FATE_CLAIM_ONLY, /* there is no such task any more: never said by loss_outcome() */
+	FATE_REQUEUE,    /* requeue the task for another worker */
+	FATE_HOLD,       /* requeue the task, and hold it until a user releases it */
+	FATE_DEAD,       /* the task has reached its crash limit and becomes a dead letter */
+	FATE_LOST,       /* end the task as lost: it is at-most-once, or has ON_LOST_FAIL */
+	FATE_CLAIM_ONLY, /* the task no longer exists, so delete only the claim; not returned by loss_outcome() */
 };
 
-/* class: NULL = not known; past: as above, before this loss; started: its claim was marked so. */
+/*
+ * Decides what happens to a task whose worker is lost. class is NULL if unknown, past is the retry record before this
+ * loss, and started is whether the claim was marked as started.
+ */
 enum loss_action loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool started);
-/* The crashes in its retry record after this loss. */
+/* Returns the value of rec_retry.crashes after this loss. */
 uint32_t loss_crashes(const struct rec_retry *past, bool started);
 /*
- * Whether a task with so many crashes becomes a dead letter. The losses that made it a suspect count, too, once it was
- * lost alone.
+ * Returns whether a task with this number of crashes becomes a dead letter. The losses that made it a suspect also
+ * count towards the limit, but only once it has crashed a worker while running alone.
  */
 bool loss_limit_reached(uint32_t crashes, uint32_t limit);
 
-/* A retry record with all it points to, on the heap. */
+/* A heap-allocated deep copy of a retry record. */
 struct history {
 	struct arena arena;
 	struct rec_retry retry;
 };
 
-/* retry is NULL if there was no earlier attempt. */
+/* Returns a copy of retry, or an empty history if retry is NULL. Release it with retry_history_free(). */
 struct history *history_new(const struct rec_retry *retry);
-void retry_history_free(struct history *history); /* NULL is harmless */
-/* What it holds; all zero when there is none. */
+void retry_history_free(struct history *history); /* history may be NULL */
+/* Returns the retry record of a history, or an all-zero record if history is NULL. */
 const struct rec_retry *history_of(const struct history *history);
 /* Copies the record and everything it points to into arena. */
 void retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry *copy);
@@ -82,10 +85,10 @@ void result_copy(struct arena *arena, const struct rec_result *result, struct re
  */
 void result_set_remark(struct arena *arena, struct rec_result *result, const char *by, const char *reason);
 /*
- * Adds an attempt that gave no result, why the task waits again, and who says so when. The list of attempts moves to
- * arena: beyond 2 * ATTEMPTS_KEPT those in the middle are dropped. The strings stay where they are.
+ * Appends an attempt to a retry record, and sets the record's error text, author and time. The list of attempts is
+ * reallocated in arena; beyond 2 * ATTEMPTS_KEPT entries, those in the middle are dropped. Strings are not copied.
  */
 void retry_add(struct arena *arena, struct rec_retry *retry, const struct rec_attempt *attempt, const char *error,
     const char *by, int64_t at_wall_ms);
-/* An attempt as a record tells it. Strings are borrowed. */
+/* Builds the history entry for an attempt from its outcome. Strings are borrowed. */
 struct rec_attempt attempt_of(uint32_t number, enum attempt_end end, const char *worker, const struct outcome *outcome);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * start_rule.c: translation of a start rule into conditions.
+ */
 #include "core/model/start_rule.h"
 
 #include <assert.h>
@@ -27,7 +30,7 @@ has_condition(const struct condition *list, int count, const struct condition *c
 	return false;
 }
 
-/* One for each id, at the end of the list. Whoever names a task twice waits for it once. */
+/* Appends one condition for each of the comma-separated ids, omitting duplicates. */
 static void
 add_ids(struct arena *arena, struct condition *list, int *count, enum condition_kind kind, const char *ids)
 {
@@ -43,14 +46,14 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
     const struct condition **conditions)
 {
 	const int64_t at_ms = when->in_ms ? submitted_ms + when->in_ms : when->at_ms;
-	const int most = 5 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
-	struct condition *list = arena_alloc(arena, (size_t)most * sizeof *list);
+	const int max_count = 5 + count_ids(when->after) + count_ids(when->after_any) + count_ids(when->after_fail);
+	struct condition *list = arena_alloc(arena, (size_t)max_count * sizeof *list);
 	int count = 0;
 
 	*conditions = list;
 	if (when->hold)
 		list[count++] = (struct condition){ CONDITION_HOLD, 0, NULL };
-	if (at_ms) /* also one that seems to be over: the clock of who submits may be ahead */
+	if (at_ms) /* even if it seems to be in the past, because the submitter's clock may be ahead */
 		list[count++] = (struct condition){ CONDITION_AT, at_ms, NULL };
 	if (when->by_ms)
 		list[count++] = (struct condition){ CONDITION_START_BY, when->by_ms, NULL };
@@ -61,7 +64,7 @@ start_rule_conditions(struct arena *arena, const struct start_rule *when, int64_
 	add_ids(arena, list, &count, CONDITION_AFTER, when->after);
 	add_ids(arena, list, &count, CONDITION_AFTER_ANY, when->after_any);
 	add_ids(arena, list, &count, CONDITION_AFTER_FAIL, when->after_fail);
-	assert(count <= most);
+	assert(count <= max_count);
 	return count;
 }
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_end.c: the operations that write a task's result, its end mark and its hook record.
+ */
 #include "core/model/task_end.h"
 
 #include <assert.h>
@@ -13,7 +16,10 @@ last_mark(struct zk_request *multi)
 	return NULL;
 }
 
-/* Consecutive members that end alike share a mark, so a large job that is cancelled leaves few of them. */
+/*
+ * Records the final state of a job member. Consecutive members with the same state share one mark, so cancelling a
+ * large job creates few znodes.
+ */
 static void
 add_mark(struct plan *plan, struct zk_request *multi, const struct task_id *id, uint32_t number, enum task_state state)
 {
@@ -33,11 +39,11 @@ static void
 add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
     const struct rec_result *result)
 {
-	/* For the queue, a job ends once. */
+	/* The queue's hooks fire once for a whole job, not for each member. */
 	const struct hooks *const both[] = { end->task_hooks,
 		token_is_member(result->token, NULL, NULL) ? NULL : end->queue_hooks };
 	const enum task_state state = result->outcome.state;
-	/* A discarded task has fired its hooks when it became a dead letter. */
+	/* A discarded task already fired its hooks when it became a dead letter. */
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
 	struct arena *arena = &plan->arena;
 
@@ -47,7 +53,10 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 	struct rec_hook *hook = &record.hook;
 	hook->schedule = arena_string(arena, end->task_hooks ? end->task_hooks->schedule : NULL);
 	for (int i = 0; i < 2; i++) {
-		/* The tasks of commands would make a queue grow that has just rejected a task for lack of room. */
+		/*
+		 * Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is
+		 * full.
+		 */
 		if (result->outcome.reason_code != END_QUEUE_FULL)
 			hooks_add_commands(arena, both[i], failed, hook);
 		/* Only the leader knows whether the success of a schedule's task is a recovery. */

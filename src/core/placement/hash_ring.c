@@ -5,15 +5,17 @@
 #include <string.h>
 
 /*
- * Each worker has one point on the ring, each key PROBES points; the key belongs to the worker that one of its points
- * finds nearest ahead, the distance divided by the worker's slots (multi-probe consistent hashing, Appleton and
- * O'Reilly 2015). With so many points no worker's share of the keys is much above the mean, which else took hundreds of
- * points for each worker, and memory and time for these at each choice. A worker that joins only takes keys over, about
- * 1/n of them; one that leaves, or can take no more, only gives its own away.
+ * hash_ring.c: multi-probe consistent hashing (Appleton and O'Reilly, 2015) with bounded loads.
+ *
+ * Each worker has one point on the ring, and each key has PROBES points. A key belongs to the worker that follows one
+ * of its points most closely, where the distance is divided by the worker's slots. With this many probes, no worker's
+ * share of the keys is much above the mean. A classic ring needs hundreds of points per worker for that, which would
+ * cost memory and time in every choice. A worker that joins takes over about 1/n of the keys, and one that leaves or is
+ * full gives up only its own; no other key moves.
  */
 #define PROBES 21
 
-#define PART(point) ((point) >> 56) /* of RING_PARTS */
+#define PART(point) ((point) >> 56) /* the bucket of a point, one of RING_PARTS */
 
 static uint64_t
 point_of(const char *name)
@@ -23,7 +25,7 @@ point_of(const char *name)
 	for (; *name; name++)
 		rng.state = rng_next(&rng) ^ (unsigned char)*name;
 	uint64_t point = rng_next(&rng);
-	return point ? point : 1; /* 0 = not known yet */
+	return point ? point : 1; /* 0 is reserved for "not computed yet" */
 }
 
 static bool
@@ -33,8 +35,8 @@ comes_before(const struct policy_worker *a, const struct policy_worker *b)
 }
 
 /*
- * Sorts the workers by their points. These are spread evenly: each worker is put into its part of the ring first, and
- * few are in the same one.
+ * Sorts the workers by their points. The points are uniformly distributed, so a bucket sort leaves little work for the
+ * final insertion sort.
  */
 static void
 sort_by_point(struct choice *choice)
@@ -84,14 +86,14 @@ hash_ring_begin(struct choice *choice)
 	choice->ring = true;
 }
 
-/* Somebody always has room: one that is not above the mean. */
+/* Returns whether the worker is within the load bound. At least one always is, as not all can be above the mean. */
 static bool
 has_room(const struct choice *choice, const struct policy_worker *worker)
 {
 	return (double)worker->taken * choice->slots <= HASH_BOUND * choice->taken * (double)worker->slots;
 }
 
-/* The first worker with room from the point on. */
+/* Returns the first worker at or after the point that is within the load bound. */
 static struct policy_worker *
 next_with_room(const struct choice *choice, uint64_t point)
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * location.c: parsing of locations, and the distance between them.
+ */
 #include "core/placement/location.h"
 
 #include <float.h>
@@ -9,8 +12,8 @@
 #define DEGREE (3.14159265358979323846 / 180)
 
 /*
- * Sine of -90 to 90 degrees, by its series. Not libm's: that of another machine may round otherwise, and one seed
- * replays everything.
+ * Returns the sine of an angle from -90 to 90 degrees, by its Taylor series. libm is avoided because its rounding can
+ * differ between machines, and a simulator seed must give the same run everywhere.
  */
 static double
 sine(double degrees)
@@ -22,7 +25,7 @@ sine(double degrees)
 	return x * series;
 }
 
-/* Of -180 to 180 degrees. */
+/* Returns the cosine of an angle from -180 to 180 degrees. */
 static double
 cosine(double degrees)
 {
@@ -34,9 +37,9 @@ parse_path(const char *text, struct location *location)
 {
 	for (const char *p = text; *p; p++) {
 		if ((unsigned char)*p <= ' ' || *p == 0x7f)
-			return "spaces and control characters cannot stand in a path";
+			return "a path must not contain spaces or control characters";
 		if (*p == '/' && (p[1] == '/' || !p[1]))
-			return "a name is missing after a slash";
+			return "expected a name after the slash";
 	}
 	*location = (struct location){ .path = text };
 	return NULL;
@@ -51,20 +54,25 @@ location_parse(const char *text, struct location *location)
 		return parse_path(text, location);
 	const char *rest = decimal_read(text, &latitude);
 	if (!rest || *rest != ',' || !(rest = decimal_read(rest + 1, &longitude)) || *rest)
-		return "neither a path (/eu/fr) nor latitude and longitude (48.85,2.35)";
+		return "expected a path (/eu/fr) or latitude and longitude (48.85,2.35)";
 	if (latitude < -90 || latitude > 90)
-		return "the latitude is not from -90 to 90";
+		return "the latitude must be between -90 and 90";
 	if (longitude < -180 || longitude > 180)
-		return "the longitude is not from -180 to 180";
-	/* Sine of the longitude: what is beyond 90 degrees is mirrored. */
-	double mirrored = longitude > 90 ? 180 - longitude : longitude < -90 ? -180 - longitude : longitude;
+		return "the longitude must be between -180 and 180";
+	/* sine() accepts only -90 to 90 degrees, so mirror the longitude into that range. */
+	double mirrored = longitude;
+
+	if (longitude > 90)
+		mirrored = 180 - longitude;
+	else if (longitude < -90)
+		mirrored = -180 - longitude;
 	*location = (struct location){
 		.x = cosine(latitude) * cosine(longitude), .y = cosine(latitude) * sine(mirrored), .z = sine(latitude)
 	};
 	return NULL;
 }
 
-/* The places of path to that are not shared with from. */
+/* Returns the number of components of "to" that follow the prefix that it shares with "from". */
 static double
 path_distance(const char *to, const char *from)
 {
@@ -90,7 +98,7 @@ location_distance(const struct location *to, const struct location *from)
 		return DBL_MAX;
 	if (to->path)
 		return path_distance(to->path, from->path);
-	/* The chord through the globe, squared. */
+	/* The squared chord length, which increases with the great-circle distance. */
 	double x = to->x - from->x, y = to->y - from->y, z = to->z - from->z;
 	return x * x + y * y + z * z;
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * place.c: the checks that decide whether a worker can take a task.
+ */
 #include "core/placement/place.h"
 
 #include <assert.h>
@@ -69,7 +72,10 @@ place_room(const struct place_worker *worker, int priority, bool waiting)
 		behind += worker->held[p];
 	if (behind <= 0)
 		return room;
-	/* It wants none ahead, but would start what it keeps: the next slots are for the higher priority. */
+	/*
+	 * A worker that has stopped asking for prefetch would still start the claims that it keeps. Allow enough tasks
+	 * of the higher priority to take its next free slots.
+	 */
 	if (waiting && worker->keeps && worker->ahead < worker->load.slots)
 		room += worker->load.slots - worker->ahead;
 	return room + behind;
@@ -101,7 +107,7 @@ next_item(const char *list)
 	return *list ? list + 1 : list;
 }
 
-/* Whether the worker provides the first feature of the list to the queue. */
+/* Returns whether the worker provides the first feature of the list to the queue. */
 static bool
 has_feature(const struct place_worker *worker, const char *queue, const char *list)
 {
@@ -153,8 +159,8 @@ place_match(const struct place_class *class, const struct place_worker *worker, 
 }
 
 /*
- * Whether there is room for one even if what the worker is kept for had its own already. Nothing waits there for slots
- * that are kept.
+ * Returns whether a task would fit even if the task that the worker is reserved for were already running. Tasks are not
+ * prefetched onto reserved slots.
  */
 static bool
 fits_beside_reserved(const struct placing *placing, const struct place_worker *worker)
@@ -169,7 +175,7 @@ fits_beside_reserved(const struct placing *placing, const struct place_worker *w
 }
 
 static bool
-reserved_from(const struct place_kind *kind, const struct place_worker *worker)
+is_reserved_against(const struct place_kind *kind, const struct place_worker *worker)
 {
 	if (!worker->reserved || kind->priority > worker->reserved_priority ||
 	    (worker->reserved_for && worker->reserved_for == kind->class))
@@ -216,7 +222,10 @@ is_failing(const struct streak *streak)
 	return streak && streak->failed >= streak_limit(streak->worst);
 }
 
-/* Two workers that others do not outdo in anything: the tasks are to blame, whatever a busy one would say. */
+/*
+ * Returns whether the class fails on at least two workers that are not barred from any other class. The tasks are then
+ * to blame, and there is no point in waiting for a busy worker.
+ */
 static bool
 tasks_are_at_fault(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count)
 {
@@ -227,11 +236,19 @@ tasks_are_at_fault(const struct place_class *class, uint64_t hash, struct place_
 	return failing > 1;
 }
 
+static int
+longest_streak(const struct streak *streak)
+{
+	if (!streak)
+		return 0;
+	return streak->failed > streak->worst ? streak->failed : streak->worst;
+}
+
 enum bar
 place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
     const struct place_worker *well, bool busy)
 {
-	int least = STREAK_MAX, second = STREAK_MAX; /* of the longest streaks of those others */
+	int least = STREAK_MAX, second = STREAK_MAX; /* the two lowest streak lengths among the alternative workers */
 	const struct place_worker *best = NULL;
 	enum bar bar = BAR_NONE;
 	bool proved = false;
@@ -240,7 +257,7 @@ place_bar(const struct place_class *class, uint64_t hash, struct place_worker *c
 		return BAR_NONE;
 	for (int i = 0; i < count; i++) {
 		const struct streak *streak = place_streak(workers[i], class, hash);
-		int longest = !streak ? 0 : streak->failed > streak->worst ? streak->failed : streak->worst;
+		const int longest = longest_streak(streak);
 
 		proved |= (workers[i]->of_class || workers[i] == well) && !workers[i]->lost && !is_failing(streak);
 		if (longest >= second || !may_do_better(class, workers[i], busy || workers[i] == well))
@@ -293,7 +310,7 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 	}
 	if (worker->alone)
 		return REFUSAL_ALONE;
-	if (reserved_from(kind, worker))
+	if (is_reserved_against(kind, worker))
 		return worker->reserved_suspect ? REFUSAL_ALONE : REFUSAL_RESERVED;
 	int64_t room = place_room(worker, kind->priority, waits);
 	if (waits && (kind->class != worker->bridge_of || kind->priority != worker->bridge_priority))
@@ -305,11 +322,11 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 }
 
 /*
- * That others come first, or must be alone, counts only where there is room; and slots become free soon, while other
- * things may be taken for long.
+ * Refines a refusal for display. A missing resource takes precedence over missing slots, because slots become free soon
+ * while resources may be held for long. A reservation or a suspect is the reason only if the task would otherwise fit.
  */
 static enum refusal
-missing_resource(enum refusal refusal, const struct place_kind *kind, const struct place_worker *worker,
+refine_refusal(enum refusal refusal, const struct place_kind *kind, const struct place_worker *worker,
     const char **what)
 {
 	const char *misses = refusal > REFUSAL_SUSPECT ? place_misses(kind->class, worker) : NULL;
@@ -332,18 +349,21 @@ place_refusal(const struct place_kind *kind, const struct place_worker *worker, 
 		return REFUSAL_DRAINING;
 	if (worker->unfit)
 		return REFUSAL_UNFIT;
-	return missing_resource(place_now(kind, worker, idle, what), kind, worker, what);
+	return refine_refusal(place_now(kind, worker, idle, what), kind, worker, what);
 }
 
-#define CORNERS 256 /* lists of values by their hash */
+#define BUCKETS 256 /* hash buckets for label values */
 
-/* Into the ring of those whose label has the same value. Without the label a worker is a place of its own. */
+/*
+ * Links the worker into the circular list of workers with the same value of the label. A worker without the label is a
+ * list of its own.
+ */
 static void
-find_neighbours(struct place_worker *worker, struct place_worker **corners, const char *name)
+find_neighbours(struct place_worker *worker, struct place_worker **buckets, const char *name)
 {
 	const char *value = label_value(worker->labels, name);
-	struct place_worker **corner = value ? &corners[name_hash(value) % CORNERS] : NULL,
-			    *first = corner ? *corner : NULL;
+	struct place_worker **bucket = value ? &buckets[name_hash(value) % BUCKETS] : NULL,
+			    *first = bucket ? *bucket : NULL;
 
 	while (first && strcmp(label_value(first->labels, name), value) != 0)
 		first = first->other;
@@ -354,32 +374,32 @@ find_neighbours(struct place_worker *worker, struct place_worker **corners, cons
 		first->neighbour = worker;
 		first->beside += worker->of_class;
 	} else if (value) {
-		worker->other = *corner;
-		*corner = worker;
+		worker->other = *bucket;
+		*bucket = worker;
 	}
 }
 
 void
 place_spread(const struct place_class *class, struct place_worker *const *workers, int count)
 {
-	struct place_worker *corners[CORNERS] = { NULL };
-	int all = 0, anywhere = 0;
+	struct place_worker *buckets[BUCKETS] = { NULL };
+	int all = 0, unlabeled = 0;
 
 	assert(class->placing.spread_max > 0);
 	for (int i = 0; i < count; i++) {
 		all += workers[i]->of_class;
 		if (!workers[i]->labels->count)
-			anywhere += workers[i]->of_class;
-		find_neighbours(workers[i], corners, class->placing.spread);
+			unlabeled += workers[i]->of_class;
+		find_neighbours(workers[i], buckets, class->placing.spread);
 	}
-	for (int i = 0; i < CORNERS; i++)
-		for (struct place_worker *first = corners[i]; first; first = first->other)
+	for (int i = 0; i < BUCKETS; i++)
+		for (struct place_worker *first = buckets[i]; first; first = first->other)
 			for (struct place_worker *worker = first->neighbour; worker != first;
 			     worker = worker->neighbour)
 				worker->beside = first->beside;
-	/* What a lost one said of itself may be unknown: it may be anybody's neighbour. */
+	/* The labels of a lost worker may be unknown, so its tasks count against every label value. */
 	for (int i = 0; i < count; i++)
-		workers[i]->beside = workers[i]->labels->count ? workers[i]->beside + anywhere : all;
+		workers[i]->beside = workers[i]->labels->count ? workers[i]->beside + unlabeled : all;
 }
 
 void

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * place.h: whether a task of some class may go to some worker now, and if not, why. Pure functions: the leader, explain
- * and simulate call the same ones. Slots are counted in thousandths (core/placement/resources.h).
+ * place.h: whether a worker can take a task of a given class now, and if not, why. The leader, zkq explain and zkq
+ * simulate all use these functions, which have no side effects outside their arguments. Slots are counted in
+ * thousandths (core/placement/resources.h).
  */
 #pragma once
 
@@ -14,136 +15,140 @@
 #include "core/placement/policy.h"
 #include "core/placement/where.h"
 
-/* Why a worker gets none (more); the first that holds. */
+/* Why a worker cannot take another task; the first reason that applies. Each comment begins with the displayed code. */
 enum refusal {
 	REFUSAL_NONE,
-	REFUSAL_QUEUE,     /* NoMatch(queue): does not serve the queue */
-	REFUSAL_NOT_ON,    /* NoMatch(not-on): the task is to keep away from it */
-	REFUSAL_WHERE,     /* NoMatch(where): what it says of itself is not what the task wants */
-	REFUSAL_FEATURE,   /* NoMatch(feature): has no image-command, or lacks a secret, for the queue */
-	REFUSAL_TOO_SMALL, /* NoMatch(cpus), NoMatch(gpu): has less in all than one task takes */
-	REFUSAL_LOST,      /* WorkerLost: its session is gone, it may come back */
+	REFUSAL_QUEUE,     /* NoMatch(queue): the worker does not serve the queue */
+	REFUSAL_NOT_ON,    /* NoMatch(not-on): the task excludes this worker */
+	REFUSAL_WHERE,     /* NoMatch(where): the worker's labels do not satisfy the task's expression */
+	REFUSAL_FEATURE,   /* NoMatch(feature): the worker lacks an image-command or a secret for the queue */
+	REFUSAL_TOO_SMALL, /* NoMatch(cpus), NoMatch(gpu): the task needs more than the worker's total */
+	REFUSAL_LOST,      /* WorkerLost: the worker's session has ended, but it may reconnect */
 	REFUSAL_DRAINING,  /* Draining */
-	REFUSAL_UNFIT,     /* Unfit: it refuses work itself */
-	REFUSAL_FAILING,   /* Failing: tasks like it keep failing there, and others may do better */
-	REFUSAL_SPREAD,    /* Spread: enough tasks of the class are there, or at its neighbours */
-	REFUSAL_SUSPECT,   /* NoFreeSlot: a suspect wants a worker that has no other task */
-	REFUSAL_RESOURCE,  /* NoResource(gpu): it has been taken by others */
-	REFUSAL_NO_SLOT,   /* NoSlot: all slots and what it may hold ahead are taken */
-	REFUSAL_ALONE,     /* Alone: there is room, but the worker has a suspect, or is kept free for one */
-	REFUSAL_RESERVED,  /* Reserved: what it has left is kept free for a task that has waited for long */
+	REFUSAL_UNFIT,     /* Unfit: the worker reports that it is unhealthy */
+	REFUSAL_FAILING,   /* Failing: the class keeps failing here, and other workers may do better */
+	REFUSAL_SPREAD,    /* Spread: the class has reached its spread limit for this worker's label value */
+	REFUSAL_SUSPECT,   /* NoFreeSlot: the task is a suspect, and the worker has other tasks */
+	REFUSAL_RESOURCE,  /* NoResource(gpu): other tasks are using the resource */
+	REFUSAL_NO_SLOT,   /* NoSlot: all slots and the prefetch allowance are taken */
+	REFUSAL_ALONE,     /* Alone: the worker runs a suspect, or is being emptied for one */
+	REFUSAL_RESERVED,  /* Reserved: the free capacity is reserved for a long-waiting task */
 	REFUSALS
 };
 
-/* "NoSlot", "NoMatch" ...; what it is about, "gpu", stands beside it: place_refusal(). */
+/* Returns the code, such as "NoSlot" or "NoMatch". The detail, such as "gpu", comes from place_refusal(). */
 const char *refusal_word(enum refusal refusal);
 
-/* What all tasks of a class have in common. */
+/* The placement requirements that all tasks of a class share. */
 struct place_class {
 	const char *queue;
 	struct placing placing;
-	struct where where; /* of placing.where */
-	int tries;          /* so many may go to workers that are barred from it */
+	struct where where; /* placing.where, parsed */
+	int tries;          /* number of trial tasks that may still go to barred workers */
 };
 
-/* Tasks that are interchangeable. */
+/* A set of tasks that are interchangeable for placement. */
 struct place_kind {
 	const struct place_class *class;
 	int priority;
-	bool suspect; /* one per worker, beside nothing else: a loss must be its own doing */
+	bool suspect; /* must run alone on its worker, so that a crash can be attributed to it */
 };
 
 struct place_worker {
-	struct policy_worker load; /* the first member; free: what its claims do not take, may be < 0 */
-	int64_t ahead;             /* slots' worth of unstarted claims that it wants beyond its own */
-	int64_t bridge;            /* ... and what it may have beyond that, of one class: leader/prefetch.c */
+	struct policy_worker load; /* must be first; load.free = slots not taken by claims, and may be < 0 */
+	int64_t ahead;             /* slots' worth of unstarted claims that the worker has asked to prefetch */
+	int64_t bridge; /* further prefetch that the leader grants for the class bridge_of (leader/prefetch.c) */
 	const struct place_class *bridge_of;
 	int bridge_priority;
-	int64_t keeps; /* ... and what of that is not called back */
+	int64_t keeps; /* the part of that further prefetch that is not recalled */
 	int claims;
-	bool alone; /* has a suspect */
+	bool alone; /* the worker has a suspect, and gets no other task */
 	bool draining, lost, unfit;
-	bool closed; /* cannot be sent more right now */
-	/* for one task: of others at or below reserved_priority it gets none when that is a suspect, */
+	bool closed; /* no assignment can be sent to the worker right now */
+	/*
+	 * The worker is reserved for one task. If that task is a suspect, the worker gets no other task at or below
+	 * reserved_priority. Otherwise such tasks get only the capacity that remains beside reserved_need.
+	 */
 	bool reserved, reserved_suspect;
 	int reserved_priority;
-	const struct streak *streaks; /* as its report tells */
+	const struct streak *streaks; /* failure streaks from the worker's report */
 	int streak_count;
-	const struct place_class *barred[STREAKS_MAX]; /* classes that others are to take: place_bar() */
+	const struct place_class *barred[STREAKS_MAX]; /* classes that this worker must leave to others (place_bar()) */
 	int barred_count;
-	const void *reserved_for;       /* ... else what a task of this class leaves; compared only, never followed */
-	struct need reserved_need;      /* what that one takes, or a part of it */
-	int64_t held[PRIORITY_MAX + 1]; /* slots that its claims of each priority take */
+	const void *reserved_for;       /* class of the reserved task; only compared, never dereferenced */
+	struct need reserved_need;      /* the requirements of the reserved task, or a part of them */
+	int64_t held[PRIORITY_MAX + 1]; /* slots taken by claims, per priority */
 	const char (*queues)[QUEUE_NAME_MAX + 1];
 	int queue_count;
-	const struct labels *labels;    /* labels_of() */
-	const char *features;           /* as in its record; may be NULL */
-	const struct amounts *all;      /* its resources */
-	struct amounts taken;           /* by its claims */
-	struct fractions fractions;     /* ... of these: of single things */
-	int of_class;                   /* scratch of placements with a spread: tasks of the class with it, */
-	int beside;                     /* ... and with all whose label has the same value: */
-	struct place_worker *neighbour; /* a ring of them */
-	struct place_worker *other;     /* ... and of the next ring, while they are formed */
+	const struct labels *labels;    /* from labels_of() */
+	const char *features;           /* as in struct rec_worker; may be NULL */
+	const struct amounts *all;      /* total resources */
+	struct amounts taken;           /* resources taken by claims */
+	struct fractions fractions;     /* fractional shares of indexed resources among those */
+	int of_class;                   /* scratch: tasks of the current class on this worker */
+	int beside;                     /* scratch: that count for all workers with the same spread label value */
+	struct place_worker *neighbour; /* scratch: circular list of those workers */
+	struct place_worker *other;     /* scratch: next list in the same hash bucket */
 };
 
-/* Fills where from placing.where; false when it is no expression (the class is invalid). */
+/* Initializes a class and parses placing->where. Returns false if the expression, and thus the class, is invalid. */
 bool place_class_init(struct place_class *class, const char *queue, const struct placing *placing);
 /*
- * Tasks that need no more than a slot and nothing else may wait at a worker for their turn: many of them run in a
- * second.
+ * Returns whether tasks of the class may be prefetched, that is, wait on a busy worker. This applies to tasks that need
+ * at most one slot and have no resources, spread or named limits, because many of them may run per second.
  */
 bool place_may_wait(const struct place_class *class);
 /*
- * What of its slots a worker may still be given at one priority; may be < 0. Lower ones that may be running count,
- * those behind them do not: the worker gives them back. waiting: what it wants ahead counts, too.
+ * Returns how many slots the worker can still be assigned at this priority; the result may be negative. Claims of lower
+ * priority count only as far as they may be running, because the worker returns the unstarted ones. If waiting is set,
+ * the prefetch allowance is included.
  */
 int64_t place_room(const struct place_worker *worker, int priority, bool waiting);
 /*
- * Whether the worker can ever take one, whatever else it has: its record and the class decide. what, if not NULL, says
- * what the refusal is about, or NULL; it lives as long as the class.
+ * Checks whether the worker could ever take a task of the class, regardless of its current load. If what is not NULL,
+ * *what is set to the subject of the refusal, such as "gpu", or to NULL; the string lives as long as the class.
  */
 enum refusal place_match(const struct place_class *class, const struct place_worker *worker, const char **what);
 /*
- * Whether queue, not-on, where and features of its tasks permit this worker: all that is left to ask when place_now()
- * refuses nothing. For REFUSAL_FEATURE, *what is the rest of placing.features from the first missing one.
+ * Checks only the queue, not-on, where and features of the class. These are the checks that remain once place_now() has
+ * accepted the worker. For REFUSAL_FEATURE, *what is the rest of placing.features from the first missing feature.
  */
 enum refusal place_allowed(const struct place_class *class, const struct place_worker *worker, const char **what);
 /*
- * Whether it can take one more now. idle: only if that would start at once. of_class and beside are looked at when the
- * class has a spread.
+ * Checks whether the worker can take one more task now. If idle is set, the task must be able to start at once. For a
+ * class with a spread limit, the caller must have set of_class and beside. what is as for place_match().
  */
 enum refusal place_refusal(const struct place_kind *kind, const struct place_worker *worker, bool idle,
     const char **what);
-/* The same of one that would have taken it a moment ago: only what a task that was given to it since can change. */
+/* A faster place_refusal() for a worker that has just been accepted: checks only what an assignment can change. */
 enum refusal place_now(const struct place_kind *kind, const struct place_worker *worker, bool idle, const char **what);
-/* Whether it has enough free slots for one more, whatever else stands against that. */
+/* Returns whether the worker has enough free slots for one more task, ignoring all other constraints. */
 bool place_fits(const struct place_class *class, const struct place_worker *worker);
-/* What is missing there for one more but slots; NULL = nothing. */
+/* Returns the name of a resource, other than slots, that the worker lacks for one more task, or NULL. */
 const char *place_misses(const struct place_class *class, const struct place_worker *worker);
 /*
- * A worker on which all tasks of a class fail gets no more of them while another one could do better: one that
- * has room for such a task, or has some, or did one well, and whose report does not say that they fail there, too.
- * Where they fail everywhere, no worker is barred.
+ * place_bar() bars workers on which a class keeps failing, so that they get no more of its tasks while another worker
+ * could do better. Another worker counts if it has capacity for such a task, is running one, or is "well" (the last
+ * that completed one), unless its report shows the same failures. If the class fails everywhere, no worker is barred.
  *
- * hash: of the class. busy: workers without room count as others, too, unless two workers fail that are barred from
- * nothing; to be asked after all classes have been looked at without. of_class must be set, and barred_count be 0 when
- * the first class is looked at.
+ * hash is the hash of the class. If busy is set, workers without capacity also count, unless the class fails on two
+ * workers that are not barred from anything. Call the function for all classes without busy first, and then with it.
+ * of_class must be set, and barred_count must be 0 before the first call.
  */
 enum bar {
 	BAR_NONE,
-	BAR_GUESSED, /* none of the others has tried one */
+	BAR_GUESSED, /* workers were barred, but no other worker has tried the class */
 	BAR_PROVED
 };
 enum bar place_bar(const struct place_class *class, uint64_t hash, struct place_worker *const *workers, int count,
     const struct place_worker *well, bool busy);
-/* What its report says of the class, or NULL. */
+/* Returns the failure streak that the worker reports for the class, or NULL. */
 const struct streak *place_streak(const struct place_worker *worker, const struct place_class *class, uint64_t hash);
 bool place_barred(const struct place_worker *worker, const struct place_class *class);
-/* Sets beside of each worker from of_class. */
+/* Computes "beside" for each worker from the of_class counts. */
 void place_spread(const struct place_class *class, struct place_worker *const *workers, int count);
-/* The same after one more was given to a worker of these; nothing else may have changed since. */
+/* Updates "beside" after one task was assigned to the worker. Nothing else may have changed since place_spread(). */
 void place_spread_one(struct place_worker *worker);
-/* A task of the class is with the worker now, or no longer. */
+/* Add a task of the class to the load of the worker, or remove it. */
 void place_take(struct place_worker *worker, const struct place_class *class, int priority);
 void place_release(struct place_worker *worker, const struct place_class *class, int priority);

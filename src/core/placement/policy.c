@@ -9,33 +9,34 @@
 #include "core/placement/location.h"
 
 /*
- * What each policy promises, of the workers that can take the task:
+ * policy.c: the placement policies. Each chooses among the workers that can take the task:
  *
- * random        Every worker is equally likely.
- * round-robin   The worker that has gone longest without a task. With equal tasks and equal workers, the counts
- *               differ by at most one.
- * weighted      Each worker gets tasks in proportion to its weight times its headroom, evenly spread: weights 4, 2, 1
- *               give a b a c a b a, not a a a a b b c. Headroom is the free share of its CPUs or of its memory,
- *               whichever is less, but at least a tenth, so that no worker is left out.
- * least-loaded  The less loaded of two randomly drawn workers. Workers that looked idle in slightly stale reports are
- *               therefore not flooded, and still no worker gets far ahead of the others. Load is the used share of
- *               its slots (counted three times), of its CPUs and of its memory, plus the runnable processes per CPU
- *               (at most one).
- * nearest       The worker nearest to the location that the task names (location.h); equally near ones in turn. A
- *               worker without a location is farthest. A task without one is placed by the default policy.
- * hash          Always the same worker for tasks of one affinity key, as long as its share of used slots is at most
- *               HASH_BOUND times the mean, rounded up to a task; otherwise always the same second, third, and so on.
- *               A worker that joins takes over 1/n of the keys, and no other key moves. Shares of keys are in
- *               proportion to slots. Tasks without a key are placed by the default policy.
- * pack          The fullest, by free slots, so that as few workers as possible have any task; of idle ones the largest,
- *               of these the one that had a task last: what stays idle can be switched off.
+ *     random        Every worker is equally likely.
+ *     round-robin   The worker that has gone longest without a task. With equal tasks and equal workers, the counts
+ *                   differ by at most one.
+ *     weighted      Each worker gets tasks in proportion to its weight times its headroom, evenly interleaved: weights
+ *                   4, 2, 1 give a b a c a b a, not a a a a b b c. Headroom is the free share of its CPUs or of its
+ *                   memory, whichever is less, but at least a tenth, so that no worker is left out.
+ *     least-loaded  The less loaded of two randomly drawn workers. Workers that looked idle in slightly stale reports
+ *                   are therefore not flooded, and still no worker gets far ahead of the others. Load is the used share
+ *                   of its slots (counted three times), of its CPUs and of its memory, plus the runnable processes per
+ *                   CPU (at most one).
+ *     nearest       The worker nearest to the task's location (location.h); equally near ones take turns. A worker
+ *                   without a location is farthest. A task without one is placed by the default policy.
+ *     hash          Always the same worker for an affinity key, as long as its share of used slots is at most
+ *                   HASH_BOUND times the mean, rounded up to a task; otherwise its second choice, and so on.
+ *                   A worker that joins takes over 1/n of the keys, and no other key moves. Shares of keys are in
+ *                   proportion to slots. A task without a key is placed by the default policy.
+ *     pack          The busy worker with the fewest free slots, so that as many as possible stay idle and can be
+ *                   switched off. Among idle workers, the largest, and then the one that had a task most recently.
  *
- * round-robin, weighted, nearest and pack keep the workers as a heap: the smallest rank first. Random draws need no
- * order, and core/placement/hash_ring.c has its own. So a task costs at most the logarithm of the number of workers.
+ * round-robin, weighted, nearest and pack keep the workers in a heap, ordered by rank. The random policies need no
+ * order, and core/placement/hash_ring.c has its own. A selection thus takes at most logarithmic time in the number of
+ * workers.
  */
 
 #define HEADROOM_MIN 0.1
-#define IDLE 1e15 /* above all numbers of slots */
+#define IDLE 1e15 /* rank offset for idle workers, larger than any number of slots */
 
 static const char *const words[POLICIES] = {
 	[POLICY_RANDOM] = "random",
@@ -65,27 +66,34 @@ policy_parse(const char *word, enum policy *policy)
 	return *policy != POLICY_UNSAID;
 }
 
-/* ---- what counts of a worker ---- */
+/* ---- load and rank of a worker ---- */
 
-/* How many tasks it is to get while a worker of weight 1 that has nothing to do gets one. */
+/* Returns the rate at which the worker should get tasks, relative to an unloaded worker of weight 1. */
 static double
 relative_rate(const struct policy_worker *worker)
 {
 	double busy = worker->cpu_busy > worker->mem_used ? worker->cpu_busy : worker->mem_used;
 
-	return worker->weight * (busy <= 0 ? 1 : busy >= 1 - HEADROOM_MIN ? HEADROOM_MIN : 1 - busy);
+	if (busy <= 0)
+		return worker->weight;
+	return worker->weight * (busy >= 1 - HEADROOM_MIN ? HEADROOM_MIN : 1 - busy);
 }
 
-/* A figure of a report, 0 to 1; what is unknown is taken to be as the slots. */
+/* Limits a reported load figure to the range 0 to 1. An unknown figure is replaced by the used share of slots. */
 static double
 reported_fraction(double figure, double slots)
 {
-	return figure < 0 ? slots : figure > 1 ? 1 : figure;
+	if (figure < 0)
+		return slots;
+	return figure > 1 ? 1 : figure;
 }
 
-/* Slots are known exactly, the rest is as old as the last report: together it counts no more than they do. */
+/*
+ * Returns the load of a worker. Slot usage is exact, while the other three figures are as old as the last report, so
+ * together they weigh no more than the slots.
+ */
 static double
-policy_load(const struct policy_worker *worker)
+compute_load(const struct policy_worker *worker)
 {
 	double slots = 1 - (double)worker->free / (double)worker->slots;
 
@@ -96,31 +104,31 @@ policy_load(const struct policy_worker *worker)
 struct policy_worker *
 policy_less_loaded(struct policy_worker *a, struct policy_worker *b)
 {
-	return policy_load(b) < policy_load(a) ? b : a;
+	return compute_load(b) < compute_load(a) ? b : a;
 }
 
-/* Those that have tasks first, then idle ones. */
+/* Returns the rank for POLICY_PACK: busy workers by free slots, then idle workers with the largest first. */
 static double
-idle_rank(const struct policy_worker *worker)
+pack_rank(const struct policy_worker *worker)
 {
 	return worker->free < worker->slots ? (double)worker->free : IDLE - (double)worker->slots;
 }
 
-/* The rank of a worker when a choice begins. */
+/* Returns the rank of a worker at the start of a choice. */
 static double
 first_rank(enum policy policy, const struct policy_worker *worker, const struct location *near)
 {
 	struct location location;
 
 	switch (policy) {
-	case POLICY_WEIGHTED: /* the time of its next turn, if it gets relative_rate() turns in a unit of time */
+	case POLICY_WEIGHTED: /* virtual time of the next turn, at relative_rate() turns per unit of time */
 		return (0.5 - worker->credit) / relative_rate(worker);
 	case POLICY_NEAREST:
 		return worker->location && !location_parse(worker->location, &location)
 		    ? location_distance(near, &location)
 		    : DBL_MAX;
 	case POLICY_PACK:
-		return idle_rank(worker);
+		return pack_rank(worker);
 	default:
 		return 0;
 	}
@@ -136,20 +144,20 @@ is_heap(const struct choice *choice)
 }
 
 static bool
-policy_before(const struct policy_worker *a, const struct policy_worker *b)
+ranks_before(const struct policy_worker *a, const struct policy_worker *b)
 {
 	return a->rank != b->rank ? a->rank < b->rank : a->turn < b->turn;
 }
 
 static void
-policy_put(struct choice *choice, int at, struct policy_worker *worker)
+heap_set(struct choice *choice, int at, struct policy_worker *worker)
 {
 	assert(at >= 0 && at < choice->count);
 	choice->workers[at] = worker;
 	worker->at = at;
 }
 
-/* Moves what stands at that place to where it belongs. */
+/* Moves the worker at this index down until the heap order holds. */
 static void
 sift_down(struct choice *choice, int at)
 {
@@ -157,13 +165,13 @@ sift_down(struct choice *choice, int at)
 
 	assert(is_heap(choice) && at < choice->count);
 	for (int child; (child = 2 * at + 1) < choice->count; at = child) {
-		if (child + 1 < choice->count && policy_before(workers[child + 1], workers[child]))
+		if (child + 1 < choice->count && ranks_before(workers[child + 1], workers[child]))
 			child++;
-		if (!policy_before(workers[child], worker))
+		if (!ranks_before(workers[child], worker))
 			break;
-		policy_put(choice, at, workers[child]);
+		heap_set(choice, at, workers[child]);
 	}
-	policy_put(choice, at, worker);
+	heap_set(choice, at, worker);
 }
 
 static void
@@ -172,9 +180,9 @@ sift_up(struct choice *choice, int at)
 	struct policy_worker **workers = choice->workers, *worker = workers[at];
 
 	assert(is_heap(choice) && at < choice->count);
-	for (; at > 0 && policy_before(worker, workers[(at - 1) / 2]); at = (at - 1) / 2)
-		policy_put(choice, at, workers[(at - 1) / 2]);
-	policy_put(choice, at, worker);
+	for (; at > 0 && ranks_before(worker, workers[(at - 1) / 2]); at = (at - 1) / 2)
+		heap_set(choice, at, workers[(at - 1) / 2]);
+	heap_set(choice, at, worker);
 }
 
 static void
@@ -273,7 +281,7 @@ choice_took(struct choice *choice, struct policy_worker *worker)
 		choice->now = worker->rank;
 		worker->rank += 1 / relative_rate(worker);
 	} else if (choice->policy == POLICY_PACK) {
-		worker->rank = idle_rank(worker);
+		worker->rank = pack_rank(worker);
 	}
 	if (is_heap(choice))
 		restore_heap(choice, worker->at);
@@ -281,14 +289,16 @@ choice_took(struct choice *choice, struct policy_worker *worker)
 		hash_ring_took(choice, worker);
 }
 
-/* What a worker of a weighted choice has waited for stays its own. */
+/* Saves the worker's progress towards its next turn, so that the next weighted choice continues from there. */
 static void
 keep_credit(const struct choice *choice, struct policy_worker *worker)
 {
 	double credit = 0.5 - (worker->rank - choice->now) * relative_rate(worker);
 
 	assert(choice->policy == POLICY_WEIGHTED);
-	worker->credit = credit > 0.5 ? 0.5 : credit < -0.5 ? -0.5 : credit;
+	if (credit < -0.5)
+		credit = -0.5;
+	worker->credit = credit > 0.5 ? 0.5 : credit;
 }
 
 void
@@ -306,7 +316,7 @@ choice_drop(struct choice *choice, struct policy_worker *worker)
 	}
 	if (at == --choice->count)
 		return;
-	policy_put(choice, at, choice->workers[choice->count]);
+	heap_set(choice, at, choice->workers[choice->count]);
 	if (is_heap(choice))
 		restore_heap(choice, at);
 }
@@ -315,7 +325,7 @@ void
 choice_back(struct choice *choice, struct policy_worker *worker)
 {
 	assert(!choice->ring);
-	policy_put(choice, choice->count++, worker);
+	heap_set(choice, choice->count++, worker);
 	if (is_heap(choice))
 		restore_heap(choice, worker->at);
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * policy.h: which of the workers that can take a task gets it. Pure functions: the same workers, the same past and the
- * same lots give the same choice. What each policy promises is written above it in policy.c, and in zkq-queue(1) for
- * people.
+ * policy.h: placement policies, which choose among the workers that can take a task. The choice is deterministic, given
+ * the workers, their history and the random generator. policy.c and zkq-queue(1) describe each policy.
  */
 #pragma once
 
@@ -12,85 +11,85 @@
 #include "core/model/record.h"
 #include "core/util/rng.h"
 
-#define POLICY_DEFAULT POLICY_LEAST_LOADED /* measured: zkq-simulate(1) has the table */
-#define HASH_BOUND 1.25                    /* no worker gets keyed tasks above this many times the mean load */
+#define POLICY_DEFAULT POLICY_LEAST_LOADED /* chosen by measurement; see the table in zkq-simulate(1) */
+#define HASH_BOUND 1.25 /* a worker gets no tasks by affinity key above this multiple of the mean load */
 #define RING_PARTS 256
 
 /*
- * What policies know of a worker. It lives as long as the worker is known, in one choice at a time; slots in
- * thousandths.
+ * The view that policies have of a worker. The struct lives as long as the worker is known, and may be part of only one
+ * choice at a time. Slots are in thousandths.
  */
 struct policy_worker {
 	const char *name;
-	int64_t slots;        /* all it has, above 0 */
-	int64_t free;         /* of these: taken by nothing now; the caller counts it down with each task */
+	int64_t slots;        /* total, > 0 */
+	int64_t free;         /* unused slots; the caller reduces this for each assigned task */
 	int weight;           /* 1 to WEIGHT_MAX */
-	double cpu_busy;      /* 0 to 1; < 0 = unknown, as of the others */
+	double cpu_busy;      /* 0 to 1; in this and the next two members, < 0 = unknown */
 	double mem_used;      /* 0 to 1 */
-	double queue_per_cpu; /* processes that run or want to, for each CPU */
+	double queue_per_cpu; /* runnable processes per CPU */
 	const char *location; /* NULL = none */
-	/* the policies' own; zero for a worker that is new: */
-	double credit;   /* weighted: the part of its next turn that it has waited for, -0.5 to 0.5 */
-	uint64_t served; /* when it last got a task, as policy_past counts */
-	uint64_t point;  /* hash: its place on the ring */
-	/* ... and during a choice: */
+	/* Private to the policies; zero for a new worker: */
+	double credit;   /* weighted: progress towards the worker's next turn, -0.5 to 0.5 */
+	uint64_t served; /* value of policy_past.served when the worker last got a task */
+	uint64_t point;  /* hash: position on the ring */
+	/* Valid only during a choice: */
 	int at;
-	double rank;   /* the smallest is next; */
-	uint64_t turn; /* of the same rank the smallest turn */
+	double rank;   /* the worker with the smallest rank is next */
+	uint64_t turn; /* breaks ties in rank; the smallest is next */
 	int64_t taken;
 };
 
-/* What policies keep from one choice to the next; zeroed at first. One for all queues that share the policy_workers. */
+/* State that persists between choices, initially zero. All queues that share workers must share one instance. */
 struct policy_past {
 	uint64_t served;
 };
 
-/* A choice among workers for tasks of one class, one after another. Holds no memory. */
+/* A sequence of worker selections for tasks of one class. The struct owns no memory. */
 struct choice {
 	enum policy policy;
-	struct policy_worker **workers; /* the caller's array, reordered here */
-	int count;                      /* those that are still offered stand first */
+	struct policy_worker **workers; /* the caller's array, which is reordered */
+	int count;                      /* the first count workers are still candidates */
 	struct policy_past *past;
 	struct rng *rng;
-	double now; /* weighted */
-	/* hash: core/placement/hash_ring.h */
+	double now; /* weighted: the current virtual time */
+	/* State of POLICY_HASH (core/placement/hash_ring.h): */
 	bool ring;
 	double slots, taken;
 	int first[RING_PARTS];
 };
 
 /*
- * Begins: workers are those that can take one task of the class now. near: for POLICY_NEAREST, "" = nowhere.
- * POLICY_UNSAID is the default. The array and what it points to must live until choice_end(). Costs per worker; each
- * task then costs the logarithm of their number at most.
+ * Starts a choice among workers that can each take a task of the class now. near is the location for POLICY_NEAREST, or
+ * "". POLICY_UNSAID selects the default. The array and the workers must stay valid until choice_end(). The call takes
+ * time linear in the number of workers, and each later selection at most logarithmic time.
  */
 void choice_begin(struct choice *choice, enum policy policy, struct policy_worker **workers, int count,
     const char *near, struct policy_past *past, struct rng *rng);
-/* The worker for the next task; NULL when none is left. key: the hash of the task's affinity key, 0 = none. */
+/* Returns the worker for the next task, or NULL if none is left. key is the hash of its affinity key, or 0. */
 struct policy_worker *choice_next(struct choice *choice, uint64_t key);
-/* It got the task, and the caller has counted its free slots down. */
+/* Records that the worker got the task. The caller must already have reduced worker->free. */
 void choice_took(struct choice *choice, struct policy_worker *worker);
-/* It cannot take one more: it is not offered again. */
+/* Removes a worker that cannot take another task from the choice. */
 void choice_drop(struct choice *choice, struct policy_worker *worker);
 /*
- * After drops, and nothing else: the one that was dropped last and is not back yet is offered again, as if it had
- * stayed. Not for POLICY_HASH.
+ * Undoes the latest choice_drop() that has not been undone yet. Only other drops may have happened since then. Not
+ * allowed for POLICY_HASH.
  */
 void choice_back(struct choice *choice, struct policy_worker *worker);
-/* Must follow: what the next choice is to know is written into the workers. */
+/* Ends a choice, and saves the state for the next one in the workers. Every choice must be ended. */
 void choice_end(struct choice *choice);
 
-/* Whether it keeps workers in an order that is the same for every task. */
+/* Returns whether the policy orders the workers independently of the task. */
 bool policy_has_order(enum policy policy);
 /*
- * The policy that counts for a task of that key, 0 = none, near that place: the default for what lacks the one that its
- * own needs.
+ * Returns the policy that applies to a task with this location and affinity key (0 = none). That is the default policy
+ * if the task lacks the location or key that the given policy needs.
  */
 enum policy policy_for(enum policy policy, const char *near, uint64_t key);
-/* Of two workers the one that POLICY_LEAST_LOADED prefers. */
+/* Returns the one of two workers that POLICY_LEAST_LOADED prefers. */
 struct policy_worker *policy_less_loaded(struct policy_worker *a, struct policy_worker *b);
 
-/* "random", "round-robin", "weighted", "least-loaded", "nearest", "hash", "pack"; NULL for POLICY_UNSAID. */
+/* Returns the name of a policy, such as "round-robin", or NULL for POLICY_UNSAID. */
 const char *policy_word(enum policy policy);
-/* NULL is POLICY_UNSAID. False when it is no such word. */
+/* Parses a policy name; NULL gives POLICY_UNSAID. Returns false if the name is unknown. */
 bool policy_parse(const char *word, enum policy *policy);

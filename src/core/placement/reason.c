@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * reason.c: the codes and remedies of the reasons for which tasks wait.
+ */
 #include "core/placement/reason.h"
 
 #include <assert.h>
@@ -6,22 +9,24 @@
 static const struct {
 	const char *word, *remedy;
 } reasons[REASONS] = {
-	[REASON_CANCELLING] = { "Cancelling", "nothing: it ends when the leader or its worker sees the request" },
-	[REASON_HELD] = { "Held", "it must be released: zkq release" },
-	[REASON_DEPENDENCY] = { "Dependency", "the tasks that it waits for must end" },
+	[REASON_CANCELLING] = { "Cancelling",
+	    "no action needed: the task ends when the leader or its worker sees the cancel request" },
+	[REASON_HELD] = { "Held", "release the task: zkq release" },
+	[REASON_DEPENDENCY] = { "Dependency", "the tasks that it depends on must end" },
 	[REASON_SUBMITTING] = { "Submitting",
 	    "the rest of its job must be submitted; if that fails, the task is removed" },
-	[REASON_NO_LEADER] = { "NoLeader", "a dispatcher must be started: zkq-dispatcher" },
-	[REASON_TAKING_OVER] = { "TakingOver", "nothing: a new dispatcher leads and is still reading what there is" },
+	[REASON_NO_LEADER] = { "NoLeader", "start a dispatcher: zkq-dispatcher" },
+	[REASON_TAKING_OVER] = { "TakingOver", "no action needed: a new leader is still reading the cluster state" },
 	[REASON_INBOX] = { "Inbox",
-	    "the leader must move it into the queue; if that takes long, see the dispatcher's log" },
-	[REASON_WORKER_LOST] = { "WorkerLost", "its worker must come back; if it does not, another one gets the task" },
+	    "the leader must move the task from the inbox into the queue; if this is slow, see the dispatcher's log" },
+	[REASON_WORKER_LOST] = { "WorkerLost",
+	    "its worker must reconnect; otherwise the task is assigned to another worker" },
 	[REASON_NOT_STARTED] = { "NotStarted",
 	    "other tasks on its worker must end; if another worker is idle, the task moves there" },
 	[REASON_DELAYED] = { "Delayed", "its start time or the end of its retry delay must be reached" },
 	[REASON_UNREADABLE] = { "Unreadable",
-	    "its znodes must be readable: the log of the dispatcher says which one is not" },
-	[REASON_QUEUE_PAUSED] = { "QueuePaused", "the queue must be resumed: zkq queue resume" },
+	    "the leader must be able to read its znodes; the dispatcher's log names the unreadable one" },
+	[REASON_QUEUE_PAUSED] = { "QueuePaused", "resume the queue: zkq queue resume" },
 	[REASON_JOB_LIMIT] = { "JobLimit",
 	    "another task of its job must end; or raise the limit: zkq update -j N JOB" },
 	[REASON_CLASS_UNKNOWN] = { "ClassUnknown",
@@ -31,16 +36,18 @@ static const struct {
 	[REASON_NO_WORKER] = { "NoWorker",
 	    "a worker must serve the queue: [queue NAME] in its zkq.conf, or zkq-worker --queues" },
 	[REASON_NO_MATCH] = { "NoMatch",
-	    "a worker must have what the task needs; zkq explain tells what is missing on each" },
+	    "a worker must meet the task's requirements; zkq explain shows what each worker lacks" },
 	[REASON_DRAINING] = { "Draining", "start a worker that serves the queue, or end a drain: zkq worker resume" },
 	[REASON_UNFIT] = { "Unfit",
-	    "start a worker that serves the queue, or repair one: zkq worker list tells what is wrong" },
-	[REASON_LIMIT] = { "Limit", "tasks under the same limit must end; or raise it: zkq limit set, zkq queue set" },
+	    "start a worker that serves the queue, or repair an unhealthy one; zkq worker list shows the problem" },
+	[REASON_LIMIT] = { "Limit",
+	    "tasks under the same limit must end; or raise the limit: zkq limit set, zkq queue set" },
 	[REASON_NO_FREE_SLOT] = { "NoFreeSlot",
-	    "a worker must be idle: the last ones were lost while they ran this task, so now it runs alone" },
+	    "a worker must become idle: workers were lost while running this task, so it now runs alone" },
 	[REASON_FAILING] = { "Failing",
-	    "a slot must become free on another worker; or find out why tasks like it fail where slots are free" },
-	[REASON_SPREAD] = { "Spread", "a task like it must end, or a slot must become free elsewhere" },
+	    "a slot must become free on another worker; or find out why similar tasks fail on the free workers" },
+	[REASON_SPREAD] = { "Spread",
+	    "its spread limit is reached: a similar task must end, or a slot must become free elsewhere" },
 	[REASON_NO_RESOURCE] = { "NoResource", "a task that uses the same resources must end" },
 	[REASON_PRIORITY] = { "Priority",
 	    "tasks of a higher priority must start first, and then a slot must become free" },
@@ -50,9 +57,9 @@ static const struct {
 	[REASON_RESERVED] = { "Reserved",
 	    "a task that has waited longer must start first, or a slot must become free elsewhere" },
 	[REASON_RATE] = { "Rate",
-	    "nothing: the dispatcher assigns only so many tasks in a second (zkq-dispatcher --max-rate)" },
-	[REASON_READY] = { "Ready", "nothing: the leader is about to assign it" },
-	[REASON_UNKNOWN] = { "Unknown", "zkq explain tells more: it reads the whole queue" },
+	    "no action needed: the dispatcher limits the assignments per second (zkq-dispatcher --max-rate)" },
+	[REASON_READY] = { "Ready", "no action needed: the leader is about to assign the task" },
+	[REASON_UNKNOWN] = { "Unknown", "run zkq explain, which reads the whole queue" },
 };
 
 const char *

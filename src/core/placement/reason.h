@@ -1,54 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reason.h: why a task does not run: one code, the same in every list, from what was read of the tree. Pure functions
- * over place.h, so that a reason never differs from what the leader does.
+ * reason.h: why a task is not running, as one code that is the same in every listing. Reasons are derived from the
+ * checks in place.h, so they always agree with what the leader does.
  */
 #pragma once
 
 #include "core/placement/place.h"
 
-/* In the order in which they count: the first one that holds is the reason. */
+/* Reasons in order of precedence: the first one that applies is reported. */
 enum reason {
-	REASON_CANCELLING,  /* somebody asked for its end */
-	REASON_HELD,        /* somebody wants it to wait */
+	REASON_CANCELLING,  /* a user has requested cancellation */
+	REASON_HELD,        /* a user has held the task */
 	REASON_DEPENDENCY,  /* another task must end first */
-	REASON_SUBMITTING,  /* its job has not been accepted */
-	REASON_NO_LEADER,   /* nobody leads: nothing is assigned */
-	REASON_TAKING_OVER, /* ... or a new leader is still reading the tree */
-	REASON_INBOX,       /* not taken over from the inbox yet */
-	REASON_WORKER_LOST, /* claimed by a worker whose session is gone */
-	REASON_NOT_STARTED, /* ... by one that has not begun with it */
-	REASON_DELAYED,     /* its last attempt failed or asked for it: not before a time */
-	REASON_UNREADABLE,  /* a part of it cannot be read */
+	REASON_SUBMITTING,  /* the task's job has not been accepted yet */
+	REASON_NO_LEADER,   /* no dispatcher leads, so nothing is assigned */
+	REASON_TAKING_OVER, /* a new leader is still reading the tree */
+	REASON_INBOX,       /* not yet moved from the inbox into the queue */
+	REASON_WORKER_LOST, /* assigned to a worker whose session has ended */
+	REASON_NOT_STARTED, /* assigned to a worker that has not started it yet */
+	REASON_DELAYED,     /* waiting for its start time, or for a retry or snooze delay */
+	REASON_UNREADABLE,  /* a znode that the task depends on cannot be read */
 	REASON_QUEUE_PAUSED,
-	REASON_JOB_LIMIT,     /* as many members run as its job allows */
-	REASON_CLASS_UNKNOWN, /* the class in its name is not in the tree */
-	REASON_CLASS_INVALID, /* ... cannot be read, or is not what its name says */
-	REASON_NO_WORKER,     /* none is registered that serves the queue */
-	REASON_NO_MATCH,      /* ... and is what the task asks for */
-	REASON_DRAINING,      /* all that are take no new work, as somebody wants it so */
-	REASON_UNFIT,         /* ... or as they are not well */
-	REASON_LIMIT,         /* as many tasks run as its queue, or a limit that it names, allows */
-	/* its last worker was lost, so it wants a slot with nothing before it, and there is none */
+	REASON_JOB_LIMIT,     /* the job has reached its limit of running members */
+	REASON_CLASS_UNKNOWN, /* the znode of the task's class does not exist */
+	REASON_CLASS_INVALID, /* the class is unreadable, or does not match its hash */
+	REASON_NO_WORKER,     /* no registered worker serves the queue */
+	REASON_NO_MATCH,      /* no worker of the queue meets the task's requirements */
+	REASON_DRAINING,      /* all matching workers are draining */
+	REASON_UNFIT,         /* the matching workers are unhealthy */
+	REASON_LIMIT,         /* the limit of the queue, or a named limit, is reached */
+	/* The task is suspected of crashing its worker, so it needs an idle worker, and there is none. */
 	REASON_NO_FREE_SLOT,
-	REASON_FAILING,     /* slots are free only where tasks like it fail at once */
-	REASON_SPREAD,      /* enough tasks like it run wherever there is room */
-	REASON_NO_RESOURCE, /* what it needs is taken by others */
+	REASON_FAILING,     /* slots are free only on workers where the class keeps failing */
+	REASON_SPREAD,      /* the spread limit is reached wherever slots are free */
+	REASON_NO_RESOURCE, /* other tasks are using a resource that it needs */
 	REASON_PRIORITY,    /* no slot is free, and tasks of a higher priority get the next ones */
-	REASON_NO_SLOT,     /* every slot is taken, or will be by tasks before it */
-	REASON_ALONE,       /* there is room, and it is kept for a task that must run alone, or beside one */
-	REASON_RESERVED,    /* ... for a task that has waited for longer */
-	REASON_RATE,        /* there is room, but the dispatcher assigns only so many in a second */
-	REASON_READY,       /* a slot is free: the leader's next round */
-	REASON_NONE,        /* it runs */
-	REASON_UNKNOWN,     /* what would tell was not read */
+	REASON_NO_SLOT,     /* all slots are taken, or will be by earlier tasks */
+	REASON_ALONE,       /* the free slots are on a worker that runs or awaits a suspect */
+	REASON_RESERVED,    /* the free slots are reserved for a task that has waited longer */
+	REASON_RATE,        /* slots are free, but the dispatcher's rate limit applies */
+	REASON_READY,       /* a slot is free, and the leader's next round assigns the task */
+	REASON_NONE,        /* the task is running */
+	REASON_UNKNOWN,     /* the data that determines the reason was not read */
 	REASONS
 };
 
-/* "NoSlot"; NULL for REASON_NONE. */
+/* Returns the code of a reason, such as "NoSlot"; NULL for REASON_NONE. */
 const char *reason_word(enum reason reason);
-/* What would have to change, one sentence for people; NULL for REASON_NONE. */
+/* Returns a sentence for users on what must happen before the task can run; NULL for REASON_NONE. */
 const char *reason_remedy(enum reason reason);
 
-/* Why a task waits if that is why the worker which comes nearest to taking it does not. */
+/* Returns why a task waits, given the refusal of the worker that comes closest to taking it. */
 enum reason reason_of_refusal(enum refusal refusal);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * resources.c: arithmetic on named resources, and the packing of fractional shares.
+ */
 #include "core/placement/resources.h"
 
 #include <assert.h>
@@ -6,43 +9,43 @@
 
 #include "core/model/plan.h"
 
-/* As strcmp(); the first letters mostly tell, and this is asked for each task and worker. */
+/* Compares like strcmp(), with a shortcut for the first byte, because this runs for each pair of task and worker. */
 static int
 compare_names(const char *a, const char *b)
 {
 	return *a != *b ? (unsigned char)*a - (unsigned char)*b : strcmp(a, b);
 }
 
-/* The place of the name, or where it belongs. */
+/* Returns the index of the name in the sorted list, or the index at which to insert it. Sets *found accordingly. */
 static int
-place_of(const struct amounts *amounts, const char *name, bool *there)
+find_index(const struct amounts *amounts, const char *name, bool *found)
 {
 	int at = 0, order = -1;
 
 	while (at < amounts->count && (order = compare_names(amounts->list[at].name, name)) < 0)
 		at++;
-	*there = at < amounts->count && order == 0;
+	*found = at < amounts->count && order == 0;
 	return at;
 }
 
 int64_t
 amount_of(const struct amounts *amounts, const char *name)
 {
-	bool there;
-	int at = place_of(amounts, name, &there);
+	bool found;
+	int at = find_index(amounts, name, &found);
 
-	return there ? amounts->list[at].amount : 0;
+	return found ? amounts->list[at].amount : 0;
 }
 
 bool
 amount_add(struct amounts *amounts, const char *name, int64_t amount)
 {
-	bool there;
-	int at = place_of(amounts, name, &there);
+	bool found;
+	int at = find_index(amounts, name, &found);
 	struct amount *list = amounts->list;
 
 	assert(amounts->count <= RESOURCES_MAX);
-	if (there) {
+	if (found) {
 		list[at].amount += amount;
 		return true;
 	}
@@ -57,8 +60,8 @@ amount_add(struct amounts *amounts, const char *name, int64_t amount)
 }
 
 /*
- * What amount_of() tells. Most of the time the first eight bytes decide, and behind a name there are zeros:
- * amount_add()
+ * A faster amount_of(). The first eight bytes of a name usually decide, and they can be compared as a block because
+ * amount_add() pads names with zeros.
  */
 static inline int64_t
 find_amount(const struct amounts *amounts, const struct amount *wanted)
@@ -103,14 +106,14 @@ need_release(const struct need *need, struct amounts *used)
 void
 amount_index(struct amounts *amounts, const char *name)
 {
-	bool there;
-	int at = place_of(amounts, name, &there);
+	bool found;
+	int at = find_index(amounts, name, &found);
 
-	if (there)
+	if (found)
 		amounts->list[at].indexed = true;
 }
 
-/* ---- parts of single things ---- */
+/* ---- fractional shares of indexed resources ---- */
 
 static void
 count_fraction(struct fractions *fractions, uint32_t of, int64_t amount, int more)
@@ -148,8 +151,8 @@ fractions_count(struct fractions *fractions, const struct need *need, int more)
 }
 
 /*
- * Puts them where the worker would: into the fullest thing that has room, which is that until it has none. False when
- * one finds none.
+ * Packs equal shares as the worker does: each goes to the fullest unit that has room for it. Returns false if a share
+ * does not fit.
  */
 static bool
 place_fraction(int64_t *used, int count, const struct fraction *part)
@@ -172,9 +175,11 @@ place_fraction(int64_t *used, int count, const struct fraction *part)
 	return true;
 }
 
-/* Whether so many things are enough for what is used in all, these parts of it among that. */
+/*
+ * Returns whether "units" units of a resource suffice for a total usage that includes the recorded fractional shares.
+ */
 static bool
-has_enough_units(const struct fractions *fractions, uint32_t of, int64_t things, int64_t in_all)
+has_enough_units(const struct fractions *fractions, uint32_t of, int64_t units, int64_t total)
 {
 	int64_t used[INDICES_MAX] = { 0 };
 	int shared = 0;
@@ -184,38 +189,38 @@ has_enough_units(const struct fractions *fractions, uint32_t of, int64_t things,
 
 		if (part->of != of)
 			continue;
-		in_all -= part->amount * part->count;
+		total -= part->amount * part->count;
 		if (part->amount > UNIT)
-			/* whole ones, and one more for the fraction */
-			things -= (part->amount / UNIT + 1) * part->count;
+			/* A share above one unit takes whole units, plus one for the remainder. */
+			units -= (part->amount / UNIT + 1) * part->count;
 	}
-	things -= in_all / UNIT;
+	units -= total / UNIT;
 	for (int i = 0; i < fractions->count; i++)
 		if (fractions->list[i].of == of && fractions->list[i].amount < UNIT &&
-		    !place_fraction(used, (int)(things < INDICES_MAX ? things : INDICES_MAX), &fractions->list[i]))
+		    !place_fraction(used, (int)(units < INDICES_MAX ? units : INDICES_MAX), &fractions->list[i]))
 			return false;
 	while (shared < INDICES_MAX && used[shared])
 		shared++;
-	return shared <= things;
+	return shared <= units;
 }
 
 const char *
 fractions_miss(const struct fractions *fractions, const struct need *need, const struct amounts *all,
     const struct amounts *used)
 {
-	struct fractions then;
+	struct fractions after;
 
-	/* Mostly there are none, and this is asked for each task and worker: not all of the list is copied. */
-	then.count = fractions->count;
-	memcpy(then.list, fractions->list, (size_t)fractions->count * sizeof *then.list);
-	fractions_count(&then, need, 1);
-	for (int i = 0; i < need->resources.count && then.count; i++) {
+	/* Copy only the used entries: usually there are none, and this runs for each pair of task and worker. */
+	after.count = fractions->count;
+	memcpy(after.list, fractions->list, (size_t)fractions->count * sizeof *after.list);
+	fractions_count(&after, need, 1);
+	for (int i = 0; i < need->resources.count && after.count; i++) {
 		const struct amount *one = &need->resources.list[i];
-		bool there;
-		int at = place_of(all, one->name, &there);
+		bool found;
+		int at = find_index(all, one->name, &found);
 
-		if (there && all->list[at].indexed &&
-		    !has_enough_units(&then, name_hash(one->name), all->list[at].amount / UNIT,
+		if (found && all->list[at].indexed &&
+		    !has_enough_units(&after, name_hash(one->name), all->list[at].amount / UNIT,
 			amount_of(used, one->name) + one->amount))
 			return one->name;
 	}

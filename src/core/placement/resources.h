@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * resources.h: what tasks take and workers have. Slots are counted in thousandths, so that a task may take half of one;
- * a slot stands for a CPU. What else there is has a name: "mem" is counted in bytes, everything else in thousandths,
- * too.
+ * resources.h: the resources that tasks need and workers have. A slot represents a CPU, and slots are counted in
+ * thousandths so that a task can take a fraction of one. All other resources have a name. "mem" is counted in bytes,
+ * and the others in thousandths. An indexed resource, such as GPUs, consists of individually named units.
  */
 #pragma once
 
@@ -11,77 +11,81 @@
 
 #include "core/limits.h"
 
-#define UNIT 1000 /* of slots and of named resources: one */
+#define UNIT 1000 /* one whole slot, or one unit of a named resource */
 #define MEMORY "mem"
 #define GPU "gpu"
 
 struct amount {
 	char name[RESOURCE_NAME_MAX + 1];
-	int64_t amount; /* above 0 */
-	bool indexed;   /* of a worker: it is made of single things, UNIT each */
+	int64_t amount; /* > 0 */
+	bool indexed;   /* workers only: the resource consists of individual units of UNIT each */
 };
 
-/* In order of name, each once. */
+/* Amounts sorted by name, without duplicates. */
 struct amounts {
 	struct amount list[RESOURCES_MAX];
 	int count;
 };
 
-/* What one task takes of its worker while it is there. */
+/* The resources that one task occupies on its worker. */
 struct need {
-	int64_t slots; /* thousandths; UNIT unless it was asked for another number */
+	int64_t slots; /* thousandths; UNIT by default */
 	struct amounts resources;
 };
 
 #define FRACTIONS_MAX 32
 
 /*
- * Tasks that take less than one of single things share these: what is left of two is not one. So the parts that were
- * taken are remembered in the order in which they were, equal ones together; what is beyond FRACTIONS_MAX is only added
- * up.
+ * The fractional shares that are taken of a worker's indexed resources. A total is not enough, because the remainders
+ * of two units do not add up to a free one. Shares are recorded in the order in which they were taken, and consecutive
+ * equal ones are merged. Shares beyond FRACTIONS_MAX count only in the total.
  */
 struct fractions {
 	struct fraction {
 		uint32_t of; /* hash of the resource's name */
 		int32_t count;
-		int64_t amount; /* of each, no multiple of UNIT */
+		int64_t amount; /* size of each share; not a multiple of UNIT */
 	} list[FRACTIONS_MAX];
 	int count;
 };
 
-/* What a worker has of a resource. */
+/* A resource that a worker provides. */
 struct resource {
 	const char *name;
 	int64_t amount;
-	/* the names of the single things that it is made of, amount / UNIT of them; NULL = it is only counted */
+	/* Names of the amount / UNIT units of an indexed resource; NULL = the resource is only counted. */
 	const char *const *things;
 };
 
-/* What an attempt has got of its worker. */
+/* The resources that a worker has granted to an attempt. */
 struct grant {
 	struct need need;
-	/* by place in need.resources: which of the single things, "0,2"; NULL = it is only counted */
+	/* For each entry of need.resources, the granted units, such as "0,2"; NULL = the resource is only counted. */
 	const char *things[RESOURCES_MAX];
 };
 
-/* 0 when it is not among them. */
+/* Returns the amount of the named resource, or 0 if it is absent. */
 int64_t amount_of(const struct amounts *amounts, const char *name);
-/* Adds to what is there, or puts it in its place; false when there are too many names. */
+/*
+ * Adds to the amount of a resource, inserting it if necessary. Returns false if the list is full or the name too long.
+ */
 bool amount_add(struct amounts *amounts, const char *name, int64_t amount);
-/* The first resource of which less than needed is left of all when used has been taken; NULL = it fits. Slots are not
- * looked at. */
+/*
+ * Returns the name of the first resource for which all minus used is less than the need, or NULL if the need fits.
+ * Slots are not checked.
+ */
 const char *need_misses(const struct need *need, const struct amounts *all, const struct amounts *used);
-/* Takes the resources of one task, or gives them back. False when there are too many names. */
+/* Add the resources of one task to used, or subtract them. need_take() returns false if used has too many names. */
 bool need_take(const struct need *need, struct amounts *used);
 void need_release(const struct need *need, struct amounts *used);
-/* The indexed resource is among them. */
+/* Marks the named resource as indexed, if it is present. */
 void amount_index(struct amounts *amounts, const char *name);
-/* Counts one task more of them, or one less. */
+/* Records the fractional shares of one more task (more = 1), or removes them (more = -1). */
 void fractions_count(struct fractions *fractions, const struct need *need, int more);
 /*
- * The first indexed resource of which one more task would find no thing, or part of one, as the worker deals them out:
- * core/worker/capacity.c. After need_misses(), with the same arguments. Tasks that have ended may have left the parts
- * scattered: then it finds none all the same.
+ * Returns the first indexed resource for which one more task would find no suitable unit, or NULL. This mirrors the
+ * allocation in core/worker/capacity.c. Call it after need_misses(), with the same arguments. The result is optimistic:
+ * tasks that have ended may have left the units fragmented, so the worker may still find none.
  */
 const char *fractions_miss(const struct fractions *fractions, const struct need *need, const struct amounts *all,
     const struct amounts *used);

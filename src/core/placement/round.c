@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * round.c: the placement round. round.h describes its rules and terms.
+ */
 #include "core/placement/round.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* The lines of a group at the priority at hand. */
+/* The lines of a group at the current priority. */
 struct round_group {
-	struct round_class *class; /* the first of the group */
-	struct round_line *top;    /* of a pairing heap: the line whose first task came first; NULL = none is left */
+	struct round_class *class; /* the class that holds the group's state */
+	struct round_line *top;    /* root of a pairing heap, the line with the oldest first task; NULL = empty */
 };
 
 struct round_visit {
@@ -16,17 +19,17 @@ struct round_visit {
 	int count;
 };
 
-/* How many tasks that name a limit are with workers. */
+/* The usage of a named limit: the number of assigned tasks that name it. */
 struct round_use {
 	const char *name;
 	int64_t claims;
-	int64_t max; /* what limits/<name> says; < 0 = what each task says */
+	int64_t max; /* the value of limits/<name>; < 0 = each task's own value applies */
 };
 
-#define DRAWS 16        /* so many workers are asked about a task before all are */
-#define FEW_ELIGIBLE 64 /* ... but of so few all are asked at once: that is as quick */
+#define DRAWS 16        /* workers that are sampled for a task before all are scanned */
+#define FEW_ELIGIBLE 64 /* up to this many workers, a full scan is as fast as sampling */
 
-/* ---- what there is ---- */
+/* ---- queues and classes ---- */
 
 void
 round_queue_add(struct round *round, struct round_queue *queue)
@@ -70,20 +73,20 @@ round_class_add(struct round_queue *queue, struct round_class *class)
 		class->lines[i] = (struct round_line){ .class = class, .suspect = i };
 }
 
-/* Another class of the group takes over what was kept here for all of it. */
+/* Removes a class from its group. If the class holds the group's state, another member takes that over. */
 static void
 leave_group(struct round_class *class)
 {
-	struct round_class *heir = NULL;
+	struct round_class *successor = NULL;
 
 	for (struct round_class *other = class->queue->classes; other; other = other->next) {
 		if (other == class || other->group != class)
 			continue;
-		heir = heir ? heir : other;
-		other->group = heir;
+		successor = successor ? successor : other;
+		other->group = successor;
 	}
-	if (heir)
-		heir->served = class->served;
+	if (successor)
+		successor->served = class->served;
 	class->group = class;
 }
 
@@ -159,7 +162,7 @@ round_waits(struct round *round, struct round_class *class, int priority, int mo
 /* ---- limits ---- */
 
 static int
-use_of(struct round *round, const struct limit *limit)
+find_limit_use(struct round *round, const struct limit *limit)
 {
 	int at = 0;
 
@@ -197,7 +200,7 @@ round_count_limits(struct round *round)
 			if (class->unread && class->claims)
 				complete = false;
 			for (int i = 0; i < placing->limit_count; i++) {
-				class->uses[i] = use_of(round, &placing->limits[i]);
+				class->uses[i] = find_limit_use(round, &placing->limits[i]);
 				round->uses[class->uses[i]].claims += class->claims;
 			}
 		}
@@ -233,7 +236,7 @@ round_use_limits(struct round *round, const struct round_class *class, int64_t c
 		round->uses[class->uses[i]].claims += count;
 }
 
-/* ---- which worker ---- */
+/* ---- barred and eligible workers ---- */
 
 void
 round_survey(struct round *round, const struct round_class *class)
@@ -258,7 +261,7 @@ round_ended(struct round_class *class, const struct place_worker *worker, int64_
 }
 
 static struct round_class *
-class_named(const struct round *round, const struct streak *streak)
+find_streak_class(const struct round *round, const struct streak *streak)
 {
 	for (struct round_queue *queue = round->queues; queue; queue = queue->next)
 		for (struct round_class *class = strcmp(queue->name, streak->queue) ? NULL : queue->classes; class;
@@ -269,8 +272,8 @@ class_named(const struct round *round, const struct streak *streak)
 }
 
 /*
- * Others could take tasks of the class but have not tried any: they may be busy for hours, and the tasks may be to
- * blame. So some go where such have failed, twice as many each time.
+ * Lets trial tasks through to barred workers if no other worker has tried the class. The others may stay busy for
+ * hours, and the tasks rather than the barred workers may be at fault. The number of trial tasks doubles every TRY_MS.
  */
 static void
 allow_trial_tasks(struct round *round, struct round_class *class)
@@ -295,16 +298,16 @@ allow_trial_tasks(struct round *round, struct round_class *class)
 		round->again_ms = class->try_ms;
 }
 
-/* Looks at each class that fails somewhere. */
+/* Calls place_bar() for each class that has a failure streak on some worker. */
 static void
-bar_from(struct round *round, bool busy)
+bar_failing_classes(struct round *round, bool busy)
 {
 	round->round++;
 	for (int i = 0; i < round->worker_count; i++)
 		for (int k = 0; k < round->workers[i]->streak_count; k++) {
 			const struct streak *streak = &round->workers[i]->streaks[k];
 			struct round_class *class =
-			    streak->failed >= streak_limit(streak->worst) ? class_named(round, streak) : NULL;
+			    streak->failed >= streak_limit(streak->worst) ? find_streak_class(round, streak) : NULL;
 
 			if (!class || class->barred_round == round->round || (busy && class->bar != BAR_NONE))
 				continue;
@@ -324,8 +327,8 @@ bar_workers(struct round *round)
 	for (int i = 0; i < round->worker_count; i++)
 		round->workers[i]->barred_count = 0;
 	round->again_ms = 0;
-	bar_from(round, false);
-	bar_from(round, true);
+	bar_failing_classes(round, false);
+	bar_failing_classes(round, true);
 }
 
 static void
@@ -336,7 +339,7 @@ end_choice(struct round *round)
 	round->chooser = NULL;
 }
 
-/* Gathers whoever can take a task of the line now, at this stage. */
+/* Starts a choice among all workers that can take a task of the line at its current stage. */
 static void
 begin_choice(struct round *round, struct round_line *line, int priority)
 {
@@ -353,16 +356,13 @@ begin_choice(struct round *round, struct round_line *line, int priority)
 		struct place_worker *worker = round->eligible[i];
 		int64_t free = worker->load.free;
 
-		/*
-		 * What changes is looked at first, free slots before all: that keeps most of them out when there is
-		 * much to do.
-		 */
+		/* Check the free slots first: this is cheap, and under load it excludes most workers. */
 		if (idle && free > 0 && free < placing->need.slots) {
 			i++;
 			continue;
 		}
 		if (worker->closed || place_room(worker, priority, true) <= 0) {
-			round->eligible[i] = round->eligible[--round->eligible_count]; /* full by now */
+			round->eligible[i] = round->eligible[--round->eligible_count]; /* the worker has become full */
 			continue;
 		}
 		if (place_now(&kind, worker, idle, NULL) == REFUSAL_NONE &&
@@ -376,9 +376,9 @@ begin_choice(struct round *round, struct round_line *line, int priority)
 	round->chooser = line;
 }
 
-/* ---- many workers: some are asked before all ---- */
+/* ---- sampling in large clusters ---- */
 
-/* Whether it can start the first task of the line. */
+/* Returns whether the worker can start the first task of the line at once. */
 static bool
 can_start_now(const struct round_line *line, const struct place_kind *kind, const struct place_worker *worker)
 {
@@ -393,7 +393,10 @@ is_full(const struct place_worker *worker, int priority)
 	return worker->closed || place_room(worker, priority, true) <= 0;
 }
 
-/* Each that can take the task is as likely as in a choice among them. */
+/*
+ * Samples workers for a random policy. Each suitable worker is as likely as in a choice among all of them. Returns NULL
+ * if the sample has too few.
+ */
 static struct place_worker *
 draw_worker(struct round *round, const struct round_line *line, const struct place_kind *kind, enum policy policy)
 {
@@ -419,7 +422,10 @@ draw_worker(struct round *round, const struct round_line *line, const struct pla
 	return NULL;
 }
 
-/* All workers stay in order while classes take turns; those that cannot take the task are put aside for it. */
+/*
+ * Returns the next suitable worker from an ordered choice that all classes share, or NULL after DRAWS misses. Workers
+ * that cannot take this task are removed from the choice temporarily.
+ */
 static struct place_worker *
 next_worker(struct round *round, const struct round_line *line, const struct place_kind *kind, enum policy policy)
 {
@@ -453,11 +459,12 @@ next_worker(struct round *round, const struct round_line *line, const struct pla
 }
 
 /*
- * To ask all each time that another class is at its turn would cost tasks times workers. NULL when it is needed: few
- * can take the task, or the policy looks at the task, too.
+ * Tries to find a worker without a full scan, which, repeated whenever another class has its turn, would cost tasks
+ * times workers. Returns NULL if a full scan is needed, because few workers can take the task or the policy depends on
+ * the task.
  */
 static struct place_worker *
-filter_workers(struct round *round, const struct round_line *line, const struct place_kind *kind)
+sample_workers(struct round *round, const struct round_line *line, const struct place_kind *kind)
 {
 	const struct placing *placing = &kind->class->placing;
 	enum policy policy = policy_for(placing->policy != POLICY_UNSAID ? placing->policy : line->class->queue->policy,
@@ -470,9 +477,12 @@ filter_workers(struct round *round, const struct round_line *line, const struct 
 	return policy_has_order(policy) ? next_worker(round, line, kind, policy) : NULL;
 }
 
-/* ---- which worker for a task ---- */
+/* ---- worker selection ---- */
 
-/* The one with the most free slots that is not to be avoided, or the chosen one if there is no other. */
+/*
+ * Returns chosen, unless the task should avoid that worker. Then returns the other worker with the most free slots, if
+ * there is one.
+ */
 static struct policy_worker *
 find_alternative(const struct choice *choice, struct policy_worker *chosen, const char *avoid)
 {
@@ -490,8 +500,8 @@ find_alternative(const struct choice *choice, struct policy_worker *chosen, cons
 }
 
 /*
- * Idle slots first; then, for tasks that may, a place behind others. NULL when the first task of the line fits nowhere
- * now.
+ * Returns the worker for the first task of the line, or NULL if it fits nowhere now. Idle slots are filled first; after
+ * that, tasks that allow it are prefetched onto busy workers.
  */
 static struct place_worker *
 find_worker(struct round *round, struct round_line *line, int priority)
@@ -500,7 +510,7 @@ find_worker(struct round *round, struct round_line *line, int priority)
 
 	assert(line->class->known && line->class->waiting[priority] > 0);
 	if (round->chooser != line) {
-		struct place_worker *worker = filter_workers(round, line, &kind);
+		struct place_worker *worker = sample_workers(round, line, &kind);
 
 		if (worker)
 			return worker;
@@ -520,7 +530,8 @@ find_worker(struct round *round, struct round_line *line, int priority)
 		    REFUSAL_NONE) {
 			return (struct place_worker *)chosen;
 		} else {
-			choice_drop(&round->choice, chosen); /* others were given to it since */
+			/* the worker has received other tasks since the choice began */
+			choice_drop(&round->choice, chosen);
 		}
 	}
 	return NULL;
@@ -529,17 +540,17 @@ find_worker(struct round *round, struct round_line *line, int priority)
 /* ---- lines of a queue at one priority ---- */
 
 static bool
-round_before(const struct round_line *a, const struct round_line *b)
+arrived_before(const struct round_line *a, const struct round_line *b)
 {
 	return a->first.seg != b->first.seg ? a->first.seg < b->first.seg : a->first.seq < b->first.seq;
 }
 
 static struct round_line *
-round_merge(struct round_line *a, struct round_line *b)
+merge_heaps(struct round_line *a, struct round_line *b)
 {
 	if (!a || !b)
 		return a ? a : b;
-	if (round_before(b, a)) {
+	if (arrived_before(b, a)) {
 		struct round_line *later = a;
 
 		a = b;
@@ -554,10 +565,10 @@ static void
 add_line(struct round_group *group, struct round_line *line)
 {
 	line->child = line->sibling = NULL;
-	group->top = round_merge(group->top, line);
+	group->top = merge_heaps(group->top, line);
 }
 
-/* Merges the children in pairs, then the pairs. */
+/* Removes the root of the group's pairing heap, by the standard two-pass merge of its children. */
 static void
 drop_first(struct round_group *group)
 {
@@ -571,7 +582,7 @@ drop_first(struct round_group *group)
 		a->sibling = NULL;
 		if (b)
 			b->sibling = NULL;
-		a = round_merge(a, b);
+		a = merge_heaps(a, b);
 		a->sibling = pairs;
 		pairs = a;
 	}
@@ -580,7 +591,7 @@ drop_first(struct round_group *group)
 		struct round_line *next = pairs->sibling;
 
 		pairs->sibling = NULL;
-		group->top = round_merge(group->top, pairs);
+		group->top = merge_heaps(group->top, pairs);
 		pairs = next;
 	}
 }
@@ -600,7 +611,7 @@ group_of(struct round_visit *visit, struct round_class *class)
 }
 
 static void
-visit_begin(struct round *round, struct round_queue *queue, int priority)
+begin_visit(struct round *round, struct round_queue *queue, int priority)
 {
 	struct round_visit *visit = arena_alloc(round->arena, sizeof *visit);
 	size_t classes = 0;
@@ -625,7 +636,7 @@ visit_begin(struct round *round, struct round_queue *queue, int priority)
 	queue->visit = visit;
 }
 
-/* The group that was given least; of equals the one whose first task came first. */
+/* Returns the group that has been given the fewest slots. Ties go to the group with the oldest first task. */
 static struct round_group *
 next_group(const struct round_visit *visit)
 {
@@ -636,13 +647,13 @@ next_group(const struct round_visit *visit)
 
 		if (group->top &&
 		    (!best || group->class->served < best->class->served ||
-			(group->class->served == best->class->served && round_before(group->top, best->top))))
+			(group->class->served == best->class->served && arrived_before(group->top, best->top))))
 			best = group;
 	}
 	return best;
 }
 
-/* ---- queues take turns ---- */
+/* ---- deficit round robin between queues ---- */
 
 static void
 assign_task(struct round *round, struct round_group *group, int priority, struct place_worker *worker)
@@ -675,7 +686,10 @@ may_assign(const struct round *round)
 	return !round->most || round->given < round->most;
 }
 
-/* Gives out tasks of the queue until its share is used up: true; or until nothing more of it fits anywhere: false. */
+/*
+ * Assigns tasks of the queue for one turn. Returns true if the queue's deficit is used up, and false if nothing more
+ * can be assigned from it in this round.
+ */
 static bool
 serve_queue(struct round *round, struct round_queue *queue, int priority)
 {
@@ -701,13 +715,13 @@ serve_queue(struct round *round, struct round_queue *queue, int priority)
 			return true;
 		}
 		assign_task(round, group, priority, worker);
-		/* Should the workers be full now: who goes on when there is room again. */
+		/* Record which queue continues in the next round, in case the workers are full now. */
 		round->turn[priority] =
 		    queue->deficit[priority] >= class->place.placing.need.slots ? queue : queue->next;
 		round->given++;
 	}
 	if (!queue->waiting[priority])
-		queue->deficit[priority] = 0; /* who asks for nothing saves nothing up */
+		queue->deficit[priority] = 0; /* a queue without waiting tasks does not accumulate credit */
 	return false;
 }
 
@@ -721,7 +735,7 @@ place_priority(struct round *round, int priority)
 	for (queue = round->queues; queue; queue = queue->next) {
 		queue->visit = NULL;
 		if (queue->open && queue->waiting[priority])
-			visit_begin(round, queue, priority);
+			begin_visit(round, queue, priority);
 		active += queue->visit != NULL;
 	}
 	for (queue = round->turn[priority]; active; queue = queue->next) {
@@ -735,78 +749,85 @@ place_priority(struct round *round, int priority)
 	end_choice(round);
 }
 
-/* ---- workers that are kept ---- */
+/* ---- reservations ---- */
 
-/* The first task of a line has waited for too long. */
+/* A line whose first task needs a reservation. */
 struct starving {
 	struct round_line *line;
-	const struct place_worker *was; /* what was kept in the round before, or NULL */
+	const struct place_worker *was; /* the worker reserved for the line in the previous round, or NULL */
 	int priority;
-	bool hurried; /* room is being made for it there */
-	bool kept;    /* what was kept was for this one, too */
+	bool hurried; /* tasks on that worker are being preempted for this task */
+	bool kept;    /* the previous reservation was for the same task */
 	struct round_task first;
 };
 
 struct reservation {
-	struct round_reserved was[RESERVED_MAX]; /* by the round before */
+	struct round_reserved was[RESERVED_MAX]; /* the reservations of the previous round */
 	int was_count;
 	struct starving *list;
 	int count, room;
-	int idling;   /* workers on which slots are kept */
-	bool suspect; /* one of them is to become empty */
+	int idling;   /* number of workers on which slots are kept idle */
+	bool suspect; /* a worker is already being emptied for a suspect */
 };
 
 /*
- * The next free slot is for plain tasks: never more than some workers are kept. But a single one may be, again and
+ * Returns whether the line needs no reservation, because its tasks are small enough for any slot that becomes free, and
+ * only some of the workers are ever reserved. This fails if just one worker matches, which may be reserved again and
  * again.
  */
 static bool
-takes_next(const struct round *round, const struct round_line *line)
+gets_next_free_slot(const struct round *round, const struct round_line *line)
 {
-	int could = 0;
+	int matching = 0;
 
 	if (line->suspect || !place_may_wait(&line->class->place))
 		return false;
-	for (int i = 0; i < round->worker_count && could < 2; i++)
-		could += !round->workers[i]->lost && !round->workers[i]->draining && !round->workers[i]->unfit &&
+	for (int i = 0; i < round->worker_count && matching < 2; i++)
+		matching += !round->workers[i]->lost && !round->workers[i]->draining && !round->workers[i]->unfit &&
 		    place_match(&line->class->place, round->workers[i], NULL) == REFUSAL_NONE;
-	return could > 1 || line->class->claims;
+	return matching > 1 || line->class->claims;
 }
 
 static bool
-round_starves(const struct round *round, const struct reservation *keeping, struct round_line *line, int priority,
+is_starving(const struct round *round, const struct reservation *reservations, struct round_line *line, int priority,
     struct starving *starving)
 {
 	const struct round_task *first = &starving->first;
 
 	*starving = (struct starving){ .line = line, .priority = priority };
-	if (takes_next(round, line) || !round_within_limits(round, line->class) ||
+	if (gets_next_free_slot(round, line) || !round_within_limits(round, line->class) ||
 	    !round->first(round->context, line, priority, &starving->first))
 		return false;
-	for (int i = 0; i < keeping->was_count; i++)
-		if (keeping->was[i].line == line) {
-			starving->was = keeping->was[i].worker;
-			starving->kept = keeping->was[i].seg == first->seg && keeping->was[i].seq == first->seq;
-			starving->hurried = keeping->was[i].hurried && starving->kept;
+	for (int i = 0; i < reservations->was_count; i++)
+		if (reservations->was[i].line == line) {
+			starving->was = reservations->was[i].worker;
+			starving->kept =
+			    reservations->was[i].seg == first->seg && reservations->was[i].seq == first->seq;
+			starving->hurried = reservations->was[i].hurried && starving->kept;
 		}
 	return line->suspect || starving->hurried || round->now_ms - first->since_ms >= RESERVE_AFTER_MS;
 }
 
-/* It gets its worker whatever others have: others must not take the room that is being made. */
+/*
+ * Returns whether the task gets its reservation ahead of others, which must not take the capacity being freed for it.
+ */
 static bool
 comes_first(const struct starving *one)
 {
 	return one->line->suspect || one->hurried;
 }
 
-/* Tasks of one slot of which some run do not starve, even if all of them came before a larger one. */
+/*
+ * Returns whether a class of single-slot tasks has assigned tasks. Such a class is not starving, even if its tasks are
+ * older than a larger one.
+ */
 static bool
 makes_progress(const struct round_class *class)
 {
 	return class->claims && class->place.placing.need.slots <= UNIT && !class->place.placing.need.resources.count;
 }
 
-/* Of the same priority who has waited longest: none waits for ever while others come again and again. */
+/* Orders starving lines by precedence. The last criterion is the waiting time, so that no task is overtaken forever. */
 static int
 compare_by_wait(const void *a, const void *b)
 {
@@ -824,22 +845,22 @@ compare_by_wait(const void *a, const void *b)
 }
 
 static void
-add_starving(struct round *round, struct reservation *keeping, const struct starving *one)
+add_starving(struct round *round, struct reservation *reservations, const struct starving *one)
 {
-	if (keeping->count == keeping->room) {
-		int room = keeping->room * 2 + 16;
+	if (reservations->count == reservations->room) {
+		int room = reservations->room * 2 + 16;
 		struct starving *list = arena_alloc(round->arena, (size_t)room * sizeof *list);
 
-		if (keeping->count)
-			memcpy(list, keeping->list, (size_t)keeping->count * sizeof *list);
-		keeping->list = list;
-		keeping->room = room;
+		if (reservations->count)
+			memcpy(list, reservations->list, (size_t)reservations->count * sizeof *list);
+		reservations->list = list;
+		reservations->room = room;
 	}
-	keeping->list[keeping->count++] = *one;
+	reservations->list[reservations->count++] = *one;
 }
 
 static void
-find_starving(struct round *round, struct reservation *keeping)
+find_starving(struct round *round, struct reservation *reservations)
 {
 	struct starving one;
 
@@ -849,16 +870,16 @@ find_starving(struct round *round, struct reservation *keeping)
 			for (struct round_class *class = queue->classes; class; class = class->next)
 				for (int i = 0;
 				     i < 2 && class->known && class->waiting[priority] && round_class_open(class); i++)
-					if (round_starves(round, keeping, &class->lines[i], priority, &one))
-						add_starving(round, keeping, &one);
-	if (keeping->count)
-		qsort(keeping->list, (size_t)keeping->count, sizeof *keeping->list, compare_by_wait);
+					if (is_starving(round, reservations, &class->lines[i], priority, &one))
+						add_starving(round, reservations, &one);
+	if (reservations->count)
+		qsort(reservations->list, (size_t)reservations->count, sizeof *reservations->list, compare_by_wait);
 }
 
-/* How soon it will have room, as far as that can be told. */
+/* How soon a worker is likely to have capacity for a task, from worst to best. */
 enum outlook {
-	OUTLOOK_THINGS, /* others have taken what there is little of, perhaps for hours */
-	OUTLOOK_SLOTS,  /* only slots are missing: these get free soonest, as most tasks take nothing else */
+	OUTLOOK_RESOURCES, /* a named resource is in use, possibly for hours */
+	OUTLOOK_SLOTS,     /* only slots are missing, which become free sooner */
 	OUTLOOK_NOW,
 };
 
@@ -870,13 +891,16 @@ compute_outlook(const struct round_line *line, const struct place_worker *worker
 	if (line->suspect)
 		return worker->claims ? OUTLOOK_SLOTS : OUTLOOK_NOW;
 	if (place_misses(&line->class->place, worker))
-		return OUTLOOK_THINGS;
+		return OUTLOOK_RESOURCES;
 	return worker->load.free < need->slots ? OUTLOOK_SLOTS : OUTLOOK_NOW;
 }
 
-/* Of the same outlook the one that has been kept so far, or every round would begin anew with another. */
+/*
+ * Returns whether worker "one" is a better reservation than "other". With the same outlook, the previously reserved
+ * worker wins; otherwise each round could start over with another worker.
+ */
 static bool
-round_sooner(const struct round_line *line, const struct place_worker *one, const struct place_worker *other,
+frees_up_sooner(const struct round_line *line, const struct place_worker *one, const struct place_worker *other,
     const struct place_worker *was)
 {
 	enum outlook a = compute_outlook(line, one), b = compute_outlook(line, other);
@@ -887,7 +911,7 @@ round_sooner(const struct round_line *line, const struct place_worker *one, cons
 }
 
 static struct place_worker *
-reserve_for(struct round *round, const struct starving *one)
+choose_reserved_worker(struct round *round, const struct starving *one)
 {
 	const struct round_line *line = one->line;
 	const struct placing *placing = &line->class->place.placing;
@@ -896,24 +920,26 @@ reserve_for(struct round *round, const struct starving *one)
 	round_survey(round, line->class);
 	for (int i = 0; i < round->worker_count; i++) {
 		struct place_worker *worker = round->workers[i];
+		const bool unavailable =
+		    worker->lost || worker->draining || worker->unfit || worker->alone || worker->reserved;
+		const bool at_spread_limit = placing->spread_max && worker->beside >= placing->spread_max;
 
-		/* Where there are enough like it no room helps. What is asked for each worker comes last. */
-		if (worker->lost || worker->draining || worker->unfit || worker->alone || worker->reserved ||
-		    place_barred(worker, &line->class->place) ||
-		    (placing->spread_max && worker->beside >= placing->spread_max) ||
-		    (best && worker != one->was && !round_sooner(line, worker, best, one->was)) ||
+		if (unavailable || at_spread_limit || place_barred(worker, &line->class->place))
+			continue;
+		/* place_match() is slow, so call it only for a worker that would be an improvement. */
+		if ((best && worker != one->was && !frees_up_sooner(line, worker, best, one->was)) ||
 		    place_match(&line->class->place, worker, NULL) != REFUSAL_NONE)
 			continue;
 		if (worker == one->was && one->hurried)
 			return worker;
-		if (!best || round_sooner(line, worker, best, one->was))
+		if (!best || frees_up_sooner(line, worker, best, one->was))
 			best = worker;
 	}
 	return best;
 }
 
 static void
-reserve_one(struct round *round, struct reservation *keeping, const struct starving *one)
+reserve_one(struct round *round, struct reservation *reservations, const struct starving *one)
 {
 	struct round_line *line = one->line;
 	const struct need *need = &line->class->place.placing.need;
@@ -921,15 +947,17 @@ reserve_one(struct round *round, struct reservation *keeping, const struct starv
 	assert(round->reserved_count < RESERVED_MAX);
 	for (int i = 0; i < round->reserved_count; i++)
 		if (round->reserved[i].line == line)
-			return; /* for one of a higher priority */
-	struct place_worker *worker = line->suspect && keeping->suspect ? NULL : reserve_for(round, one);
+			return; /* the line already has a reservation at a higher priority */
+	struct place_worker *worker =
+	    line->suspect && reservations->suspect ? NULL : choose_reserved_worker(round, one);
 	if (!worker)
 		return;
-	/* One slot is never idle: when it becomes free the task starts. */
+	/* A reservation of one slot leaves nothing idle, because the task starts as soon as that slot is free. */
 	const bool idles = line->suspect || need->slots > UNIT;
-	const bool enough = idles && keeping->idling && keeping->idling >= round->worker_count / RESERVED_PART;
-	/* Nobody knows for how long slots would be idle that wait for something else. */
-	const bool slots = comes_first(one) || (!enough && compute_outlook(line, worker) != OUTLOOK_THINGS);
+	const bool enough =
+	    idles && reservations->idling && reservations->idling >= round->worker_count / RESERVED_PART;
+	/* Do not reserve slots while the task waits for a resource, as they could stay idle indefinitely. */
+	const bool slots = comes_first(one) || (!enough && compute_outlook(line, worker) != OUTLOOK_RESOURCES);
 	if (!slots && !need->resources.count)
 		return;
 	assert(!worker->reserved && !worker->alone);
@@ -940,8 +968,8 @@ reserve_one(struct round *round, struct reservation *keeping, const struct starv
 	if (!slots)
 		worker->reserved_need.slots = 0;
 	worker->reserved_priority = one->priority;
-	keeping->idling += idles && slots;
-	keeping->suspect |= line->suspect;
+	reservations->idling += idles && slots;
+	reservations->suspect |= line->suspect;
 	round->reserved[round->reserved_count++] = (struct round_reserved){ .line = line,
 		.priority = one->priority,
 		.worker = worker,
@@ -978,22 +1006,22 @@ round_reserve(struct round *round, struct round_class *class, int priority, stru
 static void
 reserve_workers(struct round *round)
 {
-	struct reservation keeping = { .was_count = round->reserved_count };
+	struct reservation reservations = { .was_count = round->reserved_count };
 
-	memcpy(keeping.was, round->reserved, sizeof keeping.was);
+	memcpy(reservations.was, round->reserved, sizeof reservations.was);
 	round->reserved_count = 0;
-	for (int i = 0; keeping.was_count && i < round->worker_count; i++)
+	for (int i = 0; reservations.was_count && i < round->worker_count; i++)
 		round->workers[i]->reserved = false;
-	find_starving(round, &keeping);
-	for (int i = 0; i < keeping.count && round->reserved_count < RESERVED_MAX; i++)
-		reserve_one(round, &keeping, &keeping.list[i]);
+	find_starving(round, &reservations);
+	for (int i = 0; i < reservations.count && round->reserved_count < RESERVED_MAX; i++)
+		reserve_one(round, &reservations, &reservations.list[i]);
 }
 
-/* ---- tasks for one worker alone ---- */
+/* ---- tasks bound to one worker ---- */
 
 /*
- * What is full gives its next free slots to them: they count as taken until round_unbook(). A suspect gets the worker
- * when it is empty, so it takes nothing else.
+ * Sets capacity aside for a bound task that cannot start yet; it counts as taken until round_unbook(). For a suspect,
+ * the worker must become empty, so it gets no other tasks.
  */
 static void
 book_slots(struct round *round, struct round_bound *bound)
@@ -1035,7 +1063,7 @@ place_bound(struct round *round)
 
 		assert(bound->class->known && round_class_open(bound->class));
 		bound->booked = false;
-		worker->reserved = false; /* reserve_workers() looks at it after this */
+		worker->reserved = false; /* reserve_workers() decides again afterwards */
 		round_survey(round, bound->class);
 		if (worker->lost || (worker->draining && !bound->drains) || worker->unfit ||
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
@@ -1066,7 +1094,10 @@ round_unbook(struct round *round)
 
 /* ---- the round ---- */
 
-/* Whoever can take anything at this priority; there is no more at lower ones. */
+/*
+ * Collects the workers that have capacity at this priority, and returns their number. Lower priorities never have more
+ * capacity.
+ */
 static int
 find_eligible(struct round *round, int priority)
 {

@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * round.h: a round of the leader: which waiting tasks go to which workers now. Pure: it knows no znode and no clock, so
- * that "zkq simulate" runs the same code on invented work. The caller owns everything here and embeds it in what it
- * keeps of a queue, a class and a worker; a round costs by queue, class and worker, and by task that is assigned, never
- * by task that waits.
+ * round.h: a placement round, which decides which waiting tasks go to which workers now. The code knows nothing of
+ * znodes or clocks, so that "zkq simulate" can run it on a synthetic workload. The caller owns all structs here and
+ * embeds them in its own queues, classes and workers. The cost of a round depends on the numbers of queues, classes,
+ * workers and assigned tasks, but not on the number of waiting tasks.
  *
- *	priority	the highest first, among what fits somewhere; what fits nowhere keeps nobody waiting
- *	queues		share by weight: deficit round robin (Shreedhar and Varghese, 1995) over the slots that tasks
- *			take
- *	groups		of a queue take turns: the one that was given least goes first
- *	classes		of a group in the order in which their first tasks came
- *	workers		as the policy says: core/placement/policy.h
+ * A "line" holds the waiting tasks of one class and priority in order of arrival; suspects have a separate line. Tasks
+ * are chosen by these rules, from the outermost to the innermost:
  *
- * A task that has waited for longer than RESERVE_AFTER_MS and fits nowhere gets what it needs of a worker reserved:
- * what is at or below its priority gets only what it leaves there. One of each class and priority can have that at a
- * time, RESERVED_MAX in the whole cluster. A suspect gets a worker at once, which has to become empty; one at a time.
+ *     priority   The highest goes first. A task that fits on no worker does not block others.
+ *     queues     Queues share the slots by weight, using deficit round robin (Shreedhar and Varghese, 1995).
+ *     groups     Within a queue, the group that has been given the fewest slots goes first.
+ *     classes    Within a group, the line whose first task arrived earliest goes first.
+ *     workers    The placement policy chooses the worker (core/placement/policy.h).
+ *
+ * If a task fits nowhere and has waited longer than RESERVE_AFTER_MS, the capacity that it needs is reserved on one
+ * worker. Tasks at or below its priority can use only the remainder. There is at most one reservation per line, and
+ * RESERVED_MAX in the cluster. A suspect reserves a worker at once, which must then become empty; only one suspect does
+ * so at a time.
  */
 #pragma once
 
@@ -24,181 +27,181 @@
 struct round_queue;
 struct round_class;
 
-/* The first task of a line: all that is waiting of one class, priority and suspicion, in order of arrival. */
+/* The first task of a line. */
 struct round_task {
 	uint32_t seg, seq; /* order of arrival */
-	uint64_t key;      /* hash of its affinity key; 0 = none */
-	int64_t since_ms;  /* it waits since then */
-	const char *avoid; /* a worker that another one is preferred to, or NULL */
+	uint64_t key;      /* hash of the affinity key; 0 = none */
+	int64_t since_ms;  /* time since which the task has been waiting */
+	const char *avoid; /* name of a worker to use only as a last resort, or NULL */
 };
 
 struct round_line {
 	struct round_class *class;
 	bool suspect;
-	/* of the round and priority at hand: */
+	/* Progress in the current round and priority: filling idle slots, prefetching, or finished. */
 	enum {
 		LINE_IDLE,
 		LINE_AHEAD,
 		LINE_FULL
 	} stage;
 	struct round_task first;
-	struct round_line *child, *sibling; /* of the heap */
+	struct round_line *child, *sibling; /* links of the pairing heap */
 };
 
 struct round_class {
 	struct place_class place;
-	uint64_t hash; /* by which reports name it; 0 = none does */
+	uint64_t hash; /* identifies the class in worker reports; 0 = none */
 	struct round_queue *queue;
-	struct round_class *next; /* of the queue */
-	bool known;               /* place is: round_class_known(); until then its tasks wait */
-	bool unread;              /* ... and it is being read: as long as it has claims, nobody knows what is free */
-	int claims;               /* tasks with workers */
-	int waiting[PRIORITY_MAX + 1]; /* in both lines */
-	/* the scheduler's own: */
-	struct round_line lines[2];      /* [suspect] */
-	struct round_class *group;       /* the first class of its group: has what is the group's */
+	struct round_class *next; /* next class of the queue */
+	bool known;               /* round_class_known() has set place; until then, no task is assigned */
+	bool unread; /* still being read; if the class has claims, the free capacity of workers is unknown */
+	int claims;  /* tasks that are assigned to workers */
+	int waiting[PRIORITY_MAX + 1]; /* waiting tasks per priority, including suspects */
+	/* Private to round.c: */
+	struct round_line lines[2];      /* indexed by whether the tasks are suspects */
+	struct round_class *group;       /* the class that holds the state of this class's group */
 	int64_t served;                  /* slots given to the group, in thousandths */
-	struct round_group *visit;       /* the group, at the priority at hand */
-	int uses[LIMITS_MAX];            /* index of each of its limits */
-	const struct place_worker *well; /* the last worker that did such a task well, compared only; and when */
-	int64_t well_ms;
-	uint32_t barred_round; /* the last one in which it was looked at for that */
-	enum bar bar;          /* ... and what came of it */
-	int tried;             /* so many were let through last, though workers are barred from it; */
-	int64_t try_ms;        /* ... when there may be more; 0 = none yet */
+	struct round_group *visit;       /* the group's heap at the current priority */
+	int uses[LIMITS_MAX];            /* index in round.uses of each named limit */
+	const struct place_worker *well; /* last worker that completed a task of the class; never dereferenced */
+	int64_t well_ms;                 /* when that happened */
+	uint32_t barred_round;           /* the last pass in which place_bar() was called for the class */
+	enum bar bar;                    /* the result of that call */
+	int tried;                       /* size of the last batch of trial tasks for barred workers */
+	int64_t try_ms;                  /* time of the next batch of trial tasks; 0 = none planned */
 };
 
 struct round_queue {
 	const char *name;
 	struct round_queue *next;
 	struct round_class *classes;
-	bool open;   /* takes part: it has been read, and is not being deleted */
-	bool paused; /* only its hook tasks are assigned */
+	bool open;   /* the queue has been read and is not being deleted */
+	bool paused; /* only hook tasks are assigned */
 	enum policy policy;
 	int weight;    /* 1 to WEIGHT_MAX */
 	int64_t limit; /* 0 = none */
 	int claims;
 	int waiting[PRIORITY_MAX + 1];
-	/* the scheduler's own: */
+	/* Private to round.c: */
 	int64_t deficit[PRIORITY_MAX + 1];
-	int64_t served; /* what the group had that was served last: who comes anew begins there */
+	int64_t served; /* "served" of the group that was served last; new groups start at this value */
 	struct round_visit *visit;
 };
 
 /*
- * A task that is for one worker alone. It goes there before all others, as soon as there is room, which is kept for it
- * from now on.
+ * A task that is bound to one worker. It goes there before all other tasks as soon as it fits, and capacity is set
+ * aside for it until then.
  */
 struct round_bound {
 	struct round_class *class;
 	int priority;
 	bool suspect;
-	bool away;   /* another worker has it still */
-	bool pinned; /* no other worker can ever have it */
-	bool drains; /* the worker is drained for it */
+	bool away;   /* the task is still assigned to another worker */
+	bool pinned; /* the task can never run on another worker */
+	bool drains; /* the worker is being drained for this task */
 	struct place_worker *worker;
-	void *task;  /* the caller's */
-	bool booked; /* the scheduler's own: counts as taken in this round */
+	void *task;  /* opaque to the round */
+	bool booked; /* private to round.c: its capacity counts as taken in this round */
 };
 
-/* A number that limits/<name> sets. */
+/* The value of a named limit, from the znode limits/<name>. */
 struct round_limit {
 	char name[LIMIT_NAME_MAX + 1];
 	int64_t max;
 };
 
 /*
- * A worker is kept for the first task of a line. Pointers are compared only, never followed: what they point to may be
- * gone.
+ * A reservation of a worker for the first task of a line. The pointers are only compared and never dereferenced,
+ * because their targets may have been freed.
  */
 struct round_reserved {
 	const struct round_line *line;
 	const struct place_worker *worker;
 	int priority;
-	bool hurried; /* room is being made there for this one, however long it has waited: */
+	bool hurried; /* preemption is making room for the task (seg, seq), so its waiting time does not matter */
 	uint32_t seg, seq;
 };
 
-#define RESERVED_MAX 8   /* each costs a look at every worker in every round */
-#define RESERVED_PART 10 /* slots are kept idle on one worker of so many, or on a single one */
+#define RESERVED_MAX 8   /* each reservation costs a scan of all workers in every round */
+#define RESERVED_PART 10 /* reservations keep slots idle on at most one worker in this many (but at least one) */
 
 struct round {
-	/* the caller's */
+	/* Set by the caller: */
 	struct place_worker **workers;
 	int worker_count;
 	struct round_queue *queues;
 	int waiting[PRIORITY_MAX + 1];
 	const struct round_limit *limits;
 	int limit_count;
-	struct round_bound *bound; /* of open queues and known classes; who gets room first comes first */
+	struct round_bound *bound; /* only of open queues and known classes, in order of precedence */
 	int bound_count;
-	int most; /* tasks to assign in this round; 0 = any number, < 0 = none */
+	int most; /* maximum number of tasks to assign; 0 = no limit, < 0 = none */
 	struct rng *rng;
 	int64_t now_ms;
 	void *context;
-	/* The first task of the line at that priority; false = none waits there. */
+	/* Stores the first task of the line at this priority in *first. Returns false if the line is empty. */
 	bool (*first)(void *context, const struct round_line *line, int priority, struct round_task *first);
-	/* It goes to that worker: calls round_waits() and round_took(). */
+	/* Assigns the first task of the line to the worker. Must call round_waits() and round_took(). */
 	void (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
 	/*
-	 * There is room for it: it goes there, as above; or, if it is away, it may come: that can be said more than
-	 * once.
+	 * Called when a bound task fits on its worker. Assigns it like give(), or, if it is away, recalls it from the
+	 * other worker. The second case may be repeated in later rounds.
 	 */
 	void (*give_bound)(void *context, const struct round_bound *bound);
-	/* How many tasks of the class the worker has; asked only for classes with a spread. */
+	/* Returns the number of tasks of the class that the worker has. */
 	int (*count)(void *context, const struct round_class *class, const struct place_worker *worker);
-	/* the scheduler's own: */
+	/* Private to round.c: */
 	struct round_queue *turn[PRIORITY_MAX + 1];
 	struct policy_past past;
-	struct choice choice;       /* for the tasks of: */
-	struct round_line *chooser; /* NULL = none */
-	struct round_line anybody;  /* the chooser when all workers are in the choice, for tasks of any class */
+	struct choice choice;       /* the current choice of workers */
+	struct round_line *chooser; /* the line that choice is for; NULL = no choice is in progress */
+	struct round_line anybody;  /* placeholder chooser for a choice that all classes share */
 	struct round_reserved reserved[RESERVED_MAX];
 	int reserved_count;
 	struct arena *arena;
-	int given;                      /* in this round */
-	uint32_t round;                 /* its number */
-	int64_t again_ms;               /* another one is due then, whatever happens; 0 = none */
-	struct place_worker **eligible; /* of the priority at hand: whoever can take anything */
+	int given;                      /* tasks assigned in this round */
+	uint32_t round;                 /* increases with each round */
+	int64_t again_ms;               /* time at which another round is due even if nothing changes; 0 = none */
+	struct place_worker **eligible; /* workers that have capacity at the current priority */
 	int eligible_count;
-	int64_t most_free;              /* slots that one of them has, at most */
-	struct policy_worker **offered; /* room for all of them */
-	struct round_use *uses;         /* of limits */
+	int64_t most_free;              /* upper bound for the free slots of an eligible worker */
+	struct policy_worker **offered; /* array for the choice, large enough for all workers */
+	struct round_use *uses;         /* usage of the named limits */
 	int use_count, use_room;
 };
 
-/* who did tasks of a class well so lately would do so again, though it is busy now */
+/* A worker counts as healthy for a class for this long after a success, even while it is busy. */
 #define WELL_MS (10 * 60 * 1000)
-/* others are busy: so long they are waited for before some tasks are tried where such have failed */
+/* If the other workers are busy, trial tasks go to barred workers at this interval. */
 #define TRY_MS 30000
-#define RESERVE_AFTER_MS (5 * 60 * 1000) /* what starves for so long gets room reserved */
+#define RESERVE_AFTER_MS (5 * 60 * 1000) /* waiting time after which capacity is reserved for a task */
 #ifndef PREEMPT_AFTER_MS
-#define PREEMPT_AFTER_MS (3 * 60 * 1000) /* ... gets room made for it, if there are tasks that give way */
+#define PREEMPT_AFTER_MS (3 * 60 * 1000) /* waiting time after which preemptible tasks are stopped for it */
 #endif
 
 void round_queue_add(struct round *round, struct round_queue *queue);
 void round_queue_remove(struct round *round, struct round_queue *queue);
-/* A class of which nothing is known yet. */
+/* Adds a class whose requirements are not known yet. */
 void round_class_add(struct round_queue *queue, struct round_class *class);
 void round_class_remove(struct round_class *class);
 /*
- * What tasks of it ask for. The caller takes back what it said of its claims before, and says it again afterwards.
- * False when it makes no sense: the class stays as it was.
+ * Sets the requirements of a class. The caller must call round_released() for each of its claims before, and
+ * round_took() afterwards. Returns false and leaves the class unchanged if the requirements are invalid.
  */
 bool round_class_known(struct round_class *class, const struct placing *placing);
 
-/* Whether the state of its queue allows tasks of the class to be assigned. */
+/* Returns whether the state of the queue allows tasks of the class to be assigned. */
 bool round_class_open(const struct round_class *class);
 
 /*
- * A task of that class and priority is with the worker, or no longer. While the class is not known each counts as one
- * slot.
+ * Record that a task was assigned to the worker, or that its claim has ended. While the class is not known, each task
+ * counts as one slot.
  */
 void round_took(struct round_class *class, int priority, struct place_worker *worker);
 void round_released(struct round_class *class, int priority, struct place_worker *worker);
-/* One has ended there: well, unless the worker's report says that they fail. */
+/* Records that a task has ended on the worker. This counts as a success unless the worker reports a failure streak. */
 void round_ended(struct round_class *class, const struct place_worker *worker, int64_t now_ms);
-/* One more waits, or one less. */
+/* Adds "more", which may be negative, to the number of waiting tasks. */
 void round_waits(struct round *round, struct round_class *class, int priority, int more);
 
 /*
@@ -207,27 +210,30 @@ void round_waits(struct round *round, struct round_class *class, int priority, i
  * the round.
  */
 bool round_count_limits(struct round *round);
-/* After that: how many more tasks of the class its limits allow, if its queue has queue_claims tasks with workers. */
+/*
+ * Returns how many more tasks of the class its limits allow if its queue has queue_claims assigned tasks. Call
+ * round_count_limits() first.
+ */
 int64_t round_limit_room(const struct round *round, const struct round_class *class, int64_t queue_claims);
-/* Counts that many more tasks of the class against its named limits. */
+/* Counts "count" more tasks of the class against its named limits. */
 void round_use_limits(struct round *round, const struct round_class *class, int64_t count);
 
-/*
- * After a round, in the same arena: whether the numbers of tasks allow one more of the class; sets beside of the
- * workers for it.
- */
+/* Returns whether the limits allow one more task of the class. After a round, the round's arena must still be valid. */
 bool round_within_limits(const struct round *round, const struct round_class *class);
+/* If the class has a spread limit, sets of_class and beside of every worker for it. */
 void round_survey(struct round *round, const struct round_class *class);
-/* Room is being made there for the first task of the class: the worker is kept for it, however long it has waited. */
+/*
+ * Reserves the worker for the first task of the class, however long that has waited, because tasks there are being
+ * preempted for it.
+ */
 void round_reserve(struct round *round, struct round_class *class, int priority, struct place_worker *worker);
 
 /*
- * Assigns what can be assigned now. Returns how many; what it needs for that is in arena. Tasks that are bound to a
- * worker go first, whatever most says.
+ * Runs a round and returns the number of tasks assigned. Temporary memory comes from arena. Bound tasks go first,
+ * regardless of round->most.
  */
 int round_place(struct round *round, struct arena *arena);
 /*
- * When nobody asks any more what there is room for: what is kept for tasks that are bound to a worker counts as free
- * again.
+ * Releases the capacity that the round has set aside for bound tasks. Call this after the last query about the round.
  */
 void round_unbook(struct round *round);

@@ -8,33 +8,33 @@
 #include "core/util/decimal.h"
 
 /*
- * The grammar, loosest binding first:
+ * where.c: parsing, formatting and evaluation of label expressions. The grammar, from lowest to highest precedence:
  *
- *     expression:  all { "||" all }
- *     all:         one { "&&" one }
- *     one:         "!" one | "(" expression ")" | label | label comparison value
+ *     expression:  and { "||" and }
+ *     and:         unary { "&&" unary }
+ *     unary:       "!" unary | "(" expression ")" | label | label comparison value
  *     comparison:  "==" "!=" "<" "<=" ">" ">="
- *     label:       a small letter, then small letters, digits and "_"
+ *     label:       a lowercase letter, then lowercase letters, digits and "_"
  *     value:       letters, digits and any of _ - . : / @ + , % ~, or any text without a quote in 'quotes'
  *
- * Spaces may stand between all of these. A label alone holds when the worker has it, whatever its value. A worker
- * without the label fails every comparison with it, != too; so !(zone==eu) is more than zone!=eu. Two values are
- * compared as numbers when both are: 8, -1.5, 16G (K, M, G, T, P are powers of 1024). Else they are compared as text,
- * in which == means the same bytes, and for the order the digits between other characters count as numbers: 9.2.1 <
+ * Spaces are allowed between tokens. A label alone is true if the worker has it, whatever its value. Every comparison
+ * with a missing label is false, including !=, so !(zone==eu) matches more workers than zone!=eu. Two values are
+ * compared numerically if both are numbers: 8, -1.5, 16G (K, M, G, T and P are powers of 1024). Otherwise they are
+ * compared as text: == requires identical bytes, and the order treats runs of digits as numbers, so that 9.2.1 <
  * 9.10.0.
  */
 
 struct parser {
 	const char *text, *p;
 	struct where *where;
-	const char *why; /* NULL = nothing wrong so far */
+	const char *why; /* the first error; NULL = none so far */
 };
 
 static const struct {
-	const char *spelling;
+	const char *symbol;
 	enum where_op op;
 } comparisons[] = {
-	/* longer ones first */
+	/* Two-character operators must precede their prefixes. */
 	{ "==", WHERE_EQ },
 	{ "!=", WHERE_NE },
 	{ "<=", WHERE_LE },
@@ -57,9 +57,9 @@ is_value_char(char c)
 	    (c && strchr("_-.:/@+,%~", c));
 }
 
-/* 8, -1.5, 16G */
+/* Parses a complete number with an optional binary unit, such as 8, -1.5 or 16G. Returns false for other text. */
 static bool
-number_of(const char *text, double *number)
+parse_number(const char *text, double *number)
 {
 	static const char units[] = "KMGTP";
 	const char *rest = decimal_read(text, number);
@@ -74,9 +74,9 @@ number_of(const char *text, double *number)
 	return true;
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
-/* The first thing that is wrong is told; returns false. */
+/* Records an error, unless an earlier one is recorded. Always returns false. */
 static bool
 parse_error(struct parser *parser, const char *why)
 {
@@ -93,24 +93,24 @@ skip_spaces(struct parser *parser)
 }
 
 static bool
-accept_token(struct parser *parser, const char *spelling)
+accept_token(struct parser *parser, const char *symbol)
 {
-	size_t len = strlen(spelling);
+	size_t len = strlen(symbol);
 
 	skip_spaces(parser);
-	if (strncmp(parser->p, spelling, len) != 0)
+	if (strncmp(parser->p, symbol, len) != 0)
 		return false;
 	parser->p += len;
 	return true;
 }
 
 static bool
-where_add(struct parser *parser, const struct where_term *term)
+add_term(struct parser *parser, const struct where_term *term)
 {
 	struct where *where = parser->where;
 
 	if (term->op == WHERE_NOT && where->terms[where->count - 1].op == WHERE_NOT) {
-		where->count--; /* not not */
+		where->count--; /* a double negation cancels out */
 		return true;
 	}
 	if (where->count == WHERE_TERMS_MAX)
@@ -120,24 +120,24 @@ where_add(struct parser *parser, const struct where_term *term)
 }
 
 static bool
-read_name(struct parser *parser, char name[RESOURCE_NAME_MAX + 1])
+parse_name(struct parser *parser, char name[RESOURCE_NAME_MAX + 1])
 {
 	int len = 0;
 
 	skip_spaces(parser);
 	if (!is_name_char(*parser->p, true))
-		return parse_error(parser, "the name of a label is missing: small letters, digits and _");
+		return parse_error(parser, "expected a label name (lowercase letters, digits and _)");
 	while (is_name_char(parser->p[len], false))
 		len++;
 	if (len > RESOURCE_NAME_MAX)
-		return parse_error(parser, "no label has a name this long");
+		return parse_error(parser, "the label name is too long");
 	memcpy(name, parser->p, (size_t)len);
 	parser->p += len;
 	return true;
 }
 
 static bool
-read_value(struct parser *parser, char value[LABEL_VALUE_MAX + 1])
+parse_value(struct parser *parser, char value[LABEL_VALUE_MAX + 1])
 {
 	int len = 0;
 
@@ -152,17 +152,17 @@ read_value(struct parser *parser, char value[LABEL_VALUE_MAX + 1])
 			len++;
 	if (quoted && from[len] != '\'')
 		return parse_error(parser,
-		    from[len] ? "a control character stands in the text" : "the closing quote is missing");
+		    from[len] ? "control character in quoted text" : "the closing quote is missing");
 	if (!quoted && len == 0)
-		return parse_error(parser, "a value is missing: a word, a number, or any text in 'quotes'");
+		return parse_error(parser, "expected a value: a word, a number, or text in 'quotes'");
 	if (len > LABEL_VALUE_MAX)
-		return parse_error(parser, "no label has a value this long");
+		return parse_error(parser, "the value is too long");
 	memcpy(value, from, (size_t)len);
 	parser->p = from + len + quoted;
 	return true;
 }
 
-/* Of the labels that every worker has: compared with a word they would never hold, or always. */
+/* Returns whether a built-in label is numeric. Comparing such a label with a word is rejected as a mistake. */
 static bool
 label_is_number(const char *name)
 {
@@ -170,77 +170,77 @@ label_is_number(const char *name)
 }
 
 static bool
-read_comparison(struct parser *parser)
+parse_comparison(struct parser *parser)
 {
 	struct where_term term = { .op = WHERE_MARK };
 	double number;
 
-	if (!read_name(parser, term.label.name))
+	if (!parse_name(parser, term.label.name))
 		return false;
 	for (int i = 0; i < COMPARISONS && term.op == WHERE_MARK; i++)
-		if (accept_token(parser, comparisons[i].spelling))
+		if (accept_token(parser, comparisons[i].symbol))
 			term.op = comparisons[i].op;
 	if (term.op == WHERE_MARK && *parser->p == '=')
-		return parse_error(parser, "equal is written ==");
+		return parse_error(parser, "use == to test for equality");
 	if (term.op != WHERE_MARK) {
 		const char *value = parser->p;
 
-		if (!read_value(parser, term.label.value))
+		if (!parse_value(parser, term.label.value))
 			return false;
-		const bool counts = label_is_number(term.label.name);
+		const bool numeric = label_is_number(term.label.name);
 
-		if (counts && strcmp(term.label.name, MEMORY) == 0 && number_of(term.label.value, &number) &&
+		if (numeric && strcmp(term.label.name, MEMORY) == 0 && parse_number(term.label.value, &number) &&
 		    number > 0 && number < 1 << 20) {
 			parser->p = value;
 			return parse_error(parser, "memory is counted in bytes: write mem>=16G");
 		}
-		if (counts && !number_of(term.label.value, &number)) {
+		if (numeric && !parse_number(term.label.value, &number)) {
 			parser->p = value;
-			return parse_error(parser, "cores and mem are numbers, such as 8 or 16G (K, M, G, T, P)");
+			return parse_error(parser, "cores and mem require a number, such as 8 or 16G (K, M, G, T, P)");
 		}
 	}
-	return where_add(parser, &term);
+	return add_term(parser, &term);
 }
 
-static bool read_any(struct parser *parser);
+static bool parse_or(struct parser *parser);
 
 static bool
-read_one(struct parser *parser)
+parse_unary(struct parser *parser)
 {
 	static const struct where_term not = { .op = WHERE_NOT };
 
 	if (accept_token(parser, "!"))
-		return read_one(parser) && where_add(parser, &not );
+		return parse_unary(parser) && add_term(parser, &not );
 	if (!accept_token(parser, "("))
-		return read_comparison(parser);
-	return read_any(parser) &&
-	    (accept_token(parser, ")") || parse_error(parser, "&&, || or a closing parenthesis is missing"));
+		return parse_comparison(parser);
+	return parse_or(parser) &&
+	    (accept_token(parser, ")") || parse_error(parser, "expected &&, || or a closing parenthesis"));
 }
 
 static bool
-read_all(struct parser *parser)
+parse_and(struct parser *parser)
 {
 	static const struct where_term and = { .op = WHERE_AND };
 
-	if (!read_one(parser))
+	if (!parse_unary(parser))
 		return false;
 	while (accept_token(parser, "&&"))
-		if (!read_one(parser) || !where_add(parser, &and))
+		if (!parse_unary(parser) || !add_term(parser, &and))
 			return false;
-	return *parser->p != '&' || parse_error(parser, "and is written &&");
+	return *parser->p != '&' || parse_error(parser, "use && instead of &");
 }
 
 static bool
-read_any(struct parser *parser)
+parse_or(struct parser *parser)
 {
 	static const struct where_term or = { .op = WHERE_OR };
 
-	if (!read_all(parser))
+	if (!parse_and(parser))
 		return false;
 	while (accept_token(parser, "||"))
-		if (!read_all(parser) || !where_add(parser, & or))
+		if (!parse_and(parser) || !add_term(parser, & or))
 			return false;
-	return *parser->p != '|' || parse_error(parser, "or is written ||");
+	return *parser->p != '|' || parse_error(parser, "use || instead of |");
 }
 
 bool
@@ -253,18 +253,17 @@ where_parse(const char *text, struct where *where, const char **why, int *at)
 	if (strnlen(text, WHERE_MAX + 1) > WHERE_MAX) {
 		parser.p = text + WHERE_MAX;
 		parser.why = "longer than 256 bytes";
-	} else if (*parser.p && read_any(&parser)) {
+	} else if (*parser.p && parse_or(&parser)) {
 		skip_spaces(&parser);
 		if (*parser.p)
-			parse_error(&parser,
-			    *parser.p == ')' ? "a parenthesis is closed that is not open" : "&& or || is missing");
+			parse_error(&parser, *parser.p == ')' ? "unmatched closing parenthesis" : "expected && or ||");
 	}
 	*why = parser.why;
 	*at = (int)(parser.p - text);
 	return !parser.why;
 }
 
-/* ---- writing ---- */
+/* ---- formatting ---- */
 
 struct formatter {
 	const struct where *where;
@@ -274,93 +273,97 @@ struct formatter {
 };
 
 static void
-where_put(struct formatter *speller, const char *text)
+append_text(struct formatter *formatter, const char *text)
 {
 	size_t len = strlen(text);
 
-	if (speller->len + len > WHERE_MAX) {
-		speller->full = true;
+	if (formatter->len + len > WHERE_MAX) {
+		formatter->full = true;
 		return;
 	}
-	memcpy(speller->text + speller->len, text, len + 1);
-	speller->len += len;
+	memcpy(formatter->text + formatter->len, text, len + 1);
+	formatter->len += len;
 }
 
 static void
-put_comparison(struct formatter *speller, const struct where_term *term)
+put_comparison(struct formatter *formatter, const struct where_term *term)
 {
 	const char *value = term->label.value;
 	size_t bare = 0;
 
-	where_put(speller, term->label.name);
+	append_text(formatter, term->label.name);
 	for (int i = 0; i < COMPARISONS; i++)
 		if (comparisons[i].op == term->op)
-			where_put(speller, comparisons[i].spelling);
+			append_text(formatter, comparisons[i].symbol);
 	while (is_value_char(value[bare]))
 		bare++;
 	const char *quote = value[0] && !value[bare] ? "" : "'";
-	where_put(speller, quote);
-	where_put(speller, value);
-	where_put(speller, quote);
+	append_text(formatter, quote);
+	append_text(formatter, value);
+	append_text(formatter, quote);
 }
 
-/* The first term of the expression whose operator, or only term, is at end. */
+/* Returns the index of the first term of the subexpression whose last term is at index end. */
 static int
-begin_of(const struct where *where, int end)
+subexpression_start(const struct where *where, int end)
 {
 	for (int wanted = 1;; end--) {
 		enum where_op op = where->terms[end].op;
 
-		wanted += op == WHERE_AND || op == WHERE_OR ? 1 : op == WHERE_NOT ? 0 : -1;
+		if (op == WHERE_AND || op == WHERE_OR)
+			wanted++;
+		else if (op != WHERE_NOT)
+			wanted--;
 		if (wanted == 0)
 			return end;
 	}
 }
 
-/* above: the operator that this is an operand of. */
+/* Formats the subexpression that ends at index end. parent is the operator of which it is an operand. */
 static void
-put_expression(struct formatter *speller, int end, enum where_op above)
+put_expression(struct formatter *formatter, int end, enum where_op parent)
 {
-	const struct where_term *term = &speller->where->terms[end];
-	bool brackets = (above == WHERE_NOT && term->op != WHERE_MARK) || (above == WHERE_AND && term->op == WHERE_OR);
+	const struct where_term *term = &formatter->where->terms[end];
+	bool brackets =
+	    (parent == WHERE_NOT && term->op != WHERE_MARK) || (parent == WHERE_AND && term->op == WHERE_OR);
 
 	if (brackets)
-		where_put(speller, "(");
+		append_text(formatter, "(");
 	switch (term->op) {
 	case WHERE_OR:
 	case WHERE_AND:
-		put_expression(speller, begin_of(speller->where, end - 1) - 1, term->op);
-		where_put(speller, term->op == WHERE_AND ? " && " : " || ");
-		put_expression(speller, end - 1, term->op);
+		put_expression(formatter, subexpression_start(formatter->where, end - 1) - 1, term->op);
+		append_text(formatter, term->op == WHERE_AND ? " && " : " || ");
+		put_expression(formatter, end - 1, term->op);
 		break;
 	case WHERE_NOT:
-		where_put(speller, "!");
-		put_expression(speller, end - 1, WHERE_NOT);
+		append_text(formatter, "!");
+		put_expression(formatter, end - 1, WHERE_NOT);
 		break;
 	case WHERE_MARK:
-		where_put(speller, term->label.name);
+		append_text(formatter, term->label.name);
 		break;
 	default:
-		put_comparison(speller, term);
+		put_comparison(formatter, term);
 	}
 	if (brackets)
-		where_put(speller, ")");
+		append_text(formatter, ")");
 }
 
 bool
 where_format(const struct where *where, char text[WHERE_MAX + 1])
 {
-	struct formatter speller = { .where = where, .text = text };
+	struct formatter formatter = { .where = where, .text = text };
 
 	text[0] = '\0';
 	if (where->count > 0)
-		put_expression(&speller, where->count - 1, WHERE_OR);
-	return !speller.full;
+		put_expression(&formatter, where->count - 1, WHERE_OR);
+	return !formatter.full;
 }
 
-/* ---- asking ---- */
+/* ---- evaluation ---- */
 
-/* As strcmp(), but digits between other characters count as a number. */
+/* Compares like strcmp(), but treats each run of digits as a number. */
 static int
 natural_compare(const char *a, const char *b)
 {
@@ -372,7 +375,10 @@ natural_compare(const char *a, const char *b)
 
 		if (zeros_x + len > 0 && strspn(y, digits) > 0) {
 			size_t other = strspn(y + zeros_y, digits);
-			int order = len != other ? (len < other ? -1 : 1) : memcmp(x + zeros_x, y + zeros_y, len);
+
+			if (len != other)
+				return len < other ? -1 : 1;
+			int order = memcmp(x + zeros_x, y + zeros_y, len);
 
 			if (order)
 				return order;
@@ -385,14 +391,17 @@ natural_compare(const char *a, const char *b)
 			y++;
 		}
 	}
-	return *x ? 1 : *y ? -1 : strcmp(a, b);
+	if (*x || *y)
+		return *x ? 1 : -1;
+	return strcmp(a, b);
 }
 
 static bool
-where_compare(enum where_op op, const char *has, const char *wanted)
+compare_values(enum where_op op, const char *has, const char *wanted)
 {
 	double a, b;
-	int order = number_of(has, &a) && number_of(wanted, &b) ? (a > b) - (a < b) : natural_compare(has, wanted);
+	int order =
+	    parse_number(has, &a) && parse_number(wanted, &b) ? (a > b) - (a < b) : natural_compare(has, wanted);
 
 	switch (op) {
 	case WHERE_EQ:
@@ -407,7 +416,7 @@ where_compare(enum where_op op, const char *has, const char *wanted)
 		return order > 0;
 	case WHERE_GE:
 		return order >= 0;
-	default: /* a mark */
+	default: /* WHERE_MARK: the label exists */
 		return true;
 	}
 }
@@ -415,7 +424,7 @@ where_compare(enum where_op op, const char *has, const char *wanted)
 bool
 where_holds(const struct where *where, const struct labels *labels)
 {
-	bool held[WHERE_TERMS_MAX + 1] = { true }; /* [0]: of no expression */
+	bool stack[WHERE_TERMS_MAX + 1] = { true }; /* evaluation stack; [0] is the value of an empty expression */
 	int top = 0;
 
 	for (int i = 0; i < where->count; i++) {
@@ -423,16 +432,16 @@ where_holds(const struct where *where, const struct labels *labels)
 
 		if (term->op == WHERE_OR || term->op == WHERE_AND) {
 			top--;
-			held[top] = term->op == WHERE_OR ? held[top] || held[top + 1] : held[top] && held[top + 1];
+			stack[top] = term->op == WHERE_OR ? stack[top] || stack[top + 1] : stack[top] && stack[top + 1];
 		} else if (term->op == WHERE_NOT) {
-			held[top] = !held[top];
+			stack[top] = !stack[top];
 		} else {
 			const char *value = label_value(labels, term->label.name);
 
-			held[++top] = value && where_compare(term->op, value, term->label.value);
+			stack[++top] = value && compare_values(term->op, value, term->label.value);
 		}
 	}
-	return held[top];
+	return stack[top];
 }
 
 bool

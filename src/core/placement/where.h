@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * where.h: which workers a task may run on, by what these say of themselves: "zone==eu && ssd && cores>=8". The grammar
- * is in zkq-submit(1). An expression is parsed once, into its class, and holds for a worker or not; there is no third
- * answer.
+ * where.h: label expressions, which select the workers that a task may run on: "zone==eu && ssd && cores>=8".
+ * zkq-submit(1) has the grammar. An expression is parsed once per class. For any worker it is either true or false,
+ * even if the worker lacks a label.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 
 #include "core/model/record.h"
 
-#define WHERE_TERMS_MAX 32 /* comparisons and operators */
+#define WHERE_TERMS_MAX 32 /* comparisons and operators per expression */
 
 enum where_op {
 	WHERE_OR,
@@ -27,35 +27,35 @@ enum where_op {
 
 struct where_term {
 	enum where_op op;
-	struct label label; /* of a comparison; of MARK the name only */
+	struct label label; /* operands of a comparison; WHERE_MARK (label exists) uses only the name */
 };
 
-/* In postfix order: operands before their operator. count 0 = every worker. */
+/* An expression in postfix order. An empty one matches every worker. */
 struct where {
 	struct where_term terms[WHERE_TERMS_MAX];
 	int count;
 };
 
 /*
- * Reads text; "" is every worker. False when it is no expression: *why is then a static phrase for people and *at the
- * byte where it was noticed.
+ * Parses text; "" matches every worker. On a syntax error, returns false and sets *why to a static message and *at to
+ * the byte offset of the error.
  */
 bool where_parse(const char *text, struct where *where, const char **why, int *at);
 /*
- * Writes it in the one spelling that all equal expressions with the same order of terms have, of at most WHERE_MAX
- * bytes, so that tasks which want the same are of one class. False when it is longer.
+ * Formats an expression canonically, so that tasks whose expressions differ only in spacing, quoting or parentheses
+ * share a class. Returns false if the result would exceed WHERE_MAX bytes.
  */
 bool where_format(const struct where *where, char text[WHERE_MAX + 1]);
-/* labels: as labels_of() gives them. A label that a worker does not have fails every comparison, != too. */
+/* Evaluates an expression for labels from labels_of(). Every comparison with a missing label is false, including !=. */
 bool where_holds(const struct where *where, const struct labels *labels);
-/* Whether it can hold only for workers or hosts that it names, as in "worker==w1 && ssd". */
+/* Returns whether the expression can match only workers or hosts that it names, as in "worker==w1 && ssd". */
 bool where_is_pinned(const struct where *where);
 /*
- * What every worker has, worker (its name), host, cores (its slots), mem (bytes) and version, and what was configured;
- * a configured label of one of these names is left out.
+ * Fills labels with the built-in labels worker (the name), host, cores (the slots), mem (bytes) and version, followed
+ * by the configured ones. A configured label cannot override a built-in one.
  */
 void labels_of(const char *name, const struct rec_worker *worker, struct labels *labels);
-/* Whether every worker has a label of that name by itself. */
+/* Returns whether name is that of a built-in label. */
 bool label_is_always(const char *name);
-/* NULL when it is not there. */
+/* Returns the value of the named label, or NULL if it is absent. */
 const char *label_value(const struct labels *labels, const char *name);

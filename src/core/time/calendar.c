@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * calendar.c: the next scheduled time, including the handling of daylight saving changes.
+ */
 #include "core/time/calendar.h"
 
 #define YEAR_S (366LL * 86400)
-#define LAST_S (8000 * YEAR_S)   /* nothing is due then; sums stay far from overflow */
-#define CHANGE_MAX_S (52 * 3600) /* no clock is changed by more: zone_parse() */
+#define LAST_S (8000 * YEAR_S)   /* nothing is scheduled after this, which keeps sums from overflowing */
+#define CHANGE_MAX_S (52 * 3600) /* the largest clock change that zone_parse() accepts */
 
-/* The latest that a clock has shown until at_s: more than it shows then when it was set back a moment ago. */
+/*
+ * Returns the latest local time that the clock has shown up to at_s. Shortly after the clock was set back, this is
+ * later than the current local time.
+ */
 static int64_t
 latest_shown(const struct zone *zone, int64_t at_s, struct zone_period period)
 {
@@ -21,9 +27,12 @@ latest_shown(const struct zone *zone, int64_t at_s, struct zone_period period)
 	return latest_s;
 }
 
-/* When a clock first shows a time, or, if that is left out, the first one after it. */
+/*
+ * Returns the next run of an expression with fixed times: when the clock first shows a matching time or, if a change
+ * skips that time, the end of the gap.
+ */
 static int64_t
-fixed_next(const struct cron_expr *times, const struct zone *zone, int64_t after_s)
+next_fixed_time(const struct cron_expr *times, const struct zone *zone, int64_t after_s)
 {
 	struct zone_period period = zone_at(zone, after_s);
 	const int64_t local_s = cron_expr_next(times, latest_shown(zone, after_s, period) + 1);
@@ -33,8 +42,9 @@ fixed_next(const struct cron_expr *times, const struct zone *zone, int64_t after
 	return local_s - period.offset_s > period.from_s ? local_s - period.offset_s : period.from_s;
 }
 
+/* Returns the next run of an expression with "*" in its minute or hour: the next matching minute that occurs. */
 static int64_t
-each_next(const struct cron_expr *times, const struct zone *zone, int64_t after_s)
+next_wildcard_time(const struct cron_expr *times, const struct zone *zone, int64_t after_s)
 {
 	for (int64_t at_s = after_s + 1; at_s < after_s + 50 * YEAR_S;) {
 		const struct zone_period period = zone_at(zone, at_s);
@@ -56,5 +66,5 @@ calendar_next(const struct cron_expr *times, const struct zone *zone, int64_t af
 		after_s = -1;
 	if (times->every_s > 0)
 		return after_s < 0 ? 0 : (after_s / times->every_s + 1) * times->every_s;
-	return times->each ? each_next(times, zone, after_s) : fixed_next(times, zone, after_s);
+	return times->each ? next_wildcard_time(times, zone, after_s) : next_fixed_time(times, zone, after_s);
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * calendar.h: the instants at which something is due, from its times and its time zone. All machines compute the same
- * ones.
+ * calendar.h: computes scheduled times from a cron expression and a time zone. The result is the same on all machines.
  */
 #pragma once
 
@@ -13,11 +12,11 @@
 #define CALENDAR_NEVER INT64_MAX
 
 /*
- * The first instant after after_s; both in seconds since 1970, UTC. Where clocks are changed it is as in cron(8): a
- * time that is left out counts right after the gap, once; of a time that comes twice the first one counts. With "*" at
- * the beginning of minute or hour (times->each) every minute counts that a clock really shows, and no other.
+ * Returns the first scheduled time after after_s; both are seconds since 1970, UTC. Daylight saving changes are handled
+ * as in cron(8): a skipped local time runs once, right after the gap, and a repeated one runs only the first time. If
+ * the minute or hour field begins with "*" (times->each), exactly those minutes count that the local clock shows.
  *
- * CALENDAR_NEVER: none in the next 50 years. There are such times: "* 2 31 3 *" with a weekday, where that hour is
- * always left out.
+ * Returns CALENDAR_NEVER if there is no such time in the next 50 years. That can happen, for example with "* 2 31 3 *"
+ * and a weekday on which this hour is always skipped.
  */
 int64_t calendar_next(const struct cron_expr *times, const struct zone *zone, int64_t after_s);

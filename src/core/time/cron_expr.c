@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cron_expr.c: parsing and matching of cron expressions.
+ */
 #include "core/time/cron_expr.h"
 
 #include <stdio.h>
@@ -9,13 +12,13 @@
 
 #define DAY_S 86400
 #define EVERY_MAX_S (366 * DAY_S)
-#define LAST_DAY 1u /* in cron_expr.days */
-#define TOLD_MAX 24 /* so much of a wrong part is repeated */
+#define LAST_DAY 1u   /* the bit for "L" in cron_expr.days */
+#define QUOTED_MAX 24 /* bytes of invalid input that an error message quotes */
 
 static const struct field {
 	const char *name;
-	int min, max, drawn_max; /* drawn_max: of "~" */
-	const char *words;       /* names of the numbers from min on, three letters each */
+	int min, max, drawn_max; /* drawn_max: the largest value that "~" can produce */
+	const char *words;       /* three-letter names for the values from min upwards */
 } fields[] = {
 	{ "minute", 0, 59, 59, "" },
 	{ "hour", 0, 23, 23, "" },
@@ -35,35 +38,36 @@ enum {
 struct reader {
 	const char *p;
 	const struct field *field;
-	struct rng rng; /* for "~" */
+	struct rng rng; /* source of the values for "~" */
 	bool jenkins;   /* "H" was used */
 	char *why;
 };
 
-/* ---- telling what is wrong ---- */
+/* ---- error messages ---- */
 
-/* What stands at p up to a blank or a comma, as far as it can be shown. */
+/* Copies the token at p, up to a blank or comma, to text for an error message. Unprintable bytes become "?". */
 static const char *
-token_text(const char *p, char text[TOLD_MAX + 1])
+token_text(const char *p, char text[QUOTED_MAX + 1])
 {
 	size_t len = strcspn(p, ", \t");
 
-	for (size_t i = 0; i <= TOLD_MAX; i++)
-		text[i] = i >= len || i == TOLD_MAX ? '\0' : p[i] > ' ' && p[i] < 0x7f ? p[i] : '?';
+	memset(text, 0, QUOTED_MAX + 1);
+	for (size_t i = 0; i < len && i < QUOTED_MAX; i++)
+		text[i] = p[i] > ' ' && p[i] < 0x7f ? p[i] : '?';
 	return text;
 }
 
-/* from: where the part begins that is wrong. Returns false. */
+/* Formats an error message about the token at "from". Always returns false. */
 static bool
 parse_error(struct reader *reader, const char *from, const char *what)
 {
-	char text[TOLD_MAX + 1];
+	char text[QUOTED_MAX + 1];
 
 	snprintf(reader->why, CRON_EXPR_WHY_SIZE, "%s: \"%s\" %s", reader->field->name, token_text(from, text), what);
 	return false;
 }
 
-/* Says which values the field takes. */
+/* Formats an error message that lists the valid values of the field. Always returns false. */
 static bool
 range_error(struct reader *reader, const char *from)
 {
@@ -72,7 +76,7 @@ range_error(struct reader *reader, const char *from)
 	char what[80];
 
 	if (!*from || strchr(", \t", *from)) {
-		snprintf(reader->why, CRON_EXPR_WHY_SIZE, "%s: a number is missing beside a comma or hyphen",
+		snprintf(reader->why, CRON_EXPR_WHY_SIZE, "%s: missing number before or after a comma or hyphen",
 		    field->name);
 		return false;
 	}
@@ -80,11 +84,11 @@ range_error(struct reader *reader, const char *from)
 		snprintf(what, sizeof what, "is neither a number from %d to %d nor a name from %.3s to %.3s",
 		    field->min, field->max, field->words, field->words + len - 3);
 	else
-		snprintf(what, sizeof what, "is no number from %d to %d", field->min, field->max);
+		snprintf(what, sizeof what, "is not a number from %d to %d", field->min, field->max);
 	return parse_error(reader, from, what);
 }
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
 static bool
 accept_char(struct reader *reader, char c)
@@ -101,7 +105,7 @@ is_letter(char c)
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* Digits; more than 99999999 is 99999999. False when there are none. */
+/* Parses a decimal number, saturating at 99999999. Returns false if there are no digits. */
 static bool
 parse_number(struct reader *reader, int *number)
 {
@@ -112,7 +116,7 @@ parse_number(struct reader *reader, int *number)
 	return reader->p > from;
 }
 
-/* A number or name of the field. */
+/* Parses a value of the current field, given as a number or a name. */
 static bool
 parse_value(struct reader *reader, int *value)
 {
@@ -135,7 +139,7 @@ parse_value(struct reader *reader, int *value)
 	return range_error(reader, from);
 }
 
-/* The range after Jenkins's "H": nothing, or "(0-29)". */
+/* Parses the optional range after the "H" of Jenkins, such as "(0-29)". */
 static bool
 parse_hash_range(struct reader *reader, int *first, int *last)
 {
@@ -151,7 +155,7 @@ parse_hash_range(struct reader *reader, int *first, int *last)
 	return parse_error(reader, from, "is not a valid range: write H(0-29) or 0~29");
 }
 
-/* Whether the part is one of Quartz's "15W", "LW", "L-3", "5L" and "5#3". */
+/* Returns whether the next token is one of the unsupported Quartz forms "15W", "LW", "L-3", "5L" and "5#3". */
 static bool
 is_relative_day(const struct reader *reader)
 {
@@ -171,7 +175,10 @@ accept_star(struct reader *reader)
 	return accept_char(reader, '*') || (is_day && accept_char(reader, '?'));
 }
 
-/* "5", "1-5", "1-5/2", "5/10", "*", "*" with a step, "~", "10~20", "~20/5", "H", "L". */
+/*
+ * Parses one list element and adds its values to *set. The forms are "5", "1-5", "1-5/2", "5/10", "*" with an optional
+ * step, "~", "10~20", "~20/5", "H" and "L".
+ */
 static bool
 parse_part(struct reader *reader, uint64_t *set)
 {
@@ -204,21 +211,21 @@ parse_part(struct reader *reader, uint64_t *set)
 			return false;
 	}
 	if (field->max == 7 && last == 0 && first > 0)
-		last = 7; /* "sat-sun" */
+		last = 7; /* Sunday at the end of a range, as in "sat-sun" */
 	if (first > last)
 		return parse_error(reader, from,
-		    "goes backwards: write the smaller number first, or two ranges with a comma");
+		    "is a descending range: write the smaller number first, or two ranges with a comma");
 	if (accept_char(reader, '/')) {
 		if (single) /* the week ends on Saturday, or "1/2" would include Sunday as 7 */
 			last = field == &fields[WEEKDAY] && first < 7 ? 6 : field->max;
 		if (!parse_number(reader, &step) || step == 0)
-			return parse_error(reader, from, "has no number as its step: write */10 for every tenth");
+			return parse_error(reader, from, "has an invalid step: write */10 for every tenth value");
 		if (step > (single ? field->max - field->min + 1 : last - first + 1))
 			return parse_error(reader, from,
-			    "has a step that is longer than the range; there is also @every 90m");
+			    "has a step that is larger than its range; for long intervals, use @every 90m");
 	}
 	if (*reader->p && !strchr(", \t", *reader->p))
-		return parse_error(reader, from, "is not understood: write *, 5, 1-5, 1,3,5 or */10");
+		return parse_error(reader, from, "is invalid: write *, 5, 1-5, 1,3,5 or */10");
 	if (drawn)
 		first += (int)rng_below(&reader->rng, (uint64_t)(step ? step : last - first + 1));
 	if (drawn && !step)
@@ -246,7 +253,7 @@ parse_field(struct reader *reader, uint64_t *set)
 	return true;
 }
 
-/* Some month has one of the days. */
+/* Returns whether at least one of the selected days occurs in a selected month. */
 static bool
 days_exist(const struct cron_expr *times)
 {
@@ -269,7 +276,7 @@ count_fields(const char *text)
 }
 
 static bool
-read_fields(struct reader *reader, struct cron_expr *times)
+parse_fields(struct reader *reader, struct cron_expr *times)
 {
 	const int count = count_fields(reader->p);
 	uint64_t sets[FIELDS];
@@ -278,7 +285,7 @@ read_fields(struct reader *reader, struct cron_expr *times)
 	if (count != FIELDS) {
 		snprintf(reader->why, CRON_EXPR_WHY_SIZE,
 		    "%d field%s instead of five: minute, hour, day of month, month, day of week, "
-		    "such as 30 2 * * * for half past two each day",
+		    "such as 30 2 * * * for 02:30 every day",
 		    count, count == 1 ? "" : "s");
 		return false;
 	}
@@ -310,9 +317,9 @@ read_fields(struct reader *reader, struct cron_expr *times)
 	return false;
 }
 
-/* "1h30m", behind "@every". */
+/* Parses the interval after "@every", such as "1h30m". */
 static bool
-read_every(struct reader *reader, struct cron_expr *times)
+parse_every(struct reader *reader, struct cron_expr *times)
 {
 	static const struct {
 		char unit;
@@ -335,7 +342,7 @@ read_every(struct reader *reader, struct cron_expr *times)
 	if (*reader->p == '\0' && sum > 0 && sum <= EVERY_MAX_S)
 		return true;
 	snprintf(reader->why, CRON_EXPR_WHY_SIZE,
-	    "@every takes a time from 1s to 366d, such as @every 90m or @every 1h30m");
+	    "@every requires an interval from 1s to 366d, such as @every 90m or @every 1h30m");
 	return false;
 }
 
@@ -354,7 +361,7 @@ cron_expr_parse(const char *text, const char *name, struct cron_expr *times, cha
 		{ "@annually", "0 0 1 1 *" },
 	};
 	struct reader reader = { .p = text, .why = why };
-	char word[TOLD_MAX + 1];
+	char word[QUOTED_MAX + 1];
 
 	memset(times, 0, sizeof *times);
 	why[0] = '\0';
@@ -374,27 +381,27 @@ cron_expr_parse(const char *text, const char *name, struct cron_expr *times, cha
 		}
 	skip_blanks(&reader);
 	if (*reader.p != '@')
-		return read_fields(&reader, times);
+		return parse_fields(&reader, times);
 	token_text(reader.p, word);
 	if (strcmp(word, "@every") == 0) {
 		reader.p += strlen(word);
-		return read_every(&reader, times);
+		return parse_every(&reader, times);
 	}
 	for (size_t i = 0; i < sizeof nicknames / sizeof *nicknames; i++)
 		if (strcmp(word, nicknames[i].name) == 0) {
 			if (count_fields(reader.p) > 1) {
-				snprintf(why, CRON_EXPR_WHY_SIZE, "%s stands alone: nothing can be behind it", word);
+				snprintf(why, CRON_EXPR_WHY_SIZE, "unexpected text after %s", word);
 				return false;
 			}
 			reader.p = nicknames[i].fields;
-			return read_fields(&reader, times);
+			return parse_fields(&reader, times);
 		}
 	snprintf(why, CRON_EXPR_WHY_SIZE,
-	    "%s is not known here: there are @hourly, @daily, @weekly, @monthly, @yearly and @every 90m", word);
+	    "%s is not supported; use @hourly, @daily, @weekly, @monthly, @yearly or @every 90m", word);
 	return false;
 }
 
-/* ---- asking ---- */
+/* ---- matching ---- */
 
 static bool
 has_day(const struct cron_expr *times, int64_t days, int day, int month_length)
@@ -405,7 +412,7 @@ has_day(const struct cron_expr *times, int64_t days, int day, int month_length)
 	return times->either ? of_month || of_week : of_month && of_week;
 }
 
-/* The first day from days on. */
+/* Returns the first matching day at or after "days"; both count from 1970-01-01. */
 static int64_t
 next_day(const struct cron_expr *times, int64_t days)
 {
@@ -429,7 +436,7 @@ next_day(const struct cron_expr *times, int64_t days)
 	}
 }
 
-/* The first minute of a day from so many on; 1440 = none. */
+/* Returns the first matching minute of a day at or after "minute", or 1440 if there is none. */
 static int
 next_minute(const struct cron_expr *times, int minute)
 {

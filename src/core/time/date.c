@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * date.c: calendar arithmetic, following Howard Hinnant's description of the civil date algorithms.
+ */
 #include "core/time/date.h"
 
 #include <assert.h>
 
-#define ERA_DAYS 146097 /* 400 years, after which all repeats */
+#define ERA_DAYS 146097 /* days in 400 years, after which the calendar repeats */
 #define ERA_1970 719468 /* days from 0000-03-01 to 1970-01-01 */
 
-/* Years count from March, so the leap day is their last. */
+/* Internally, a year starts in March, so that the leap day is its last day. */
 int64_t
 date_days(int64_t year, int month, int day)
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * schedule.c: the calendar and the overdue time of a schedule.
+ */
 #include "core/time/schedule.h"
 
 #include <stdio.h>
@@ -6,7 +9,8 @@
 
 #include "core/model/plan.h"
 
-#define PATIENCE_S (24 * 3600) /* that a monthly task has failed is news before the next month */
+#define OVERDUE_MAX_S \
+	(24 * 3600) /* longest wait for a success, so that a failed monthly task is noticed within a day */
 
 static bool
 same_text(const char *a, const char *b)
@@ -18,19 +22,19 @@ bool
 schedule_calendar(const struct rec_schedule *schedule, const char *name, struct cron_expr *times, struct zone *zone,
     char why[CRON_EXPR_WHY_SIZE])
 {
-	const char *wrong = schedule->zone && !schedule->rule
-	    ? "its rule is missing: let zkq cron set write it"
+	const char *error = schedule->zone && !schedule->rule
+	    ? "the time zone rule is missing; save the schedule again with zkq cron set"
 	    : zone_parse(schedule->rule ? schedule->rule : "UTC0", zone);
 
-	for (int i = 0; !wrong && i < schedule->exception_count; i++) {
+	for (int i = 0; !error && i < schedule->exception_count; i++) {
 		const struct rec_exception *one = &schedule->exceptions[i];
 
 		if (!zone_except(zone, one->from_ms / 1000, one->until_ms / 1000, one->offset_s))
-			wrong = "its exceptions are out of order, or too many";
+			error = "the time zone has too many exceptions, or they are out of order";
 	}
-	if (wrong)
-		snprintf(why, CRON_EXPR_WHY_SIZE, "zone: %s", wrong);
-	return !wrong && cron_expr_parse(schedule->times, name, times, why);
+	if (error)
+		snprintf(why, CRON_EXPR_WHY_SIZE, "zone: %s", error);
+	return !error && cron_expr_parse(schedule->times, name, times, why);
 }
 
 bool
@@ -53,5 +57,5 @@ schedule_overdue_ms(const struct cron_expr *times, const struct zone *zone, cons
 	if (first_s == CALENDAR_NEVER)
 		return NEVER;
 	const int64_t second_s = calendar_next(times, zone, first_s);
-	return (second_s - first_s < PATIENCE_S ? second_s : first_s + PATIENCE_S) * 1000 + SCHEDULE_GRACE_MS;
+	return (second_s - first_s < OVERDUE_MAX_S ? second_s : first_s + OVERDUE_MAX_S) * 1000 + SCHEDULE_GRACE_MS;
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * schedule_run.c: applies the catch-up and overlap policies of a schedule to its due runs.
+ */
 #include "core/time/schedule_run.h"
 
 #include <assert.h>
@@ -7,19 +10,19 @@
 #include "core/model/plan.h"
 #include "core/time/schedule.h"
 
-#define DUE_MAX (2 * SCHEDULE_RUN_CATCH_UP_MAX) /* instants looked at in one go: after a year that is not all */
+#define DUE_MAX (2 * SCHEDULE_RUN_CATCH_UP_MAX) /* runs per decision; a long outage needs several decisions */
 #define QUEUE_FULL_RETRY_MS 1000
 
-/* The new cursor begins as the old one, with a list of its own. */
+/* Initializes the decision with a copy of the old cursor, whose history is copied to a writable array. */
 static void
-begin_cursor(struct arena *arena, const struct schedule_run_input *instants, struct schedule_run_decision *decided)
+begin_cursor(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
 	struct rec_instant *last = arena_alloc(arena, INSTANTS_KEPT * sizeof *last);
-	struct rec_cursor *cursor = &decided->cursor;
+	struct rec_cursor *cursor = &decision->cursor;
 
-	*decided = (struct schedule_run_decision){ .next_ms = NEVER };
-	if (instants->cursor)
-		*cursor = *instants->cursor;
+	*decision = (struct schedule_run_decision){ .next_ms = NEVER };
+	if (input->cursor)
+		*cursor = *input->cursor;
 	if (cursor->last_count > INSTANTS_KEPT) {
 		cursor->last += cursor->last_count - INSTANTS_KEPT;
 		cursor->last_count = INSTANTS_KEPT;
@@ -30,105 +33,104 @@ begin_cursor(struct arena *arena, const struct schedule_run_input *instants, str
 }
 
 static void
-record_run(struct schedule_run_decision *decided, struct rec_instant run)
+record_run(struct schedule_run_decision *decision, struct rec_instant run)
 {
-	struct rec_instant *last = (struct rec_instant *)decided->cursor.last; /* that of begin_cursor() */
+	struct rec_instant *last = (struct rec_instant *)decision->cursor.last; /* allocated by begin_cursor() */
 
-	assert(decided->cursor.last_count >= 0 && decided->cursor.last_count <= INSTANTS_KEPT);
-	if (decided->cursor.last_count == INSTANTS_KEPT)
-		memmove(last, last + 1, (size_t)--decided->cursor.last_count * sizeof *last);
-	last[decided->cursor.last_count++] = run;
-	decided->changed = true;
+	assert(decision->cursor.last_count >= 0 && decision->cursor.last_count <= INSTANTS_KEPT);
+	if (decision->cursor.last_count == INSTANTS_KEPT)
+		memmove(last, last + 1, (size_t)--decision->cursor.last_count * sizeof *last);
+	last[decision->cursor.last_count++] = run;
+	decision->changed = true;
 }
 
 static void
-record_no_task(struct schedule_run_decision *decided, int64_t at_ms, enum no_task_reason reason, const char *why)
+record_no_task(struct schedule_run_decision *decision, int64_t at_ms, enum no_task_reason reason, const char *why)
 {
-	record_run(decided, (struct rec_instant){ .at_ms = at_ms, .why = why, .reason = reason });
+	record_run(decision, (struct rec_instant){ .at_ms = at_ms, .why = why, .reason = reason });
 }
 
-/* From when on instants count. */
+/* Sets the time after which runs count, which is reset when the schedule has changed or the clock was set back. */
 static void
-first_counted_time(const struct schedule_run_input *instants, struct schedule_run_decision *decided)
+set_start_time(const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
-	struct rec_cursor *cursor = &decided->cursor;
+	struct rec_cursor *cursor = &decision->cursor;
 
-	if (!instants->cursor || !schedule_continues(instants->schedule, instants->cursor)) {
-		cursor->at_ms = instants->changed_ms;
-		cursor->times = instants->schedule->times;
-		cursor->zone = instants->schedule->zone;
+	if (!input->cursor || !schedule_continues(input->schedule, input->cursor)) {
+		cursor->at_ms = input->changed_ms;
+		cursor->times = input->schedule->times;
+		cursor->zone = input->schedule->zone;
 		cursor->late_ms = 0;
-		decided->changed = true;
-	} else if (cursor->at_ms < instants->created_ms && instants->created_ms <= instants->now_ms) {
-		/* of an earlier schedule of this name, which was deleted by hand */
-		cursor->at_ms = instants->created_ms;
+		decision->changed = true;
+	} else if (cursor->at_ms < input->created_ms && input->created_ms <= input->now_ms) {
+		/* The cursor is left over from an earlier schedule of this name, which was deleted by hand. */
+		cursor->at_ms = input->created_ms;
 	}
-	decided->ahead = cursor->at_ms > instants->now_ms + SCHEDULE_RUN_SET_BACK_MS;
-	if (decided->ahead && instants->set_back) {
-		cursor->at_ms = instants->now_ms;
+	decision->ahead = cursor->at_ms > input->now_ms + SCHEDULE_RUN_SET_BACK_MS;
+	if (decision->ahead && input->set_back) {
+		cursor->at_ms = input->now_ms;
 		cursor->late_ms = 0;
-		decided->ahead = false;
-		record_no_task(decided, instants->now_ms, NO_TASK_CLOCK,
-		    "the clock of the ZooKeeper servers was set back: it counts from here on");
+		decision->ahead = false;
+		record_no_task(decision, input->now_ms, NO_TASK_CLOCK,
+		    "the clock of the ZooKeeper servers was set back; the schedule continues from this time");
 	}
 }
 
 /*
- * How many of the due instants, from the first on, are too old to be caught up with. more: there are others behind
- * them.
+ * Returns how many of the oldest due runs the catch-up policy counts as missed, and sets *why. more is true if further
+ * runs are due after those in the array.
  */
 static int
-count_late(const struct schedule_run_input *instants, const int64_t *due, int count, bool more, const char **why)
+count_late(const struct schedule_run_input *input, const int64_t *due, int count, bool more, const char **why)
 {
 	int old = 0;
 
 	assert(count > 0 && (!more || count == DUE_MAX));
-	switch (instants->schedule->catch_up) {
+	switch (input->schedule->catch_up) {
 	case CATCH_UP_NONE:
-		*why = "it was more than a minute late";
-		while (old < count && instants->now_ms - due[old] * 1000 > SCHEDULE_RUN_LATE_MS)
+		*why = "the run was more than a minute late";
+		while (old < count && input->now_ms - due[old] * 1000 > SCHEDULE_RUN_LATE_MS)
 			old++;
 		return old;
 	case CATCH_UP_ALL:
-		*why = "more than 1000 were late";
-		return more                             ? count - SCHEDULE_RUN_CATCH_UP_MAX
-		    : count > SCHEDULE_RUN_CATCH_UP_MAX ? count - SCHEDULE_RUN_CATCH_UP_MAX
-							: 0;
+		*why = "more than 1000 runs were late";
+		return count > SCHEDULE_RUN_CATCH_UP_MAX ? count - SCHEDULE_RUN_CATCH_UP_MAX : 0;
 	default:
-		*why = "it was late, and the next one was due, too";
+		*why = "the run was late, and the next run was already due";
 		return more ? count : count - 1;
 	}
 }
 
 static const char *
-still_lives(struct arena *arena, const struct task_id *id)
+overlap_message(struct arena *arena, const struct task_id *id)
 {
 	return arena_printf(arena, "%s.%u.%s had not ended", id->queue, (unsigned)id->seg, id->token);
 }
 
 /*
- * Whether the schedule was paused before that instant, or while it waited for its turn. A pause made in the future is
- * an old one: the clock was set back.
+ * Returns whether the schedule was paused before the run at at_s, or while that run waited in the backlog. A pause
+ * dated in the future is an old one from before the clock was set back.
  */
 static bool
-was_paused(const struct schedule_run_input *instants, const struct rec_cursor *cursor, int64_t at_s)
+was_paused(const struct schedule_run_input *input, const struct rec_cursor *cursor, int64_t at_s)
 {
-	const int64_t paused_ms = instants->paused_ms;
+	const int64_t paused_ms = input->paused_ms;
+	const bool before_run = at_s > paused_ms / 1000;
+	const bool in_future = paused_ms > input->now_ms + SCHEDULE_RUN_SKEW_MS;
+	const bool during_backlog = at_s <= cursor->late_ms / 1000 && paused_ms > cursor->late_ms;
 
-	return paused_ms &&
-	    (at_s > paused_ms / 1000 || paused_ms > instants->now_ms + SCHEDULE_RUN_SKEW_MS ||
-		(at_s <= cursor->late_ms / 1000 && paused_ms > cursor->late_ms));
+	return paused_ms && (before_run || in_future || during_backlog);
 }
 
 static bool
-is_expired(const struct schedule_run_input *instants, int64_t at_s)
+is_expired(const struct schedule_run_input *input, int64_t at_s)
 {
-	const int64_t within_ms = instants->schedule->start_within_ms;
+	const int64_t within_ms = input->schedule->start_within_ms;
 
-	return within_ms && instants->now_ms >= at_s * 1000 + within_ms;
+	return within_ms && input->now_ms >= at_s * 1000 + within_ms;
 }
 
-/* All late instants are to have a task, and no two tasks may run at once. */
+/* Returns whether every late run must get a task and no two tasks may run at once. */
 static bool
 runs_in_sequence(const struct rec_schedule *schedule)
 {
@@ -136,112 +138,115 @@ runs_in_sequence(const struct rec_schedule *schedule)
 }
 
 /*
- * Adds all due instants to the backlog (cursor.late_ms) if the oldest one is late, or if it arrived while a late task
- * was unfinished: the overlap policy must not skip instants because of a delay that catching up has caused. The backlog
- * ends with the first instant that can start on time. Returns whether an instant was added.
+ * Adds all due runs to the backlog (cursor.late_ms) if the oldest one is late, or if it became due while a late task
+ * was unfinished: the overlap policy must not skip runs because of a delay that catching up has caused. The backlog
+ * ends with the first run that can start on time. Returns whether a run was added.
  */
 static bool
-extend_backlog(const struct schedule_run_input *instants, struct schedule_run_decision *decided, int64_t oldest_s,
+extend_backlog(const struct schedule_run_input *input, struct schedule_run_decision *decision, int64_t oldest_s,
     int64_t newest_s)
 {
-	struct rec_cursor *cursor = &decided->cursor;
-	const bool late = instants->now_ms - oldest_s * 1000 >= SCHEDULE_RUN_ON_TIME_MS;
-	const bool behind_late_task = instants->lives && cursor->at_ms <= cursor->late_ms;
+	struct rec_cursor *cursor = &decision->cursor;
+	const bool late = input->now_ms - oldest_s * 1000 >= SCHEDULE_RUN_ON_TIME_MS;
+	const bool behind_late_task = input->lives && cursor->at_ms <= cursor->late_ms;
 
 	if (newest_s * 1000 <= cursor->late_ms || (!late && !behind_late_task))
 		return false;
-	cursor->late_ms = instants->now_ms;
-	decided->changed = true;
+	cursor->late_ms = input->now_ms;
+	decision->changed = true;
 	return true;
 }
 
-/* Whether the oldest due instant has to wait until the unfinished task has ended. */
+/* Returns whether the oldest due run must wait until the unfinished task has ended. */
 static bool
-waits_in_backlog(const struct schedule_run_input *instants, struct schedule_run_decision *decided, int64_t oldest_s,
+waits_in_backlog(const struct schedule_run_input *input, struct schedule_run_decision *decision, int64_t oldest_s,
     int64_t newest_s)
 {
-	const bool extended = extend_backlog(instants, decided, oldest_s, newest_s);
+	const bool extended = extend_backlog(input, decision, oldest_s, newest_s);
 
-	if (!instants->lives || oldest_s * 1000 > decided->cursor.late_ms)
+	if (!input->lives || oldest_s * 1000 > decision->cursor.late_ms)
 		return false;
-	/* Each new instant replaces one task, or a task that never ends would stop the schedule. */
-	return !extended || instants->schedule->overlap != OVERLAP_REPLACE || instants->blocked ||
-	    is_expired(instants, oldest_s);
+	/*
+	 * With OVERLAP_REPLACE, each new run replaces one task; otherwise a task that never ends would stop the
+	 * schedule.
+	 */
+	return !extended || input->schedule->overlap != OVERLAP_REPLACE || input->blocked ||
+	    is_expired(input, oldest_s);
 }
 
-/* Whether the overlap policy allows a task for this instant that starts after the unfinished one. */
+/* Returns whether the overlap policy allows a task for this run that starts after the unfinished one. */
 static bool
-may_follow(const struct schedule_run_input *instants, int64_t at_s)
+may_follow(const struct schedule_run_input *input, int64_t at_s)
 {
-	assert(instants->lives);
+	assert(input->lives);
 	/* At most one task waits for its predecessor. */
-	if (instants->blocked)
+	if (input->blocked)
 		return false;
 	/* Never cancel a task in favor of one that is too late to start. */
-	if (instants->schedule->overlap == OVERLAP_REPLACE)
-		return !is_expired(instants, at_s);
-	return instants->schedule->overlap == OVERLAP_QUEUE && instants->started;
+	if (input->schedule->overlap == OVERLAP_REPLACE)
+		return !is_expired(input, at_s);
+	return input->schedule->overlap == OVERLAP_QUEUE && input->started;
 }
 
-/* Returns how many of the due instants are decided. All of them are paused, or none is. */
+/* Decides about the runs in due, and returns how many were decided. Either all of them are paused, or none is. */
 static int
-decide_due(struct arena *arena, const struct schedule_run_input *instants, struct schedule_run_decision *decided,
+decide_due(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision,
     const int64_t *due, int count, bool more)
 {
-	struct rec_cursor *cursor = &decided->cursor;
-	const char *why = instants->wrong;
-	const bool paused = was_paused(instants, cursor, due[0]);
-	const bool waits_for_room = instants->queue_full && instants->schedule->catch_up == CATCH_UP_ALL;
+	struct rec_cursor *cursor = &decision->cursor;
+	const char *why = input->wrong;
+	const bool paused = was_paused(input, cursor, due[0]);
+	const bool waits_for_room = input->queue_full && input->schedule->catch_up == CATCH_UP_ALL;
 	enum no_task_reason reason = NO_TASK_LATE;
 	int at = 0, missed = 0;
 
 	assert(count > 0 && count <= DUE_MAX);
-	if (!paused && instants->wrong && !waits_for_room) {
+	if (!paused && input->wrong && !waits_for_room) {
 		missed = count;
-		reason = instants->queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID;
+		reason = input->queue_full ? NO_TASK_QUEUE_FULL : NO_TASK_INVALID;
 	} else if (!paused) {
-		missed = count_late(instants, due, count, more, &why);
+		missed = count_late(input, due, count, more, &why);
 	}
 	assert(missed >= 0 && missed <= count);
 	for (; at < missed; at++)
-		record_no_task(decided, due[at] * 1000, reason, why);
+		record_no_task(decision, due[at] * 1000, reason, why);
 	cursor->missed += missed;
 	cursor->missed_since += missed;
-	decided->newly_missed = missed;
+	decision->newly_missed = missed;
 	if (missed)
-		decided->last_missed = cursor->last[cursor->last_count - 1];
+		decision->last_missed = cursor->last[cursor->last_count - 1];
 	if (at == count || (missed && more))
 		return at;
-	if (!paused && runs_in_sequence(instants->schedule) &&
-	    waits_in_backlog(instants, decided, due[at], due[count - 1])) {
-		const int64_t next_s = calendar_next(instants->times, instants->zone, instants->now_ms / 1000);
+	if (!paused && runs_in_sequence(input->schedule) &&
+	    waits_in_backlog(input, decision, due[at], due[count - 1])) {
+		const int64_t next_s = calendar_next(input->times, input->zone, input->now_ms / 1000);
 
-		decided->waits_until_ms = next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
-		decided->next_ms = instants->now_ms + SCHEDULE_RUN_TURN_MS;
+		decision->waits_until_ms = next_s == CALENDAR_NEVER ? NEVER : next_s * 1000;
+		decision->next_ms = input->now_ms + SCHEDULE_RUN_TURN_MS;
 		return at;
 	}
 	if (!paused && waits_for_room) {
-		decided->next_ms = instants->now_ms + QUEUE_FULL_RETRY_MS;
+		decision->next_ms = input->now_ms + QUEUE_FULL_RETRY_MS;
 		return at;
 	}
-	const bool behind = instants->lives && may_follow(instants, due[at]);
-	if (paused || (instants->lives && !behind && instants->schedule->overlap != OVERLAP_ALLOW)) {
-		why = paused ? "the schedule was paused" : still_lives(arena, instants->lives);
+	const bool behind = input->lives && may_follow(input, due[at]);
+	if (paused || (input->lives && !behind && input->schedule->overlap != OVERLAP_ALLOW)) {
+		why = paused ? "the schedule was paused" : overlap_message(arena, input->lives);
 		cursor->skipped += count - at;
 		if (paused)
 			cursor->paused_ms = due[count - 1] * 1000;
 		for (; at < count; at++)
-			record_no_task(decided, due[at] * 1000, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
+			record_no_task(decision, due[at] * 1000, paused ? NO_TASK_PAUSED : NO_TASK_OVERLAP, why);
 		return at;
 	}
 	/* One decision creates at most one task. */
-	assert(at < count && decided->made_ms == 0);
-	const struct task_id *id = &instants->next;
+	assert(at < count && decision->made_ms == 0);
+	const struct task_id *id = &input->next;
 	const char *id_text = arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
-	record_run(decided, (struct rec_instant){ .at_ms = due[at] * 1000, .id = id_text });
-	decided->made_ms = due[at] * 1000;
-	decided->missed = cursor->missed_since;
-	cursor->before = behind ? *instants->lives : (struct task_id){ 0 };
+	record_run(decision, (struct rec_instant){ .at_ms = due[at] * 1000, .id = id_text });
+	decision->made_ms = due[at] * 1000;
+	decision->missed = cursor->missed_since;
+	cursor->before = behind ? *input->lives : (struct task_id){ 0 };
 	cursor->id = *id;
 	cursor->made++;
 	cursor->missed_since = 0;
@@ -249,34 +254,33 @@ decide_due(struct arena *arena, const struct schedule_run_input *instants, struc
 }
 
 void
-schedule_run_decide(struct arena *arena, const struct schedule_run_input *instants,
-    struct schedule_run_decision *decided)
+schedule_run_decide(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
 	int64_t *due = arena_alloc(arena, DUE_MAX * sizeof *due), next_s;
-	const int64_t now_s = instants->now_ms / 1000;
+	const int64_t now_s = input->now_ms / 1000;
 	int count = 0, done;
 
-	begin_cursor(arena, instants, decided);
-	first_counted_time(instants, decided);
-	next_s = calendar_next(instants->times, instants->zone, decided->cursor.at_ms / 1000);
-	/* Those before a pause are settled first, by themselves. */
-	const bool paused = was_paused(instants, &decided->cursor, next_s);
-	while (count < DUE_MAX && next_s <= now_s && was_paused(instants, &decided->cursor, next_s) == paused) {
+	begin_cursor(arena, input, decision);
+	set_start_time(input, decision);
+	next_s = calendar_next(input->times, input->zone, decision->cursor.at_ms / 1000);
+	/* Runs before a pause and runs during it are decided in separate calls. */
+	const bool paused = was_paused(input, &decision->cursor, next_s);
+	while (count < DUE_MAX && next_s <= now_s && was_paused(input, &decision->cursor, next_s) == paused) {
 		due[count++] = next_s;
-		next_s = calendar_next(instants->times, instants->zone, next_s);
+		next_s = calendar_next(input->times, input->zone, next_s);
 	}
 	if (count) {
-		done = decide_due(arena, instants, decided, due, count,
-		    next_s <= now_s && was_paused(instants, &decided->cursor, next_s) == paused);
+		done = decide_due(arena, input, decision, due, count,
+		    next_s <= now_s && was_paused(input, &decision->cursor, next_s) == paused);
 		assert(done >= 0 && done <= count);
 		if (done)
-			decided->cursor.at_ms = due[done - 1] * 1000;
+			decision->cursor.at_ms = due[done - 1] * 1000;
 		next_s = done < count ? due[done] : next_s;
 	}
-	if (decided->ahead)
-		decided->next_ms = instants->now_ms + SCHEDULE_RUN_LATE_MS;
-	else if (decided->next_ms == NEVER && next_s != CALENDAR_NEVER)
-		decided->next_ms = next_s * 1000;
+	if (decision->ahead)
+		decision->next_ms = input->now_ms + SCHEDULE_RUN_LATE_MS;
+	else if (decision->next_ms == NEVER && next_s != CALENDAR_NEVER)
+		decision->next_ms = next_s * 1000;
 }
 
 void

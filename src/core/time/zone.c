@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zone.c: parsing and evaluation of POSIX TZ rules.
+ */
 #include "core/time/zone.h"
 
 #include <string.h>
@@ -7,11 +10,13 @@
 
 #define HOUR_S 3600
 #define DAY_S 86400
-#define OFFSET_HOURS_MAX 24 /* as POSIX has it */
-/* as zone files have it: Israel's Friday before the last Sunday is a Thursday and 26 hours */
+#define OFFSET_HOURS_MAX 24 /* the limit in POSIX */
+/*
+ * The limit in zone files (RFC 8536). Israel's "Friday before the last Sunday" is written as a Thursday plus 26 hours.
+ */
 #define TIME_HOURS_MAX 167
 
-/* ---- reading ---- */
+/* ---- parsing ---- */
 
 static bool
 accept_char(const char **p, char c)
@@ -22,7 +27,7 @@ accept_char(const char **p, char c)
 	return true;
 }
 
-/* Digits, with a value of at most max. */
+/* Parses a decimal number. Returns false unless it is from min to max. */
 static bool
 read_number(const char **p, int min, int max, int *number)
 {
@@ -33,7 +38,7 @@ read_number(const char **p, int min, int max, int *number)
 	return *p > from && *number >= min && *number <= max;
 }
 
-/* "CET", or anything of letters, digits and signs in <>; nobody needs it. */
+/* Skips a zone abbreviation, which is not needed: "CET", or letters, digits and signs in angle brackets. */
 static bool
 skip_abbreviation(const char **p)
 {
@@ -47,7 +52,7 @@ skip_abbreviation(const char **p)
 	return len >= 3 && (!quoted || accept_char(p, '>'));
 }
 
-/* [+-]hh[:mm[:ss]] */
+/* Parses [+-]hh[:mm[:ss]] into seconds. */
 static bool
 read_clock(const char **p, int hours_max, int *seconds)
 {
@@ -67,21 +72,21 @@ read_clock(const char **p, int hours_max, int *seconds)
 static bool
 read_date(const char **p, struct zone_date *date)
 {
-	bool right;
+	bool valid;
 
 	date->time_s = 2 * HOUR_S;
 	date->form = 'n';
 	if (accept_char(p, 'M')) {
 		date->form = 'M';
-		right = read_number(p, 1, 12, &date->month) && accept_char(p, '.') &&
+		valid = read_number(p, 1, 12, &date->month) && accept_char(p, '.') &&
 		    read_number(p, 1, 5, &date->week) && accept_char(p, '.') && read_number(p, 0, 6, &date->day);
 	} else if (accept_char(p, 'J')) {
 		date->form = 'J';
-		right = read_number(p, 1, 365, &date->day);
+		valid = read_number(p, 1, 365, &date->day);
 	} else {
-		right = read_number(p, 0, 365, &date->day);
+		valid = read_number(p, 0, 365, &date->day);
 	}
-	return right && (!accept_char(p, '/') || read_clock(p, TIME_HOURS_MAX, &date->time_s));
+	return valid && (!accept_char(p, '/') || read_clock(p, TIME_HOURS_MAX, &date->time_s));
 }
 
 const char *
@@ -94,22 +99,22 @@ zone_parse(const char *rule, struct zone *zone)
 		return "longer than 95 bytes";
 	memcpy(zone->rule, rule, strlen(rule));
 	if (!skip_abbreviation(&p))
-		return "does not begin with the name of a time, such as CET or <+03>";
+		return "expected a time zone abbreviation, such as CET or <+03>";
 	if (!read_clock(&p, OFFSET_HOURS_MAX, &zone->standard_s))
-		return "has no difference to UTC behind the name of the time, such as CET-1";
-	zone->standard_s = -zone->standard_s; /* the rule says what is to be added for UTC */
+		return "expected a UTC offset after the abbreviation, such as CET-1";
+	zone->standard_s = -zone->standard_s; /* TZ offsets are positive west of Greenwich */
 	if (!*p)
 		return NULL;
 	if (!skip_abbreviation(&p))
-		return "has something behind the difference to UTC that is no name of summer time";
+		return "invalid DST name after the UTC offset";
 	zone->summer = true;
 	zone->summer_s = -zone->standard_s - HOUR_S;
 	if (*p && *p != ',' && !read_clock(&p, OFFSET_HOURS_MAX, &zone->summer_s))
-		return "has a wrong difference to UTC behind the name of summer time";
+		return "invalid UTC offset after the DST name";
 	zone->summer_s = -zone->summer_s;
 	if (!accept_char(&p, ',') || !read_date(&p, &zone->begin) || !accept_char(&p, ',') ||
 	    !read_date(&p, &zone->end) || *p)
-		return "does not say when summer time begins and ends, such as ,M3.5.0,M10.5.0/3";
+		return "expected the start and end of DST, such as ,M3.5.0,M10.5.0/3";
 	return NULL;
 }
 
@@ -125,9 +130,9 @@ zone_except(struct zone *zone, int64_t from_s, int64_t until_s, int offset_s)
 	return true;
 }
 
-/* ---- asking ---- */
+/* ---- lookup ---- */
 
-/* When the clock is changed in a year; offset_s: what it shows until then. */
+/* Returns the UTC time of the clock change in a year. offset_s is the offset in effect before the change. */
 static int64_t
 transition_time(const struct zone_date *date, int64_t year, int offset_s)
 {
@@ -148,7 +153,7 @@ transition_time(const struct zone_date *date, int64_t year, int offset_s)
 	return days * DAY_S + date->time_s - offset_s;
 }
 
-/* By the rule alone. */
+/* Returns the period that contains at_s according to the rule, ignoring exceptions. */
 static struct zone_period
 rule_at(const struct zone *zone, int64_t at_s)
 {
@@ -160,7 +165,8 @@ rule_at(const struct zone *zone, int64_t at_s)
 		return period;
 	date_split(at_s / DAY_S, &year, &month, &day);
 	/*
-	 * Changes lie up to a week outside their year, and summer time ends in the year after it began, or in the same.
+	 * Search the neighboring years too: a change can be up to a week outside its year, and daylight saving time can
+	 * end in the year after it began.
 	 */
 	for (int64_t y = year - 2; y <= year + 2; y++) {
 		const int64_t begin_s = transition_time(&zone->begin, y, zone->standard_s);

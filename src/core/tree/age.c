@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * age.c: for how long tasks had waited before this leader took over. What it finds there it takes for new, so after
- * every change of leaders those that starve would wait for their reservation all over again.
+ * age.c: finds out how long tasks had been waiting before this leader took over. A new leader treats all tasks as new,
+ * so without this a starving task would have to wait for its reservation again after every failover.
  *
- * Their znodes tell, but a read for each of them would cost more than it is worth: only the first task of a line can
- * starve, so only that one is looked at, if it stays the first for a while, and only as long as that can make a
- * difference.
+ * The ctime of a task's znode gives its age, but reading it for every task would be too expensive. Only the first task
+ * of a line can get a reservation, so only that task is read, only if it stays first for a while, and only during the
+ * first RESERVE_AFTER_MS.
  */
 #include "core/tree/age.h"
 
@@ -18,7 +18,7 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
-#define LOOK_MS 5000 /* between two looks, and what is assigned sooner is not asked for */
+#define SCAN_INTERVAL_MS 5000 /* interval between scans; a task that is assigned sooner is never read */
 
 static void
 on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -39,7 +39,10 @@ on_stat(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	tree->place_due = tree->aged = true;
 }
 
-/* One that has a retry record waits since its last attempt: for how long is not asked. */
+/*
+ * Reads the age of the first task of one line. Tasks with a retry record are skipped, as they wait only since their
+ * last attempt.
+ */
 static void
 read_age(struct tree *tree, struct class *class)
 {
@@ -48,7 +51,7 @@ read_age(struct tree *tree, struct class *class)
 		struct task *task = class->round.waiting[priority] ? heap_first(&class->ready[priority][false]) : NULL;
 
 		if (!task || task->aged || task->retry_there || task->seen_ms > tree->ready_ms ||
-		    (task->seen_ms > tree->now_ms - LOOK_MS && !tree->once))
+		    (task->seen_ms > tree->now_ms - SCAN_INTERVAL_MS && !tree->once))
 			continue;
 		task->aged = true;
 		class->age = read_start(tree, REQ_EXISTS, task_node(task), REC_NONE, false, on_stat, class);
@@ -61,7 +64,7 @@ age_run(struct tree *tree)
 	if (!tree->waiting || !tree->ready || tree->now_ms > tree->ready_ms + RESERVE_AFTER_MS)
 		return;
 	if (tree->now_ms >= tree->age_ms || tree->once) {
-		tree->age_ms = tree->now_ms + LOOK_MS;
+		tree->age_ms = tree->now_ms + SCAN_INTERVAL_MS;
 		for (struct queue *queue = tree->queues; queue; queue = queue->hh.next)
 			for (struct class *class = queue->classes; class; class = class->hh.next)
 				read_age(tree, class);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* age.h: for how long tasks had waited before this tree was read. */
+/*
+ * age.h: finds out how long tasks had been waiting before the tree was read.
+ */
 #pragma once
 
 #include "core/tree/tree.h"
 
-/* Asks it of tasks that starve. */
+/* Reads the creation times of tasks that may need a reservation. Call it at the end of each step. */
 void age_run(struct tree *tree);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * awaited.c: the table of tasks that others depend on.
+ */
 #include "core/tree/awaited.h"
 
 #include <assert.h>
@@ -24,7 +27,7 @@ awaited_task(const char *id)
 	return task_id_of(queue, (uint32_t)strtoul(seg, NULL, 10), token);
 }
 
-/* ---- the list that it is in ---- */
+/* ---- phases ---- */
 
 static struct awaited **
 list_of(struct tree *tree, const struct awaited *awaited)
@@ -86,14 +89,14 @@ awaited_remove(struct tree *tree, struct condition_znode *znode)
 	znode->awaited = NULL;
 	if (awaited->waiting)
 		return;
-	awaited_move(tree, awaited, AWAITED_LIVES); /* in no list */
+	awaited_move(tree, awaited, AWAITED_LIVES); /* removes the entry from its list */
 	read_free(tree, awaited->result);
 	HASH_DEL(tree->awaited, awaited);
 	free(awaited->why);
 	free(awaited);
 }
 
-/* ---- its end ---- */
+/* ---- the end of an awaited task ---- */
 
 void
 awaited_inspect(struct tree *tree, struct conditions *conditions)
@@ -176,9 +179,9 @@ awaited_never(struct tree *tree, const struct task *task, const char *why)
 	inspect_all(tree, awaited);
 }
 
-/* ---- results that must stay ---- */
+/* ---- retention of results ---- */
 
-/* What waits in a queue that is deleted with all its tasks does not count. */
+/* Returns whether a live task depends on this one. Tasks in a queue that is being force-deleted do not count. */
 static bool
 needs_result(const struct awaited *awaited)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * awaited.h: tasks that others wait for, by the conditions after, after-any and after-fail (condition.h).
+ * awaited.h: tasks that other tasks depend on through the conditions after, after-any and after-fail (condition.h).
  *
- *     named by a condition ──▶ looked for in the tree ──▶ LIVES ──▶ it has gone ──▶ SOUGHT: read result ──▶ ENDED
- *                                                  └── is not there ────────────────▶
+ *     NEW ──the task is in the tree──▶ LIVES ──the task has ended──▶ NEW
+ *     NEW ──the task is not in the tree──▶ SOUGHT ──its result was read, or does not exist──▶ ENDED
  *
- * awaited_lookup.c looks for them; core/leader/dependency.c acts on their ends. Who only looks at the tree keeps none
- * of this.
+ * awaited_lookup.c finds the tasks and their results, and core/leader/dependency.c acts on their ends. An observer does
+ * not track dependencies.
  */
 #pragma once
 
@@ -26,35 +26,35 @@ enum awaited_phase {
 
 struct awaited {
 	UT_hash_handle hh;               /* tree.awaited */
-	struct awaited *prev, *next;     /* the list of its phase in tree */
-	struct condition_znode *waiting; /* list of those that name it */
-	bool known_gone;                 /* NEW: the task was in the tree, and has left it */
-	uint32_t mark; /* ... a listing of its segment sent after so many shows whether it is there; 0 = none yet */
-	struct read *result; /* SOUGHT */
-	int looks;           /* ... so many places have been looked at */
+	struct awaited *prev, *next;     /* links of the tree's list for the current phase */
+	struct condition_znode *waiting; /* list of the conditions that name this task */
+	bool known_gone;                 /* NEW: the task was seen in the tree and has left it */
+	uint32_t mark;       /* NEW: a segment listing with a send count above this one is conclusive; 0 = not set */
+	struct read *result; /* SOUGHT: the pending read of the result */
+	int looks;           /* SOUGHT: number of result locations that have been tried */
 	enum awaited_phase phase;
-	enum task_state end; /* ENDED; STATES = nothing is left of it */
-	char *why;           /* it can never start, because of this, and ends soon or has ended; or NULL */
+	enum task_state end; /* ENDED: the final state; STATES = no result was found */
+	char *why;           /* why the task can never start and is being ended; NULL otherwise */
 	char id[];
 };
 
-/* The task that such an id names: "default.4.k3v9q7xa2m4t". */
+/* Parses a task id such as "default.4.k3v9q7xa2m4t", which must be well-formed. */
 struct task_id awaited_task(const char *id);
-/* A condition that names it has come, or goes. */
+/* Register or unregister a dependency condition. The entry of a task exists while at least one condition names it. */
 void awaited_add(struct tree *tree, struct condition_znode *znode);
 void awaited_remove(struct tree *tree, struct condition_znode *znode);
-/* The task is no longer in the tree. */
+/* Records that the task has left the tree, so that its result is looked up. */
 void awaited_gone(struct tree *tree, const struct task *task);
-/* The task is to end, as it can never start. why: as in struct awaited; copied. */
+/* Records that the task can never start and will be ended. why is copied to awaited.why. */
 void awaited_never(struct tree *tree, const struct task *task, const char *why);
-/* For awaited_lookup.c: it is in that phase now; it has ended. */
+/* For awaited_lookup.c: change the phase, or record the final state. */
 void awaited_move(struct tree *tree, struct awaited *awaited, enum awaited_phase phase);
 void awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end);
-/* dependency.c is to look at these conditions; it has. */
+/* Add the conditions to tree.unsettled, the work list of leader/dependency.c, or remove them from it. */
 void awaited_inspect(struct tree *tree, struct conditions *conditions);
 void awaited_inspected(struct tree *tree, struct conditions *conditions);
 /*
- * Whether tasks wait for what the results of this segment say, or may do so: they must stay. seg: -1 = any of the
- * queue.
+ * Returns whether a dependency may still need a result of this segment, which must then be kept. A seg of -1 means any
+ * segment of the queue.
  */
 bool awaited_needs(const struct tree *tree, const struct queue *queue, int64_t seg);

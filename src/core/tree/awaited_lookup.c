@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* awaited_lookup.c: looks for tasks that others wait for (awaited.h): in the tree, then for their results. */
+/*
+ * awaited_lookup.c: looks up tasks that others depend on (awaited.h), first among the live tasks and then in the
+ * results.
+ */
 #include "core/tree/awaited_lookup.h"
 
 #include <assert.h>
@@ -13,11 +16,11 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
-#define FOUND_MAX 2000 /* in one step: a new leader needs 0.1 s for 100,000, and other tasks are not to wait for that */
+#define LOOKUPS_MAX 2000 /* per step; 100,000 lookups take 0.1 s, which must not delay other tasks */
 
 /*
- * The result lies in done or in dead, and goes from there to done when somebody retries it. So done is looked at twice.
- * If nothing is left, it was removed by retention, or there was no such task.
+ * The result is in done/ or dead/, and moves from dead/ to done/ when a user retries the task, so done/ is read a
+ * second time. If all three reads fail, retention has removed the result or the task never existed.
  */
 static void
 on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -52,11 +55,11 @@ look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id 
 	awaited_move(tree, awaited, AWAITED_SOUGHT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
 	    false, on_result_read, awaited);
-	awaited->result->late = !awaited->known_gone; /* a new leader may look for many */
+	awaited->result->late = !awaited->known_gone; /* a new leader may have many of these lookups */
 	read_want(tree, awaited->result);
 }
 
-/* A change of it has been told, and not been read yet. */
+/* Returns whether a listing may be out of date, because a watch has fired and the new reply has not arrived. */
 static bool
 is_stale(const struct read *list)
 {
@@ -64,8 +67,8 @@ is_stale(const struct read *list)
 }
 
 /*
- * The same of a segment. Where tasks come all the time there is always a change that has not been read. So one listing
- * that was sent after the first look will do.
+ * Like is_stale(), for a segment. A segment that receives tasks continuously always has an unread change, so any
+ * listing that was sent after the first check is accepted.
  */
 static bool
 is_unlisted(struct awaited *awaited, const struct segment *segment)
@@ -97,17 +100,17 @@ find_live(const struct segment *segment, const char *token)
 }
 
 /*
- * That a listing does not show the task proves that it has ended, if the listing is not older than the condition:
- * whoever made that knew the id, so the task was there. ZooKeeper tells of changes before it answers a later read; so
- * what was listed, and of which no change has been told, is new enough.
+ * Absence from a listing proves that the task has ended if the listing is not older than the condition: the creator of
+ * the condition knew the id, so the task existed by then. ZooKeeper delivers watch events before the replies to later
+ * reads, so a listing whose watch has not fired is recent enough.
  */
 static void
 look_up_task(struct tree *tree, struct awaited *awaited)
 {
 	const struct task_id id = awaited_task(awaited->id);
 	const struct queue *queue = queue_find(tree, id.queue);
-	const bool counts = queue && !queue->gone && !queue->deleted;
-	const struct segment *segment = counts ? segment_find(queue, id.seg) : NULL;
+	const bool queue_exists = queue && !queue->gone && !queue->deleted;
+	const struct segment *segment = queue_exists ? segment_find(queue, id.seg) : NULL;
 
 	assert(tree->ready);
 	assert(awaited->phase == AWAITED_NEW);
@@ -121,7 +124,7 @@ look_up_task(struct tree *tree, struct awaited *awaited)
 			return;
 		}
 		if (is_stale(tree->queue_list) ||
-		    (counts && (!queue->ready || queue->unproven || is_stale(queue->tail))) ||
+		    (queue_exists && (!queue->ready || queue->unproven || is_stale(queue->tail))) ||
 		    (segment && !segment->gone && is_unlisted(awaited, segment)))
 			return;
 	}
@@ -135,9 +138,9 @@ awaited_lookup_run(struct tree *tree)
 	int found = 0;
 
 	if (!tree->ready)
-		return; /* there may be many, and nothing is settled before that */
+		return; /* there may be many, and no dependency is settled before the tree is ready */
 	DL_FOREACH_SAFE (tree->awaited_new, awaited, next) {
-		if (found == FOUND_MAX) {
+		if (found == LOOKUPS_MAX) {
 			plan_wake(tree->plan, tree->now_ms + 1);
 			return;
 		}

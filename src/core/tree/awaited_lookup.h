@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* awaited_lookup.h: what became of the tasks that others wait for: awaited.h. */
+/*
+ * awaited_lookup.h: finds the current state of tasks that others depend on (awaited.h).
+ */
 #pragma once
 
 #include "core/tree/tree.h"
 
-/* Looks for those that are new. */
+/* Looks up the tasks in phase AWAITED_NEW. Call it at the end of each step. */
 void awaited_lookup_run(struct tree *tree);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * claim.c: the life cycle of claims in the tree.
+ */
 #include "core/tree/claim.h"
 
 #include <assert.h>
@@ -61,7 +64,7 @@ claim_free(struct tree *tree, struct claim *claim)
 	worker->unresolved--;
 	round_released(&task->class->round, task->priority, &worker->place);
 	if (claim->phase == CLAIM_HELD)
-		task->seen_ms = tree->now_ms; /* if it waits again, then from now on */
+		task->seen_ms = tree->now_ms; /* if the task is requeued, its waiting time starts now */
 	if (claim->phase == CLAIM_FROZEN)
 		tree->frozen--;
 	claim_ordered(claim, VERB_RELEASE, false);
@@ -115,7 +118,7 @@ claim_ordered(struct claim *claim, enum verb verb, bool there)
 		claim->worker->release_ordered += there ? 1u : -1u;
 }
 
-/* ---- its retry record ---- */
+/* ---- the retry record ---- */
 
 void
 claim_fetched(struct tree *tree, struct claim *claim)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * claim.h: a task that was assigned to a worker: a znode, or one place in a znode of many claims, in the folder of that
- * worker.
+ * claim.h: a claim, which assigns a task to a worker. A claim is a child of the worker's assignment znode, or one entry
+ * in a child that holds a range of claims.
  */
 #pragma once
 
@@ -9,10 +9,10 @@
 #include "core/tree/tree.h"
 
 enum claim_phase {
-	CLAIM_SENDING, /* its assignment is out */
-	CLAIM_FROZEN,  /* its assignment has an unknown outcome */
+	CLAIM_SENDING, /* the assign transaction is being built or is in flight */
+	CLAIM_FROZEN,  /* the outcome of the assign transaction is unknown */
 	CLAIM_HELD,
-	CLAIM_REVOKING, /* a transaction that deletes it is out */
+	CLAIM_REVOKING, /* a transaction that deletes the claim is in flight */
 };
 
 enum started {
@@ -30,39 +30,39 @@ struct claim {
 	uint32_t run;
 	uint8_t phase;
 	uint8_t started;
-	uint8_t orders;           /* bits of verbs that are in the folder */
-	uint16_t together, place; /* as its node has them */
-	bool seen;                /* in the listing at hand */
-	bool any;                 /* it may have any task of that class and priority instead, until it is sent */
-	int64_t given_ms;         /* since then */
-	/* leader/revoke.c: what must be known before, */
-	struct read *fetch;   /* retry record, started mark */
-	struct history *past; /* retry record; NULL = not read yet, or there is none before the first run has ended */
-	struct task_payload text; /* of a task that ends */
+	uint8_t orders;           /* pending orders, as a bit set of enum verb */
+	uint16_t together, place; /* as in struct node */
+	bool seen;                /* present in the listing that is being processed */
+	bool any;         /* until the claim is sent, its task may be swapped for one of the same class and priority */
+	int64_t given_ms; /* when the claim was created or adopted */
+	/* Data that leader/revoke.c reads before it revokes the claim: */
+	struct read *fetch;       /* pending read of the retry record or the started mark */
+	struct history *past;     /* the retry record; NULL = not read, or this is the first attempt */
+	struct task_payload text; /* payload of the task, if the revocation ends it */
 	uint8_t fate;
-	/* ... and what was learned from a refusal: */
-	bool retry_create; /* the retry record must be created, although run says otherwise */
-	bool retry_set;    /* ... must be set */
-	bool retry_folder; /* ... its folder must be created */
-	bool retry_gone;   /* there is none to delete */
-	bool hold_unknown; /* whether a revoke has held the task: its segment tells */
-	bool task_missing; /* somebody deleted the task: only the claim is left to delete */
+	/* Facts that leader/revoke.c has learned from failed transactions: */
+	bool retry_create; /* the retry record must be created, although run > 1 */
+	bool retry_set;    /* the retry record already exists, although run is 1 */
+	bool retry_folder; /* the parent znode of the retry record must be created */
+	bool retry_gone;   /* there is no retry record to delete */
+	bool hold_unknown; /* a revocation may have held the task; a segment listing decides */
+	bool task_missing; /* the task's znode was deleted by hand, so delete only the claim */
 };
 
-/* The task is CLAIMED then. */
+/* Creates claim number n of the worker in phase CLAIM_SENDING, and moves the task to TASK_CLAIMED. */
 struct claim *claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *task, uint32_t run,
     struct fence fence);
-/* Forgets it; the task is UNREAD then, and what becomes of it is the caller's. */
+/* Frees the claim and moves its task to TASK_UNREAD. The caller must then decide what happens to the task. */
 void claim_free(struct tree *tree, struct claim *claim);
-struct claim *claim_numbered(const struct worker *worker, uint64_t n); /* NULL = not known */
+struct claim *claim_numbered(const struct worker *worker, uint64_t n); /* returns NULL if unknown */
 struct node claim_node(const struct claim *claim);
 /* For qsort() of pointers to claims: the lowest priority first, and within a priority the latest claim. */
 int claim_compare_urgency(const void *a, const void *b);
-/* Changes the phase, which is CLAIM_SENDING for a new claim, and keeps tree.frozen right. */
+/* Changes the phase of a claim and updates tree.frozen. */
 void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
-/* An order is there, or no longer. */
+/* Records whether an order with this verb exists for the claim. */
 void claim_ordered(struct claim *claim, enum verb verb, bool there);
-/* Reads the retry record of its task into past; when it is known another round is due. */
+/* Starts reading the task's retry record into claim->past. When the reply arrives, a placement round is requested. */
 void claim_learn(struct tree *tree, struct claim *claim);
-/* What fetch was for is known: frees it. */
+/* Frees claim->fetch once its reply has been handled. */
 void claim_fetched(struct tree *tree, struct claim *claim);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * class.c: reading and validating the classes of a queue.
+ */
 #include "core/tree/class.h"
 
 #include <assert.h>
@@ -11,7 +14,7 @@
 #include "core/tree/worker.h"
 #include "core/util/alloc.h"
 
-/* What the claims of its tasks take of workers is counted anew when it is known what that is. */
+/* Calls count() for each claim of the class, so that worker loads can be recomputed when its requirements change. */
 static void
 count_claims(struct tree *tree, struct class *class, void (*count)(struct round_class *, int, struct place_worker *))
 {
@@ -30,6 +33,14 @@ apply_placing(struct tree *tree, struct class *class, const struct placing *plac
 	bool known = round_class_known(&class->round, placing);
 	count_claims(tree, class, round_took);
 	return known;
+}
+
+static const char *
+describe_error(const struct zk_reply *reply)
+{
+	if (reply->rc != RC_OK)
+		return rc_word(reply->rc);
+	return reply->bad ? "not a class record" : "its name does not match the hash of its data";
 }
 
 static void
@@ -54,10 +65,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	class->phase = CLASS_BAD;
 	if (!class->said && class->tasks)
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: class %016llx: %s; its tasks are quarantined",
-		    class->queue->name, (unsigned long long)class->hash,
-		    reply->rc != RC_OK ? rc_word(reply->rc)
-			: reply->bad   ? "not a class record"
-				       : "its name is not the hash of its text");
+		    class->queue->name, (unsigned long long)class->hash, describe_error(reply));
 	class->said = class->said || class->tasks;
 	if (class->tasks)
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* class.h: a class: what many tasks have in common, and those of them that wait. */
+/*
+ * class.h: a class, which holds the requirements that many tasks share, and the lists of those tasks that are waiting.
+ */
 #pragma once
 
 #include "core/tree/tree.h"
@@ -12,31 +14,31 @@ enum class_phase {
 
 struct class
 {
-	struct round_class round; /* the first member: what its tasks ask for */
+	struct round_class round; /* must be first; the placement requirements */
 	uint64_t hash;
 	UT_hash_handle hh;
 	struct queue *queue;
 	struct read *read;
-	struct read *age; /* of one of its tasks: age.h; NULL = none is out */
+	struct read *age; /* pending read of a task's creation time (age.h), or NULL */
 	enum class_phase phase;
-	bool there;    /* its znode was there when it was read */
-	bool said;     /* the note about its being bad was written */
-	bool creating; /* a leader is creating it */
+	bool there;    /* the class's znode existed at the last read */
+	bool said;     /* the warning about an invalid class has been logged */
+	bool creating; /* the leader is creating the class's znode */
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
 	bool service;
-	uint32_t tasks; /* that name it */
-	/* Waiting tasks by priority and suspicion, each list in the order (segment, sequence). */
+	uint32_t tasks; /* number of tasks of this class */
+	/* Waiting tasks, indexed by priority and by whether they are suspects. Each heap is ordered by arrival. */
 	struct heap ready[PRIORITY_MAX + 1][2];
-	/* waiting.c: why they do, in the round of this number */
+	/* Cache of waiting.c: the reasons in "why" are valid for the round with this number. */
 	uint32_t why_round;
-	uint8_t why[PRIORITY_MAX + 1][2]; /* enum reason + 1; 0 = not known yet */
+	uint8_t why[PRIORITY_MAX + 1][2]; /* enum reason + 1; 0 = not computed yet */
 };
 
-/* Creates the class if it is not known. It is read when a task names it. */
+/* Returns the class with this hash, creating it if necessary. Its znode is read when its first task appears. */
 struct class *class_of(struct tree *tree, struct queue *queue, uint64_t hash);
-/* NULL = not known. */
+/* Returns the class with this hash, or NULL. */
 struct class *class_find(const struct queue *queue, uint64_t hash);
-/* No task may name it. */
+/* Frees a class, which must have no tasks. */
 void class_free(struct tree *tree, struct class *class);

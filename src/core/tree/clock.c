@@ -7,18 +7,18 @@
 #include "core/tree/read.h"
 
 /*
- * The time is that of the servers, who date what is written. It is asked for at the start, by a write, and what has
- * passed since on our own clock is added. But a server's clock may be set, or another server with another clock may
- * lead; and a wrong time can make results old that are not.
+ * clock.c: estimates the clock of the ZooKeeper servers. The estimate starts from the mtime of a write and advances
+ * with the local monotonic clock. But a server's clock may be changed, or a server with a different clock may become
+ * the ensemble's leader, and a wrong time could make results expire early.
  *
- * Set back, it is believed at once: something that was written after we looked for it tells of an earlier time than
- * there was when we looked; and what was written before that does not count any more. A leap forward is believed when
- * writes have told of it for an hour.
+ * A backward jump is accepted at once. It shows when a znode that changed after our previous read has an mtime before
+ * the time of that read; writes from before the jump are then ignored. A forward jump is accepted only after writes
+ * have confirmed it for an hour.
  */
-#define LEAP_MS 60000 /* less is believed at once: clocks drift, and are set right */
+#define LEAP_MS 60000 /* smaller forward steps are accepted at once, as clocks drift and are corrected */
 #define LEAP_LASTS_MS (3600 * 1000)
-#define LEAP_TOLD_MS 60000 /* a task that is due is not waited for as long: at worst it is made too early */
-#define CHECKPOINT_GAP 4   /* the gap between two checkpoints may grow to their age divided by this */
+#define LEAP_DEADLINES_MS 60000 /* start times accept a jump sooner; at worst, a task starts too early */
+#define CHECKPOINT_GAP 4        /* the gap between two checkpoints may grow to their age divided by this */
 
 /* ---- checkpoints ---- */
 
@@ -89,7 +89,7 @@ observed_age_ms(const struct tree *tree, int64_t zxid)
 	return i < 0 ? 0 : tree->now_ms - clock->checkpoints[i].at_ms;
 }
 
-/* ---- the servers' clock ---- */
+/* ---- the server clock ---- */
 
 void
 clock_begin(struct tree *tree, const struct znode_stat *stat)
@@ -146,14 +146,15 @@ clock_learn_exact(struct tree *tree, const struct znode_stat *stat)
 void
 clock_learn_most(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
-	int64_t most = reply->stat.mtime_ms - read->looked_ms;
+	int64_t upper_bound_ms = reply->stat.mtime_ms - read->looked_ms;
 
 	assert(reply->rc == RC_OK);
 	assert(read->kind == REQ_GET);
-	if (read->mzxid && reply->stat.mzxid > read->mzxid && most < tree->clock.ahead_ms && tree->clock.known) {
-		tree->clock.ahead_ms = most;
+	if (read->mzxid && reply->stat.mzxid > read->mzxid && upper_bound_ms < tree->clock.ahead_ms &&
+	    tree->clock.known) {
+		tree->clock.ahead_ms = upper_bound_ms;
 		tree->clock.back_mzxid = reply->stat.mzxid;
-		tree->record_due = true; /* writing it tells the time exactly */
+		tree->record_due = true; /* writing the candidate znode gives the exact time */
 	}
 	read->mzxid = reply->stat.mzxid;
 	read->looked_ms = reply->sent_ms;
@@ -168,7 +169,7 @@ clock_now(const struct tree *tree)
 int64_t
 clock_for_deadlines(const struct tree *tree)
 {
-	const bool leapt = tree->clock.leap_ms && tree->now_ms >= tree->clock.leap_ms + LEAP_TOLD_MS;
+	const bool leapt = tree->clock.leap_ms && tree->now_ms >= tree->clock.leap_ms + LEAP_DEADLINES_MS;
 
 	return clock_now(tree) + (leapt ? tree->clock.leapt_ms : 0);
 }

@@ -19,12 +19,12 @@ struct zk_reply;
 
 struct clock {
 	bool known;
-	int64_t ahead_ms;   /* servers' clock - now_ms, as far as it is believed */
-	int64_t mzxid;      /* the last write that is known: only later ones tell of a leap */
-	int64_t since_ms;   /* since when it is known */
-	int64_t leap_ms;    /* since when it is ahead of what is believed; 0 = it is not */
-	int64_t leapt_ms;   /* ... by so much */
-	int64_t back_mzxid; /* the first write since it was last seen to be set back */
+	int64_t ahead_ms;   /* the accepted estimate of server clock minus now_ms */
+	int64_t mzxid;      /* latest known write; only later writes can reveal a clock jump */
+	int64_t since_ms;   /* when clock_begin() was called */
+	int64_t leap_ms;    /* when a forward jump that is not accepted yet was first seen; 0 = none */
+	int64_t leapt_ms;   /* size of that jump */
+	int64_t back_mzxid; /* first write seen after the last backward jump; older writes are ignored */
 	struct checkpoint {
 		int64_t zxid;
 		int64_t at_ms;          /* on the scale of now_ms, as if this process had always been the leader */
@@ -32,18 +32,21 @@ struct clock {
 	int checkpoint_count;
 };
 
-/* stat is that of a write made just now: the first that is learned of the time; later ones. */
+/* Set the estimate from the stat of a write that was made just now: initially, and after each later write. */
 void clock_begin(struct tree *tree, const struct znode_stat *stat);
 void clock_learn_exact(struct tree *tree, const struct znode_stat *stat);
-/* stat of any znode. */
+/* Refines the estimate from the stat of any znode, whose mtime is a lower bound for the server time. */
 void clock_learn(struct tree *tree, const struct znode_stat *stat);
-/* A GET is answered: what it tells was written after the one before was asked for. */
+/*
+ * Detects a backward jump from the reply to a GET. If the znode has changed, it was written after the previous GET was
+ * sent, which gives an upper bound for the server time.
+ */
 void clock_learn_most(struct tree *tree, struct read *read, const struct zk_reply *reply);
-/* Now, in ms since 1970; 0 = not known. */
+/* Returns the server time in ms since 1970, or 0 if it is not known. */
 int64_t clock_now(const struct tree *tree);
-/* The same for what is due at a time: a leap forward counts after a minute, not only after an hour. */
+/* Like clock_now(), but accepts a forward jump after a minute instead of an hour. Use it for start times. */
 int64_t clock_for_deadlines(const struct tree *tree);
-/* How long ago that was which the servers have dated so; 0 when it is in the future. */
+/* Returns the age in ms of a server timestamp, or 0 if it is in the future. */
 int64_t clock_age(const struct tree *tree, int64_t dated_ms);
 /*
  * Whether the transaction zxid, which has the timestamp dated_ms, is older than age_ms by both the servers' clock and

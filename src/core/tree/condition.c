@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * condition.c: tracks the condition znodes of tasks.
+ */
 #include "core/tree/condition.h"
 
 #include <assert.h>
@@ -38,11 +41,11 @@ condition_find(const struct conditions *conditions, enum condition_kind kind)
 	return NULL;
 }
 
-/* ---- coming and going ---- */
+/* ---- adding and removing ---- */
 
-/* One that names a worker has come or gone. */
+/* Updates tree.moves and tree.pinned after a condition that names a worker was added or removed. */
 static void
-note_move(struct tree *tree, struct conditions *conditions)
+update_worker_lists(struct tree *tree, struct conditions *conditions)
 {
 	const bool pinned = condition_find(conditions, CONDITION_ON) != NULL;
 	const bool moves = !pinned && condition_find(conditions, CONDITION_TO);
@@ -62,16 +65,16 @@ note_move(struct tree *tree, struct conditions *conditions)
 }
 
 static bool
-is_next(const void *a, const void *b)
+is_due_sooner(const void *a, const void *b)
 {
 	return ((const struct conditions *)a)->time_ms < ((const struct conditions *)b)->time_ms;
 }
 
-static const struct heap_order by_time = { is_next, offsetof(struct conditions, time_index) };
+static const struct heap_order by_time = { is_due_sooner, offsetof(struct conditions, time_index) };
 
-/* One with a time has come or gone, or its time has come. */
+/* Recomputes the next wake-up after a timed condition was added, removed or reached. */
 static void
-note_time(struct tree *tree, struct conditions *conditions)
+update_timer(struct tree *tree, struct conditions *conditions)
 {
 	const int64_t now_ms = clock_for_deadlines(tree);
 	int64_t next_ms = 0;
@@ -88,9 +91,9 @@ note_time(struct tree *tree, struct conditions *conditions)
 		heap_add(&tree->times, conditions, &by_time);
 }
 
-/* Where it is in the list, or would be. */
+/* Returns the link that points to the condition, or the NULL link at the end of the list. */
 static struct condition_znode **
-znode_place(struct conditions *conditions, const struct condition *condition)
+find_link(struct conditions *conditions, const struct condition *condition)
 {
 	struct condition_znode **at = &conditions->znodes;
 
@@ -100,7 +103,7 @@ znode_place(struct conditions *conditions, const struct condition *condition)
 }
 
 static void
-znode_drop(struct tree *tree, struct conditions *conditions, struct condition_znode **at)
+remove_znode(struct tree *tree, struct conditions *conditions, struct condition_znode **at)
 {
 	struct condition_znode *znode = *at;
 
@@ -109,15 +112,15 @@ znode_drop(struct tree *tree, struct conditions *conditions, struct condition_zn
 	*at = znode->next;
 	conditions->segment->condition_count--;
 	if (znode->is.kind == CONDITION_TO || znode->is.kind == CONDITION_ON)
-		note_move(tree, conditions);
+		update_worker_lists(tree, conditions);
 	awaited_remove(tree, znode);
 	if (znode->is.time_ms)
-		note_time(tree, conditions);
+		update_timer(tree, conditions);
 	free(znode);
 }
 
 static struct condition_znode *
-znode_new(struct tree *tree, struct conditions *conditions, const struct condition *condition)
+add_znode(struct tree *tree, struct conditions *conditions, const struct condition *condition)
 {
 	const size_t len = condition->text ? strlen(condition->text) + 1 : 0;
 	struct condition_znode *znode = xcalloc(1, sizeof *znode + len);
@@ -131,11 +134,11 @@ znode_new(struct tree *tree, struct conditions *conditions, const struct conditi
 	tree->size_changed = true;
 	znode->conditions = conditions;
 	if (condition->kind == CONDITION_TO || condition->kind == CONDITION_ON)
-		note_move(tree, conditions);
+		update_worker_lists(tree, conditions);
 	else if (condition_is_dependency(condition) && !tree->once)
 		awaited_add(tree, znode);
 	if (condition->time_ms)
-		note_time(tree, conditions);
+		update_timer(tree, conditions);
 	return znode;
 }
 
@@ -143,7 +146,7 @@ static void
 condition_free(struct tree *tree, struct conditions *conditions)
 {
 	while (conditions->znodes)
-		znode_drop(tree, conditions, &conditions->znodes);
+		remove_znode(tree, conditions, &conditions->znodes);
 	awaited_inspected(tree, conditions);
 	if (conditions->task)
 		conditions->task->conditions = NULL;
@@ -166,7 +169,7 @@ condition_forget(struct tree *tree, struct conditions *conditions)
 	if (!conditions)
 		return;
 	while (conditions->znodes)
-		znode_drop(tree, conditions, &conditions->znodes);
+		remove_znode(tree, conditions, &conditions->znodes);
 	condition_tidy(tree, conditions);
 }
 
@@ -190,11 +193,11 @@ condition_put(struct tree *tree, struct segment *segment, const struct node *nod
 	assert(node->seg == segment->seg);
 	if (!conditions)
 		conditions = condition_new(segment, node->task.token);
-	struct condition_znode *znode = *znode_place(conditions, &node->condition);
+	struct condition_znode *znode = *find_link(conditions, &node->condition);
 	if (znode)
 		return znode;
 	conditions->changed = true;
-	return znode_new(tree, conditions, &node->condition);
+	return add_znode(tree, conditions, &node->condition);
 }
 
 void
@@ -207,18 +210,18 @@ void
 condition_remove(struct tree *tree, struct segment *segment, const struct node *node)
 {
 	struct conditions *conditions = conditions_of(segment, node->task.token);
-	struct condition_znode **at = conditions ? znode_place(conditions, &node->condition) : NULL;
+	struct condition_znode **at = conditions ? find_link(conditions, &node->condition) : NULL;
 
 	assert(node->kind == NODE_CONDITION);
 	assert(node->seg == segment->seg);
 	if (!at)
 		return;
 	if (*at)
-		znode_drop(tree, conditions, at);
+		remove_znode(tree, conditions, at);
 	condition_tidy(tree, conditions);
 }
 
-/* ---- what they say ---- */
+/* ---- queries ---- */
 
 bool
 condition_holds(const struct task *task)
@@ -251,7 +254,7 @@ condition_to(const struct task *task)
 	return to ? to->text : NULL;
 }
 
-/* Of that kind, if the task has not run yet; else 0. */
+/* Returns the time in the condition of this kind, or 0 if there is none or the task has run before. */
 static int64_t
 time_of(const struct task *task, enum condition_kind kind)
 {
@@ -289,7 +292,7 @@ condition_next_due(struct tree *tree)
 	struct conditions *first;
 
 	while ((first = heap_first(&tree->times)) && first->time_ms <= now_ms) {
-		note_time(tree, first);
+		update_timer(tree, first);
 		if (first->task)
 			return first->task;
 	}
@@ -301,7 +304,7 @@ condition_next_due(struct tree *tree)
 /* ---- listings ---- */
 
 static bool
-conditions_shown(const struct zk_reply *reply)
+lists_conditions(const struct zk_reply *reply)
 {
 	for (int i = 0; i < reply->child_count; i++)
 		if (reply->children[i].kind == NODE_CONDITION)
@@ -315,7 +318,7 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 	struct conditions *conditions, *next;
 
 	assert(reply->rc == RC_OK);
-	if (!segment->conditions && !conditions_shown(reply))
+	if (!segment->conditions && !lists_conditions(reply))
 		return;
 	HASH_ITER (hh, segment->conditions, conditions, next)
 		for (struct condition_znode *znode = conditions->znodes; znode; znode = znode->next)
@@ -333,14 +336,14 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 				continue;
 			}
 			conditions->changed = true;
-			znode_drop(tree, conditions, at);
+			remove_znode(tree, conditions, at);
 		}
 		if (!conditions->task || !conditions->changed)
 			condition_tidy(tree, conditions);
 	}
 }
 
-/* ---- the task ---- */
+/* ---- links to tasks ---- */
 
 void
 condition_task_known(struct task *task)
@@ -352,7 +355,7 @@ condition_task_known(struct task *task)
 		return;
 	task->conditions = conditions;
 	conditions->task = task;
-	conditions->changed = false; /* it has not decided anything yet */
+	conditions->changed = false; /* the task has not been evaluated yet, so there is nothing to revise */
 }
 
 void

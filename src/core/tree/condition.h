@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * condition.h: what must be so before a task may start: znodes beside it, tasks/<seg>/c.<token>.<condition>.
+ * condition.h: the start conditions of tasks, stored as sibling znodes tasks/<seg>/c.<token>.<condition>.
  *
- * They come with the listing of their segment, so whoever takes over knows them without a single read. Those of a task
- * are one struct; when the task has ended and they are still there, the leader deletes them.
+ * A condition is encoded in its name, so a new leader learns all conditions from the segment listings without further
+ * reads. One struct conditions holds all conditions of a task. The leader deletes any that remain after the task has
+ * ended.
  */
 #pragma once
 
@@ -14,72 +15,75 @@ struct task;
 
 struct condition_znode {
 	struct condition_znode *next;
-	struct condition is; /* its text is the struct's own */
-	bool seen;           /* in the listing at hand */
-	/* AFTER...: */
+	struct condition is; /* is.text is allocated together with this struct */
+	bool seen;           /* present in the listing that is being processed */
+	/* The owner of this znode. The remaining members are used only by dependencies. */
 	struct conditions *conditions;
-	struct awaited *awaited;                             /* the task that it names */
+	struct awaited *awaited;                             /* the task that the dependency names */
 	struct condition_znode *waiting_prev, *waiting_next; /* awaited.waiting */
-	bool settling;                                       /* leader/dependency.c is deleting it */
-	bool relaxing;                                       /* ... and creating after-any in its place */
+	bool settling;                                       /* leader/dependency.c is deleting this znode */
+	bool relaxing; /* the deletion also creates an after-any condition in its place */
 };
 
 struct conditions {
 	char token[TOKEN_MAX + 1];
 	UT_hash_handle hh; /* segment.conditions */
 	struct segment *segment;
-	struct task *task; /* NULL = it has ended, or is not known yet */
+	struct task *task; /* NULL = the task has ended, or is not known yet */
 	struct condition_znode *znodes;
-	bool changed;                                       /* by the listing at hand */
-	bool ending;                                        /* leader/segment_close.c deletes them */
-	bool settling;                                      /* leader/dependency.c deletes some of them, */
-	bool unsettled;                                     /* or is to look at them: */
+	bool changed;                                       /* changed by the listing that is being processed */
+	bool ending;                                        /* leader/segment_close.c is deleting all of the znodes */
+	bool settling;                                      /* leader/dependency.c is deleting some of the znodes */
+	bool unsettled;                                     /* in tree.unsettled, for leader/dependency.c to evaluate */
 	struct conditions *unsettled_prev, *unsettled_next; /* tree.unsettled */
-	int64_t time_ms;     /* when the next of their times comes, by the servers' clock; 0 = none is to come */
-	uint32_t time_index; /* in tree.times */
-	/* of those with CONDITION_TO (leader/migrate.c) or CONDITION_ON (leader/pinned.c), which takes precedence */
+	int64_t time_ms;     /* earliest future time among the conditions, server clock; 0 = none */
+	uint32_t time_index; /* position in tree.times */
+	/* For CONDITION_TO (leader/migrate.c) and CONDITION_ON (leader/pinned.c), which takes precedence: */
 	struct conditions *prev, *next; /* tree.moves or tree.pinned */
-	bool moves, pinned;             /* the list that it is in */
-	bool drained;                   /* the worker has been told to drain for this task */
+	bool moves, pinned;             /* which of the two lists this struct is in */
+	bool drained;                   /* the worker has been ordered to drain for this task */
 	bool out;                       /* CONDITION_TO is being deleted */
-	int64_t not_before_ms;          /* ... again */
-	int64_t gone_ms;                /* since then there is no such worker; 0 = there is */
+	int64_t not_before_ms;          /* earliest time to retry that deletion */
+	int64_t gone_ms;                /* time since which the named worker has been absent; 0 = present */
 };
 
 struct node condition_node(const struct conditions *conditions, const struct condition_znode *znode);
-/* The first one of that kind, or NULL. conditions may be NULL. */
+/* Returns the first condition of this kind, or NULL. conditions may be NULL. */
 const struct condition *condition_find(const struct conditions *conditions, enum condition_kind kind);
-/* All of them are gone, with the task or after it. NULL is harmless. */
+/* Records that all condition znodes of a task have been deleted. conditions may be NULL. */
 void condition_forget(struct tree *tree, struct conditions *conditions);
 /*
- * The znode is there, or no longer. What becomes of the task is the caller's; so is condition_task_known(), when it has
- * none yet.
+ * Record that a condition znode was created or deleted. The caller must re-evaluate the task afterwards, and must call
+ * condition_task_known() if the task had no conditions before.
  */
 void condition_add(struct tree *tree, struct segment *segment, const struct node *node);
 void condition_remove(struct tree *tree, struct segment *segment, const struct node *node);
-/* Whether the task is held: by a person, or by a condition that we do not know. */
+/* Returns whether the task is held, either by a user or by a condition that this version does not know. */
 bool condition_holds(const struct task *task);
-/* Whether the task waits for the end of another one. */
+/* Returns whether the task depends on another task. */
 bool condition_blocks(const struct task *task);
-/* The worker that alone may have the task, or NULL. */
+/* Returns the name of the worker that the task is bound to, or NULL. */
 const char *condition_to(const struct task *task);
-/* Whether the task can never run on another worker than that. */
+/* Returns whether the task is bound to that worker permanently (CONDITION_ON). */
 bool condition_pins(const struct task *task);
-/* When the task may start, by the servers' clock; 0 = now. This time and the next count only until it has run. */
+/* Returns the task's future start time on the server clock, or 0 if it may start now or has run before. */
 int64_t condition_start_ms(const struct tree *tree, const struct task *task);
-/* By when it must have started; 0 = whenever. */
+/* Returns the task's start deadline on the server clock, or 0 if it has none or has run before. */
 int64_t condition_start_by_ms(const struct task *task);
-/* The same if that is over; else 0. */
+/* Returns the start deadline if it has passed, else 0. */
 int64_t condition_missed_ms(const struct tree *tree, const struct task *task);
-/* A task of which a time has come, each once; NULL = none. Wakes for the next. */
+/*
+ * Returns the next task whose start time or deadline has been reached, once per time. If there is none, returns NULL
+ * and requests a wake-up for the next such time.
+ */
 struct task *condition_next_due(struct tree *tree);
-/* A listing of the segment; before its new tasks are made. */
+/* Updates the conditions from a listing of the segment. Call it before creating the listing's new tasks. */
 void condition_all_listed(struct tree *tree, struct segment *segment, const struct zk_reply *reply);
-/* Frees it when nothing is left of it. */
+/* Frees the struct if it has no znodes and no transaction refers to it. */
 void condition_tidy(struct tree *tree, struct conditions *conditions);
-/* The task has come to be known, or has ended. */
+/* Link a new task to its conditions, or unlink a task that has ended. */
 void condition_task_known(struct task *task);
 void condition_task_ended(struct task *task);
-/* How many tasks have ended and left some. */
+/* Returns the number of ended tasks in the segment whose conditions still have to be deleted. */
 uint32_t condition_orphans(const struct segment *segment);
 void condition_free_all(struct tree *tree, struct segment *segment);

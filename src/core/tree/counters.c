@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * counters.c: updates the counters behind the dispatcher's metrics.
+ */
 #include "core/tree/counters.h"
 
 #include <assert.h>
@@ -40,7 +43,7 @@ tally_of(const struct worker *worker, const char *queue)
 	return NULL;
 }
 
-/* A queue that was not in the report before begins at 0; a number that got smaller tells nothing. */
+/* Adds the increase since the previous report. A new queue starts at 0, and totals that have decreased are ignored. */
 static void
 update_tally(struct tree *tree, const struct worker *worker, const struct tally *now)
 {
@@ -64,7 +67,7 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 		strncpy(tallies[i].queue, report->counts[i].queue, QUEUE_NAME_MAX);
 		tallies[i].done = report->counts[i].done;
 		tallies[i].failed = report->counts[i].failed;
-		/* What the first report says ended before it was our business. */
+		/* The totals in the first report accumulated before this leader, so they are only the baseline. */
 		if (worker->tallies)
 			update_tally(tree, worker, &tallies[i]);
 	}

@@ -17,7 +17,7 @@
 struct demand {
 	struct tree *tree;
 	struct round round;           /* counts the use of named limits */
-	struct place_worker **copies; /* of all workers, in the order of tree.workers */
+	struct place_worker **copies; /* copies of all workers, in the order of tree.workers */
 	struct place_worker **idle;   /* the copies that accept tasks and had free slots at the beginning */
 	int count, idle_count;
 };

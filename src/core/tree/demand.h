@@ -14,5 +14,5 @@ struct queue;
  * reads nothing. The cost depends on the numbers of classes, claims and free slots, not on that of waiting tasks.
  */
 void demand_update(struct tree *tree);
-/* The result of the last demand_update(), rounded up to whole slots. */
+/* Returns the queue's demand from the last demand_update(), rounded up to whole slots. */
 int64_t demand_slots(const struct queue *queue);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A binary heap; each item knows its index, so any can be taken out. */
+/*
+ * heap.c: a binary heap in which each item stores its own position.
+ */
 #include "core/tree/heap.h"
 
 #include <assert.h>

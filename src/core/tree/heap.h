@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* heap.h: things in an order: tasks, conditions. */
+/*
+ * heap.h: a binary heap of pointers from which any item can be removed. A zeroed struct heap is empty.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -13,14 +15,14 @@ struct heap {
 	uint32_t count, room;
 };
 
-/* Each heap must be used with one order only. */
+/* The ordering of a heap. A heap must always be used with the same ordering. */
 struct heap_order {
-	bool (*before)(const void *a, const void *b); /* whether a comes first */
-	size_t index;                                 /* where in an item its index stands, an uint32_t: offsetof() */
+	bool (*before)(const void *a, const void *b); /* returns whether a precedes b */
+	size_t index; /* offsetof() a uint32_t member in which the heap stores the item's position */
 };
 
 void heap_add(struct heap *heap, void *item, const struct heap_order *order);
-/* The item must be in it. */
+/* Removes an item, which must be in the heap. */
 void heap_remove(struct heap *heap, void *item, const struct heap_order *order);
-void *heap_first(const struct heap *heap); /* NULL = it is empty */
-void heap_free(struct heap *heap);         /* not the items */
+void *heap_first(const struct heap *heap); /* returns NULL if the heap is empty */
+void heap_free(struct heap *heap);         /* does not free the items */

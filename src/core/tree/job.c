@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job.c: tracks the members, end marks and barriers of jobs.
+ */
 #include "core/tree/job.h"
 
 #include <assert.h>
@@ -13,7 +16,7 @@
 #include "core/tree/segment.h"
 #include "core/util/array.h"
 
-/* Between the end of a member and the listing of the marks, if nothing waits for that but the progress of its job. */
+/* Delay from the end of a member to the listing of the end marks, if only the job's progress display depends on it. */
 #define SETTLE_LATER_MS 50
 
 /* ---- the job and its record ---- */
@@ -143,7 +146,7 @@ job_summary(const struct job *job)
 
 	for (int state = STATE_FAILED; state < STATES; state++)
 		done -= summary.counts[state] = job->marks[state];
-	summary.counts[STATE_DONE] = done > 0 ? done : 0; /* somebody may have added members by hand */
+	summary.counts[STATE_DONE] = done > 0 ? done : 0; /* can be negative if members were added by hand */
 	return summary;
 }
 
@@ -223,7 +226,7 @@ job_first_member(const struct job *job)
 	return NULL;
 }
 
-/* Records what is known of the end of a member, and wakes the barriers that wait for it. */
+/* Records the end state of a member, and wakes the barriers that wait for it. */
 static void
 set_end(struct tree *tree, struct job *job, uint32_t number, enum task_state end)
 {
@@ -269,7 +272,7 @@ barrier_of(struct job *job, const struct condition *condition)
 
 /*
  * Drops the members that have ended from the top of the ranges. The highest number tends to end last, so a barrier is
- * woken seldom, and it looks at each member once.
+ * rarely woken, and it checks each member only once.
  */
 static void
 advance_barrier(const struct job *job, struct barrier *barrier)
@@ -328,7 +331,9 @@ job_check_needs(struct tree *tree, struct task *task, uint32_t *failed)
 
 /* ---- marks ---- */
 
-/* The segment must stay until the job has ended: a new leader would take its members for done. */
+/*
+ * Keeps the segment until the job has ended. Without its end marks, a new leader would count the members as successful.
+ */
 static void
 pin_segment(struct job *job, struct segment *segment)
 {
@@ -339,7 +344,9 @@ pin_segment(struct job *job, struct segment *segment)
 	segment->pins++;
 }
 
-/* A member whose end the leader has not seen yet is left for the listing that follows its end. */
+/*
+ * Applies an end mark. A member that still seems live is skipped, and is handled by the listing that follows its end.
+ */
 static void
 take_mark(struct tree *tree, struct segment *segment, struct job *job, const struct node *mark)
 {
@@ -396,7 +403,10 @@ on_marks_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 	segment_changed(tree, segment);
 }
 
-/* The member keeps its place under the limit until it is known whether it has failed. */
+/*
+ * Makes an ended member unsettled and lists the end marks. The member counts against the limit until that reply
+ * arrives.
+ */
 static void
 await_mark(struct tree *tree, const struct task *task)
 {

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * job.h: a job: its entry, its live members, and how the other members have ended. See "Jobs" in zkq-znodes(7).
+ * job.h: the state of a job: its entry task, its live members, and how the other members have ended. See "Jobs" in
+ * zkq-znodes(7).
  *
- * A member that leaves the tree is unsettled until the marks of its segment have been listed again. If it has no mark
- * then, it is done. Absence proves this only after all members have been seen, that is, when the job is known.
+ * A member that does not succeed leaves an end mark, a znode below retry/<seg>. A member that leaves the tree is
+ * therefore "unsettled" until the marks of its segment have been listed again; if it has no mark then, it has
+ * succeeded. Absence proves success only once all members have been seen, that is, when job.known is set.
  *
- * This file keeps the books. job_gate.h decides from them which members may start, and core/leader/job.c writes.
+ * This file only tracks the state. job_gate.h decides which members may start, and core/leader/job.c does the writing.
  */
 #pragma once
 
@@ -14,41 +16,40 @@
 
 enum job_standing {
 	JOB_UNREAD,
-	JOB_SUBMITTING, /* its record is ephemeral */
+	JOB_SUBMITTING, /* the job's record is still ephemeral */
 	JOB_ACCEPTED,
-	JOB_MISSING, /* it has no record: it was abandoned, or has ended */
+	JOB_MISSING, /* the job has no record: it was abandoned, or has ended */
 };
 
-/* What is known of a member that is not live, besides the state of a mark. Live states never occur in marks. */
-#define MEMBER_DONE STATE_WAITING /* or there is no such member */
+/* Values of member_block.ends other than the state of an end mark. They reuse states that never occur in marks. */
+#define MEMBER_DONE STATE_WAITING /* the member has succeeded, is live, or does not exist */
 #define MEMBER_UNSETTLED STATE_RUNNING
-#define MEMBER_DOOMED STATE_BLOCKED /* it is live and is being skipped, so it can never be done */
+#define MEMBER_DOOMED STATE_BLOCKED /* the member is live but is being skipped, so it can never succeed */
 
-/* MULTI_TASKS_MAX consecutive numbers. */
+/* The members with MULTI_TASKS_MAX consecutive numbers. */
 struct member_block {
 	struct task *tasks[MULTI_TASKS_MAX];
 	uint8_t ends[MULTI_TASKS_MAX];
-	int gated;                /* of its tasks: in TASK_GATED */
-	struct barrier *watchers; /* list of those that wait for one of its members */
+	int gated;                /* number of tasks in TASK_GATED */
+	struct barrier *watchers; /* list of the barriers that wait for a member of this block */
 };
 
-/* A condition needs or needs-any, shared by all members that have it. */
+/* A needs or needs-any condition, shared by all members that have it. */
 struct barrier {
 	UT_hash_handle hh;
 	struct barrier *prev, *next; /* member_block.watchers or job.woken, while it has waiters */
-	bool any;                    /* needs-any */
-	struct number_range
-	    *ranges; /* the members that have not been seen to end; the highest is the one it waits for */
+	bool any;                    /* true for needs-any */
+	struct number_range *ranges; /* members not yet known to have ended; the barrier watches the highest */
 	int range_count;
-	int64_t failed;    /* the number of a member that is not done; -1 = none so far */
-	uint32_t *waiters; /* the numbers of the members that were blocked by it */
+	int64_t failed;    /* number of a member that did not succeed; -1 = none so far */
+	uint32_t *waiters; /* numbers of the members that this barrier blocks */
 	int waiter_count, waiter_room;
 	char key[]; /* a letter for the kind, then the numbers */
 };
 
-/* Why and how the live members of a job end. */
+/* Why all live members of a job must end, and in which state. */
 struct job_stop {
-	enum task_state state; /* STATE_WAITING = they do not; STATE_DISCARDED = they are removed without results */
+	enum task_state state; /* STATE_WAITING = no stop; STATE_DISCARDED = remove them without results */
 	enum end_reason code;
 	bool spares_final;
 	char *by, *reason; /* may be NULL */
@@ -60,32 +61,32 @@ struct job {
 	struct queue *queue;
 	struct job *prev, *next; /* tree.jobs_due */
 	bool due;
-	struct read *read; /* of its record */
+	struct read *read; /* read of the job's record */
 	enum job_standing standing;
 	struct rec_job record; /* as last read or written */
 	struct task *entry;    /* NULL = not seen yet, or ended */
 	int64_t started_ms;    /* as in struct rec_job */
-	/* its members */
-	struct member_block **blocks; /* by number / MULTI_TASKS_MAX; may contain NULL */
+	/* Members: */
+	struct member_block **blocks; /* indexed by number / MULTI_TASKS_MAX; may contain NULL */
 	uint32_t block_count;
 	int live, unsettled, gated, claimed;
-	int admitted;      /* that count against the limit: those with task.admitted, and unsettled ones that had it */
-	int marks[STATES]; /* how many have ended so */
-	uint32_t *pinned;  /* the segments that hold its marks */
+	int admitted;      /* members that count against the limit: admitted ones, even while unsettled */
+	int marks[STATES]; /* number of end marks per state */
+	uint32_t *pinned;  /* segments that hold the job's end marks, and must be kept */
 	int pinned_count, pinned_room;
 	struct barrier *barriers; /* hash by key */
-	struct barrier *woken;    /* list of those whose waiters must be looked at again */
-	/* job_gate.c */
-	bool known;           /* all of its members have been seen */
-	bool open;            /* nothing about its entry keeps members from starting */
-	int limit;            /* on admitted; INT_MAX = none */
+	struct barrier *woken;    /* list of barriers whose waiters must be re-evaluated */
+	/* Maintained by job_gate.c: */
+	bool known;           /* all members have been seen */
+	bool open;            /* no condition or request of the entry task keeps members from starting */
+	int limit;            /* maximum of admitted; INT_MAX = no limit */
 	uint32_t first_gated; /* no earlier block has a gated member */
 	struct job_stop stop;
-	uint32_t swept; /* the members of so many blocks have been told of the stop */
-	int running;    /* core/leader/job.c: claims that their workers have begun */
+	uint32_t swept; /* number of leading blocks to which the stop has been applied */
+	int running;    /* claims that workers have started; maintained by core/leader/job.c */
 };
 
-/* A member that has left a segment. */
+/* An unsettled member, which has left its segment. */
 struct member_exit {
 	struct job *job;
 	uint32_t number;
@@ -96,49 +97,52 @@ struct member_exit {
 struct job *job_find(const struct queue *queue, const char *token);
 /* Frees a job that has no entry, no live members and no unsettled ones. */
 void job_free(struct tree *tree, struct job *job);
-/* job_gate_run() is to look at the job. */
+/* Queues the job for the next job_gate_run(). */
 void job_changed(struct tree *tree, struct job *job);
 /* Returns the live member with this number, or NULL. */
 struct task *job_member(const struct job *job, uint32_t number);
 /* Returns the live member with the lowest number, or NULL. */
 struct task *job_first_member(const struct job *job);
-/* Returns the number in a condition of its entry, or absent. */
+/* Returns the number in the entry task's condition of this kind, or "absent" if there is no such condition. */
 int job_setting(const struct job *job, enum condition_kind kind, int absent);
 /* Returns how many members count against max-fails. */
 int job_failures(const struct job *job);
-/* Returns its size, counts, start and limits. It must be known. No member counts as running. */
+/* Returns the size, counts, start time and limits of a known job. Running members are not counted. */
 struct rec_job job_summary(const struct job *job);
-/* Whether it is known that all of its members have ended, and how. */
+/* Returns whether all members have ended and their final states are known. */
 bool job_is_drained(const struct job *job);
-/* Whether a member must end because of job.stop. */
+/* Returns whether a member must end because of job.stop. */
 bool job_stops(const struct task *task);
 /* Returns the summary for the result of a drained job, with the lists of its members, in arena. */
 struct rec_job *job_result(struct arena *arena, const struct job *job);
 
 /* ---- for task.c ---- */
 
-/* A task has come to be known. Sets task->job if it is an entry or a member. */
+/* Registers a new task. Sets task->job if it is an entry task or a member. */
 void job_task_new(struct tree *tree, struct task *task);
-/* Counts an entry or a member in its phase: more is 1 or -1. */
+/* Updates the job's counts when an entry task or member enters (more = 1) or leaves (more = -1) its phase. */
 void job_task_count(struct tree *tree, struct task *task, int more);
-/* Sets task->admitted. */
+/* Sets task->admitted and updates the job's count. */
 void job_admit(struct tree *tree, struct task *task, bool admitted);
-/* The task is about to be freed. ended: it has left the tree, and is not merely forgotten. */
+/* Unregisters a task that is about to be freed. ended is true if it has left the tree, and is not merely forgotten. */
 void job_task_gone(struct tree *tree, struct task *task, bool ended);
 
 enum needs {
 	NEEDS_MET,
-	NEEDS_PENDING, /* the member is looked at again when that may have changed */
+	NEEDS_PENDING, /* the member is re-evaluated when the answer may have changed */
 	NEEDS_FAILED,  /* the member must be skipped, and counts as such from now on */
 };
 
-/* Evaluates the conditions needs and needs-any of a member of a known job. *failed: the member that is not done. */
+/*
+ * Evaluates the needs and needs-any conditions of a member of a known job. On NEEDS_FAILED, *failed is the number of a
+ * member that did not succeed.
+ */
 enum needs job_check_needs(struct tree *tree, struct task *task, uint32_t *failed);
 
 /* ---- for listing.c ---- */
 
 /*
- * Takes the marks from a listing of retry/<seg>, and settles the members that have left the segment. reply is NULL if
- * the segment is gone. first: it is the first listing, which may name jobs that are not known yet.
+ * Takes the end marks from a listing of retry/<seg>, and settles the members that have left the segment. reply is NULL
+ * if the segment is gone. first is true for the first listing, which may name jobs that are not known yet.
  */
 void job_marks_listed(struct tree *tree, struct segment *segment, const struct zk_reply *reply, bool first);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_gate.c: admits, withdraws and stops the members of jobs, and ends their entry tasks.
+ */
 #include "core/tree/job_gate.h"
 
 #include <assert.h>
@@ -17,11 +20,12 @@
 /* Members of a stopped job that are being ended at a time. Each of them takes memory until its result is written. */
 #define ENDING_MAX 2500
 
-/* ---- what the tree says ---- */
+/* ---- decisions ---- */
 
 /*
- * The entry is created after all members, so they are in its segment or in earlier ones, which are closed. The queue
- * has read the marks of older segments when it is ready, and those of newer ones are read as their members end.
+ * Returns whether all members have been seen. The entry task is created after them, so they are in its segment or in
+ * earlier ones, which are closed. A ready queue has read the end marks of older segments, and those of newer segments
+ * are read as their members end.
  */
 static bool
 has_seen_all(const struct tree *tree, const struct job *job)
@@ -40,7 +44,10 @@ has_started(const struct job *job)
 	return job->started_ms || job_failures(job) > job->marks[STATE_EXPIRED] || job_summary(job).counts[STATE_DONE];
 }
 
-/* Applies the requests about the entry that are not fulfilled yet: their transaction may already be on its way. */
+/*
+ * Applies the pending requests for the entry task to *open and *limit, because their transactions may already be in
+ * flight. Returns the request that ends the entry task, or NULL.
+ */
 static const struct request *
 read_requests(const struct task *entry, bool *open, int *limit)
 {
@@ -61,7 +68,10 @@ read_requests(const struct task *entry, bool *open, int *limit)
 	return end;
 }
 
-/* end: the request that ends the entry, or NULL. The strings of the result are borrowed. */
+/*
+ * Returns whether and how the members must end. end is the request that ends the entry task, or NULL. The strings of
+ * the result are borrowed.
+ */
 static struct job_stop
 choose_stop(const struct job *job, const struct request *end, bool open)
 {
@@ -85,9 +95,9 @@ choose_stop(const struct job *job, const struct request *end, bool open)
 	return (struct job_stop){ .state = STATE_WAITING };
 }
 
-/* ---- applying it to the members ---- */
+/* ---- members ---- */
 
-/* Takes members out of the ready lists, the last ones first, until at most so many are admitted. */
+/* Takes members out of the ready lists, the highest numbers first, until no more than "most" are admitted. */
 static void
 withdraw_members(struct tree *tree, struct job *job, int most)
 {
@@ -101,7 +111,7 @@ withdraw_members(struct tree *tree, struct job *job, int most)
 	tree->job_recall_due |= job->claimed > 0;
 }
 
-/* Returns whether the stop is a new one. */
+/* Stores a copy of the stop in the job. Returns whether it differs from the previous one. */
 static bool
 set_stop(struct job *job, struct job_stop stop)
 {
@@ -117,7 +127,7 @@ set_stop(struct job *job, struct job_stop stop)
 }
 
 static void
-decide(struct tree *tree, struct job *job)
+update_gate(struct tree *tree, struct job *job)
 {
 	struct task *entry = job->entry;
 	const int64_t by_ms = job->known && entry ? condition_start_by_ms(entry) : 0;
@@ -138,7 +148,7 @@ decide(struct tree *tree, struct job *job)
 	job->limit = limit;
 }
 
-/* Lets task_proceed() decide again about the members of a block for which no transaction or read is under way. */
+/* Calls task_proceed() again for the members of a block that have no pending transaction or read. */
 static void
 revisit_block(struct tree *tree, struct member_block *block)
 {
@@ -150,14 +160,14 @@ revisit_block(struct tree *tree, struct member_block *block)
 	}
 }
 
-/* Returns false if members remain that must be told of the stop later. */
+/* Applies the stop to as many members as ENDING_MAX allows. Returns false if some are left for a later step. */
 static bool
 sweep_members(struct tree *tree, struct job *job)
 {
 	const struct requests *requests = &job->queue->requests;
 	int room = requests->unread ? 0 : ENDING_MAX - requests->out;
 
-	/* Whole blocks, because the texts of their members are read together. */
+	/* Process whole blocks, because the payloads of a block are read together. */
 	for (; job->swept < job->block_count && (tree->once || room >= MULTI_TASKS_MAX); job->swept++) {
 		room -= job->blocks[job->swept] ? MULTI_TASKS_MAX : 0;
 		revisit_block(tree, job->blocks[job->swept]);
@@ -186,7 +196,7 @@ wake_members(struct tree *tree, struct job *job)
 	}
 }
 
-/* In the order of their numbers. */
+/* Admits gated members in the order of their numbers, up to the job's limit. */
 static void
 admit_members(struct tree *tree, struct job *job)
 {
@@ -202,7 +212,7 @@ admit_members(struct tree *tree, struct job *job)
 	}
 }
 
-/* ---- the end ---- */
+/* ---- the end of a job ---- */
 
 static enum task_state
 final_state(const struct job *job)
@@ -219,7 +229,7 @@ final_state(const struct job *job)
 	return summary.counts[STATE_CANCELLED] && !job_failures(job) ? STATE_CANCELLED : STATE_FAILED;
 }
 
-/* A request to end the entry has waited for this; if there is none, the outcome of the members decides. */
+/* Ends the entry task of a drained job, by its pending end request or else according to the outcome of the members. */
 static void
 end_entry(struct tree *tree, struct job *job)
 {
@@ -231,16 +241,16 @@ end_entry(struct tree *tree, struct job *job)
 		request_queue_add_first(job->entry);
 }
 
-/* Returns false if the job must be looked at again in the next step. */
+/* Evaluates one job. Returns false if it must be evaluated again in the next step. */
 static bool
 run_job(struct tree *tree, struct job *job)
 {
 	if (!job->queue->requests.read || job->queue->delete_force || job->queue->burying)
 		return false;
-	const bool new = !job->known &&has_seen_all(tree, job);
-	job->known |= new;
-	decide(tree, job);
-	for (uint32_t i = 0; new && !job->stop.state &&i < job->block_count; i++)
+	const bool newly_known = !job->known && has_seen_all(tree, job);
+	job->known |= newly_known;
+	update_gate(tree, job);
+	for (uint32_t i = 0; newly_known && !job->stop.state && i < job->block_count; i++)
 		revisit_block(tree, job->blocks[i]);
 	if (job->stop.state && !sweep_members(tree, job))
 		return false;

@@ -9,5 +9,7 @@
 
 #include "core/tree/tree.h"
 
-/* Looks at the jobs that have changed. It must run between any change of an entry and the next placement round. */
+/*
+ * Evaluates the jobs that have changed. It must run between any change of an entry task and the next placement round.
+ */
 void job_gate_run(struct tree *tree);

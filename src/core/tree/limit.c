@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * limit.c: reads and watches the znodes below limits/.
+ */
 #include "core/tree/limit.h"
 
 #include <assert.h>
@@ -24,9 +27,17 @@ limit_free(struct tree *tree, struct limit_set *limit)
 	free(limit);
 }
 
+static const char *
+describe_error(const struct zk_reply *reply)
+{
+	if (reply->rc != RC_OK)
+		return rc_word(reply->rc);
+	return reply->stat.version > 0 ? "its znode was modified directly" : "not a limit record";
+}
+
 /*
- * What cannot be read is as if nobody had set it: each task still has its own number. What a stranger has changed stays
- * as it was.
+ * An unreadable limit counts as not set, so each task's own value applies. A znode that was modified in place keeps its
+ * previous value, because zkq always replaces these znodes.
  */
 static void
 on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -41,8 +52,7 @@ on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	}
 	if (limit->known && reply->rc == RC_OK && reply->stat.version > 0) {
 		plan_note(tree->plan, NOTE_WARNING,
-		    "limit %s: somebody has changed its znode, which does not count: it stays at %lld; use zkq limit "
-		    "set",
+		    "limit %s: ignoring a direct change of its znode; the limit stays at %lld; use zkq limit set",
 		    limit->name, (long long)limit->max);
 		return;
 	}
@@ -50,10 +60,8 @@ on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	limit->max = limit->known ? reply->record.limit.max : 0;
 	if (limit->known)
 		return;
-	plan_note(tree->plan, NOTE_WARNING, "limit %s: is ignored: %s; the numbers of the tasks apply", limit->name,
-	    reply->rc != RC_OK            ? rc_word(reply->rc)
-		: reply->stat.version > 0 ? "it was changed after it was created"
-					  : "not a limit record");
+	plan_note(tree->plan, NOTE_WARNING, "limit %s: ignored: %s; the values in the tasks apply", limit->name,
+	    describe_error(reply));
 	if (reply->rc != RC_OK)
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 }
@@ -115,7 +123,7 @@ limit_end(struct tree *tree)
 
 	HASH_ITER (hh, tree->limits, limit, next)
 		limit_free(tree, limit);
-	tree->limit_list = NULL; /* freed with all others */
+	tree->limit_list = NULL; /* freed by read_free_all() */
 	tree->limits_listed = false;
 }
 

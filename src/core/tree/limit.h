@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* limit.h: the named limits that somebody has set: limits/<name>. A limit without a znode is as each task says. */
+/*
+ * limit.h: the values of named limits that operators have set in limits/<name>. For a limit without such a znode, each
+ * task's own value applies.
+ */
 #pragma once
 
 #include "core/tree/tree.h"
@@ -7,5 +10,5 @@
 void limit_start(struct tree *tree);
 void limit_end(struct tree *tree);
 void limit_notify(struct tree *tree, const struct node *node);
-/* Fills round->limits, in arena. Returns false while some are still to be read: nothing is placed then. */
+/* Fills round->limits, allocated in arena. Returns false if some are still being read; no task may be placed then. */
 bool limit_fill_round(const struct tree *tree, struct round *round, struct arena *arena);

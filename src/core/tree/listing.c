@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * listing.c: applies the listings of a segment to its tasks.
+ */
 #include "core/tree/listing.h"
 
 #include <assert.h>
@@ -31,12 +34,14 @@ note_batches(struct tree *tree, struct segment *segment, const struct segment_na
 	}
 }
 
-/* Tasks whose end is doubtful: those doubted before this listing was sent are decided by it. And parked
- * ones, which only a person can have removed: nothing else would ever tell. */
+/*
+ * Uses a listing to decide about the tasks that were in doubt before it was sent. Also drops parked tasks that are
+ * missing from it: they were deleted by hand, and nothing else would reveal that.
+ */
 static void
 resolve_uncertain_tasks(struct tree *tree, struct segment *segment, uint32_t sent, const struct segment_names *names)
 {
-	/* Backwards by position: task_gone() removes from the array, task_proceed() does not. */
+	/* Iterate backwards, because task_gone() removes the task from the array. */
 	for (uint32_t i = segment->task_count; i-- > 0;) {
 		struct task *task = segment->tasks[i];
 		bool parked = task_is_parked(task);
@@ -47,7 +52,7 @@ resolve_uncertain_tasks(struct tree *tree, struct segment *segment, uint32_t sen
 		if (found && parked)
 			continue;
 		if (found) {
-			task->priority = found->priority; /* doubtful after a change of these */
+			task->priority = found->priority; /* the doubt may be due to an update of these fields */
 			task->whole = found->whole;
 			task_proceed(tree, task);
 		} else
@@ -57,7 +62,10 @@ resolve_uncertain_tasks(struct tree *tree, struct segment *segment, uint32_t sen
 		read_want(tree, segment->list);
 }
 
-/* Who looks once has read the claims before: a task that has gone since has ended, and so has its claim. */
+/*
+ * Observers only: drops claimed tasks that are missing from the listing. The claims were read earlier, so those tasks
+ * have ended since.
+ */
 static void
 drop_ended(struct tree *tree, struct segment *segment, const struct segment_names *names)
 {
@@ -71,7 +79,7 @@ drop_ended(struct tree *tree, struct segment *segment, const struct segment_name
 	}
 }
 
-/* Somebody has made or deleted conditions by hand. */
+/* Re-evaluates the tasks whose conditions this listing has changed, for example after an edit by hand. */
 static void
 inspect_conditions(struct tree *tree, struct segment *segment)
 {
@@ -91,7 +99,7 @@ inspect_conditions(struct tree *tree, struct segment *segment)
 	}
 }
 
-/* Tasks that task_proceed() has left alone, as it was not known yet which ones have retry records. */
+/* Evaluates the tasks that task_proceed() had deferred until the retry records were listed. */
 static void
 proceed_unread(struct tree *tree, struct segment *segment)
 {
@@ -101,7 +109,7 @@ proceed_unread(struct tree *tree, struct segment *segment)
 			task_proceed(tree, segment->tasks[i]);
 }
 
-/* Both of its first listings are there: its queue may be ready now. */
+/* Counts the segment as read once its tasks and retry records have both been listed, which may make its queue ready. */
 static void
 mark_read(struct segment *segment)
 {
@@ -112,7 +120,7 @@ mark_read(struct segment *segment)
 	segment->queue->unread--;
 }
 
-/* names: what the listing shows besides conditions. */
+/* Applies a successful listing of the segment. names holds its tasks and batches. */
 static void
 apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply, const struct segment_names *names)
 {
@@ -123,8 +131,10 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	assert(reply->rc == RC_OK);
 	if (!read_same(tree, read, reply))
 		return;
-	/* All that is not known is new: what has ended was learned in this session before this listing was answered, so
-	 * it is not in it any more. */
+	/*
+	 * Every unknown task in the listing is new. If this session has learned of a task's end, that was before this
+	 * reply, so the listing no longer contains the task.
+	 */
 	condition_all_listed(tree, segment, reply);
 	if (tree->once)
 		drop_ended(tree, segment, names);
@@ -152,7 +162,7 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 	inspect_conditions(tree, segment);
 	segment->final = reply->stat.version > 0;
 	if (!segment->final && !read->watch && !tree->once) {
-		read->watch = true; /* thought closed, but it is open: listen */
+		read->watch = true; /* the segment was assumed closed but is open, so watch it */
 		read_want(tree, read);
 	}
 	if (!segment->listed) {
@@ -180,7 +190,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (reply->rc != RC_OK) {
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: segment %u cannot be listed: %s", queue->name,
 		    segment->seg, rc_word(reply->rc));
-		queue->broken = reply->rc; /* the others are not to wait for it */
+		queue->broken = reply->rc; /* other queues must not wait for this one */
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 		return;
 	}
@@ -188,7 +198,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	apply_listing(tree, read, reply, &names);
 }
 
-/* The listing of retry/<seg> of a segment taken over: only these tasks' records must be read. */
+/* Handles the listing of retry/<seg> at takeover. Only the tasks that appear in it need their retry records read. */
 static void
 on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -201,7 +211,7 @@ on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 		return;
 	}
 	if (!segment->listed)
-		return; /* its tasks must be known first: it is asked for again then */
+		return; /* the tasks must be known first; apply_listing() then repeats this read */
 	for (uint32_t i = 0; i < segment->task_count; i++)
 		if (segment->tasks[i]->phase == TASK_UNREAD) {
 			segment->tasks[i]->retry_known = true;
@@ -227,7 +237,7 @@ on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 void
 listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 {
-	const struct node folder = segment_dir(segment, NODE_SEGMENT);
+	const struct node parent = segment_dir(segment, NODE_SEGMENT);
 	const bool open = segment->seg >= segment->queue->tail_seg;
 
 	if (segment->list)
@@ -236,18 +246,17 @@ listing_start(struct tree *tree, struct segment *segment, bool taken_over)
 	assert(!segment->counted && !segment->retries);
 	segment->counted = true;
 	segment->queue->unread++;
-	segment->list = read_new(tree, REQ_LIST, folder, REC_NONE, open, on_listed, segment);
+	segment->list = read_new(tree, REQ_LIST, parent, REC_NONE, open, on_listed, segment);
 	segment->retries_listed = !taken_over;
 	if (taken_over)
 		segment->retries = read_new(tree, REQ_LIST, segment_dir(segment, NODE_RETRY_SEG), REC_NONE, false,
 		    on_retries_listed, segment);
 	else
-		proceed_unread(tree, segment); /* known by a claim that was given back meanwhile */
+		proceed_unread(tree, segment); /* tasks that are known from a claim which has since been returned */
 	read_want(tree, segment->list);
 	read_want(tree, segment->retries);
 }
 
-/* Drops what is not claimed; frees the segment when nothing points to it any more. */
 void
 listing_vanished(struct tree *tree, struct segment *segment)
 {
@@ -255,7 +264,7 @@ listing_vanished(struct tree *tree, struct segment *segment)
 
 	segment->gone = true;
 	job_marks_listed(tree, segment, NULL, false);
-	segment->refs++; /* not to be freed while its tasks go */
+	segment->refs++; /* keep the segment alive while its tasks are removed */
 	for (uint32_t i = segment->task_count; i-- > 0;) {
 		struct task *task = segment->tasks[i];
 
@@ -279,7 +288,7 @@ listing_vanished(struct tree *tree, struct segment *segment)
 void
 listing_forget(struct tree *tree, struct segment *segment)
 {
-	condition_free_all(tree, segment); /* they point to the tasks */
+	condition_free_all(tree, segment); /* conditions point to the tasks, so free them first */
 	job_marks_listed(tree, segment, NULL, false);
 	while (segment->task_count) {
 		struct task *task = segment->tasks[--segment->task_count];

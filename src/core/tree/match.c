@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * match.c: connects the placement round to the tasks, workers and claims of the tree.
+ */
 #include "core/tree/match.h"
 
 #include <assert.h>
@@ -35,8 +38,10 @@ takes_tasks(const struct tree *tree, const struct worker *worker)
 	    !worker->unsettled && tree->now_ms >= worker->not_before_ms;
 }
 
-/* It has a suspect, or a claim that an earlier leader assigned and that may be one: this is read then. With more
- * claims than one it has none. */
+/*
+ * Returns whether the worker runs a suspect, which is always its only claim. If a claim from an earlier leader may be
+ * one, this reads the retry record and returns true until the reply arrives.
+ */
 static bool
 has_suspect(struct tree *tree, const struct worker *worker)
 {
@@ -60,18 +65,18 @@ match_inspect(struct tree *tree, struct worker *worker)
 	place->draining = worker->draining;
 	place->unfit = worker->unfit;
 	/*
-	 * Of a lost one, or one whose record is not its own, nobody knows what it could do. Without a report it is
-	 * closed, or unfit.
+	 * The capabilities of a worker are unknown if it is lost or its record belongs to another incarnation. A worker
+	 * without a report is closed or unfit instead.
 	 */
 	place->lost = worker->live == LIVE_MISSING || (worker->live == LIVE_THERE && !worker->record_known);
 	place->closed = !takes_tasks(tree, worker);
 }
 
-/* The claim is not written yet: its fence is drawn when it is sent. */
+/* Creates a claim that is not written yet. Its fencing token is set when it is sent. */
 static void
-match_pick(struct tree *tree, struct worker *worker, struct task *task)
+pick_task(struct tree *tree, struct worker *worker, struct task *task)
 {
-	assert(tree->workers_ready); /* else the task might have a claim that has not been read */
+	assert(tree->workers_ready); /* otherwise the task might have a claim that has not been read */
 	assert(task->phase == TASK_WAITING || task->phase == TASK_BOUND);
 	assert(task->retry_known && !request_queue_left(task));
 	assert(task->class->round.known && round_class_open(&task->class->round));
@@ -80,7 +85,7 @@ match_pick(struct tree *tree, struct worker *worker, struct task *task)
 
 	struct claim *claim = claim_new(tree, worker, worker->next_n, task, task->runs + 1, (struct fence){ 0 });
 
-	/* A folder that was deleted can come back, made by a coordinator that knows nothing of it. */
+	/* A deleted assignment znode can be recreated by a coordinator that is unaware of earlier claim numbers. */
 	if (worker->next_n > tree->claim_base)
 		tree->claim_base = worker->next_n;
 	worker->next_n++;
@@ -89,10 +94,10 @@ match_pick(struct tree *tree, struct worker *worker, struct task *task)
 		worker->place.closed = true;
 }
 
-/* ---- what the round asks for ---- */
+/* ---- callbacks of the round ---- */
 
 static bool
-match_first(void *context, const struct round_line *line, int priority, struct round_task *first)
+get_first_task(void *context, const struct round_line *line, int priority, struct round_task *first)
 {
 	const struct class *class = (const struct class *)line->class;
 	const struct task *task = heap_first(&class->ready[priority][line->suspect]);
@@ -117,18 +122,18 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 	struct task *task = heap_first(&class->ready[priority][line->suspect]);
 
 	assert(task && task->priority == priority && task->suspect == line->suspect);
-	match_pick(tree, worker, task);
+	pick_task(tree, worker, task);
 	task->aux.claim->any = !line->suspect && !task->key_hash && !task->avoid;
 }
 
-/* One that another worker has is called back by who leads. */
+/* Assigns a bound task or, if another worker still has it, asks the leader to recall it. */
 static void
 assign_bound(void *context, const struct round_bound *bound)
 {
 	struct tree *tree = context;
 
 	if (!bound->away)
-		match_pick(tree, (struct worker *)bound->worker, bound->task);
+		pick_task(tree, (struct worker *)bound->worker, bound->task);
 	else if (tree->call_back)
 		tree->call_back(tree, bound->task);
 }
@@ -145,9 +150,9 @@ match_count(void *context, const struct round_class *class, const struct place_w
 	return count;
 }
 
-/* ---- tasks for one worker alone ---- */
+/* ---- tasks bound to one worker ---- */
 
-/* Whether another worker has it and can be told to give it back; or has done so, and its retry record is being read. */
+/* Returns whether the task can be recalled from another worker, or was just returned and is being read. */
 static bool
 is_on_other_worker(const struct task *task, const struct worker *to)
 {
@@ -176,8 +181,8 @@ match_order(const struct task *x, const struct task *y)
 }
 
 /*
- * Who is on its way keeps its room; then in the order in which they were submitted. Who asked first does not stand in
- * the tree, and the next leader is to do the same.
+ * Orders bound tasks: those that are being recalled keep their capacity, and the others follow in submission order. The
+ * order of the requests is not stored in the tree, and the next leader must reach the same result.
  */
 static int
 compare_by_turn(const void *a, const void *b)
@@ -189,7 +194,7 @@ compare_by_turn(const void *a, const void *b)
 	return match_order(x, y);
 }
 
-/* Adds the task of conditions that name a worker to the round, if it can go there now. */
+/* Adds a task that is bound to a worker to the round, if it can go there now. */
 static void
 add_bound(struct tree *tree, const struct conditions *conditions)
 {
@@ -277,7 +282,7 @@ match_run(struct tree *tree, struct rng *rng, int most)
 	round->now_ms = tree->now_ms;
 	round->rng = rng;
 	round->context = tree;
-	round->first = match_first;
+	round->first = get_first_task;
 	round->give = assign_task;
 	round->give_bound = assign_bound;
 	round->count = match_count;

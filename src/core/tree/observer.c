@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * observer.c: the step function of read-only clients (core/observer.h).
+ */
 #include "core/observer.h"
 
 #include <stdlib.h>
@@ -24,10 +27,10 @@ struct observer {
 	struct rng rng;
 	bool started, no_tree;
 	struct read *root, *candidates, *leader;
-	struct arena arena; /* of tree.leads.known */
-	bool partial;       /* queues were not read whole */
-	bool blind;         /* something was asked for and is not known: there is no round */
-	struct plan round;  /* in which the round is run: it keeps what the reasons need */
+	struct arena arena; /* storage for tree.leads.known */
+	bool partial;       /* some queues were not read completely */
+	bool blind;         /* some reads have no conclusive reply, so no round is run */
+	struct plan round;  /* the plan for the round, whose arena holds the data for the reasons */
 };
 
 struct observer *
@@ -41,7 +44,7 @@ observer_new(const struct observer_conf *conf)
 	observer->tree.segments_max = (uint32_t)conf->segments_max;
 	observer->tree.wants = conf->wants;
 	observer->tree.wants_context = conf->context;
-	/* who gets what may differ from what the leader draws; how much is left does not */
+	/* The choice of workers may differ from the leader's, but the remaining capacity does not. */
 	rng_seed(&observer->rng, 1);
 	return observer;
 }
@@ -58,9 +61,9 @@ observer_free(struct observer *observer)
 	free(observer);
 }
 
-/* ---- who leads ---- */
+/* ---- the leader ---- */
 
-/* Whose reports the leader does not believe, and who cannot be given tasks: only that one knows. */
+/* Marks as unfit the workers that the leader excludes for reasons that only the leader knows. */
 static void
 exclude_workers(struct observer *observer)
 {
@@ -86,7 +89,7 @@ on_leader_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	const struct rec_candidate *record = &reply->record.candidate;
 
 	if (reply->rc == RC_NONODE)
-		read_want(tree, observer->candidates); /* another one leads now */
+		read_want(tree, observer->candidates); /* the leader has changed */
 	if (reply->rc != RC_OK || reply->bad)
 		return;
 	tree->leads.there = !record->importing;
@@ -131,7 +134,7 @@ on_root_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 
 /* ---- steps ---- */
 
-/* What a round would ask for: whether workers have suspects. */
+/* Starts the reads that a round needs to find out whether workers have suspects. */
 static void
 inspect_workers(struct tree *tree)
 {
@@ -201,11 +204,12 @@ observer_result(const struct observer *observer)
 		return observer->tree.refused ? OBSERVED_DENIED : OBSERVED_CHANGED;
 	for (const struct worker *worker = observer->tree.workers; worker; worker = worker->hh.next)
 		if (worker->closed)
-			return OBSERVED_DENIED; /* no queue was read, as any task may have a claim there */
+			/* no queue was read, because any task may have a claim on this worker */
+			return OBSERVED_DENIED;
 	return OBSERVED_OK;
 }
 
-/* We may not read all of the queue, and the leader may. */
+/* Returns whether the leader can read a part of the queue that this observer cannot. */
 static bool
 only_leader_reads(const struct tree *tree, const struct queue *queue)
 {
@@ -231,7 +235,7 @@ task_named(const struct tree *tree, const char *text)
 	return segment ? segment_by_token(segment, id.token) : NULL;
 }
 
-/* The leader does not choose anew in each round where it keeps room for whom. */
+/* Adopts the leader's published reservations, which persist between rounds and cannot be recomputed. */
 static void
 reserve_as_leader(struct tree *tree)
 {
@@ -254,7 +258,10 @@ reserve_as_leader(struct tree *tree)
 	}
 }
 
-/* What the leader cannot read it does not assign, whatever we see. */
+/*
+ * Quarantines the tasks that the leader cannot read, and therefore does not assign, even if this observer can read
+ * them.
+ */
 static void
 quarantine_as_leader(struct tree *tree)
 {
@@ -273,7 +280,7 @@ quarantine_as_leader(struct tree *tree)
 			}
 }
 
-/* Takes back the claims of the round: nobody has written them. */
+/* Removes the claims of the round, which were never written. */
 static void
 undo_round(struct tree *tree)
 {
@@ -300,8 +307,8 @@ observer_evaluate(struct observer *observer, void (*ask)(void *context), void *c
 	quarantine_as_leader(tree);
 	observer->partial = is_partial(tree);
 	/*
-	 * Nobody knows which tasks the rate lets through, nor which of those that were not read come first: so none
-	 * takes room from others.
+	 * With a rate limit or unread segments, it is unknown which tasks go first. The round then assigns only bound
+	 * tasks, so that no task takes capacity from another.
 	 */
 	observer->blind = !read_all_answered(tree) || !match_prepare(tree);
 	reserve_as_leader(tree);
@@ -318,7 +325,7 @@ observer_tree(struct observer *observer)
 	return &observer->tree;
 }
 
-/* Others may come before a task that could start. */
+/* Returns whether a task that seems ready may be preceded by tasks that were not read. */
 static bool
 is_uncertain(const struct observer *observer, enum reason reason)
 {

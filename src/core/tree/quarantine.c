@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * quarantine.c: the retry timer for quarantined items.
+ */
 #include "core/tree/quarantine.h"
 
 #include <assert.h>
@@ -18,7 +21,7 @@ quarantine_over(struct tree *tree)
 		return false;
 	const bool over = tree->quarantine_ms <= tree->now_ms;
 	if (over)
-		tree->quarantine_ms = tree->now_ms + QUARANTINE_MS; /* some may stay */
+		tree->quarantine_ms = tree->now_ms + QUARANTINE_MS; /* some items may fail again */
 	plan_wake(tree->plan, tree->quarantine_ms);
 	return over;
 }

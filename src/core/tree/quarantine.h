@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* quarantine.h: what cannot be read, checked or deleted is left alone for a minute, and then tried again. */
+/*
+ * quarantine.h: the retry timer for items that cannot be read, checked or deleted. They are retried once a minute.
+ */
 #pragma once
 
 #include "core/tree/tree.h"
 
 #define QUARANTINE_MS 60000
 
-/* Something is quarantined (and counted in tree.quarantined) from now on. */
+/* Starts the timer unless it is running. The caller has already counted the item in tree.quarantined. */
 void quarantine_begin(struct tree *tree);
-/* Whether those that are quarantined are to be tried again now; else wakes for it. */
+/* Returns whether quarantined items are due for a retry, and requests a wake-up for the next one. */
 bool quarantine_over(struct tree *tree);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue.c: reads and watches the configuration and the segments of each queue.
+ */
 #include "core/tree/queue.h"
 
 #include <assert.h>
@@ -53,14 +56,14 @@ queue_of(struct tree *tree, const char *name)
 	return queue;
 }
 
-/* All but its record. */
+/* Frees all state of the queue except its configuration. */
 static void
 forget_contents(struct tree *tree, struct queue *queue)
 {
 	struct class *class, *next_class;
 
 	assert(!queue->claimed && !queue->requests.all);
-	while (queue->segments) /* from the end: who waits last leaves a heap at once */
+	while (queue->segments) /* last segment first: the newest tasks are the cheapest to remove from a heap */
 		listing_forget(tree, ELMT_FROM_HH(queue->segments->hh.tbl, queue->segments->hh.tbl->tail));
 	while (queue->jobs)
 		job_free(tree, queue->jobs);
@@ -107,25 +110,25 @@ queue_incomplete(struct queue *queue, bool tail)
 }
 
 static void
-queue_vanished(struct tree *tree, struct queue *queue)
+handle_vanished(struct tree *tree, struct queue *queue)
 {
 	struct segment *segment, *next;
 
 	if (queue->gone)
 		return;
 	queue->gone = true;
-	plan_note(tree->plan, NOTE_WARNING, "queue %s: is gone from the tree", queue->name);
+	plan_note(tree->plan, NOTE_WARNING, "queue %s: its znode no longer exists", queue->name);
 	HASH_ITER (hh, queue->segments, segment, next)
 		listing_vanished(tree, segment);
 }
 
 /*
- * How long a pause lasts counts from the server time at which its record was written (mtime): as exact as our own clock
- * runs, late by a request at most, and never longer than that after this leader has seen it. The record stays as it is:
- * whoever reads it counts for himself.
+ * Computes the end of a pause on the local clock. The pause counts from the mtime of the record. Its end is late by at
+ * most the latency of a request, and never more than its length after this leader saw it. The record is not rewritten
+ * when the pause ends; every reader computes the end itself.
  */
 static void
-pause_begins(struct tree *tree, struct queue *queue, const struct rec_queue *record, int64_t mtime_ms)
+set_pause_end(struct tree *tree, struct queue *queue, const struct rec_queue *record, int64_t mtime_ms)
 {
 	int64_t end_ms = queue_pause_end(record, mtime_ms);
 
@@ -133,9 +136,12 @@ pause_begins(struct tree *tree, struct queue *queue, const struct rec_queue *rec
 	    end_ms == 0 || end_ms == NEVER ? end_ms : tree->now_ms + end_ms - mtime_ms - clock_age(tree, mtime_ms);
 }
 
-/* What the record says of its end. True when it is deleted: then the record tells nothing else. */
+/*
+ * Applies the deletion flags of the record. Returns true if the queue is deleted, in which case the rest of the record
+ * is irrelevant.
+ */
 static bool
-to_be_deleted(struct queue *queue, const struct rec_queue *record)
+apply_deletion(struct queue *queue, const struct rec_queue *record)
 {
 	queue->to_bury = record->deleted && !queue->deleted;
 	queue->deleting = record->deleting || record->deleted;
@@ -145,12 +151,15 @@ to_be_deleted(struct queue *queue, const struct rec_queue *record)
 	return record->deleted;
 }
 
-/* It may say that the queue is paused: so no defaults apply, and nothing of the queue is assigned. */
+/*
+ * Handles an unreadable configuration. The record might pause the queue, so instead of applying defaults, no task is
+ * assigned.
+ */
 static void
-config_denied(struct tree *tree, struct queue *queue, enum rc rc)
+handle_config_denied(struct tree *tree, struct queue *queue, enum rc rc)
 {
 	assert(rc == RC_NOAUTH || rc == RC_UNTRUSTED);
-	if (queue->ready) { /* somebody else may have the right that was taken from this leader */
+	if (queue->ready) { /* another dispatcher may still have the permission that this leader has lost */
 		read_denied(tree,
 		    arena_printf(&tree->plan->arena, "read the record of queue %s any more", queue->name));
 		return;
@@ -170,11 +179,11 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 
 	assert(queue->config == read);
 	if (reply->rc == RC_NONODE) {
-		queue_vanished(tree, queue);
+		handle_vanished(tree, queue);
 		return;
 	}
 	if ((reply->rc == RC_NOAUTH || reply->rc == RC_UNTRUSTED) && !queue->deleted) {
-		config_denied(tree, queue, reply->rc);
+		handle_config_denied(tree, queue, reply->rc);
 		return;
 	}
 	set_defaults(queue);
@@ -185,10 +194,10 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		queue->records_read++;
 		queue->config_version = reply->stat.version;
 		queue->to_revive = queue->deleted && !record->deleted;
-		if (queue->to_revive || !read_same(tree, read, reply) || to_be_deleted(queue, record))
+		if (queue->to_revive || !read_same(tree, read, reply) || apply_deletion(queue, record))
 			return;
 		if (reply->stat.mzxid != queue->config_mzxid)
-			pause_begins(tree, queue, record, reply->stat.mtime_ms);
+			set_pause_end(tree, queue, record, reply->stat.mtime_ms);
 		queue->config_mzxid = reply->stat.mzxid;
 		queue->paused = queue->pause_end_ms > tree->now_ms;
 		queue->waiting_max = record->waiting_max;
@@ -210,7 +219,8 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	}
 	if (queue->config_read && paused != queue->paused)
 		plan_note(tree->plan, NOTICE, "queue %s: %s", queue->name, queue->paused ? "paused" : "resumed");
-	if (reply->rc == RC_OK && reply->stat.children <= QUEUE_PARTS) /* and tasks */
+	/* a complete queue has QUEUE_PARTS children, plus tasks/ */
+	if (reply->rc == RC_OK && reply->stat.children <= QUEUE_PARTS)
 		queue_incomplete(queue, false);
 	queue->config_read = true;
 	tree->place_due = true;
@@ -228,7 +238,7 @@ queue_pause_run(struct tree *tree, struct queue *queue)
 	}
 	queue->paused = false;
 	tree->place_due = true;
-	plan_note(tree->plan, NOTICE, "queue %s: the time of its pause is over", queue->name);
+	plan_note(tree->plan, NOTICE, "queue %s: resumed, because its pause has expired", queue->name);
 }
 
 bool
@@ -241,17 +251,17 @@ queue_becomes_ready(struct tree *tree, struct queue *queue)
 	assert(tree->workers_ready);
 	queue->ready = true;
 	tree->place_due = tree->size_changed = true;
-	read_want(tree, queue->tail_data); /* it may say that the queue is full */
-	plan_note(tree->plan, NOTE_INFO, "queue %s: read: %u tasks waiting%s", queue->name, queue->waiting,
+	read_want(tree, queue->tail_data); /* the tail record may mark the queue as full */
+	plan_note(tree->plan, NOTE_INFO, "queue %s: loaded, %u tasks waiting%s", queue->name, queue->waiting,
 	    queue->paused ? ", paused" : "");
 	HASH_ITER (hh, queue->segments, segment, next)
 		segment_changed(tree, segment);
 	return true;
 }
 
-/* ---- the row of segments ---- */
+/* ---- segments ---- */
 
-/* Segments that the listing does not show any more. */
+/* Drops the segments that are no longer in the listing. */
 static void
 drop_missing(struct tree *tree, struct queue *queue)
 {
@@ -268,7 +278,7 @@ compare_by_number(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-/* What is wrong with a queue is said once; it harms no other one. */
+/* Logs once that the queue cannot be listed, and schedules a retry. Other queues are not affected. */
 static void
 report_broken(struct tree *tree, struct queue *queue, struct read *read, enum rc rc)
 {
@@ -281,7 +291,7 @@ report_broken(struct tree *tree, struct queue *queue, struct read *read, enum rc
 }
 
 static bool
-queue_holds(const uint32_t *numbers, uint32_t count, uint32_t number)
+contains_number(const uint32_t *numbers, uint32_t count, uint32_t number)
 {
 	for (uint32_t i = 0; i < count; i++)
 		if (numbers[i] == number)
@@ -296,7 +306,7 @@ is_excluded(const struct tree *tree, const struct queue *queue, uint32_t at, uin
 	    !(tree->wants && tree->wants(tree->wants_context, queue->name, seg));
 }
 
-/* The segments there are, from a listing whose numbers beyond the tail are all known to be strangers'. */
+/* Updates the segments from a sorted listing, in which any numbers above the tail are known to be foreign. */
 static void
 apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, uint32_t count)
 {
@@ -317,9 +327,10 @@ apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, 
 		else if (!segment->list)
 			listing_start(tree, segment, first);
 		else if (!segment->final && segment->seg < queue->tail_seg)
-			read_want(tree, segment->list); /* closed meanwhile: once more, for good */
+			read_want(tree, segment->list); /* closed in the meantime: get its final listing */
 		else if (segment->final)
-			segment_changed(tree, segment); /* found closed and empty before its successor was known */
+			/* may have been closed and empty before its successor was known */
+			segment_changed(tree, segment);
 	}
 	queue->tail_read = tree->size_changed = true;
 	if (!count || numbers[count - 1] < queue->tail_seg)
@@ -329,8 +340,8 @@ apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, 
 }
 
 /*
- * Rolling sets the tail and creates the segment in one transaction. So a folder beyond the tail, when the tail is read
- * after the folder was seen, was made by a stranger.
+ * Handles the tail record. One transaction both advances the tail and creates the new segment. A segment that is above
+ * the tail, although the tail was read after the segment was listed, was therefore not created by zkq.
  */
 static void
 on_tail_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -348,11 +359,11 @@ on_tail_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	}
 	queue->told_full = !reply->bad && reply->record.tail.full;
 	if (read->sent <= queue->unproven_mark || !numbers)
-		return; /* asked before the folder was seen: another answer is on its way */
+		return; /* requested before the listing; a newer reply will follow */
 	uint32_t tail = numbers[count - 1];
 	if (reply->bad)
 		plan_note(tree->plan, NOTE_ERROR,
-		    "queue %s: the data of its tasks does not say which segment is open; the highest one is used",
+		    "queue %s: invalid tail record in its tasks znode; assuming that the highest segment is open",
 		    queue->name);
 	else
 		tail = reply->record.tail.tail;
@@ -361,26 +372,27 @@ on_tail_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	queue->unproven = NULL;
 	queue->unproven_count = 0;
 	for (uint32_t i = count; i-- > 0 && numbers[i] > queue->tail_seg; strays++)
-		if (!queue_holds(queue->strays, queue->stray_count, numbers[i]))
+		if (!contains_number(queue->strays, queue->stray_count, numbers[i]))
 			plan_note(tree->plan, NOTE_WARNING,
-			    "queue %s: tasks/%u is above its open segment, %u, so it is not zkq's; it is "
-			    "ignored",
+			    "queue %s: ignoring tasks/%u, which is above the open segment %u and is not from zkq",
 			    queue->name, numbers[i], queue->tail_seg);
 	free(queue->strays);
-	queue->strays = numbers; /* of all numbers only those beyond the tail count */
+	queue->strays = numbers; /* only the numbers above the tail are relevant */
 	queue->stray_count = count;
 	apply_segments(tree, queue, numbers, count - strays);
 }
 
-/* Whether something beyond the tail must be explained first. */
+/*
+ * Returns whether the listing has new numbers above the known tail. If so, saves it and rereads the tail record first.
+ */
 static bool
 beyond_tail(struct tree *tree, struct queue *queue, const uint32_t *numbers, uint32_t count)
 {
-	bool news = false;
+	bool has_new = false;
 
-	for (uint32_t i = count; i-- > 0 && numbers[i] > queue->tail_seg && !news;)
-		news = !queue_holds(queue->strays, queue->stray_count, numbers[i]);
-	if (!news)
+	for (uint32_t i = count; i-- > 0 && numbers[i] > queue->tail_seg && !has_new;)
+		has_new = !contains_number(queue->strays, queue->stray_count, numbers[i]);
+	if (!has_new)
 		return false;
 	uint32_t *unproven = xcalloc(count, sizeof *unproven);
 	memcpy(unproven, numbers, count * sizeof *unproven);
@@ -400,7 +412,7 @@ on_tail_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	assert(queue->tail == read);
 	if (queue->gone)
 		return;
-	/* somebody else may have the right that was taken from this leader */
+	/* Another dispatcher may still have the permission that this leader has lost. */
 	if (reply->rc == RC_NOAUTH && queue->ready) {
 		read_denied(tree, arena_printf(&tree->plan->arena, "list the tasks of queue %s any more", queue->name));
 		return;
@@ -426,7 +438,7 @@ on_tail_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 		apply_segments(tree, queue, numbers, count);
 }
 
-/* Reads what is not known yet of it. */
+/* Starts the reads for the parts of the queue that are not known yet. */
 static void
 queue_start(struct tree *tree, struct queue *queue)
 {
@@ -458,7 +470,7 @@ queue_revive(struct tree *tree, struct queue *queue)
 	queue_start(tree, queue);
 }
 
-/* It is in a listing of all queues. */
+/* Handles a queue that appears in the listing of all queues. */
 static void
 mark_listed(struct tree *tree, struct queue *queue)
 {
@@ -499,7 +511,7 @@ queue_all_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 	}
 	HASH_ITER (hh, tree->queues, queue, next)
 		if (!queue->listed)
-			queue_vanished(tree, queue);
+			handle_vanished(tree, queue);
 	tree->no_queue = count == 0;
 	tree->queues_listed = true;
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue.h: a queue: its configuration and its row of segments.
+ * queue.h: a queue, with its configuration and its sequence of segments.
  *
- * It is ready, and tasks of it may be placed, when all its segments have been listed once.
+ * The last segment, which receives new tasks, is the tail. A queue is ready, and its tasks may be placed, once all of
+ * its segments have been listed.
  */
 #pragma once
 
@@ -17,72 +18,75 @@ struct queue {
 	char name[QUEUE_NAME_MAX + 1];
 	UT_hash_handle hh;
 	struct round_queue round;
-	bool listed; /* in the last listing of queues */
+	bool listed; /* present in the last listing of the queues */
 	bool gone, ready;
-	/* its record */
+	/* Configuration: */
 	struct read *config;
 	bool config_read;
-	bool ours;             /* its record is one: what has none was made by a stranger */
-	uint32_t records_read; /* so often it was read: tells whether it is since something was tried */
+	bool ours;             /* the znode holds a valid queue record; otherwise zkq did not create it */
+	uint32_t records_read; /* number of successful reads, to detect a read after a given event */
 	int32_t config_version;
-	int64_t config_mzxid; /* of the record that the end of the pause was reckoned from */
+	int64_t config_mzxid; /* mzxid of the record from which pause_end_ms was computed */
 	bool paused;
-	int64_t pause_end_ms; /* NEVER = when it is resumed */
+	int64_t pause_end_ms; /* NEVER = paused until resumed */
 	int64_t waiting_max, retain_age_ms, retain_count, retain_bytes;
 	const struct hooks *hooks; /* in hooks_arena; NULL = none */
 	struct arena hooks_arena;
 	bool deleting, delete_force;
-	bool to_bury;   /* the record says that it is deleted */
-	bool deleted;   /* ... and what was in it is forgotten: queue_forget() */
-	bool to_revive; /* ... that it was, and is a queue again */
-	uint32_t next;  /* deleted: the segment that the next of its name begins with */
-	/* its segments */
-	struct read *tail;      /* the listing of tasks */
-	struct read *tail_data; /* data of tasks: says which segment is the tail */
+	bool to_bury;   /* the record is marked as deleted, but the contents are still in memory */
+	bool deleted;   /* queue_forget() has discarded the contents */
+	bool to_revive; /* a deleted queue has been created again */
+	uint32_t next;  /* if deleted: the first segment number of a later queue with this name */
+	/* Segments: */
+	struct read *tail;      /* listing of tasks/ */
+	struct read *tail_data; /* data of tasks/, which names the tail segment */
 	bool tail_read;
 	uint32_t tail_seg;
-	uint32_t *strays; /* those of these numbers that are beyond the tail are a stranger's, and left alone */
+	uint32_t *strays; /* segment numbers of an earlier listing; those above the tail are foreign and ignored */
 	uint32_t stray_count;
-	uint32_t *unproven; /* a listing with numbers beyond the tail that is known: tail_data will tell */
-	uint32_t unproven_count, unproven_mark; /* mark: only an answer sent for after it tells */
-	enum rc broken;                         /* its parts cannot be read, and that has been said; RC_OK = not so */
-	uint32_t unread;                        /* segments whose first listings are missing */
-	bool partial;                           /* some are not read at all: tree.segments_max */
-	bool incomplete;                        /* parts of it are missing */
-	bool tail_lost;                         /* ... the open segment, too */
+	uint32_t *unproven; /* a listing with numbers above the known tail, pending until tail_data is reread */
+	uint32_t unproven_count, unproven_mark; /* mark: only a reply with a higher send count is conclusive */
+	enum rc broken;                         /* the logged error that makes the queue unreadable; RC_OK = none */
+	uint32_t unread;                        /* number of segments that have not been listed yet */
+	bool partial;                           /* some segments are not read at all, because of tree.segments_max */
+	bool incomplete;                        /* some znodes of the queue are missing */
+	bool tail_lost;                         /* the tail segment is among them */
 	struct segment *segments;
 	struct class *classes;
 	struct job *jobs; /* hash by token */
 	struct requests requests;
-	/* tasks by phase, and how they ended */
+	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;
 	struct queue_counts counts;
 	struct {
-		int64_t claims; /* its claims, and the waiting tasks that its limit still allows */
+		int64_t claims; /* claims, plus the waiting tasks that the queue's limit still allows */
 		int64_t slots;  /* thousandths */
 	} demand;               /* private to demand.c */
-	/* bytes of each server's memory: size.h */
-	int64_t inbox_bytes; /* of so many of its inbox: */
+	/* Samples for estimating the use of server memory (size.h): */
+	int64_t inbox_bytes; /* total size of the inbox_looked sampled inbox tasks */
 	uint32_t inbox_looked;
-	bool told_full; /* its tail says that it takes no more tasks */
-	/* The transaction that marks it as deleted is pending, or its outcome is unknown: nothing else starts. */
+	bool told_full; /* the tail record marks the queue as full */
+	/*
+	 * The transaction that marks the queue as deleted is pending, or its outcome is unknown. No other work on the
+	 * queue may start.
+	 */
 	bool burying;
 	struct queue_rules *rules; /* see tree.queue_rules_size */
 };
 
-struct queue *queue_find(const struct tree *tree, const char *name); /* NULL = not known */
-struct queue *queue_of(struct tree *tree, const char *name);         /* creates it if necessary */
+struct queue *queue_find(const struct tree *tree, const char *name); /* returns NULL if unknown */
+struct queue *queue_of(struct tree *tree, const char *name);         /* creates the queue if necessary */
 void queue_free(struct tree *tree, struct queue *queue);
-/* All that is known of it but its record: it is deleted. No claim may be left. */
+/* Discards all state of a deleted queue except its configuration. The queue must have no claims. */
 void queue_forget(struct tree *tree, struct queue *queue);
-/* It is another queue of the same name now: reads all of it. */
+/* Starts reading a queue that has been created again under the name of a deleted one. */
 void queue_revive(struct tree *tree, struct queue *queue);
-/* The listing of all queues, of tree.queue_list. */
+/* Handles the reply to tree.queue_list, the listing of all queues. */
 void queue_all_listed(struct tree *tree, struct read *read, const struct zk_reply *reply);
-/* Once: when all of it has been read. */
+/* Marks the queue as ready once it has been read completely. Returns true only on that transition. */
 bool queue_becomes_ready(struct tree *tree, struct queue *queue);
 void queue_notify(struct tree *tree, struct queue *queue, const struct node *node);
-/* Ends a pause whose time is over; wakes for the end of one that goes on. */
+/* Ends a timed pause that has expired, or requests a wake-up for its end. */
 void queue_pause_run(struct tree *tree, struct queue *queue);
-/* Parts of it are missing; tail: also the open segment. */
+/* Records that znodes of the queue are missing. tail is true if the tail segment is one of them. */
 void queue_incomplete(struct queue *queue, bool tail);

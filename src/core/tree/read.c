@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * read.c: scheduling, sending and retrying of reads.
+ */
 #include "core/tree/read.h"
 
 #include <assert.h>
@@ -202,7 +205,10 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 	assert(tree->reads_out > 0);
 	read->busy = false;
 	tree->reads_out--;
-	/* Nothing was said of what was asked; nor by a refusal of no meaning to us: a server sheds load. */
+	/*
+	 * Retry after an inconclusive reply. That includes an unrecognized error, which an overloaded server may
+	 * return.
+	 */
 	if (reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT || reply->rc == RC_OTHER) {
 		read_want_at(tree, read, tree->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
@@ -223,7 +229,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 		enqueue(tree, read);
 }
 
-/* ---- when nothing counts any more ---- */
+/* ---- invalidation of the tree ---- */
 
 void
 read_abandon(struct tree *tree, const char *why)
@@ -244,8 +250,7 @@ read_remade(struct tree *tree, const char *queue)
 {
 	read_abandon(tree,
 	    arena_printf(&tree->plan->arena,
-		"somebody has deleted queue %s, or a part of it, and created it again; everything is read again",
-		queue));
+		"queue %s, or a part of it, was deleted and created again; reloading the cluster state", queue));
 }
 
 bool

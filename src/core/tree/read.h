@@ -1,38 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * read.h: a watched read: one znode or folder that is read again and again, whenever somebody wants it.
+ * read.h: a repeatable read of one znode or its children, which is sent again whenever read_want() is called.
  *
- * At most one request of each is out; a want in between is remembered, and a pause follows each answer. Answers that
- * tell nothing (the connection broke) are asked for again without being told.
+ * At most one request per read is in flight. A read that is wanted meanwhile is sent after the reply, and listings are
+ * also separated by a pause. After an inconclusive reply, such as a connection loss, the request is retried without
+ * calling the callback.
  */
 #pragma once
 
 #include "core/tree/tree.h"
 
-#define READS_IN_FLIGHT_MAX 128 /* of a dispatcher: leaves the larger part of the window to transactions */
-#define LATE_READS_MAX 16       /* of those that can wait: thousands, when a new leader begins to assign tasks */
+#define READS_IN_FLIGHT_MAX 128 /* per dispatcher; leaves most of REQUESTS_IN_FLIGHT_MAX to transactions */
+#define LATE_READS_MAX 16       /* limit for low-priority reads, of which a new leader may have thousands */
 
-/* An answer is there: any rc but those that say nothing. May free the read. */
+/* Callback for a conclusive reply, which may be an error. The callback may free the read. */
 typedef void read_got(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 struct read {
 	uint64_t id;
 	UT_hash_handle hh;
-	struct read *prev, *next; /* tree.agenda: those that want to be sent */
-	bool queued, busy, dirty; /* dirty: it is wanted (once more) */
-	bool denied;              /* the last answer was "not allowed" */
-	bool late;                /* it can wait until nothing else is wanted */
-	uint32_t sent;            /* how many were sent: tells an answer from one asked for before */
-	uint32_t answered;        /* the last of these that was answered */
-	int64_t mzxid, looked_ms; /* GET: of the last answer, and when that was asked for; 0 = none yet */
-	int64_t czxid;            /* of the node whose content is known: read_same() */
+	struct read *prev, *next; /* links of tree.agenda, the reads that wait to be sent */
+	bool queued, busy, dirty; /* queued: in the agenda; busy: in flight; dirty: must be sent (again) */
+	bool denied;              /* the last reply was "permission denied" */
+	bool late;                /* low priority: sent after all other waiting reads */
+	uint32_t sent;            /* number of requests sent, which shows whether a reply is newer than an event */
+	uint32_t answered;        /* value of sent at the last conclusive reply */
+	int64_t mzxid, looked_ms; /* GET: mzxid of the last reply, and when it was requested; 0 = none yet */
+	int64_t czxid;            /* czxid of the znode that was read before; see read_same() */
 	int64_t not_before_ms;
 	enum zk_request_kind kind;
 	struct node node;
 	char *text; /* owns node.text */
 	enum record_kind record_kind;
 	bool watch;
-	const char *must; /* "list the queues": who may not do this can do nothing: read_denied(); or NULL */
+	const char *must; /* if not NULL, the read is essential, and NOAUTH calls read_denied() with this text */
 	read_got *got;
 	void *owner;
 };
@@ -45,29 +46,29 @@ struct read *read_start(struct tree *tree, enum zk_request_kind kind, struct nod
     bool watch, read_got *got, void *owner);
 void read_free(struct tree *tree, struct read *read);
 void read_free_all(struct tree *tree);
-/* One more read after this step; answers to earlier ones do not count as its answer. */
+/* Requests one more read at the end of this step, even if an earlier request is in flight. read may be NULL. */
 void read_want(struct tree *tree, struct read *read);
-/* The same, but not before at_ms. */
+/* Like read_want(), but the request is not sent before at_ms. */
 void read_want_at(struct tree *tree, struct read *read, int64_t at_ms);
-/* Whether it can wait until nothing else is wanted; also when it is wanted already. */
+/* Sets whether the read has low priority. This also reorders a read that is already waiting. */
 void read_set_late(struct tree *tree, struct read *read, bool late);
-/* Whether nothing is out or due now. What was refused is tried again later. */
+/* Returns whether no read is in flight or due now. Failed reads that are scheduled for a later retry do not count. */
 bool read_idle(const struct tree *tree);
-/* Whether all reads that were sent have an answer that says something. */
+/* Returns whether every read that was sent has had a conclusive reply. */
 bool read_all_answered(const struct tree *tree);
-/* Sends what is wanted and due, as far as the window allows. */
+/* Sends the wanted reads that are due, up to the limit on requests in flight. */
 void read_run(struct tree *tree);
-/* To be called with each reply whose tag is TAG_OF_READ(). */
+/* Dispatches a reply to its read. Call it for each reply whose tag is TAG_OF_READ(). */
 void read_reply(struct tree *tree, const struct zk_reply *reply);
 /*
- * Whether the answer is of the znode that is known, and not of one that was made in its place. Then names and numbers
- * are the same, but nothing counts any more that is known of the queue: read_abandon().
+ * Returns whether the reply is from the same znode as earlier replies. If the znode was deleted and recreated, old
+ * names and numbers may have been reused, so the function also calls read_remade().
  */
 bool read_same(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 /* Discards the known state, which must be read again in a new session. why must live as long as the plan. */
 void read_abandon(struct tree *tree, const char *why);
-/* ... because a part of the queue was deleted by hand and made again. */
+/* Calls read_abandon() because a part of the queue was deleted by hand and created again. */
 void read_remade(struct tree *tree, const char *queue);
-/* ... because of missing rights. what: "list the queues". */
+/* Calls read_abandon() because a permission is missing. what names the denied action, such as "list the queues". */
 void read_denied(struct tree *tree, const char *what);

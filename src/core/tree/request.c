@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * request.c: reads the requests of a queue and finds their tasks.
+ */
 #include "core/tree/request.h"
 
 #include <assert.h>
@@ -21,7 +24,7 @@ request_node(const struct request *request)
 	return node_of_token(NODE_REQUEST, request->queue->name, request->key.seg, request->key.token);
 }
 
-/* ---- an end ---- */
+/* ---- freeing requests ---- */
 
 void
 request_forget_text(struct tree *tree, struct request_item *asked)
@@ -44,7 +47,7 @@ set_stage(struct request_item *asked, enum stage stage)
 }
 
 static void
-forget_asked(struct tree *tree, struct request *request)
+free_items(struct tree *tree, struct request *request)
 {
 	for (int i = 0; i < request->count; i++) {
 		struct request_item *asked = &request->asked[i];
@@ -67,7 +70,7 @@ forget_asked(struct tree *tree, struct request *request)
 }
 
 static void
-request_known(struct tree *tree, struct request *request)
+mark_known(struct tree *tree, struct request *request)
 {
 	struct requests *requests = &request->queue->requests;
 
@@ -89,9 +92,9 @@ request_free(struct tree *tree, struct request *request)
 	struct requests *requests = &request->queue->requests;
 
 	if (request->gone)
-		read_want(tree, requests->list); /* there may be another one of its name */
-	request_known(tree, request);
-	forget_asked(tree, request);
+		read_want(tree, requests->list); /* a new request may have the same name */
+	mark_known(tree, request);
+	free_items(tree, request);
 	if (request->touched)
 		DL_DELETE(requests->touched, request);
 	if (request->own)
@@ -105,7 +108,7 @@ request_free(struct tree *tree, struct request *request)
 	free(request);
 }
 
-/* Nobody waits any more for what is under way. */
+/* Cancels the pending reads of a request and frees it. */
 static void
 abandon_reads(struct tree *tree, struct request *request)
 {
@@ -131,9 +134,9 @@ request_end(struct tree *tree, struct queue *queue)
 	*requests = (struct requests){ 0 };
 }
 
-/* ---- its tasks ---- */
+/* ---- task lookup ---- */
 
-/* Finds the task, or asks for the listing that tells whether there is one. */
+/* Attaches the item to its task, or requests the listing that shows whether the task exists. */
 static void
 find_task(struct tree *tree, struct request_item *asked)
 {
@@ -148,10 +151,10 @@ find_task(struct tree *tree, struct request_item *asked)
 		request_queue_attach(asked, task);
 		if (task->is_job && task->job)
 			job_changed(tree, task->job);
-		/* Not to be assigned while its request waits for its turn; task_proceed() comes back to the request. */
+		/* The task must not be assigned while its request is queued; task_proceed() returns to the request. */
 		if (task->phase == TASK_WAITING)
 			task_move(tree, task, TASK_UNREAD);
-		if (asked->stage != ASKED_OVER) /* a later request asks for the same */
+		if (asked->stage != ASKED_OVER) /* a later request may already have superseded the item */
 			request_queue_add(asked);
 	} else if (segment && !segment->gone && segment->list) {
 		set_stage(asked, ASKED_LIST);
@@ -160,12 +163,13 @@ find_task(struct tree *tree, struct request_item *asked)
 	} else {
 		set_stage(asked, ASKED_TAIL);
 		asked->mark = queue->tail->sent;
-		if (!segment || !queue->partial) /* else it is left out: nothing will tell */
+		/* otherwise the segment is deliberately not read, and no listing would help */
+		if (!segment || !queue->partial)
 			read_want(tree, queue->tail);
 	}
 }
 
-/* A listing is there: of the segment, or of all segments. */
+/* Repeats the lookup of a request's unknown tasks after a new listing of the segment or of tasks/. */
 static void
 recheck(struct tree *tree, struct request *request)
 {
@@ -178,8 +182,9 @@ recheck(struct tree *tree, struct request *request)
 
 		if (!in_list && asked->stage != ASKED_TAIL)
 			continue;
-		const struct read *decides = !in_list ? queue->tail : segment ? segment->list : NULL;
-		bool decided = !decides || decides->answered > asked->mark;
+		const struct read *segment_list = segment ? segment->list : NULL;
+		const struct read *listing = in_list ? segment_list : queue->tail;
+		bool decided = !listing || listing->answered > asked->mark;
 		if (segment && !segment->gone && (!in_list || segment_by_token(segment, asked->token))) {
 			find_task(tree, asked);
 		} else if (decided || (in_list && segment->gone)) {
@@ -210,16 +215,16 @@ request_run(struct tree *tree)
 /* ---- reading ---- */
 
 static void
-request_withdrawn(struct tree *tree, struct request *request)
+handle_withdrawn(struct tree *tree, struct request *request)
 {
 	request->gone = true;
 	if (request->out || request->busy)
-		request_queue_touch(request); /* when that is answered */
+		request_queue_touch(request); /* free the request after the pending reply */
 	else
 		request_free(tree, request);
 }
 
-/* Keeps what it asks for, and looks for its tasks. */
+/* Stores a copy of the request's contents, and looks up its tasks. */
 static void
 store_request(struct tree *tree, struct request *request, const struct rec_request *wanted)
 {
@@ -228,7 +233,7 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 
 	assert(!request->out && !request->busy);
 	assert(!request->own);
-	forget_asked(tree, request);
+	free_items(tree, request);
 	request->asked = xcalloc((size_t)count, sizeof *request->asked);
 	request->wanted = *wanted;
 	request->wanted.by = arena_string(&request->arena, wanted->by);
@@ -258,10 +263,10 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 
 	assert(request->get == read);
 	if (reply->rc == RC_NONODE) {
-		request_withdrawn(tree, request);
+		handle_withdrawn(tree, request);
 		return;
 	}
-	if (request->out || request->busy) { /* what is under way tells, too */
+	if (request->out || request->busy) { /* a pending transaction may change the request, so read it again later */
 		read_want_at(tree, read, tree->now_ms + ASK_AGAIN_PAUSE_MS);
 		return;
 	}
@@ -277,9 +282,9 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 			    request->key.seg, request->key.token, request->wanted.wrong);
 	}
 	if (same)
-		request_queue_touch(request); /* it may be that nothing is left to do but to delete it */
-	if (reply->rc == RC_UNTRUSTED) {      /* it is also void if it was read before the change */
-		forget_asked(tree, request);
+		request_queue_touch(request); /* the request may be complete, and need only be deleted */
+	if (reply->rc == RC_UNTRUSTED) {      /* also discard what was read before the znode became untrusted */
+		free_items(tree, request);
 		request->czxid = 0;
 	}
 	if (reply->rc != RC_OK) {
@@ -289,7 +294,7 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 		request->said = true;
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 	}
-	request_known(tree, request);
+	mark_known(tree, request);
 }
 
 void
@@ -343,7 +348,7 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 
 	if (queue->gone)
 		return;
-	requests->listed = true; /* or may not be read: that must not stop the queue */
+	requests->listed = true; /* even on error, which must not block the queue */
 	if (reply->rc != RC_OK) {
 		if (reply->rc == RC_NONODE)
 			queue_incomplete(queue, false);
@@ -364,7 +369,7 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 	}
 	HASH_ITER (hh, requests->all, request, next)
 		if (!request->in_tree && !request->gone)
-			request_withdrawn(tree, request);
+			handle_withdrawn(tree, request);
 	if (!requests->read && !requests->unread)
 		requests->read = tree->place_due = true;
 }

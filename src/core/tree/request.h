@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request.h: what people ask of tasks: the znodes requests/<seg>.<token> of a queue. The leader fulfils and deletes
- * them: core/leader/request_apply.c.
+ * request.h: user requests about tasks, stored as the znodes requests/<seg>.<token> of a queue. The leader applies and
+ * deletes them (core/leader/request_apply.c).
  *
- *     listed ──▶ read ──▶ its tasks are looked for ──▶ each is done, or has ended ──▶ deleted
+ *     listed ──▶ read ──▶ its tasks are looked up ──▶ applied to each task that has not ended ──▶ deleted
  *
- * A request asks something of one task or of several. For each there is one struct request_item, which hangs on the
- * task when that is known. If the task is unknown, its segment is listed after the request was read; only a task that
- * is not in that listing has ended.
+ * A request names one or more tasks. Each has a struct request_item, which is attached to the task once that is known.
+ * For an unknown task, the segment is listed again after the request was read; only if the task is not in that listing
+ * has it ended.
  */
 #pragma once
 
@@ -17,29 +17,29 @@
 #include "core/util/arena.h"
 
 enum stage {
-	ASKED_TAIL, /* the segment is unknown: a listing of tasks decides */
-	ASKED_LIST, /* the task is unknown: a listing of the segment decides */
-	ASKED_TASK, /* it is known */
-	ASKED_OVER, /* done, or the task has ended */
+	ASKED_TAIL, /* the segment is unknown: waiting for a listing of tasks/ */
+	ASKED_LIST, /* the task is unknown: waiting for a listing of the segment */
+	ASKED_TASK, /* the task is known */
+	ASKED_OVER, /* the request was applied, or the task has ended */
 };
 
-/* What a request asks of one task. */
+/* The part of a request that concerns one task. */
 struct request_item {
 	struct request *request;
 	const char *token;
-	struct task *task;                /* NULL = not known, or it has ended */
-	struct request_item *later;       /* what was asked of the same task after this */
+	struct task *task;                /* NULL = not known, or ended */
+	struct request_item *later;       /* the next item for the same task, in request order */
 	struct request_item *prev, *next; /* requests.due or requests.ready */
 	enum stage stage;
-	uint32_t mark; /* a listing sent later than that decides */
-	bool due;      /* it is to be looked at */
-	bool standing; /* it can only wait: request_queue_stand() */
-	bool out;      /* something of its is under way */
-	bool ordered;  /* its worker has been ordered to send the signal, or to change the time limit */
-	bool changed;  /* its priority and time limit are as wanted, or cannot be */
-	/* leader/request_apply.c */
-	const struct request_action *work; /* what is under way */
-	struct task_payload *text;         /* of the task, as far as that is needed; else NULL */
+	uint32_t mark; /* only a listing with a higher send count is conclusive */
+	bool due;      /* in requests.due, for the leader to process */
+	bool standing; /* blocked until something else happens; see request_queue_stand() */
+	bool out;      /* a read or transaction for this item is pending */
+	bool ordered;  /* the worker has been ordered to send the signal or to change the time limit */
+	bool changed;  /* the priority and time limit have been applied, or cannot be */
+	/* Used by leader/request_apply.c: */
+	const struct request_action *work; /* the pending action */
+	struct task_payload *text;         /* payload of the task, if the action needs it; else NULL */
 	int64_t not_before_ms;
 };
 
@@ -47,74 +47,74 @@ struct request {
 	struct request_key {
 		uint32_t seg;
 		char token[TOKEN_MAX + 1];
-	} key;                               /* its name */
+	} key;                               /* the name of the request's znode */
 	UT_hash_handle hh;                   /* requests.all */
 	struct request *prev, *next;         /* requests.touched */
 	struct request *own_prev, *own_next; /* requests.own */
 	struct queue *queue;
 	struct read *get;
-	struct arena arena; /* of: */
+	struct arena arena; /* holds the strings of wanted and the tokens */
 	struct rec_request wanted;
-	char max_running[12];       /* that of wanted, as the text of a condition */
-	struct request_item *asked; /* one for each task */
-	int count, left;            /* left: not over */
-	int standing;  /* of these: that wait until a worker gives the task back, or for an earlier request */
-	int out;       /* of these: that are under way */
-	int written;   /* so many it names in the tree */
-	int cancelled; /* of its tasks: that the leader has ended as it asks */
+	char max_running[12];       /* wanted.max_running as the text of a condition */
+	struct request_item *asked; /* array with one item per task */
+	int count, left;            /* left: items that are not in ASKED_OVER */
+	int standing;               /* items that wait for a worker to return the task, or for an earlier request */
+	int out;                    /* items with a pending read or transaction */
+	int written;                /* number of tasks that the znode currently names */
+	int cancelled;              /* number of tasks that the leader has ended for this request */
 	int64_t czxid, ctime_ms;
 	int32_t version;
-	bool in_tree, known; /* known: it has been read */
-	bool touched, busy;  /* busy: a transaction deletes it, or sets it: */
+	bool in_tree, known; /* known: the znode has been read */
+	bool touched, busy;  /* busy: a transaction is deleting the znode, or rewriting it if "setting" */
 	bool setting;
-	bool unprotected; /* as in struct zk_reply: the leader never sets it, and deletes it when all is done */
-	bool gone;        /* somebody else has deleted it */
-	bool said;        /* that it cannot be read or deleted */
+	bool unprotected; /* as in struct zk_reply; the leader never rewrites the znode, but only deletes it */
+	bool gone;        /* another client has deleted the znode */
+	bool said;        /* a failure to read or delete the znode has been logged */
 	int64_t not_before_ms;
-	/* No person asked, so there is no znode: request_queue_hold(), task_end(). */
+	/* An internal request of the leader, which has no znode: request_queue_hold(), task_end(). */
 	bool own;
 	char *own_reason;
-	struct history *past; /* the retry record that wants the task held, at that version; or NULL */
-	enum task_state end;  /* as what its tasks end, if they are to */
+	struct history *past; /* the retry record (at "version") that asks for a hold, or NULL */
+	enum task_state end;  /* the state in which the tasks end, if wanted.cancel is set */
 };
 
-/* What a queue has of them. */
+/* The requests of one queue. */
 struct requests {
 	struct read *list;
 	bool listed;
-	bool read; /* what was asked at take-over is known: until then nothing of the queue is assigned */
+	bool read; /* the requests that existed at takeover are known; until then, no task is assigned */
 	/*
-	 * That are listed and have not been read. None is fulfilled before all are: only then their order is known. So
-	 * there is no other listing before that, either: again.
+	 * The number of requests that are listed but not read. No request is applied until all are read, because only
+	 * then is their order known. A new listing is deferred until then too, and is remembered in "again".
 	 */
 	int unread;
 	bool again;
-	int unfound;                      /* tasks that are looked for */
-	bool tail_listed;                 /* segments have come or gone: request_run() */
+	int unfound;                      /* number of items whose task is being looked up */
+	bool tail_listed;                 /* segments were added or removed; request_run() must check again */
 	struct request *all;              /* hash by name */
-	struct request *own;              /* list of those that no person made */
-	struct request *touched;          /* list of those whose tasks have come further */
-	struct request_item *due, *ready; /* lists; ready: leader/request_apply.c sends them together */
-	int ready_count, preparing;       /* preparing: tasks that are ready or will be */
-	int out;                          /* tasks of which something is under way */
-	bool over;                        /* request_end() is at work: nothing more is asked of the tasks */
+	struct request *own;              /* list of internal requests */
+	struct request *touched;          /* list of requests whose items have made progress */
+	struct request_item *due, *ready; /* lists; leader/request_apply.c sends the ready items together */
+	int ready_count, preparing;       /* preparing: items that are ready or will be */
+	int out;                          /* items with a pending read or transaction */
+	bool over;                        /* request_end() is running, so no new internal request may be created */
 };
 
-/* The queue is ready: reads all of them. */
+/* Starts reading the requests of a queue that has become ready. */
 void request_start(struct tree *tree, struct queue *queue);
 void request_end(struct tree *tree, struct queue *queue);
-/* Looks again at requests whose tasks were looked for, when a listing tells more. */
+/* Repeats the lookup of unknown tasks after new listings have arrived. Call it at the end of each step. */
 void request_run(struct tree *tree);
 void request_notify(struct tree *tree, struct queue *queue, const struct node *node);
 
 struct node request_node(const struct request *request);
-/* It is gone from the tree, or nothing is left of it to do: frees it, and its tasks go on. */
+/* Frees a request that has been deleted or is complete, and lets its tasks proceed. */
 void request_free(struct tree *tree, struct request *request);
 void request_forget_text(struct tree *tree, struct request_item *asked);
 /*
- * It may have been deleted, and another one may have its name, at the same version: nothing is done about it before it
- * is read.
+ * Marks a request as unread and reads it again. Use this if the znode may have been deleted and recreated with the same
+ * name and version; the leader does not act on it until the reply arrives.
  */
 void request_doubt(struct tree *tree, struct request *request);
-/* Reads it (again). */
+/* Reads the request's znode, or reads it again. */
 void request_read(struct tree *tree, struct request *request);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * request_queue.c: the per-task order of requests, and the leader's work lists.
+ */
 #include "core/tree/request_queue.h"
 
 #include <assert.h>
@@ -56,21 +59,21 @@ request_queue_stand(struct request_item *asked)
 	set_standing(asked, true);
 }
 
-/* ---- what is asked of one task ---- */
+/* ---- the requests of one task ---- */
 
-/* Whether the later request asks for all that the earlier one still waits for. */
+/* Returns whether the later request overrides everything that the earlier one has yet to apply. */
 static bool
 replaces(const struct request_item *later, const struct request_item *earlier)
 {
 	const struct rec_request *new = &later->request->wanted, *old = &earlier->request->wanted;
-	const bool changed = earlier->changed;
-
-	return !old->cancel && !old->signal && !old->wrong && !earlier->request->own &&
-	    (old->hold < 0 || new->hold >= 0) && (!old->worker || new->worker) &&
-	    (changed || old->priority < 0 || new->priority >= 0) &&
-	    (changed || old->time_limit_ms < 0 || new->time_limit_ms >= 0) &&
+	const bool replaceable = !old->cancel && !old->signal && !old->wrong && !earlier->request->own;
+	const bool covers_fields = earlier->changed ||
+	    ((old->priority < 0 || new->priority >= 0) && (old->time_limit_ms < 0 || new->time_limit_ms >= 0));
+	const bool covers_conditions = (old->hold < 0 || new->hold >= 0) && (!old->worker || new->worker) &&
 	    (old->start_at_ms < 0 || new->start_at_ms >= 0) && (!old->no_deps || new->no_deps) &&
 	    (!old->max_running || new->max_running);
+
+	return replaceable && covers_fields && covers_conditions;
 }
 
 void
@@ -117,8 +120,8 @@ request_queue_over(struct request_item *asked)
 }
 
 /*
- * Whether later requests need not wait for this one: it only waits until a worker gives the task back, to hold it or to
- * store its time limit. A later request that asks for the same has replaced it.
+ * Returns whether later requests may overtake this one, because it only waits for a worker to return the task in order
+ * to hold it or store its time limit. A later request for the same change would have superseded it.
  */
 static bool
 awaits_return(const struct request_item *asked)
@@ -185,7 +188,7 @@ request_queue_ended(struct task *task)
 	}
 }
 
-/* Of the leader itself, about one task; request_queue_attach() is left to do. */
+/* Creates an internal request for one task. The caller must pass its item to request_queue_attach(). */
 static struct request *
 own_request(const struct task *task)
 {
@@ -214,7 +217,7 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 	assert(task->phase == TASK_READING);
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->past && asked->stage != ASKED_OVER)
-			return; /* it is under way */
+			return; /* a hold is already pending */
 	struct request *request = own_request(task);
 	request->past = history_new(retry);
 	request->version = version;
@@ -230,7 +233,7 @@ request_queue_end(struct task *task, enum task_state state, const char *reason)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
 		if (asked->request->own && asked->request->wanted.cancel && asked->stage != ASKED_OVER)
-			return; /* it is under way */
+			return; /* an end is already pending */
 	struct request *request = own_request(task);
 	request->end = state;
 	request->wanted.cancel = true;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request_queue.h: what is asked of a task, in order, and which of that is to be looked at next. Whoever leads goes
- * through it: core/leader/request_apply.c.
+ * request_queue.h: the ordered list of requests for each task, and the work lists of items and requests that the leader
+ * processes in core/leader/request_apply.c.
  */
 #pragma once
 
@@ -9,36 +9,36 @@
 
 struct task;
 
-/* It is to be looked at. */
+/* Add the item to the queue's list of due items, or remove it from that list. */
 void request_queue_add(struct request_item *asked);
 void request_queue_remove(struct request_item *asked);
-/* It can only wait: until a worker gives the task back, or an earlier request is fulfilled. */
+/* Marks the item as blocked until a worker returns the task or an earlier request is complete. */
 void request_queue_stand(struct request_item *asked);
-/* Something of its request has changed: the leader looks whether anything is left to do. */
+/* Queues a request whose items have changed, so that the leader checks whether it is complete. */
 void request_queue_touch(struct request *request);
-/* It is asked of this task: behind what was asked before. What that replaces is over. */
+/* Attaches the item to its task, in order of creation. Earlier items that a later one supersedes are completed. */
 void request_queue_attach(struct request_item *asked, struct task *task);
-/* The request is gone from the tree, or does not name the task any more. */
+/* Detaches the item from its task, because the request was deleted or no longer names the task. */
 void request_queue_detach(struct request_item *asked);
 /*
- * It is done, or cannot be. Later requests about the task wait until this one is gone: else a new leader, which does it
- * once more, would undo them.
+ * Marks the item as complete, whether it was applied or cannot be. Later requests for the task still wait until this
+ * request is deleted; otherwise a new leader would apply it again and undo them.
  */
 void request_queue_over(struct request_item *asked);
 /*
- * What is asked of the task first: its end before all else, then in the order of the requests; but a hold that waits
- * for the worker stops nothing. It may be over. NULL = nothing.
+ * Returns the task's item to process next, which may already be complete, or NULL if there is none. A cancellation goes
+ * first, and the others in request order, except that a hold that waits for the worker blocks nothing.
  */
 struct request_item *request_queue_first(const struct task *task);
-/* Whether something is left that is asked of the task. */
+/* Returns whether the task has an incomplete item. */
 bool request_queue_left(const struct task *task);
-/* What is first is to be looked at. False when nothing is left. */
+/* Makes the task's first item due. Returns whether the task has an incomplete item. */
 bool request_queue_add_first(struct task *task);
-/* The task has ended. */
+/* Completes and detaches all items of a task that has ended. */
 void request_queue_ended(struct task *task);
-/* A worker gave the task back, and this retry record wants it held. */
+/* Creates an internal hold request for a returned task whose retry record, at this version, asks for one. */
 void request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t version);
-/* For task_end(). */
+/* Creates an internal request to end the task in this state; see task_end(). */
 void request_queue_end(struct task *task, enum task_state state, const char *reason);
-/* Whether the task has no open request, other than for the time limit of its running attempt. */
+/* Returns whether the task has no open request, other than for the time limit of its running attempt. */
 bool request_queue_allows_move(const struct task *task);

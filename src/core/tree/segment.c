@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * segment.c: the sorted task array, the batches and the memory of a segment.
+ */
 #include "core/tree/segment.h"
 
 #include <assert.h>
@@ -30,10 +33,8 @@ segment_find(const struct queue *queue, uint32_t seg)
 	return segment;
 }
 
-/* ---- the tasks of a segment, by sequence ---- */
+/* ---- tasks and batches ---- */
 
-/* ZooKeeper gives each sequence once; but a stranger can make a name with any. So the token counts, too: a forged name
- * must not hide a task. */
 int
 segment_order(uint32_t seq, const char *token, uint32_t other_seq, const char *other_token)
 {
@@ -84,7 +85,7 @@ segment_by_token(const struct segment *segment, const char *token)
 struct batch_use *
 segment_batch(struct segment *segment, const char *batch)
 {
-	/* The last one first: tasks of a batch come together. */
+	/* Search backwards, because the tasks of a batch arrive together. */
 	for (uint32_t i = segment->batch_count; i-- > 0;)
 		if (!strcmp(segment->batches[i].batch, batch))
 			return &segment->batches[i];
@@ -127,7 +128,7 @@ segment_release(struct segment *segment, struct task *task)
 {
 	assert(task->segment == segment && task->phase == TASK_UNREAD);
 	if (task >= segment->block && task < segment->block + segment->block_used)
-		memset(task, 0, sizeof *task); /* whoever still uses it is to be noticed */
+		memset(task, 0, sizeof *task); /* makes a use after free fail visibly */
 	else
 		free(task);
 }
@@ -193,7 +194,7 @@ segment_forget_samples(struct tree *tree, struct segment *segment)
 }
 
 static void
-looked_at(struct tree *tree, struct segment *segment)
+clear_changed(struct tree *tree, struct segment *segment)
 {
 	if (segment->changed)
 		DL_DELETE2(tree->changed, segment, changed_prev, changed_next);
@@ -214,7 +215,7 @@ segment_next_changed(struct tree *tree)
 	struct segment *segment;
 
 	while ((segment = tree->changed)) {
-		looked_at(tree, segment);
+		clear_changed(tree, segment);
 		if (!segment->gone)
 			return segment;
 		if (!segment->task_count && !segment->refs)
@@ -229,7 +230,7 @@ segment_free(struct tree *tree, struct segment *segment)
 	assert(segment->task_count == 0 && segment->exit_count == 0);
 	assert(segment->doubts == 0);
 	assert(tree->segments > 0);
-	looked_at(tree, segment);
+	clear_changed(tree, segment);
 	segment_forget_samples(tree, segment);
 	condition_free_all(tree, segment);
 	read_free(tree, segment->closing.results);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * segment.h: one folder of about 500 tasks: tasks/<seg>, with the payloads that many of them share (batches).
+ * segment.h: a segment, the znode tasks/<seg> with about 500 tasks and the batch znodes that hold their shared
+ * payloads.
  *
- * Sequence numbers only grow, so new tasks are those above the highest seen. A listing whose data version is 1 or more
- * is final.
+ * Sequence numbers only increase, so new tasks are those above the highest number seen. A segment whose data version is
+ * 1 or more is closed, and its listing is final.
  */
 #pragma once
 
@@ -13,29 +14,29 @@ struct conditions;
 struct member_exit;
 struct task;
 
-#define SAMPLES_MAX 4 /* results looked at to estimate the bytes of a segment: only the sum of many segments matters */
+#define SAMPLES_MAX 4 /* results sampled to estimate a segment's size; only the sum over many segments matters */
 
-/* A payload that several tasks share. */
+/* A batch znode, which holds the payloads of several tasks. */
 struct batch_use {
 	char batch[TOKEN_MAX + 1];
-	uint32_t refs;      /* tasks that name it */
-	int32_t bytes;      /* of the payload; 0 = not known yet */
-	bool there, ending; /* ending: a delete is out */
-	bool stuck;         /* was refused; tried again when the segment is to be deleted */
+	uint32_t refs;      /* number of tasks in the batch */
+	int32_t bytes;      /* size of the znode's data; 0 = not known yet */
+	bool there, ending; /* there: the znode was listed; ending: its deletion is in flight */
+	bool stuck;         /* the deletion failed, and is retried when the segment is deleted */
 };
 
-/* What leader/segment_close.c knows of the end of a segment. */
+/* State of leader/segment_close.c for the deletion of a segment. */
 struct closing {
 	bool under_way;
 	bool done_missing, dead_missing, retry_missing, keep_dead;
-	int32_t done_version; /* of done/<seg>, when its results were listed */
+	int32_t done_version; /* version of done/<seg> when its results were listed */
 	bool stuck_said;
 	struct read *results;
 	struct read *samples[SAMPLES_MAX];
 	int sample_count, samples_left, samples_ok;
 	int64_t sample_bytes, result_count;
 	int64_t at_ms;
-	int64_t batches_at_ms; /* free batches go then at last; 0 = there are none */
+	int64_t batches_at_ms; /* deadline for deleting unused batches; 0 = there are none */
 };
 
 struct segment {
@@ -44,70 +45,70 @@ struct segment {
 	struct queue *queue;
 	struct segment *changed_prev, *changed_next; /* tree.changed */
 	bool changed;
-	struct read *list;    /* of tasks/<seg> */
-	struct read *retries; /* of retry/<seg>, once, when taken over */
+	struct read *list;    /* listing of tasks/<seg> */
+	struct read *retries; /* one listing of retry/<seg>, for a segment that existed at takeover */
 	bool listed, retries_listed, final;
-	bool relisted; /* requests about its tasks are to be looked at: request_run() */
+	bool relisted; /* a new listing has arrived; request_run() must check again */
 	bool gone;
-	bool in_tree;         /* in the listing of tasks at hand */
-	bool counted;         /* in queue->unread */
-	uint32_t unused_mark; /* a listing sent later than that tells which classes are not used */
-	int64_t retry_bytes;  /* of the retry records of its tasks */
-	int64_t looked_bytes; /* of so many of its tasks with a payload of their own: size.h */
+	bool in_tree;         /* present in the listing of tasks/ that is being processed */
+	bool counted;         /* counted in queue->unread */
+	uint32_t unused_mark; /* only a listing with a higher send count proves that a class is unused */
+	int64_t retry_bytes;  /* server memory used by the retry records of the tasks */
+	int64_t looked_bytes; /* total size of the "looked" sampled tasks that hold their own payload (size.h) */
 	uint32_t looked;
-	uint32_t doubts;     /* tasks that are in doubt */
-	struct task **tasks; /* by sequence */
+	uint32_t doubts;     /* number of tasks in TASK_DOUBT */
+	struct task **tasks; /* sorted by segment_order() */
 	uint32_t task_count, task_room;
-	struct task *block;              /* memory for those of its first listing, */
-	uint32_t block_used, block_room; /* ... which may be millions: segment_reserve() */
+	struct task *block;              /* one allocation for the tasks of the first listing */
+	uint32_t block_used, block_room; /* avoids millions of allocations at takeover; see segment_reserve() */
 	struct batch_use *batches;
 	uint32_t batch_count, batch_room, batches_free;
 	struct conditions *conditions; /* hash by token */
-	uint32_t condition_count;      /* znodes */
-	int refs;                      /* transactions that are out and point here */
-	/* Members of jobs: job.h */
-	struct read *marks;        /* of retry/<seg>; NULL until a member ends */
-	struct member_exit *exits; /* the unsettled ones */
+	uint32_t condition_count;      /* number of condition znodes */
+	int refs;                      /* pending transactions that refer to this segment */
+	/* For members of jobs (job.h): */
+	struct read *marks;        /* listing of retry/<seg>; NULL until a member ends */
+	struct member_exit *exits; /* the unsettled members */
 	int exit_count, exit_room;
-	int pins;            /* jobs that need its marks */
-	uint32_t mark_count; /* in the last listing */
+	int pins;            /* number of jobs that need the segment's end marks */
+	uint32_t mark_count; /* number of end marks in the last listing */
 	struct closing closing;
 };
 
-/* NULL = not known. */
+/* Returns the segment with this number, or NULL. */
 struct segment *segment_find(const struct queue *queue, uint32_t seg);
-/* Creates the segment if necessary. */
+/* Returns the segment with this number, creating it if necessary. */
 struct segment *segment_of(struct tree *tree, struct queue *queue, uint32_t seg);
-/* Without tasks. No transaction may point to it. */
+/* Frees a segment that has no tasks. No transaction may refer to it. */
 void segment_free(struct tree *tree, struct segment *segment);
-struct node segment_dir(const struct segment *segment, enum node_kind kind); /* done/<seg> ... */
+struct node segment_dir(const struct segment *segment, enum node_kind kind); /* such as done/<seg> */
 struct task *segment_by_name(const struct segment *segment, const struct task_name *name);
 struct task *segment_by_token(const struct segment *segment, const char *token);
-/* Memory for so many tasks at once. Once only; it is freed with the segment. */
+/* Preallocates memory for count tasks, which is freed with the segment. May be called only once per segment. */
 void segment_reserve(struct segment *segment, uint32_t count);
-/* For task_new(), task_free() and task_gone(). */
+/* Allocate, free, insert and remove a task. Only for task_new(), task_free() and task_gone(). */
 struct task *segment_alloc(struct segment *segment);
 void segment_release(struct segment *segment, struct task *task);
 void segment_put(struct tree *tree, struct segment *segment, struct task *task);
 void segment_drop(struct tree *tree, struct segment *segment, struct task *task);
-/* Creates the entry if necessary. */
+/* Returns the entry for a batch, creating it if necessary. */
 struct batch_use *segment_batch(struct segment *segment, const char *batch);
 void segment_batch_size(struct segment *segment, const char *batch, int32_t bytes);
-void segment_forget_samples(struct tree *tree, struct segment *segment); /* of closing */
+void segment_forget_samples(struct tree *tree, struct segment *segment); /* frees closing.samples */
 /*
- * ZooKeeper gives each sequence once; but a stranger can make a name with any. So the token counts, too: a forged name
- * must not hide a task.
+ * Compares two tasks like strcmp(), by sequence number and then by token. ZooKeeper never repeats a sequence number,
+ * but another client can create a name with any number, and such a name must not hide a real task.
  */
 int segment_order(uint32_t seq, const char *token, uint32_t other_seq, const char *other_token);
-/* The retry record of the task has so many bytes; 0 = there is none. */
+/* Records the data size of the task's retry record; 0 = there is none. */
 void segment_retry_size(struct task *task, int32_t bytes);
 /*
- * Something of it has changed: tasks came or went, or what kept it open. Whoever acts on the tree looks at it after the
- * step.
+ * Adds the segment to tree.changed, which the leader processes at the end of the step. Call it when tasks were added or
+ * removed, or when something that prevented the segment's deletion has changed.
  */
 void segment_changed(struct tree *tree, struct segment *segment);
 /*
- * The next one that has changed, which counts as looked at then; NULL = none. Those that are gone and empty are freed
- * by the way.
+ * Removes the next segment from tree.changed and returns it, or NULL if there is none. Deleted segments are skipped,
+ * and freed if they are empty.
  */
 struct segment *segment_next_changed(struct tree *tree);

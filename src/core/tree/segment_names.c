@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * segment_names.c: extracts and sorts the names in a listing of a segment.
+ */
 #include "core/tree/segment_names.h"
 
 #include <assert.h>
@@ -16,8 +19,8 @@ compare_names(const void *a, const void *b)
 }
 
 /*
- * Sequence numbers have few gaps, as all are of one folder: so each task finds its place without a comparison. False if
- * there are too many gaps, or two tasks with one number.
+ * Sorts the tasks in linear time by using the sequence number as an index; within one segment, the numbers have few
+ * gaps. Returns false if there are too many gaps or a number occurs twice.
  */
 static bool
 place_by_number(struct segment_names *names, struct arena *arena, const struct zk_reply *reply)

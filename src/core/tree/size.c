@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * size.c: samples the sizes of znodes for the memory budget.
+ */
 #include "core/tree/size.h"
 
 #include <assert.h>
@@ -8,8 +11,8 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
-#define LOOK_EVERY 16
-#define LOOK_EVERY_THEN 64 /* ... while taking over, when all waits for other reads */
+#define SAMPLE_EVERY 16
+#define TAKEOVER_SAMPLE_EVERY 64 /* sample less during takeover, when other reads are more urgent */
 
 static void
 on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -35,12 +38,11 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 void
 size_sample(struct tree *tree, struct queue *queue, const struct node *node, bool first)
 {
-	const char *name = node->kind == NODE_TASK ? node->task.token
-	    : node->kind == NODE_INBOX_TASK        ? node->text
-						   : NULL;
+	const char *name = node->kind == NODE_TASK ? node->task.token : node->text;
+	const uint32_t every = tree->ready ? SAMPLE_EVERY : TAKEOVER_SAMPLE_EVERY;
 
 	assert(node->kind == NODE_TASK || node->kind == NODE_BATCH || node->kind == NODE_INBOX_TASK);
-	if (tree->once || (name && !first && name_hash(name) % (tree->ready ? LOOK_EVERY : LOOK_EVERY_THEN) != 0))
+	if (tree->once || (node->kind != NODE_BATCH && !first && name_hash(name) % every != 0))
 		return;
 	struct read *read = read_new(tree, REQ_EXISTS, *node, REC_NONE, false, on_sampled, queue);
 	read->late = true;

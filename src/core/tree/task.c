@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task.c: the phases of a task, and the decision whether it is ready to be placed.
+ */
 #include "core/tree/task.h"
 
 #include <assert.h>
@@ -82,7 +85,7 @@ ready_list(const struct task *task)
 	return &task->class->ready[task->priority][task->suspect];
 }
 
-/* Counts the task in its phase: one more or one less. */
+/* Updates the counts when the task enters (more = 1) or leaves (more = -1) its phase. */
 static void
 count_task(struct tree *tree, struct task *task, int more)
 {
@@ -141,7 +144,7 @@ count_task(struct tree *tree, struct task *task, int more)
 }
 
 static void
-task_leave(struct tree *tree, struct task *task)
+leave_phase(struct tree *tree, struct task *task)
 {
 	count_task(tree, task, -1);
 	if (task->phase == TASK_WAITING)
@@ -152,7 +155,7 @@ task_leave(struct tree *tree, struct task *task)
 		read_free(tree, task->aux.fetch);
 	else if ((task->phase == TASK_HELD || task->phase == TASK_BLOCKED || task->phase == TASK_GATED) &&
 	    task->seen_ms < tree->now_ms)
-		task->seen_ms = tree->now_ms; /* it waits from now on, or when its delay is over */
+		task->seen_ms = tree->now_ms; /* the waiting time starts now, unless a delay ends later */
 	task->phase = TASK_UNREAD;
 	task->aux.fetch = NULL;
 }
@@ -163,7 +166,7 @@ task_move(struct tree *tree, struct task *task, enum phase phase)
 	assert(phase != TASK_WAITING || (task->retry_known && !request_queue_left(task)));
 	assert(phase != TASK_WAITING || !task->segment->gone);
 	assert(phase != TASK_DELAYED || task_is_early(tree, task));
-	task_leave(tree, task);
+	leave_phase(tree, task);
 	if (phase == TASK_WAITING)
 		heap_add(ready_list(task), task, &by_age);
 	if (phase == TASK_DELAYED)
@@ -174,18 +177,19 @@ task_move(struct tree *tree, struct task *task, enum phase phase)
 		tree->place_due = true;
 }
 
-/* ---- coming and going ---- */
+/* ---- creation and removal ---- */
 
 struct task *
 task_new(struct tree *tree, struct segment *segment, const struct task_name *name)
 {
 	struct class *class = segment->task_count ? segment->tasks[segment->task_count - 1]->class : NULL;
 
-	if (!class || class->hash != name->class_hash) /* often it is that of the one before */
+	if (!class || class->hash != name->class_hash) /* consecutive tasks usually share a class */
 		class = class_of(tree, segment->queue, name->class_hash);
 	struct task *task = segment_alloc(segment);
 
-	if (class->phase == CLASS_BAD && !class->there) { /* nobody can submit without it: it is there again */
+	/* A task cannot be submitted without its class, so a missing class has been created again. */
+	if (class->phase == CLASS_BAD && !class->there) {
 		class->read->not_before_ms = 0;
 		read_want(tree, class->read);
 	}
@@ -244,7 +248,7 @@ task_gone(struct tree *tree, struct task *task)
 
 /* ---- waiting ---- */
 
-/* The next attempt is better made elsewhere, if the last one failed, timed out or was lost. */
+/* Makes the next attempt avoid the last worker if the attempt there failed, timed out or was lost. */
 static void
 remember_worker(struct task *task, const struct rec_retry *retry)
 {
@@ -256,9 +260,9 @@ remember_worker(struct task *task, const struct rec_retry *retry)
 }
 
 /*
- * The delay that the last attempt left begins when a server wrote the retry record (its mtime). What is left of it when
- * the record is read is at most the whole delay, whatever the clocks say: a task that has come back waits no longer
- * than that after it was first seen. One that was found waits since then; one that has come back does from now on.
+ * Applies the retry delay, which counts from the mtime of the retry record. Whatever the clocks show, the remaining
+ * time is at most the whole delay. If the delay is over, a task found at takeover has been waiting since its end, and a
+ * task that was just returned starts waiting now.
  */
 static void
 read_delay(struct tree *tree, struct task *task, const struct rec_retry *retry, int64_t mtime_ms)
@@ -269,7 +273,7 @@ read_delay(struct tree *tree, struct task *task, const struct rec_retry *retry, 
 		task->seen_ms = tree->now_ms + left;
 }
 
-/* Of one that was released before it began the record is as it was, or there is none. */
+/* Counts how attempt number run ended. If the task was returned before it started, the record has no such attempt. */
 static void
 count_returned(struct queue *queue, const struct rec_retry *retry, uint32_t run)
 {
@@ -286,7 +290,9 @@ static void
 on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	struct task *task = read->owner;
-	/* avoid is who had no room for it */
+	/*
+	 * If the task was returned unstarted, task->avoid already names the worker that had no room, and must be kept.
+	 */
 	bool unstarted = task->back && !reply->bad && reply->record.retry.runs == task->runs;
 
 	assert(task->phase == TASK_READING && task->aux.fetch == read);
@@ -319,7 +325,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	task_proceed(tree, task);
 }
 
-/* A task that has not run yet waits for nothing but the time that it names. */
+/* Applies the start time. For a task that has not run yet, that is the only possible delay. */
 static void
 set_start(struct tree *tree, struct task *task)
 {
@@ -338,9 +344,12 @@ task_is_early(const struct tree *tree, const struct task *task)
 	return task->seen_ms > tree->now_ms;
 }
 
-/* Only its segment's listing tells when somebody removes such a task, or a condition of it, by hand. */
+/*
+ * Moves the task to a phase in which it waits for a condition, and watches its segment. Only a listing reveals that
+ * such a task, or one of its conditions, was deleted by hand.
+ */
 static void
-task_park(struct tree *tree, struct task *task, enum phase phase)
+park_task(struct tree *tree, struct task *task, enum phase phase)
 {
 	struct read *list = task->segment->list;
 
@@ -402,7 +411,12 @@ task_proceed(struct tree *tree, struct task *task)
 		return;
 	}
 	const bool was_admitted = task->admitted;
-	const enum phase job_phase = task->is_job ? TASK_JOB : task->job ? consult_job(tree, task) : TASK_UNREAD;
+	enum phase job_phase = TASK_UNREAD;
+
+	if (task->is_job)
+		job_phase = TASK_JOB;
+	else if (task->job)
+		job_phase = consult_job(tree, task);
 	/* The deadline of a job applies only until a member has started: job_gate.c. */
 	const int64_t missed_ms = task->is_job ? 0 : condition_missed_ms(tree, task);
 	if (missed_ms)
@@ -413,19 +427,19 @@ task_proceed(struct tree *tree, struct task *task)
 		if (was_admitted && job_phase == TASK_UNREAD)
 			job_admit(tree, task, true);
 	} else if (condition_holds(task)) {
-		task_park(tree, task, TASK_HELD);
+		park_task(tree, task, TASK_HELD);
 	} else if (condition_blocks(task)) {
-		task_park(tree, task, TASK_BLOCKED);
+		park_task(tree, task, TASK_BLOCKED);
 	} else if (task_is_early(tree, task)) {
 		if (condition_start_ms(tree, task))
-			task_park(tree, task, TASK_DELAYED);
+			park_task(tree, task, TASK_DELAYED);
 		else
 			task_move(tree, task, TASK_DELAYED);
 		plan_wake(tree->plan, task->seen_ms);
 	} else if (job_phase != TASK_UNREAD) {
 		task_move(tree, task, job_phase);
 	} else if (condition_to(task)) {
-		task_park(tree, task, TASK_BOUND);
+		park_task(tree, task, TASK_BOUND);
 	} else {
 		task_move(tree, task, TASK_WAITING);
 	}
@@ -450,7 +464,7 @@ void
 task_end(struct tree *tree, struct task *task, enum task_state state, const char *reason)
 {
 	request_queue_end(task, state, reason);
-	if (task->phase == TASK_WAITING) /* not to be assigned before that */
+	if (task->phase == TASK_WAITING) /* the task must not be assigned before it is ended */
 		task_move(tree, task, TASK_UNREAD);
 	request_queue_add_first(task);
 }
@@ -464,14 +478,14 @@ task_run_delayed(struct tree *tree)
 		task_proceed(tree, task);
 	if (task)
 		plan_wake(tree->plan, task->seen_ms);
-	/* Others are decided about when what is under way is known. */
+	/* Tasks with a claim or a pending operation are evaluated when that ends. */
 	while ((task = condition_next_due(tree)))
 		if (task->phase != TASK_CLAIMED && task->phase != TASK_ENDING && task->phase != TASK_READING &&
 		    task->phase != TASK_DOUBT)
 			task_proceed(tree, task);
 }
 
-/* ---- not waiting ---- */
+/* ---- doubt and quarantine ---- */
 
 void
 task_doubt(struct tree *tree, struct task *task)
@@ -496,7 +510,7 @@ task_quarantine(struct tree *tree, struct task *task, const char *why)
 	task_move(tree, task, TASK_QUARANTINED);
 	quarantine_begin(tree);
 	if (!task->quarantine_said)
-		plan_note(tree->plan, NOTE_WARNING, "task %s: is quarantined: %s", task_words(tree, task),
+		plan_note(tree->plan, NOTE_WARNING, "task %s: quarantined: %s", task_words(tree, task),
 		    why ? why : "it cannot be read");
 	task->quarantine_said = true;
 }
@@ -506,7 +520,7 @@ task_try_again(struct tree *tree, struct queue *queue)
 {
 	struct segment *segment, *next;
 
-	/* From the end: one whose znode is gone leaves the row. */
+	/* Iterate backwards, because task_proceed() removes a task whose segment is gone. */
 	HASH_ITER (hh, queue->segments, segment, next)
 		for (uint32_t i = segment->task_count; i-- > 0;)
 			if (i < segment->task_count && segment->tasks[i]->phase == TASK_QUARANTINED)

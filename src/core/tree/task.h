@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task.h: a task that has not ended.
+ * task.h: a task that has not ended. The usual sequence of its phases is:
  *
  *     UNREAD -> READING -> DELAYED -> WAITING -> CLAIMED -> gone
  *                  ^                               | returned, revoked
  *                  +-------------------------------+
  *
- * task_move() alone changes the phase, and keeps lists and counts right.
+ * Only task_move() changes the phase, and it keeps all lists and counts consistent.
  */
 #pragma once
 
@@ -19,19 +19,19 @@ struct conditions;
 struct job;
 
 enum phase {
-	TASK_UNREAD,      /* in no list: something about it must be read first, or decided in this step */
-	TASK_READING,     /* aux.fetch reads its retry record */
-	TASK_WAITING,     /* in the ready list of its class, at aux.position */
-	TASK_DELAYED,     /* until seen_ms, or the time that it names; aux.position */
-	TASK_CLAIMED,     /* aux.claim, whatever that one's phase */
-	TASK_DOUBT,       /* aux.mark: a listing of its segment that is sent later tells whether it is there */
-	TASK_ENDING,      /* a transaction that ends or changes it is out */
-	TASK_HELD,        /* a condition of it is never met by itself: condition.h */
-	TASK_BLOCKED,     /* it waits for the end of another task */
-	TASK_BOUND,       /* it is for one worker: see leader/migrate.c and leader/pinned.c */
-	TASK_GATED,       /* a member that its job does not admit yet: job_gate.h */
-	TASK_JOB,         /* the entry of a job, which waits for its members */
-	TASK_QUARANTINED, /* cannot be read or checked: quarantine.h */
+	TASK_UNREAD,      /* in no list: waiting for a listing, a request, or a decision in this step */
+	TASK_READING,     /* aux.fetch is reading the retry record */
+	TASK_WAITING,     /* ready for placement, at aux.position in a ready heap of its class */
+	TASK_DELAYED,     /* not ready before seen_ms; at aux.position in tree.delayed */
+	TASK_CLAIMED,     /* has the claim aux.claim, in any claim phase */
+	TASK_DOUBT,       /* may have ended; a segment listing with a send count above aux.mark decides */
+	TASK_ENDING,      /* a transaction that ends or changes the task is in flight */
+	TASK_HELD,        /* has a condition that only a user can remove (condition.h) */
+	TASK_BLOCKED,     /* waits for another task to end */
+	TASK_BOUND,       /* waits for one specific worker (leader/migrate.c, leader/pinned.c) */
+	TASK_GATED,       /* a member that its job has not admitted yet (job_gate.h) */
+	TASK_JOB,         /* the entry task of a job, which waits for its members */
+	TASK_QUARANTINED, /* cannot be read or checked (quarantine.h) */
 };
 
 struct task {
@@ -44,70 +44,73 @@ struct task {
 		uint32_t mark;
 	} aux;
 	uint64_t key_hash;
-	int64_t seen_ms; /* it waits since then, as far as is known; later than now: it is not to be started before */
+	int64_t seen_ms; /* known start of the wait; if in the future, the earliest start time */
 	uint32_t seq;
-	uint32_t number;     /* of a member of a job */
-	uint32_t runs;       /* of the retry record, when retry_known */
-	uint16_t retry_size; /* of that record, as it was read */
+	uint32_t number;     /* member number, if the task belongs to a job */
+	uint32_t runs;       /* from the retry record; valid if retry_known */
+	uint16_t retry_size; /* server memory used by the retry record */
 	uint8_t priority;
 	uint8_t phase;
-	bool retry_known : 1; /* runs, suspect and a delay are what the tree says */
-	bool retry_there : 1; /* a retry record exists (when retry_known) */
+	bool retry_known : 1; /* runs, suspect and the delay match the retry record */
+	bool retry_there : 1; /* a retry record exists; valid if retry_known */
 	bool suspect : 1;
-	bool back : 1;            /* a worker gave it back: what its retry record tells beyond runs is to be counted */
-	bool whole : 1;           /* as in its name */
-	bool is_job : 1;          /* it is the entry of a job */
-	bool admitted : 1;        /* it counts against the limit of its job */
-	bool quarantine_said : 1; /* that it is quarantined */
-	bool awaited : 1;         /* others wait for its end: awaited.h */
-	bool aged : 1;            /* it was asked for how long it had waited before */
+	bool back : 1;            /* just returned by a worker; the attempt is counted when the record is read */
+	bool whole : 1;           /* as in struct task_name */
+	bool is_job : 1;          /* the entry task of a job */
+	bool admitted : 1;        /* counts against the limit of its job */
+	bool quarantine_said : 1; /* the quarantine has been logged */
+	bool awaited : 1;         /* other tasks depend on this one (awaited.h) */
+	bool aged : 1;            /* the creation time has been requested (age.h) */
 	char token[TOKEN_MAX + 1];
-	struct request_item *asked;    /* what people ask of it: request_queue.h */
-	struct conditions *conditions; /* what must be so before it starts; NULL = nothing */
-	struct job *job;               /* of which it is the entry or a member; else NULL */
-	char *avoid;                   /* the worker on which its last attempt did not end well, or NULL */
+	struct request_item *asked;    /* list of the requests for this task (request_queue.h) */
+	struct conditions *conditions; /* start conditions; NULL = none */
+	struct job *job;               /* the job, if this is an entry task or a member; else NULL */
+	char *avoid;                   /* name of the worker on which the last attempt failed, or NULL */
 };
 
-/* Adds a task that the tree shows. Its phase is UNREAD. */
+/* Adds a task that was found in ZooKeeper, in phase TASK_UNREAD. */
 struct task *task_new(struct tree *tree, struct segment *segment, const struct task_name *name);
-/* It is no longer in the tree (or not ours any more): frees it. */
+/* Removes and frees a task that has ended or whose znode no longer exists. */
 void task_gone(struct tree *tree, struct task *task);
-/* Frees it, without regard to its segment. */
+/* Frees a task without removing it from its segment's array. */
 void task_free(struct tree *tree, struct task *task);
 /*
- * From whatever phase it is in to that one, in or out of lists and counts. What aux holds then is the caller's to fill
- * in, but for WAITING and DELAYED; a claim that it had is the caller's, too.
+ * Moves the task to a phase, and updates all lists and counts. Except for TASK_WAITING and TASK_DELAYED, the caller
+ * must set task->aux. If the task had a claim, the caller is responsible for that.
  */
 void task_move(struct tree *tree, struct task *task, enum phase phase);
 /*
- * Decides what it does now that nothing is under way about it: wait for its turn or its time, be held, or be given to a
- * request. Reads its retry record before if that is not known. Frees it when its segment is gone.
+ * Decides the next phase of a task for which no transaction is pending: it may be handed to a request, or be held,
+ * blocked, delayed or ready. Reads the retry record first if that is not known. Frees the task if its segment is gone.
  */
 void task_proceed(struct tree *tree, struct task *task);
-/* Requests about it have come or gone: the first of them is looked at; without any it goes on. */
+/*
+ * Re-evaluates a task after its requests have changed: makes the first one due, or lets the task proceed if it has
+ * none.
+ */
 void task_check_requests(struct tree *tree, struct task *task);
 /*
- * It can or may never start any more: whoever leads ends it in that state, such as STATE_SKIPPED, also if it
- * is held or its queue is paused; tasks that are told so in one step end together. Its result has the reason, which is
- * copied. Nothing becomes of this if a worker turns out to have the task, so say it again when the task has come back.
+ * Asks the leader to end a task that can never start, in a state such as STATE_SKIPPED, even if it is held or its queue
+ * is paused. Tasks that are passed in the same step end together. reason is copied and stored in the result. The call
+ * has no effect if a worker turns out to have the task, so repeat it when the task has been returned.
  */
 void task_end(struct tree *tree, struct task *task, enum task_state state, const char *reason);
-/* Whether a condition of it decides when it goes on. */
+/* Returns whether the task is waiting for one of its conditions or for its job. */
 bool task_is_parked(const struct task *task);
-/* Whether it is not to be started yet: it names a time, or its last attempt failed or asked for it. */
+/* Returns whether the task's start time, or the end of its retry or snooze delay, is still in the future. */
 bool task_is_early(const struct tree *tree, const struct task *task);
-/* Delayed tasks whose time has come wait now, and those end that should have started by now; wakes for the next. */
+/* Re-evaluates tasks whose delay, start time or start deadline has been reached, and requests the next wake-up. */
 void task_run_delayed(struct tree *tree);
-/* A listing of its segment must tell whether it is there. */
+/* Moves the task to TASK_DOUBT, and requests a listing of its segment to find out whether it still exists. */
 void task_doubt(struct tree *tree, struct task *task);
-/* It is left alone for a while. why: lives as long as the plan, or NULL. */
+/* Quarantines the task and logs that once. why may be NULL, and must live as long as the plan. */
 void task_quarantine(struct tree *tree, struct task *task, const char *why);
 
-/* Those of the queue that are quarantined are read once more. */
+/* Retries all quarantined tasks of the queue. */
 void task_try_again(struct tree *tree, struct queue *queue);
 
 struct task_name task_name_of(const struct task *task);
 struct node task_node(const struct task *task);
 struct node task_retry_node(const struct task *task);
-/* "render.4.k3v9q7xa2m4t", in the plan's arena. */
+/* Returns the task's id as text, such as "render.4.k3v9q7xa2m4t", in the plan's arena. */
 const char *task_words(struct tree *tree, const struct task *task);

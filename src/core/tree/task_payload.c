@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_payload.c: reads task payloads, sharing the reads of batches.
+ */
 #include "core/tree/task_payload.h"
 
 #include <assert.h>
@@ -89,10 +92,10 @@ struct batch_text {
 	} key;
 	UT_hash_handle hh; /* tree.batches */
 	struct read *read;
-	struct task_payload *texts; /* list of those that wait for it */
+	struct task_payload *texts; /* list of the payloads that wait for this batch */
 };
 
-/* Frees the batch when nobody waits for it any more. */
+/* Stops waiting for the batch, and frees the batch if it has no other waiter. */
 static void
 leave_batch(struct tree *tree, struct task_payload *text)
 {
@@ -117,7 +120,7 @@ on_batch_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	assert(batch->read == read);
 	assert(batch->texts);
 	HASH_DEL(tree->batches, batch);
-	batch->read = NULL; /* so that leave_batch() leaves it to us */
+	batch->read = NULL; /* keeps leave_batch() from freeing the batch during the loop */
 	read_free(tree, read);
 	while (batch->texts) {
 		struct task_payload *text = batch->texts;

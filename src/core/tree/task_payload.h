@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * task_payload.h: what a task says, wherever it lies: in its own znode or in its batch; and what is recorded of its
- * attempts. For results that a leader writes itself, which carry both, and for changes of a task.
+ * task_payload.h: reads the payload of a task, from its own znode or its batch, together with its retry record. The
+ * leader needs both to write a result itself, and to update a task.
  *
- * Whoever wants several tasks of one batch at a time reads it once.
+ * Concurrent reads of tasks in the same batch share one request.
  *
  * To end a task, the leader calls task_payload_read() and then builds the result with task_payload_result(). A task
- * whose text cannot be read is ended all the same.
+ * whose payload cannot be read is ended all the same.
  */
 #pragma once
 
@@ -20,37 +20,37 @@ typedef void task_payload_fn(struct tree *tree, struct task_payload *text);
 
 struct task_payload {
 	struct read *out;
-	struct batch_text *batch; /* it waits for this one, and is among: */
+	struct batch_text *batch; /* the batch read that this payload waits for; prev and next link its waiters */
 	struct task_payload *prev, *next;
 	const struct task *task;
 	task_payload_fn *got;
 	void *owner;
-	bool known; /* the following is */
-	enum rc rc; /* RC_NONODE: there is no such task; others but RC_OK: what kept it from being read */
-	char *text; /* NULL = none */
+	bool known; /* the read is complete, and the following members are valid */
+	enum rc rc; /* RC_NONODE = the task does not exist; other errors = it could not be read */
+	char *text; /* the task's JSON; NULL = not available */
 	size_t len;
-	char *invalid;             /* why it is no task, or NULL */
-	char *name;                /* label, or NULL */
+	char *invalid;             /* why the payload is not a valid task, or NULL */
+	char *name;                /* display name, or NULL */
 	char *submitter, *command; /* as in struct rec_task */
-	struct history *past;      /* its retry record, or NULL */
+	struct history *past;      /* the retry record, or NULL */
 	const struct hooks *hooks; /* in arena; NULL = none */
 	struct arena arena;
-	/* Of the entry of a job: */
+	/* For the entry task of a job: */
 	bool has_job_data;
 	struct rec_job_data job_data; /* in arena */
 	size_t job_bytes;             /* an upper bound for what the job adds to its result */
 };
 
 /*
- * Begins to read; got is called once, in a later step, unless task_payload_free() comes first. task and text stay where
- * they are meanwhile, and the task is in a phase in which nobody else ends or changes it. What text held before is
- * freed.
+ * Frees the previous contents of text and starts reading. got is called once, in a later step, unless
+ * task_payload_free() is called first. Until then, task and text must not move, and the task must be in a phase in
+ * which nothing else ends or changes it.
  */
 void task_payload_read(struct tree *tree, struct task_payload *text, const struct task *task, task_payload_fn *got,
     void *owner);
-/* Whether it is being read. */
+/* Returns whether a read is in progress. */
 bool task_payload_busy(const struct task_payload *text);
-/* Stops reading, frees what was read; it is all zero then. May be called with one that is. */
+/* Cancels any read, frees the contents and zeroes the struct. It is safe to call this on a zeroed struct. */
 void task_payload_free(struct tree *tree, struct task_payload *text);
 /*
  * Returns the part of a result that describes the task: its id, name, class, priority, earlier attempts and text (NULL

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tree.c: the order in which the tree is read, the routing of watch events, and the work at the end of each step.
+ */
 #include "core/tree/tree.h"
 
 #include <assert.h>
@@ -19,8 +22,8 @@
 /* ---- the order of reading ---- */
 
 /*
- * Workers before segments: a task whose claim is returned or finished between the two is then seen in the segment or
- * not at all; the other way round it could be seen waiting while it is claimed.
+ * Workers are read before segments. A task whose claim is returned or finished in between is then either in the segment
+ * listing or has ended. In the opposite order, a claimed task could appear to be waiting.
  */
 void
 tree_start(struct tree *tree)
@@ -32,13 +35,13 @@ tree_start(struct tree *tree)
 	tree->queue_list = read_new(tree, REQ_LIST, node_plain(NODE_QUEUES), REC_NONE, true, queue_all_listed, NULL);
 	if (!tree->worker_list || !tree->queue_list)
 		return;
-	tree->worker_list->must = "list the folders of workers";
+	tree->worker_list->must = "list the assignment znodes of workers";
 	tree->queue_list->must = "list the queues";
 	read_want(tree, tree->worker_list);
 	tree->look_ms = tree->now_ms + RIGHTS_MS;
 }
 
-/* When all workers have been read the queues follow. */
+/* Starts reading the queues once all workers have been read. */
 static void
 check_workers(struct tree *tree)
 {
@@ -98,7 +101,7 @@ tree_stop(struct tree *tree)
 		.dispatch = tree->dispatch };
 }
 
-/* What was wanted goes out behind a sync, so that no answer is older than what the old connection did. */
+/* Reads are sent after a sync, so that no reply is older than the writes of the previous connection. */
 void
 tree_reconnected(struct tree *tree)
 {
@@ -106,8 +109,9 @@ tree_reconnected(struct tree *tree)
 
 	plan_sync(tree->plan, TAG_OF_READ(tree), 0, node_plain(NODE_ROOT));
 	/*
-	 * A transaction may fire several watches; when the connection breaks between two of them, the client has seen
-	 * its zxid and the server takes the others for delivered. What was never read yet is read in its order.
+	 * Repeat all watched reads. One transaction can fire several watches, and if the connection breaks between two
+	 * events, the client has seen the zxid and the server considers the rest delivered. Reads that were never sent
+	 * keep their order.
 	 */
 	HASH_ITER (hh, tree->reads, read, next)
 		if (read->watch && read->sent)
@@ -148,11 +152,11 @@ tree_notify(struct tree *tree, const struct node *node)
 	}
 }
 
-/* ---- what is due by time ---- */
+/* ---- the end of a step ---- */
 
-/* Whether it may still be read. */
+/* Periodically repeats the essential reads, to notice if the permission for them is lost. */
 static void
-recheck(struct tree *tree)
+check_permissions(struct tree *tree)
 {
 	if (tree->once)
 		return;
@@ -192,7 +196,7 @@ check_ready(struct tree *tree)
 void
 tree_run(struct tree *tree)
 {
-	recheck(tree);
+	check_permissions(tree);
 	check_workers(tree);
 	for (struct queue *queue = tree->queues; queue; queue = queue->hh.next) {
 		if (queue_becomes_ready(tree, queue))

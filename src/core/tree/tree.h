@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tree.h: what there is in ZooKeeper, as far as it has been read: workers with their claims, queues with their segments
- * and tasks, requests, limits. It is kept by reads and watches, and it writes nothing: who leads acts on it
- * (core/leader), who only looks does not.
+ * tree.h: the in-memory copy of the cluster state in ZooKeeper, as far as it has been read. Reads and watches keep it
+ * current, and the code in this directory never writes. The leader acts on the tree (core/leader); an observer only
+ * inspects it.
  *
  *     tree
- *       workers      one for each life of a worker (worker.h), with its claims (claim.h)
+ *       workers      one per incarnation (worker.h), with its claims (claim.h)
  *       queues       (queue.h) with segments (segment.h) of tasks (task.h), classes (class.h) and requests (request.h)
  *       limits       (limit.h)
  *
- * One file for each noun; the functions of a file bear its name. All is freed when the session is over, and read anew
- * in the next one.
+ * Each kind of object has its own file, whose name is the prefix of its functions. The whole tree is freed when the
+ * session ends, and read again in the next session.
  */
 #pragma once
 
@@ -27,9 +27,11 @@
 #include "core/util/alloc.h"
 #include "core/util/histogram.h"
 
-#define RETRY_PAUSE_MS 1000  /* before what was refused for no reason of ours is tried again */
-#define CLASS_PAUSE_MS 10000 /* before something that could not be read is looked at again */
-/* a server tells no change to who may not read (any more): so often it is looked all the same */
+#define RETRY_PAUSE_MS 1000  /* delay before a request that failed unexpectedly is retried */
+#define CLASS_PAUSE_MS 10000 /* delay before an unreadable znode is read again */
+/*
+ * Polling interval for lost permissions. ZooKeeper sends no watch events to a client that may no longer read a znode.
+ */
 #define RIGHTS_MS 10000
 
 struct limit_set;
@@ -44,110 +46,112 @@ struct task;
 struct worker;
 
 struct tree {
-	/* the step at hand */
+	/* The current step: */
 	struct plan *plan;
 	int64_t now_ms, wall_ms;
 	bool connected;
-	bool once;                 /* who only looks: each znode is read once, and no watch is set */
-	struct dispatcher *leader; /* who acts on it; the tree never looks into it; NULL = who only looks */
-	/* ... has another worker give it back; NULL = nobody does */
+	bool once;                 /* observer mode: each znode is read once, and no watch is set */
+	struct dispatcher *leader; /* opaque to the tree; NULL for an observer */
+	/* Recalls a task that is bound to one worker from another worker; NULL for an observer. */
 	void (*call_back)(struct tree *tree, struct task *task);
 	/*
-	 * Each queue and each worker has so many zeroed bytes for the private state of the leader's rules. The tree
-	 * frees them with the object and never accesses them. 0 for an observer.
+	 * Size of the zeroed private state that each queue and each worker has for the leader's rules. The tree frees
+	 * that memory with the object and never accesses it. 0 for an observer.
 	 */
 	size_t queue_rules_size, worker_rules_size;
 	struct clock clock;
-	/* reads: read.h */
+	/* Reads (read.h): */
 	struct read *reads;                /* hash by id */
-	struct read *agenda, *agenda_late; /* list of those that want to be sent; late: the first that can wait */
+	struct read *agenda, *agenda_late; /* reads that wait to be sent, and the first low-priority one */
 	uint64_t next_id;
-	int reads_max;         /* at a time */
-	bool no_queues;        /* only workers are read, with the classes of their tasks */
-	uint32_t segments_max; /* of each queue that are read, from the first; 0 = all */
-	bool (*wants)(const void *context, const char *queue, uint32_t seg); /* ... and these; may be NULL */
+	int reads_max;         /* maximum number of reads in flight */
+	bool no_queues;        /* read only the workers and the classes of their tasks */
+	uint32_t segments_max; /* number of leading segments to read in each queue; 0 = all */
+	bool (*wants)(const void *context, const char *queue, uint32_t seg); /* selects more segments; may be NULL */
 	const void *wants_context;
-	uint32_t generation; /* in the tags of its requests: answers to an earlier one are dropped */
+	uint32_t generation; /* part of each request's tag; replies from an earlier generation are dropped */
 	int reads_out;
-	int denied; /* reads that were refused the last time: unreadable.h */
-	/* what there is */
+	int denied; /* number of reads whose last reply was "permission denied" (unreadable.h) */
+	/* Contents: */
 	struct worker *workers;
-	struct worker *workers_by_name; /* hash of one life for each name; the others follow in worker.namesake */
+	struct worker *workers_by_name; /* hash of one incarnation per name; worker.namesake links the others */
 	struct queue *queues;
 	struct limit_set *limits;  /* hash by name */
-	struct conditions *moves;  /* list of those that name a worker: condition.h */
-	struct conditions *pinned; /* ... and that are for it alone */
-	struct awaited *awaited;   /* hash by id: tasks that others wait for; */
-	struct awaited *awaited_new, *awaited_sought, *awaited_ended; /* ... lists */
-	struct conditions *unsettled; /* list of those of which something has ended, or that have come back */
-	struct job *jobs_due;         /* list of those that have changed: job.h */
+	struct conditions *moves;  /* list of tasks that are to move to a worker (condition.h) */
+	struct conditions *pinned; /* list of tasks that may run on only one worker */
+	struct awaited *awaited;   /* hash by id of the tasks that others depend on */
+	struct awaited *awaited_new, *awaited_sought, *awaited_ended; /* awaited tasks by phase */
+	struct conditions *unsettled; /* list of conditions whose dependencies must be re-evaluated */
+	struct job *jobs_due;         /* list of jobs that have changed (job.h) */
 	uint32_t job_count;
 	struct heap delayed;
-	struct heap times;          /* conditions with a time that is still to come: condition.h */
-	struct batch_text *batches; /* hash: being read, task_payload.c */
+	struct heap times;          /* conditions with a future time (condition.h) */
+	struct batch_text *batches; /* hash of the batches that are being read (task_payload.c) */
 	struct lost_numbers *lost_numbers;
-	uint64_t claim_base; /* claims of new workers are numbered above this: no number is used twice */
+	uint64_t claim_base; /* claim numbers of new workers start above this, so that none is reused */
 	struct read *worker_list, *queue_list, *limit_list;
-	/* what is known */
-	bool workers_listed, workers_ready; /* ready: all that were there at first have been read */
+	/* Progress of the initial read: */
+	bool workers_listed, workers_ready; /* ready: all workers of the first listing have been read */
 	bool queues_listed, limits_listed;
-	bool ready; /* all has been read that was there at first; since: */
+	bool ready; /* the initial read was completed, at ready_ms */
 	int64_t ready_ms;
-	int64_t look_ms; /* when it is looked next whether all may still be read */
-	/* What has changed, for whoever acts on it. */
-	struct segment *changed; /* list: segment_changed() */
-	bool place_due;          /* tasks or workers: another round may place something */
-	bool size_changed;       /* what the tree takes of the servers' memory */
-	/* the record of who acts on it: what only a leader knows has changed, or a write is to tell the time */
+	int64_t look_ms; /* time of the next permission check (RIGHTS_MS) */
+	/* Changes that the leader has yet to act on: */
+	struct segment *changed; /* list; see segment_changed() */
+	bool place_due;          /* tasks or workers have changed, so a placement round is due */
+	bool size_changed;       /* the tree's use of server memory has changed */
+	/*
+	 * The leader must rewrite its candidate znode, to publish a change or to learn the server time from the write.
+	 */
 	bool record_due;
-	bool known_due;         /* ... something that may change often: what is reserved, what cannot be read */
-	bool aged;              /* a task has waited for longer than was known */
-	bool job_recall_due;    /* a job no longer wants some of the members that workers have */
-	bool no_queue;          /* there is none at all */
-	enum node_kind missing; /* a part of the tree that was to be listed; NODE_STRANGER = none is missing */
-	const char *over;       /* why nothing that is known counts any more: all must be read anew, in a new session */
-	bool refused;           /* ... because something may not be read */
-	/* of the dispatcher that leads */
+	bool known_due;         /* like record_due, for frequent changes: reservations and unreadable znodes */
+	bool aged;              /* a task has waited longer than was known */
+	bool job_recall_due;    /* a job needs some of its assigned members to be recalled */
+	bool no_queue;          /* the tree has no queue at all */
+	enum node_kind missing; /* a top-level znode that was found missing; NODE_STRANGER = none */
+	const char *over;       /* if not NULL, why the state is invalid and must be reread in a new session */
+	bool refused;           /* "over" names an action for which permission was denied */
+	/* The state of the current leader: */
 	struct leads {
 		bool there;
-		bool reading; /* it has not read everything yet: it assigns nothing */
-		int max_rate; /* tasks that it assigns in a second; 0 = any number */
-		/* worker_excluded(), unreadable_reported(); and where it keeps room for whom */
+		bool reading; /* the leader is still reading the tree, and assigns nothing */
+		int max_rate; /* maximum number of assignments per second; 0 = no limit */
+		/* Facts that the leader has published: worker_excluded(), unreadable_reported() and reservations. */
 		const struct rec_known *known;
 		int known_count;
 	} leads;
-	/* for placing tasks, and for telling why one waits */
+	/* Placement, and the reasons for which tasks wait: */
 	struct round round;
-	int worker_room;     /* of round.workers */
-	uint32_t next_round; /* for which waiting.c knows who gets the next slots */
-	/* counts */
+	int worker_room;     /* capacity of round.workers */
+	uint32_t next_round; /* the round for which waiting.c has computed worker.next_room */
+	/* Counts and timers: */
 	uint64_t waiting, claimed, held, bound, frozen, segments, quarantined;
-	int64_t quarantine_ms; /* when those are tried again */
-	int64_t age_ms;        /* when age.c looks again */
+	int64_t quarantine_ms; /* time of the next retry of quarantined items */
+	int64_t age_ms;        /* time of the next scan by age.c */
 	uint64_t assigned_total;
-	struct histogram dispatch; /* from the first sight of a task to its committed assignment */
+	struct histogram dispatch; /* latency from first seeing a task until its assignment is committed */
 	int64_t last_assign_wall_ms, last_end_wall_ms;
 };
 
-/* Begins to read all there is, in the order that correctness wants: workers before queues. */
+/* Starts reading the tree. For correctness, the workers are read before the queues. */
 void tree_start(struct tree *tree);
-/* Forgets all. What a leader keeps of the queues must have been freed. */
+/* Frees the contents of the tree. The leader must first have freed its own state for the queues. */
 void tree_stop(struct tree *tree);
-/* All is asked for again that can have changed while there was no connection. */
+/* Rereads everything that may have changed while the connection was down. */
 void tree_reconnected(struct tree *tree);
-/* A watch has fired. */
+/* Handles a watch event for the node. */
 void tree_notify(struct tree *tree, const struct node *node);
-/* Whether workers or a queue are still being read for the first time; not what cannot be read. */
+/* Returns whether the initial read of the workers or a queue is still in progress. Unreadable queues do not count. */
 bool tree_is_reading(const struct tree *tree);
-/* At the end of a step: what is due by time. Reads go out in read_run(). */
+/* Runs the work that is due at the end of a step. The caller then sends the reads with read_run(). */
 void tree_run(struct tree *tree);
 
-/* Tags of requests: the kind, then a number whose answers alone still count. */
+/* A request's tag combines its kind with a generation number, so that stale replies can be dropped. */
 enum tag_kind {
 	TAG_ELECTION = 1,
 	TAG_READ,
 	TAG_TXN,
-	TAG_LOOK /* a read of who only looks */
+	TAG_LOOK /* a read of an observer */
 };
 #define TAG(kind, generation) ((uint32_t)(kind) | (uint32_t)(generation) << 4)
 #define TAG_KIND(tag) ((tag)&15)

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * unreadable.c: finds the parts of the tree that this client or the leader may not read.
+ */
 #include "core/tree/unreadable.h"
 
 #include <stdio.h>
@@ -23,10 +26,10 @@ unreadable_part(const struct tree *tree, const struct queue *queue)
 	if (was_denied(queue->config))
 		return "its record";
 	if (was_denied(queue->tail) || was_denied(queue->tail_data))
-		return "its folder tasks";
+		return "its tasks znode";
 	for (const struct segment *segment = queue->segments; segment; segment = segment->hh.next)
 		if (was_denied(segment->list) || was_denied(segment->retries))
-			return was_denied(segment->list) ? "a folder below tasks" : "a folder below retry";
+			return was_denied(segment->list) ? "a znode below tasks" : "a znode below retry";
 	return NULL;
 }
 
@@ -42,12 +45,12 @@ unreadable_reported(const struct tree *tree, const char *name)
 const char *
 unreadable_of_task(const struct tree *tree, const struct task *task)
 {
-	const char *queue = task->segment->queue->name, *told = unreadable_reported(tree, UNREADABLE_ALL);
+	const char *queue = task->segment->queue->name, *text = unreadable_reported(tree, UNREADABLE_ALL);
 	char name[QUEUE_NAME_MAX + sizeof ".4294967295." + TOKEN_MAX];
 
-	told = told ? told : unreadable_reported(tree, queue);
+	text = text ? text : unreadable_reported(tree, queue);
 	snprintf(name, sizeof name, "%s.%u", queue, (unsigned)task->segment->seg);
-	told = told ? told : unreadable_reported(tree, name);
+	text = text ? text : unreadable_reported(tree, name);
 	snprintf(name, sizeof name, "%s.%u.%s", queue, (unsigned)task->segment->seg, task->token);
-	return told ? told : unreadable_reported(tree, name);
+	return text ? text : unreadable_reported(tree, name);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * unreadable.h: parts of the tree that somebody may not read. Nothing is concluded from what was not seen there.
+ * unreadable.h: parts of the tree that a client has no permission to read. No conclusion is drawn from their absence.
  *
- * Leader and observer may have different keys. So the leader says in its record what it cannot read (KNOWN_UNREADABLE),
- * and an observer goes by that to tell why tasks wait; of what it cannot read itself it says that it does not know.
+ * The leader and an observer may have different access keys. The leader therefore publishes what it cannot read in its
+ * candidate znode (KNOWN_UNREADABLE), and an observer uses that to explain why tasks wait. Where only the observer
+ * lacks permission, it reports the reason as unknown.
  */
 #pragma once
 
@@ -11,9 +12,9 @@ struct queue;
 struct task;
 struct tree;
 
-/* Which part of the queue this tree's reader was refused, for people: "its record"; NULL = none. */
+/* Returns a description of the part of the queue that this client was denied, or NULL if there is none. */
 const char *unreadable_part(const struct tree *tree, const struct queue *queue);
-/* What the leader says of that name, which is as in struct rec_known; NULL = nothing. */
+/* Returns the leader's description of what it cannot read for a name as in rec_known.of, or NULL. */
 const char *unreadable_reported(const struct tree *tree, const char *name);
-/* The same of whatever keeps this task from being assigned. */
+/* Like unreadable_reported(), for the whole tree or the task's queue, segment or id, whichever is reported. */
 const char *unreadable_of_task(const struct tree *tree, const struct task *task);

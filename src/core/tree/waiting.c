@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * waiting.c: derives the state of a task, and the reason for which it waits, from the last placement round.
+ */
 #include "core/tree/waiting.h"
 
 #include <assert.h>
@@ -16,16 +19,16 @@
 #include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
 
-/* ---- at workers ---- */
+/* ---- reasons per worker ---- */
 
 /*
- * What stands against one worker. Its room may be taken by tasks that the round has given to it: if the leader is slow,
- * these are not there yet.
+ * Returns why one worker does not take the task. Its capacity may be taken by tasks that this round has picked, which a
+ * slow leader may not have assigned yet.
  */
 static enum reason
 reason_at_worker(const struct tree *tree, const struct place_kind *kind, const struct worker *worker)
 {
-	/* What a lost one could do says nothing: who looks for the first time finds no record of it. */
+	/* Ignore the capabilities of a lost worker, because a new observer would not find its record. */
 	const enum refusal refusal =
 	    worker->place.lost ? REFUSAL_LOST : place_refusal(kind, &worker->place, false, NULL);
 
@@ -35,13 +38,14 @@ reason_at_worker(const struct tree *tree, const struct place_kind *kind, const s
 		return REASON_UNFIT;
 	if (refusal == REFUSAL_NO_SLOT && worker->picked_count == MULTI_TASKS_MAX &&
 	    place_fits(kind->class, &worker->place))
-		return REASON_READY; /* it is given more in the next transaction */
+		return REASON_READY; /* the worker gets more tasks in the next transaction */
 	return reason_of_refusal(refusal);
 }
 
 /*
- * How far a worker is from taking a task, fits: that has enough free slots for it: the least is why the task waits.
- * Where slots are free something else is the reason, as people see these and wonder.
+ * Ranks how far a worker is from taking a task; the closest worker determines the reason. fits means that the worker
+ * has enough free slots. Such a worker ranks before a full one, because users who see free slots want to know why those
+ * are not used.
  */
 static int
 distance_of(enum reason reason, bool fits)
@@ -50,7 +54,9 @@ distance_of(enum reason reason, bool fits)
 		return 4;
 	if (reason >= REASON_RATE)
 		return 0;
-	return reason == REASON_NO_SLOT ? 2 : fits ? 1 : 3;
+	if (reason == REASON_NO_SLOT)
+		return 2;
+	return fits ? 1 : 3;
 }
 
 static enum reason
@@ -71,9 +77,9 @@ nearest_reason(const struct tree *tree, const struct place_kind *kind)
 	return nearest;
 }
 
-/* ---- who gets the next slot ---- */
+/* ---- competition for the next free slot ---- */
 
-/* How much of a worker must be free for one task, if what may wait there for its turn is counted as room. */
+/* Returns the capacity that the worker needs for one task, on a scale that includes its prefetch allowance. */
 static int64_t
 room_for(const struct place_class *class, const struct place_worker *worker)
 {
@@ -81,8 +87,8 @@ room_for(const struct place_class *class, const struct place_worker *worker)
 }
 
 /*
- * Tasks of the class are waiting at that priority and below it. Of higher ones that need no more nobody must know
- * these.
+ * Records in worker.next_room that tasks of the class wait for slots at this priority. A worker is skipped if a task of
+ * the same or a higher priority already waits there for no more capacity.
  */
 static void
 add_next(struct tree *tree, struct class *class, int priority)
@@ -93,9 +99,9 @@ add_next(struct tree *tree, struct class *class, int priority)
 	round_survey(&tree->round, &class->round);
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const struct place_worker *place = &worker->place;
-		const bool kept =
+		const bool reserved =
 		    place->reserved && place->reserved_for == kind.class && place->reserved_priority == priority;
-		const int64_t room = kept ? 0 : room_for(kind.class, place);
+		const int64_t room = reserved ? 0 : room_for(kind.class, place);
 
 		if (worker->next_room[priority] <= room || reason_at_worker(tree, &kind, worker) != REASON_NO_SLOT)
 			continue;
@@ -104,7 +110,7 @@ add_next(struct tree *tree, struct class *class, int priority)
 	}
 }
 
-/* What would be free if the smallest task ended. */
+/* Returns the capacity that would be free if the worker's smallest task ended. */
 static int64_t
 free_next(const struct worker *worker)
 {
@@ -116,7 +122,7 @@ free_next(const struct worker *worker)
 	return worker->place.load.free + worker->place.ahead + least;
 }
 
-/* Once in a round: who gets what becomes free on each worker. */
+/* Computes, once per round, which priorities compete for the next free slots of each worker. */
 static void
 find_next(struct tree *tree)
 {
@@ -140,9 +146,9 @@ find_next(struct tree *tree)
 		}
 }
 
-/* Whether tasks of a higher priority get the next slots wherever this one could have them. */
+/* Returns whether tasks of a higher priority get the next free slots on every worker that could take this task. */
 static bool
-goes_last(struct tree *tree, const struct class *class, const struct place_kind *kind)
+is_outranked(struct tree *tree, const struct class *class, const struct place_kind *kind)
 {
 	int higher = 0;
 
@@ -165,7 +171,7 @@ goes_last(struct tree *tree, const struct class *class, const struct place_kind 
 
 /* ---- tasks of one line ---- */
 
-/* Why nobody knows what its tasks ask for. */
+/* Returns the reason for tasks whose class is not known. */
 static enum reason
 class_reason(const struct class *class)
 {
@@ -175,7 +181,10 @@ class_reason(const struct class *class)
 	return class->there ? REASON_CLASS_INVALID : REASON_CLASS_UNKNOWN;
 }
 
-/* A limit passes by itself; that no worker can run the task does not. */
+/*
+ * Returns REASON_LIMIT if a limit is reached, unless no worker can run the task at all: that problem does not pass by
+ * itself, so it is reported first.
+ */
 static enum reason
 reason_or_limit(const struct tree *tree, const struct class *class, enum reason reason)
 {
@@ -191,7 +200,7 @@ find_reason(struct tree *tree, struct class *class, int priority, bool suspect)
 		return class_reason(class);
 	round_survey(&tree->round, &class->round);
 	const enum reason reason = reason_or_limit(tree, class, nearest_reason(tree, &kind));
-	return reason == REASON_NO_SLOT && goes_last(tree, class, &kind) ? REASON_PRIORITY : reason;
+	return reason == REASON_NO_SLOT && is_outranked(tree, class, &kind) ? REASON_PRIORITY : reason;
 }
 
 enum reason
@@ -210,7 +219,7 @@ waiting_line(struct tree *tree, struct class *class, int priority, bool suspect)
 
 /* ---- one task ---- */
 
-/* What the round keeps for a task that is bound to a worker, or NULL. */
+/* Returns the entry of a bound task for which the round has set capacity aside, or NULL. */
 static const struct round_bound *
 find_booked(const struct round *round, const struct task *task)
 {
@@ -220,7 +229,7 @@ find_booked(const struct round *round, const struct task *task)
 	return NULL;
 }
 
-/* One that is to run on one worker goes before all others there. */
+/* Returns the reason for a task that is bound to a worker, where it precedes all other tasks. */
 static enum reason
 bound_reason(struct tree *tree, const struct task *task)
 {
@@ -261,7 +270,7 @@ waiting_is_next(const struct task *task)
 	return task->phase == TASK_CLAIMED && task->aux.claim->phase == CLAIM_SENDING;
 }
 
-/* By a condition, or because a request about it, or what its last worker left, keeps it from starting. */
+/* Returns whether the task is held by a condition, by an invalid request, or by a hold in its retry record. */
 static bool
 is_held(const struct task *task)
 {
@@ -271,14 +280,14 @@ is_held(const struct task *task)
 	return condition_holds(task);
 }
 
-/* Returns the entry of a job that keeps the task from starting, or NULL. */
+/* Returns the entry task of the task's job if that keeps the task from starting, or NULL. */
 static const struct task *
 closed_entry(const struct task *task)
 {
 	return task->phase == TASK_GATED && task->job->known && !task->job->open ? task->job->entry : NULL;
 }
 
-/* By another task, or by members of its job. */
+/* Returns whether the task waits for another task, or for other members of its job. */
 static bool
 is_blocked(const struct task *task)
 {
@@ -298,10 +307,11 @@ waiting_state(const struct task *task)
 		return waiting_state(closed_entry(task));
 	if (cancelled)
 		return STATE_WAITING;
-	return is_held(task)              ? STATE_HELD
-	    : is_blocked(task)            ? STATE_BLOCKED
-	    : task->phase == TASK_DELAYED ? STATE_DELAYED
-					  : STATE_WAITING;
+	if (is_held(task))
+		return STATE_HELD;
+	if (is_blocked(task))
+		return STATE_BLOCKED;
+	return task->phase == TASK_DELAYED ? STATE_DELAYED : STATE_WAITING;
 }
 
 static enum reason
@@ -320,9 +330,9 @@ waiting_in_inbox(const struct tree *tree)
 {
 	if (!tree->leads.there)
 		return REASON_NO_LEADER;
-	return unreadable_reported(tree, UNREADABLE_ALL) ? REASON_UNREADABLE
-	    : tree->leads.reading                        ? REASON_TAKING_OVER
-							 : REASON_INBOX;
+	if (unreadable_reported(tree, UNREADABLE_ALL))
+		return REASON_UNREADABLE;
+	return tree->leads.reading ? REASON_TAKING_OVER : REASON_INBOX;
 }
 
 enum reason
@@ -348,20 +358,22 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return waiting_in_inbox(tree);
 	if (task->phase == TASK_DELAYED)
 		return REASON_DELAYED;
-	/* nothing of a queue is assigned before all of it is known */
+	/* No task of a queue is assigned until the queue has been read completely. */
 	if (task->phase == TASK_QUARANTINED || !queue->ready)
 		return REASON_UNREADABLE;
 	if (queue->paused && !task->class->round.place.placing.hook)
 		return REASON_QUEUE_PAUSED;
 	if (request_queue_left(task))
-		return REASON_READY; /* the leader fulfils a request about it first */
+		return REASON_READY; /* the leader applies a request for the task first */
 	switch ((enum phase)task->phase) {
 	case TASK_CLAIMED:
 		return claimed_reason(tree, task);
 	case TASK_BOUND:
 		return bound_reason(tree, task);
 	case TASK_GATED:
-		return task->job->stop.state ? REASON_CANCELLING : task->job->open ? REASON_JOB_LIMIT : REASON_UNKNOWN;
+		if (task->job->stop.state)
+			return REASON_CANCELLING;
+		return task->job->open ? REASON_JOB_LIMIT : REASON_UNKNOWN;
 	case TASK_JOB:
 		return task->job && task->job->live ? waiting_reason(tree, job_first_member(task->job)) : REASON_READY;
 	case TASK_WAITING:

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * waiting.h: why a task does not run: one word for each task, found by the functions that would assign it.
+ * waiting.h: determines why a task is not running, using the same functions that would assign it.
  *
- * It is asked after match_run() and in the same step: then all that could be assigned has a claim, and what is left
- * waits for a reason. A leader is asked by tests, an observer by everybody (observer.h).
+ * Unless noted otherwise, call these functions after match_run() in the same step. Every task that could be assigned
+ * then has a claim, and each remaining task has a reason to wait. Observers (observer.h) use them, and tests also call
+ * them on a leader.
  */
 #pragma once
 
@@ -13,14 +14,15 @@
 struct class;
 struct task;
 
-/* Waiting, held, delayed, running or stopping. Not only after a round. */
+/* Returns the state of a live task: waiting, held, blocked, delayed, running or stopping. May be called at any time. */
 enum task_state waiting_state(const struct task *task);
 enum reason waiting_reason(struct tree *tree, const struct task *task);
-/* The same of all tasks of that class, priority and suspicion that wait for a worker. */
+/* Returns the reason that is common to the ready tasks of a class with this priority and suspect flag. */
 enum reason waiting_line(struct tree *tree, struct class *class, int priority, bool suspect);
 /*
- * Of a task in an inbox: nobody leads, or who leads is still reading, or has not taken it yet. Not only after a round.
+ * Returns why a task in an inbox waits: there is no leader, the leader is still reading, or it has not moved the task
+ * yet. May be called at any time.
  */
 enum reason waiting_in_inbox(const struct tree *tree);
-/* Whether the task would start next if the leader assigned it now: the round has given it to a worker. */
+/* Returns whether the round has picked the task, so that it would start next if the leader assigned it now. */
 bool waiting_is_next(const struct task *task);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * worker.c: tracks each incarnation of a worker through its claim listing, report, live znode and record.
+ */
 #include "core/tree/worker.h"
 
 #include <assert.h>
@@ -15,14 +18,14 @@
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
 
-/* Where the numbers of a lost life ended: its runner may live, and come back after its folder was deleted. */
+/* The next claim number of a removed incarnation, whose runner may still be alive and may register again. */
 struct lost_numbers {
 	char key[WORKER_NAME_MAX + 1 + INC_MAX + 1];
 	UT_hash_handle hh;
 	uint64_t next_n;
 };
 
-/* ---- coming and going ---- */
+/* ---- adding and removing ---- */
 
 static void
 set_doubted(struct tree *tree, struct worker *worker, bool doubted)
@@ -59,7 +62,7 @@ worker_named(const struct tree *tree, const char *name)
 	return worker;
 }
 
-/* Adds the worker to the lives of its name, or removes it from them. */
+/* Adds the worker to the list of incarnations with its name, or removes it from that list. */
 static void
 index_name(struct tree *tree, struct worker *worker, bool add)
 {
@@ -127,7 +130,7 @@ worker_forget_numbers(struct tree *tree)
 	}
 }
 
-/* The folder is no longer in the tree: neither are its claims. */
+/* Handles the deletion of the worker's assignment znode, which implies that its claims are gone too. */
 static void
 handle_vanished(struct tree *tree, struct worker *worker)
 {
@@ -143,12 +146,12 @@ handle_vanished(struct tree *tree, struct worker *worker)
 		claim_free(tree, claim);
 		task_doubt(tree, task);
 	}
-	remember_numbers(tree, worker); /* one that drains may come back, too, and take claims again */
+	remember_numbers(tree, worker); /* even a drained worker may come back and take claims again */
 	worker_forget(tree, worker);
 }
 
 static void
-check_taken(struct tree *tree, struct worker *worker)
+check_read_complete(struct tree *tree, struct worker *worker)
 {
 	if (worker->read_once || !worker->listed || !worker->reported || worker->live == LIVE_UNREAD ||
 	    !worker->record_read)
@@ -224,7 +227,7 @@ claim_listed(struct tree *tree, struct worker *worker, const struct node *node)
 	}
 }
 
-/* Of many claims in it some may be over; as far as the report told so, they are not adopted again. */
+/* Handles one listed claim znode. Claims in a range that the report has already resolved are not adopted again. */
 static void
 znode_listed(struct tree *tree, struct worker *worker, const struct node *znode)
 {
@@ -266,9 +269,9 @@ orders_listed(struct worker *worker, const struct zk_reply *reply)
 	}
 }
 
-/* It is tried again: a person may have mended it. */
+/* Handles a denied listing. The read is retried, because an operator may fix the ACL. */
 static void
-worker_refused(struct tree *tree, struct worker *worker)
+handle_denied(struct tree *tree, struct worker *worker)
 {
 	if (worker->listed && !worker->bad_said) {
 		plan_note(tree->plan, NOTE_WARNING, "worker %s: its claims can no longer be listed: not allowed",
@@ -291,7 +294,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	}
 	if (reply->rc == RC_NOAUTH) {
-		worker_refused(tree, worker);
+		handle_denied(tree, worker);
 		return;
 	}
 	if (reply->rc != RC_OK) {
@@ -310,7 +313,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 			znode_listed(tree, worker, &reply->children[i]);
 		else if (reply->children[i].kind == NODE_STRANGER && !worker->listed)
 			plan_note(tree->plan, NOTE_WARNING,
-			    "worker %s: '%s' in its folder is not a claim; it is ignored", worker->name,
+			    "worker %s: ignoring '%s' in its assignment znode, which is not a claim", worker->name,
 			    reply->children[i].text);
 	}
 	orders_listed(worker, reply);
@@ -336,7 +339,10 @@ set_slots(struct worker *worker, int slots)
 	load->slots = (int64_t)slots * UNIT;
 }
 
-/* Whether what it can be given has changed. future: as report_from_future(). */
+/*
+ * Applies the capacity and load from a report, and returns whether the capacity has changed. future is the result of
+ * report_from_future().
+ */
 static bool
 update_capacity(struct worker *worker, const struct rec_report *report, bool future)
 {
@@ -358,7 +364,7 @@ update_capacity(struct worker *worker, const struct rec_report *report, bool fut
 	return changed;
 }
 
-/* Whether other classes fail there now. */
+/* Copies the failure streaks from a report, and returns whether they have changed. */
 static bool
 update_streaks(struct worker *worker, const struct rec_report *report)
 {
@@ -379,7 +385,7 @@ update_streaks(struct worker *worker, const struct rec_report *report)
 }
 
 static void
-keep_report(struct tree *tree, struct worker *worker, const struct rec_report *report, int64_t mtime_ms)
+apply_report(struct tree *tree, struct worker *worker, const struct rec_report *report, int64_t mtime_ms)
 {
 	bool future = report_from_future(report, mtime_ms);
 
@@ -397,15 +403,15 @@ keep_report(struct tree *tree, struct worker *worker, const struct rec_report *r
 	worker->returned_total = report->returned_total;
 	worker->lost_after_ms = report->lost_after_ms > 0 ? report->lost_after_ms : LOST_AFTER_MS;
 	if (future != worker->future)
-		plan_note(tree->plan, future ? NOTE_WARNING : NOTICE, "worker %s: its report is from %s", worker->name,
-		    future ? "the future; it gets no new tasks" : "the present again");
+		plan_note(tree->plan, future ? NOTE_WARNING : NOTICE, "worker %s: its report is dated %s", worker->name,
+		    future ? "in the future; it gets no new tasks until its clock is corrected" : "correctly again");
 	worker->future = future;
 	if (update_capacity(worker, report, future))
 		tree->place_due = true;
 	if (update_streaks(worker, report))
 		tree->place_due = true;
 	if (worker->read_once && !worker->draining && report->draining)
-		plan_note(tree->plan, NOTICE, "worker %s: drains", worker->name);
+		plan_note(tree->plan, NOTICE, "worker %s: draining", worker->name);
 	worker->in_use = report->in_use;
 	counters_report(tree, worker, report);
 	worker->draining = report->draining;
@@ -414,11 +420,11 @@ keep_report(struct tree *tree, struct worker *worker, const struct rec_report *r
 }
 
 /*
- * What does not wait ahead and comes back unstarted found no room there after all, though there seemed to be some:
- * core/worker/capacity.c.
+ * Makes a returned task avoid this worker. A task that cannot be prefetched but comes back unstarted did not fit there
+ * after all (core/worker/capacity.c).
  */
 static void
-back_off(struct task *task, const struct worker *worker)
+avoid_worker(struct task *task, const struct worker *worker)
 {
 	if (!task->class->round.known || place_may_wait(&task->class->round.place))
 		return;
@@ -426,9 +432,12 @@ back_off(struct task *task, const struct worker *worker)
 	task->avoid = xstrdup(worker->name);
 }
 
-/* A claim that the report calls resolved. */
+/*
+ * Ends a claim that the report lists as resolved. jumped means that more claims were returned than the report can list,
+ * so the task may have been returned even if it is not listed.
+ */
 static void
-worker_resolve(struct tree *tree, struct claim *claim, const struct rec_report *report, bool jumped)
+resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *report, bool jumped)
 {
 	struct worker *worker = claim->worker;
 	struct task *task = claim->task;
@@ -439,12 +448,13 @@ worker_resolve(struct tree *tree, struct claim *claim, const struct rec_report *
 	assert(claim->phase == CLAIM_HELD);
 	assert(report_resolves(report, n));
 	if (report_returned(report, n))
-		back_off(task, worker);
+		avoid_worker(task, worker);
 	else
 		round_ended(&task->class->round, &worker->place, tree->now_ms);
 	claim_free(tree, claim);
 	if (!worker->read_once && !task->segment->listed)
-		task_gone(tree, task); /* taking over: the segment's listing, still to come, decides */
+		/* during takeover, the later listing of the segment finds the task if it is still live */
+		task_gone(tree, task);
 	else if (report_returned(report, n)) {
 		task->retry_known = false;
 		task->back = true;
@@ -486,12 +496,12 @@ end_reported_claims(struct tree *tree, struct worker *worker)
 	struct claim *claim, *next;
 
 	if (!worker->reported || worker->gone || (excluded && excluded->as == KNOWN_DOUBTED))
-		return; /* what the leader does not believe ends nothing */
+		return; /* a report that the leader distrusts resolves no claims */
 	HASH_ITER (hh, worker->claims, claim, next) {
 		if (!report_resolves(&report, claim->n))
 			continue;
 		if (claim->phase == CLAIM_HELD)
-			worker_resolve(tree, claim, &report, jumped);
+			resolve_claim(tree, claim, &report, jumped);
 		else
 			skipped = true;
 	}
@@ -510,7 +520,7 @@ worker_release(struct tree *tree, struct worker *worker)
 		end_reported_claims(tree, worker);
 }
 
-/* After an unknown outcome, listing and report together tell all: a claim in neither does not exist. */
+/* Resolves an unknown outcome from a fresh listing and report. A claim that is in neither does not exist. */
 static void
 resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 {
@@ -533,7 +543,7 @@ resolve_unknown_outcome(struct tree *tree, struct worker *worker)
 				task_proceed(tree, task);
 			}
 		} else if (claim->phase == CLAIM_HELD && !claim->seen && !resolved) {
-			claim_free(tree, claim); /* revoked: the answer to that was lost */
+			claim_free(tree, claim); /* revoked by a transaction whose reply was lost */
 			task_doubt(tree, task);
 		}
 	}
@@ -550,7 +560,8 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		worker_missing(tree, worker);
 	} else if (reply->rc == RC_OK) {
 		if (worker->read_once && worker->live == LIVE_MISSING)
-			plan_note(tree->plan, NOTICE, "worker %s: is back, registration %u", worker->name, worker->r);
+			plan_note(tree->plan, NOTICE, "worker %s: reconnected, registration %u", worker->name,
+			    worker->r);
 		worker->live = LIVE_THERE;
 		worker->loss_seen = worker->lost_said = false;
 		tree->place_due = true;
@@ -560,7 +571,7 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
-	check_taken(tree, worker);
+	check_read_complete(tree, worker);
 }
 
 void
@@ -570,10 +581,10 @@ worker_missing(struct tree *tree, struct worker *worker)
 	worker->loss_seen = false;
 	worker->sight_mark = worker->report->sent;
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
-		claim->started = STARTED_UNKNOWN; /* it may have been marked since it was looked at */
+		claim->started = STARTED_UNKNOWN; /* the claim may have been marked since it was last read */
 	if (worker->read_once && !worker->lost_said) {
 		plan_note(tree->plan, worker->unresolved ? NOTE_WARNING : NOTICE,
-		    "worker %s: its session is gone, %u claims", worker->name, worker->unresolved);
+		    "worker %s: its ZooKeeper session has ended, %u claims", worker->name, worker->unresolved);
 		worker->lost_said = true;
 	}
 	read_want(tree, worker->report);
@@ -591,7 +602,7 @@ watch_live(struct tree *tree, struct worker *worker, uint32_t r)
 }
 
 static void
-report_bad(struct tree *tree, struct worker *worker, const struct zk_reply *reply)
+handle_bad_report(struct tree *tree, struct worker *worker, const struct zk_reply *reply)
 {
 	if (!worker->bad_said)
 		plan_note(tree->plan, NOTE_ERROR, "worker %s: its report cannot be read: %s; it gets no tasks",
@@ -617,17 +628,18 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		return;
 	}
 	/*
-	 * Registrations count from 1: what names none is a stranger's, and its session could not even be asked for.
-	 * Claims that were never given to it cannot be resolved: only the first report may tell of new ones.
+	 * Registration numbers start at 1, so a report without one is not from a worker, and names no live znode. A
+	 * report is also distrusted if it resolves claim numbers that were never assigned; only the first report may
+	 * introduce new numbers.
 	 */
 	bool good = reply->rc == RC_OK && !reply->bad && report->r > 0;
 	set_doubted(tree, worker, good && worker->reported && report_highest(report) >= worker->next_n);
 	if (!good || worker->doubted) {
-		report_bad(tree, worker, reply);
+		handle_bad_report(tree, worker, reply);
 		return;
 	}
 	worker->bad_said = false;
-	keep_report(tree, worker, report, reply->stat.mtime_ms);
+	apply_report(tree, worker, report, reply->stat.mtime_ms);
 	worker->version = reply->stat.version;
 	worker->sight_stale = false;
 	worker->reported = true;
@@ -643,22 +655,25 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	if (worker->unsettled && worker->settle_listed && read->sent > worker->settle_report)
 		resolve_unknown_outcome(tree, worker);
 	end_reported_claims(tree, worker);
-	check_taken(tree, worker);
+	check_read_complete(tree, worker);
 }
 
-/* What it says of itself. */
+/* Applies the labels, features, resources, weight and location from the worker's record. */
 static void
 update_from_record(struct worker *worker, const struct rec_worker *record)
 {
 	struct policy_worker *load = &worker->place.load;
 
 	if (!worker->reported)
-		set_slots(worker, record->slots); /* its report cannot be read: it is unfit, not too small */
+		/* without a report, the worker must appear as unfit rather than too small */
+		set_slots(worker, record->slots);
 	labels_of(worker->name, record, &worker->labels);
 	free(worker->features);
 	worker->place.features = worker->features = xstrdup(record->features);
 	worker->resources = record->resources;
-	load->weight = record->weight > 0 ? record->weight : record->slots < WEIGHT_MAX ? record->slots : WEIGHT_MAX;
+	load->weight = record->weight;
+	if (load->weight <= 0)
+		load->weight = record->slots < WEIGHT_MAX ? record->slots : WEIGHT_MAX;
 	load->weight = load->weight > 0 ? load->weight : 1;
 	load->location = record->location && strlen(record->location) <= LOCATION_MAX
 	    ? strcpy(worker->location, record->location)
@@ -695,10 +710,10 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		    worker->name);
 		worker->place.queue_count = 0;
 	}
-	check_taken(tree, worker);
+	check_read_complete(tree, worker);
 }
 
-/* ---- all folders ---- */
+/* ---- the list of workers ---- */
 
 static struct worker *
 new_worker(struct tree *tree, const struct node *node)

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * alloc.c: memory allocation that ends the process instead of failing.
+ */
 #include "core/util/alloc.h"
 
 #include <stdint.h>

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * arena.c: a bump allocator over a list of blocks.
+ */
 #include "core/util/arena.h"
 
 #include <assert.h>
@@ -11,13 +14,13 @@
 #include "core/util/alloc.h"
 
 #ifndef ARENA_BLOCK_SIZE
-#define ARENA_BLOCK_SIZE 16384 /* holds the plan of an ordinary step; 0 = each allocation has a block of its own */
+#define ARENA_BLOCK_SIZE 16384 /* fits the plan of a typical step; 0 = one block per allocation */
 #endif
 #define ALIGNMENT _Alignof(max_align_t)
 
 struct arena_block {
 	struct arena_block *next;
-	size_t size; /* bytes behind this header */
+	size_t size; /* capacity of data, in bytes */
 	size_t used;
 	max_align_t data[];
 };
@@ -30,10 +33,10 @@ arena_alloc(struct arena *arena, size_t size)
 	if (size > SIZE_MAX / 2)
 		out_of_memory();
 	if (!block || block->size - block->used < size) {
-		size_t room = size > ARENA_BLOCK_SIZE ? size : ARENA_BLOCK_SIZE;
+		size_t capacity = size > ARENA_BLOCK_SIZE ? size : ARENA_BLOCK_SIZE;
 
-		block = xmalloc(sizeof *block + room);
-		block->size = room;
+		block = xmalloc(sizeof *block + capacity);
+		block->size = capacity;
 		block->used = 0;
 		block->next = arena->blocks;
 		arena->blocks = block;

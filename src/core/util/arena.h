@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * arena.h: memory that is freed all at once. Plans and decoded replies live in arenas:
- * whoever resets the arena ends the life of everything in it.
+ * arena.h: memory that is freed all at once. Plans and decoded replies are allocated in arenas; resetting an arena
+ * invalidates every pointer into it.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 
 struct arena_block;
 
-/* Zero-initialised is a valid empty arena. */
+/* A zero-initialized struct is a valid empty arena. */
 struct arena {
 	struct arena_block *blocks; /* newest first */
 };
@@ -19,10 +19,10 @@ struct arena {
 void *arena_alloc(struct arena *arena, size_t size);
 /* Copies len bytes of data and appends a NUL. data may be NULL when len is 0. */
 char *arena_copy(struct arena *arena, const void *data, size_t len);
-/* Copies a string; NULL gives NULL. */
+/* Copies a string into the arena. Returns NULL if string is NULL. */
 char *arena_string(struct arena *arena, const char *string);
 char *arena_printf(struct arena *arena, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Forgets everything but keeps one block for reuse. */
+/* Invalidates all allocations, but keeps one block for reuse. */
 void arena_reset(struct arena *arena);
 /* Frees everything; the arena is empty and usable afterwards. */
 void arena_free(struct arena *arena);

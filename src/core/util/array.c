@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * array.c: dynamic arrays that double their capacity.
+ */
 #include "core/util/array.h"
 
 #include <assert.h>
@@ -6,7 +9,7 @@
 
 #include "core/util/alloc.h"
 
-#define ROOM_FIRST 8
+#define INITIAL_CAPACITY 8
 
 void
 array_reserve(void *list, uint32_t count, uint32_t *room, size_t size)
@@ -16,8 +19,8 @@ array_reserve(void *list, uint32_t count, uint32_t *room, size_t size)
 	assert(count <= *room);
 	if (count < *room)
 		return;
-	*room = *room ? *room * 2 : ROOM_FIRST;
-	memcpy(&elements, list, sizeof elements); /* a pointer to any type */
+	*room = *room ? *room * 2 : INITIAL_CAPACITY;
+	memcpy(&elements, list, sizeof elements); /* memcpy(), because list may point to a pointer of any type */
 	elements = xreallocarray(elements, *room, size);
 	memcpy(list, &elements, sizeof elements);
 }

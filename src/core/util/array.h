@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * array.h: lists that grow at their end.
+ * array.h: dynamic arrays. The caller keeps the pointer, the element count and the capacity ("room").
  */
 #pragma once
 
@@ -12,5 +12,5 @@
  * to the first element, which is NULL while *room is 0. The elements may move. Never fails. The caller frees the list.
  */
 void *array_add(void *list, int *count, int *room, size_t size);
-/* Makes room for one more element after the first count, without initializing or counting it. */
+/* Like array_add(), but only ensures capacity for one more element, without initializing or counting it. */
 void array_reserve(void *list, uint32_t count, uint32_t *room, size_t size);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * decimal.c: locale-independent parsing of decimal numbers.
+ */
 #include "core/util/decimal.h"
 
 #include <stdbool.h>
@@ -26,7 +29,7 @@ decimal_read(const char *text, double *value)
 			digits = digits * 10 + (*text - '0');
 			scale *= 10;
 		}
-	while (scale > 1 && is_digit(*text)) /* digits that a double cannot hold */
+	while (scale > 1 && is_digit(*text)) /* skip digits beyond the precision of a double */
 		text++;
 	*value = (minus ? -digits : digits) / scale;
 	return text;

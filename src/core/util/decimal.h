@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * decimal.h: numbers with a decimal point, as people write them; the locale changes nothing.
+ * decimal.h: parsing of numbers with a decimal point, independent of the locale.
  */
 #pragma once
 
 /*
- * Reads "8", "-3", "2.35" at the beginning of text. Returns what follows it, or NULL when no number stands there; then
- * *value is untouched.
+ * Parses a number such as "8", "-3" or "2.35" at the start of text into *value. Returns a pointer to the rest of the
+ * text. If there is no number, returns NULL and leaves *value unchanged.
  */
 const char *decimal_read(const char *text, double *value);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * histogram.c: histograms of durations.
+ */
 #include "core/util/histogram.h"
 
 const int64_t histogram_limits_ms[HISTOGRAM_LIMITS] = {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * rng.c: the splitmix64 random generator.
+ */
 #include "core/util/rng.h"
 
 #include <assert.h>

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utf8.c: UTF-8 decoding and validation (RFC 3629).
+ */
 #include "core/util/utf8.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* Returns the length of a character that begins with this byte, or 0 if none does. */
+/* Returns the length of the sequence that begins with this byte, or 0 if it is not a valid first byte. */
 static size_t
-length_from(unsigned char first)
+sequence_length(unsigned char first)
 {
 	if (first < 0x80)
 		return 1;
@@ -20,7 +23,7 @@ utf8_read(const char *text, size_t left, uint32_t *code)
 {
 	static const uint32_t least[] = { 0, 0, 0x80, 0x800, 0x10000 };
 	const unsigned char *bytes = (const unsigned char *)text;
-	const size_t len = length_from(bytes[0]);
+	const size_t len = sequence_length(bytes[0]);
 
 	if (len == 0 || len > left)
 		return 0;
@@ -40,7 +43,7 @@ utf8_is_incomplete(const char *text, size_t left)
 
 	while (len < left && len < 4 && (text[len] & 0xc0) == 0x80)
 		len++;
-	return len == left && left < length_from((unsigned char)text[0]);
+	return len == left && left < sequence_length((unsigned char)text[0]);
 }
 
 bool

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utf8.h: reading and checking UTF-8.
+ * utf8.h: decoding and validation of UTF-8. All functions are thread-safe.
  */
 #pragma once
 
@@ -9,17 +9,17 @@
 #include <stdint.h>
 
 /*
- * Length of the character at text, of which left bytes (at least 1) remain; 0 when it is not UTF-8. *code is its
- * number.
+ * Decodes the character at text into *code. left is the number of bytes available, at least 1. Returns the length of
+ * the character in bytes, or 0 if it is not valid UTF-8.
  */
 size_t utf8_read(const char *text, size_t left, uint32_t *code);
-/* Returns whether the left bytes (at least 1) at text are the beginning of a longer character. */
+/* Returns whether the remaining bytes at text (left >= 1) are a truncated multibyte character. */
 bool utf8_is_incomplete(const char *text, size_t left);
 bool utf8_ok(const char *bytes, size_t len);
-/* Whether it is UTF-8 without control characters, so that it can be a label. */
+/* Returns whether string is valid UTF-8 without control characters, and thus suitable as a label. */
 bool utf8_printable(const char *string);
 /*
- * Copies text to out, of size bytes, and ends it with a NUL. Bytes that are not UTF-8, and NULs, become U+FFFD. What
- * does not fit is cut off between two characters. Returns the length.
+ * Copies len bytes to the buffer out, which holds size bytes, and appends a NUL. Invalid sequences and NUL bytes become
+ * U+FFFD. Text that does not fit is truncated at a character boundary. Returns the length of the copy.
  */
 size_t utf8_copy(const char *bytes, size_t len, char *out, size_t size);
