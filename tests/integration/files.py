@@ -176,7 +176,7 @@ class Files(unittest.TestCase):
         client.zkq("release", task)
         self.assertEqual(self.cluster.result(task)["result_base64"], "/w==")
         client.write("b.txt", "mine")
-        self.assertIn("b.txt exists", client.zkq("get", task, code=1).stderr)
+        self.assertIn("b.txt already exists", client.zkq("get", task, code=1).stderr)
         self.assertEqual(os.listdir(client.directory), ["b.txt"])
         self.assertEqual(client.zkq("get", "--force", task).stdout, "a.txt\nb.txt\n")
         self.assertEqual(json.loads(client.zkq("get", "--json", task).stdout.splitlines()[0])["file"], "a.txt")
