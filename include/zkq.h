@@ -82,6 +82,8 @@ struct zkq;
 #define ZKQ_FAIL_FAST 4
 /* Let every method that only reads share the cache and the limit of 500 requests per second of cluster.watch. */
 #define ZKQ_PACE_READS 8
+/* Refuse methods that can change the tree with ZKQ_ENOAUTH and the code "ReadOnly". cluster.doctor does not write. */
+#define ZKQ_READ_ONLY 16
 
 /* The defaults are found as the zkq command finds them; see zkq.conf(5). */
 struct zkq_options {
@@ -93,7 +95,7 @@ struct zkq_options {
 	const char *by;         /* recorded as the submitter, at most 256 bytes; default: USER@HOST */
 	int session_timeout_ms; /* default: 10 s */
 	int timeout_ms;         /* of calls that set none; negative = no limit; default: zkq.conf, 10 s */
-	int flags;              /* ZKQ_ANY_TREE, ZKQ_PROBE_SERVERS, ZKQ_FAIL_FAST */
+	int flags;              /* the flags above */
 	/* Called once if the handle has an access key but the tree is open, so that every client can read the tasks. */
 	void (*on_open_tree)(const char *root);
 	void *reserved[8]; /* must be zero */
@@ -155,6 +157,11 @@ int zkq_call_sync(struct zkq *handle, const char *method, const char *request, i
  * if it has sent a task that is not confirmed yet. What it has written to ZooKeeper is not undone. call may be NULL.
  */
 void zkq_call_cancel(struct zkq_call *call);
+/*
+ * Flow control for task.output: while paused is not 0, the call reads no more data from the worker. Items that it has
+ * read already are still delivered. call may be NULL.
+ */
+void zkq_call_pause(struct zkq_call *call, int paused);
 
 /*
  * zkq_call() for programs that use Jansson, which saves formatting and parsing. It takes ownership of request. The

@@ -72,6 +72,10 @@ run_method(struct zkq_call *call)
 {
 	const struct method *method = call->method;
 	call->reads = method->reads;
+	if (call->handle->flags & ZKQ_READ_ONLY && !method->reads) {
+		put_string(call->error, "code", "ReadOnly");
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not allowed with read-only access", method->name);
+	}
 	int error = call->cancelled ? ZKQ_ECANCELLED : params_validate(call, method->params);
 	if (error != ZKQ_OK)
 		return error;

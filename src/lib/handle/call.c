@@ -87,6 +87,15 @@ zkq_call_cancel(struct zkq_call *call)
 }
 
 void
+zkq_call_pause(struct zkq_call *call, int paused)
+{
+	if (!call || call->paused == (paused != 0))
+		return;
+	call->paused = paused;
+	call_wake(call);
+}
+
+void
 call_progress(struct zkq_call *call)
 {
 	call->deadline_ms = call->timeout_ms == NEVER ? NEVER : link_now_ms() + call->timeout_ms;
@@ -153,6 +162,8 @@ call_poll(struct zkq_call *call, struct pollfd *fds, int count, int64_t until_ms
 	struct zkq *handle = call->handle;
 	int error = ZKQ_OK;
 
+	while (error == ZKQ_OK && call->paused)
+		error = call_wait(call, NEVER);
 	_Static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT, "poll and epoll use the same bits");
 	for (int i = 0; i < count; i++) {
 		struct epoll_event event = { .events = (uint32_t)fds[i].events, .data.ptr = call };

@@ -55,6 +55,7 @@ struct zkq_call {
 	zkq_json_reply_fn *on_reply;
 	void *context;
 	json_t *items; /* not yet delivered */
+	bool paused;   /* by zkq_call_pause() */
 	int result;
 	enum {
 		CALL_WAITING,

@@ -201,7 +201,7 @@ zkq_open(const struct zkq_options *given, struct zkq **opened)
 
 	*opened = NULL;
 	if (options.session_timeout_ms < 0 ||
-	    options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS))
+	    options.flags & ~(ZKQ_ANY_TREE | ZKQ_PROBE_SERVERS | ZKQ_FAIL_FAST | ZKQ_PACE_READS | ZKQ_READ_ONLY))
 		return error_remember(ZKQ_ECONFIG, "invalid session_timeout_ms or flags");
 	if (memcmp(options.reserved, (struct zkq_options){ 0 }.reserved, sizeof options.reserved) != 0)
 		return error_remember(ZKQ_ECONFIG, "reserved: must be zero");
