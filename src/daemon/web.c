@@ -388,7 +388,7 @@ web_new(struct event_base *base, int fd, const struct web_conf *conf)
 	struct web *web = xcalloc(1, sizeof *web);
 
 	web->conf = *conf;
-	web->http = http_server_new(base, fd, on_request, web);
+	web->http = http_server_new(base, fd, NULL, on_request, web);
 	web->late = timer_new(base, on_late, web);
 	if (!web->http) {
 		web_free(web);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connections.c: tracks the connections of an evhttp server and drops those that exceed a limit.
+ */
 #include "config.h"
 
 #include "io/connections.h"
@@ -18,65 +21,66 @@
 #define ACCEPT_PAUSE_US 100000
 
 enum connection_state {
-	WAITS,
-	ANSWERED,
-	STREAMS,
-	DOINGS
+	IDLE,      /* no complete request has arrived */
+	ANSWERING, /* a response is being prepared or written */
+	HELD,      /* the same without a time limit */
+	STATES
 };
 
 /*
- * evhttp tells nobody when a connection begins or ends. It does ask for the buffer of a new one, and a socket is known
- * by descriptor and inode: when the descriptor has another inode, or none, the connection is over.
+ * evhttp has no callback for opened or closed connections, but it requests a buffer for each new one. A socket is
+ * identified by its descriptor and inode: if the descriptor has another inode or none, the connection has been closed.
  */
 struct connection {
 	int fd;
 	ino_t inode;
-	enum connection_state doing;
+	enum connection_state state;
 	int64_t since_ms;
 	int requests;
-	struct connection *prev, *next; /* in the list of what it does, that which has done it longest first */
+	struct connection *prev, *next; /* in the list of its state, the oldest first */
 };
 
 struct connections {
 	struct evconnlistener *listener;
-	struct connection *lists[DOINGS];
-	int in_list[DOINGS];
+	int max;
+	struct connection *lists[STATES];
+	int in_list[STATES];
 	struct bufferevent *newest;         /* accepted in this turn of the loop, not yet in a list */
 	int accepted;                       /* in this turn */
-	struct event *settle;               /* at the end of this turn */
+	struct event *end_of_turn;          /* at the end of this turn */
 	struct event *listen_again, *sweep; /* timers */
 	uint64_t dropped;
 };
 
 static void
-connections_put(struct connections *c, struct connection *connection, enum connection_state doing)
+enter_state(struct connections *c, struct connection *connection, enum connection_state state)
 {
-	connection->doing = doing;
+	connection->state = state;
 	connection->since_ms = clock_boot_ms();
-	DL_APPEND(c->lists[doing], connection);
-	c->in_list[doing]++;
+	DL_APPEND(c->lists[state], connection);
+	c->in_list[state]++;
 }
 
 static void
 unlink_connection(struct connections *c, struct connection *connection)
 {
-	DL_DELETE(c->lists[connection->doing], connection);
-	c->in_list[connection->doing]--;
+	DL_DELETE(c->lists[connection->state], connection);
+	c->in_list[connection->state]--;
 }
 
 static void
-connections_forget(struct connections *c, struct connection *connection)
+forget_connection(struct connections *c, struct connection *connection)
 {
 	unlink_connection(c, connection);
 	free(connection);
 }
 
 static struct connection *
-connections_find(struct connections *c, int fd)
+find_connection(struct connections *c, int fd)
 {
 	struct connection *found = NULL;
 
-	for (int i = 0; i < DOINGS && !found; i++)
+	for (int i = 0; i < STATES && !found; i++)
 		DL_SEARCH_SCALAR(c->lists[i], found, fd, fd);
 	return found;
 }
@@ -91,48 +95,45 @@ is_connected(const struct connection *connection)
 
 /* evhttp sees the end of the connection and frees what belongs to it. */
 static void
-connections_drop(struct connections *c, struct connection *connection)
+drop_connection(struct connections *c, struct connection *connection)
 {
 	if (is_connected(connection)) {
 		shutdown(connection->fd, SHUT_RDWR);
 		c->dropped++;
 	}
-	connections_forget(c, connection);
+	forget_connection(c, connection);
 }
 
-/*
- * Drops the connection that has been idle, or slow to read its answer, for longest. So a new one always has time to
- * ask.
- */
+/* Drops the oldest connection that is not held, so that a new client always has time to send its request. */
 static void
 make_room(struct connections *c)
 {
-	struct connection *waits, *answered;
+	struct connection *idle, *answering;
 
-	while (connections_count(c) > CONNECTIONS_MAX && ((waits = c->lists[WAITS]) || c->lists[ANSWERED])) {
-		answered = c->lists[ANSWERED];
-		connections_drop(c, !answered || (waits && waits->since_ms < answered->since_ms) ? waits : answered);
+	while (connections_count(c) > c->max && ((idle = c->lists[IDLE]) || c->lists[ANSWERING])) {
+		answering = c->lists[ANSWERING];
+		drop_connection(c, !answering || (idle && idle->since_ms < answering->since_ms) ? idle : answering);
 	}
 }
 
 static void
-connections_add(struct connections *c, int fd)
+add_connection(struct connections *c, int fd)
 {
-	struct connection *connection = connections_find(c, fd);
+	struct connection *connection = find_connection(c, fd);
 	struct stat stat;
 
 	if (connection)
-		connections_forget(c, connection); /* its descriptor has been given to the new one */
+		forget_connection(c, connection); /* its descriptor has been reused */
 	if (fd < 0 || fstat(fd, &stat) != 0)
 		return;
 	connection = xcalloc(1, sizeof *connection);
 	connection->fd = fd;
 	connection->inode = stat.st_ino;
-	connections_put(c, connection, WAITS);
+	enter_state(c, connection, IDLE);
 	make_room(c);
 }
 
-/* The one accepted before has its descriptor by now, and nothing else has run that could have freed it. */
+/* The last accepted buffer has its descriptor by now, and no other callback can have freed it yet. */
 static void
 add_newest(struct connections *c)
 {
@@ -140,14 +141,14 @@ add_newest(struct connections *c)
 
 	if (!c->newest)
 		return;
-	connections_add(c, bufferevent_getfd(c->newest));
+	add_connection(c, bufferevent_getfd(c->newest));
 	c->newest = NULL;
 	if (!evtimer_pending(c->sweep, NULL))
 		evtimer_add(c->sweep, &pause);
 }
 
 static void
-on_settle(evutil_socket_t fd, short what, void *context)
+on_end_of_turn(evutil_socket_t fd, short what, void *context)
 {
 	struct connections *c = context;
 	struct timeval now = { 0 };
@@ -190,10 +191,10 @@ on_accept_error(struct evconnlistener *listener, void *context)
 }
 
 static void
-drop_late(struct connections *c, enum connection_state doing, int64_t limit_ms)
+drop_late(struct connections *c, enum connection_state state, int64_t limit_ms)
 {
-	while (c->lists[doing] && clock_boot_ms() - c->lists[doing]->since_ms >= limit_ms)
-		connections_drop(c, c->lists[doing]);
+	while (c->lists[state] && clock_boot_ms() - c->lists[state]->since_ms >= limit_ms)
+		drop_connection(c, c->lists[state]);
 }
 
 static void
@@ -205,23 +206,24 @@ on_sweep(evutil_socket_t fd, short what, void *context)
 
 	(void)fd;
 	(void)what;
-	for (int i = 0; i < DOINGS; i++)
+	for (int i = 0; i < STATES; i++)
 		DL_FOREACH_SAFE (c->lists[i], connection, next)
 			if (!is_connected(connection))
-				connections_forget(c, connection);
-	drop_late(c, WAITS, WAIT_S * 1000);
-	drop_late(c, ANSWERED, ANSWER_S * 1000);
+				forget_connection(c, connection);
+	drop_late(c, IDLE, WAIT_S * 1000);
+	drop_late(c, ANSWERING, ANSWER_S * 1000);
 	if (connections_count(c) > 0)
 		evtimer_add(c->sweep, &pause);
 }
 
 struct connections *
-connections_new(struct event_base *base, struct evconnlistener *listener)
+connections_new(struct event_base *base, struct evconnlistener *listener, int max)
 {
 	struct connections *c = xcalloc(1, sizeof *c);
 
+	c->max = max;
 	c->listener = listener;
-	c->settle = xcheck(event_new(base, -1, 0, on_settle, c));
+	c->end_of_turn = xcheck(event_new(base, -1, 0, on_end_of_turn, c));
 	c->listen_again = xcheck(evtimer_new(base, on_listen_again, c));
 	c->sweep = xcheck(evtimer_new(base, on_sweep, c));
 	evconnlistener_set_error_cb(listener, on_accept_error);
@@ -231,13 +233,13 @@ connections_new(struct event_base *base, struct evconnlistener *listener)
 void
 connections_free(struct connections *c)
 {
-	struct event *events[] = { c ? c->settle : NULL, c ? c->listen_again : NULL, c ? c->sweep : NULL };
+	struct event *events[] = { c ? c->end_of_turn : NULL, c ? c->listen_again : NULL, c ? c->sweep : NULL };
 
 	if (!c)
 		return;
-	for (int i = 0; i < DOINGS; i++)
+	for (int i = 0; i < STATES; i++)
 		while (c->lists[i])
-			connections_forget(c, c->lists[i]);
+			forget_connection(c, c->lists[i]);
 	for (int i = 0; i < 3; i++) {
 		if (events[i])
 			event_free(events[i]);
@@ -252,48 +254,48 @@ connections_accepted(struct connections *c, struct bufferevent *buffer)
 	c->newest = buffer;
 	if (++c->accepted >= ACCEPTS_MAX)
 		evconnlistener_disable(c->listener);
-	event_active(c->settle, EV_TIMEOUT, 0);
+	event_active(c->end_of_turn, EV_TIMEOUT, 0);
 }
 
 int
 connections_request_seen(struct connections *c, int fd)
 {
-	struct connection *connection = connections_find(c, fd);
+	struct connection *connection = find_connection(c, fd);
 
 	if (!connection)
 		return 1;
 	unlink_connection(c, connection);
-	connections_put(c, connection, ANSWERED);
+	enter_state(c, connection, ANSWERING);
 	return ++connection->requests;
 }
 
 bool
-connections_streams(struct connections *c, int fd)
+connections_hold(struct connections *c, int fd)
 {
-	struct connection *connection = connections_find(c, fd);
+	struct connection *connection = find_connection(c, fd);
 
-	if (!connection || c->in_list[STREAMS] >= STREAMS_MAX)
+	if (!connection || (connection->state != HELD && c->in_list[HELD] >= c->max / 2))
 		return false;
 	unlink_connection(c, connection);
-	connections_put(c, connection, STREAMS);
+	enter_state(c, connection, HELD);
 	return true;
 }
 
 void
 connections_answered(struct connections *c, int fd)
 {
-	struct connection *connection = connections_find(c, fd);
+	struct connection *connection = find_connection(c, fd);
 
 	if (!connection)
 		return;
 	unlink_connection(c, connection);
-	connections_put(c, connection, WAITS);
+	enter_state(c, connection, IDLE);
 }
 
 int
 connections_count(const struct connections *c)
 {
-	return c->in_list[WAITS] + c->in_list[ANSWERED] + c->in_list[STREAMS];
+	return c->in_list[IDLE] + c->in_list[ANSWERING] + c->in_list[HELD];
 }
 
 uint64_t

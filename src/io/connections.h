@@ -1,41 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * connections.h: which connections an HTTP server has, and which of them must go so that others may come. Who holds a
- * connection and asks for nothing cannot keep anybody out.
+ * connections.h: limits the connections of an HTTP server. When there are too many, the oldest idle or slow one is
+ * dropped, so clients that only keep connections open cannot lock others out.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CONNECTIONS_MAX 256 /* scrapers and followers are few; one more, and that which has waited longest is dropped */
-#define STREAMS_MAX 128     /* of these; never dropped, so half of the room is left to others */
-#define ACCEPTS_MAX 32      /* in one turn of the loop: then those that are there get their answers */
-/*
- * for a whole request, since the connection began or its last answer was read: a header that comes byte by byte is
- * given up, and so is a connection that is kept for nothing
- */
-#define WAIT_S 30
-#define ANSWER_S 30 /* for the reading of a whole answer that is no stream */
+#define CONNECTIONS_MAX 256 /* of a daemon, which has few scrapers and log readers */
+#define ACCEPTS_MAX 32      /* per turn of the event loop, so that established connections are served in between */
+#define WAIT_S 30           /* to receive a whole request, counted from the accept or the previous response */
+#define ANSWER_S 30         /* to prepare and send a whole response, unless the connection is held */
 
 struct bufferevent;
 struct connections;
 struct evconnlistener;
 struct event_base;
 
-/* Limits the connections that listener accepts; borrows it. */
-struct connections *connections_new(struct event_base *base, struct evconnlistener *listener);
+/* Limits the connections that listener accepts to max. The listener is borrowed. */
+struct connections *connections_new(struct event_base *base, struct evconnlistener *listener, int max);
 /* Does not close the connections themselves. The loop must not run afterwards. */
 void connections_free(struct connections *connections);
-/* A connection is being accepted; fd is known to buffer when the present callback has returned. */
+/* Reports a new connection. buffer gets its descriptor after the current callback has returned. */
 void connections_accepted(struct connections *connections, struct bufferevent *buffer);
-/* A request has come on fd. Returns how many have, this one included. */
+/* Reports a request on fd. Returns the number of requests on that connection, including this one. */
 int connections_request_seen(struct connections *connections, int fd);
-/* The answer on fd is a stream from now on. False: there are too many. */
-bool connections_streams(struct connections *connections, int fd);
-/* The answer on fd has left. */
+/*
+ * Exempts fd from being dropped until its response has been sent. Returns false if half of the allowed connections are
+ * held already; the other half is reserved for short requests.
+ */
+bool connections_hold(struct connections *connections, int fd);
+/* Reports that the response on fd has been sent. */
 void connections_answered(struct connections *connections, int fd);
-/* For metrics: how many there are (those included that ended a moment ago); how many were dropped to make room or for
- * their slowness. */
+/* Returns the number of connections, including those that were closed within the last second. */
 int connections_count(const struct connections *connections);
+/* Returns how many connections were dropped to make room or because they were too slow. */
 uint64_t connections_dropped(const struct connections *connections);

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * http.c: the HTTP server, on top of libevent's evhttp.
+ */
 #include "config.h"
 
 #include "io/http.h"
 
-#include <assert.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
@@ -23,13 +25,15 @@
 #include "io/connections.h"
 
 #define PLAIN "text/plain; charset=utf-8"
-/* All that evhttp knows: those that are not ours get an answer that says so. */
+#define ERROR_PAGE_END "</BODY></HTML>\n" /* of the pages that evhttp generates */
+/* All methods that evhttp parses, so that the response to an unsupported one can list the allowed ones. */
 #define METHODS \
 	(EVHTTP_REQ_GET | EVHTTP_REQ_HEAD | EVHTTP_REQ_POST | EVHTTP_REQ_PUT | EVHTTP_REQ_DELETE | \
 	    EVHTTP_REQ_OPTIONS | EVHTTP_REQ_TRACE | EVHTTP_REQ_CONNECT | EVHTTP_REQ_PATCH)
 
 struct http_server {
 	struct evhttp *http;
+	struct http_conf conf;
 	struct connections *connections;
 	http_handle_fn *handle;
 	void (*on_answer)(void *context, const char *path, int code);
@@ -41,49 +45,100 @@ struct http_request {
 	struct evhttp_request *request;
 	struct evkeyvalq query;
 	char *path;
-	bool failed; /* a header could not be added, so the answer would be wrong */
+	int fd;        /* of its connection */
+	bool failed;   /* a header could not be added, so the response would be wrong */
+	bool aborting; /* close the connection when the output has been written */
 	const struct http_stream_callbacks *callbacks;
 	void *context;
 };
+
+static void
+close_soon(struct bufferevent *buffer)
+{
+	bufferevent_trigger_event(buffer, BEV_EVENT_READING | BEV_EVENT_ERROR, BEV_TRIG_DEFER_CALLBACKS);
+}
 
 /*
  * evhttp does not limit the length of a chunk's size line. If such a line fills the input buffer, nothing is consumed
  * and nothing more is read, and libevent calls the parser in an endless loop. No valid line is that long.
  */
 static void
-on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *context)
+on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *buffer)
 {
+	size_t input_max;
+
 	(void)change;
-	if (evbuffer_get_length(input) >= HTTP_INPUT_MAX && evbuffer_search(input, "\n", 1, NULL).pos < 0)
-		bufferevent_trigger_event(context, BEV_EVENT_READING | BEV_EVENT_ERROR, BEV_TRIG_DEFER_CALLBACKS);
+	bufferevent_getwatermark(buffer, EV_READ, NULL, &input_max);
+	if (evbuffer_get_length(input) >= input_max && evbuffer_search(input, "\n", 1, NULL).pos < 0)
+		close_soon(buffer);
+}
+
+/*
+ * evhttp answers malformed and oversized requests itself, with an HTML page, and has no hook to change that. This
+ * callback watches the output of a connection while it has no request, and replaces such a page before it is sent.
+ */
+static void
+on_early_output(struct evbuffer *output, const struct evbuffer_cb_info *change, void *context)
+{
+	const struct http_server *server = context;
+
+	if (!change->n_added || evbuffer_search(output, ERROR_PAGE_END, strlen(ERROR_PAGE_END), NULL).pos < 0)
+		return;
+	const int code =
+	    evbuffer_search(output, "<TITLE>413", 10, NULL).pos < 0 ? HTTP_BADREQUEST : HTTP_ENTITYTOOLARGE;
+	char *body = server->conf.format_error(code, "malformed HTTP request, or its headers are too long");
+
+	/* The start of the buffer is frozen so that only the bufferevent can remove data. */
+	evbuffer_unfreeze(output, 1);
+	evbuffer_drain(output, evbuffer_get_length(output));
+	evbuffer_add_printf(output,
+	    "HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nContent-Length: %zu\r\nConnection: close\r\n\r\n%s",
+	    code, code == HTTP_BADREQUEST ? "Bad Request" : "Content Too Large", strlen(body), body);
+	free(body);
+}
+
+static void
+watch_early_output(struct http_server *server, struct bufferevent *buffer)
+{
+	if (server->conf.format_error)
+		xcheck(evbuffer_add_cb(bufferevent_get_output(buffer), on_early_output, server));
 }
 
 static struct bufferevent *
 on_connection(struct event_base *base, void *context)
 {
 	struct http_server *server = context;
-	struct bufferevent *buffer = xcheck(bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
+	const struct http_conf *conf = &server->conf;
+	struct bufferevent *buffer =
+	    xcheck(conf->new_buffer ? conf->new_buffer(base) : bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE));
 
 	xcheck(evbuffer_add_cb(bufferevent_get_input(buffer), on_input, buffer));
-	bufferevent_setwatermark(buffer, EV_READ, 0, HTTP_INPUT_MAX);
+	/* evhttp leaves a body in the input buffer until it is complete. */
+	bufferevent_setwatermark(buffer, EV_READ, 0, 2 * conf->headers_max + conf->body_max);
+	watch_early_output(server, buffer);
 	connections_accepted(server->connections, buffer);
 	return buffer;
+}
+
+static struct bufferevent *
+buffer_of(struct evhttp_request *raw)
+{
+	return evhttp_connection_get_bufferevent(evhttp_request_get_connection(raw));
 }
 
 static int
 fd_of(struct evhttp_request *raw)
 {
-	struct evhttp_connection *connection = evhttp_request_get_connection(raw);
-
-	return connection ? bufferevent_getfd(evhttp_connection_get_bufferevent(connection)) : -1;
+	return bufferevent_getfd(buffer_of(raw));
 }
 
-/* The answer has been handed to the system as a whole. */
+/* The whole response has been written to the socket. */
 static void
 on_answered(struct evhttp_request *raw, void *context)
 {
 	struct http_server *server = context;
 
+	watch_early_output(server, buffer_of(raw));
 	connections_answered(server->connections, fd_of(raw));
 }
 
@@ -95,7 +150,7 @@ free_request(struct http_request *request)
 	free(request);
 }
 
-/* ---- what is refused unseen ---- */
+/* ---- requests that never reach the handler ---- */
 
 static int
 count_header(const struct http_request *request, const char *name)
@@ -109,39 +164,43 @@ count_header(const struct http_request *request, const char *name)
 	return count;
 }
 
-/* It would mean nothing, and evhttp takes that of a HEAD for the next request. */
 static bool
 has_body(const struct http_request *request)
 {
-	const char *length = evhttp_find_header(evhttp_request_get_input_headers(request->request), "Content-Length");
+	const char *length = http_request_header(request, "Content-Length");
 
-	return count_header(request, "Transfer-Encoding") > 0 || count_header(request, "Content-Length") > 1 ||
-	    (length && strcmp(length, "0") != 0);
+	return count_header(request, "Transfer-Encoding") > 0 || (length && strcmp(length, "0") != 0);
 }
 
+/* Returns whether a proxy and evhttp could disagree about where the body ends. */
 static bool
-is_new(const struct evhttp_request *raw)
+has_ambiguous_length(const struct http_request *request)
 {
-	return raw->major > 1 || (raw->major == 1 && raw->minor >= 1);
+	const char *encoding = http_request_header(request, "Transfer-Encoding");
+
+	return count_header(request, "Transfer-Encoding") + count_header(request, "Content-Length") > 1 ||
+	    (encoding && strcasecmp(encoding, "chunked") != 0);
 }
 
-/* NULL, or what is wrong; nothing that follows on this connection is then read. */
+/* Returns NULL, or the reason for refusing the request. */
 static const char *
-fault_of(const struct http_request *request, int *code)
+find_problem(const struct http_request *request, int *code)
 {
-	struct evhttp_request *raw = request->request;
-	enum evhttp_cmd_type method = evhttp_request_get_command(raw);
-	int hosts = count_header(request, "Host");
+	const char *method = http_method(request);
+	const bool reads = strcmp(method, "GET") == 0, may_write = request->server->conf.body_max > 0;
+	const int hosts = count_header(request, "Host");
 
+	*code = HTTP_BADMETHOD;
+	if (!*method || (!reads && !may_write))
+		return may_write ? "unsupported request method" : "only GET and HEAD";
 	*code = HTTP_BADREQUEST;
-	if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD) {
-		*code = HTTP_BADMETHOD;
-		return "only GET and HEAD\n";
-	}
-	if (has_body(request))
-		return "a request with a body\n";
-	if (hosts > 1 || (hosts == 0 && is_new(raw)))
-		return "HTTP/1.1 needs one Host line\n";
+	/* evhttp would take the body of a HEAD request for the next request. */
+	if (reads && has_body(request))
+		return "GET and HEAD requests must not have a body";
+	if (has_ambiguous_length(request))
+		return "a request needs either one Content-Length header or Transfer-Encoding: chunked";
+	if (hosts > 1 || (hosts == 0 && http_has_chunks(request)))
+		return "HTTP/1.1 requires exactly one Host header";
 	return NULL;
 }
 
@@ -173,18 +232,24 @@ read_uri(struct http_request *request)
 	size_t len = 0;
 
 	request->path = path ? xcheck(evhttp_uridecode(path, 0, &len)) : NULL;
-	return request->path && strlen(request->path) == len && (!query || read_query(request, query));
+	return request->path && strlen(request->path) == len &&
+	    (!query || (!strstr(query, "%00") && read_query(request, query)));
 }
 
+/* Nothing that follows a refused request on its connection is read. */
 static void
-http_refuse(struct http_request *request, int code, const char *why)
+refuse_request(struct http_request *request, int code, const char *why)
 {
+	const struct http_conf *conf = &request->server->conf;
+	char *body = conf->format_error ? conf->format_error(code, why) : xasprintf("%s\n", why);
+
 	http_header(request, "Connection", "close");
 	if (code == HTTP_BADMETHOD)
-		http_header(request, "Allow", "GET, HEAD");
+		http_header(request, "Allow", conf->body_max ? "GET, HEAD, POST, PUT, DELETE" : "GET, HEAD");
 	free(request->path);
 	request->path = NULL;
-	http_reply(request, code, why);
+	http_reply_as(request, code, conf->format_error ? "application/json" : PLAIN, body, strlen(body));
+	free(body);
 }
 
 static void
@@ -193,17 +258,18 @@ on_request(struct evhttp_request *raw, void *context)
 	struct http_server *server = context;
 	struct http_request *request = xcalloc(1, sizeof *request);
 	int requests = connections_request_seen(server->connections, fd_of(raw)), code;
-	const char *fault;
 
 	evhttp_request_set_on_complete_cb(raw, on_answered, server);
 	TAILQ_INIT(&request->query);
 	request->server = server;
 	request->request = raw;
-	fault = fault_of(request, &code);
-	if (!fault && !read_uri(request))
-		fault = "bad request\n";
-	if (fault) {
-		http_refuse(request, code, fault);
+	request->fd = fd_of(raw);
+	evbuffer_remove_cb(bufferevent_get_output(buffer_of(raw)), on_early_output, server);
+	const char *problem = find_problem(request, &code);
+	if (!problem && !read_uri(request))
+		problem = "invalid path or query";
+	if (problem) {
+		refuse_request(request, code, problem);
 		return;
 	}
 	if (requests >= HTTP_REQUESTS_MAX)
@@ -211,13 +277,16 @@ on_request(struct evhttp_request *raw, void *context)
 	server->handle(server->context, request);
 }
 
-/* ---- life ---- */
+/* ---- the server ---- */
 
 struct http_server *
-http_server_new(struct event_base *base, int fd, http_handle_fn *handle, void *context)
+http_server_new(struct event_base *base, int fd, const struct http_conf *conf, http_handle_fn *handle, void *context)
 {
+	static const struct http_conf preset = { .headers_max = HTTP_HEADERS_MAX, .connections_max = CONNECTIONS_MAX };
 	struct http_server *server = xcalloc(1, sizeof *server);
 
+	conf = conf ? conf : &preset;
+	server->conf = *conf;
 	server->http = xcheck(evhttp_new(base));
 	server->handle = handle;
 	server->context = context;
@@ -227,9 +296,11 @@ http_server_new(struct event_base *base, int fd, http_handle_fn *handle, void *c
 		http_server_free(server);
 		return NULL;
 	}
-	server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound));
-	evhttp_set_max_headers_size(server->http, HTTP_HEADERS_MAX);
-	evhttp_set_max_body_size(server->http, HTTP_BODY_MAX);
+	server->connections = connections_new(base, evhttp_bound_socket_get_listener(bound), conf->connections_max);
+	evhttp_set_max_headers_size(server->http, (ev_ssize_t)conf->headers_max);
+	evhttp_set_max_body_size(server->http, conf->body_max ? (ev_ssize_t)conf->body_max : HTTP_REFUSED_BODY_MAX);
+	/* Most clients read the response only after they have sent the whole body, so an oversized one is discarded. */
+	evhttp_set_flags(server->http, conf->body_max ? EVHTTP_SERVER_LINGERING_CLOSE : 0);
 	evhttp_set_timeout(server->http, HTTP_QUIET_S);
 	evhttp_set_allowed_methods(server->http, METHODS);
 	evhttp_set_default_content_type(server->http, NULL);
@@ -269,6 +340,30 @@ http_server_dropped(const struct http_server *server)
 /* ---- requests ---- */
 
 const char *
+http_method(const struct http_request *request)
+{
+	switch (evhttp_request_get_command(request->request)) {
+	case EVHTTP_REQ_GET:
+	case EVHTTP_REQ_HEAD:
+		return "GET";
+	case EVHTTP_REQ_POST:
+		return "POST";
+	case EVHTTP_REQ_PUT:
+		return "PUT";
+	case EVHTTP_REQ_DELETE:
+		return "DELETE";
+	default:
+		return "";
+	}
+}
+
+bool
+http_has_chunks(const struct http_request *request)
+{
+	return request->request->major >= 1 && request->request->minor >= 1;
+}
+
+const char *
 http_path(const struct http_request *request)
 {
 	return request->path;
@@ -280,11 +375,37 @@ http_query(const struct http_request *request, const char *name)
 	return evhttp_find_header(&request->query, name);
 }
 
+const char *
+http_query_at(const struct http_request *request, int index, const char **value)
+{
+	const struct evkeyval *parameter = TAILQ_FIRST(&request->query);
+
+	while (parameter && index-- > 0)
+		parameter = TAILQ_NEXT(parameter, next);
+	*value = parameter ? parameter->value : NULL;
+	return parameter ? parameter->key : NULL;
+}
+
+const char *
+http_request_header(const struct http_request *request, const char *name)
+{
+	return evhttp_find_header(evhttp_request_get_input_headers(request->request), name);
+}
+
+const char *
+http_body(const struct http_request *request, size_t *len)
+{
+	struct evbuffer *body = evhttp_request_get_input_buffer(request->request);
+
+	*len = evbuffer_get_length(body);
+	return *len ? xcheck(evbuffer_pullup(body, -1)) : "";
+}
+
 bool
 http_bearer_is(const struct http_request *request, const char *token)
 {
 	static const char scheme[] = "Bearer ";
-	const char *given = evhttp_find_header(evhttp_request_get_input_headers(request->request), "Authorization");
+	const char *given = http_request_header(request, "Authorization");
 	unsigned char difference = 0;
 
 	if (!given || strncmp(given, scheme, sizeof scheme - 1) != 0)
@@ -311,6 +432,7 @@ begin_answer(struct http_request *request, int code, const char *type)
 {
 	const struct http_server *server = request->server;
 
+	evhttp_connection_set_closecb(evhttp_request_get_connection(request->request), NULL, NULL);
 	http_header(request, "Content-Type", type);
 	http_header(request, "Cache-Control", "no-store");
 	http_header(request, "X-Content-Type-Options", "nosniff");
@@ -349,25 +471,50 @@ http_reply(struct http_request *request, int code, const char *text)
 	http_reply_as(request, code, PLAIN, text, strlen(text));
 }
 
+/* ---- deferred responses and streams ---- */
+
 static void
 on_closed(struct evhttp_connection *connection, void *context)
 {
 	struct http_request *request = context;
 
 	(void)connection;
-	/* The library has parted the request from its connection and left it to us: this frees it. */
-	evhttp_send_reply_end(request->request);
+	connections_answered(request->server->connections, request->fd); /* it is no longer held */
+	/* Unless the server is being freed, evhttp has detached the request from its connection and left it to us. */
+	if (!evhttp_request_get_connection(request->request))
+		evhttp_request_free(request->request);
 	request->callbacks->gone(request->context);
 	free_request(request);
+}
+
+void
+http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context)
+{
+	struct bufferevent *buffer = buffer_of(request->request);
+	const struct timeval write = { .tv_sec = HTTP_QUIET_S };
+	bufferevent_event_cb on_event;
+	void *connection;
+
+	request->callbacks = callbacks;
+	request->context = context;
+	evhttp_connection_set_closecb(evhttp_request_get_connection(request->request), on_closed, request);
+	/* Reading detects a disconnect. evhttp must not parse a pipelined request yet, and the client may be silent. */
+	bufferevent_getcb(buffer, NULL, NULL, &on_event, &connection);
+	bufferevent_setcb(buffer, NULL, NULL, on_event, connection);
+	bufferevent_set_timeouts(buffer, NULL, &write);
+	bufferevent_enable(buffer, EV_READ);
+}
+
+bool
+http_hold(struct http_request *request)
+{
+	return connections_hold(request->server->connections, request->fd);
 }
 
 bool
 http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
     void *context)
 {
-	struct evhttp_connection *connection = evhttp_request_get_connection(request->request);
-	struct timeval write = { .tv_sec = HTTP_QUIET_S };
-
 	if (evhttp_request_get_command(request->request) == EVHTTP_REQ_HEAD) {
 		if (begin_answer(request, HTTP_OK, type)) {
 			evhttp_send_reply(request->request, HTTP_OK, NULL, NULL);
@@ -375,18 +522,14 @@ http_stream(struct http_request *request, const char *type, const struct http_st
 		}
 		return false;
 	}
-	if (!connections_streams(request->server->connections, fd_of(request->request))) {
-		http_reply(request, HTTP_SERVUNAVAIL, "too many are being read already\n");
+	if (!http_hold(request)) {
+		http_reply(request, HTTP_SERVUNAVAIL, "too many streams are open\n");
 		return false;
 	}
-	request->callbacks = callbacks;
-	request->context = context;
 	if (!begin_answer(request, HTTP_OK, type))
 		return false;
-	evhttp_connection_set_closecb(connection, on_closed, request);
+	http_defer(request, callbacks, context);
 	evhttp_send_reply_start(request->request, HTTP_OK, NULL);
-	/* Nothing need come from the client now, however long the stream lasts. */
-	bufferevent_set_timeouts(evhttp_connection_get_bufferevent(connection), NULL, &write);
 	return true;
 }
 
@@ -396,21 +539,10 @@ on_sent(struct evhttp_connection *connection, void *context)
 	struct http_request *request = context;
 
 	(void)connection;
-	request->callbacks->ready(request->context);
-}
-
-void
-http_stream_break(struct http_request *request)
-{
-	const struct sockaddr nobody = { .sa_family = AF_UNSPEC };
-	int fd = fd_of(request->request);
-
-	/*
-	 * This resets the connection: where there are no chunks, as in HTTP/1.0, its proper end is that of the answer.
-	 * The sandbox allows connect(2) only with an address that is too short to name a peer.
-	 */
-	if (connect(fd, &nobody, sizeof nobody.sa_family) != 0)
-		shutdown(fd, SHUT_RDWR);
+	if (request->aborting)
+		close_soon(buffer_of(request->request));
+	else
+		request->callbacks->ready(request->context);
 }
 
 void
@@ -418,11 +550,37 @@ http_stream_send(struct http_request *request, const void *data, size_t len)
 {
 	struct evbuffer *piece = xcheck(evbuffer_new());
 
-	assert(len <= HTTP_PIECE_MAX);
 	if (evbuffer_add(piece, data, len) != 0)
 		out_of_memory();
 	evhttp_send_reply_chunk_with_cb(request->request, piece, on_sent, request);
 	evbuffer_free(piece);
+}
+
+size_t
+http_stream_backlog(const struct http_request *request)
+{
+	return evbuffer_get_length(bufferevent_get_output(buffer_of(request->request)));
+}
+
+void
+http_stream_abort(struct http_request *request)
+{
+	request->aborting = true;
+	if (http_stream_backlog(request) == 0)
+		close_soon(buffer_of(request->request));
+}
+
+void
+http_stream_break(struct http_request *request)
+{
+	const struct sockaddr unspecified = { .sa_family = AF_UNSPEC };
+
+	/*
+	 * Reset the connection, because without chunks, as in HTTP/1.0, an orderly close marks a complete response.
+	 * The sandbox allows connect(2) only with an address that is too short to name a peer.
+	 */
+	if (connect(request->fd, &unspecified, sizeof unspecified.sa_family) != 0)
+		shutdown(request->fd, SHUT_RDWR);
 }
 
 void

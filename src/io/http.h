@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * http.h: a small HTTP/1.1 server: GET requests with short answers or streams. Everything a client can make long has a
- * limit: here, and for connections as a whole in connections.h. What is no request for anything here (another method, a
- * body, HTTP/1.1 with no or two Host lines, a path with a NUL) is answered before anybody is asked.
+ * http.h: a small HTTP/1.1 server with immediate, deferred and streamed responses. Every part of a request has a limit;
+ * connections.h limits the connections. Malformed requests are refused before they reach the handler.
  */
 #pragma once
 
@@ -10,59 +9,96 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HTTP_HEADERS_MAX 8192 /* with the first line; honest ones are a bearer token and what a browser adds */
-#define HTTP_BODY_MAX 4096    /* nobody has anything to send us: room to refuse it politely */
-#define HTTP_QUIET_S 30       /* between two bytes, of a request or taken from a stream */
-#define HTTP_INPUT_MAX 16384  /* kept of what comes while an answer is still being read; more than a whole header */
-#define HTTP_PIECE_MAX 65536 /* of a stream, handed over when the piece before has left: all that a slow reader holds */
-#define HTTP_REQUESTS_MAX 1000 /* on one connection: then it is closed, so that nobody stays for ever */
+#define HTTP_HEADERS_MAX 8192      /* of a daemon, with the request line: a bearer token and what a browser adds */
+#define HTTP_REFUSED_BODY_MAX 4096 /* a server that takes no bodies reads this much, in order to explain its refusal */
+#define HTTP_QUIET_S 30            /* the longest time without progress while reading a request or writing a response */
+#define HTTP_PIECE_MAX 65536       /* the backlog at which a stream should wait for ready(); bounds its memory */
+#define HTTP_REQUESTS_MAX 1000     /* per connection, so that no connection lasts forever */
 
+struct bufferevent;
 struct event_base;
 struct http_request;
 struct http_server;
 
-/* Called in the loop for each request; must answer it by http_reply() or http_stream(), now or later. */
+struct http_conf {
+	size_t headers_max;  /* bytes, including the request line */
+	size_t body_max;     /* bytes; 0 = accept only GET and HEAD */
+	int connections_max; /* see connections.h */
+	/* Creates the buffer of a connection, without a descriptor and with BEV_OPT_CLOSE_ON_FREE. NULL = plain TCP. */
+	struct bufferevent *(*new_buffer)(struct event_base *base);
+	/* Returns the JSON body for a request that is refused before the handler, to be freed. NULL = plain text. */
+	char *(*format_error)(int code, const char *why);
+};
+
+/* Called in the event loop for each request. It must reply, start a stream, or call http_defer(). */
 typedef void http_handle_fn(void *context, struct http_request *request);
 
-/* Serves on the listening socket fd, which it takes: any stream socket, so a test or a fuzz target can use AF_UNIX and
- * needs no network. Returns NULL if fd cannot be watched. */
-struct http_server *http_server_new(struct event_base *base, int fd, http_handle_fn *handle, void *context);
+/*
+ * Serves requests on the listening stream socket fd, and takes ownership of it. conf is copied; NULL selects the limits
+ * of the daemons. Returns NULL if fd cannot be watched.
+ */
+struct http_server *http_server_new(struct event_base *base, int fd, const struct http_conf *conf,
+    http_handle_fn *handle, void *context);
+/* Closes all connections, and calls gone() for the requests that are in progress. */
 void http_server_free(struct http_server *server);
-/* on_answer is called for each answer, before it is given; path is NULL when the request was refused unseen. */
+/* Sets a function to call before each response. path is NULL if the request did not reach the handler. */
 void http_server_on_answer(struct http_server *server, void (*on_answer)(void *context, const char *path, int code));
 int http_server_connections(const struct http_server *server);
-uint64_t http_server_dropped(const struct http_server *server); /* connections, see connections.h */
+uint64_t http_server_dropped(const struct http_server *server); /* connections; see connections.h */
 
-/* Of the request; strings live as long as it. */
-const char *http_path(const struct http_request *request);                    /* decoded; no NUL in it */
-const char *http_query(const struct http_request *request, const char *name); /* NULL = not there */
-/*
- * Whether the request carries "Authorization: Bearer <token>"; takes the same time for every wrong token of that
- * length.
- */
+/* ---- the request; its strings are valid until it ends ---- */
+
+/* Returns "GET" (also for HEAD, whose body is omitted automatically), "POST", "PUT" or "DELETE". */
+const char *http_method(const struct http_request *request);
+/* Returns whether the client supports chunked responses, in which a truncated stream is always recognizable. */
+bool http_has_chunks(const struct http_request *request);
+/* Returns the decoded path, which contains no NUL. */
+const char *http_path(const struct http_request *request);
+/* Returns the decoded value of a query parameter, or NULL. */
+const char *http_query(const struct http_request *request, const char *name);
+/* Returns the name of the query parameter with that index and sets *value, or returns NULL after the last one. */
+const char *http_query_at(const struct http_request *request, int index, const char **value);
+/* Returns the first header with that name, or NULL. */
+const char *http_request_header(const struct http_request *request, const char *name);
+/* Returns the body, which is not NUL-terminated. */
+const char *http_body(const struct http_request *request, size_t *len);
+/* Returns whether the request has "Authorization: Bearer TOKEN". The time taken reveals only the token's length. */
 bool http_bearer_is(const struct http_request *request, const char *token);
 
-/* Adds a header to the answer, before it is given. */
+/* ---- the response ---- */
+
+/* Adds a header to a response that has not begun yet. */
 void http_header(struct http_request *request, const char *name, const char *value);
-/* Answers with text and ends the request. */
+/* Replies with UTF-8 text and ends the request. */
 void http_reply(struct http_request *request, int code, const char *text);
-/* The same with bytes of another type than plain text in UTF-8. */
+/* Replies with data of the given media type and ends the request. */
 void http_reply_as(struct http_request *request, int code, const char *type, const void *data, size_t len);
 
 struct http_stream_callbacks {
-	void (*ready)(void *context); /* what was sent has left: send more */
-	void (*gone)(void *context);  /* the client has; the request is over, no further call for it */
+	void (*ready)(void *context); /* everything that was sent has been written to the socket */
+	void (*gone)(void *context);  /* the connection is closed, and the request must not be used any more */
 };
 
+/* Lets the handler return before it has replied. gone() is called if the connection closes before the reply. */
+void http_defer(struct http_request *request, const struct http_stream_callbacks *callbacks, void *context);
+/* Lets the response take longer than ANSWER_S. Returns false if too many connections are held already. */
+bool http_hold(struct http_request *request);
 /*
- * Begins an answer of unknown length. False: there is nothing to be sent, and the request is over: it was HEAD, or
- * there are too many streams, and it has been answered with 503.
+ * Holds the connection and begins a response of unknown length. Returns false if the request has ended instead: it was
+ * HEAD, or the connection could not be held and the client got status 503.
  */
 bool http_stream(struct http_request *request, const char *type, const struct http_stream_callbacks *callbacks,
     void *context);
-/* Sends a piece, at most HTTP_PIECE_MAX; the next one after ready(). */
+/* Appends data to the stream. ready() follows unless len is 0. */
 void http_stream_send(struct http_request *request, const void *data, size_t len);
-/* Breaks the answer off, so that nobody takes it for whole; gone() follows. */
-void http_stream_break(struct http_request *request);
-/* Ends the answer and the request. */
+/* Returns the number of bytes that have not been written to the socket yet. */
+size_t http_stream_backlog(const struct http_request *request);
+/* Ends the stream and the request. */
 void http_stream_end(struct http_request *request);
+/*
+ * Writes the backlog, then closes the connection without the last chunk, which clients report as an error. Requires
+ * http_has_chunks() and an earlier http_stream_send(). gone() follows.
+ */
+void http_stream_abort(struct http_request *request);
+/* Resets the connection, which every client reports as an error but which may discard data. gone() follows. */
+void http_stream_break(struct http_request *request);
