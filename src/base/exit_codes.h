@@ -26,3 +26,8 @@ enum {
 	EXIT_NOT_FOUND = 127,
 	EXIT_SIGNAL = 128, /* plus the signal number */
 };
+
+struct json_t;
+
+/* Returns the exit code of a command that exits as the task did, or EXIT_OURS if the task has none or is NULL. */
+int task_exit_code(const struct json_t *task);

@@ -4,7 +4,7 @@ libbase_a_SOURCES = \
 	%D%/conf.c %D%/conf.h \
 	%D%/credential.c %D%/credential.h \
 	%D%/duration.c %D%/duration.h \
-	%D%/exit_codes.h \
+	%D%/exit_codes.c %D%/exit_codes.h \
 	%D%/help.c %D%/help.h \
 	%D%/last_id.c %D%/last_id.h \
 	%D%/log.c %D%/log.h \

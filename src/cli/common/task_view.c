@@ -73,25 +73,6 @@ task_has_failed(const json_t *task)
 	return is_in_state(task, "failed timeout expired lost dead unknown");
 }
 
-int
-task_exit_code(const json_t *task)
-{
-	const int signal = (int)get_int(task, "signal", 0), code = (int)get_int(task, "exit", 0);
-
-	if (is_in_state(task, "done"))
-		return EXIT_OK;
-	if (!task_has_ended(task) || is_in_state(task, "discarded lost"))
-		return EXIT_OURS;
-	if (json_object_get(task, "job") && is_in_state(task, "failed"))
-		return EXIT_NO;
-	if (signal > 0)
-		return EXIT_SIGNAL + signal;
-	if (code > 0)
-		return code;
-	/* A task that exits with 0 after it received a stop signal has not succeeded. */
-	return is_in_state(task, "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_OURS;
-}
-
 static void
 append_clause(char buffer[TASK_TEXT_SIZE], const char *prefix, const char *text)
 {

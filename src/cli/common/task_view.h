@@ -20,8 +20,6 @@ const char *task_label_id(const json_t *task, char buffer[TASK_ID_SIZE]);
 bool task_has_ended(const json_t *task);
 /* Returns whether the task ended in a way that no user asked for: not done, cancelled, skipped or discarded. */
 bool task_has_failed(const json_t *task);
-/* Returns the exit code of a command that exits as the task did, or EXIT_OURS if the task has none. */
-int task_exit_code(const json_t *task);
 /* Describes how the task ended or why it waits: "exit 2", "signal 9 (Killed)", "exit 143, time limit". */
 const char *task_outcome(const json_t *task, char buffer[TASK_TEXT_SIZE]);
 /* Describes the members of a job: "310 of 2000 done, 8 running, 2 failed, 1680 waiting". "" for any other task. */
