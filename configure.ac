@@ -54,6 +54,8 @@ AC_SUBST([FUZZER_LIBS])
 AC_SUBST([ZKQ_CFLAGS])
 
 PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1 libevent_extra >= 2.1])
+# Only zkq-web links these.
+PKG_CHECK_MODULES([TLS], [libevent_openssl >= 2.1 openssl >= 1.1.1])
 PKG_CHECK_MODULES([JANSSON], [jansson >= 2.14])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])

@@ -29,10 +29,12 @@ dist_man_MANS = \
 	%D%/zkq-task.5 \
 	%D%/zkq-update.1 \
 	%D%/zkq-wait.1 \
+	%D%/zkq-web.1 \
 	%D%/zkq-worker.1 \
 	%D%/zkq-worker.8 \
 	%D%/zkq-api.7 \
 	%D%/zkq-hooks.7 \
+	%D%/zkq-http.7 \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.1 \

@@ -47,6 +47,8 @@ _zkq_own()
 	'admin import') echo '--file=' ;;
 	'admin fsck') echo '--repair --delete=' ;;
 	audit) echo '--root= --since= --until= --task= --ledger= --history= --strict --drained' ;;
+	web) echo "--http-address= --allow-actions --allow-host= --tls-cert= --tls-key= --behind-proxy --link-key-file= --print-link" \
+	    "--max-body= --max-connections= --max-sessions= --max-viewers= --zk= --root= --auth-file= $log" ;;
 	bench) echo '--force' ;;
 	doctor) echo '--no-write' ;;
 	simulate) echo '--workers= --tasks= --policy= --seed=' ;;
@@ -62,6 +64,7 @@ _zkq_own()
 _zkq_common()
 {
 	case $1 in
+	web) echo '--help --help-all --version'; return ;;
 	zkq-*) ;;
 	audit) echo '--json --utc' ;;
 	dev | notify | simulate) echo '--json --no-header --color= --utc' ;;
@@ -137,7 +140,7 @@ _zkq_value()
 
 _zkq()
 {
-	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit ping bench doctor simulate audit admin dev help'
+	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
 	# "=" is a word of its own here: --color=al is "--color" "=" "al".
@@ -211,4 +214,4 @@ _zkq()
 }
 
 complete -F _zkq zkq zkq-admin zkq-audit zkq-bench zkq-cancel zkq-cron zkq-dev zkq-discard zkq-dispatcher zkq-doctor zkq-explain zkq-get zkq-hold zkq-limit zkq-logs zkq-migrate zkq-notify zkq-ping zkq-queue zkq-release zkq-results zkq-retry zkq-run zkq-show zkq-simulate zkq-status zkq-submit zkq-update zkq-wait \
-    zkq-worker
+    zkq-web zkq-worker

@@ -31,7 +31,7 @@
 	X(queue_list) X(queue_show) X(queue_create) X(queue_pause) X(queue_resume) X(queue_set) \
 	X(queue_delete) \
 	X(limit_list) X(limit_set) X(limit_remove) \
-	X(ping) X(bench) X(doctor) X(simulate) X(audit) \
+	X(web) X(ping) X(bench) X(doctor) X(simulate) X(audit) \
 	X(admin_init) X(admin_secure) X(admin_key) X(admin_export) X(admin_import) X(admin_fsck) \
 	X(dev)
 /* clang-format on */

@@ -12,7 +12,7 @@ except ImportError:     # "make check" must work without it. tests/integration/a
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 with open(SOURCE + "/src/lib/api/openapi.json", encoding="utf-8") as file:
     SPEC = json.load(file)
-OPERATIONS = {path["post"]["operationId"]: path["post"] for path in SPEC["paths"].values()}
+OPERATIONS = {name[1:]: path["post"] for name, path in SPEC["paths"].items() if "." in name and "post" in path}
 ERROR = {"$ref": "#/components/schemas/ErrorReply"}
 # Output that commands produce without a method.
 COMMAND_SCHEMAS = ("zkq.audit/1", "zkq.config/1", "zkq.cron.import/1")

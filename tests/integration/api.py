@@ -74,7 +74,7 @@ class Api(unittest.TestCase):
     def test_schemas_are_valid(self):
         if not schema.jsonschema:
             self.skipTest("python3-jsonschema is missing")
-        bodies = list(schemas_in(schema.SPEC["paths"]))
+        bodies = list(schemas_in(schema.OPERATIONS))
         self.assertEqual(len(bodies), 2 * len(schema.OPERATIONS))
         for one in bodies + list(schema.SPEC["components"]["schemas"].values()):
             schema.jsonschema.Draft202012Validator.check_schema(one)

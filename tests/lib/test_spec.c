@@ -98,6 +98,8 @@ START_TEST(every_method_is_described)
 	const char *source = getenv("top_srcdir");
 	char path[PATH_BUFFER];
 	size_t count = 0;
+	const char *name;
+	json_t *item;
 
 	snprintf(path, sizeof path, "%s/src/lib/api/openapi.json", source ? source : "..");
 	spec = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
@@ -106,7 +108,10 @@ START_TEST(every_method_is_described)
 		snprintf(path, sizeof path, "paths /%s post", methods[count]->name);
 		compare_method(methods[count], descend(spec, path, " "));
 	}
-	ck_assert_uint_eq(json_object_size(json_object_get(spec, "paths")), count);
+	/* The other paths are the resources of the HTTP API. */
+	json_object_foreach (json_object_get(spec, "paths"), name, item)
+		count -= strchr(name, '.') && json_object_get(item, "post");
+	ck_assert_uint_eq(count, 0);
 	json_decref(spec);
 }
 END_TEST

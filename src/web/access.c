@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * access.c: the Host and Origin checks, the cookie, and bearer tokens.
+ */
+#include "config.h"
+
+#include "web/access.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <utlist.h>
+
+#include "base/credential.h"
+#include "core/util/alloc.h"
+#include "io/timer.h"
+#include "web/link_key.h"
+#include "web/settings.h"
+
+/* Unknown access keys are checked at this pace, so that guessing costs ZooKeeper at most 200 reads per second. */
+#define CHECK_INTERVAL_MS 5
+/* As for other requests; the default of admin.keys is meant for reading a whole tree. */
+#define CHECK_TIMEOUT_S 10
+/* The link key outlives a restart of the browser, so the cookie may, too: 30 days. */
+#define COOKIE_SECONDS 2592000
+/* A submitter has at most 256 bytes. */
+#define BY_SIZE 257
+
+/* An access key that has no session and must be compared with the keys of the tree first. */
+struct key_check {
+	struct key_check *prev, *next; /* prev is NULL unless the check waits for its turn */
+	struct exchange *exchange;
+	void (*on_granted)(struct exchange *exchange);
+	char by[BY_SIZE];
+	char keys[CREDENTIAL_SIZE];
+};
+
+static struct key_check *waiting_checks;
+static struct timer *check_timer;
+
+/* ---- Host and Origin ---- */
+
+/* The port is ignored, because a tunnel or a proxy may use another one. */
+static bool
+is_allowed_host(const char *host)
+{
+	const size_t len = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
+
+	for (int i = 0; i < settings.allowed_hosts.count; i++) {
+		const char *allowed = settings.allowed_hosts.items[i];
+
+		if (strlen(allowed) == len && strncasecmp(allowed, host, len) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* The port counts here: SameSite does not keep out a page from another port of the same host. */
+static bool
+is_own_origin(const char *origin, const char *host)
+{
+	const char *authority = strstr(origin, "://");
+
+	return authority && strcasecmp(authority + 3, host) == 0;
+}
+
+bool
+access_check_site(struct exchange *exchange)
+{
+	const char *host = http_request_header(exchange->http, "Host");
+	const char *origin = http_request_header(exchange->http, "Origin");
+
+	if (!host || !is_allowed_host(host))
+		return exchange_fail(exchange, "Forbidden",
+		    "unknown host name '%.100s'; to allow it, start zkq web with --allow-host", host ? host : "");
+	if (origin && !is_own_origin(origin, host))
+		return exchange_fail(exchange, "Forbidden",
+		    "requests from the origin '%.100s' are not allowed; a proxy must pass on the Host header", origin);
+	return true;
+}
+
+/* ---- the cookie ---- */
+
+/* Browsers do not separate cookies by port, so the name does. */
+static char *
+make_cookie_prefix(const struct exchange *exchange)
+{
+	const char *host = http_request_header(exchange->http, "Host"), *colon = strrchr(host, ':');
+
+	return xasprintf("zkq_%d=", colon && !strchr(colon, ']') ? atoi(colon + 1) : 0);
+}
+
+static bool
+has_valid_cookie(const struct exchange *exchange)
+{
+	char *prefix = make_cookie_prefix(exchange);
+	bool valid = false;
+
+	for (const char *at = http_request_header(exchange->http, "Cookie"); at && (at = strstr(at, prefix)); at++)
+		valid |= link_key_cookie_matches(at + strlen(prefix));
+	free(prefix);
+	return valid;
+}
+
+static void
+set_cookie(const struct exchange *exchange, const char *value)
+{
+	const char *origin = http_request_header(exchange->http, "Origin");
+	const bool secure = settings.tls_cert || (origin && strncmp(origin, "https:", 6) == 0);
+	char *prefix = make_cookie_prefix(exchange);
+	char *header = xasprintf("%s%s; Path=/; Max-Age=%d; HttpOnly; SameSite=Strict%s", prefix, value,
+	    *value ? COOKIE_SECONDS : 0, secure ? "; Secure" : "");
+
+	http_header(exchange->http, "Set-Cookie", header);
+	free(header);
+	free(prefix);
+}
+
+static bool
+sign_in(struct exchange *exchange)
+{
+	json_t *body = exchange_json_body(exchange);
+
+	if (!body)
+		return false;
+	const bool valid = get_string(body, "key") && link_key_matches(get_string(body, "key"));
+	json_decref(body);
+	if (!valid)
+		return exchange_fail(exchange, "Unauthorized",
+		    "wrong link key; 'zkq web --print-link' prints the link");
+	set_cookie(exchange, link_key_cookie());
+	return true;
+}
+
+void
+serve_session(struct exchange *exchange)
+{
+	const char *method = http_method(exchange->http);
+
+	if (strcmp(method, "GET") == 0 && !has_valid_cookie(exchange)) {
+		exchange_fail(exchange, "Unauthorized", "not signed in; open the link that zkq web has printed");
+		return;
+	}
+	if (strcmp(method, "POST") == 0 && !sign_in(exchange))
+		return;
+	if (strcmp(method, "DELETE") == 0)
+		set_cookie(exchange, "");
+	json_t *reply = json_pack("{ss sb}", "schema", "zkq.session/1", "allow_actions", settings.allow_actions);
+	exchange_reply(exchange, 200, reply);
+	json_decref(reply);
+}
+
+/* ---- sessions ---- */
+
+/* Returns false after ending the exchange. */
+static bool
+open_session(struct exchange *exchange, const struct identity *identity)
+{
+	const char *why;
+
+	session_release(exchange->session, 0);
+	exchange->session = session_open(identity, &why);
+	return exchange->session || exchange_fail(exchange, "Overloaded", "%s", why);
+}
+
+static bool
+open_keyless_session(struct exchange *exchange)
+{
+	char by[BY_SIZE];
+
+	snprintf(by, sizeof by, "%.64s@%.64s (HTTP API)", settings.user, settings.host);
+	return open_session(exchange, &(struct identity){ .keys = "", .by = by, .reserved = true });
+}
+
+static bool
+open_console_session(struct exchange *exchange)
+{
+	const char *type = http_request_header(exchange->http, "Content-Type");
+	const char *user = http_request_header(exchange->http, "X-Forwarded-User");
+	const bool is_post = strcmp(http_method(exchange->http), "POST") == 0;
+	char by[BY_SIZE];
+
+	/* A form on another site can send a POST, but not with this type. */
+	if (is_post && (!type || strncasecmp(type, "application/json", 16) != 0))
+		return exchange_fail(exchange, "Forbidden",
+		    "a POST with the cookie needs Content-Type: application/json");
+	/* All viewers share one session. Only a request that may be an action needs one in the name of its user. */
+	if (!settings.behind_proxy || !settings.allow_actions || strcmp(http_method(exchange->http), "GET") == 0)
+		user = NULL;
+	snprintf(by, sizeof by, "%.64s@%.64s (HTTP console%s%.64s)", settings.user, settings.host, user ? ", for " : "",
+	    user ? user : "");
+	exchange->by_cookie = true;
+	return open_session(exchange,
+	    &(struct identity){
+		.by = by, .flags = ZKQ_PACE_READS | (settings.allow_actions ? 0 : ZKQ_READ_ONLY), .reserved = !user });
+}
+
+/* ---- access keys ---- */
+
+/*
+ * Converts a token to one key per line, and returns whether it has the form of access keys. The lines of a key file may
+ * be separated by spaces or commas, since a header cannot contain a newline.
+ */
+static bool
+parse_keys(const char *token, struct key_check *check)
+{
+	static const char scheme[] = "digest:";
+	const size_t scheme_len = strlen(scheme);
+	char *end = check->keys;
+	int count = 1;
+
+	if (strncmp(token, scheme, scheme_len) != 0 || strlen(token) >= sizeof check->keys)
+		return false;
+	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)", (int)strcspn(token + scheme_len, ":") % 64,
+	    token + scheme_len, settings.host);
+	for (const char *at = token; *at;) {
+		const size_t gap = strspn(at, " ,");
+
+		if (gap && strncmp(at + gap, scheme, scheme_len) == 0) {
+			*end++ = '\n';
+			at += gap;
+			count++;
+		}
+		if ((unsigned char)*at < ' ' || (unsigned char)*at > '~')
+			return false;
+		*end++ = *at++;
+	}
+	return count <= CREDENTIAL_KEYS_MAX;
+}
+
+static void
+grant_key(struct exchange *exchange)
+{
+	void (*on_granted)(struct exchange * exchange) = ((struct key_check *)exchange->state)->on_granted;
+
+	free(exchange->state);
+	exchange->state = NULL;
+	exchange->on_free = NULL;
+	on_granted(exchange);
+}
+
+static void
+on_tree_keys(struct exchange *exchange, json_t *reply)
+{
+	const struct key_check *check = exchange->state;
+	const json_t *keys = json_object_get(reply, "items");
+	bool known = false;
+
+	if (exchange_pass_error(exchange, reply))
+		return;
+	for (size_t i = 0; i < json_array_size(keys); i++)
+		known |= get_bool(json_array_get(keys, i), "known");
+	if (json_array_size(keys) == 0)
+		exchange_fail(exchange, "Unauthorized",
+		    "the tree has no access keys; use the key in the link of zkq web as the bearer token");
+	else if (!known)
+		exchange_fail(exchange, "Unauthorized", "the bearer token is not an access key of this tree");
+	else if (open_session(exchange, &(struct identity){ .keys = check->keys, .by = check->by }))
+		grant_key(exchange);
+}
+
+static void
+dequeue_check(struct exchange *exchange)
+{
+	struct key_check *check = exchange->state;
+
+	if (check->prev)
+		DL_DELETE(waiting_checks, check);
+	check->prev = NULL;
+}
+
+/* The root of a tree lists the hashes of its keys, so a wrong key is recognized without getting a session. */
+static void
+on_check_due(void *context)
+{
+	struct key_check *check = waiting_checks;
+
+	(void)context;
+	if (!check) {
+		timer_free(check_timer);
+		check_timer = NULL;
+		return;
+	}
+	timer_set(check_timer, CHECK_INTERVAL_MS);
+	dequeue_check(check->exchange);
+	if (open_keyless_session(check->exchange))
+		exchange_call(check->exchange, "admin.keys",
+		    json_pack("{ss si}", "keys", check->keys, "timeout_seconds", CHECK_TIMEOUT_S), on_tree_keys);
+}
+
+static void
+authenticate_key(struct exchange *exchange, const char *token, void (*on_granted)(struct exchange *exchange))
+{
+	struct key_check *check = exchange->state = xcalloc(1, sizeof *check);
+
+	check->exchange = exchange;
+	check->on_granted = on_granted;
+	if (!parse_keys(token, check)) {
+		exchange_fail(exchange, "Unauthorized",
+		    "the bearer token is neither an access key (digest:NAME:SECRET) nor the key in the link "
+		    "of zkq web");
+		return;
+	}
+	exchange->session = session_find(&(struct identity){ .keys = check->keys, .by = check->by });
+	if (exchange->session) {
+		grant_key(exchange);
+		return;
+	}
+	DL_APPEND(waiting_checks, check);
+	exchange->on_free = dequeue_check;
+	if (!check_timer) {
+		check_timer = timer_new(settings.base, on_check_due, NULL);
+		timer_set(check_timer, 0);
+	}
+}
+
+void
+access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchange *exchange))
+{
+	static const char scheme[] = "Bearer ";
+	const char *header = http_request_header(exchange->http, "Authorization");
+	/* Other schemes belong to a proxy that has authenticated its user. */
+	const char *token = header && strncasecmp(header, scheme, strlen(scheme)) == 0 ? header + strlen(scheme) : NULL;
+
+	if (token)
+		token += strspn(token, " ");
+	if (!token && !has_valid_cookie(exchange))
+		exchange_fail(exchange, "Unauthorized",
+		    "no credentials; send the header 'Authorization: Bearer KEY', or open the link that zkq web "
+		    "has printed");
+	else if (token && !link_key_matches(token))
+		authenticate_key(exchange, token, on_granted);
+	else if (token ? open_keyless_session(exchange) : open_console_session(exchange))
+		on_granted(exchange);
+}

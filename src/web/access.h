@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * access.h: decides who may use the server. There are three credentials; see SECURITY in zkq-web(1).
+ *
+ *   an access key, as bearer token   acts in a session with exactly that key
+ *   the link key, as bearer token    acts in a session without any key, which is useful only in an open tree
+ *   the cookie                       acts with the server's own access keys; given in exchange for the link key
+ */
+#pragma once
+
+#include "web/exchange.h"
+
+/* Checks the Host and Origin headers. Returns false after ending the exchange. */
+bool access_check_site(struct exchange *exchange);
+/* Sets the session of the exchange and calls on_granted, now or later, or else ends the exchange with an error. */
+void access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchange *exchange));
+/* Serves /v1/session, which sets, checks and removes the cookie. */
+void serve_session(struct exchange *exchange);

@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * exchange.c: the lifetime of a request, and the mapping from error codes to HTTP statuses.
+ */
+#include "config.h"
+
+#include "web/exchange.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/size.h"
+#include "core/util/alloc.h"
+#include "web/settings.h"
+
+/* 15 digits print a rounded decimal such as 0.1 as it was written. */
+#define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15))
+/* The remaining codes mean that the state of an object does not allow the request. */
+#define STATUS_CONFLICT 409
+
+static const struct {
+	int status;
+	const char *codes;
+} statuses[] = {
+	{ 400, "Ambiguous Invalid NoSuchDate Usage" },
+	{ 401, "Unauthorized" },
+	{ 403, "Forbidden NotAllowed ReadOnly Untrusted" },
+	{ 404, "NoQueue NotFound" },
+	{ 405, "MethodNotAllowed" },
+	{ 413, "TooLarge" },
+	{ 422, "KeyReused" },
+	{ 429, "QueueFull Quota" },
+	{ 500, "Config Internal IO NoInput System" },
+	{ 502, "OutputIncomplete WorkerUnreachable" },
+	{ 503, "Cancelled ForeignTree NoTree OtherFormat Overloaded SaslRequired Unreachable" },
+	{ 504, "NoAnswer OutcomeUnknown" },
+};
+
+int
+reply_status(const json_t *reply)
+{
+	const char *code = get_string(json_object_get(reply, "error"), "code");
+
+	for (size_t i = 0; code && i < sizeof statuses / sizeof *statuses; i++)
+		if (has_word(statuses[i].codes, code))
+			return statuses[i].status;
+	return code ? STATUS_CONFLICT : 200;
+}
+
+char *
+format_json(const json_t *value)
+{
+	return xcheck(json_dumps(value, DUMP_FLAGS));
+}
+
+static json_t *
+make_error(const char *code, const char *message)
+{
+	json_t *reply = json_pack("{ss s{ss}}", "schema", "zkq.error/1", "error", "code", code);
+
+	put_format(json_object_get(reply, "error"), "message", "%s", message);
+	return reply;
+}
+
+char *
+format_http_error(int status, const char *why)
+{
+	json_t *reply = make_error(status == 413 ? "TooLarge" : status == 405 ? "MethodNotAllowed" : "Usage", why);
+	char size[SIZE_TEXT];
+
+	if (status == 413)
+		put_format(json_object_get(reply, "error"), "message",
+		    "the request body is larger than %s (--max-body), or its chunks are malformed",
+		    size_short(settings.max_body, size));
+	char *text = format_json(reply);
+	json_decref(reply);
+	return text;
+}
+
+/* ---- lifetime ---- */
+
+/* The exchange must stay valid as the context of a running call, so its reply frees it. */
+static void
+release_exchange(struct exchange *exchange)
+{
+	exchange->http = NULL;
+	if (exchange->call) {
+		exchange_cancel(exchange);
+		return;
+	}
+	if (exchange->on_free)
+		exchange->on_free(exchange);
+	session_release(exchange->session, 0);
+	json_decref(exchange->parameters);
+	free(exchange->state);
+	free(exchange);
+}
+
+static void
+on_gone(void *exchange)
+{
+	release_exchange(exchange);
+}
+
+static void
+on_ready(void *context)
+{
+	struct exchange *exchange = context;
+
+	session_pause(exchange->session, exchange->call, false);
+	if (exchange->on_ready)
+		exchange->on_ready(exchange);
+}
+
+static const struct http_stream_callbacks callbacks = { .ready = on_ready, .gone = on_gone };
+
+struct exchange *
+exchange_new(struct http_request *http)
+{
+	struct exchange *exchange = xcalloc(1, sizeof *exchange);
+
+	exchange->http = http;
+	exchange->parameters = json_object();
+	http_defer(http, &callbacks, exchange);
+	return exchange;
+}
+
+/* ---- calls ---- */
+
+static void
+on_item(void *context, json_t *item)
+{
+	struct exchange *exchange = context;
+
+	if (exchange->http)
+		exchange->on_item(exchange, item);
+	if (exchange->http && http_stream_backlog(exchange->http) >= HTTP_PIECE_MAX)
+		session_pause(exchange->session, exchange->call, true);
+}
+
+static void
+on_reply(void *context, int error, json_t *reply)
+{
+	struct exchange *exchange = context;
+
+	(void)error;
+	exchange->call = NULL;
+	session_check_reply(exchange->session, reply);
+	if (exchange->http)
+		exchange->next_step(exchange, reply);
+	else
+		release_exchange(exchange);
+}
+
+void
+exchange_call(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step)
+{
+	exchange->next_step = next_step;
+	exchange->call =
+	    session_call(exchange->session, method, request, exchange->on_item ? on_item : NULL, on_reply, exchange);
+	if (exchange->call)
+		return;
+	json_t *reply = make_error("Overloaded", "the server is out of memory");
+	next_step(exchange, reply);
+	json_decref(reply);
+}
+
+void
+exchange_cancel(struct exchange *exchange)
+{
+	session_cancel(exchange->session, exchange->call);
+}
+
+/* ---- responses ---- */
+
+void
+exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len)
+{
+	if (status == 401)
+		http_header(exchange->http, "WWW-Authenticate", "Bearer");
+	if (status == 429 || status == 503)
+		http_header(exchange->http, "Retry-After", "1");
+	http_reply_as(exchange->http, status, type, data, len);
+	release_exchange(exchange);
+}
+
+void
+exchange_reply(struct exchange *exchange, int status, const json_t *body)
+{
+	char *text = format_json(body);
+	const size_t len = strlen(text);
+
+	text[len] = '\n';
+	exchange_reply_as(exchange, status, "application/json", text, len + 1);
+	free(text);
+}
+
+bool
+exchange_pass_error(struct exchange *exchange, const json_t *object)
+{
+	json_t *error = json_object_get(object, "error");
+
+	if (!error)
+		return false;
+	json_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
+	    json_object_get(object, "items"));
+	if (has_string(error, "code", "ReadOnly"))
+		put_string(error, "hint", "restart zkq web with --allow-actions, or run the command in a terminal");
+	exchange_reply(exchange, reply_status(reply), reply);
+	json_decref(reply);
+	return true;
+}
+
+bool
+exchange_fail(struct exchange *exchange, const char *code, const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	char *message = xvasprintf(format, list);
+	va_end(list);
+	json_t *reply = make_error(code, message);
+	if (strcmp(code, "Overloaded") == 0)
+		put_bool(json_object_get(reply, "error"), "retry_safe", true);
+	exchange_pass_error(exchange, reply);
+	json_decref(reply);
+	free(message);
+	return false;
+}
+
+json_t *
+exchange_json_body(struct exchange *exchange)
+{
+	size_t len;
+	const char *body = http_body(exchange->http, &len);
+	json_error_t error;
+	json_t *object = len ? json_loadb(body, len, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error) : json_object();
+
+	if (json_is_object(object))
+		return object;
+	if (object)
+		exchange_fail(exchange, "Usage", "the request body must be a JSON object");
+	else
+		exchange_fail(exchange, "Usage", "the request body is not valid JSON: line %d, column %d: %s",
+		    error.line, error.column, error.text);
+	json_decref(object);
+	return NULL;
+}
+
+bool
+exchange_stream(struct exchange *exchange, const char *type)
+{
+	if (exchange->streaming)
+		return true;
+	/* nginx would otherwise buffer the stream. */
+	http_header(exchange->http, "X-Accel-Buffering", "no");
+	exchange->streaming = true;
+	if (http_stream(exchange->http, type, &callbacks, exchange))
+		return true;
+	release_exchange(exchange);
+	return false;
+}
+
+void
+exchange_end(struct exchange *exchange, bool complete)
+{
+	if (!complete) {
+		http_stream_abort(exchange->http);
+		return;
+	}
+	http_stream_end(exchange->http);
+	release_exchange(exchange);
+}

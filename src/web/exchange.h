@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * exchange.h: one HTTP request, from its arrival to the end of its response.
+ *
+ * A handler is a chain of steps. Each step either starts one call with exchange_call(), which names the next step, or
+ * ends the exchange with one of the functions that say so. If the client disconnects, the running call is cancelled and
+ * no further step runs.
+ */
+#pragma once
+
+#include "io/http.h"
+#include "web/session.h"
+
+struct exchange;
+struct route;
+
+typedef void exchange_step_fn(struct exchange *exchange, json_t *reply); /* reply is borrowed */
+
+struct exchange {
+	struct http_request *http; /* NULL after the client has gone */
+	const struct route *route;
+	json_t *parameters;      /* of the path and the query, by the member names of the method */
+	struct session *session; /* set by authentication */
+	bool by_cookie;
+	bool streaming;
+
+	/* For handlers: */
+	void *state;                                              /* freed with the exchange */
+	void (*on_free)(struct exchange *exchange);               /* releases what state refers to; may be NULL */
+	void (*on_item)(struct exchange *exchange, json_t *item); /* NULL = items are collected in the reply */
+	void (*on_ready)(struct exchange *exchange);              /* the stream's backlog is written; may be NULL */
+
+	/* Private: */
+	struct zkq_call *call;
+	exchange_step_fn *next_step;
+};
+
+struct exchange *exchange_new(struct http_request *http);
+/* Starts a method in the exchange's session, and takes ownership of request. next_step gets the reply or the error. */
+void exchange_call(struct exchange *exchange, const char *method, json_t *request, exchange_step_fn *next_step);
+/* Cancels the running call. Its next step still runs. */
+void exchange_cancel(struct exchange *exchange);
+
+/* Replies with data of a media type, and ends the exchange. */
+void exchange_reply_as(struct exchange *exchange, int status, const char *type, const char *data, size_t len);
+/* Replies with JSON, and ends the exchange. body is borrowed. */
+void exchange_reply(struct exchange *exchange, int status, const json_t *body);
+/* Replies with a "zkq.error/1" whose code determines the status, and ends the exchange. Returns false. */
+bool exchange_fail(struct exchange *exchange, const char *code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* If object, a reply or an item, has the member "error", replies with it, ends the exchange and returns true. */
+bool exchange_pass_error(struct exchange *exchange, const json_t *object);
+/* Returns the body as a new JSON object; an empty body counts as {}. Ends the exchange and returns NULL if invalid. */
+json_t *exchange_json_body(struct exchange *exchange);
+
+/* Begins a stream unless that has happened. For a HEAD request, ends the exchange and returns false. */
+bool exchange_stream(struct exchange *exchange, const char *type);
+/* Ends the stream and the exchange. Unless complete is true, the client sees a transfer error after all the data. */
+void exchange_end(struct exchange *exchange, bool complete);
+
+/* Returns the status for a reply, which is 200 unless it has the member "error". */
+int reply_status(const json_t *reply);
+/* Returns a value as one line of JSON, which the caller frees. */
+char *format_json(const json_t *value);
+/* For http_conf.format_error. */
+char *format_http_error(int status, const char *why);

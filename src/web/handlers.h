@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * handlers.h: the functions that serve routes. Each gets an exchange whose parameters have been read, and ends it.
+ */
+#pragma once
+
+#include "web/exchange.h"
+
+/* methods.c: routes that are one call */
+
+/* POST /v1/METHOD. */
+void serve_method(struct exchange *exchange);
+/* Calls the route's method with the parameters and the body, and passes on its reply. */
+void serve_call(struct exchange *exchange);
+/* The same for one object: an error of the first item is the error of the request. */
+void serve_action(struct exchange *exchange);
+/* The same, but the response is the first item. */
+void serve_item(struct exchange *exchange);
+/* The last step of serve_item(). */
+void reply_with_item(struct exchange *exchange, json_t *reply);
+
+/* tasks.c */
+
+void serve_task(struct exchange *exchange);
+void serve_task_list(struct exchange *exchange);
+/* Waits at most wait_ms for the end of a task, and then passes the reply of task.get to next_step. */
+void await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exchange_step_fn *next_step);
+
+/* submit.c */
+
+void serve_submit(struct exchange *exchange);
+
+/* output.c */
+
+void serve_output(struct exchange *exchange);
+void serve_files(struct exchange *exchange);
+/* Streams the output of a task that was just submitted, and then its exit code. */
+void follow_submitted(struct exchange *exchange, const char *id, bool existed);
+/* Returns false after ending the exchange if the client could not tell a truncated stream from a complete one. */
+bool require_chunks(struct exchange *exchange);
+
+/* events.c */
+
+void serve_events(struct exchange *exchange);
+
+/* pages.c */
+
+void serve_index(struct exchange *exchange);
+void serve_console_file(struct exchange *exchange);
+void serve_openapi(struct exchange *exchange);
+void serve_plain(struct exchange *exchange);

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * link_key.c: takes the link key from --link-key-file, else from the access key, else from a file of its own.
+ */
+#include "config.h"
+
+#include "web/link_key.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <nettle/base16.h>
+#include <nettle/hmac.h>
+#include <nettle/memops.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/credential.h"
+#include "base/log.h"
+#include "core/util/alloc.h"
+#include "io/random.h"
+#include "web/settings.h"
+
+#define KEY_LEN 32     /* of a generated key: at least 128 bits */
+#define KEY_LEN_MIN 16 /* of a key that an operator chose; guesses are not rate-limited */
+#define KEY_LEN_MAX 128
+#define KEY_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+#define SERVICE_KEY_FILE "/var/lib/zkq-web/web-key" /* in the StateDirectory of zkq-web.service */
+#define MESSAGE_SIZE 1024
+
+static char key[KEY_LEN_MAX + 2], cookie[KEY_LEN + 1];
+
+static void
+derive_secret(const char *secret, size_t len, const char *purpose, char out[KEY_LEN + 1])
+{
+	struct hmac_sha256_ctx context;
+	uint8_t digest[KEY_LEN / 2];
+
+	hmac_sha256_set_key(&context, len, (const uint8_t *)secret);
+	hmac_sha256_update(&context, strlen(purpose), (const uint8_t *)purpose);
+	hmac_sha256_digest(&context, sizeof digest, digest);
+	base16_encode_update(out, sizeof digest, digest);
+}
+
+/* The file is linked into place, so that a concurrent start never reads a partial key. */
+static void
+create_key_file(const char *path)
+{
+	char *temporary = xasprintf("%s.XXXXXX", path);
+
+	for (char *slash = temporary; (slash = strchr(slash + 1, '/')); *slash = '/') {
+		*slash = '\0';
+		mkdir(temporary, 0700);
+	}
+	const int fd = mkostemp(temporary, O_CLOEXEC);
+	random_word(key, KEY_LEN);
+	if (fd < 0 || dprintf(fd, "%s\n", key) < 0 || fsync(fd) != 0 || (link(temporary, path) != 0 && errno != EEXIST))
+		log_error("%s: cannot create the link key: %s", path, strerror(errno));
+	if (fd >= 0) {
+		close(fd);
+		unlink(temporary);
+	}
+	free(temporary);
+}
+
+static bool
+read_key_file(const char *path)
+{
+	struct stat status;
+	const char *problem = NULL;
+
+	if (!settings.print_link && access(path, F_OK) != 0 && errno == ENOENT)
+		create_key_file(path);
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	memset(key, 0, sizeof key);
+	if (fd < 0 || fstat(fd, &status) != 0 || read(fd, key, sizeof key - 1) < 0)
+		problem = strerror(errno);
+	else if (status.st_mode & (S_IROTH | S_IWOTH))
+		problem = "other users have access to the file; run chmod o= on it";
+	key[strcspn(key, "\r\n")] = '\0';
+	if (!problem && (strlen(key) < KEY_LEN_MIN || strlen(key) > KEY_LEN_MAX || key[strspn(key, KEY_CHARACTERS)]))
+		problem = "expected 16 to 128 letters, digits, - and _; delete the file to get a new key";
+	if (problem)
+		log_error("%s: cannot use the link key (--link-key-file): %s", path, problem);
+	if (fd >= 0)
+		close(fd);
+	return !problem;
+}
+
+static bool
+read_default_key_file(void)
+{
+	const char *service = getenv("STATE_DIRECTORY"), *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+
+	if (settings.print_link && !service && access(SERVICE_KEY_FILE, R_OK) == 0)
+		return read_key_file(SERVICE_KEY_FILE);
+	char *path = service  ? xasprintf("%s/web-key", service)
+	    : state && *state ? xasprintf("%s/zkq/web-key", state)
+			      : xasprintf("%s/.local/state/zkq/web-key", home ? home : "");
+	const bool ok = read_key_file(path);
+
+	free(path);
+	return ok;
+}
+
+const char *
+link_key_load(void)
+{
+	struct credential credential;
+	char message[MESSAGE_SIZE];
+
+	if (credential_read(&credential, settings.auth_file, options_directories(), message, sizeof message) != 0) {
+		log_error("%s", message);
+		return NULL;
+	}
+	if (!credential.count && credential.closed[0]) {
+		log_error("cannot read the access key: %s", credential_advice(&credential, message, sizeof message));
+		return NULL;
+	}
+	/* The link of a read-only server must not open one that has the same access key and allows actions. */
+	if (credential.count && !settings.link_key_file)
+		derive_secret(credential.keys, strcspn(credential.keys, "\n"),
+		    settings.allow_actions ? "web link with actions" : "web link", key);
+	else if (!(settings.link_key_file ? read_key_file(settings.link_key_file) : read_default_key_file()))
+		return NULL;
+	derive_secret(key, strlen(key), "web cookie", cookie);
+	return key;
+}
+
+const char *
+link_key_cookie(void)
+{
+	return cookie;
+}
+
+bool
+link_key_matches(const char *text)
+{
+	return strlen(text) == strlen(key) && memeql_sec(text, key, strlen(key));
+}
+
+bool
+link_key_cookie_matches(const char *text)
+{
+	return strcspn(text, "; ") == KEY_LEN && memeql_sec(text, cookie, KEY_LEN);
+}

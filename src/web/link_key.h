@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * link_key.h: the secret in the link to the console. It survives a restart, so that open pages keep working and
+ * "zkq web --print-link" can find it without asking the running server.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+/* Reads, derives or creates the link key. Returns it, or NULL after logging an error. */
+const char *link_key_load(void);
+/* Returns the value of the cookie, from which the link key cannot be recovered. */
+const char *link_key_cookie(void);
+/* Compare text with the link key or the cookie, in a time that depends only on the lengths. */
+bool link_key_matches(const char *text);
+bool link_key_cookie_matches(const char *text);

@@ -1,0 +1,41 @@
+# zkq web: the web console and the HTTP API. It is a separate program because only it links OpenSSL.
+bin_PROGRAMS += zkq-web
+zkq_web_SOURCES = \
+	%D%/access.c %D%/access.h \
+	%D%/events.c \
+	%D%/exchange.c %D%/exchange.h \
+	%D%/handlers.h \
+	%D%/link_key.c %D%/link_key.h \
+	%D%/main.c \
+	%D%/methods.c \
+	%D%/output.c \
+	%D%/pages.c \
+	%D%/patch.c %D%/patch.h \
+	%D%/request.c %D%/request.h \
+	%D%/routes.c %D%/routes.h \
+	%D%/session.c %D%/session.h \
+	%D%/settings.h \
+	%D%/spec.c %D%/spec.h \
+	%D%/submit.c \
+	%D%/tasks.c \
+	%D%/tls.c %D%/tls.h \
+	%D%/watch.c %D%/watch.h
+zkq_web_CPPFLAGS = $(AM_CPPFLAGS) $(TLS_CFLAGS) -DPKGDATADIR='"$(pkgdatadir)"'
+zkq_web_LDADD = libzkq.la libio.a libbase.a $(TLS_LIBS)
+zkq_web_LINK = $(LIBTOOL_LINK)
+EXTRA_zkq_web_DEPENDENCIES = web-data/stamp
+
+libcli_a_SOURCES += %D%/command.c
+
+# The server reads its routes' parameters from this copy, which must exist even if no documentation is installed.
+pkgdata_DATA = src/lib/api/openapi.json
+consoledir = $(pkgdatadir)/console
+include %D%/console/local.mk
+
+# Stands in for pkgdatadir when the program runs in the build tree.
+web-data/stamp:
+	@$(MKDIR_P) web-data && rm -f web-data/console web-data/openapi.json && \
+	    $(LN_S) '$(abs_top_srcdir)/%D%/console' '$(abs_top_srcdir)/src/lib/api/openapi.json' web-data && touch $@
+CLEANFILES += web-data/console web-data/openapi.json web-data/stamp
+
+EXTRA_DIST += %D%/README

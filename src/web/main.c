@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * main.c: the program zkq-web: its options, its socket and its signals. README describes the other files.
+ */
+#include "config.h"
+
+#include <limits.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <pwd.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "base/log.h"
+#include "base/notify.h"
+#include "core/util/alloc.h"
+#include "io/listener.h"
+#include "io/loop.h"
+#include "web/link_key.h"
+#include "web/routes.h"
+#include "web/settings.h"
+#include "web/spec.h"
+#include "web/tls.h"
+
+#define DEFAULT_PORT "8642"
+/* Browsers send the cookies of all other services on the same host, and the query of /v1/events contains JSON. */
+#define HEADERS_MAX 32768
+/* Probes find clients that have vanished during a long poll, and keep NAT entries alive while a task is silent. */
+#define KEEPALIVE_S 60
+
+struct web_settings settings;
+
+static bool check_config;
+static enum log_level log_level;
+static enum log_format log_format;
+
+static const char *
+check_host(const char *text)
+{
+	const bool bracketed = text[0] == '[' && strchr(text, ']') == strchr(text, '\0') - 1;
+
+	return *text && (bracketed || !strpbrk(text, ":/ ,*")) ? NULL
+							       : "expected one host name or address, without a port";
+}
+
+static const struct option_row web_rows[] = {
+	{ .name = "http-address",
+	    .argument = "HOST:PORT",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.address,
+	    .preset = "127.0.0.1:" DEFAULT_PORT,
+	    .section = "web",
+	    .check = listener_fault,
+	    .help = "listen here; port 0 selects a free port" },
+	{ .name = "allow-actions",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.allow_actions,
+	    .section = "web",
+	    .help = "let the console run the commands that it shows" },
+	{ .name = "allow-host",
+	    .argument = "NAME",
+	    .kind = OPTION_LIST,
+	    .into = &settings.allowed_hosts,
+	    .section = "web",
+	    .check = check_host,
+	    .help = "accept this host name in URLs; may be repeated" },
+	{ .name = "tls-cert",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.tls_cert,
+	    .section = "web",
+	    .help = "serve HTTPS with this certificate chain (PEM)" },
+	{ .name = "tls-key",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.tls_key,
+	    .section = "web",
+	    .help = "the private key of the certificate (PEM)" },
+	{ .name = "behind-proxy",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.behind_proxy,
+	    .section = "web",
+	    .help = "all clients connect through a proxy that provides TLS" },
+	{ .name = "link-key-file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.link_key_file,
+	    .section = "web",
+	    .help = "file with the key of the link; created if missing (default: derive it from the access key)" },
+	{ .name = "print-link",
+	    .kind = OPTION_FLAG,
+	    .into = &settings.print_link,
+	    .help = "print the link to a server with these options, and exit" },
+	{ .name = "max-body",
+	    .argument = "SIZE",
+	    .kind = OPTION_SIZE,
+	    .into = &settings.max_body,
+	    .preset = "1M",
+	    .min = 1024,
+	    .max = 64 << 20,
+	    .section = "web",
+	    .help = "largest request body" },
+	{ .name = "max-connections",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &settings.max_connections,
+	    .preset = "256",
+	    .min = 8,
+	    .max = 10000,
+	    .section = "web",
+	    .help = "open connections; half of them may have requests in progress" },
+	{ .name = "max-sessions",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &settings.max_sessions,
+	    .preset = "16",
+	    .min = 1,
+	    .max = 1000,
+	    .section = "web",
+	    .help = "ZooKeeper sessions for bearer tokens" },
+	{ .name = "max-viewers",
+	    .argument = "N",
+	    .kind = OPTION_NUMBER,
+	    .into = &settings.max_viewers,
+	    .preset = "64",
+	    .min = 1,
+	    .max = 1000,
+	    .section = "web",
+	    .help = "event streams; each visible tab has one" },
+	{ 0 },
+};
+
+static const struct option_row common_rows[] = {
+	{ .letter = 'z',
+	    .name = "zk",
+	    .argument = "HOSTS",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.zk,
+	    .preset = "127.0.0.1:2181",
+	    .env = "ZKQ_ZK",
+	    .section = "zookeeper",
+	    .help = "ZooKeeper servers, separated by commas" },
+	{ .name = "root",
+	    .argument = "PATH",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.root,
+	    .preset = "/zkq",
+	    .env = "ZKQ_ROOT",
+	    .section = "zookeeper",
+	    .help = "root of the tree" },
+	{ .name = "auth-file",
+	    .argument = "FILE",
+	    .kind = OPTION_TEXT,
+	    .into = &settings.auth_file,
+	    .env_instead = "ZKQ_AUTH",
+	    .section = "zookeeper",
+	    .help = "key file for the console; see zkq(1)" },
+	{ .letter = 'c',
+	    .name = "config",
+	    .argument = "FILE",
+	    .kind = OPTION_CONFIG,
+	    .into = &settings.config,
+	    .env = "ZKQ_CONFIG",
+	    .help = "the only configuration file to read; see zkq.conf(5)" },
+	{ .name = "check-config",
+	    .kind = OPTION_FLAG,
+	    .into = &check_config,
+	    .help = "check options and files, print the settings, and exit" },
+	{ .name = "log-level",
+	    .argument = "LEVEL",
+	    .kind = OPTION_LEVEL,
+	    .into = &log_level,
+	    .preset = "info",
+	    .section = "log",
+	    .help = "error, warning, info, or debug for every request" },
+	{ .name = "log-format",
+	    .argument = "FORMAT",
+	    .kind = OPTION_FORMAT,
+	    .into = &log_format,
+	    .preset = "text",
+	    .section = "log",
+	    .help = "text, or json for one object per line" },
+	{ .name = "help", .kind = OPTION_HELP, .help = "print the everyday options and exit" },
+	{ .name = "help-all", .kind = OPTION_HELP_ALL, .help = "print all options and exit" },
+	{ .name = "version", .kind = OPTION_VERSION, .help = "print the version and exit" },
+	{ 0 },
+};
+
+static const struct options options = {
+	.program = "zkq-web",
+	.call = "zkq web",
+	.usage = "zkq web [OPTIONS]",
+	.about = "serve the web console and the HTTP API, and print the link to the console",
+	.everyday = "Options: http-address allow-actions allow-host tls-cert tls-key behind-proxy print-link",
+	.examples = "zkq web --allow-actions\n"
+		    "zkq web --http-address=zkq.example.org:8642 --tls-cert=c.pem --tls-key=k.pem",
+	.manual = "zkq-web(1), zkq-http(7)",
+	.version = PACKAGE_VERSION,
+	.tables = { web_rows, common_rows },
+	.titles = { "Server:", "Connection and log:" },
+};
+
+/* ---- settings ---- */
+
+/* In a build tree, libtool keeps the program in .libs, and "web-data" has links into the source tree. */
+static char *
+find_data_directory(void)
+{
+	char path[PATH_MAX] = "";
+	const char *libs = readlink("/proc/self/exe", path, sizeof path - 1) > 0 ? strstr(path, "/.libs/") : NULL;
+
+	return libs ? xasprintf("%.*s/web-data", (int)(libs - path), path) : xstrdup(PKGDATADIR);
+}
+
+/* Returns the port in an address, or NULL. */
+static const char *
+find_port(const char *address)
+{
+	const char *colon = strrchr(address, ':');
+
+	return colon && (address[0] == '[' ? colon[-1] == ']' : colon == strchr(address, ':')) ? colon + 1 : NULL;
+}
+
+/* Completes the address and the allowed hosts. The first of them is the one in the link. Returns an exit code. */
+static int
+complete_address(void)
+{
+	const char *port = find_port(settings.address);
+	char *host = port
+	    ? xstrndup(settings.address, (size_t)(port - 1 - settings.address))
+	    : xasprintf(settings.address[0] != '[' && strchr(settings.address, ':') ? "[%s]" : "%s", settings.address);
+	const bool wildcard = !*host || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "[::]") == 0;
+	const bool loopback = (strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
+	    (host[0] != '[' && listener_is_local_only(host)));
+	const char *problem = NULL;
+
+	if (!settings.tls_cert != !settings.tls_key)
+		problem = "--tls-cert and --tls-key must be used together";
+	else if (!loopback && !settings.tls_cert && !settings.behind_proxy)
+		problem = "--http-address: keys would cross the network unencrypted; add --tls-cert and --tls-key, or "
+			  "--behind-proxy, or use an SSH tunnel to the default address";
+	else if ((wildcard || settings.behind_proxy) && settings.allowed_hosts.count == 0)
+		problem = "--allow-host must give the name that clients use for this server";
+	else if (settings.print_link && port && atoi(port) == 0)
+		problem = "--print-link needs the port of the running server in --http-address";
+	settings.address = xasprintf("%s:%s", host, port ? port : DEFAULT_PORT);
+	option_list_add(&settings.allowed_hosts, wildcard ? "localhost" : host);
+	option_list_add(&settings.allowed_hosts, "localhost");
+	option_list_add(&settings.allowed_hosts, "127.0.0.1");
+	option_list_add(&settings.allowed_hosts, "[::1]");
+	if (wildcard)
+		free(host);
+	return problem && options_error(&options, "%s", problem) ? EXIT_USAGE : EXIT_OK;
+}
+
+/* Also opens a handle, to find invalid settings before the first request. Returns false after logging an error. */
+static bool
+load_files(void)
+{
+	struct zkq *handle;
+
+	if (!spec_load() || (settings.tls_cert && !tls_load(settings.tls_cert, settings.tls_key)))
+		return false;
+	if (zkq_open(&(struct zkq_options){ .hosts = settings.zk,
+			 .root = settings.root,
+			 .config = settings.config,
+			 .auth = "" },
+		&handle) != ZKQ_OK)
+		log_error("%s", zkq_last_error());
+	zkq_close(handle);
+	return handle != NULL;
+}
+
+static int
+write_link(const char *port, const char *key)
+{
+	const char *host = settings.allowed_hosts.items[0];
+
+	if (settings.behind_proxy)
+		printf("https://%s/#key=%s\n", host, key);
+	else
+		printf("%s://%s:%s/#key=%s\n", settings.tls_cert ? "https" : "http", host, port, key);
+	if (fflush(stdout) == 0)
+		return EXIT_OK;
+	log_error("cannot write the link to standard output");
+	return EXIT_IO;
+}
+
+/* ---- serving ---- */
+
+static bool
+is_stdout_the_journal(void)
+{
+	const char *journal = getenv("JOURNAL_STREAM");
+	struct stat status;
+	char stream[64];
+
+	if (!journal || fstat(STDOUT_FILENO, &status) != 0)
+		return false;
+	snprintf(stream, sizeof stream, "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+	return strcmp(journal, stream) == 0;
+}
+
+static void
+on_stop(void *context)
+{
+	(void)context;
+	loop_stop(settings.base);
+}
+
+static void
+on_reload(void *context)
+{
+	(void)context;
+	if (tls_load(settings.tls_cert, settings.tls_key))
+		log_info("%s: certificate reloaded", settings.tls_cert);
+}
+
+static void
+on_answer(void *context, const char *path, int status)
+{
+	(void)context;
+	log_debug("%.200s: status %d", path ? path : "invalid request", status);
+}
+
+/* Accepted connections inherit the options of the listener. */
+static void
+tune_listener(int fd)
+{
+	const int on = 1, keepalive_s = KEEPALIVE_S;
+	struct rlimit files;
+
+	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s, sizeof keepalive_s);
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ files.rlim_max, files.rlim_max });
+}
+
+static int
+serve(int fd, const char *key)
+{
+	const struct http_conf conf = { .headers_max = HEADERS_MAX,
+		.body_max = settings.max_body,
+		.connections_max = settings.max_connections,
+		.new_buffer = settings.tls_cert ? tls_new_buffer : NULL,
+		.format_error = format_http_error };
+	char address[ADDRESS_SIZE];
+
+	tune_listener(fd);
+	settings.base = xcheck(loop_new());
+	struct http_server *server = xcheck(http_server_new(settings.base, fd, &conf, routes_on_request, NULL));
+	http_server_on_answer(server, on_answer);
+	loop_signal(settings.base, SIGINT, on_stop, NULL);
+	loop_signal(settings.base, SIGTERM, on_stop, NULL);
+	loop_signal(settings.base, SIGHUP, settings.tls_cert ? on_reload : on_stop, NULL);
+	listener_address(fd, settings.host, address);
+	log_info("listening on %s; the console %s", address,
+	    settings.allow_actions ? "allows actions" : "is read-only");
+	int code = EXIT_OK;
+	if (is_stdout_the_journal())
+		log_info("the link contains a secret and is not logged; 'zkq web --print-link' prints it");
+	else
+		code = write_link(find_port(address), key);
+	notify_send("READY=1");
+	if (code == EXIT_OK && loop_run(settings.base) != 0)
+		code = EXIT_SYSTEM;
+	http_server_free(server);
+	sessions_close();
+	return code;
+}
+
+int
+main(int argc, char **argv)
+{
+	const int operand = options_parse(&options, argc, argv);
+	const struct passwd *user = getpwuid(geteuid());
+	const char *why;
+
+	if (operand >= 0 && operand < argc)
+		options_error(&options, "%s: this command takes no arguments", argv[operand]);
+	if (operand != argc)
+		return operand == OPTIONS_DONE ? EXIT_OK : operand == OPTIONS_WRONG_FILE ? EXIT_CONFIG : EXIT_USAGE;
+	if (check_config)
+		options_print_effective(&options, stdout);
+	if (complete_address() != EXIT_OK)
+		return EXIT_USAGE;
+	json_set_alloc_funcs(xmalloc, free);
+	signal(SIGPIPE, SIG_IGN);
+	log_open(options.program, log_level);
+	log_set_format(log_format);
+	notify_open();
+	gethostname(settings.host, sizeof settings.host - 1);
+	settings.user = user ? xstrdup(user->pw_name) : xasprintf("%u", geteuid());
+	settings.data_directory = find_data_directory();
+	if (!settings.print_link && !load_files())
+		return EXIT_CONFIG;
+	if (check_config)
+		return EXIT_OK;
+	const char *key = link_key_load();
+	if (!key)
+		return EXIT_CONFIG;
+	if (settings.print_link)
+		return write_link(find_port(settings.address), key);
+	const int fd = listener_open(settings.address, &why);
+	if (fd < 0)
+		log_error("cannot listen on %s: %s; choose another address with --http-address", settings.address, why);
+	return fd < 0 ? EXIT_SYSTEM : serve(fd, key);
+}

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * methods.c: the routes that consist of one call: POST /v1/METHOD, and most resources.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "web/handlers.h"
+#include "web/request.h"
+#include "web/routes.h"
+#include "web/spec.h"
+
+/* The items of one reply, as text: about 100,000 tasks. The output of a task could otherwise exhaust the memory. */
+#define ITEMS_BYTES_MAX (32 << 20)
+
+/* ---- POST /v1/METHOD ---- */
+
+/* Items are collected as text, which takes a fraction of the memory of JSON values. */
+struct collector {
+	FILE *out;
+	char *text;
+	size_t len, count;
+	bool has_items, overflowed;
+};
+
+static void
+free_collector(struct exchange *exchange)
+{
+	struct collector *collector = exchange->state;
+
+	fclose(collector->out);
+	free(collector->text);
+}
+
+static void
+collect_item(struct exchange *exchange, json_t *item)
+{
+	struct collector *collector = exchange->state;
+
+	collector->overflowed |= ftell(collector->out) > ITEMS_BYTES_MAX;
+	if (collector->overflowed) {
+		exchange_cancel(exchange);
+		return;
+	}
+	char *text = format_json(item);
+	fprintf(collector->out, "%s%s", collector->count++ ? "," : "{\"items\":[", text);
+	free(text);
+}
+
+static void
+on_method_reply(struct exchange *exchange, json_t *reply)
+{
+	struct collector *collector = exchange->state;
+
+	if (collector->overflowed) {
+		exchange_fail(exchange, "TooLarge",
+		    "the reply exceeds 32 MiB, so the call was cancelled after %zu items; select fewer tasks, or use "
+		    "GET /v1/tasks or /v1/tasks/ID/output",
+		    collector->count);
+	} else if (collector->count) {
+		char *text = format_json(reply);
+
+		if (fprintf(collector->out, "],%s\n", text + 1) < 0 || fflush(collector->out) != 0 ||
+		    ferror(collector->out))
+			out_of_memory();
+		free(text);
+		exchange_reply_as(exchange, reply_status(reply), "application/json", collector->text, collector->len);
+	} else if (!exchange_pass_error(exchange, reply)) {
+		if (collector->has_items)
+			put_value(reply, "items", json_array());
+		exchange_reply(exchange, 200, reply);
+	}
+}
+
+/* An ignored key would let a retry submit twice. Returns false after ending the exchange. */
+static bool
+refuse_idempotency_header(struct exchange *exchange, const char *method)
+{
+	if (!has_word("task.submit job.submit schedule.run", method) ||
+	    !http_request_header(exchange->http, "Idempotency-Key"))
+		return true;
+	return exchange_fail(exchange, "Usage",
+	    "only POST /v1/queues/QUEUE/tasks supports Idempotency-Key; a task or job can also have idempotency_key");
+}
+
+void
+serve_method(struct exchange *exchange)
+{
+	const char *method = get_string(exchange->parameters, "method");
+	json_t *request = refuse_idempotency_header(exchange, method) ? exchange_json_body(exchange) : NULL;
+
+	if (!request || !request_prepare(exchange, method, request))
+		return;
+	struct collector *collector = exchange->state = xcalloc(1, sizeof *collector);
+	collector->out = xcheck(open_memstream(&collector->text, &collector->len));
+	collector->has_items = spec_has_items(spec_method(method));
+	exchange->on_free = free_collector;
+	exchange->on_item = collect_item;
+	exchange_call(exchange, method, request, on_method_reply);
+}
+
+/* ---- resources ---- */
+
+static void
+rename_to_list(json_t *parameters, const char *name, const char *list_name)
+{
+	if (json_object_get(parameters, name))
+		put_value(parameters, list_name, json_pack("[O]", json_object_get(parameters, name)));
+	json_object_del(parameters, name);
+}
+
+static void
+call_route_method(struct exchange *exchange, exchange_step_fn *next_step)
+{
+	const char *method = exchange->route->method, *name;
+	json_t *request = exchange_json_body(exchange), *value;
+
+	if (!request)
+		return;
+	rename_to_list(exchange->parameters, "id", "ids");
+	if (has_word("worker.drain worker.resume", method))
+		rename_to_list(exchange->parameters, "worker", "workers");
+	json_object_foreach (exchange->parameters, name, value) {
+		if (json_object_get(request, name) && !json_equal(json_object_get(request, name), value)) {
+			json_decref(request);
+			exchange_fail(exchange, "Usage", "%s: the body contradicts the URL", name);
+			return;
+		}
+		put_value(request, name, json_incref(value));
+	}
+	if (request_prepare(exchange, method, request))
+		exchange_call(exchange, method, request, next_step);
+}
+
+static void
+on_call_reply(struct exchange *exchange, json_t *reply)
+{
+	if (!exchange_pass_error(exchange, reply))
+		exchange_reply(exchange,
+		    json_is_false(json_object_get(reply, "existed")) && !get_bool(exchange->parameters, "dry_run")
+			? 201
+			: 200,
+		    reply);
+}
+
+void
+serve_call(struct exchange *exchange)
+{
+	call_route_method(exchange, on_call_reply);
+}
+
+/* The id of a job can stand for many members, so all items count. */
+static void
+on_action_reply(struct exchange *exchange, json_t *reply)
+{
+	const json_t *items = json_object_get(reply, "items");
+	bool pending = false;
+
+	for (size_t i = 0; i < json_array_size(items) && !json_object_get(reply, "error"); i++) {
+		json_t *error = json_object_get(json_array_get(items, i), "error");
+
+		pending |= get_bool(json_array_get(items, i), "pending");
+		if (error)
+			put_value(reply, "error", json_incref(error));
+	}
+	if (!exchange_pass_error(exchange, reply))
+		exchange_reply(exchange, pending ? 202 : 200, reply);
+}
+
+void
+serve_action(struct exchange *exchange)
+{
+	call_route_method(exchange, on_action_reply);
+}
+
+void
+reply_with_item(struct exchange *exchange, json_t *reply)
+{
+	const json_t *items = json_object_get(reply, "items"), *item = json_array_get(items, 0);
+
+	if (exchange_pass_error(exchange, reply) || exchange_pass_error(exchange, item))
+		return;
+	if (!item)
+		exchange_fail(exchange, "NotFound", "%.200s: not found", http_path(exchange->http));
+	else if (json_array_size(items) > 1 && json_object_get(item, "member"))
+		exchange_fail(exchange, "Usage", "the id stands for several tasks; use POST /v1/%s",
+		    exchange->route->method);
+	else
+		exchange_reply(exchange, 200, item);
+}
+
+void
+serve_item(struct exchange *exchange)
+{
+	call_route_method(exchange, reply_with_item);
+}

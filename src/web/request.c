@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * request.c: turns the members "script", "args" and "files" of a task into the archive that zkq-task(5) expects.
+ */
+#include "config.h"
+
+#include "web/request.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/tarball.h"
+
+#define SCRIPT_NAME "script"
+
+/* Returns NULL, or why the script would not run as its author expects. script ends with a NUL. */
+static const char *
+check_script(const char *script)
+{
+	const char *line = strchr(script, '\n');
+
+	if (strncmp(script, "#!", 2) != 0)
+		return "script: the first line must name an interpreter, as in #!/bin/sh";
+	if (!line)
+		return "script: it has no line breaks; with curl, use --data-binary instead of -d";
+	if (line[-1] == '\r')
+		return "script: its lines end in a carriage return, as in files from Windows";
+	for (; line; line = strchr(line, '\n')) {
+		line += strspn(line, " \t\n");
+		if (strncmp(line, "#ZKQ ", 5) == 0 || strncmp(line, "#ZKQ\t", 5) == 0)
+			return "script: #ZKQ lines are not supported over HTTP; use query parameters such as ?cpus=4";
+		if (*line != '#')
+			break;
+	}
+	return NULL;
+}
+
+/* Like add_file(), returns NULL or what is wrong. */
+static const char *
+add_script(struct tarball_writer *writer, json_t *task)
+{
+	size_t len;
+	char *script = get_bytes(task, "script", &len);
+	const json_t *arguments = json_object_get(task, "args");
+	const char *problem = script ? check_script(script) : "script_base64: invalid base64";
+
+	if (json_object_get(task, "argv") || (arguments && !json_is_array(arguments)))
+		problem = "args: a script takes its arguments from the array args, not from argv";
+	if (json_object_get(json_object_get(task, "files"), SCRIPT_NAME))
+		problem = "files: the name '" SCRIPT_NAME "' is used for the script";
+	if (!problem) {
+		tarball_add_program(writer, SCRIPT_NAME, script, len);
+		json_array_extend(put_value(task, "argv", json_pack("[s]", "./" SCRIPT_NAME)), (json_t *)arguments);
+		put_bool(task, "script", true);
+		json_object_del(task, "script_base64");
+		json_object_del(task, "args");
+	}
+	free(script);
+	return problem;
+}
+
+static const char *
+add_file(struct tarball_writer *writer, const char *path, json_t *file)
+{
+	json_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
+	char *name = tarball_name_of(path);
+	const char *problem = NULL;
+	size_t len;
+	char *data = json_object_size(object) == 1 ? get_bytes(object, "data", &len) : NULL;
+
+	if (!tarball_path_is_below(path) || !*name)
+		problem = "files: each name must be a relative path without '..'";
+	else if (!data)
+		problem = "files: each file must be a string, or an object with data_base64";
+	else
+		tarball_add_program(writer, name, data, len);
+	free(data);
+	free(name);
+	json_decref(object);
+	return problem;
+}
+
+/* Returns false after ending the exchange. task may be NULL or invalid, which libzkq reports. */
+static bool
+pack_task(struct exchange *exchange, json_t *task)
+{
+	static char archive[TARBALL_SENT_MAX];
+	const bool has_script = get_string(task, "script") || get_string(task, "script_base64");
+	json_t *files = json_object_get(task, "files"), *file;
+	struct tarball_report report = { 0 };
+	const char *path;
+
+	if (!has_script && !files)
+		return true;
+	if ((files && !json_is_object(files)) || json_object_get(task, "files_base64"))
+		return exchange_fail(exchange, "Invalid",
+		    "files: must be an object; neither it nor the text of a script can be combined with files_base64");
+	const int fd = memfd_create("files", MFD_CLOEXEC);
+	struct tarball_writer *writer = tarball_create(fd, true, &report);
+	const char *problem = has_script ? add_script(writer, task) : NULL;
+	json_object_foreach (files, path, file)
+		problem = problem ? problem : add_file(writer, path, file);
+	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
+	close(fd);
+	if (problem)
+		return exchange_fail(exchange, "Invalid", "%s", problem);
+	if (!packed)
+		return exchange_fail(exchange,
+		    report.status == TARBALL_TOO_LARGE     ? "TooLarge"
+			: report.status == TARBALL_INVALID ? "Invalid"
+							   : "System",
+		    "cannot send the script and files: %s", report.message);
+	json_object_del(task, "files");
+	put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8, so this sets files_base64 */
+	return true;
+}
+
+static bool
+pack_tasks(struct exchange *exchange, json_t *tasks)
+{
+	json_t *task;
+	size_t i;
+
+	json_array_foreach (tasks, i, task) {
+		/* libzkq stores a string as it is, so it could name another submitter. */
+		if (json_is_string(task))
+			return exchange_fail(exchange, "Usage", "tasks: over HTTP, each task must be an object");
+		if (!pack_task(exchange, task))
+			return false;
+	}
+	return true;
+}
+
+bool
+request_prepare(struct exchange *exchange, const char *method, json_t *request)
+{
+	const json_t *job = json_object_get(request, "job");
+
+	if (exchange->by_cookie && strcmp(method, "cluster.doctor") == 0)
+		put_bool(request, "no_write", true);
+	if (pack_task(exchange, json_object_get(request, "task")) &&
+	    pack_tasks(exchange, json_object_get(request, "tasks")) &&
+	    pack_task(exchange, json_object_get(job, "defaults")) &&
+	    pack_tasks(exchange, json_object_get(job, "tasks")))
+		return true;
+	json_decref(request);
+	return false;
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * routes.c: the table of routes, and the steps that every request passes before its handler.
+ */
+#include "config.h"
+
+#include "web/routes.h"
+
+#include <string.h>
+
+#include "web/access.h"
+#include "web/handlers.h"
+#include "web/settings.h"
+#include "web/spec.h"
+
+#define API "/v1"
+#define CONTENT_SECURITY_POLICY \
+	"default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " \
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+
+/* Of the paths that match, only the first counts. Each route below /v1 needs an operation in openapi.json. */
+static const struct route routes[] = {
+	{ "GET", "/", serve_index, .public = true },
+	{ "GET", "/failures", serve_index, .public = true },
+	{ "GET", "/job/{id}", serve_index, .public = true },
+	{ "GET", "/jobs", serve_index, .public = true },
+	{ "GET", "/schedules", serve_index, .public = true },
+	{ "GET", "/task/{id}", serve_index, .public = true },
+	{ "GET", "/workers", serve_index, .public = true },
+	{ "GET", "/console/{file}", serve_console_file, .public = true },
+	{ "GET", "/console/{directory}/{file}", serve_console_file, .public = true },
+	{ "GET", "/plain", serve_plain, .method = "cluster.overview" },
+
+	{ "GET", API "/openapi.json", serve_openapi, .public = true },
+	{ "GET", API "/session", serve_session, .public = true },
+	{ "POST", API "/session", serve_session, .public = true },
+	{ "DELETE", API "/session", serve_session, .public = true },
+	{ "GET", API "/events", serve_events, .method = "cluster.watch" },
+
+	{ "GET", API "/tasks", serve_task_list, .method = "task.list" },
+	{ "GET", API "/tasks/{id}", serve_task, .method = "task.get" },
+	{ "GET", API "/tasks/{id}/explain", serve_item, .method = "task.explain" },
+	{ "GET", API "/tasks/{id}/files", serve_files, .method = "task.output" },
+	{ "GET", API "/tasks/{id}/output", serve_output, .method = "task.output" },
+	{ "POST", API "/tasks/{id}/cancel", serve_action, .method = "task.cancel" },
+	{ "POST", API "/tasks/{id}/hold", serve_action, .method = "task.hold" },
+	{ "POST", API "/tasks/{id}/release", serve_action, .method = "task.release" },
+	{ "POST", API "/tasks/{id}/retry", serve_action, .method = "task.retry" },
+	{ "POST", API "/tasks/{id}/update", serve_action, .method = "task.update" },
+
+	{ "GET", API "/queues", serve_call, .method = "queue.list" },
+	{ "GET", API "/queues/{queue}", serve_item, .method = "queue.list" },
+	{ "POST", API "/queues/{queue}/pause", serve_call, .method = "queue.pause" },
+	{ "POST", API "/queues/{queue}/resume", serve_call, .method = "queue.resume" },
+	{ "POST", API "/queues/{queue}/tasks", serve_submit, .method = "task.submit" },
+	{ "GET", API "/queues/{queue}/schedules", serve_call, .method = "schedule.list" },
+	{ "GET", API "/queues/{queue}/schedules/{name}", serve_item, .method = "schedule.list" },
+	{ "PUT", API "/queues/{queue}/schedules/{name}", serve_call, .method = "schedule.set" },
+	{ "DELETE", API "/queues/{queue}/schedules/{name}", serve_call, .method = "schedule.remove" },
+
+	{ "GET", API "/workers", serve_call, .method = "worker.list" },
+	{ "GET", API "/workers/{worker}", serve_item, .method = "worker.list" },
+	{ "POST", API "/workers/{worker}/drain", serve_action, .method = "worker.drain" },
+	{ "POST", API "/workers/{worker}/resume", serve_action, .method = "worker.resume" },
+
+	{ "POST", API "/{method}", serve_method, .method = NULL },
+};
+
+#define ROUTES_END (routes + sizeof routes / sizeof *routes)
+
+/* Returns whether the path matches. If parameters is not NULL, the variable segments are added to it. */
+static bool
+match_path(const char *pattern, const char *path, json_t *parameters)
+{
+	while (*pattern == '/' && *path == '/') {
+		const size_t pattern_len = strcspn(++pattern, "/"), len = strcspn(++path, "/");
+
+		if (*pattern == '{' ? len == 0 : len != pattern_len || strncmp(pattern, path, len) != 0)
+			return false;
+		if (*pattern == '{' && parameters &&
+		    json_object_setn_new(parameters, pattern + 1, pattern_len - 2, json_stringn(path, len)) != 0)
+			return false;
+		pattern += pattern_len;
+		path += len;
+	}
+	return !*pattern && !*path;
+}
+
+/* Sets the route and its parameters. Returns false after ending the exchange. */
+static bool
+find_route(struct exchange *exchange)
+{
+	const char *path = http_path(exchange->http), *verb = http_method(exchange->http);
+	const struct route *first = routes;
+	char allowed[sizeof "GET, POST, PUT, DELETE"] = "";
+
+	while (first < ROUTES_END && !match_path(first->path, path, NULL))
+		first++;
+	if (first == ROUTES_END || !match_path(first->path, path, exchange->parameters) ||
+	    (first->serve == serve_method && !spec_method(get_string(exchange->parameters, "method"))))
+		return exchange_fail(exchange, "NotFound", "%.200s is not served over HTTP; see zkq-http(7)", path);
+	for (const struct route *route = first; route < ROUTES_END && strcmp(route->path, first->path) == 0; route++) {
+		if (strcmp(route->verb, verb) == 0)
+			exchange->route = route;
+		strcat(strcat(allowed, *allowed ? ", " : ""), route->verb);
+	}
+	if (exchange->route)
+		return true;
+	http_header(exchange->http, "Allow", allowed);
+	return exchange_fail(exchange, "MethodNotAllowed", "%.200s does not support %s; use %s", path, verb, allowed);
+}
+
+static void
+on_granted(struct exchange *exchange)
+{
+	const bool in_api = strncmp(exchange->route->path, API "/", strlen(API "/")) == 0;
+
+	/* Only authenticated clients may hold connections, so that others cannot use them up. */
+	if (!http_hold(exchange->http))
+		exchange_fail(exchange, "Overloaded", "%d requests are in progress, which is half of --max-connections",
+		    settings.max_connections / 2);
+	else if (!in_api || spec_read_query(exchange, exchange->route->path + strlen(API)))
+		exchange->route->serve(exchange);
+}
+
+void
+routes_on_request(void *context, struct http_request *http)
+{
+	struct exchange *exchange = exchange_new(http);
+
+	(void)context;
+	http_header(http, "Content-Security-Policy", CONTENT_SECURITY_POLICY);
+	http_header(http, "Cross-Origin-Opener-Policy", "same-origin");
+	http_header(http, "Cross-Origin-Resource-Policy", "same-origin");
+	http_header(http, "Referrer-Policy", "no-referrer");
+	if (!access_check_site(exchange) || !find_route(exchange))
+		return;
+	if (exchange->route->public)
+		exchange->route->serve(exchange);
+	else
+		access_authenticate(exchange, on_granted);
+}

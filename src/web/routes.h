@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * routes.h: maps requests to handlers. zkq-http(7) describes the routes.
+ */
+#pragma once
+
+#include "web/exchange.h"
+
+struct route {
+	const char *verb;
+	const char *path; /* "{name}" matches one segment, which becomes that member of the parameters */
+	void (*serve)(struct exchange *exchange);
+	const char *method; /* the method of libzkq that serve() calls; may be NULL */
+	bool public;        /* needs no credentials */
+};
+
+/* The handler for http_server_new(). */
+void routes_on_request(void *context, struct http_request *http);

@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * session.c: opens, drives and closes the libzkq handles.
+ */
+#include "config.h"
+
+#include "web/session.h"
+
+#include <event2/event.h>
+#include <nettle/memops.h>
+#include <nettle/sha2.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
+
+#include "base/log.h"
+#include "core/util/alloc.h"
+#include "io/clock.h"
+#include "io/thread_call.h"
+#include "io/timer.h"
+#include "web/settings.h"
+
+/* Long enough to span the requests of a script or a page reload. */
+#define IDLE_MS 60000
+#define CLOSE_STACK_BYTES (256 * 1024)
+
+struct session {
+	struct session *prev, *next;
+	uint8_t digest[SHA256_DIGEST_SIZE]; /* of the identity */
+	bool reserved;
+	bool retired; /* not given to new requests */
+	int references;
+	int64_t used_ms;
+	struct zkq *handle;
+	struct event *readable;
+	struct timer *dispatch, *idle;
+};
+
+static struct session *sessions;
+
+static void
+on_dispatch(void *context)
+{
+	struct session *session = context;
+
+	zkq_dispatch(session->handle);
+	const int timeout_ms = zkq_timeout(session->handle);
+	if (timeout_ms >= 0)
+		timer_set(session->dispatch, timeout_ms);
+}
+
+static void
+on_readable(evutil_socket_t fd, short what, void *session)
+{
+	(void)fd;
+	(void)what;
+	on_dispatch(session);
+}
+
+static void *
+close_handle(void *handle)
+{
+	zkq_close(handle);
+	return NULL;
+}
+
+/* zkq_close() blocks for seconds if ZooKeeper hangs, so a handle without calls is closed in another thread. */
+static void
+close_session(struct session *session, bool in_background)
+{
+	event_free(session->readable);
+	if (!in_background || !thread_start(close_handle, session->handle, CLOSE_STACK_BYTES))
+		zkq_close(session->handle);
+	DL_DELETE(sessions, session);
+	timer_free(session->dispatch);
+	timer_free(session->idle);
+	free(session);
+}
+
+static void
+on_idle(void *session)
+{
+	close_session(session, true);
+}
+
+static void
+digest_identity(const struct identity *identity, uint8_t digest[SHA256_DIGEST_SIZE])
+{
+	char *text = xasprintf("%d\n%s\n%s", identity->flags, identity->by, identity->keys ? identity->keys : "own");
+	struct sha256_ctx hash;
+
+	sha256_init(&hash);
+	sha256_update(&hash, strlen(text), (const uint8_t *)text);
+	sha256_digest(&hash, SHA256_DIGEST_SIZE, digest);
+	free(text);
+}
+
+struct session *
+session_find(const struct identity *identity)
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+	struct session *session;
+
+	digest_identity(identity, digest);
+	DL_FOREACH (sessions, session)
+		if (!session->retired && memeql_sec(session->digest, digest, sizeof digest))
+			return session_retain(session);
+	return NULL;
+}
+
+/* If the limit is reached, closes the session that has been idle longest. Returns false if all are in use. */
+static bool
+make_room(void)
+{
+	struct session *session, *oldest = NULL;
+	int count = 0;
+
+	DL_FOREACH (sessions, session) {
+		count += !session->reserved;
+		if (!session->reserved && !session->references && (!oldest || session->used_ms < oldest->used_ms))
+			oldest = session;
+	}
+	if (count >= settings.max_sessions && oldest)
+		close_session(oldest, true);
+	return count < settings.max_sessions || oldest;
+}
+
+struct session *
+session_open(const struct identity *identity, const char **why)
+{
+	const struct zkq_options options = { .hosts = settings.zk,
+		.root = settings.root,
+		.config = settings.config,
+		.auth = identity->keys,
+		.auth_file = identity->keys ? NULL : settings.auth_file,
+		.by = identity->by,
+		.flags = identity->flags | ZKQ_FAIL_FAST };
+	struct session *session = session_find(identity);
+	struct zkq *handle;
+
+	if (session)
+		return session;
+	*why = "all ZooKeeper sessions of the server are in use (--max-sessions)";
+	if (!identity->reserved && !make_room())
+		return NULL;
+	if (zkq_open(&options, &handle) != ZKQ_OK) {
+		log_error("cannot open a session: %s", zkq_last_error());
+		*why = "the server cannot open a ZooKeeper session; its log has the reason";
+		return NULL;
+	}
+	session = xcalloc(1, sizeof *session);
+	*session = (struct session){ .reserved = identity->reserved,
+		.handle = handle,
+		.readable =
+		    xcheck(event_new(settings.base, zkq_fd(handle), EV_READ | EV_PERSIST, on_readable, session)),
+		.dispatch = timer_new(settings.base, on_dispatch, session),
+		.idle = timer_new(settings.base, on_idle, session) };
+	if (event_add(session->readable, NULL) != 0)
+		out_of_memory();
+	digest_identity(identity, session->digest);
+	DL_APPEND(sessions, session);
+	return session_retain(session);
+}
+
+struct session *
+session_retain(struct session *session)
+{
+	session->references++;
+	timer_stop(session->idle);
+	return session;
+}
+
+void
+session_release(struct session *session, int64_t unused_ms)
+{
+	if (!session)
+		return;
+	session->used_ms = MAX(session->used_ms, clock_boot_ms() - unused_ms);
+	if (--session->references == 0)
+		timer_set(session->idle, session->retired ? 0 : session->used_ms + IDLE_MS - clock_boot_ms());
+}
+
+void
+session_check_reply(struct session *session, const json_t *reply)
+{
+	const json_t *error = json_object_get(reply, "error");
+
+	session->retired |= has_string(error, "code", "NotAllowed") || has_string(error, "code", "ForeignTree") ||
+	    has_string(error, "code", "OtherFormat") || has_string(error, "code", "SaslRequired");
+}
+
+struct zkq_call *
+session_call(struct session *session, const char *method, json_t *request, zkq_json_item_fn *on_item,
+    zkq_json_reply_fn *on_reply, void *context)
+{
+	struct zkq_call *call;
+
+	zkq_call_json(session->handle, method, request, on_item, on_reply, context, &call);
+	timer_set(session->dispatch, 0);
+	return call;
+}
+
+void
+session_cancel(struct session *session, struct zkq_call *call)
+{
+	zkq_call_cancel(call);
+	timer_set(session->dispatch, 0);
+}
+
+void
+session_pause(struct session *session, struct zkq_call *call, bool paused)
+{
+	zkq_call_pause(call, paused);
+	timer_set(session->dispatch, 0);
+}
+
+void
+sessions_close(void)
+{
+	while (sessions)
+		close_session(sessions, false);
+}

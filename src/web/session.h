@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * session.h: the libzkq handles of the server, driven by its event loop. Each is one ZooKeeper session, is shared by
+ * all requests with the same identity, and is closed when it has been idle for a minute.
+ */
+#pragma once
+
+#include "base/members.h"
+#include "zkq.h"
+
+struct identity {
+	const char *keys; /* as zkq_options.auth: NULL = the server's own access keys, "" = none */
+	const char *by;   /* recorded as the submitter */
+	int flags;        /* added to zkq_options.flags */
+	bool reserved;    /* there is a fixed number of such identities, so --max-sessions does not count them */
+};
+
+struct session;
+
+/* Returns a reference to the open session of that identity, or NULL. */
+struct session *session_find(const struct identity *identity);
+/* Like session_find(), but opens a session if necessary. On failure, returns NULL and sets *why to a static message. */
+struct session *session_open(const struct identity *identity, const char **why);
+/* Returns another reference. */
+struct session *session_retain(struct session *session);
+/* Drops a reference, whose holder was last needed unused_ms ago. session may be NULL. Safe in callbacks of libzkq. */
+void session_release(struct session *session, int64_t unused_ms);
+/*
+ * Inspects the reply of a call. A handle that has refused the tree, for example after its key was revoked, never
+ * recovers, so later requests get a new session.
+ */
+void session_check_reply(struct session *session, const json_t *reply);
+
+/* Like zkq_call_json(). Returns NULL if the call could not be started; then no callback runs. */
+struct zkq_call *session_call(struct session *session, const char *method, json_t *request, zkq_json_item_fn *on_item,
+    zkq_json_reply_fn *on_reply, void *context);
+/* Like zkq_call_cancel() and zkq_call_pause(). */
+void session_cancel(struct session *session, struct zkq_call *call);
+void session_pause(struct session *session, struct zkq_call *call, bool paused);
+
+/* Closes all sessions, which runs the callbacks of their calls. For the end of the program. */
+void sessions_close(void);

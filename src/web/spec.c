@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * spec.c: looks up operations in openapi.json, and converts query parameters.
+ *
+ * A parameter has two extensions: "x-member" is the member of the request that it sets, if that has another name, and
+ * "x-pairs" marks a list of NAME=VALUE that becomes an object, and gives the schema of its values.
+ */
+#include "config.h"
+
+#include "web/spec.h"
+
+#include <ctype.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "base/duration.h"
+#include "base/log.h"
+#include "base/size.h"
+#include "core/util/alloc.h"
+#include "web/settings.h"
+
+static json_t *spec;
+
+bool
+spec_load(void)
+{
+	char *path = xasprintf("%s/openapi.json", settings.data_directory);
+	json_error_t error;
+
+	spec = json_load_file(path, 0, &error);
+	if (!spec)
+		log_error("cannot read the API description: %s; reinstall zkq-web", error.text);
+	free(path);
+	return spec != NULL;
+}
+
+/* Returns the value at a path of member names that are separated by '|', or NULL. */
+static const json_t *
+descend(const json_t *value, const char *path)
+{
+	for (size_t len; value && *path; path += len + (path[len] == '|')) {
+		len = strcspn(path, "|");
+		value = json_object_getn(value, path, len);
+	}
+	return value;
+}
+
+static const json_t *
+find_operation(const char *path, const char *verb)
+{
+	char name[8] = "";
+
+	for (size_t i = 0; verb[i]; i++)
+		name[i] = (char)tolower(verb[i]);
+	return json_object_get(json_object_get(json_object_get(spec, "paths"), path), name);
+}
+
+const json_t *
+spec_method(const char *name)
+{
+	char *path = xasprintf("/%s", name);
+	const json_t *operation = find_operation(path, "POST");
+	/* These handle access keys, replace the tree, or occupy the server. cluster.watch is served as events. */
+	const bool local =
+	    strncmp(name, "admin.", 6) == 0 || has_word("cluster.bench cluster.simulate cluster.watch", name);
+
+	free(path);
+	return !local && has_string(operation, "operationId", name) ? operation : NULL;
+}
+
+bool
+spec_has_items(const json_t *method)
+{
+	return descend(method, "responses|200|content|application/json|schema|properties|items") != NULL;
+}
+
+/* ---- query parameters ---- */
+
+static const json_t *
+find_parameter(const json_t *operation, const char *name)
+{
+	const json_t *parameters = json_object_get(operation, "parameters");
+
+	for (size_t i = 0; i < json_array_size(parameters); i++) {
+		const json_t *parameter = json_array_get(parameters, i);
+		const char *reference = get_string(parameter, "$ref");
+
+		if (reference)
+			parameter =
+			    json_object_get(descend(spec, "components|parameters"), strrchr(reference, '/') + 1);
+		if (has_string(parameter, "in", "query") && has_string(parameter, "name", name))
+			return parameter;
+	}
+	return NULL;
+}
+
+static json_t *
+convert_number(const json_t *schema, const char *text, const char **expected)
+{
+	const bool integer = has_string(schema, "type", "integer");
+	const json_t *minimum = json_object_get(schema, "minimum"), *maximum = json_object_get(schema, "maximum");
+	char *end;
+	const double number = integer ? (double)strtoll(text, &end, 10) : strtod(text, &end);
+
+	*expected = integer ? "an integer" : "a number";
+	if (!*text || *end || !(fabs(number) <= 0x1p53))
+		return NULL;
+	*expected = "a number in the range that /v1/openapi.json gives";
+	if ((minimum && number < json_number_value(minimum)) || (maximum && number > json_number_value(maximum)))
+		return NULL;
+	return number == (double)(json_int_t)number ? json_integer((json_int_t)number) : json_real(number);
+}
+
+/* Returns a new value, or NULL and a description of valid text in *expected. */
+static json_t *
+convert_value(const json_t *schema, const char *text, const char **expected)
+{
+	int64_t ms;
+	uint64_t bytes;
+
+	if (has_string(schema, "type", "integer") || has_string(schema, "type", "number"))
+		return convert_number(schema, text, expected);
+	if (has_string(schema, "type", "boolean")) {
+		*expected = "1, true, 0 or false";
+		return !*text || has_word("1 true", text) ? json_true()
+		    : has_word("0 false", text)           ? json_false()
+							  : NULL;
+	}
+	if (has_string(schema, "format", "zkq-duration")) {
+		*expected = "a duration such as 90, 30s or 1h30m";
+		return duration_parse(text, &ms) ? NULL : json_real((double)ms / 1000);
+	}
+	if (has_string(schema, "format", "zkq-size")) {
+		*expected = "a size such as 512M or 16G";
+		return size_parse(text, &bytes) ? NULL : json_integer((json_int_t)bytes);
+	}
+	*expected = "UTF-8 text";
+	return json_string(text);
+}
+
+static json_t *
+ensure_member(json_t *object, const char *key, json_t *(*create)(void))
+{
+	return json_object_get(object, key) ? json_object_get(object, key) : put_value(object, key, create());
+}
+
+/* Returns NULL, or a description of valid text. */
+static const char *
+add_parameter(json_t *request, const json_t *parameter, const char *text)
+{
+	const char *member = get_string(parameter, json_object_get(parameter, "x-member") ? "x-member" : "name");
+	const json_t *schema = json_object_get(parameter, "schema"), *pairs = json_object_get(parameter, "x-pairs");
+	const json_t *items = json_object_get(schema, "items");
+	const char *expected = NULL, *equals = strchr(text, '=');
+
+	if (pairs && !equals)
+		return "NAME=VALUE";
+	if (!items && json_object_get(request, member))
+		return "the parameter only once";
+	json_t *value = convert_value(pairs ? pairs : items ? items : schema, pairs ? equals + 1 : text, &expected);
+	if (!value)
+		return expected;
+	if (pairs &&
+	    json_object_setn_new(ensure_member(request, member, json_object), text, (size_t)(equals - text), value))
+		return "UTF-8 text";
+	if (items && !pairs)
+		add_value(ensure_member(request, member, json_array), value);
+	if (!items)
+		put_value(request, member, value);
+	return NULL;
+}
+
+bool
+spec_read_query(struct exchange *exchange, const char *path)
+{
+	const json_t *operation = find_operation(path, http_method(exchange->http));
+	const char *name, *text;
+
+	for (int i = 0; (name = http_query_at(exchange->http, i, &text)); i++) {
+		const json_t *parameter = find_parameter(operation, name);
+
+		if (!parameter)
+			return exchange_fail(exchange, "Usage",
+			    "%s /v1%s has no query parameter '%.80s'; see zkq-http(7)", http_method(exchange->http),
+			    path, name);
+		const char *expected = add_parameter(exchange->parameters, parameter, text);
+		if (expected)
+			return exchange_fail(exchange, "Usage", "invalid query parameter %s='%.80s': expected %s", name,
+			    text, expected);
+	}
+	return true;
+}

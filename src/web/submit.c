@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submit.c: POST /v1/queues/QUEUE/tasks. The body is a script, a task, a job, or one task per line.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/conf.h"
+#include "core/util/alloc.h"
+#include "web/handlers.h"
+#include "web/request.h"
+
+/* The parameters that control the request. All others are fields of the task. */
+#define CONTROL_PARAMETERS "queue dry_run wait follow"
+
+/* Returns the definitions in the body as a new array, or NULL after ending the exchange. */
+static json_t *
+read_definitions(struct exchange *exchange)
+{
+	size_t len, offset = 0;
+	const char *body = http_body(exchange->http, &len);
+	json_t *definitions = json_array();
+	json_error_t error;
+
+	if (len >= 2 && memcmp(body, "#!", 2) == 0) {
+		put_bytes(add_value(definitions, json_object()), "script", body, len);
+		return definitions;
+	}
+	do {
+		json_t *definition = json_loadb(body + offset, len - offset,
+		    JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES | JSON_DISABLE_EOF_CHECK, &error);
+
+		if (!json_is_object(definition)) {
+			exchange_fail(exchange, "Usage",
+			    "the body must be a script that begins with #!, or JSON objects; object %zu: %s",
+			    json_array_size(definitions) + 1, definition ? "found an array" : error.text);
+			json_decref(definition);
+			json_decref(definitions);
+			return NULL;
+		}
+		add_value(definitions, definition);
+		offset += (size_t)error.position;
+		while (offset < len && body[offset] && strchr(" \t\r\n", body[offset]))
+			offset++;
+	} while (offset < len);
+	return definitions;
+}
+
+/* Applies the query and the Idempotency-Key header. Returns NULL, or what is wrong. */
+static const char *
+complete_definitions(const struct exchange *exchange, json_t *definitions)
+{
+	const char *key = http_request_header(exchange->http, "Idempotency-Key"), *name;
+	const json_t *parameters = exchange->parameters;
+	const bool waits = json_object_get(parameters, "wait"), follows = get_bool(parameters, "follow");
+	json_t *definition, *value;
+	size_t i;
+
+	if (waits + follows + get_bool(parameters, "dry_run") > 1)
+		return "only one of wait, follow and dry_run can be used";
+	if ((waits || follows) && json_array_size(definitions) > 1)
+		return "wait and follow need a single task; submit several tasks as a job";
+	json_array_foreach (definitions, i, definition) {
+		json_object_foreach (exchange->parameters, name, value) {
+			if (json_is_object(value) && json_is_object(json_object_get(definition, name)))
+				json_object_update(json_object_get(definition, name), value);
+			else if (!has_word(CONTROL_PARAMETERS, name))
+				put_value(definition, name, json_incref(value));
+		}
+		if (key && json_object_get(definition, "idempotency_key"))
+			return "use either the header Idempotency-Key or the member idempotency_key";
+		/* The first line has the key itself, so it does not matter how many lines follow. */
+		if (key &&
+		    json_object_set_new(definition, "idempotency_key",
+			i ? json_sprintf("%s/%zu", key, i) : json_string(key)))
+			return "Idempotency-Key: expected UTF-8 text";
+	}
+	return NULL;
+}
+
+/* The response is kept in the parameters while the task is awaited. */
+static void
+send_submission(struct exchange *exchange)
+{
+	const json_t *submission = json_object_get(exchange->parameters, "submission");
+
+	exchange_reply(exchange, json_is_false(json_object_get(submission, "existed")) ? 201 : 200, submission);
+}
+
+/* The task has been accepted, so the response says so even if its state cannot be read. */
+static void
+on_task(struct exchange *exchange, json_t *reply)
+{
+	json_t *task = json_array_get(json_object_get(reply, "items"), 0);
+
+	if (get_string(task, "state"))
+		put_value(json_object_get(exchange->parameters, "submission"), "task", json_incref(task));
+	send_submission(exchange);
+}
+
+/* Gives the replies of task.submit and job.submit one form. The first error of an item becomes that of the reply. */
+static void
+summarize_items(json_t *reply)
+{
+	const json_t *items = json_object_get(reply, "items");
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (items, i, item) {
+		json_t *error = json_object_get(item, "error");
+
+		if (error && !json_object_get(reply, "error")) {
+			error = put_value(reply, "error", json_copy(error));
+			put_int(error, "index", (int64_t)i);
+			put_string(error, "id", get_string(item, "id"));
+			/* Other tasks may have been accepted. */
+			put_bool(error, "retry_safe", false);
+		}
+		if (json_object_get(item, "existed"))
+			put_bool(reply, "existed", get_bool(item, "existed") && (i == 0 || get_bool(reply, "existed")));
+	}
+	if (json_array_size(items) == 1)
+		put_string(reply, "id", get_string(json_array_get(items, 0), "id"));
+	put_string(reply, "schema", "zkq.submission/1");
+}
+
+static void
+on_submitted(struct exchange *exchange, json_t *reply)
+{
+	summarize_items(reply);
+	if (exchange_pass_error(exchange, reply))
+		return;
+	const char *id = get_string(reply, "id");
+	if (id) {
+		char *location = xasprintf("/v1/tasks/%s", id);
+
+		http_header(exchange->http, "Location", location);
+		free(location);
+	}
+	put_value(exchange->parameters, "submission", json_incref(reply));
+	if (get_bool(exchange->parameters, "follow"))
+		follow_submitted(exchange, id, get_bool(reply, "existed"));
+	else if (json_object_get(exchange->parameters, "wait"))
+		await_task(exchange, id, get_ms(exchange->parameters, "wait", 0), on_task);
+	else
+		send_submission(exchange);
+}
+
+void
+serve_submit(struct exchange *exchange)
+{
+	if (get_bool(exchange->parameters, "follow") && !require_chunks(exchange))
+		return;
+	json_t *definitions = read_definitions(exchange);
+	if (!definitions)
+		return;
+	json_t *first = json_array_get(definitions, 0);
+	const bool is_job =
+	    json_array_size(definitions) == 1 && (json_object_get(first, "tasks") || json_object_get(first, "stages"));
+	const char *method = is_job ? "job.submit" : "task.submit";
+	const char *problem = complete_definitions(exchange, definitions);
+	json_t *request = json_pack("{sO sb sO}", "queue", json_object_get(exchange->parameters, "queue"), "dry_run",
+	    get_bool(exchange->parameters, "dry_run"), is_job ? "job" : "tasks", is_job ? first : definitions);
+
+	json_decref(definitions);
+	if (problem) {
+		json_decref(request);
+		exchange_fail(exchange, "Usage", "%s", problem);
+	} else if (request_prepare(exchange, method, request)) {
+		exchange_call(exchange, method, request, on_submitted);
+	}
+}

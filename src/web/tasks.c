@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tasks.c: GET /v1/tasks/ID with its long poll, and the paged list GET /v1/tasks.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/util/alloc.h"
+#include "web/handlers.h"
+
+#define PAGE_SIZE_DEFAULT 100
+
+/* ---- one task ---- */
+
+struct task_wait {
+	exchange_step_fn *next_step;
+	char id[];
+};
+
+static void
+on_waited(struct exchange *exchange, json_t *reply)
+{
+	const struct task_wait *wait = exchange->state;
+
+	/* After a timeout, the caller gets the current state. */
+	if (reply_status(reply) == 200 || has_string(json_object_get(reply, "error"), "code", "NoAnswer"))
+		exchange_call(exchange, "task.get", json_pack("{s[s]}", "ids", wait->id), wait->next_step);
+	else
+		wait->next_step(exchange, reply);
+}
+
+void
+await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exchange_step_fn *next_step)
+{
+	json_t *request = json_pack("{s[s]}", "ids", id);
+
+	if (wait_ms == 0) {
+		exchange_call(exchange, "task.get", request, next_step);
+		return;
+	}
+	struct task_wait *wait = exchange->state = xmalloc(sizeof *wait + strlen(id) + 1);
+	wait->next_step = next_step;
+	strcpy(wait->id, id);
+	put_ms(request, "timeout_seconds", wait_ms);
+	exchange_call(exchange, "task.wait", request, on_waited);
+}
+
+void
+serve_task(struct exchange *exchange)
+{
+	await_task(exchange, get_string(exchange->parameters, "id"), get_ms(exchange->parameters, "wait", 0),
+	    reply_with_item);
+}
+
+/* ---- the list ---- */
+
+/*
+ * Pages are ordered by id, and the cursor is the last id of a page. An id never changes, so no task is skipped or
+ * repeated, however the others move between two requests. A brief list finds the ids; only one page is read in full.
+ */
+struct page {
+	const char *cursor; /* borrowed from the parameters */
+	size_t size;
+	json_t *ids; /* the lowest ones after the cursor, sorted; one more than size if there is a next page */
+};
+
+static void
+free_page(struct exchange *exchange)
+{
+	json_decref(((struct page *)exchange->state)->ids);
+}
+
+static const char *
+id_at(const struct page *page, size_t index)
+{
+	return json_string_value(json_array_get(page->ids, index));
+}
+
+/* strverscmp() orders the segment numbers in ids numerically, so older segments come first. */
+static void
+on_selected(struct exchange *exchange, json_t *task)
+{
+	struct page *page = exchange->state;
+	const char *id = get_string(task, "id");
+	size_t at = json_array_size(page->ids);
+
+	if (!id || (page->cursor && strverscmp(id, page->cursor) <= 0))
+		return;
+	while (at > 0 && strverscmp(id, id_at(page, at - 1)) < 0)
+		at--;
+	json_array_insert(page->ids, at, json_object_get(task, "id"));
+	json_array_remove(page->ids, page->size + 1);
+}
+
+static void
+on_page(struct exchange *exchange, json_t *reply)
+{
+	const struct page *page = exchange->state;
+	json_t *task;
+	size_t i;
+
+	if (exchange_pass_error(exchange, reply))
+		return;
+	json_t *body =
+	    json_pack("{ss sO s[]}", "schema", "zkq.task.page/1", "time", json_object_get(reply, "time"), "items");
+	/* A result may have been removed since it was selected. */
+	json_array_foreach (json_object_get(reply, "items"), i, task)
+		if (!json_object_get(task, "error"))
+			json_array_append(json_object_get(body, "items"), task);
+	if (json_array_size(page->ids) > page->size)
+		put_string(body, "next_cursor", id_at(page, page->size - 1));
+	exchange_reply(exchange, 200, body);
+	json_decref(body);
+}
+
+static void
+on_selection_end(struct exchange *exchange, json_t *reply)
+{
+	const struct page *page = exchange->state;
+
+	if (reply_status(reply) != 200 || json_array_size(page->ids) == 0) {
+		on_page(exchange, reply);
+		return;
+	}
+	json_t *ids = json_copy(page->ids);
+	json_array_remove(ids, page->size);
+	exchange->on_item = NULL;
+	exchange_call(exchange, "task.list", json_pack("{so sb}", "ids", ids, "literal_ids", true), on_page);
+}
+
+void
+serve_task_list(struct exchange *exchange)
+{
+	struct page *page = exchange->state = xcalloc(1, sizeof *page);
+	json_t *request = json_copy(exchange->parameters);
+
+	page->cursor = get_string(exchange->parameters, "cursor");
+	page->size = (size_t)get_int(exchange->parameters, "limit", PAGE_SIZE_DEFAULT);
+	page->ids = json_array();
+	json_object_del(request, "cursor");
+	json_object_del(request, "limit");
+	put_bool(request, "brief", true);
+	exchange->on_free = free_page;
+	exchange->on_item = on_selected;
+	exchange_call(exchange, "task.list", request, on_selection_end);
+}
