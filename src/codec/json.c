@@ -183,6 +183,22 @@ static const struct field clock_fields[] = { LIST(rec_clock, "checkpoints", chec
 						 .phrase = "must be an array of checkpoints"),
 	END };
 
+static const struct field activity_fields[] = { FIELD(rec_activity, "queue", queue, .required = true),
+	FIELD(rec_activity, "submitted", submitted, .most = HISTORY_COUNT_MAX),
+	FIELD(rec_activity, "done", done, .most = HISTORY_COUNT_MAX),
+	FIELD(rec_activity, "failed", failed, .most = HISTORY_COUNT_MAX),
+	FIELD(rec_activity, "waiting", waiting, .most = HISTORY_COUNT_MAX), END };
+
+static const struct field step_fields[] = { TIME(rec_step, "start", start_ms), FIELD(rec_step, "partial", partial),
+	FIELD(rec_step, "slots", slots), FIELD(rec_step, "slots_taken", slots_taken),
+	LIST(rec_step, "queues", queues, queue_count, activity_fields, .most = HISTORY_TOTALS_MAX,
+	    .phrase = "must be an array of queues"),
+	END };
+
+static const struct field history_fields[] = { LIST(rec_history, "steps", steps, step_count, step_fields,
+						   .most = HISTORY_STEPS, .phrase = "must be an array of steps"),
+	END };
+
 static const struct field root_fields[] = { FIELD(rec_root, "format", format, .required = true, .always = true),
 	FIELD(rec_root, "cluster", cluster), FIELD(rec_root, "fence", fence, .most = INT64_MAX / 2),
 	OWN(write_keys, read_keys), FIELD(rec_root, "closing", closing), END };
@@ -230,6 +246,7 @@ static const struct field *const fields_of[REC_KINDS] = {
 	[REC_JOB_DATA] = job_data_fields,
 	[REC_CLOCK] = clock_fields,
 	[REC_HOOK] = hook_record_fields,
+	[REC_HISTORY] = history_fields,
 };
 
 /* Returns the record version (the field "v") that is written, which is also the highest one accepted. */

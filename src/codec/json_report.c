@@ -333,6 +333,8 @@ write_counts(struct text *text, const void *record)
 		text_words(text, "{");
 		text_uint(text, "done", report->counts[i].done);
 		text_uint(text, "failed", report->counts[i].failed);
+		if (report->counts[i].cancelled)
+			text_uint(text, "cancelled", report->counts[i].cancelled);
 		text_words(text, "}");
 	}
 	text_words(text, "}");
@@ -360,6 +362,7 @@ read_counts(struct reader *reader, void *record)
 		at->queue = arena_string(reader->arena, queue);
 		at->done = read_uint(&one, "done");
 		at->failed = read_uint(&one, "failed");
+		at->cancelled = read_uint(&one, "cancelled");
 		read_object_end(&inner, queue, &one);
 	}
 	report->counts = counts;

@@ -42,7 +42,7 @@ static const struct field attempt_fields[] = { FIELD(rec_attempt, "attempt", num
 	FIELD(rec_attempt, "reason", reason), TIME(rec_attempt, "started", started_wall_ms),
 	TIME(rec_attempt, "ended", ended_wall_ms), FIELD(rec_attempt, "run_seconds", run_seconds, .always = true),
 	FIELD(rec_attempt, "paused_seconds", paused_seconds), FIELD(rec_attempt, "orphans_killed", orphans_killed),
-	END };
+	FIELD(rec_attempt, "error_line", error_line), END };
 
 /* ---- results ---- */
 
@@ -234,8 +234,9 @@ const struct field result_fields[] = { { ROW(rec_result, "id", FIELD_ID, id) }, 
 	WORD(rec_result, "reason_code", outcome.reason_code, end_reason_code, END_REASONS - 1, .lenient = true),
 	FIELD(rec_result, "reason", outcome.reason), OWN(write_run, read_run),
 	LIST(rec_result, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_result, "message", message),
-	FIELD(rec_result, "submitter", submitter), FIELD(rec_result, "command", command),
-	FIELD(rec_result, "hook_of", hook_of), FIELD(rec_result, "held", held),
+	FIELD(rec_result, "error_line", error_line), FIELD(rec_result, "submitter", submitter),
+	FIELD(rec_result, "command", command), FIELD(rec_result, "hook_of", hook_of),
+	FIELD(rec_result, "schedule", schedule), FIELD(rec_result, "held", held),
 	FIELD(rec_result, "cancelled_by", cancelled_by), FIELD(rec_result, "by", by),
 	TIME(rec_result, "at", at_wall_ms), OWN(write_task, read_task), OWN(encode_job_result, decode_job_result),
 	END };
@@ -250,4 +251,4 @@ const struct field retry_fields[] = { FIELD(rec_retry, "runs", runs, .most = UIN
 	FIELD(rec_retry, "snoozes", snoozes, .most = UINT32_MAX - 1), SECONDS(rec_retry, "snoozed", snoozed_ms),
 	FIELD(rec_retry, "backoff", backoff), SECONDS(rec_retry, "delay", delay_ms), FIELD(rec_retry, "error", error),
 	LIST(rec_retry, "attempts", attempts, attempt_count, attempt_fields), FIELD(rec_retry, "by", by),
-	TIME(rec_retry, "at", at_wall_ms), END };
+	TIME(rec_retry, "at", at_wall_ms), FIELD(rec_retry, "name", name), END };

@@ -128,6 +128,16 @@ write_live(struct out *out, const struct node *node)
 	out_add(out, "live-%" PRIu32, node->r);
 }
 
+/* "2026-12-24T18", in UTC. */
+static void
+write_hour(struct out *out, const struct node *node)
+{
+	char time[25];
+
+	time_write(node->hour * HOUR_MS, time);
+	out_add(out, "%.13s", time);
+}
+
 static void
 write_queue(struct out *out, const struct node *node)
 {
@@ -584,6 +594,20 @@ read_live(struct in in, struct node *node)
 }
 
 static bool
+read_hour(struct in in, struct node *node)
+{
+	char time[25], again[25];
+	int64_t time_ms;
+
+	snprintf(time, sizeof time, "%.*s:00:00.000Z", in.len == 13 ? 13 : 0, in.text);
+	if (!time_parse(time, &time_ms) || time_ms < 0)
+		return false;
+	node->hour = (uint32_t)(time_ms / HOUR_MS);
+	time_write(node->hour * HOUR_MS, again);
+	return strcmp(time, again) == 0;
+}
+
+static bool
 read_queue(struct in in, struct node *node)
 {
 	return in_queue(in, node->queue);
@@ -823,6 +847,8 @@ static const struct {
 	[NODE_DRAIN_WORKER] = { NODE_DRAIN, NULL, write_worker, read_worker },
 	[NODE_ROSTER] = { NODE_ROOT, "roster", NULL, NULL },
 	[NODE_ROSTER_WORKER] = { NODE_ROSTER, NULL, write_worker, read_worker },
+	[NODE_HISTORY] = { NODE_ROOT, "history", NULL, NULL },
+	[NODE_HOUR] = { NODE_HISTORY, NULL, write_hour, read_hour },
 	[NODE_LIMITS] = { NODE_ROOT, "limits", NULL, NULL },
 	[NODE_LIMIT] = { NODE_LIMITS, NULL, write_queue, read_queue },
 };

@@ -11,7 +11,7 @@
 #define QUEUE_NAME_MAX 32    /* [a-z0-9][a-z0-9_-]* ; leaves room for id and claim names */
 #define SCHEDULES_MAX 1000   /* per queue; a new leader reads two records for each schedule */
 #define SCHEDULE_NAME_MAX 64 /* same as for worker names */
-#define INSTANTS_KEPT 20     /* recent scheduled times kept in a schedule's history, about 2 KB */
+#define INSTANTS_KEPT 50     /* recent scheduled times kept in a schedule's history, about 5 KB */
 #define WORKER_NAME_MAX 64   /* a host name label, possibly with a suffix */
 #define INC_MAX 8            /* incarnation id: exactly 8 of [a-z0-9], 41 bits, unique per worker name */
 #define TOKEN_LEN 12         /* token of a single task: 12 of [a-z0-9], 62 bits */
@@ -133,6 +133,15 @@
 #define ROSTER_AGE_MS (7LL * 24 * 3600 * 1000) /* a worker that is down stays listed during a week of repairs */
 #define CHECKPOINTS_MAX 128                    /* enough for a year at full resolution (core/tree/clock.h) */
 
+/* The history: core/leader/history.c. With these limits it takes 3 MB at most. */
+#define HOUR_MS (60LL * 60 * 1000)
+#define HISTORY_STEPS 6 /* in an hour; each costs one transaction */
+#define HISTORY_STEP_MS (HOUR_MS / HISTORY_STEPS)
+#define HISTORY_HOURS_KEPT (8 * 24 + 1) /* a day can be compared with the same day of the previous week */
+#define HISTORY_QUEUES_MAX 20           /* the busiest queues of a step; the others are added up */
+#define HISTORY_TOTALS_MAX 1000         /* queues in the data of R/history, which must fit into a request */
+#define HISTORY_COUNT_MAX (1LL << 40)   /* tasks in one count; millions of counts can be added without overflow */
+
 /* Sessions and leases; see core/model/lease.h. */
 #define SESSION_TIMEOUT_MS 10000 /* long enough to survive a rolling restart of the ensemble */
 #define LOST_AFTER_MS 30000
@@ -170,6 +179,7 @@
 #define ATTEMPTS_KEPT 8                     /* a record keeps this many first and last attempts; 16 take about 3 KB */
 #define TAIL_DONE_BYTES 512                 /* output tail in a result; a million results must fit in the server heap */
 #define TAIL_OTHER_BYTES 4096
+#define ERROR_LINE_MAX 200                /* bytes: a line on a screen. A record has one for each failed attempt */
 #define DISK_FULL_BYTES (1024 * 1024)     /* with less free space for output, a worker takes no new tasks */
 #define DISK_ROOM_BYTES (2 * 1024 * 1024) /* free space at which the worker takes tasks again */
 #define STREAK_MIN 4   /* after this many consecutive failures of a class, the worker may be at fault */

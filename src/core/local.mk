@@ -14,6 +14,7 @@ libcore_a_SOURCES = \
 	%D%/leader/election.c %D%/leader/election.h \
 	%D%/leader/end_task.c \
 	%D%/leader/fence.c %D%/leader/fence.h \
+	%D%/leader/history.c %D%/leader/history.h \
 	%D%/leader/hook.c \
 	%D%/leader/inbox.c \
 	%D%/leader/job.c %D%/leader/job.h \
@@ -44,6 +45,7 @@ libcore_a_SOURCES = \
 	%D%/limits.h \
 	%D%/model/deadlines.c %D%/model/deadlines.h \
 	%D%/model/end_reason.c %D%/model/end_reason.h \
+	%D%/model/error_line.c %D%/model/error_line.h \
 	%D%/model/hook.c %D%/model/hook.h \
 	%D%/model/job.c %D%/model/job.h \
 	%D%/model/lease.c %D%/model/lease.h \

@@ -19,6 +19,7 @@ libclient_a_SOURCES = \
 	%D%/api/methods.c \
 	%D%/api/params.c \
 	%D%/api/typed.c \
+	%D%/cluster/history.c %D%/cluster/history.h \
 	%D%/cluster/limit.c \
 	%D%/cluster/ping.c \
 	%D%/cluster/queue.c %D%/cluster/queue.h \
@@ -55,6 +56,7 @@ libclient_a_SOURCES = \
 	%D%/output/fetch.c %D%/output/fetch.h \
 	%D%/output/http.c %D%/output/http.h \
 	%D%/output/items.c %D%/output/items.h \
+	%D%/output/lines.c %D%/output/lines.h \
 	%D%/output/output.c \
 	%D%/schedule/edit.c \
 	%D%/schedule/list.c %D%/schedule/list.h \
@@ -63,6 +65,8 @@ libclient_a_SOURCES = \
 	%D%/task/dependencies.c %D%/task/dependencies.h \
 	%D%/task/describe.c %D%/task/describe.h \
 	%D%/task/explain.c \
+	%D%/task/failure_index.c %D%/task/failure_index.h \
+	%D%/task/failures.c %D%/task/failures.h \
 	%D%/task/filter.c %D%/task/filter.h \
 	%D%/task/get.c %D%/task/get.h \
 	%D%/task/get_selected.c \

@@ -154,6 +154,8 @@ class Api(unittest.TestCase):
         call("queue.list")
         call("queue.resume", queue="other")
         call("queue.delete", queue="other")
+        call("cluster.history", queue="default")
+        call("failure.list", period_seconds=3600)
         call("limit.set", name="db", max=3)
         call("limit.list")
         call("limit.remove", name="db")

@@ -249,7 +249,7 @@ class Large:
         self.claims = [0] * workers
         self.znodes = {ROOT: {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}
         self.znodes.update((ROOT + "/" + name, b"")
-                           for name in "assign candidates drain limits logkeys queues retired roster workers".split())
+                           for name in "assign candidates drain history limits logkeys queues retired roster workers".split())
         self.znodes[self.CANDIDATE] = {
             "name": self.long_name("dispatcher-"), "host": "host1", "boot": "b/1/2", "pid": 8, "start": 1,
             "at": clitree.now(), "leads": True}

@@ -30,6 +30,7 @@ EXTRA_DIST += \
 	%D%/doctor.py \
 	%D%/drain.py \
 	%D%/failover.py \
+	%D%/failures.py \
 	%D%/faultarena.py \
 	%D%/faultjobs.py \
 	%D%/faultjudge.py \

@@ -8,6 +8,7 @@ LIBRARY_TESTS = \
 	%D%/test_call \
 	%D%/test_cluster \
 	%D%/test_doctor \
+	%D%/test_failures \
 	%D%/test_get \
 	%D%/test_job \
 	%D%/test_limit \
@@ -27,6 +28,7 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_call_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_cluster_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_doctor_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_failures_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_get_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_job_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_limit_LDADD = %D%/libfixture.a $(LDADD)

@@ -7,7 +7,6 @@
 
 #define SCHEDULES "/zkq/queues/default/schedules"
 #define TASK "'task':{'argv':['true']}"
-#define HOUR_MS INT64_C(3600000)
 
 static int
 set_schedule(const char *name, const char *times)

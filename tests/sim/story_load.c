@@ -307,6 +307,8 @@ START_TEST(trivial_tasks_do_not_hide_failures)
 
 	story_cluster(story)->conf.broken_us = 1200000;
 	story_cluster(story)->conf.trivial_ppm = 250000;
+	/* The bound depends on which tasks are trivial, so that must not change with the requests of the start-up. */
+	rng_seed(&story_cluster(story)->agenda.rng, 1);
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 20 * SECOND_US;
 	user_submit(story_actor(story, "s1"), 250, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 120000);

@@ -20,6 +20,7 @@ Suite *story_later(void);
 Suite *story_after(void);
 Suite *story_move(void);
 Suite *story_pinned(void);
+Suite *story_history(void);
 Suite *story_retry(void);
 Suite *story_service(void);
 Suite *story_scale(void);
@@ -59,6 +60,7 @@ main(void)
 	srunner_add_suite(runner, story_after());
 	srunner_add_suite(runner, story_move());
 	srunner_add_suite(runner, story_pinned());
+	srunner_add_suite(runner, story_history());
 	srunner_add_suite(runner, story_retry());
 	srunner_add_suite(runner, story_service());
 	srunner_add_suite(runner, story_scale());

@@ -14,6 +14,7 @@ UNIT_TESTS = \
 	%D%/test_disk \
 	%D%/test_dispatcher \
 	%D%/test_duration \
+	%D%/test_error_line \
 	%D%/test_http_process \
 	%D%/test_invariants \
 	%D%/test_json \

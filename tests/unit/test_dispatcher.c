@@ -495,7 +495,8 @@ START_TEST(test_tree)
 {
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_str_eq(children(ROOT), "assign candidates drain limits logkeys queues retired roster workers ");
+	ck_assert_str_eq(children(ROOT),
+	    "assign candidates drain history limits logkeys queues retired roster workers ");
 	ck_assert_str_eq(children(QUEUE),
 	    "classes dead done hooks inbox jobs keys moved requests retry schedules tasks ");
 	ck_assert_str_eq(children(QUEUE "/tasks"), "0 ");
@@ -564,7 +565,7 @@ START_TEST(test_part_deleted)
 		ck_assert_int_eq(do_ops(hand), RC_OK);
 		run_ms(i ? 3000 : 12000); /* a new leader has not looked at them yet */
 		ck_assert_str_eq(children(ROOT),
-		    "assign candidates drain limits logkeys queues retired roster workers ");
+		    "assign candidates drain history limits logkeys queues retired roster workers ");
 	}
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
@@ -1186,7 +1187,7 @@ START_TEST(test_counts)
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1-0000000000",
 	    (unsigned long long)class_default_hash());
 	op(OP_CREATE, 0, "{}", QUEUE "/done/0/aaaaaaaaaaa1");
-	tally = (struct queue_count){ "default", 1, 0 };
+	tally = (struct queue_count){ "default", 1, 0, 0 };
 	op(OP_SET, 0, report(1, 1, 0, 1, 0), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	submit(5, "aaaaaaaaaaa3");

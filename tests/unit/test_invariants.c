@@ -40,6 +40,7 @@ queue(const char *record, int parts, bool inbox, int closed)
 	add("/zkq/assign", "", 0);
 	add("/zkq/drain", "", 0);
 	add("/zkq/roster", "", 0);
+	add("/zkq/history", "", 0);
 	add("/zkq/limits", "", 0);
 	add("/zkq/retired", "", 0);
 	add("/zkq/queues", "", 0);

@@ -80,6 +80,8 @@ static const struct {
 	{ "/zkq/drain/w1" },
 	{ "/zkq/roster" },
 	{ "/zkq/roster/w1" },
+	{ "/zkq/history" },
+	{ "/zkq/history/2026-12-24T18" },
 	{ "/zkq/queues/render/requests" },
 	{ "/zkq/queues/render/requests/4.k3v9q7xa2m4t" },
 	{ "/zkq/queues/render/requests/0.k3v9q7xa2m4tx7" },

@@ -193,7 +193,8 @@ request_run(const struct request_command *command, char **operands, json_t *requ
 	if (error != ZKQ_OK && !state.items)
 		return cli_report(reply);
 	if (!state.items &&
-	    (!command->may_be_empty || choice.name || choice.user || choice.worker || request_reason_part))
+	    (!command->may_be_empty || choice.name || choice.user || choice.worker || choice.error ||
+		request_reason_part))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (!state.items && !settings.quiet)
 		cli_message("no task matches");

@@ -28,7 +28,7 @@ bool
 selector_has_filter(void)
 {
 	return choice.queue || choice.name || choice.states || choice.worker || choice.user || choice.since ||
-	    choice.until;
+	    choice.until || choice.schedule || choice.error;
 }
 
 static int
@@ -168,6 +168,8 @@ selector_request(char **operands, json_t *request)
 	put_string(request, "name", choice.name);
 	put_string(request, "worker", choice.worker);
 	put_string(request, "submitter", choice.user);
+	put_string(request, "schedule", choice.schedule);
+	put_string(request, "error", choice.error);
 	if (choice.members)
 		put_bool(request, "members", true);
 	if (choice.states) {

@@ -13,6 +13,7 @@
 extern struct choice {
 	const char *queue, *name, *states;
 	const char *worker, *since, *until;
+	const char *schedule, *error;
 	const char *user;    /* the submitter, "anna" or "anna@desk3" */
 	bool members;        /* the members of jobs in place of the jobs */
 	bool failed;         /* the option --failed of status and retry */
@@ -30,6 +31,8 @@ extern struct choice {
 	SELECTOR_ROW('s', "state", "STATE[,...]", states, "tasks in these states: waiting, running, done, ..."), \
 	SELECTOR_ROW('W', "worker", "NAME", worker, "tasks that are running or ran on this worker"), \
 	SELECTOR_ROW('u', "user", "NAME", user, "tasks that this user submitted"), \
+	SELECTOR_ROW(0, "schedule", "NAME", schedule, "tasks that this schedule created"), \
+	SELECTOR_ROW(0, "error", "HASH", error, "tasks that failed with this error; see zkq show"), \
 	SELECTOR_ROW(0, "since", "TIME", since, "tasks since this time: 1h, yesterday, 08:30"), \
 	SELECTOR_ROW(0, "until", "TIME", until, "tasks before this time"), \
 	{ .name = "members", .kind = OPTION_FLAG, .into = &choice.members, \

@@ -42,6 +42,9 @@ const struct table_column task_columns[TASK_COLUMNS] = {
 	{ .title = "MESSAGE", .field = "message", .extra = true },
 	{ .title = "USER", .field = "user", .extra = true },
 	{ .title = "COMMAND", .field = "command", .extra = true },
+	{ .title = "SCHEDULE", .field = "schedule", .extra = true },
+	{ .title = "HASH", .field = "error_hash", .extra = true },
+	{ .title = "ERROR", .field = "error", .extra = true },
 };
 
 static bool
@@ -269,6 +272,9 @@ summarize(const json_t *task, const char *outcome, const char *line, const char 
 		return xasprintf("%s (%s)", worker, outcome);
 	if (is_in_state(task, "done"))
 		return xstrdup(worker ? worker : outcome);
+	/* Without output, the error line only repeats the outcome. */
+	if (*line && get_string(task, "error_line") && !get_int(task, "signal", 0) && !is_in_state(task, "timeout"))
+		line = get_string(task, "error_line");
 	if (task_has_ended(task))
 		return xasprintf("%s%s%.*s", outcome, *outcome && *line ? ": " : "", quoted_length(line), line);
 	if (!worker || is_in_state(task, "delayed blocked"))
@@ -330,6 +336,9 @@ task_add_row(struct table *table, const json_t *task)
 		message,
 		get_string(task, "submitter"),
 		get_string(task, "command"),
+		get_string(task, "schedule"),
+		get_string(task, "error_hash"),
+		get_string(task, "error_line"),
 	    });
 	table_color(table, STATE_COLUMN, task_color(task));
 	cli_table_limit(table);

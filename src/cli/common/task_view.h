@@ -9,7 +9,7 @@
 /* A reason can name files and directories. */
 #define TASK_TEXT_SIZE 768
 #define TASK_ID_SIZE (ZKQ_ID_SIZE + 16)
-#define TASK_COLUMNS 21
+#define TASK_COLUMNS 24
 
 extern const struct table_column task_columns[TASK_COLUMNS];
 

@@ -117,6 +117,8 @@ print_attempt(const json_t *attempt, const char *label)
 	if (get_time(attempt, "ended"))
 		printf("  ended %s", cli_format_time(get_time(attempt, "ended"), time));
 	putchar('\n');
+	if (!get_string(attempt, "reason"))
+		print_text("", "   ", attempt, "error_line");
 }
 
 static void
@@ -195,12 +197,18 @@ print_task(const json_t *task, bool first)
 		print_text("Command", "", task, "command");
 		print_text("By", "", task, "submitter");
 		print_text("Hook of", "", task, "hook_of");
+		print_text("Schedule", "", task, "schedule");
 	}
 	if (get_real(task, "time_limit_seconds") > 0)
 		printf("New limit %.15g s, set while it was running\n", get_real(task, "time_limit_seconds"));
 	else if (json_object_get(task, "time_limit_seconds"))
 		puts("New limit none, removed while it was running");
 	print_state(task);
+	if (get_string(task, "error_line")) {
+		print_labelled("Error", "%s  (--error %s)", get_string(task, "error_line"),
+		    get_string(task, "error_hash"));
+		putchar('\n');
+	}
 	print_text("Cancelled", "by ", task, "cancelled_by");
 	task_print_job(task);
 	task_print_conditions(task);

@@ -66,7 +66,7 @@ static bool
 is_overview(void)
 {
 	return !choice.states && !choice.name && !choice.user && !choice.since && !choice.until && !all &&
-	    !choice.failed;
+	    !choice.failed && !choice.error && !choice.schedule;
 }
 
 static bool
@@ -371,11 +371,11 @@ max_rows(void)
 static const char *
 choose_scope(void)
 {
-	if (choice.failed)
+	if (choice.failed || choice.error)
 		return "failed";
 	if (is_overview())
 		return "recent";
-	return all || choice.since || choice.until ? "all" : "live";
+	return all || choice.schedule || choice.since || choice.until ? "all" : "live";
 }
 
 static int

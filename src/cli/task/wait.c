@@ -233,7 +233,8 @@ report_end(bool ids_given)
 	if (error)
 		return cli_report(state.reply);
 	/* An empty queue is a success, but a name that matches nothing may be mistyped. */
-	if (state.selected == 0 && (ids_given || choice.name || choice.user || choice.worker))
+	if (state.selected == 0 &&
+	    (ids_given || choice.name || choice.user || choice.worker || choice.schedule || choice.error))
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (state.selected == 0 && !settings.quiet)
 		cli_message("no task matches");

@@ -128,6 +128,8 @@ end_made(struct dispatcher *d, struct request_item *asked)
 		plan_note(d->plan, NOTE_INFO, "task %s: %s while it waited", task_words(d->tree, task),
 		    task_state_word(state));
 	counters_end(d->tree, number_ended(&task->segment->queue->counts, state));
+	if (!task->is_job && task_state_is_failure(state) && state != STATE_DISCARDED)
+		counters_failed(task->segment->queue);
 	asked->request->cancelled++;
 	condition_forget(d->tree, task->conditions);
 	task_gone(d->tree, task); /* what else was asked of it is over */

@@ -44,6 +44,7 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	}
 	txn = txn_new(d, "lead", kept_value, NULL);
+	d->rules.fence.first |= record.root.fence == 0;
 	record.root.fence++;
 	if (record.root.fence < d->stood_ms * 1000)
 		record.root.fence = d->stood_ms * 1000;

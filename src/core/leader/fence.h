@@ -5,6 +5,7 @@
 #include "core/leader/rule.h"
 
 struct fence_rule {
+	bool first; /* the tree has had no leader before this one */
 	struct read *root;
 	int64_t proposed; /* the number that is being written */
 	uint64_t number;  /* the first half of every fencing token; nothing is assigned while it is 0 */

@@ -431,6 +431,7 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 			    "queue %s: '%s' in the inbox is not accepted: %s; it becomes dead letter %s", queue->name,
 			    task->name, task->invalid, task->token);
 			counters_end(d->tree, &queue->counts.dead);
+			counters_failed(queue);
 			if (task->refused)
 				retention_ignore_letter(queue); /* it does not contain the task */
 		}

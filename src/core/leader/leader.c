@@ -44,6 +44,7 @@ leader_stop(struct dispatcher *d)
 		repair_queue_end(d, queue);
 	}
 	roster_stop(d);
+	history_stop(d);
 	txn_free_all(d);
 	tree_stop(d->tree);
 	d->rules = (struct rules){ 0 };
@@ -148,6 +149,7 @@ leader_run(struct dispatcher *d)
 		recall_run(d);
 		segment_close_run(d);
 		roster_run(d);
+		history_run(d);
 	}
 	read_run(d->tree);
 }

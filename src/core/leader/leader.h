@@ -14,6 +14,7 @@
 #include "core/leader/create_task.h"
 #include "core/leader/dependency.h"
 #include "core/leader/fence.h"
+#include "core/leader/history.h"
 #include "core/leader/job.h"
 #include "core/leader/memory_budget.h"
 #include "core/leader/migrate.h"
@@ -38,6 +39,7 @@ struct rules {
 	struct checkpoint_rule checkpoint;
 	struct dependency_rule dependency;
 	struct fence_rule fence;
+	struct history_rule history;
 	struct job_rule job;
 	struct memory_budget_rule memory_budget;
 	struct migrate_rule migrate;

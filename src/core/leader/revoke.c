@@ -245,11 +245,13 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 			    task_words(d->tree, task), claim->worker->name);
 	} else if (fate == FATE_DEAD) {
 		counters_end(d->tree, &counts->dead);
+		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING,
 		    "task %s: becomes a dead letter: its worker was lost %u times while it ran there alone",
 		    task_words(d->tree, task), crashes_after(claim));
 	} else if (fate == FATE_LOST) {
 		counters_end(d->tree, &counts->lost);
+		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it %s", task_words(d->tree, task),
 		    claim->worker->name,
 		    task->class->mode == MODE_AT_MOST_ONCE ? "may start only once" : "ends then, as its on_lost says");

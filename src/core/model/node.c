@@ -24,7 +24,7 @@ struct node
 tree_part(int part)
 {
 	static const enum node_kind kinds[] = { NODE_ROOT, NODE_CANDIDATES, NODE_WORKERS, NODE_LOGKEYS, NODE_ASSIGN,
-		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER };
+		NODE_QUEUES, NODE_RETIRED_ALL, NODE_DRAIN, NODE_LIMITS, NODE_ROSTER, NODE_HISTORY };
 
 	_Static_assert(sizeof kinds / sizeof *kinds == TREE_PARTS, "the table must list every part");
 	assert(part >= 0 && part < TREE_PARTS);
@@ -70,6 +70,15 @@ node_of_worker(enum node_kind kind, const char *worker)
 	struct node node = { .kind = kind };
 
 	COPY_STRING(node.worker, worker);
+	return node;
+}
+
+struct node
+node_hour(int64_t time_ms)
+{
+	struct node node = node_plain(NODE_HOUR);
+
+	node.hour = (uint32_t)(time_ms / HOUR_MS);
 	return node;
 }
 

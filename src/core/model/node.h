@@ -73,6 +73,8 @@ enum node_kind {
 	NODE_LIMIT,          /* R/limits/<name>: a named limit; the name is stored in node.queue */
 	NODE_ROSTER,         /* R/roster */
 	NODE_ROSTER_WORKER,  /* R/roster/<worker>: the worker's last record, kept while it is down */
+	NODE_HISTORY,        /* R/history: data = the totals of the reports when the unfinished step began */
+	NODE_HOUR,           /* R/history/<hour>: the steps of that hour */
 	NODE_KINDS
 };
 
@@ -166,6 +168,7 @@ struct node {
 	union {
 		uint32_t r;     /* NODE_LIVE: registration number, from 1 */
 		uint32_t state; /* NODE_MARK: enum task_state */
+		uint32_t hour;  /* NODE_HOUR: since 1970 */
 	};
 	union {
 		uint32_t run;  /* NODE_CLAIM: attempt number, which is 1 + the runs in the retry record */
@@ -182,7 +185,7 @@ struct node {
 };
 
 /* tree_part() returns the znodes that every tree has, apart from its queues. Part 0 is the root. */
-#define TREE_PARTS 10
+#define TREE_PARTS 11
 struct node tree_part(int part);
 /* queue_part() returns the children of a queue other than tasks/. They are all created together with the queue. */
 #define QUEUE_PARTS 11
@@ -194,10 +197,11 @@ bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const
  * The node_*() constructors return a node whose other members are zero. A comment lists the kinds that a constructor
  * accepts. Passing a string that exceeds its limit is a bug in the caller, and fails an assertion.
  */
-/* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS ROSTER */
+/* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS ROSTER HISTORY */
 struct node node_plain(enum node_kind kind);
 struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER ROSTER_WORKER */
 struct node node_dir(const char *worker, const char *inc);
+struct node node_hour(int64_t time_ms); /* the NODE_HOUR that contains this time */
 struct node node_live(const char *worker, const char *inc, uint32_t r);
 struct node node_order(const char *worker, const char *inc, uint64_t n, enum verb verb);
 struct node node_claim(const char *worker, const char *inc, uint64_t n, const char *queue, uint32_t seg,

@@ -196,3 +196,18 @@ request_is_time_limit(const struct rec_request *request)
 	    !request->max_running && request->hold < 0 && !request->worker && !request->signal && !request->cancel &&
 	    !request->wrong;
 }
+
+struct rec_step
+history_totals(const struct rec_history *record, int32_t version, int64_t ctime_ms)
+{
+	if (record && record->step_count == 1)
+		return record->steps[0];
+	/* No task had ended when the tree was created. */
+	return (struct rec_step){ .start_ms = version == 0 ? ctime_ms - ctime_ms % HISTORY_STEP_MS : 0 };
+}
+
+int64_t
+history_add(int64_t sum, uint64_t count)
+{
+	return count <= HISTORY_COUNT_MAX ? sum + (int64_t)count : sum;
+}

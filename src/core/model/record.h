@@ -46,6 +46,7 @@ enum record_kind {
 	REC_JOB_DATA,  /* NODE_JOB_DATA */
 	REC_CLOCK,     /* NODE_CANDIDATES */
 	REC_HOOK,      /* NODE_HOOK */
+	REC_HISTORY,   /* NODE_HOUR, NODE_HISTORY */
 	REC_KINDS
 };
 
@@ -190,8 +191,9 @@ struct rec_attempt {
 	int exit_code; /* valid if has_exit */
 	int signal;    /* 0 = none */
 	enum end_reason reason_code;
-	const char *reason; /* as in struct outcome */
-	const char *worker; /* may be NULL */
+	const char *reason;     /* as in struct outcome */
+	const char *worker;     /* may be NULL */
+	const char *error_line; /* of an attempt that failed on its worker (core/model/error_line.h), else NULL */
 	/* Worker's clock; 0 = unknown. For a lost attempt, ended_wall_ms is the time at which the loss was detected. */
 	int64_t started_wall_ms, ended_wall_ms;
 	double run_seconds;    /* 0 = unknown */
@@ -235,12 +237,14 @@ struct rec_result {
 			char token[TOKEN_MAX + 1];
 		}; /* the members of id, for direct access */
 	};
-	struct outcome outcome;          /* outcome.state may also be DISCARDED or DEAD here */
-	uint32_t attempt;                /* 0 = never assigned */
-	struct fence fence;              /* zero = never assigned */
-	const char *worker;              /* NULL = none */
-	const char *name;                /* display name of the task; may be NULL */
-	const char *hook_of;             /* as in struct hooks */
+	struct outcome outcome; /* outcome.state may also be DISCARDED or DEAD here */
+	uint32_t attempt;       /* 0 = never assigned */
+	struct fence fence;     /* zero = never assigned */
+	const char *worker;     /* NULL = none */
+	const char *name;       /* display name of the task; may be NULL */
+	const char *hook_of;    /* as in struct hooks */
+	const char *schedule;   /* the schedule that created the task or its job, or NULL */
+	const char *error_line; /* of a failure other than that of a job (core/model/error_line.h), else NULL */
 	const char *submitter, *command; /* as in struct rec_task */
 	const char *by;                  /* author of this record: "worker w1", "dispatcher d1" */
 	const char *cancelled_by; /* user who cancelled the task: "anna@desk3"; NULL = unknown, or not cancelled */
@@ -349,6 +353,7 @@ struct range {
 struct queue_count {
 	const char *queue;
 	uint64_t done, failed; /* totals for the incarnation; failed = any end other than done */
+	uint64_t cancelled;    /* the part of failed that was cancelled */
 };
 
 /*
@@ -421,6 +426,7 @@ struct rec_retry {
 	uint32_t backoff;   /* services: restarts since the last long run; each doubles the delay */
 	int64_t delay_ms;   /* do not assign before this record's mtime plus this delay (server clock) */
 	const char *error;  /* human-readable text of the last error; may be NULL */
+	const char *name;   /* name of the task, once a worker has returned it; may be NULL */
 	const struct rec_attempt *attempts; /* oldest first; only the first and the last ATTEMPTS_KEPT */
 	int attempt_count;
 	const char *by;
@@ -756,6 +762,29 @@ struct rec_hook {
 	uint64_t class_hash;
 };
 
+#define HISTORY_OTHER_QUEUES "*"
+
+/* The tasks of a queue in one step of the history. Members of jobs count as tasks; the jobs themselves do not. */
+struct rec_activity {
+	const char *queue; /* or HISTORY_OTHER_QUEUES */
+	int64_t submitted, done, failed;
+	int64_t waiting; /* at the end of the step */
+};
+
+struct rec_step {
+	int64_t start_ms; /* a multiple of HISTORY_STEP_MS, by the servers' clock */
+	bool partial;     /* no single leader saw all of the step, so the counts may be too small */
+	int64_t slots;    /* the mean during the step, as is slots_taken */
+	double slots_taken;
+	const struct rec_activity *queues;
+	int queue_count;
+};
+
+struct rec_history {
+	const struct rec_step *steps; /* oldest first */
+	int step_count;
+};
+
 struct record {
 	enum record_kind kind;
 	union {
@@ -788,6 +817,7 @@ struct record {
 		struct rec_job_data job_data;
 		struct rec_clock clock;
 		struct rec_hook hook;
+		struct rec_history history;
 	};
 };
 
@@ -825,3 +855,10 @@ bool report_unstarted(const struct rec_report *report, uint64_t n);
 uint64_t report_highest(const struct rec_report *report);
 /* Returns whether the report's timestamp is implausibly far after mtime_ms, the modification time of its znode. */
 bool report_from_future(const struct rec_report *report, int64_t mtime_ms);
+/*
+ * Returns the totals of the workers' reports at the start of the unfinished step; its start_ms is 0 if they are
+ * unknown. record is the data of R/history, or NULL if that has none. version and ctime_ms are those of that znode.
+ */
+struct rec_step history_totals(const struct rec_history *record, int32_t version, int64_t ctime_ms);
+/* Adds a count from a report to a sum. An absurd count is ignored, so that sums cannot overflow. */
+int64_t history_add(int64_t sum, uint64_t count);

@@ -169,6 +169,7 @@ copy_attempts(struct arena *arena, const struct rec_attempt *from, int count)
 		attempts[i] = from[i];
 		attempts[i].reason = arena_string(arena, from[i].reason);
 		attempts[i].worker = arena_string(arena, from[i].worker);
+		attempts[i].error_line = arena_string(arena, from[i].error_line);
 	}
 	return attempts;
 }
@@ -178,6 +179,7 @@ retry_copy(struct arena *arena, const struct rec_retry *retry, struct rec_retry 
 {
 	*copy = *retry;
 	copy->error = arena_string(arena, retry->error);
+	copy->name = arena_string(arena, retry->name);
 	copy->by = arena_string(arena, retry->by);
 	copy->attempts = copy_attempts(arena, retry->attempts, copy->attempt_count);
 }
@@ -191,6 +193,8 @@ result_copy(struct arena *arena, const struct rec_result *result, struct rec_res
 	copy->submitter = arena_string(arena, result->submitter);
 	copy->command = arena_string(arena, result->command);
 	copy->hook_of = arena_string(arena, result->hook_of);
+	copy->schedule = arena_string(arena, result->schedule);
+	copy->error_line = arena_string(arena, result->error_line);
 	copy->by = arena_string(arena, result->by);
 	copy->cancelled_by = arena_string(arena, result->cancelled_by);
 	copy->task = arena_string(arena, result->task);

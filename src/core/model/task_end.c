@@ -7,6 +7,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "core/model/error_line.h"
+
 static struct node *
 last_mark(struct zk_request *multi)
 {
@@ -39,9 +41,9 @@ static void
 add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_ending *end,
     const struct rec_result *result)
 {
-	/* The queue's hooks fire once for a whole job, not for each member. */
-	const struct hooks *const both[] = { end->task_hooks,
-		token_is_member(result->token, NULL, NULL) ? NULL : end->queue_hooks };
+	/* The queue's hooks and the schedule's recovery apply once to a whole job, not to each member. */
+	const bool member = token_is_member(result->token, NULL, NULL);
+	const struct hooks *const both[] = { end->task_hooks, member ? NULL : end->queue_hooks };
 	const enum task_state state = result->outcome.state;
 	/* A discarded task already fired its hooks when it became a dead letter. */
 	const bool failed = task_state_is_failure(state) && state != STATE_DISCARDED;
@@ -51,7 +53,7 @@ add_hook_record(struct plan *plan, struct zk_request *multi, const struct task_e
 		return;
 	struct record record = { .kind = REC_HOOK, .hook.state = state };
 	struct rec_hook *hook = &record.hook;
-	hook->schedule = arena_string(arena, end->task_hooks ? end->task_hooks->schedule : NULL);
+	hook->schedule = member ? NULL : result->schedule;
 	for (int i = 0; i < 2; i++) {
 		/*
 		 * Hook commands run as tasks, and must not add to a queue that has just rejected a task because it is
@@ -93,8 +95,11 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 
 	assert(outcome->state >= STATE_DONE && outcome->state < STATES);
 	outcome->reason = end_reason_text(outcome->reason_code, outcome->reason);
-	if (end->task_hooks)
+	record.result.error_line = result_error_line(&plan->arena, &record.result);
+	if (end->task_hooks) {
 		record.result.hook_of = arena_string(&plan->arena, end->task_hooks->hook_of);
+		record.result.schedule = arena_string(&plan->arena, end->task_hooks->schedule);
+	}
 	add_create(plan, multi, node_of_token(kind, id->queue, id->seg, id->token), 0, &record);
 	if (outcome->state != STATE_DONE && source->kind != NODE_DEAD && token_is_member(id->token, NULL, &number))
 		add_mark(plan, multi, id, number, outcome->state);

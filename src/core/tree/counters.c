@@ -55,6 +55,9 @@ update_tally(struct tree *tree, const struct worker *worker, const struct tally 
 		return;
 	queue->counts.done += now->done - done;
 	queue->counts.failed += now->failed - failed;
+	queue->activity.done = history_add(queue->activity.done, now->done - done);
+	queue->activity.failed = history_add(queue->activity.failed,
+	    now->failed - failed - (now->cancelled - (before ? before->cancelled : 0)));
 	tree->last_end_wall_ms = tree->wall_ms;
 }
 
@@ -67,6 +70,7 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 		strncpy(tallies[i].queue, report->counts[i].queue, QUEUE_NAME_MAX);
 		tallies[i].done = report->counts[i].done;
 		tallies[i].failed = report->counts[i].failed;
+		tallies[i].cancelled = report->counts[i].cancelled;
 		/* The totals in the first report accumulated before this leader, so they are only the baseline. */
 		if (worker->tallies)
 			update_tally(tree, worker, &tallies[i]);
@@ -74,4 +78,28 @@ counters_report(struct tree *tree, struct worker *worker, const struct rec_repor
 	free(worker->tallies);
 	worker->tallies = tallies;
 	worker->tally_count = report->counts_count;
+}
+
+void
+counters_failed(struct queue *queue)
+{
+	queue->activity.failed++;
+}
+
+void
+counters_raise_activity(struct queue *queue, int64_t done, int64_t failed)
+{
+	if (queue->activity.done < done)
+		queue->activity.done = done;
+	if (queue->activity.failed < failed)
+		queue->activity.failed = failed;
+}
+
+struct rec_activity
+counters_take_activity(struct queue *queue)
+{
+	const struct rec_activity activity = queue->activity;
+
+	queue->activity = (struct rec_activity){ 0 };
+	return activity;
 }

@@ -148,6 +148,7 @@ apply_listing(struct tree *tree, struct read *read, const struct zk_reply *reply
 			continue;
 		task = task_new(tree, segment, name);
 		queue->counts.submitted += queue->ready;
+		queue->activity.submitted += queue->ready && !name->job;
 		if (name->whole || !token_is_batch(name->token, NULL, NULL)) {
 			node.task = *name;
 			size_sample(tree, queue, &node, segment->task_count == 1);

@@ -58,6 +58,7 @@ struct queue {
 	/* Numbers of tasks by phase, and totals for metrics: */
 	uint32_t waiting, claimed, held, blocked, delayed, bound;
 	struct queue_counts counts;
+	struct rec_activity activity; /* in the unfinished step of the history */
 	struct {
 		int64_t claims; /* claims, plus the waiting tasks that the queue's limit still allows */
 		int64_t slots;  /* thousandths */

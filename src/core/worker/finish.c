@@ -18,8 +18,8 @@
 #define GATHER_MS 20 /* the least between two multis while others wait here: a few large ones cost the ensemble less */
 /* The same for very short tasks, while more of them wait here than have ended. */
 #define GATHER_BUSY_MS 200
-#define ATTEMPT_BYTES 360 /* one that is told of in a record */
-#define CONTESTED_MAX 3   /* refused reports in a row before it must be a second coordinator */
+#define ATTEMPT_BYTES (360 + ERROR_LINE_MAX) /* one that is told of in a record */
+#define CONTESTED_MAX 3                      /* refused reports in a row before it must be a second coordinator */
 
 static size_t
 encoded_size(const char *bytes, size_t len)
@@ -65,7 +65,7 @@ estimate_size(const struct claim *claim, size_t *data)
 	if (claim->cancel_read)
 		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON may need six bytes for one */
 	if (carries_task(claim))
-		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len);
+		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len) + 2 * ERROR_LINE_MAX;
 	if (payload_of(claim)->command)
 		*data += encoded_size(payload_of(claim)->command, strlen(payload_of(claim)->command));
 	if (payload_of(claim)->submitter)
@@ -190,7 +190,7 @@ finish_resolve(const struct finish *finish, struct resolved *resolved)
 		else
 			resolved_add(resolved, n, n);
 		if (claim->leave == LEAVE_DONE || claim->leave == LEAVE_DEAD)
-			resolved_count(resolved, claim->node.queue, claim->outcome.state == STATE_DONE);
+			resolved_count(resolved, claim->node.queue, claim->outcome.state);
 	}
 }
 

@@ -6,6 +6,7 @@
  */
 #include <assert.h>
 
+#include "core/model/error_line.h"
 #include "core/worker/state.h"
 
 #define SPAWN_PAUSE_MS 1000 /* what cannot be started now cannot be a moment later: no task goes round and round */
@@ -189,6 +190,9 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	retry->hold |= claim->hold;
 	retry->delay_ms = claim->delay_ms;
 	struct rec_attempt attempt = attempt_of(claim->node.run, end, worker->name, outcome);
+	if (end == ATTEMPT_FAILED || end == ATTEMPT_TIMEOUT || machine_failed(outcome))
+		attempt.error_line = error_line_find(arena, outcome);
+	retry->name = payload_of(claim)->name;
 	retry_add(arena, retry, &attempt, error, arena_printf(arena, "worker %s", worker->name), worker->wall_ms);
 	return true;
 }

@@ -139,11 +139,12 @@ tally_of(struct resolved *resolved, const char *queue)
 }
 
 void
-resolved_count(struct resolved *resolved, const char *queue, bool done)
+resolved_count(struct resolved *resolved, const char *queue, enum task_state state)
 {
 	struct tally *tally = tally_of(resolved, queue);
 
-	if (done)
+	tally->cancelled += state == STATE_CANCELLED;
+	if (state == STATE_DONE)
 		tally->done++;
 	else
 		tally->failed++;
@@ -179,6 +180,7 @@ resolved_load(struct resolved *resolved, const struct rec_report *report)
 		struct tally *tally = tally_of(resolved, count->queue);
 		tally->done = count->done;
 		tally->failed = count->failed;
+		tally->cancelled = count->cancelled;
 	}
 }
 
@@ -196,6 +198,7 @@ resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_r
 		counts[i].queue = arena_string(arena, resolved->tallies[i].queue);
 		counts[i].done = resolved->tallies[i].done;
 		counts[i].failed = resolved->tallies[i].failed;
+		counts[i].cancelled = resolved->tallies[i].cancelled;
 	}
 	report->low = resolved->low;
 	report->done = ranges;

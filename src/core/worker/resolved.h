@@ -13,7 +13,7 @@
 
 struct tally {
 	char queue[QUEUE_NAME_MAX + 1];
-	uint64_t done, failed;
+	uint64_t done, failed, cancelled;
 };
 
 /* Zero-initialised: nothing is resolved. */
@@ -36,7 +36,7 @@ void resolved_add(struct resolved *resolved, uint64_t from, uint64_t to);
 void resolved_return(struct resolved *resolved, uint64_t from, uint64_t to);
 /* The first run of numbers from..to that are not resolved; false when all are. */
 bool resolved_gap(const struct resolved *resolved, uint64_t from, uint64_t to, uint64_t *gap_from, uint64_t *gap_to);
-void resolved_count(struct resolved *resolved, const char *queue, bool done);
+void resolved_count(struct resolved *resolved, const char *queue, enum task_state state);
 /* Makes *copy, which must be empty, the same. */
 void resolved_copy(struct resolved *copy, const struct resolved *resolved);
 /* Forgets all, then takes what a report says. */

@@ -89,6 +89,8 @@ record_kind_of(enum node_kind kind)
 		return REC_KEY;
 	case NODE_REQUEST:
 		return REC_REQUEST;
+	case NODE_HOUR:
+		return REC_HISTORY;
 	case NODE_HOOK:
 		return REC_HOOK;
 	case NODE_JOB:

@@ -17,10 +17,12 @@
 	X(admin_secure) \
 	X(cluster_bench) \
 	X(cluster_doctor) \
+	X(cluster_history) \
 	X(cluster_ping) \
 	X(cluster_simulate) \
 	X(cluster_watch) \
 	X(dispatcher_list) \
+	X(failure_list) \
 	X(job_submit) \
 	X(limit_list) \
 	X(limit_remove) \

@@ -66,6 +66,10 @@ struct zkq {
 	int watch_count;          /* running calls of cluster.watch */
 	int snapshot_calls;       /* those that hold a snapshot */
 
+	/* task/failure_index.c: */
+	struct segment_index *failures;            /* a hash by queue and segment */
+	void (*free_failures)(struct zkq *handle); /* NULL until the index is used */
+
 	/* submission.c: */
 	struct submitter *submitter;
 	struct plan plan;

@@ -64,6 +64,8 @@ handle_free(struct zkq *handle)
 		link_free(handle->link);
 	requests_free(handle);
 	cache_free(handle);
+	if (handle->free_failures)
+		handle->free_failures(handle);
 	submitter_free(handle->submitter);
 	plan_free(&handle->plan);
 	free(handle->hosts);

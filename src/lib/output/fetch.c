@@ -136,6 +136,7 @@ deliver(struct fetch *fetch, const char *data, size_t size)
 		repeated = count_stamped(stream, fetch->http.prefix, data, size);
 	else
 		stream->offset += size;
+	fetch->items->prefix = fetch->http.prefix;
 	output_items_add(fetch->items, fetch->stream, data + repeated, size - repeated);
 }
 

@@ -68,8 +68,17 @@ incomplete_length(const char *data, size_t size)
 void
 output_items_add(struct output_items *items, int stream, const char *data, size_t size)
 {
+	const size_t skipped = items->skip < size ? (size_t)items->skip : size;
+
 	if (items->files)
 		items->crc32 = (uint32_t)crc32_z(items->crc32, (const Bytef *)data, size);
+	items->skip -= skipped;
+	data += skipped;
+	size -= skipped;
+	if (items->lines) {
+		output_lines_add(items->lines, stream, items->prefix, data, size);
+		return;
+	}
 	if (items->raw) {
 		emit(items, stream, data, size);
 		return;

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "lib/handle/call.h"
+#include "lib/output/lines.h"
 
 #define UTF8_SIZE_MAX 4
 
@@ -13,9 +13,12 @@ extern const char *const output_stream_names[2];
 
 struct output_items {
 	struct zkq_call *call;
-	bool files;     /* the data is the archive of returned files; requires raw */
-	uint32_t crc32; /* of that data */
-	bool raw;       /* emit each piece as it is, without looking at its characters */
+	bool files;                 /* the data is the archive of returned files; requires raw */
+	uint32_t crc32;             /* of that data */
+	bool raw;                   /* emit each piece as it is, without looking at its characters */
+	struct output_lines *lines; /* if not NULL, the items are numbered lines */
+	size_t prefix;              /* with lines: the length of the timestamp before each line of the data */
+	uint64_t skip;              /* bytes that are still to be left out */
 	/* For each stream, the start of a character whose rest has not arrived yet. */
 	char held[2][UTF8_SIZE_MAX];
 	size_t held_len[2];

@@ -31,6 +31,7 @@
 #define SILENCE_MS 3000        /* after this much silence, check whether the attempt still runs */
 #define FINAL_SILENCE_MS 5000  /* after this much silence, give up if no new output is expected */
 #define NUMBER_MAX 1000000
+#define ENOUGH_LINES 1 /* not an error of zkq.h: the wanted lines have been delivered */
 
 enum source {
 	SOURCE_NONE,    /* no output was found */
@@ -145,6 +146,7 @@ find_new_claim(struct output *output)
 static void
 select_attempt(struct output *output, const char *worker, int attempt)
 {
+	struct output_lines *lines = output->items.lines;
 	struct fetch *fetch = &output->fetch;
 
 	if (fetch->attempt == attempt && strcmp(fetch->worker, worker) == 0)
@@ -154,9 +156,13 @@ select_attempt(struct output *output, const char *worker, int attempt)
 		call_emit(output->call, json_pack("{si}", "attempt", attempt));
 	/* The number of lines limits only what was written before the call. */
 	if (fetch->reached)
-		output->options.lines = 0;
+		output->items.skip = output->options.lines = 0;
 	else if (fetch->attempt && fetch->attempt != attempt)
 		output->missed++;
+	if (lines && lines->attempt && lines->attempt != attempt)
+		*lines = (struct output_lines){ .call = output->call, .first = 1, .last = INT64_MAX };
+	if (lines)
+		lines->attempt = attempt;
 	*fetch = (struct fetch){ .options = &output->options, .items = &output->items, .attempt = attempt };
 	snprintf(fetch->worker, sizeof fetch->worker, "%s", worker);
 	fetch_expect_more(fetch);
@@ -190,6 +196,8 @@ download(struct output *output)
 		else if (output->wanted_attempt && !output->claim.attempt)
 			output->final = true; /* its worker may have died without closing the connection */
 		heard_ms = link_now_ms();
+		if (output->items.lines && output_lines_complete(output->items.lines))
+			set_error(output, ENOUGH_LINES);
 	}
 	fetch_close(fetch);
 	return fetch_is_complete(fetch);
@@ -261,10 +269,13 @@ static void
 deliver_tail(struct output *output, const char *tail, size_t len)
 {
 	const size_t start = find_last_lines(tail, len, output->options.lines);
+	const uint64_t before = stream_size(output, 0) + stream_size(output, 1) - len;
 
 	for (int i = 0; i < 2; i++)
 		if (stream_size(output, i) && !output->options.wanted[i])
 			return;
+	output->items.skip -= before < output->items.skip ? before : output->items.skip;
+	output->items.prefix = 0;
 	if (len)
 		output_items_add(&output->items, stream_size(output, 0) ? 0 : 1, tail + start, len - start);
 }
@@ -626,6 +637,33 @@ read_files(struct output *output, json_t *reply)
 	return fetch->delivered ? SOURCE_PARTIAL : SOURCE_NONE;
 }
 
+/* ---- numbered lines ---- */
+
+/* The number of a line depends on all output before it, so the last lines are found by reading the output twice. */
+static void
+choose_lines(struct output *output, const json_t *request)
+{
+	struct output_lines *lines = arena_alloc(&output->call->arena, sizeof *lines);
+	const int64_t first = get_int(request, "first_line", 0), count = output->options.lines;
+
+	output->options.lines = 0;
+	output->items.lines = lines;
+	*lines = (struct output_lines){ .call = output->call, .first = INT64_MAX, .last = INT64_MAX };
+	if (count && !first) {
+		struct output counter = *output;
+
+		counter.options.follow = counter.options.timestamps = false;
+		read_present(&counter);
+		json_decref(counter.task);
+		set_error(output, counter.error);
+	}
+	output->options.timestamps = true;
+	*lines = (struct output_lines){ .call = output->call,
+		.attempt = lines->attempt,
+		.first = first ? first : lines->count - count + 1,
+		.last = first && count ? first + count - 1 : INT64_MAX };
+}
+
 /* ---- the method ---- */
 
 static int
@@ -646,14 +684,23 @@ get_output(struct zkq_call *call, const json_t *request)
 		    .lines = (int)get_int(request, "lines", 0) },
 		.wanted_attempt = (int)get_int(request, "attempt", 0),
 		.may_restart = !json_is_false(json_object_get(request, "service")),
-		.items = { .call = call, .files = files, .raw = files || get_bool(request, "raw") } };
+		.items = { .call = call,
+		    .files = files,
+		    .raw = files || get_bool(request, "raw"),
+		    .skip = (uint64_t)get_int(request, "from", 0) } };
+	const bool numbered = get_bool(request, "numbered");
 	enum source source = SOURCE_NONE;
 	char complete_id[ID_MAX + 1];
 
 	if (files &&
-	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt))
+	    (output.options.follow || output.options.timestamps || output.options.lines || output.wanted_attempt ||
+		numbered))
 		return call_fail(call, ZKQ_EINVAL,
-		    "stream: files cannot be combined with attempt, follow, lines or timestamps");
+		    "stream: files cannot be combined with attempt, follow, lines, numbered or timestamps");
+	if (output.items.skip && (output.options.timestamps || output.options.lines || numbered))
+		return call_fail(call, ZKQ_EINVAL, "from: cannot be combined with lines, numbered or timestamps");
+	if (json_object_get(request, "first_line") && !numbered)
+		return call_fail(call, ZKQ_EINVAL, "first_line: requires numbered");
 	/* The timeout applies to the whole call. */
 	call->polling = true;
 	output.error = resolve_one(call, output.options.id, &output.id);
@@ -661,6 +708,8 @@ get_output(struct zkq_call *call, const json_t *request)
 		id_write(&output.id, complete_id);
 		output.options.id = complete_id;
 	}
+	if (output.error == ZKQ_OK && numbered)
+		choose_lines(&output, request);
 	if (output.error == ZKQ_OK && output.options.follow && output.wanted_attempt)
 		follow_one_attempt(&output);
 	if (output.error == ZKQ_OK && files)
@@ -668,13 +717,18 @@ get_output(struct zkq_call *call, const json_t *request)
 	else if (output.error == ZKQ_OK)
 		source = follows_all_attempts(&output) ? follow_all_attempts(&output) : read_present(&output);
 	output_items_flush(&output.items);
+	if (output.error == ENOUGH_LINES) {
+		output.error = ZKQ_OK;
+		source = SOURCE_WORKER;
+	}
 	if (output.error == ZKQ_ENOENT)
 		call_fail(call, ZKQ_ENOENT, "%s: " NO_TASK_MESSAGE, output.options.id);
 	if (output.error == ZKQ_OK) {
 		put_string(call->reply, "source", source_words[source]);
 		if (!files)
 			explain_source(&output, source, call->reply);
-		put_value(call->reply, "task", json_incref(output.task));
+		if (output.task)
+			put_value(call->reply, "task", json_incref(output.task));
 	}
 	put_string(call->error, "id", output.options.id);
 	json_decref(output.task);
@@ -687,8 +741,11 @@ const struct method method_task_output = {
 	    (const struct param[]){
 		{ "id", PARAM_STRING, .required = true },
 		{ "attempt", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
+		{ "first_line", PARAM_INTEGER, .min = 1, .max = INT32_MAX },
 		{ "follow", .type = PARAM_BOOLEAN },
+		{ "from", PARAM_INTEGER, .min = 0, .max = INT64_MAX },
 		{ "lines", PARAM_INTEGER, .min = 1, .max = NUMBER_MAX },
+		{ "numbered", .type = PARAM_BOOLEAN },
 		{ "raw", .type = PARAM_BOOLEAN },
 		{ "service", .type = PARAM_BOOLEAN },
 		{ "stream", PARAM_STRING, .words = "stdout stderr files" },

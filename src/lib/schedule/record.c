@@ -254,6 +254,7 @@ prepare_stages(struct zkq_call *call, const char *name, json_t *numbered)
 		if (get_string(json_object_get(stage, "task"), "restart"))
 			return reject_service(call);
 		put_bool(json_object_get(stage, "task"), "job_files", true);
+		put_string(json_object_get(stage, "task"), "schedule", name); /* for lists and results */
 	}
 	return ZKQ_OK;
 }

@@ -3,10 +3,13 @@
 
 #include "lib/task/describe.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/hash.h"
 #include "codec/json.h"
+#include "core/model/error_line.h"
 #include "core/tree/claim.h"
 #include "core/tree/condition.h"
 #include "core/tree/queue.h"
@@ -28,6 +31,25 @@ put_id(json_t *object, const char *key, const struct task_id *id)
 		return;
 	id_write(id, text);
 	put_string(object, key, text);
+}
+
+const char *
+error_hash(const char *line, char hash[ERROR_HASH_SIZE])
+{
+	char pattern[ERROR_PATTERN_SIZE];
+
+	error_line_pattern(line, pattern);
+	snprintf(hash, ERROR_HASH_SIZE, "%06x", (unsigned)(text_hash(pattern, strlen(pattern)) & 0xffffff));
+	return hash;
+}
+
+static void
+describe_error(json_t *object, const char *line)
+{
+	char hash[ERROR_HASH_SIZE];
+
+	put_string(object, "error_line", line);
+	put_string(object, "error_hash", line ? error_hash(line, hash) : NULL);
 }
 
 bool
@@ -152,11 +174,14 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 {
 	const struct outcome *outcome = &result->outcome;
 	json_t *task = describe_task(id, task_state_word(outcome->state));
+	struct arena arena = { 0 };
 	char fence[33];
 
 	put_string(task, "name", result->name);
 	put_string(task, "reason", end_reason_text(outcome->reason_code, outcome->reason));
 	put_string(task, "reason_code", end_reason_code(outcome->reason_code));
+	describe_error(task, result_error_line(&arena, result));
+	arena_free(&arena);
 	put_string(task, "worker", result->worker);
 	if (result->attempt > 0)
 		put_int(task, "attempt", result->attempt);
@@ -178,6 +203,8 @@ describe_result(const struct task_id *id, const struct rec_result *result, bool 
 	if (result->task)
 		put_json(task, "task", result->task, strlen(result->task));
 	put_string(task, "hook_of", result->hook_of);
+	put_string(task, "schedule",
+	    result->schedule ? result->schedule : get_string(json_object_get(task, "task"), "schedule"));
 	put_string(task, "submitter",
 	    result->submitter ? result->submitter : get_string(json_object_get(task, "task"), "by"));
 	return task;
@@ -281,12 +308,13 @@ describe_definition(json_t *task, const char *json, size_t len, int64_t created_
 	put_string(task, "name", name);
 	put_string(task, "command", task_command(&arena, argv));
 	put_string(task, "submitter", get_string(definition, "by"));
+	put_string(task, "schedule", get_string(definition, "schedule"));
 	/* An updated task is in a newer znode, but its definition still has the time of submission. */
 	put_time(task, "submitted", submitted_ms && submitted_ms < created_ms ? submitted_ms : created_ms);
 	arena_free(&arena);
 }
 
-static json_t *
+json_t *
 describe_attempt(const struct rec_attempt *attempt)
 {
 	json_t *object = json_object();
@@ -299,6 +327,7 @@ describe_attempt(const struct rec_attempt *attempt)
 		put_int(object, "signal", attempt->signal);
 	put_string(object, "reason", attempt->reason);
 	put_string(object, "reason_code", end_reason_code(attempt->reason_code));
+	describe_error(object, attempt_error_line(attempt));
 	put_string(object, "worker", attempt->worker);
 	put_time(object, "started", attempt->started_wall_ms);
 	put_time(object, "ended", attempt->ended_wall_ms);

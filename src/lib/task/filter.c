@@ -79,6 +79,16 @@ check_state(const char *text)
 	       "skipped, lost, dead or discarded";
 }
 
+const char *
+check_error_hash(const char *text)
+{
+	const size_t len = strlen(text);
+
+	if (len >= 4 && len <= 6 && strspn(text, "0123456789abcdef") == len)
+		return NULL;
+	return "4 to 6 hexadecimal digits of an error hash, as zkq show prints it";
+}
+
 static const struct {
 	const char *word;
 	unsigned states;
@@ -108,6 +118,8 @@ filter_parse(const json_t *request, enum select_scope scope)
 		.name = get_string(request, "name"),
 		.worker = get_string(request, "worker"),
 		.submitter = get_string(request, "submitter"),
+		.schedule = get_string(request, "schedule"),
+		.error = get_string(request, "error"),
 		.since_ms = get_time(request, "since"),
 		.until_ms = get_time(request, "until"),
 	};
@@ -118,11 +130,11 @@ filter_parse(const json_t *request, enum select_scope scope)
 	if (!states)
 		filter.states = json_object_get(request, "ids") ? ANY_STATE : scopes[scope].states;
 	/* A condition that no job can meet is meant for its members. */
-	filter.members =
-	    get_bool(request, "members") || filter.worker || !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
+	filter.members = get_bool(request, "members") || filter.worker || filter.error ||
+	    !(filter.member_states & ~(unsigned)NEVER_OF_JOB);
 	filter.since_submitted = scope == SELECT_WAITING || scope == SELECT_LIVE || !filter_allows_ended(&filter);
 	filter.given = states || filter.queue || filter.name || filter.worker || filter.submitter || filter.since_ms ||
-	    filter.until_ms;
+	    filter.until_ms || filter.schedule || filter.error;
 	return filter;
 }
 
@@ -185,7 +197,8 @@ filter_allows_only(const struct filter *filter, const char *state)
 bool
 filter_needs_definition(const struct filter *filter)
 {
-	return filter->name || filter->submitter || filter->until_ms || (filter->since_ms && filter->since_submitted);
+	return filter->name || filter->submitter || filter->schedule || filter->error || filter->until_ms ||
+	    (filter->since_ms && filter->since_submitted);
 }
 
 /* "anna" matches "anna@desk3". */
@@ -221,7 +234,7 @@ matches_state(const struct filter *filter, const json_t *task)
 bool
 filter_matches(const struct filter *filter, const json_t *task)
 {
-	const char *name = get_string(task, "name");
+	const char *name = get_string(task, "name"), *hash = get_string(task, "error_hash");
 
 	if (!matches_state(filter, task))
 		return false;
@@ -231,6 +244,10 @@ filter_matches(const struct filter *filter, const json_t *task)
 	if (filter->queue && !has_string(task, "queue", filter->queue))
 		return false;
 	if (filter->worker && !has_string(task, "worker", filter->worker))
+		return false;
+	if (filter->schedule && !has_string(task, "schedule", filter->schedule))
+		return false;
+	if (filter->error && (!hash || strncmp(hash, filter->error, strlen(filter->error)) != 0))
 		return false;
 	if (filter->name && fnmatch(filter->name, name ? name : "", 0) != 0)
 		return false;

@@ -9,11 +9,13 @@
 /* The members of a request that select tasks. */
 /* clang-format off */
 #define SELECTOR_PARAMS \
+	{ "error", PARAM_STRING, .check = check_error_hash, .selects = true }, \
 	{ "ids", PARAM_STRINGS, .selects = true }, \
 	{ "literal_ids", .type = PARAM_BOOLEAN }, \
 	{ "members", .type = PARAM_BOOLEAN }, \
 	{ "name", PARAM_STRING, .selects = true }, \
 	{ "queue", PARAM_STRING, .check = check_queue_name, .selects = true }, \
+	{ "schedule", PARAM_STRING, .selects = true }, \
 	{ "since", PARAM_TIME, .selects = true }, \
 	{ "states", PARAM_STRINGS, .check = check_state, .selects = true }, \
 	{ "submitter", PARAM_STRING, .selects = true }, \
@@ -36,6 +38,7 @@ enum select_scope {
 
 struct filter {
 	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
+	const char *schedule, *error;                  /* the same; error is the beginning of an error hash */
 	int64_t since_ms, until_ms;                    /* 0 = no bound */
 	bool since_submitted;                          /* since_ms applies to live tasks too */
 	unsigned states;                               /* a bit for each allowed state */
@@ -47,6 +50,7 @@ struct filter {
 };
 
 const char *check_state(const char *text);
+const char *check_error_hash(const char *text);
 /* Returns the scope that the member "scope" of a request names, or absent. */
 enum select_scope filter_scope(const json_t *request, enum select_scope absent);
 /* Reads the conditions of a validated request. The scope limits the states unless the request has ids or states. */

@@ -234,6 +234,14 @@ prepare_job_task(struct retry *retry, struct retry_task *task)
 
 	if (error == ZKQ_OK && is_member)
 		error = read_job(retry, task);
+	/* Conditions also match members that were retried with their job, which is no error. */
+	if (error == ZKQ_OK && is_member && retry->job_retried_as.token[0] && !task->again &&
+	    !json_object_get(retry->set.call->request, "ids")) {
+		id_write(&retry->job_retried_as, task->new_id);
+		task->existed = true;
+		answer(retry, task, ZKQ_OK, NULL);
+		return ZKQ_OK;
+	}
 	const char *why = error == ZKQ_OK && is_member ? detach_member(retry, task) : NULL;
 
 	if (why)

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * history.c: keeps R/history/<hour>. No decision depends on the history.
+ *
+ * When a step ends, the leader reads the record of its hour, and appends the step unless the record has it already.
+ * After any failure it starts again with the read. So a step is written at most once, and is never changed.
+ *
+ * The same transaction stores the totals of the workers' reports as the data of R/history. The tasks that have ended
+ * since are the current totals less the stored ones; the difference is too small if a worker has left, but never too
+ * large. Clients show the unfinished step in this way, and a new leader recovers what its predecessor had counted.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/leader/txn.h"
+#include "core/tree/counters.h"
+#include "core/tree/queue.h"
+#include "core/tree/read.h"
+#include "core/tree/worker.h"
+
+#define SAMPLE_MS 10000      /* between two samples of the slots, each of which visits every worker */
+#define WRITE_PAUSE_MS 10000 /* after a failed write; nothing waits for the history */
+
+static int64_t
+step_start(int64_t time_ms)
+{
+	return time_ms - time_ms % HISTORY_STEP_MS;
+}
+
+static struct rec_step
+copy_step(struct arena *arena, const struct rec_step *step)
+{
+	struct rec_activity *queues = arena_alloc(arena, (size_t)(step->queue_count + 1) * sizeof *queues);
+	struct rec_step copy = *step;
+
+	for (int i = 0; i < step->queue_count; i++) {
+		queues[i] = step->queues[i];
+		queues[i].queue = arena_string(arena, queues[i].queue);
+	}
+	copy.queues = queues;
+	return copy;
+}
+
+/* Returns the index of the queue in the step, or queue_count. */
+static int
+find_queue(const struct rec_step *step, const char *queue)
+{
+	int i = 0;
+
+	while (i < step->queue_count && strcmp(step->queues[i].queue, queue) != 0)
+		i++;
+	return i;
+}
+
+/* Adds up the reports of the workers. With too many queues, the result is empty and has no start. */
+static struct rec_step
+sum_reports(struct dispatcher *d, struct arena *arena)
+{
+	struct rec_activity *queues = arena_alloc(arena, HISTORY_TOTALS_MAX * sizeof *queues);
+	struct rec_step totals = { .start_ms = d->rules.history.start_ms, .queues = queues };
+
+	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
+		for (int i = 0; i < worker->tally_count; i++) {
+			const struct tally *tally = &worker->tallies[i];
+			const int at = find_queue(&totals, tally->queue);
+
+			if (at == HISTORY_TOTALS_MAX)
+				return (struct rec_step){ 0 };
+			if (at == totals.queue_count)
+				queues[totals.queue_count++] =
+				    (struct rec_activity){ .queue = arena_string(arena, tally->queue) };
+			queues[at].done = history_add(queues[at].done, tally->done);
+			queues[at].failed = history_add(queues[at].failed, tally->failed - tally->cancelled);
+		}
+	return totals;
+}
+
+static void
+set_totals(struct dispatcher *d, struct txn *txn, const struct rec_step *totals)
+{
+	struct rec_step *copy = arena_alloc(&d->plan->arena, sizeof *copy);
+
+	*copy = copy_step(&d->plan->arena, totals);
+	txn_set(txn, node_plain(NODE_HISTORY), ANY_VERSION,
+	    &(struct record){ .kind = REC_HISTORY, .history = { copy, 1 } });
+}
+
+/* ---- taking over ---- */
+
+/* Both the leader's own count and the difference of the totals are lower bounds, so the larger one is better. */
+static void
+on_totals_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct dispatcher *d = tree->leader;
+	const struct rec_step now = sum_reports(d, &d->plan->arena);
+
+	read_free(tree, read);
+	d->rules.history.busy = false;
+	if (reply->rc != RC_OK)
+		return;
+	const struct rec_step stored =
+	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
+	if (stored.start_ms != d->rules.history.start_ms) {
+		set_totals(d, txn_new(d, "history", NULL, NULL), &now);
+		return;
+	}
+	for (int i = 0; i < now.queue_count; i++) {
+		struct queue *queue = queue_find(tree, now.queues[i].queue);
+		const int at = find_queue(&stored, now.queues[i].queue);
+		const struct rec_activity before =
+		    at < stored.queue_count ? stored.queues[at] : (struct rec_activity){ 0 };
+
+		if (queue)
+			counters_raise_activity(queue, now.queues[i].done - before.done,
+			    now.queues[i].failed - before.failed);
+	}
+}
+
+/* ---- counting ---- */
+
+static void
+sample_slots(struct dispatcher *d)
+{
+	struct dispatcher_view view;
+
+	dispatcher_view(d, &view);
+	d->rules.history.sample_ms = d->now_ms + SAMPLE_MS;
+	d->rules.history.samples++;
+	d->rules.history.slots_sum += (int64_t)view.slots;
+	d->rules.history.taken_sum += (int64_t)view.slots_used;
+}
+
+static int64_t
+weight_of(const struct rec_activity *activity)
+{
+	return activity->submitted + activity->done + activity->failed + activity->waiting;
+}
+
+/* The busiest queue first. */
+static int
+compare_activities(const void *a, const void *b)
+{
+	const struct rec_activity *one = a, *other = b;
+
+	if (weight_of(one) != weight_of(other))
+		return weight_of(one) > weight_of(other) ? -1 : 1;
+	return strcmp(one->queue, other->queue);
+}
+
+/* Moves the counts of the queues into the step. Idle queues are left out, and the least busy ones are added up. */
+static void
+collect_queues(struct dispatcher *d, struct arena *arena, struct rec_step *step)
+{
+	struct rec_activity *queues = arena_alloc(arena, (HASH_COUNT(d->tree->queues) + 1) * sizeof *queues);
+	int count = 0;
+
+	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
+		queues[count] = counters_take_activity(queue);
+		queues[count].queue = arena_string(arena, queue->name);
+		queues[count].waiting = (int64_t)queue->waiting + queue->bound;
+		count += weight_of(&queues[count]) > 0;
+	}
+	qsort(queues, (size_t)count, sizeof *queues, compare_activities);
+	for (; count > HISTORY_QUEUES_MAX + 1; count--) {
+		struct rec_activity *rest = &queues[HISTORY_QUEUES_MAX];
+
+		rest->queue = HISTORY_OTHER_QUEUES;
+		rest->submitted += queues[count - 1].submitted;
+		rest->done += queues[count - 1].done;
+		rest->failed += queues[count - 1].failed;
+		rest->waiting += queues[count - 1].waiting;
+	}
+	step->queues = queues;
+	step->queue_count = count;
+}
+
+/* A step that could not be written for a whole step is dropped, and leaves a gap. */
+static void
+end_step(struct dispatcher *d, int64_t next_ms)
+{
+	struct history_rule *history = &d->rules.history;
+	const bool skipped = next_ms != history->start_ms + HISTORY_STEP_MS;
+
+	arena_reset(&history->arena);
+	history->ended = (struct rec_step){
+		.start_ms = history->start_ms,
+		.partial = history->taken_over || skipped,
+		.slots = (history->slots_sum + history->samples / 2) / history->samples,
+		.slots_taken = (double)history->taken_sum / (double)history->samples,
+	};
+	collect_queues(d, &history->arena, &history->ended);
+	history->start_ms = next_ms;
+	history->totals = sum_reports(d, &history->arena);
+	history->taken_over = skipped;
+	history->unwritten = true;
+	history->samples = history->slots_sum = history->taken_sum = 0;
+}
+
+/* ---- writing ---- */
+
+static int
+compare_hours(const void *a, const void *b)
+{
+	return (*(const uint32_t *)a > *(const uint32_t *)b) - (*(const uint32_t *)a < *(const uint32_t *)b);
+}
+
+/* The limit is a number of hours and not an age, so that a wrong clock cannot delete the history. */
+static void
+on_hours_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	uint32_t *hours = arena_alloc(&tree->plan->arena, (size_t)(reply->child_count + 1) * sizeof *hours);
+	int count = 0;
+
+	read_free(tree, read);
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++)
+		if (reply->children[i].kind == NODE_HOUR)
+			hours[count++] = reply->children[i].hour;
+	qsort(hours, (size_t)count, sizeof *hours, compare_hours);
+	/* One hour is added at a time, so deleting two at most catches up with any excess. */
+	for (int i = 0; i < count - HISTORY_HOURS_KEPT && i < 2; i++)
+		txn_delete(txn_new(tree->leader, "history", NULL, NULL), node_hour(hours[i] * HOUR_MS), ANY_VERSION);
+}
+
+/* Whatever the outcome, the record is read again; only that read ends the attempts to write the step. */
+static void
+on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+{
+	d->rules.history.busy = false;
+	d->rules.history.not_before_ms = reply->rc == RC_OK ? 0 : d->now_ms + WRITE_PAUSE_MS;
+	if (reply->rc == RC_OK && txn->flag)
+		read_start(d->tree, REQ_LIST, node_plain(NODE_HISTORY), REC_NONE, false, on_hours_listed, NULL);
+}
+
+static void
+on_hour_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
+{
+	struct dispatcher *d = tree->leader;
+	struct history_rule *history = &d->rules.history;
+	const struct node hour = node_hour(history->ended.start_ms);
+	const bool usable = hour.hour == read->node.hour && (reply->rc == RC_OK || reply->rc == RC_NONODE);
+	const int count = reply->rc == RC_OK && !reply->bad ? reply->record.history.step_count : 0;
+	struct rec_step *steps = arena_alloc(&d->plan->arena, (size_t)(count + 1) * sizeof *steps);
+
+	read_free(tree, read);
+	for (int i = 0; usable && i < count; i++) {
+		steps[i] = copy_step(&d->plan->arena, &reply->record.history.steps[i]);
+		if (steps[i].start_ms >= history->ended.start_ms || count == HISTORY_STEPS)
+			history->unwritten = false;
+	}
+	history->busy = usable && history->unwritten;
+	history->not_before_ms = d->now_ms + WRITE_PAUSE_MS;
+	if (!history->busy)
+		return;
+	steps[count] = copy_step(&d->plan->arena, &history->ended);
+	const struct record record = { .kind = REC_HISTORY, .history = { steps, count + 1 } };
+	struct txn *txn = txn_new(d, "history", on_written, NULL);
+
+	txn->flag = reply->rc == RC_NONODE;
+	if (txn->flag)
+		txn_create(txn, hour, &record);
+	else
+		txn_set(txn, hour, reply->stat.version, &record);
+	set_totals(d, txn, &history->totals);
+}
+
+void
+history_run(struct dispatcher *d)
+{
+	struct history_rule *history = &d->rules.history;
+	const int64_t server_ms = clock_for_deadlines(d->tree);
+
+	if (!d->tree->ready || !d->rules.fence.number || server_ms < HISTORY_STEP_MS)
+		return;
+	if (!history->start_ms) {
+		history->start_ms = step_start(server_ms);
+		history->taken_over = !d->rules.fence.first;
+		history->busy = true;
+		read_start(d->tree, REQ_GET, node_plain(NODE_HISTORY), REC_HISTORY, false, on_totals_read, NULL);
+	}
+	/* A small correction of the clock must not begin the previous step again. */
+	if (server_ms >= history->start_ms + HISTORY_STEP_MS || server_ms < history->start_ms - HISTORY_STEP_MS)
+		end_step(d, step_start(server_ms));
+	if (!history->samples || d->now_ms >= history->sample_ms)
+		sample_slots(d);
+	plan_wake(d->plan, d->now_ms + history->start_ms + HISTORY_STEP_MS - server_ms);
+	if (!history->unwritten || history->busy)
+		return;
+	history->busy = true;
+	read_want_at(d->tree,
+	    read_new(d->tree, REQ_GET, node_hour(history->ended.start_ms), REC_HISTORY, false, on_hour_read, NULL),
+	    history->not_before_ms);
+}
+
+void
+history_stop(struct dispatcher *d)
+{
+	arena_free(&d->rules.history.arena);
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * error_line.h: the one line that explains why an attempt or a task failed.
+ *
+ * The line is chosen when the result or the retry record is written. Lines with the same pattern count as one cause.
+ */
+#pragma once
+
+#include "core/model/record.h"
+#include "core/util/arena.h"
+
+/*
+ * Returns the error line for a failure, in arena: the reason that zkq knows, or else the last line of outcome->tail
+ * that names an error, the last line of any kind, or the exit status. The line is UTF-8 without control characters, is
+ * never empty, and has at most ERROR_LINE_MAX bytes.
+ */
+const char *error_line_find(struct arena *arena, const struct outcome *outcome);
+/* Returns the line that the result has or should get. Returns NULL for a job, and for a task that has not failed. */
+const char *result_error_line(struct arena *arena, const struct rec_result *result);
+/* Returns NULL unless the attempt has failed or was lost with its worker. */
+const char *attempt_error_line(const struct rec_attempt *attempt);
+
+/* A placeholder takes three bytes, and replaces at least one. */
+#define ERROR_PATTERN_SIZE (3 * ERROR_LINE_MAX + 1)
+
+/* Copies the line with an ellipsis in place of each number, path and id. A longer line than usual is truncated. */
+void error_line_pattern(const char *line, char pattern[ERROR_PATTERN_SIZE]);

@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* failures.c: the method failure.list. */
+#include "config.h"
+
+#include "lib/task/failures.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "core/model/error_line.h"
+#include "core/util/utf8.h"
+#include "lib/task/failure_index.h"
+#include "lib/task/retry_key.h"
+
+/* These limits keep the reply below 100 kB. */
+#define GROUPS_SHOWN 20
+#define NAMES_SHOWN 5
+#define OUTPUT_LINES 5
+#define OUTPUT_BYTES 600
+#define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
+/* A watch reads this many new results in a round, so that the round ends within seconds at its pace. */
+#define WATCH_BUDGET 1000
+/* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
+#define DRAIN_FAILURES_MIN 3
+
+struct group {
+	UT_hash_handle hh;
+	struct failure last; /* the strings are in the arena of the call */
+	bool lines_differ, done_elsewhere;
+	int64_t count, done, live, first_ms;
+	json_t *names, *workers, *schedules; /* sets */
+	int histogram[HISTOGRAM_STEPS + 1];
+};
+
+struct grouping {
+	struct zkq_call *call;
+	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
+	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
+	json_t *job_ids;                      /* by token */
+	json_t *keys;                         /* sets of the keys that are of interest and that exist; see key_name() */
+	json_t *wanted;
+};
+
+/* ---- tasks that were retried by hand ---- */
+
+/* Names an idempotency key, or with a hash that has only its top byte, the parent of such keys. */
+static const char *
+key_name(const char *queue, uint64_t hash, char name[ID_MAX + 1])
+{
+	snprintf(name, ID_MAX + 1, "%s.%llx", queue, (unsigned long long)hash);
+	return name;
+}
+
+static uint64_t
+retry_hash(const struct task_id *id)
+{
+	char key[RETRY_KEY_SIZE];
+
+	return retry_key_write(id, key);
+}
+
+static void
+want_key(void *context, const struct failure *failure)
+{
+	struct grouping *grouping = context;
+	char name[ID_MAX + 1];
+
+	if (failure->kind == FAILURE_ATTEMPT)
+		return;
+	if (failure->kind == FAILURE_JOB)
+		put_id(grouping->job_ids, failure->id.token, &failure->id);
+	if (!get_bool(grouping->wanted, failure->id.queue))
+		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, failure->id.queue), false);
+	put_bool(grouping->wanted, failure->id.queue, true);
+	put_bool(grouping->wanted, key_name(failure->id.queue, retry_hash(&failure->id) >> 56 << 56, name), true);
+}
+
+/* Listing the parents of the keys costs at most 257 requests for a queue, however many tasks have failed. */
+static void
+on_keys(void *context, const struct zk_reply *reply)
+{
+	struct grouping *grouping = context;
+	char name[ID_MAX + 1];
+
+	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
+		const struct node *child = &reply->children[i];
+
+		key_name(child->queue, child->hash, name);
+		if (child->kind == NODE_KEY)
+			put_bool(grouping->keys, name, true);
+		else if (child->kind == NODE_KEY_DIR && get_bool(grouping->wanted, name))
+			plan_list(&grouping->call->plan, 0, 0, *child, false);
+	}
+}
+
+/* Returns the id of the ended job that the task is a member of, or NULL. */
+static const char *
+job_id_of(const struct grouping *grouping, const struct task_id *id)
+{
+	char job[TOKEN_LEN + 1];
+
+	return token_is_member(id->token, job, NULL) ? get_string(grouping->job_ids, job) : NULL;
+}
+
+static bool
+was_retried(const struct grouping *grouping, const struct task_id *id)
+{
+	const char *job_id = job_id_of(grouping, id);
+	char name[ID_MAX + 1];
+	struct task_id job;
+
+	if (job_id && id_parse(job_id, &job) && get_bool(grouping->keys, key_name(job.queue, retry_hash(&job), name)))
+		return true;
+	return get_bool(grouping->keys, key_name(id->queue, retry_hash(id), name));
+}
+
+/* ---- groups ---- */
+
+static void
+add_to_set(json_t *set, const char *text)
+{
+	if (text)
+		put_bool(set, text, true);
+}
+
+static void
+add_to_group(void *context, const struct failure *failure)
+{
+	struct grouping *grouping = context;
+	struct arena *arena = &grouping->call->arena;
+	const int64_t ended_ms = failure->attempt.ended_wall_ms;
+	const int64_t step = (ended_ms - grouping->start_ms) / grouping->step_ms;
+	struct group *group;
+
+	if (failure->kind == FAILURE_JOB || (failure->kind == FAILURE_FINAL && was_retried(grouping, &failure->id)))
+		return;
+	HASH_FIND_STR(grouping->groups[failure->kind], failure->hash, group);
+	if (!group) {
+		group = arena_alloc(arena, sizeof *group);
+		*group = (struct group){ .last = *failure,
+			.first_ms = ended_ms,
+			.names = json_object(),
+			.workers = json_object(),
+			.schedules = json_object() };
+		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
+	}
+	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
+	if (ended_ms >= group->last.attempt.ended_wall_ms)
+		group->last = *failure;
+	if (ended_ms < group->first_ms)
+		group->first_ms = ended_ms;
+	group->count++;
+	group->done_elsewhere |= failure->done_elsewhere;
+	group->done += failure->task_state == STATE_DONE;
+	group->live += failure->task_state == STATE_WAITING;
+	group->histogram[step < HISTOGRAM_STEPS ? step : HISTOGRAM_STEPS]++;
+	add_to_set(group->names, failure->name);
+	add_to_set(group->workers, failure->attempt.worker);
+	add_to_set(group->schedules, failure->schedule);
+}
+
+static int
+compare_groups(const struct group *one, const struct group *other)
+{
+	if (one->count != other->count)
+		return one->count > other->count ? -1 : 1;
+	return strcmp(one->last.hash, other->last.hash);
+}
+
+static void
+describe_set(json_t *object, const char *key, const char *count_key, json_t *set)
+{
+	json_t *shown = put_value(object, key, json_array()), *value;
+	const char *text;
+
+	json_object_foreach (set, text, value)
+		if (json_array_size(shown) < NAMES_SHOWN)
+			add_string(shown, text);
+	put_int(object, count_key, (int64_t)json_object_size(set));
+}
+
+static json_t *
+describe_last(const struct grouping *grouping, const struct failure *last)
+{
+	json_t *object = describe_attempt(&last->attempt);
+
+	put_id(object, "id", &last->id);
+	put_string(object, "job_id", job_id_of(grouping, &last->id));
+	describe_member(object, &last->id);
+	put_string(object, "name", last->name);
+	put_string(object, "queue", last->id.queue);
+	put_string(object, "error_line", last->line);
+	if (last->kind == FAILURE_FINAL)
+		put_string(object, "state", task_state_word(last->task_state));
+	return object;
+}
+
+static void
+describe_remedy(const struct grouping *grouping, const struct group *group, json_t *object)
+{
+	const struct failure *last = &group->last;
+	const char *queue = get_string(grouping->call->request, "queue");
+	const bool hours = grouping->period_ms % HOUR_MS == 0;
+	char period[32];
+
+	if (last->kind == FAILURE_FINAL) {
+		json_t *request = json_pack("{ss ss*}", "error", last->hash, "queue", queue);
+
+		snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
+		    hours ? "h" : "s");
+		put_time(request, "since", group->first_ms);
+		put_value(object, "command",
+		    json_pack("[ssssss s*s*]", "zkq", "retry", "--error", last->hash, "--since", period,
+			queue ? "--queue" : NULL, queue));
+		put_value(object, "action",
+		    json_pack("{ss so sI}", "method", "task.retry", "request", request, "count",
+			(json_int_t)group->count));
+	} else if (group->count >= DRAIN_FAILURES_MIN && json_object_size(group->workers) == 1 &&
+	    group->done_elsewhere && last->attempt.worker && last->attempt.end != ATTEMPT_LOST) {
+		put_value(object, "command",
+		    json_pack("[ssssss]", "zkq", "worker", "drain", "--reason", "tasks fail here",
+			last->attempt.worker));
+		put_value(object, "action",
+		    json_pack("{ss s{s[s] ss}}", "method", "worker.drain", "request", "workers", last->attempt.worker,
+			"reason", "tasks fail here"));
+	}
+}
+
+static json_t *
+describe_group(const struct grouping *grouping, const struct group *group)
+{
+	json_t *object = json_object(), *histogram = json_array();
+	char pattern[ERROR_PATTERN_SIZE];
+
+	error_line_pattern(group->last.line, pattern);
+	put_string(object, "error_hash", group->last.hash);
+	put_string(object, "title", group->lines_differ ? pattern : group->last.line);
+	put_int(object, "count", group->count);
+	put_time(object, "first", group->first_ms);
+	describe_set(object, "names", "name_count", group->names);
+	describe_set(object, "workers", "worker_count", group->workers);
+	describe_set(object, "schedules", "schedule_count", group->schedules);
+	for (int i = 0; i <= HISTOGRAM_STEPS; i++)
+		add_value(histogram, json_integer(group->histogram[i]));
+	put_value(object, "histogram", histogram);
+	put_value(object, "last", describe_last(grouping, &group->last));
+	if (group->last.kind == FAILURE_ATTEMPT) {
+		put_int(object, "done", group->done);
+		put_int(object, "live", group->live);
+	}
+	describe_remedy(grouping, group, object);
+	return object;
+}
+
+/* Adds the largest groups of one kind and their totals to the reply, and frees all groups of that kind. */
+static void
+describe_groups(struct grouping *grouping, enum failure_kind kind, json_t *reply)
+{
+	const bool final = kind == FAILURE_FINAL;
+	json_t *shown = put_value(reply, final ? "groups" : "retried", json_array());
+	int64_t total = 0;
+
+	HASH_SORT(grouping->groups[kind], compare_groups);
+	for (struct group *group = grouping->groups[kind]; group; group = group->hh.next) {
+		if (json_array_size(shown) < GROUPS_SHOWN)
+			add_value(shown, describe_group(grouping, group));
+		total += group->count;
+		json_decref(group->names);
+		json_decref(group->workers);
+		json_decref(group->schedules);
+	}
+	put_int(reply, final ? "tasks" : "retried_attempts", total);
+	put_int(reply, final ? "causes" : "retried_causes", HASH_COUNT(grouping->groups[kind]));
+	HASH_CLEAR(hh, grouping->groups[kind]);
+}
+
+/* ---- the end of the output ---- */
+
+static void
+on_last_result(void *groups, const struct zk_reply *reply)
+{
+	const struct outcome *outcome = &reply->record.result.outcome;
+	char text[OUTPUT_BYTES + 1];
+
+	if (reply->rc != RC_OK || reply->bad || !outcome->tail_len)
+		return;
+	size_t start = outcome->tail_len - 1;
+
+	for (int lines = 0; start > 0 && outcome->tail_len - start < OUTPUT_BYTES; start--)
+		if (outcome->tail[start - 1] == '\n' && ++lines == OUTPUT_LINES)
+			break;
+	utf8_copy(outcome->tail + start, outcome->tail_len - start, text, sizeof text);
+	put_string(json_object_get(json_array_get(groups, reply->arg), "last"), "output", text);
+}
+
+static int
+read_outputs(struct zkq_call *call, json_t *groups)
+{
+	struct task_id id;
+
+	for (size_t i = 0; i < json_array_size(groups); i++) {
+		const json_t *last = json_object_get(json_array_get(groups, i), "last");
+
+		if (id_parse(get_string(last, "id"), &id))
+			plan_get(&call->plan, 0, i,
+			    node_of_token(has_string(last, "state", "dead") ? NODE_DEAD : NODE_RESULT, id.queue, id.seg,
+				id.token),
+			    REC_RESULT, false);
+	}
+	return call_read(call, on_last_result, groups);
+}
+
+/* ---- the method ---- */
+
+int
+failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, json_t *reply)
+{
+	struct failure_scan scan = { .call = call,
+		.queue = queue,
+		.since_ms = link_wall_ms() - period_ms,
+		.budget = call->watched ? WATCH_BUDGET : INT64_MAX };
+	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
+	struct grouping grouping = { .call = call,
+		.period_ms = period_ms,
+		.start_ms = scan.since_ms - scan.since_ms % step_ms,
+		.step_ms = step_ms,
+		.job_ids = json_object(),
+		.keys = json_object(),
+		.wanted = json_object() };
+	int error = failure_scan_run(&scan);
+
+	if (error == ZKQ_OK) {
+		failure_scan_each(&scan, want_key, &grouping);
+		error = call_read(call, on_keys, &grouping);
+	}
+	if (error == ZKQ_OK)
+		failure_scan_each(&scan, add_to_group, &grouping);
+	describe_groups(&grouping, FAILURE_FINAL, reply);
+	describe_groups(&grouping, FAILURE_ATTEMPT, reply);
+	put_int(reply, "examined", scan.examined);
+	put_int(reply, "unexamined", scan.unexamined);
+	put_int(reply, "retried_unexamined", scan.unexamined + scan.unexamined_attempts);
+	put_time(reply, "histogram_start", grouping.start_ms);
+	put_ms(reply, "histogram_step_seconds", step_ms);
+	/* The next round of a watch continues the scan. */
+	call->watch_fired |= scan.budget == 0;
+	json_decref(grouping.job_ids);
+	json_decref(grouping.keys);
+	json_decref(grouping.wanted);
+	free(scan.live);
+	return error == ZKQ_OK ? read_outputs(call, json_object_get(reply, "groups")) : error;
+}
+
+static int
+list_failures(struct zkq_call *call, const json_t *request)
+{
+	return failures_describe(call, get_string(request, "queue"), get_ms(request, "period_seconds", 24 * HOUR_MS),
+	    call->reply);
+}
+
+const struct method method_failure_list = {
+	.name = "failure.list",
+	.params =
+	    (const struct param[]){
+		{ "period_seconds", PARAM_SECONDS, .min = 60000, .max = RETAIN_DEAD_AGE_MS },
+		{ "queue", PARAM_STRING, .check = check_queue_name },
+		{ 0 },
+	    },
+	.run = list_failures,
+	.reads = true,
+};

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* failure.list and cluster.history. */
+#include "config.h"
+
+#include <stdlib.h>
+
+#include "lib/task/retry_key.h"
+#include "tests/lib/fixture.h"
+
+#define QUEUE "/zkq/queues/default"
+#define JOB "jjjjjjjjjjjj"
+
+static void
+put_result(uint32_t seg, const char *token, enum task_state state, const char *tail, int64_t age_ms)
+{
+	const struct node node = node_of_token(state == STATE_DEAD ? NODE_DEAD : NODE_RESULT, "default", seg, token);
+
+	make_record(&node,
+	    &(struct record){ .kind = REC_RESULT,
+		.result = { .id = task_id_of("default", seg, token),
+		    .attempt = 1,
+		    .worker = "w1",
+		    .outcome = { .state = state,
+			.tail = tail,
+			.tail_len = strlen(tail),
+			.ended_wall_ms = link_wall_ms() - age_ms } } });
+}
+
+static const char *
+list_groups(const char *key, const char *members)
+{
+	ck_assert_int_eq(invoke("failure.list", "{}"), ZKQ_OK);
+	return members_of(json_object_get(reply, key), members);
+}
+
+static void
+close_segment(uint32_t seg)
+{
+	char path[64];
+
+	snprintf(path, sizeof path, QUEUE "/done/%u", seg);
+	ck_assert_int_eq(do_op(OP_SET, path, "{}", 0), RC_OK);
+}
+
+START_TEST(groups_the_failures_of_the_period)
+{
+	put_result(0, "aaaaaaaaaaa1", STATE_FAILED, "error1\n", 2 * HOUR_MS);
+	put_result(0, "aaaaaaaaaaa2", STATE_DEAD, "1\n2\n3\n4\n5\nerror2\n", 1000);
+	put_result(0, "aaaaaaaaaaa3", STATE_FAILED, "error3\n", 25 * HOUR_MS);
+	put_result(0, "aaaaaaaaaaa4", STATE_FAILED, "fatal4\n", HOUR_MS);
+	put_result(0, "aaaaaaaaaaa5", STATE_CANCELLED, "error5\n", 0);
+	put_result(0, "aaaaaaaaaaa6", STATE_DONE, "error6\n", 0);
+	make(QUEUE "/done/0/aaaaaaaaaaa7", "no JSON");
+	ck_assert_str_eq(list_groups("groups", "title count last.output"),
+	    "error…:2:2\n3\n4\n5\nerror2\n fatal4:1:fatal4\n");
+	ck_assert_int_eq(get_int(reply, "examined", 0), 7);
+	ck_assert_int_eq(invoke("failure.list", "{'period_seconds':100000}"), ZKQ_OK);
+	ck_assert_int_eq(get_int(reply, "tasks", 0), 4);
+	ck_assert_int_eq(invoke("failure.list", "{'queue':'other'}"), ZKQ_ENOQUEUE);
+}
+END_TEST
+
+START_TEST(a_closed_segment_is_read_once_but_retries_are_noticed)
+{
+	const struct task_id failed = task_id_of("default", 0, "aaaaaaaaaaa1");
+	char key[RETRY_KEY_SIZE], token[TOKEN_MAX + 1];
+	const uint64_t hash = retry_key_write(&failed, key);
+
+	put_result(0, failed.token, STATE_FAILED, "error\n", 0);
+	put_result(0, "aaaaaaaaaaa2", STATE_DEAD, "error\n", 0);
+	for (int i = 0; i < 100; i++) {
+		snprintf(token, sizeof token, "%012d", i);
+		put_result(0, token, STATE_DONE, "", 0);
+	}
+	close_segment(0);
+	ck_assert_str_eq(list_groups("groups", "count"), "2");
+	reads_sent = 0;
+	ck_assert_str_eq(list_groups("groups", "count"), "2");
+	ck_assert_int_lt(reads_sent, 15);
+	make(QUEUE "/keys/%02x", "", (unsigned)(hash >> 56));
+	make(QUEUE "/keys/%02x/%016llx", "{}", (unsigned)(hash >> 56), (unsigned long long)hash);
+	ck_assert_str_eq(list_groups("groups", "count"), "1");
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/dead/0/aaaaaaaaaaa2", NULL, 0), RC_OK);
+	ck_assert_str_eq(list_groups("groups", "count"), "");
+}
+END_TEST
+
+START_TEST(attempts_that_succeed_elsewhere_point_to_their_worker)
+{
+	struct rec_attempt attempt = {
+		.number = 1, .worker = "w7", .error_line = "full", .ended_wall_ms = link_wall_ms()
+	};
+	struct node node = node_of_token(NODE_RETRY, "default", 0, "aaaaaaaaaaa1");
+
+	for (; node.task.token[11] < '4'; node.task.token[11]++)
+		make_record(&node,
+		    &(struct record){ .kind = REC_RETRY, .retry = { .attempts = &attempt, .attempt_count = 1 } });
+	ck_assert_str_eq(list_groups("retried", "title count live action.method"), "full:3:3:-");
+	node.kind = NODE_RESULT;
+	make_record(&node,
+	    &(struct record){ .kind = REC_RESULT,
+		.result = { .id = task_id_of("default", 0, node.task.token),
+		    .attempt = 2,
+		    .worker = "w1",
+		    .outcome.state = STATE_DONE,
+		    .attempts = &attempt,
+		    .attempt_count = 1 } });
+	ck_assert_str_eq(list_groups("retried", "count live done action.method"), "4:3:1:worker.drain");
+}
+END_TEST
+
+static void
+keep_reply(void *replies, json_t *item)
+{
+	json_array_append(replies, json_object_get(item, "reply"));
+}
+
+START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
+{
+	json_t *replies = json_array();
+	char token[TOKEN_MAX + 1];
+
+	for (uint32_t i = 0; i < 2500; i++) {
+		token_of_member(JOB, i, token);
+		put_result(0, token, i % 1000 == 7 ? STATE_FAILED : STATE_DONE, "error\n", 0);
+		if (i % 1000 == 7)
+			make(QUEUE "/retry/0/e.%s.failed", "", token);
+	}
+	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", json_pack("{ss}", "method", "failure.list"), keep_reply,
+			     NULL, replies, NULL),
+	    ZKQ_OK);
+	for (const int64_t until_ms = link_now_ms() + 10000; link_now_ms() < until_ms;)
+		zkq_dispatch(handle);
+	ck_assert_str_eq(members_of(replies, "tasks examined unexamined retried_unexamined"),
+	    "3:1000:0:1500 3:2000:0:500 3:2500:0:0");
+	zkq_close(handle);
+	handle = NULL;
+	json_decref(replies);
+}
+END_TEST
+
+/* ---- cluster.history ---- */
+
+static int64_t
+step_before(int steps)
+{
+	return link_wall_ms() / HISTORY_STEP_MS * HISTORY_STEP_MS - steps * HISTORY_STEP_MS;
+}
+
+static void
+put_step(struct node node, int steps_before, const char *queue, int64_t done)
+{
+	const struct rec_activity activity = { .queue = queue, .done = done };
+	const struct rec_step step = { .start_ms = step_before(steps_before), .queues = &activity, .queue_count = 1 };
+	struct arena arena = { 0 };
+	char path[PATH_BUFFER];
+	size_t len;
+
+	path_write("/zkq", &node, false, path, sizeof path);
+	ck_assert_int_eq(do_op(node.kind == NODE_HOUR ? OP_CREATE : OP_SET, path,
+			     record_encode(&arena, &(struct record){ .kind = REC_HISTORY, .history = { &step, 1 } },
+				 &len),
+			     0),
+	    RC_OK);
+	arena_free(&arena);
+}
+
+static const char *
+list_steps(const char *request)
+{
+	ck_assert_int_eq(invoke("cluster.history", "%s", request), ZKQ_OK);
+	return members_of(json_object_get(reply, "steps"), "done open partial");
+}
+
+START_TEST(history_omits_unknown_steps_and_adds_the_open_one)
+{
+	make("/zkq/assign/w1.aaaaaaaa",
+	    "{\"lost_after\":30,\"r\":1,\"slots\":1,\"low\":0,\"counts\":{\"default\":{\"done\":30,\"failed\":3,\"cancelled\":1}}}");
+	ck_assert_str_eq(list_steps("{}"), "30:true:-");
+	ck_assert_int_eq(get_int(reply, "failed", 0), 2);
+	ck_assert(!get_bool(reply, "partial"));
+	put_step(node_hour(step_before(200)), 200, "default", 1);
+	put_step(node_hour(step_before(20)), 20, HISTORY_OTHER_QUEUES, 7);
+	put_step(node_hour(step_before(1)), 1, "default", 5);
+	put_step(node_plain(NODE_HISTORY), 0, "default", 26);
+	ck_assert_str_eq(list_steps("{}"), "7:-:- 5:-:- 4:true:-");
+	ck_assert_int_eq(get_int(reply, "done", 0), 16);
+	ck_assert(get_bool(reply, "partial"));
+	ck_assert_str_eq(list_steps("{'queue':'default'}"), "0:-:true 5:-:- 4:true:-");
+	/* A worker has left, and has taken its totals along. */
+	put_step(node_plain(NODE_HISTORY), 0, "default", 100);
+	ck_assert_str_eq(list_steps("{'period_seconds':600}"), "5:-:- 0:true:true");
+	ck_assert_int_eq(invoke("cluster.history", "{'queue':'other'}"), ZKQ_ENOQUEUE);
+}
+END_TEST
+
+int
+main(void)
+{
+	return RUN_TESTS("failures", groups_the_failures_of_the_period,
+	    a_closed_segment_is_read_once_but_retries_are_noticed,
+	    attempts_that_succeed_elsewhere_point_to_their_worker,
+	    a_watch_reads_marked_members_first_and_reports_what_is_left,
+	    history_omits_unknown_steps_and_adds_the_open_one);
+}
