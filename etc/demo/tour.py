@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""tour: the part of quickstart that runs inside zkq dev. Every figure it prints is measured in this run."""
+"""The demonstration that etc/quickstart runs inside "zkq dev". Every figure that it prints is measured in this run.
+
+usage: tour.py BUILD_DIRECTORY, from the top of the source tree
+"""
 import csv
 import json
 import os
@@ -9,60 +12,53 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 BUILD = sys.argv[1]
 ZK = os.environ["ZKQ_ZK"]
 ROOT = os.environ.get("ZKQ_ROOT", "/zkq")
+LINK = os.environ.get("ZKQ_WEB_LINK", "not available: zkq-web has failed to start")
 TASKS_MAX = int(os.environ.get("ZKQ_QUICKSTART_TASKS", "200"))
 ZKCLI = "/usr/share/zookeeper/bin/zkCli.sh"
-SUM = 'find "$1" -type f -print0 | sort -z | xargs -0r sha256sum | sha256sum'
-# Each start is written down, and the lock shows if ever two copies of a task run at once.
-TASK = 'echo "$ZKQ_ID" >> "$2/starts"; exec 9> "$2/$ZKQ_ID"; flock -n 9 || echo "$ZKQ_ID" >> "$2/at-once"; ' + SUM
-
-
-def say(text=""):
-    print(text, flush=True)
+CHECKSUM = "etc/demo/checksum.sh"
 
 
 def fail(text):
-    print("quickstart: " + text, file=sys.stderr, flush=True)
-    sys.exit(1)
+    sys.exit("quickstart: " + text)
 
 
-def zkq(*arguments, check=True, **more):
-    done = subprocess.run(["zkq", *arguments], capture_output=True, text=True, check=False, **more)
+def zkq(*arguments, check=True):
+    done = subprocess.run(["zkq", *arguments], capture_output=True, text=True, check=False)
     if check and done.returncode != 0:
         fail("zkq %s: exit %d: %s" % (" ".join(arguments), done.returncode, done.stderr.strip()))
     return done
 
 
-def shown(line):
-    """Prints a command line and runs it in a shell; the exit code."""
-    say("$ " + line)
-    return subprocess.run(line, shell=True, check=False).returncode
+def run_visibly(line, **variables):
+    """Prints a command line and runs it in a shell. The command must succeed."""
+    print("$ " + line)
+    code = subprocess.run(line, shell=True, check=False, env={**os.environ, **variables}).returncode
+    if code != 0:
+        fail("the command above exited with code %d" % code)
 
 
 def wait_for(condition, seconds, what):
+    """Polls condition until it returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
-    while True:
-        value = condition()
-        if value:
-            return value
+    while not (value := condition()):
         if time.monotonic() > deadline:
-            fail("not within %d s: %s" % (seconds, what))
-        threading.Event().wait(0.05)
+            fail("timed out after %d s waiting until %s" % (seconds, what))
+        time.sleep(0.05)
+    return value
 
 
-def parts():
-    """Name and process id of each part of the cluster."""
+def daemon_pid(name):
     with open(os.path.join(BUILD, "pids"), encoding="ascii") as file:
-        return {name: int(pid) for name, pid in (line.split()[:2] for line in file if line.strip())}
+        return int(dict(line.split() for line in file)[name])
 
 
-def children(pid):
-    """Process ids of all children, whichever thread has started them."""
+def child_pids(pid):
+    """Returns the children of all threads of a process."""
     found = []
     for thread in os.listdir("/proc/%d/task" % pid):
         with open("/proc/%d/task/%s/children" % (pid, thread), encoding="ascii") as file:
@@ -70,8 +66,8 @@ def children(pid):
     return found
 
 
-def program(pid):
-    """Name of the program that runs as pid; "" when it has ended."""
+def program_name(pid):
+    """Returns the name of the program that a process runs, or "" if it has exited."""
     try:
         with open("/proc/%d/stat" % pid, encoding="utf-8", errors="replace") as file:
             name, _, rest = file.read().partition("(")[2].rpartition(")")
@@ -80,164 +76,166 @@ def program(pid):
     return "" if rest.split()[0] in "ZX" else name
 
 
-def leader():
-    """Name of the dispatcher that leads, or None."""
+def leader_name():
     return json.loads(zkq("status", "--json").stdout).get("leader")
 
 
-def claims(worker):
-    """How many tasks a worker has, by what ZooKeeper knows."""
+def count_claims(worker):
+    """Returns the number of tasks that are assigned to a worker."""
     items = json.loads(zkq("worker", "list", "--json").stdout)["items"]
     return sum(item["claims"] for item in items if item["name"] == worker)
 
 
-def count(name):
+def read_words(path):
     try:
-        with open(name, encoding="ascii") as file:
+        with open(path, encoding="ascii") as file:
             return file.read().split()
     except FileNotFoundError:
         return []
 
 
-def introduce():
-    leads = wait_for(leader, 30, "a dispatcher leads")
-    say("[3/4] cluster    ZooKeeper at %s, dispatchers d1 and d2 (%s leads)," % (ZK, leads))
-    say("                 workers w1 and w2 with 2 slots each: all on this machine")
-    say()
-
-
-def first_tasks():
-    if shown("zkq run -- uname -sm") != 0:
-        fail("zkq run failed")
-    say("$ zkq submit --wait -- sh -c 'exit 3'; echo \"exit code $?\"")
-    code = subprocess.run(["zkq", "submit", "--wait", "--", "sh", "-c", "exit 3"], check=False).returncode
-    say("exit code %d" % code)
-    if code != 3:
-        fail("the task's exit code should have been 3")
-    say()
-
-
-def kill_leader():
-    name = leader()
-    os.kill(parts()[name], signal.SIGKILL)
-    say("  > kill -9 %s, the dispatcher that leads" % name)
-    return name, time.monotonic()
-
-
-def kill_worker():
-    """Kills a worker in the middle of its work: it is stopped for a look whether it has any."""
-    name, pid = "w2", parts()["w2"]
-
-    def busy():
-        os.kill(pid, signal.SIGSTOP)
-        tasks = [one for one in children(pid) if program(one) and not program(one).startswith("zkq")]
-        if not tasks:
-            os.kill(pid, signal.SIGCONT)
-        return tasks
-
-    tasks = wait_for(busy, 30, "w2 works")
-    for one in children(pid):
-        if program(one).startswith("zkq"):
-            os.kill(one, signal.SIGKILL)
-    os.kill(pid, signal.SIGKILL)
-    say("  > kill -9 %s, a worker, while it runs %d task%s" % (name, len(tasks), "s" if len(tasks) > 1 else ""))
-    return name, time.monotonic()
-
-
-def recovery(old_leader, leader_killed, worker, worker_killed):
-    new = wait_for(lambda: leader() not in (None, old_leader) and leader(), 60, "another dispatcher leads")
-    say("  > %s leads, %.1f s after that" % (new, time.monotonic() - leader_killed))
-    wait_for(lambda: claims(worker) == 0, 60, "the tasks of %s go to another worker" % worker)
-    say("  > the tasks of %s are back in the queue, %.1f s after it was killed" % (worker, time.monotonic() - worker_killed))
-
-
-def folders():
-    """Up to TASKS_MAX folders below /usr/share/doc."""
-    with os.scandir("/usr/share/doc") as entries:
-        return sorted(entry.path for entry in entries if entry.is_dir(follow_symlinks=False))[:TASKS_MAX]
-
-
-def short(name):
-    """A file of the build directory, as one types it."""
+def build_file(name):
+    """Returns the relative path of a file in the build directory."""
     return os.path.relpath(os.path.join(BUILD, name))
 
 
-def job(scratch):
-    chosen = folders()
-    if not chosen:
-        fail("no folders below /usr/share/doc")
-    with open(os.path.join(BUILD, "tasks.jsonl"), "w", encoding="utf-8") as file:
-        for path in chosen:
-            file.write(json.dumps({"argv": ["sh", "-c", TASK, "sh", path, scratch]}) + "\n")
-    say("[4/4] a job      %d tasks, each the checksum of a folder of /usr/share/doc;" % len(chosen))
-    say("                 in the middle of it, two things are killed")
-    say()
-    began = time.monotonic()
-    if shown("zkq submit --file=%s > %s" % (short("tasks.jsonl"), short("id"))) != 0:
-        fail("zkq submit failed")
-    say("$ zkq wait - < %s" % short("id"))
-    with open(os.path.join(BUILD, "id"), encoding="ascii") as job_id:
-        waiting = subprocess.Popen(["zkq", "wait", "--quiet", "-"], stdin=job_id)
-    starts = os.path.join(scratch, "starts")
-    wait_for(lambda: len(count(starts)) >= len(chosen) // 4, 120, "a quarter of the tasks")
-    worker, worker_killed = kill_worker()
-    recovery(*kill_leader(), worker, worker_killed)
-    code = waiting.wait()
-    say("  all have ended, after %.1f s" % (time.monotonic() - began))
-    say()
-    check(chosen, code, count(starts), count(os.path.join(scratch, "at-once")))
+def print_cluster():
+    leader = wait_for(leader_name, 30, "a dispatcher leads")
+    print("[3/4] cluster    ZooKeeper at %s, dispatchers d1 and d2 (%s leads)," % (ZK, leader))
+    print("                 workers w1 and w2 with 2 slots each, all on this machine\n")
 
 
-def check(chosen, code, starts, at_once):
-    """Every task has one result, the right one."""
-    line = "zkq results - < %s > %s" % (short("id"), short("results.csv"))
-    if shown(line) != 0:
-        fail("zkq results failed")
-    with open(os.path.join(BUILD, "results.csv"), encoding="utf-8", newline="") as file:
+def run_first_tasks():
+    run_visibly("zkq run -- uname -sm")
+    print("$ zkq submit --wait -- sh -c 'exit 3'; echo \"exit code $?\"")
+    code = subprocess.run(["zkq", "submit", "--wait", "--", "sh", "-c", "exit 3"], check=False).returncode
+    print("exit code %d\n" % code)
+    if code != 3:
+        fail("the task's exit code should have been 3")
+
+
+def kill_leader():
+    """Returns the name of the killed dispatcher and the time of the kill."""
+    name = leader_name()
+    os.kill(daemon_pid(name), signal.SIGKILL)
+    print("  > kill -9 %s, the leading dispatcher" % name)
+    return name, time.monotonic()
+
+
+def kill_worker(name):
+    """Kills a worker and its helper processes while it runs a task. Returns the time of the kill."""
+    pid = daemon_pid(name)
+
+    def stop_if_busy():
+        os.kill(pid, signal.SIGSTOP)
+        tasks = [child for child in child_pids(pid) if program_name(child)[:3] not in ("", "zkq")]
+        if not tasks:
+            os.kill(pid, signal.SIGCONT)
+        return len(tasks)
+
+    count = wait_for(stop_if_busy, 30, name + " runs a task")
+    for child in child_pids(pid):
+        if program_name(child).startswith("zkq"):
+            os.kill(child, signal.SIGKILL)
+    os.kill(pid, signal.SIGKILL)
+    print("  > kill -9 %s, a worker that is running %d task%s" % (name, count, "s" if count > 1 else ""))
+    return time.monotonic()
+
+
+def kill_and_recover():
+    worker_killed = kill_worker("w2")
+    old, leader_killed = kill_leader()
+    new = wait_for(lambda: (name := leader_name()) != old and name, 60, "another dispatcher leads")
+    print("  > %s takes over after %.1f s" % (new, time.monotonic() - leader_killed))
+    wait_for(lambda: count_claims("w2") == 0, 60, "the tasks of w2 are requeued")
+    print("  > the tasks of w2 are back in the queue after %.1f s" % (time.monotonic() - worker_killed))
+
+
+def run_job(ledger):
+    with os.scandir("/usr/share/doc") as entries:
+        directories = sorted(entry.path for entry in entries if entry.is_dir(follow_symlinks=False))[:TASKS_MAX]
+    if not directories:
+        fail("/usr/share/doc has no directories")
+    with open(build_file("directories"), "w", encoding="utf-8") as file:
+        file.writelines(path + "\n" for path in directories)
+    print("[4/4] a job      the checksums of %d directories in /usr/share/doc, one task each;" % len(directories))
+    print("                 a worker and the leading dispatcher are killed while it runs\n")
+    started = time.monotonic()
+    run_visibly("zkq submit --name=checksums --each=%s -e LEDGER %s" % (build_file("directories"), CHECKSUM),
+                LEDGER=ledger)
+    print("$ zkq wait last")
+    waiter = subprocess.Popen(["zkq", "wait", "--quiet", "last"])
+    wait_for(lambda: len(read_words(ledger + "/starts")) >= len(directories) // 4, 120,
+             "a quarter of the tasks have started")
+    kill_and_recover()
+    if waiter.wait() != 0:
+        fail("zkq wait exited with code %d" % waiter.returncode)
+    print("  the job is done after %.1f s\n" % (time.monotonic() - started))
+    check_results(directories, ledger)
+
+
+def check_results(directories, ledger):
+    """Checks that each task has exactly one result, which is correct, and never ran in two copies at once."""
+    run_visibly("zkq results last > " + build_file("results.csv"))
+    with open(build_file("results.csv"), encoding="utf-8", newline="") as file:
         rows = list(csv.DictReader(file))
-    plain = [subprocess.run(["sh", "-c", SUM, "sh", path], capture_output=True, text=True, check=True).stdout.strip() for path in chosen]
-    if code or at_once or [row["tail"].strip() for row in rows] != plain or len({row["id"] for row in rows}) != len(chosen):
-        fail("the results are not those of a plain loop: wait ended with %d, two copies at once: %d" % (code, len(at_once)))
-    again = len(starts) - len(set(starts))
-    say("%d tasks, %d results, the same as of a plain loop over the folders." % (len(chosen), len(rows)))
-    say("%s started again on the other worker; never did two copies run at once." % (
-        "No task had to be" if not again else "1 task was" if again == 1 else "%d tasks were" % again))
-    say()
+    expected = [subprocess.run(["sh", CHECKSUM, path], capture_output=True, text=True, check=True,
+                               env={**os.environ, "LEDGER": ""}).stdout.strip() for path in directories]
+    if [row["tail"].strip() for row in rows] != expected or len({row["id"] for row in rows}) != len(directories):
+        fail("the results differ from those of a local loop; see " + build_file("results.csv"))
+    if overlaps := read_words(ledger + "/overlaps"):
+        fail("these tasks ran in two copies at once: " + " ".join(overlaps))
+    starts = read_words(ledger + "/starts")
+    restarts = len(starts) - len(set(starts))
+    print("%d tasks gave %d results, identical to those of a local loop." % (len(directories), len(rows)))
+    print("%d task%s restarted on the other worker, and no task ever ran in two copies at once.\n" % (
+        restarts, " was" if restarts == 1 else "s were"))
 
 
-def any_client():
-    say("The tree in ZooKeeper is the API. Any client can look at it, and submit:")
-    say("$ zkCli.sh -server %s create -s %s/queues/default/inbox/t- '{\"argv\":[\"date\"]}'" % (ZK, ROOT))
+def submit_with_zkcli():
+    print("The tree in ZooKeeper is an API. Any ZooKeeper client can read it and submit tasks:")
+    print("$ zkCli.sh -server %s create -s %s/queues/default/inbox/t- '{\"argv\":[\"date\"]}'" % (ZK, ROOT))
     done = subprocess.run([ZKCLI, "-server", ZK, "create", "-s", ROOT + "/queues/default/inbox/t-", '{"argv":["date"]}'],
                           capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL)
-    made = re.search(r"^Created (\S+)$", done.stdout + done.stderr, re.M)
-    if not made:
-        fail("zkCli created nothing: " + done.stdout + done.stderr)
-    say(made[0])
-    name = made[1].rpartition("/")[2]
-    wait_for(lambda: "DONE" in zkq("show", name, check=False).stdout, 20, "the task from the inbox has ended")
-    shown("zkq show " + name)
-    say()
+    created = re.search(r"^Created (\S+)$", done.stdout + done.stderr, re.M)
+    if not created:
+        fail("zkCli did not create the znode: " + done.stdout + done.stderr)
+    print(created[0])
+    name = created[1].rpartition("/")[2]
+    wait_for(lambda: "DONE" in zkq("show", name, check=False).stdout, 20, "the task from the inbox is done")
+    run_visibly("zkq show " + name)
+    print()
 
 
-def stay():
-    if not (sys.stdin.isatty() and sys.stdout.isatty()):
-        return
-    say("The cluster stays up. In another terminal:")
-    say("  export ZKQ_ZK=%s PATH=%s:$PATH" % (ZK, BUILD))
-    say("  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'")
-    say("Your own ensemble next: README, \"Beside your ensemble\".")
-    say("Enter: stop and remove everything")
-    sys.stdin.readline()
+def open_shell():
+    run_visibly("zkq cron set disk-usage --every=1m -- df -h /")
+    print("""
+The cluster is still running. Its web console shows the job, the schedule and the killed worker:
+
+  %s
+
+zkq works in the shell below. Try these, and watch the console:
+  zkq status
+  zkq run -- sh -c 'for i in $(seq 30); do echo $i; sleep 1; done'
+  zkq submit --array=1-60 -- sleep 1
+
+To use your own ZooKeeper ensemble, see "Beside your ensemble" in README.md.
+Type exit to stop the cluster and remove its data.
+""" % LINK)
+    subprocess.run(["bash", "--rcfile", "etc/demo/bashrc", "-i"], check=False)
+    print("Stopping the cluster.")
 
 
 def main():
-    introduce()
-    first_tasks()
-    with tempfile.TemporaryDirectory(prefix="zkq-quickstart-") as scratch:
-        job(scratch)
-    any_client()
-    stay()
+    sys.stdout.reconfigure(line_buffering=True)
+    signal.signal(signal.SIGINT, lambda number, _: sys.exit(128 + number))
+    print_cluster()
+    run_first_tasks()
+    with tempfile.TemporaryDirectory(prefix="zkq-quickstart-") as ledger:
+        run_job(ledger)
+    submit_with_zkcli()
+    if sys.stdin.isatty() and sys.stdout.isatty():
+        open_shell()
 
 
 if __name__ == "__main__":
