@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import urllib.request
 
 import conditions
 import stories
@@ -47,6 +48,7 @@ class Dev:
         found = re.search(r"export (.*) PATH=", text)
         if not found:
             raise AssertionError("zkq dev does not start: " + text)
+        self.introduction = text
         self.environment.update(word.split("=", 1) for word in found[1].split())
         with open(self.pids_file, encoding="ascii") as file:
             self.pids = {name: int(pid) for name, pid in (line.split() for line in file)}
@@ -406,7 +408,7 @@ class Development(unittest.TestCase):
         done = subprocess.run(dev.arguments, capture_output=True, text=True, env=dev.environment, timeout=90, check=False)
         self.assertEqual(done.returncode, 5, done.stderr)
         *pids, workers = done.stdout.splitlines()
-        self.assertEqual([line.split()[0] for line in pids], ["zookeeper", "d1", "w1", "w2"])
+        self.assertEqual([line.split()[0] for line in pids], ["zookeeper", "console", "d1", "w1", "w2"])
         self.assertEqual([one["slots"] for one in json.loads(workers)["items"]], [3, 3])
         self.assertEqual([line for line in pids if running(int(line.split()[1]))], [])
         self.assertEqual(os.listdir(dev.folder), [])
@@ -415,6 +417,26 @@ class Development(unittest.TestCase):
                                   check=False)
             self.assertEqual(done.returncode, code)
         os.rmdir(dev.folder)
+
+    def test_console(self):
+        """The console's link is printed, or exported to the command. Without zkq-web, the cluster still starts."""
+        with Dev() as dev:
+            origin, key = re.search(r"Web console:\n  (\S+)/#key=(\S+)\n", dev.introduction).groups()
+            request = urllib.request.Request(origin + "/v1/session", json.dumps({"key": key}).encode(),
+                                             {"Content-Type": "application/json", "Origin": origin})
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as reply:
+                self.assertTrue(json.load(reply)["allow_actions"])
+        dev = Dev()
+        script = 'echo "${ZKQ_WEB_URL-none} ${ZKQ_WEB_LINK-none}"'
+        environment = dict(dev.environment, ZKQ_WEB_LINK="stale", LD_LIBRARY_PATH=stories.OPTIONS.build + "/.libs")
+        for name in ".libs/zkq", "zkq-dispatcher", "zkq-worker":
+            shutil.copy(os.path.join(stories.OPTIONS.build, name), dev.folder)
+        for program, expected in (("zkq", r"(http://127\.0\.0\.1:\d+) \1/#key=\S+"), (dev.folder + "/zkq", "none none")):
+            done = subprocess.run([program, "dev", "--", "sh", "-c", script], capture_output=True, text=True,
+                                  env=environment, timeout=90, check=True)
+            self.assertRegex(done.stdout, "^%s\n$" % expected)
+            self.assertEqual(done.stderr, "")
+        shutil.rmtree(dev.folder)
 
     def test_ends(self):
         """Ctrl-C and SIGTERM end and remove everything, also what tasks have left; so does the death of ZooKeeper."""

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starting, watching and stopping the child processes of zkq dev. */
 #include "config.h"
 
 #include "cli/dev/children.h"
@@ -19,62 +20,62 @@
 #include "cli/common/cli.h"
 
 #define STOP_MS 5000   /* from SIGTERM to SIGKILL */
-#define LOG_SHOWN 2000 /* bytes of a log's end */
+#define LOG_SHOWN 2000 /* bytes shown from the end of a log */
 
-static struct child_process parts[CHILDREN_MAX];
-static int part_count;
+static struct child_process daemons[CHILDREN_MAX];
+static int daemon_count;
 static pid_t command_pid;
-static sigset_t waited, before;
+static sigset_t awaited_signals, original_mask;
 
 void
 children_begin(void)
 {
-	sigemptyset(&waited);
-	sigaddset(&waited, SIGCHLD);
-	sigaddset(&waited, SIGINT);
-	sigaddset(&waited, SIGTERM);
-	sigaddset(&waited, SIGHUP);
-	sigprocmask(SIG_BLOCK, &waited, &before);
+	sigemptyset(&awaited_signals);
+	sigaddset(&awaited_signals, SIGCHLD);
+	sigaddset(&awaited_signals, SIGINT);
+	sigaddset(&awaited_signals, SIGTERM);
+	sigaddset(&awaited_signals, SIGHUP);
+	sigprocmask(SIG_BLOCK, &awaited_signals, &original_mask);
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
-/* In the child: what a program expects to find, and a death of ours is its own. */
+/* Restores default signal handling in a new child, and has the kernel kill the child if zkq dev dies. */
 static void
 set_up_child(pid_t parent)
 {
 	signal(SIGPIPE, SIG_DFL);
-	sigprocmask(SIG_SETMASK, &before, NULL);
+	sigprocmask(SIG_SETMASK, &original_mask, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
 		_exit(EXIT_OURS);
 }
 
 struct child_process *
-children_start(const char *name, const char *folder, char *const *argv)
+children_start(const char *name, const char *directory, char *const *argv)
 {
 	pid_t parent = getpid();
 
-	if (part_count == CHILDREN_MAX) {
-		cli_message("more than %d parts", CHILDREN_MAX);
+	if (daemon_count == CHILDREN_MAX) {
+		cli_message("cannot start %s: the limit is %d processes", name, CHILDREN_MAX);
 		return NULL;
 	}
-	struct child_process *part = &parts[part_count];
-	memset(part, 0, sizeof *part);
-	snprintf(part->name, sizeof part->name, "%s", name);
-	snprintf(part->log, sizeof part->log, "%s/%s.log", folder, name);
-	int log = open(part->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+	struct child_process *child = &daemons[daemon_count];
+	memset(child, 0, sizeof *child);
+	snprintf(child->name, sizeof child->name, "%s", name);
+	snprintf(child->log, sizeof child->log, "%s/%s.log", directory, name);
+	int log = open(child->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	if (log < 0 || null < 0) {
-		cli_message("cannot write %s: %s", part->log, strerror(errno));
+		cli_message("cannot write %s: %s", child->log, strerror(errno));
 		if (log >= 0)
 			close(log);
 		if (null >= 0)
 			close(null);
 		return NULL;
 	}
-	part->pid = fork();
-	if (part->pid == 0) {
-		setsid(); /* Ctrl-C is for us alone */
+	child->pid = fork();
+	if (child->pid == 0) {
+		setsid(); /* Ctrl-C must reach only zkq dev, which stops the daemons in order */
 		dup2(null, STDIN_FILENO);
 		dup2(log, STDOUT_FILENO);
 		dup2(log, STDERR_FILENO);
@@ -85,12 +86,12 @@ children_start(const char *name, const char *folder, char *const *argv)
 	}
 	close(log);
 	close(null);
-	if (part->pid < 0) {
+	if (child->pid < 0) {
 		cli_message("cannot start %s: %s", name, strerror(errno));
 		return NULL;
 	}
-	part_count++;
-	return part;
+	daemon_count++;
+	return child;
 }
 
 pid_t
@@ -126,10 +127,10 @@ reap_children(bool *command_ended, int *ended_status)
 				*ended_status = status;
 			}
 		}
-		for (int i = 0; i < part_count; i++)
-			if (parts[i].pid == pid) {
-				parts[i].pid = 0;
-				parts[i].status = status;
+		for (int i = 0; i < daemon_count; i++)
+			if (daemons[i].pid == pid) {
+				daemons[i].pid = 0;
+				daemons[i].status = status;
 			}
 	}
 }
@@ -138,7 +139,8 @@ bool
 children_wait(int timeout_ms, int *signal_number, bool *command_ended, int *ended_status)
 {
 	struct timespec limit = { .tv_sec = timeout_ms / 1000, .tv_nsec = timeout_ms % 1000 * 1000000L };
-	int number = timeout_ms < 0 ? sigwaitinfo(&waited, NULL) : sigtimedwait(&waited, NULL, &limit);
+	int number =
+	    timeout_ms < 0 ? sigwaitinfo(&awaited_signals, NULL) : sigtimedwait(&awaited_signals, NULL, &limit);
 
 	if (number < 0)
 		return false;
@@ -152,30 +154,30 @@ children_wait(int timeout_ms, int *signal_number, bool *command_ended, int *ende
 int
 children_count(void)
 {
-	return part_count;
+	return daemon_count;
 }
 
 struct child_process *
 children_at(int i)
 {
-	return &parts[i];
+	return &daemons[i];
 }
 
 void
-children_print_exit(const struct child_process *part)
+children_print_exit(const struct child_process *child)
 {
-	if (WIFSIGNALED(part->status))
-		cli_message("%s was killed by signal %d (%s)", part->name, WTERMSIG(part->status),
-		    strsignal(WTERMSIG(part->status)));
+	if (WIFSIGNALED(child->status))
+		cli_message("%s was killed by signal %d (%s)", child->name, WTERMSIG(child->status),
+		    strsignal(WTERMSIG(child->status)));
 	else
-		cli_message("%s ended with exit code %d", part->name, WEXITSTATUS(part->status));
+		cli_message("%s exited with code %d", child->name, WEXITSTATUS(child->status));
 }
 
 void
-children_show_log(const struct child_process *part)
+children_show_log(const struct child_process *child)
 {
 	char text[LOG_SHOWN + 1];
-	FILE *in = fopen(part->log, "re");
+	FILE *in = fopen(child->log, "re");
 
 	if (!in)
 		return;
@@ -185,7 +187,7 @@ children_show_log(const struct child_process *part)
 	fclose(in);
 	if (len == 0)
 		return;
-	fprintf(stderr, "---- end of the log of %s\n", part->name);
+	fprintf(stderr, "---- end of the log of %s\n", child->name);
 	terminal_write(stderr, text, len, true);
 	if (text[len - 1] != '\n')
 		putc('\n', stderr);
@@ -201,8 +203,8 @@ children_write(const char *file)
 		unlink(file);
 	FILE *out = fopen(file, "wxe");
 	bool good = out != NULL;
-	for (int i = 0; good && i < part_count; i++)
-		good = fprintf(out, "%s %ld\n", parts[i].name, (long)parts[i].pid) > 0;
+	for (int i = 0; good && i < daemon_count; i++)
+		good = fprintf(out, "%s %ld\n", daemons[i].name, (long)daemons[i].pid) > 0;
 	if (out && fclose(out) != 0)
 		good = false;
 	if (!good)
@@ -211,10 +213,10 @@ children_write(const char *file)
 }
 
 static bool
-any_left(char letter)
+any_running(char letter)
 {
-	for (int i = 0; i < part_count; i++)
-		if (parts[i].pid > 0 && parts[i].name[0] == letter)
+	for (int i = 0; i < daemon_count; i++)
+		if (daemons[i].pid > 0 && daemons[i].name[0] == letter)
 			return true;
 	return false;
 }
@@ -222,10 +224,10 @@ any_left(char letter)
 static void
 signal_all(char letter, int number)
 {
-	for (int i = 0; i < part_count; i++)
-		if (parts[i].pid > 0 && parts[i].name[0] == letter) {
-			kill(parts[i].pid, SIGCONT);
-			kill(parts[i].pid, number);
+	for (int i = 0; i < daemon_count; i++)
+		if (daemons[i].pid > 0 && daemons[i].name[0] == letter) {
+			kill(daemons[i].pid, SIGCONT);
+			kill(daemons[i].pid, number);
 		}
 }
 
@@ -234,11 +236,11 @@ wait_for_all(char letter, int64_t limit_ms)
 {
 	int64_t deadline = cli_now() + limit_ms;
 
-	while (any_left(letter) && cli_now() < deadline)
+	while (any_running(letter) && cli_now() < deadline)
 		children_wait(100, NULL, NULL, NULL);
 }
 
-/* Children that are none of the parts: what parts or tasks have left behind. Returns how many were killed. */
+/* Kills the adopted processes that daemons or tasks have left behind. Returns their number. */
 static int
 kill_orphans(void)
 {
@@ -251,11 +253,11 @@ kill_orphans(void)
 	if (!in)
 		return 0;
 	while (fscanf(in, "%ld", &pid) == 1) {
-		bool part = pid == command_pid;
+		bool known = pid == command_pid;
 
-		for (int i = 0; i < part_count; i++)
-			part = part || parts[i].pid == pid;
-		if (!part && kill((pid_t)pid, SIGKILL) == 0)
+		for (int i = 0; i < daemon_count; i++)
+			known = known || daemons[i].pid == pid;
+		if (!known && kill((pid_t)pid, SIGKILL) == 0)
 			killed++;
 	}
 	fclose(in);
@@ -286,7 +288,7 @@ children_stop(const char *order)
 		signal_all(*order, SIGKILL);
 		wait_for_all(*order, STOP_MS);
 	}
-	/* Killing one may send us its children; they come at once. */
+	/* The children of a killed orphan are adopted in turn, so repeat until none is left. */
 	for (int i = 0; i < 100 && kill_orphans() > 0; i++)
 		children_wait(50, NULL, NULL, NULL);
 	reap_children(NULL, NULL);

@@ -1,42 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * children.h: the processes that zkq dev starts. Each gets a session of its own, /dev/null as input, a log file for its
- * output, and dies with us whatever ends us. What they leave behind comes to us (subreaper) and is killed at the end.
+ * The child processes of zkq dev. Each daemon gets its own session, /dev/null as standard input and a log file, and is
+ * killed if zkq dev dies. zkq dev is a subreaper, so it adopts the processes that they leave behind and kills them at
+ * the end.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define CHILDREN_MAX 128
+#define CHILDREN_MAX 128 /* more than the largest cluster that the options of zkq dev allow */
 
 struct child_process {
-	char name[16]; /* "zookeeper", "d1", "w2" */
-	pid_t pid;     /* 0 = has ended */
-	int status;    /* of waitpid(), once ended */
-	char log[256]; /* path of its log file */
+	char name[16]; /* "zookeeper", "d1", "w2", "console"; the first letter is the role, or '-' to ignore it */
+	pid_t pid;     /* 0 = has exited */
+	int status;    /* status from waitpid(), once it has exited */
+	char log[256]; /* path of the log file */
 };
 
-/* Blocks SIGCHLD, SIGINT, SIGTERM and SIGHUP: they are to be taken by children_wait(). */
+/* Blocks SIGCHLD, SIGINT, SIGTERM and SIGHUP, so that children_wait() receives them. Call it first. */
 void children_begin(void);
-/* Starts a program with its log in folder. Returns the part, or NULL after having said why not. */
-struct child_process *children_start(const char *name, const char *folder, char *const *argv);
-/* Runs a command with our own standard streams, in our own process group. Returns its pid, or -1. */
+/* Starts a daemon that logs to DIRECTORY/NAME.log. Prints an error and returns NULL on failure. */
+struct child_process *children_start(const char *name, const char *directory, char *const *argv);
+/* Starts the user's command with the standard streams and process group of zkq dev. Returns its pid, or -1. */
 pid_t children_run(char *const *argv);
 /*
- * Waits at most timeout_ms (< 0 = for ever) for a signal. Children that ended are collected: those of children_start()
- * are marked, *ended_status is set when it was the one of children_run(), and *signal_number when it was another
- * signal than SIGCHLD. Returns whether anything happened.
+ * Waits up to timeout_ms (negative = no limit) for a signal, and returns whether one arrived. SIGCHLD reaps the
+ * children that have exited; if the user's command is among them, *command_ended and *ended_status are set. Any other
+ * signal is stored in *signal_number. The pointers may be NULL.
  */
 bool children_wait(int timeout_ms, int *signal_number, bool *command_ended, int *ended_status);
+/* The daemons in the order of their start, including those that have exited. */
 int children_count(void);
 struct child_process *children_at(int i);
-/* Says how a part ended. */
-void children_print_exit(const struct child_process *part);
-/* Shows the end of a part's log on stderr. */
-void children_show_log(const struct child_process *part);
-/* Writes "name pid" lines to file. False after having said why not. */
+/* Prints the exit code of a daemon, or the signal that killed it, on standard error. */
+void children_print_exit(const struct child_process *child);
+/* Prints the end of a daemon's log on standard error. */
+void children_show_log(const struct child_process *child);
+/* Writes a line "NAME PID" for each daemon to a new file. Prints an error and returns false on failure. */
 bool children_write(const char *file);
-/* Ends all: the parts whose names begin with a letter of order, one letter after the other, by SIGTERM, twice for those
- * that drain, then SIGKILL; then everything that has come to us. */
+/*
+ * Stops the user's command, then the daemons of each role letter in order, and finally the adopted processes. A daemon
+ * that outlasts SIGTERM gets SIGKILL.
+ */
 void children_stop(const char *order);

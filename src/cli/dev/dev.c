@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq dev: a private cluster in the foreground. ZooKeeper from the system's package on a free loopback port,
- * dispatchers and workers as children, everything in one temporary directory that is removed at the end.
+ * zkq dev runs a private cluster in the foreground: the system's ZooKeeper on a free loopback port, dispatchers,
+ * workers and the web console. Their files are in one temporary directory, which is removed at the end.
  */
 #include "config.h"
 
@@ -29,13 +29,13 @@
 #include "cli/dev/children.h"
 #include "core/util/alloc.h"
 
-#define FOLDER "zkq-dev-" /* name of the temporary directory, and random letters */
-#define YOUNG_S 10
+#define DIRECTORY_PREFIX "zkq-dev-" /* of the temporary directory; random letters follow */
+#define LOCK_GRACE_S 10             /* a lock file this new may not be locked yet */
 #define JAR "/usr/share/java/zookeeper.jar"
 #define CLASSES ":" JAR ":/usr/share/java/slf4j-log4j12.jar:/usr/share/java/log4j-1.2.jar"
-#define READY_MS 40000 /* a loaded machine takes its time to start a JVM */
-#define PORT_TRIES 3   /* somebody may take the port between our look and ZooKeeper's */
-#define SESSION "2s"   /* short: a killed part is noticed while one watches */
+#define READY_MS 40000 /* startup timeout; a JVM starts slowly on a busy machine */
+#define PORT_TRIES 3   /* another process may take the free port before ZooKeeper binds it */
+#define SESSION "2s"   /* short, so that the user soon sees the effect of killing a daemon */
 #define LOST_AFTER "2s"
 #define TICK_MS 200 /* a session lasts 2 to 20 ticks */
 
@@ -51,7 +51,7 @@ static const struct option_row options[] = {
 	    .preset = "1",
 	    .min = 0,
 	    .max = 20,
-	    .help = "dispatchers d1, d2, ..." },
+	    .help = "number of dispatchers, named d1, d2, ..." },
 	{ .name = "workers",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
@@ -59,38 +59,39 @@ static const struct option_row options[] = {
 	    .preset = "1",
 	    .min = 0,
 	    .max = 50,
-	    .help = "workers w1, w2, ..." },
+	    .help = "number of workers, named w1, w2, ..." },
 	{ .name = "slots",
 	    .argument = "N",
 	    .kind = OPTION_NUMBER,
 	    .into = &slots,
 	    .min = 1,
 	    .max = 1000,
-	    .help = "slots of each worker (number of processors)" },
+	    .help = "slots of each worker (number of CPUs)" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,
 	    .into = &open_to_all,
-	    .help = "no password, so that zkCli works without addauth" },
+	    .help = "use no access key, so that zkCli works without addauth" },
 	{ .name = "pids",
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .into = &pids_file,
-	    .help = "write name and process id of each part to FILE" },
+	    .help = "write the name and process id of each daemon to FILE" },
 	{ 0 },
 };
 
 static struct {
-	char folder[PATH_MAX];
-	char bin[PATH_MAX]; /* where zkq and its links are */
+	char directory[PATH_MAX];
+	char bin[PATH_MAX]; /* directory of zkq and its links */
 	char dispatcher[PATH_MAX], worker[PATH_MAX], java[PATH_MAX];
-	char version[32]; /* of ZooKeeper */
+	struct child_process *console; /* NULL = zkq-web is not installed or has not been started */
+	char version[32];              /* of ZooKeeper */
 	char leader[64];
 	int port;
-	bool in_memory; /* the folder is on tmpfs */
-	int signal;     /* that asked us to end */
+	bool in_memory; /* the temporary directory is on tmpfs */
+	int signal;     /* the signal that interrupted startup; 0 = none */
 } dev;
 
-/* ---- what is installed ---- */
+/* ---- installed programs ---- */
 
 /* Looks for a daemon beside zkq, in ../sbin, and where it was configured to be installed. */
 static int
@@ -102,15 +103,16 @@ find_daemon(const char *name, char path[PATH_MAX])
 		if ((size_t)snprintf(path, PATH_MAX, "%s%s/%s", places[i][0], places[i][1], name) < PATH_MAX &&
 		    access(path, X_OK) == 0)
 			return 0;
-	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "no %s in %s, %s/../sbin or %s", name, dev.bin, dev.bin,
-	    SBINDIR);
+	return cli_fail(EXIT_CONFIG, "Config", NULL, true, "cannot find %s in %s, %s/../sbin or %s; install it", name,
+	    dev.bin, dev.bin, SBINDIR);
 }
 
 static int
 find_programs(void)
 {
 	if (!cli_directory(dev.bin))
-		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot find out where zkq is: %s", strerror(errno));
+		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot determine the directory of zkq: %s",
+		    strerror(errno));
 	if (find_daemon("zkq-dispatcher", dev.dispatcher) || find_daemon("zkq-worker", dev.worker))
 		return EXIT_CONFIG;
 	if (!cli_in_path("java", dev.java) || access(JAR, R_OK) != 0)
@@ -119,63 +121,62 @@ find_programs(void)
 	return 0;
 }
 
-/* ---- the folder ---- */
+/* ---- temporary directory ---- */
 
 static int
 remove_one(const char *path, const struct stat *stat, int type, struct FTW *where)
 {
-	remove(path); /* what cannot be removed shows when the folder itself cannot */
+	remove(path); /* remove_directory() reports whatever remains */
 	return 0;
 }
 
 static void
 remove_directory(void)
 {
-	if (dev.folder[0] && nftw(dev.folder, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
-		cli_message("cannot remove %s: %s", dev.folder, strerror(errno));
-	else if (dev.folder[0] && access(dev.folder, F_OK) == 0)
-		cli_message("something is left in %s", dev.folder);
+	if (dev.directory[0] && nftw(dev.directory, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
+		cli_message("cannot remove %s: %s", dev.directory, strerror(errno));
+	else if (dev.directory[0] && access(dev.directory, F_OK) == 0)
+		cli_message("cannot remove all files in %s", dev.directory);
 }
 
-/*
- * Removes folders that a killed zkq dev has left: ours, and nobody holds their lock. A young one may not be locked yet.
- */
+/* Removes this user's directories that a killed zkq dev has left behind, which are those whose lock is free. */
 static void
 remove_stale_directories(const char *tmp)
 {
-	DIR *folder = opendir(tmp);
+	DIR *listing = opendir(tmp);
 	struct dirent *entry;
 	struct stat stat;
 	char lock[PATH_MAX + 8];
 
-	while (folder && (entry = readdir(folder))) {
-		if (strncmp(entry->d_name, FOLDER, strlen(FOLDER)) != 0 ||
-		    (size_t)snprintf(dev.folder, sizeof dev.folder, "%s/%s", tmp, entry->d_name) >= sizeof dev.folder)
+	while (listing && (entry = readdir(listing))) {
+		if (strncmp(entry->d_name, DIRECTORY_PREFIX, strlen(DIRECTORY_PREFIX)) != 0 ||
+		    (size_t)snprintf(dev.directory, sizeof dev.directory, "%s/%s", tmp, entry->d_name) >=
+			sizeof dev.directory)
 			continue;
 		/* Another user could swap the contents of their own directory for links while it is being removed. */
-		if (lstat(dev.folder, &stat) != 0 || !S_ISDIR(stat.st_mode) || stat.st_uid != geteuid())
+		if (lstat(dev.directory, &stat) != 0 || !S_ISDIR(stat.st_mode) || stat.st_uid != geteuid())
 			continue;
-		snprintf(lock, sizeof lock, "%s/lock", dev.folder);
+		snprintf(lock, sizeof lock, "%s/lock", dev.directory);
 		int fd = open(lock, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
 		if (fd < 0)
 			continue;
-		if (fstat(fd, &stat) == 0 && stat.st_uid == geteuid() && time(NULL) - stat.st_mtime > YOUNG_S &&
+		if (fstat(fd, &stat) == 0 && stat.st_uid == geteuid() && time(NULL) - stat.st_mtime > LOCK_GRACE_S &&
 		    flock(fd, LOCK_EX | LOCK_NB) == 0)
 			remove_directory();
 		close(fd);
 	}
-	if (folder)
-		closedir(folder);
-	dev.folder[0] = '\0';
+	if (listing)
+		closedir(listing);
+	dev.directory[0] = '\0';
 }
 
-/* Held until we end, however that comes; children do not inherit it. */
+/* The descriptor stays open, so the lock lasts until this process exits. Children do not inherit it. */
 static bool
 lock_directory(void)
 {
 	char lock[PATH_MAX + 8];
 
-	snprintf(lock, sizeof lock, "%s/lock", dev.folder);
+	snprintf(lock, sizeof lock, "%s/lock", dev.directory);
 	int fd = open(lock, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	return fd >= 0 && flock(fd, LOCK_EX) == 0;
 }
@@ -188,17 +189,17 @@ make_directory(void)
 
 	tmp = tmp && *tmp == '/' ? tmp : "/tmp";
 	remove_stale_directories(tmp);
-	snprintf(dev.folder, sizeof dev.folder, "%s/" FOLDER "XXXXXX", tmp);
-	if (!mkdtemp(dev.folder)) {
+	snprintf(dev.directory, sizeof dev.directory, "%s/" DIRECTORY_PREFIX "XXXXXX", tmp);
+	if (!mkdtemp(dev.directory)) {
 		int saved = errno;
 
-		dev.folder[0] = '\0';
-		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot make a temporary directory: %s",
+		dev.directory[0] = '\0';
+		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot create a temporary directory: %s",
 		    strerror(saved));
 	}
 	if (!lock_directory())
-		cli_message("cannot lock %s: %s", dev.folder, strerror(errno));
-	dev.in_memory = statfs(dev.folder, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+		cli_message("cannot lock %s: %s", dev.directory, strerror(errno));
+	dev.in_memory = statfs(dev.directory, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
 	return 0;
 }
 
@@ -207,7 +208,7 @@ static bool __attribute__((format(printf, 2, 3))) write_file(const char *name, c
 	char path[PATH_MAX + 32];
 	va_list list;
 
-	snprintf(path, sizeof path, "%s/%s", dev.folder, name);
+	snprintf(path, sizeof path, "%s/%s", dev.directory, name);
 	FILE *out = fopen(path, "we");
 	va_start(list, format);
 	bool good = out && vfprintf(out, format, list) >= 0;
@@ -219,10 +220,10 @@ static bool __attribute__((format(printf, 2, 3))) write_file(const char *name, c
 	return good;
 }
 
-/* ---- password ---- */
+/* ---- access key ---- */
 
 static int
-set_password(void)
+set_access_key(void)
 {
 	static const char letters[] = "abcdefghijklmnopqrstuvwxyz234567";
 	unsigned char random[32];
@@ -234,7 +235,8 @@ set_password(void)
 		return 0;
 	}
 	if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
-		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "no random numbers: %s", strerror(errno));
+		return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot generate an access key: %s",
+		    strerror(errno));
 	for (size_t i = 0; i < sizeof random; i++)
 		auth[used++] = letters[random[i] & 31];
 	auth[used] = '\0';
@@ -244,7 +246,7 @@ set_password(void)
 
 /* ---- ZooKeeper ---- */
 
-/* A port of the loopback address that nobody uses now; 0 = none. */
+/* Returns a loopback port that is currently free, or 0. */
 static int
 find_free_port(void)
 {
@@ -260,7 +262,7 @@ find_free_port(void)
 	return port;
 }
 
-/* Asks the server who it is: true when it serves; its version is kept. */
+/* Returns whether ZooKeeper accepts clients, according to its "srvr" command. Also records its version. */
 static bool
 server_is_serving(void)
 {
@@ -297,22 +299,22 @@ launch_zookeeper(void)
 		"tickTime=%d\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=40000\ndataDir=%s/zookeeper\n"
 		"clientPort=%d\nclientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n"
 		"4lw.commands.whitelist=*\nautopurge.purgeInterval=0\n",
-		TICK_MS, dev.folder, dev.port) ||
+		TICK_MS, dev.directory, dev.port) ||
 	    !write_file("log4j.properties",
 		"log4j.rootLogger=INFO, OUT\nlog4j.appender.OUT=org.apache.log4j.ConsoleAppender\n"
 		"log4j.appender.OUT.layout=org.apache.log4j.PatternLayout\n"
 		"log4j.appender.OUT.layout.ConversionPattern=%%d{ISO8601} %%-5p %%c{1}: %%m%%n\n"))
 		return NULL;
-	snprintf(classes, sizeof classes, "%s" CLASSES, dev.folder);
-	snprintf(config, sizeof config, "%s/zoo.cfg", dev.folder);
-	/* On tmpfs nothing outlives the machine anyway, so nothing is lost without fsync. */
+	snprintf(classes, sizeof classes, "%s" CLASSES, dev.directory);
+	snprintf(config, sizeof config, "%s/zoo.cfg", dev.directory);
+	/* Files on tmpfs do not survive a reboot, so fsync would gain nothing. */
 	char *argv[] = { dev.java, "-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-Dzookeeper.preAllocSize=4096",
 		dev.in_memory ? "-Dzookeeper.forceSync=no" : "-Dzookeeper.forceSync=yes", "-cp", classes,
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config, NULL };
-	return children_start("zookeeper", dev.folder, argv);
+	return children_start("zookeeper", dev.directory, argv);
 }
 
-/* Whether we were asked to end. */
+/* Waits up to wait_ms for a signal. Returns whether a stop was requested. */
 static bool
 stop_requested(int wait_ms)
 {
@@ -323,33 +325,33 @@ stop_requested(int wait_ms)
 static int
 start_zookeeper(int64_t deadline)
 {
-	struct child_process *part = NULL;
+	struct child_process *child = NULL;
 
 	for (int try = 0; try < PORT_TRIES; try++) {
 		dev.port = find_free_port();
-		if (part)
-			part->name[0] = '-'; /* the one that failed */
-		part = dev.port ? launch_zookeeper() : NULL;
-		if (!part)
+		if (child)
+			child->name[0] = '-'; /* ignore the attempt that failed */
+		child = dev.port ? launch_zookeeper() : NULL;
+		if (!child)
 			return cli_fail(EXIT_SYSTEM, "System", NULL, true, "cannot start ZooKeeper");
-		while (part->pid > 0 && cli_now() < deadline) {
+		while (child->pid > 0 && cli_now() < deadline) {
 			if (stop_requested(50))
 				return 0;
-			if (part->pid > 0 && server_is_serving())
+			if (child->pid > 0 && server_is_serving())
 				return 0;
 		}
-		if (part->pid > 0)
+		if (child->pid > 0)
 			break;
 	}
-	children_show_log(part);
-	return part->pid > 0
+	children_show_log(child);
+	return child->pid > 0
 	    ? cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
-		  "ZooKeeper runs, but does not answer after %d s: try again when this machine is less busy",
+		  "ZooKeeper is running but has not responded within %d s; try again when this machine is less busy",
 		  READY_MS / 1000)
-	    : cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true, "ZooKeeper does not start; its log is above");
+	    : cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true, "ZooKeeper failed to start; see its log above");
 }
 
-/* ---- the tree ---- */
+/* ---- tree ---- */
 
 /* Dispatchers do not create the tree when there is an access key. */
 static int
@@ -364,6 +366,46 @@ make_tree(int64_t deadline)
 	return code;
 }
 
+/* ---- web console ---- */
+
+/* Starts zkq-web if it is installed. The cluster also works without it. */
+static void
+start_console(void)
+{
+	char *program = xasprintf("%s/zkq-web", dev.bin);
+	char *key_option = xasprintf("--link-key-file=%s/web-key", dev.directory);
+	char *argv[] = { program, "--http-address=127.0.0.1:0", "--allow-actions", key_option, NULL };
+
+	if (access(program, X_OK) == 0)
+		dev.console = children_start("console", dev.directory, argv);
+	free(program);
+	free(key_option);
+}
+
+/* Exports the link that zkq-web prints once it listens. Returns false while that link is still to come. */
+static bool
+export_console_link(void)
+{
+	char line[512];
+
+	if (!dev.console || dev.console->pid == 0)
+		return true;
+	FILE *log = fopen(dev.console->log, "re");
+	while (log && fgets(line, sizeof line, log)) {
+		char *fragment = strstr(line, "/#key="), *end = strchr(line, '\n');
+
+		if (!fragment || !end)
+			continue;
+		*end = '\0';
+		setenv("ZKQ_WEB_LINK", line, 1);
+		*fragment = '\0';
+		setenv("ZKQ_WEB_URL", line, 1);
+	}
+	if (log)
+		fclose(log);
+	return getenv("ZKQ_WEB_LINK") != NULL;
+}
+
 /* ---- dispatchers and workers ---- */
 
 static bool
@@ -375,15 +417,15 @@ start_daemons(void)
 		snprintf(name, sizeof name, "d%d", i);
 		char *argv[] = { dev.dispatcher, "--name", name, "--session-timeout", SESSION,
 			open_to_all ? "--open" : NULL, NULL };
-		if (!children_start(name, dev.folder, argv))
+		if (!children_start(name, dev.directory, argv))
 			return false;
 	}
 	snprintf(slots_option, sizeof slots_option, "--slots=%d", slots);
 	for (int i = 1; i <= worker_count; i++) {
 		snprintf(name, sizeof name, "w%d", i);
-		snprintf(state, sizeof state, "%s/%s", dev.folder, name);
+		snprintf(state, sizeof state, "%s/%s", dev.directory, name);
 		if (mkdir(state, 0700) != 0) {
-			cli_message("cannot make %s: %s", state, strerror(errno));
+			cli_message("cannot create %s: %s", state, strerror(errno));
 			return false;
 		}
 		char *argv[] = { dev.worker, "--name", name, "--session-timeout", SESSION, "--lost-after", LOST_AFTER,
@@ -393,23 +435,23 @@ start_daemons(void)
 			*end++ = slots_option;
 		if (geteuid() == 0)
 			*end++ = "--user=root";
-		if (!children_start(name, dev.folder, argv))
+		if (!children_start(name, dev.directory, argv))
 			return false;
 	}
 	return true;
 }
 
-/* One part that ended is enough to give up before the cluster is ready. */
+/* Returns a daemon that the cluster needs and that has exited, or NULL. */
 static struct child_process *
 find_ended(void)
 {
 	for (int i = 0; i < children_count(); i++)
-		if (children_at(i)->pid == 0 && children_at(i)->name[0] != '-')
+		if (children_at(i)->pid == 0 && children_at(i)->name[0] != '-' && children_at(i) != dev.console)
 			return children_at(i);
 	return NULL;
 }
 
-/* The timeout is short so that signals and daemons that have ended are noticed. */
+/* The timeout is short so that signals and daemons that have exited are noticed. */
 static bool
 query(const char *method, json_t **reply)
 {
@@ -441,7 +483,8 @@ wait_until_ready(int64_t deadline)
 	struct child_process *ended;
 	bool ready = false;
 
-	while (!(ended = find_ended()) && !dev.signal && cli_now() < deadline && !(ready = is_ready()))
+	while (!(ended = find_ended()) && !dev.signal && cli_now() < deadline &&
+	    !(ready = is_ready() && export_console_link()))
 		stop_requested(50);
 	cli_close();
 	if (dev.signal || ready)
@@ -453,10 +496,10 @@ wait_until_ready(int64_t deadline)
 		for (int i = 0; i < children_count(); i++)
 			children_show_log(children_at(i));
 	}
-	return cli_fail(EXIT_UNAVAILABLE, "NotReady", NULL, true, "the cluster does not get ready");
+	return cli_fail(EXIT_UNAVAILABLE, "NotReady", NULL, true, "the cluster failed to start; see the logs above");
 }
 
-/* ---- the command ---- */
+/* ---- command ---- */
 
 static void
 print_names(const char *one, const char *many, char letter, int count, const char *marked)
@@ -487,42 +530,49 @@ print_introduction(void)
 			printf(", %d slot%s%s", slots, slots == 1 ? "" : "s", worker_count > 1 ? " each" : "");
 	}
 	if (dev.in_memory)
-		printf("\n         %s is in memory: ZooKeeper does not wait for a disk (forceSync=no)", dev.folder);
+		printf("\n         %s is on tmpfs, so ZooKeeper runs with forceSync=no", dev.directory);
 	if (geteuid() == 0)
-		printf("\n         you are root, and so are the tasks");
+		printf("\n         tasks run as root, because you are root");
+	if (getenv("ZKQ_WEB_LINK"))
+		printf("\n\nWeb console:\n  %s", getenv("ZKQ_WEB_LINK"));
+	else if (!dev.console)
+		printf("\n         there is no web console, because zkq-web is not installed");
 	printf("\n\nIn another terminal:\n  export ZKQ_ZK=127.0.0.1:%d%s%s PATH=%s:$PATH\n", dev.port,
 	    auth ? " ZKQ_AUTH=" : "", auth ? auth : "", dev.bin);
 	printf("  zkq run -- uname -a\n  zkq submit -w -- sh -c 'exit 3'; echo $?\n"
 	       "  zkq status         zkq worker list         zkq run -- sh -c 'seq 5; sleep 5'\n");
-	printf("\nLogs: %s/*.log         Ctrl-C: stop and remove everything\n", dev.folder);
+	printf("\nLogs: %s/*.log         Ctrl-C: stop and remove everything\n", dev.directory);
 	fflush(stdout);
 }
 
-/* Until a signal, the end of the command, or the end of ZooKeeper. Daemons may die: that is to be tried out here. */
+/*
+ * Runs until a signal arrives, or the command or ZooKeeper exits. Returns the exit code. Other daemons may die, because
+ * users kill them to try out failover.
+ */
 static int
 run_until_stopped(bool command)
 {
 	int status = 0;
-	bool ended = false, said[CHILDREN_MAX] = { false };
+	bool ended = false, reported[CHILDREN_MAX] = { false };
 
 	for (;;) {
 		for (int i = 0; i < children_count(); i++) {
-			struct child_process *part = children_at(i);
+			struct child_process *child = children_at(i);
 
-			if (part->pid > 0 || said[i] || part->name[0] == '-')
+			if (child->pid > 0 || reported[i] || child->name[0] == '-')
 				continue;
-			said[i] = true;
-			if (!command || settings.verbose || part->name[0] == 'z')
-				children_print_exit(part);
-			if (part->name[0] == 'z')
+			reported[i] = true;
+			if (!command || settings.verbose || child->name[0] == 'z')
+				children_print_exit(child);
+			if (child->name[0] == 'z')
 				return cli_fail(EXIT_UNAVAILABLE, "NoZooKeeper", NULL, true,
-				    "ZooKeeper has ended, so nothing can go on");
+				    "ZooKeeper has exited; stopping the cluster");
 		}
 		if (ended)
 			return WIFSIGNALED(status) ? EXIT_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 		int number = 0;
 		children_wait(-1, &number, &ended, &status);
-		/* Ctrl-C reaches the command, too, and it decides. */
+		/* Ctrl-C also reaches the command, which decides whether to exit. */
 		if (number && !(command && number == SIGINT))
 			return command ? EXIT_SIGNAL + number : EXIT_OK;
 	}
@@ -537,13 +587,15 @@ set_environment(void)
 	snprintf(text, sizeof text, "127.0.0.1:%d", dev.port);
 	setenv("ZKQ_ZK", text, 1);
 	setenv("ZKQ_ROOT", "/zkq", 1);
-	setenv("ZKQ_CONFIG", "/dev/null", 1); /* nobody's settings: a first try is the same for everybody */
-	char *last = xasprintf("%s/last", dev.folder);
-	setenv("ZKQ_LAST", last, 1); /* leaves nothing behind in the user's */
+	setenv("ZKQ_CONFIG", "/dev/null", 1); /* the settings for another cluster must not apply here */
+	char *last = xasprintf("%s/last", dev.directory);
+	setenv("ZKQ_LAST", last, 1); /* keeps the user's own "last" task unchanged */
 	free(last);
 	char *joined = xasprintf("%s:%s", dev.bin, path ? path : "/usr/bin:/bin");
 	setenv("PATH", joined, 1);
 	free(joined);
+	unsetenv("ZKQ_WEB_LINK");
+	unsetenv("ZKQ_WEB_URL");
 }
 
 static int
@@ -558,6 +610,7 @@ start_and_run(char **command)
 	code = make_tree(deadline);
 	if (code)
 		return code;
+	start_console();
 	if (!start_daemons())
 		return EXIT_SYSTEM;
 	code = wait_until_ready(deadline);
@@ -577,7 +630,7 @@ cmd_dev(int argc, char **argv)
 {
 	int code = find_programs();
 	if (code == 0)
-		code = set_password();
+		code = set_access_key();
 	if (code)
 		return code;
 	children_begin();
@@ -587,7 +640,7 @@ cmd_dev(int argc, char **argv)
 	code = start_and_run(argv);
 	if (!argv[0] && !settings.quiet)
 		fputs("\nzkq dev: stopping\n", stderr);
-	children_stop("wdz");
+	children_stop("cwdz");
 	if (pids_file)
 		unlink(pids_file);
 	remove_directory();
@@ -596,13 +649,13 @@ cmd_dev(int argc, char **argv)
 
 const struct command command_dev = {
 	.name = "dev",
-	.about = "a private cluster in the foreground, for trying things out",
+	.about = "run a private cluster with a web console, for trying things out",
 	.usage = "zkq dev [OPTIONS] [--] [COMMAND [ARG]...]",
 	.examples = "zkq dev\n"
 		    "zkq dev --workers 3 -- zkq run -- uname -a",
 	.notes =
-	    "With COMMAND, runs it inside with ZKQ_ZK, ZKQ_AUTH and PATH set and exits with its code. Time-outs are\n"
-	    "short (session and lost_after " SESSION "). Ctrl-C ends and removes everything.",
+	    "With COMMAND, runs it with ZKQ_ZK, ZKQ_AUTH, ZKQ_WEB_LINK, ZKQ_WEB_URL and PATH set, and exits with its\n"
+	    "exit code. Timeouts are short (session and lost_after " SESSION "). Ctrl-C stops and removes everything.",
 	.options = options,
 	.local = true,
 	.runs = true,
