@@ -6,6 +6,7 @@ EXTRA_DIST += \
 	%D%/quickstart \
 	%D%/systemd/zkq-dispatcher.service.in \
 	%D%/systemd/zkq-runner.service.in \
+	%D%/systemd/zkq-web.service.in \
 	%D%/systemd/zkq-worker.service.in \
 	%D%/systemd/zkq.sysusers \
 	%D%/systemd/zkq.tmpfiles
@@ -19,13 +20,16 @@ dist_example_DATA = %D%/examples/zkq-scaler %D%/zkq.conf
 systemdsystemunit_DATA = \
 	%D%/systemd/zkq-dispatcher.service \
 	%D%/systemd/zkq-runner.service \
+	%D%/systemd/zkq-web.service \
 	%D%/systemd/zkq-worker.service
 CLEANFILES += $(systemdsystemunit_DATA)
 $(systemdsystemunit_DATA): Makefile
 	$(AM_V_GEN)$(MKDIR_P) %D%/systemd && \
-	    sed 's|@sbindir[@]|$(sbindir)|; s|@sysconfdir[@]|$(sysconfdir)|' '$(srcdir)/$@.in' > $@.tmp && mv $@.tmp $@
+	    sed 's|@bindir[@]|$(bindir)|; s|@sbindir[@]|$(sbindir)|; s|@sysconfdir[@]|$(sysconfdir)|' \
+	    '$(srcdir)/$@.in' > $@.tmp && mv $@.tmp $@
 %D%/systemd/zkq-dispatcher.service: $(srcdir)/%D%/systemd/zkq-dispatcher.service.in
 %D%/systemd/zkq-runner.service: $(srcdir)/%D%/systemd/zkq-runner.service.in
+%D%/systemd/zkq-web.service: $(srcdir)/%D%/systemd/zkq-web.service.in
 %D%/systemd/zkq-worker.service: $(srcdir)/%D%/systemd/zkq-worker.service.in
 
 bashcompletiondir = $(datadir)/bash-completion/completions

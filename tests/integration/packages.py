@@ -27,6 +27,22 @@ class Packages(unittest.TestCase):
         self.assertIn("Linux", machine.run("set -e\n" + "\n".join(others)))
         return servers
 
+    def check_console(self, machine, task):
+        """The service serves the installed page and the cluster's data, is confined, and does not log its key."""
+        self.assertEqual(machine.run("systemctl is-active zkq-web", check=False), "inactive\n")
+        machine.run("systemctl start zkq-web")
+        origin, _, key = machine.run("zkq web --print-link").strip().partition("/#key=")
+        curl = "curl -fsS --noproxy '*' -b /run/cookies -c /run/cookies "
+        self.assertIn("/console/", machine.run(curl + origin))
+        machine.run(curl + origin + "/console/style.css")
+        self.assertIn(" 401 ", machine.run(curl + "-i --no-fail %s/plain" % origin).splitlines()[0])
+        machine.run(curl + "-H 'Origin: %s' --json '{\"key\":\"%s\"}' %s/v1/session" % (origin, key, origin))
+        self.assertIn(task, machine.run(curl + origin + "/v1/tasks"))
+        machine.run(curl + "%s/v1/tasks/%s/output" % (origin, machine.run("zkq submit -w -- echo hello").strip()))
+        self.assertNotIn(key, machine.run("journalctl -u zkq-web"))
+        self.assertEqual(machine.run("stat -c %%U /proc/%s" % machine.pid("zkq-web")), "zkq-web\n")
+        machine.run("systemd-analyze security --threshold=15 zkq-web")
+
     def test_life(self):
         """Nothing starts before servers are named. What runs survives an upgrade, and a removal waits for it. A purge leaves what is in
         ZooKeeper, and the keys to it."""
@@ -36,10 +52,13 @@ class Packages(unittest.TestCase):
             self.assertIn("zkq-task\n", machine.run("cd /run; printf '#!/bin/sh\\nid -un >name' >job; zkq run --return name ./job; cat name"))
 
             task = machine.submit("sh -c 'until [ -e /run/go ]; do sleep 0.1; done'")
+            self.check_console(machine, task)
+            web = machine.pid("zkq-web")
             worker, dispatcher = machine.pid("zkq-worker"), machine.pid("zkq-dispatcher")
             machine.run("dpkg -i /opt/build/*.deb")
             self.assertNotIn(machine.pid("zkq-worker"), (worker, "0"))
             self.assertNotIn(machine.pid("zkq-dispatcher"), (dispatcher, "0"))
+            self.assertNotIn(machine.pid("zkq-web"), (web, "0"))
             self.assertIn(servers, machine.run("cat /etc/zkq/zkq.conf"))
             with tempfile.TemporaryFile("w+") as said:
                 removal = subprocess.Popen(machine.command("dpkg --remove zkq-worker"), stdout=said, stderr=said)
@@ -52,7 +71,7 @@ class Packages(unittest.TestCase):
             self.assertEqual(machine.end(task), ("done", 1))
 
             key = machine.run("cut -d: -f2- /etc/zkq/keys/admin").strip()
-            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
+            self.assertIn("/etc/zkq/keys", machine.run("dpkg --purge zkq-web zkq-worker zkq-dispatcher libzkq-dev zkq libzkq0"))
             self.assertEqual(machine.run("find /etc/zkq /var/lib/zkq* -type f", check=False), "/etc/zkq/keys/admin\n")
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
