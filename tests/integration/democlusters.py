@@ -186,7 +186,21 @@ class Office:
             self.ids[name] = runs[-1]["id"]
 
     def write_history(self):
-        pass
+        """Records a day with a busy night, and the failures of import-orders."""
+        step_s, hours = 10 * MINUTE, {}
+        current = self.now // step_s * step_s
+        for start in range(current - DAY, current, step_s):
+            age = (self.now - start) / HOUR
+            load = 0.25 + 0.7 * math.exp(-((age - 4) / 3) ** 2) + 0.05 * math.sin(age * 5)
+            queues = [{"queue": queue, "submitted": round(share * load), "done": round(share * load),
+                       "waiting": round(share * load * 4)} for queue, share in (("etl", 10), ("media", 60), ("reports", 25))]
+            queues[0]["failed"] = int(age < 6 and (self.now - 10 * MINUTE - start) % HOUR < step_s)
+            hours.setdefault("%s/history/%s" % (ROOT, iso(start)[:13]), []).append(
+                {"start": iso(start), "slots": 22, "slots_taken": round(20 * load, 1), "queues": queues})
+        self.cluster.client.ensure_path(ROOT + "/history")
+        for name in self.cluster.children(ROOT + "/history"):
+            self.cluster.client.delete("%s/history/%s" % (ROOT, name))
+        create_znodes(self.cluster, {path: {"steps": steps} for path, steps in hours.items()})
 
     def member(self, quick, seconds):
         """Returns the command of an array whose members up to the index quick end at once."""
@@ -264,17 +278,18 @@ class Large:
             self.znodes.update(clitree.schedule_znodes(self.long_name("schedule-%02d-" % number),
                                                        "%d %d * * *" % (number, number % 24), ["true"]))
         create_znodes(cluster, self.znodes)
-        self.znodes = None
         self.ids["job"], = cluster.submit("--name=" + self.long_name("array-"), "--array=1-%d" % job_size, "true")
 
-    def touch(self, path):
-        self.cluster.client.set(path, clitree.encode({**self.cluster.record(path), "at": clitree.now()}))
-
-    def report(self, workers):
-        """Rewrites the leader's record and the reports of the workers with these numbers, as the daemons would."""
-        self.touch(self.CANDIDATE)
+    def report(self, workers, load=0):
+        """Rewrites the leader's record and the reports of the workers with these numbers, in one transaction."""
+        transaction = self.cluster.client.transaction()
+        transaction.set_data(self.CANDIDATE, clitree.encode({**self.znodes[self.CANDIDATE], "at": clitree.now()}))
         for number in workers:
-            self.touch("%s/assign/%s.aaaaaaaa" % (ROOT, self.workers[number % len(self.workers)]))
+            path = "%s/assign/%s.aaaaaaaa" % (ROOT, self.workers[number % len(self.workers)])
+            report = self.znodes[path]
+            report["load"]["cpu_busy"] = 0.65 + 0.2 * load + number % 10 / 100
+            transaction.set_data(path, clitree.encode({**report, "at": clitree.now()}))
+        transaction.commit()
 
     @staticmethod
     def long_name(prefix):
@@ -358,7 +373,7 @@ def main():
             for second in itertools.count():
                 time.sleep(1)
                 if OPTIONS.kind == "large":
-                    content.report(range(second * 10, second * 10 + 10))
+                    content.report(range(second * 10, second * 10 + 10), second // 100 % 2)
         except SystemExit:
             pass
 
