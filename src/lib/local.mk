@@ -85,7 +85,14 @@ libclient_a_SOURCES = \
 	%D%/task/retry_set.h \
 	%D%/task/select.c %D%/task/select.h \
 	%D%/task/submit.c %D%/task/submit.h \
-	%D%/task/wait.c
+	%D%/task/wait.c \
+	%D%/view/job.c \
+	%D%/view/overview.c \
+	%D%/view/problems.c %D%/view/problems.h \
+	%D%/view/progress.c %D%/view/progress.h \
+	%D%/view/row.c %D%/view/row.h \
+	%D%/view/schedules.c %D%/view/schedules.h \
+	%D%/view/workers.c %D%/view/workers.h
 
 dist_doc_DATA += %D%/api/openapi.json
 include_HEADERS = include/zkq.h

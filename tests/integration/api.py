@@ -18,6 +18,14 @@ def library_path():
     return os.path.join(stories.OPTIONS.build, ".libs/libzkq.so")
 
 
+def require_library(test):
+    if not schema.jsonschema:
+        test.skipTest("python3-jsonschema is missing")
+    with open(library_path(), "rb") as library:
+        if b"__asan_init" in library.read():
+            test.skipTest("Python cannot load a library that was built with sanitizers")
+
+
 class Options(ctypes.Structure):
     _fields_ = [(name, ctypes.c_char_p) for name in ("hosts", "root", "auth", "auth_file", "config", "by")] + \
         [(name, ctypes.c_int) for name in ("session_timeout_ms", "timeout_ms", "flags")] + [("rest", ctypes.c_void_p * 9)]
@@ -82,11 +90,7 @@ class Api(unittest.TestCase):
         self.assertTrue(schema.output_problems('{"schema":"zkq.task.output.item/1","stream":"stdin"}'))
 
     def test_every_method(self):
-        if not schema.jsonschema:
-            self.skipTest("python3-jsonschema is missing")
-        with open(library_path(), "rb") as library:
-            if b"__asan_init" in library.read():
-                self.skipTest("Python cannot load a library that was built with sanitizers")
+        require_library(self)
         self.called, self.problems = set(), []
         with Cluster() as cluster:
             cluster.dispatcher("d1")
@@ -126,6 +130,7 @@ class Api(unittest.TestCase):
         self.assertEqual([item["submitter"] for item in call("task.list", scope="all", submitter="anna")["items"]],
                          ["anna@desk"] * 4)
         call("task.list", scope="recent", summary=True)
+        call("job.get", id=running)
         call("task.signal", ids=[running], signal="CONT")
         call("task.update", ids=[delayed], priority=9)
         call("task.hold", ids=[delayed], reason="test")
@@ -143,6 +148,7 @@ class Api(unittest.TestCase):
         call("task.wait", ids=[call("schedule.run", name="yearly")["id"]])
         call("schedule.pause", name="yearly", reason="test")
         call("schedule.list")
+        call("schedule.list", brief=True)
         call("schedule.resume", name="yearly")
         self.assertEqual(len(call("schedule.list", upcoming=2)["items"][0]["upcoming"]), 2)
         call("schedule.remove", name="yearly")
@@ -161,6 +167,8 @@ class Api(unittest.TestCase):
         call("limit.remove", name="db")
         call("worker.drain", workers=["w1"], reason="test")
         call("worker.list")
+        call("worker.list", brief=True)
+        call("cluster.overview")
         call("worker.resume", workers=["w1"])
         call("worker.drain", workers=["gone"], absent=True)
         call("worker.remove", workers=["gone"])

@@ -85,6 +85,7 @@ EXTRA_DIST += \
 	%D%/users.py \
 	%D%/verdict.py \
 	%D%/versions.py \
+	%D%/views.py \
 	%D%/web.py \
 	%D%/zkserver.py \
 	%D%/zkservertest.py

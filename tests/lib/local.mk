@@ -21,6 +21,7 @@ LIBRARY_TESTS = \
 	%D%/test_submit \
 	%D%/test_tools \
 	%D%/test_typed \
+	%D%/test_view \
 	%D%/test_watch
 check_PROGRAMS += $(LIBRARY_TESTS)
 TESTS += $(LIBRARY_TESTS)
@@ -41,5 +42,6 @@ TESTS += $(LIBRARY_TESTS)
 %C%_test_submit_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_tools_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_typed_LDADD = %D%/libfixture.a $(LDADD)
+%C%_test_view_LDADD = %D%/libfixture.a $(LDADD)
 %C%_test_watch_LDADD = %D%/libfixture.a $(LDADD)
 endif

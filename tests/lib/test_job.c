@@ -375,11 +375,58 @@ START_TEST(import_keeps_jobs_and_their_failures)
 }
 END_TEST
 
+static const char *
+get_stages(const char *more, const char *paths)
+{
+	ck_assert_int_eq(invoke("job.get", "{'id':'%s'%s}", job, more), ZKQ_OK);
+	return members_of(json_object_get(reply, "stages"), paths);
+}
+
+START_TEST(stages_have_a_character_for_each_member)
+{
+	submit_job("'defaults':{'argv':['true']},'tasks':[{'label':'b','after':['a']},{'label':'a','array':'2-10:2'}]");
+	end_member(2, STATE_DONE);
+	end_member(4, STATE_DEAD);
+	end_member(8, STATE_CANCELLED);
+	ck_assert_str_eq(get_stages("", "name numbers states failed"), "a:2-10:2:dfwcw:1 b:11:w:0");
+	ck_assert_str_eq(members_of(json_object_get(reply, "notable"), "member why"), "4:failed");
+	ck_assert_str_eq(get_string(reply, "kind"), "graph");
+	ck_assert_str_eq(get_stages(",'first':3,'last':9", "numbers states"), "4-8:2:fwc :");
+	end_member(6, STATE_DONE);
+	end_member(10, STATE_TIMEOUT);
+	end_member(11, STATE_SKIPPED);
+	end_job(true);
+	ck_assert_str_eq(get_stages("", "states"), "dfdcf c");
+	ck_assert_int_eq(invoke("job.get", "{'id':'%s','first':2,'last':1}", job), ZKQ_EREQUEST);
+	ck_assert_int_eq(invoke("job.get", "{'id':'nothing'}"), ZKQ_ENOENT);
+	submit_one();
+	ck_assert_int_eq(invoke("job.get", "{'id':'%s'}", id), ZKQ_OK);
+	ck_assert_str_eq(members_of(json_object_get(reply, "stages"), "name size states"), "true:1:w");
+}
+END_TEST
+
+START_TEST(a_square_of_a_large_job_has_the_worst_state)
+{
+	submit_job("'tasks':[{'argv':['true'],'array':'1-6001'}]");
+	end_member(1, STATE_DONE);
+	end_member(2, STATE_DONE);
+	end_member(3, STATE_DONE);
+	end_member(6, STATE_FAILED);
+	get_stages("", "size");
+	const char *states = get_string(json_array_get(json_object_get(reply, "stages"), 0), "states");
+	ck_assert_int_eq(get_int(reply, "per_square", 0), 2);
+	ck_assert_uint_eq(strlen(states), 3001);
+	ck_assert_int_eq(strncmp(states, "dwfw", 4), 0);
+	ck_assert_str_eq(get_stages(",'first':3,'last':6", "states"), "dwwf");
+}
+END_TEST
+
 int
 main(void)
 {
 	return RUN_TESTS("job", members_by_number, a_job_is_one_item, member_of_a_large_held_job_is_held,
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
-	    retry_respects_the_retry_of_a_member, import_keeps_jobs_and_their_failures);
+	    retry_respects_the_retry_of_a_member, import_keeps_jobs_and_their_failures,
+	    stages_have_a_character_for_each_member, a_square_of_a_large_job_has_the_worst_state);
 }

@@ -18,11 +18,13 @@
 	X(cluster_bench) \
 	X(cluster_doctor) \
 	X(cluster_history) \
+	X(cluster_overview) \
 	X(cluster_ping) \
 	X(cluster_simulate) \
 	X(cluster_watch) \
 	X(dispatcher_list) \
 	X(failure_list) \
+	X(job_get) \
 	X(job_submit) \
 	X(limit_list) \
 	X(limit_remove) \

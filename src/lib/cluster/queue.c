@@ -200,6 +200,8 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	    policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT));
 	if (oldest_ms >= 0)
 		put_ms(item, "oldest_seconds", oldest_ms);
+	put_time(item, "oldest", counts->oldest_ctime_ms);
+	put_time(item, "changed", counts->record->mtime_ms);
 	if (config && *config)
 		put_json(item, "config", config, strlen(config));
 	return item;

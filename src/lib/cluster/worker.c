@@ -15,6 +15,7 @@
 #include "core/util/alloc.h"
 #include "lib/api/method.h"
 #include "lib/cluster/setting.h"
+#include "lib/view/workers.h"
 
 #define DEADLINE_MAX_MS (366LL * 24 * 3600 * 1000)
 #define DRAIN_POLL_MS 500
@@ -65,12 +66,15 @@ add_report(json_t *item, const struct tree *tree, const struct snapshot_report *
 	put_words(item, "keys", report->keys);
 	if (report->load1 >= 0)
 		put_real(item, "load1", report->load1);
+	if (report->cpu_busy >= 0)
+		put_real(item, "cpu_busy", report->cpu_busy);
 	if (report->mem_total_bytes) {
 		put_int(item, "mem_total_bytes", (int64_t)report->mem_total_bytes);
 		put_int(item, "mem_free_bytes", (int64_t)report->mem_free_bytes);
 	}
 	if (report->disk_free_bytes)
 		put_int(item, "disk_free_bytes", (int64_t)report->disk_free_bytes);
+	put_time(item, "reported", seen->mtime_ms);
 	if (age_ms >= 0)
 		put_ms(item, "reported_seconds", age_ms);
 	if (report->lost_after_ms > 0)
@@ -234,13 +238,19 @@ worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
 	return error != ZKQ_OK || reader.rc == RC_NONODE ? error : error_of_rc(reader.rc);
 }
 
+struct known_workers {
+	json_t *items;
+	json_t *names; /* of the items, as a set */
+};
+
 static void
-add_down_worker(void *items, const char *name, const struct rec_worker *record, int64_t down_ms)
+add_down_worker(void *context, const char *name, const struct rec_worker *record, int64_t down_ms)
 {
-	for (size_t i = 0; i < json_array_size(items); i++)
-		if (has_string(json_array_get(items, i), "name", name))
-			return;
-	json_t *item = add_value(items, json_pack("{ss ss}", "name", name, "state", "down"));
+	const struct known_workers *known = context;
+
+	if (get_bool(known->names, name))
+		return;
+	json_t *item = add_value(known->items, json_pack("{ss ss}", "name", name, "state", "down"));
 	put_time(item, "since", down_ms);
 	add_identity(item, record);
 }
@@ -280,6 +290,16 @@ on_drain(void *context, const struct zk_reply *reply)
 	json_decref(drain);
 }
 
+int
+worker_add_drains(struct zkq_call *call, json_t *array)
+{
+	struct listing workers = { .call = call, .items = array };
+
+	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
+	const int error = call_read(call, on_drain, &workers);
+	return error != ZKQ_OK || workers.rc == RC_NONODE ? error : error_of_rc(workers.rc);
+}
+
 /*
  * Like worker_read_all(), plus all drains: also those that a worker has not seen yet, and those of absent workers. With
  * down, it includes the workers that are only remembered.
@@ -288,15 +308,14 @@ static int
 read_workers_and_drains(struct zkq_call *call, bool down, json_t **array)
 {
 	int error = worker_read_all(call, array);
-	struct listing workers = { .call = call, .items = *array };
+	struct known_workers known = { *array, json_object() };
 
+	for (size_t i = 0; i < json_array_size(*array); i++)
+		put_bool(known.names, get_string(json_array_get(*array, i), "name"), true);
 	if (error == ZKQ_OK && down)
-		error = worker_read_roster(call, add_down_worker, *array);
-	if (error != ZKQ_OK)
-		return error;
-	plan_list(&call->plan, 0, 0, node_plain(NODE_DRAIN), false);
-	error = call_read(call, on_drain, &workers);
-	return error != ZKQ_OK || workers.rc == RC_NONODE ? error : error_of_rc(workers.rc);
+		error = worker_read_roster(call, add_down_worker, &known);
+	json_decref(known.names);
+	return error != ZKQ_OK ? error : worker_add_drains(call, *array);
 }
 
 /* Returns ZKQ_OK if one of the workers has this name, and otherwise ZKQ_ENOENT with a hint. */
@@ -321,12 +340,18 @@ static int
 list_workers(struct zkq_call *call, const json_t *request)
 {
 	const char *name = get_string(request, "worker");
+	const bool brief = get_bool(request, "brief");
 	json_t *workers;
-	int error = read_workers_and_drains(call, name || get_bool(request, "all"), &workers);
 
+	if (brief ? name != NULL : get_string(request, "by") != NULL)
+		return call_fail(call, ZKQ_EREQUEST,
+		    brief ? "worker: cannot be combined with brief" : "by: requires brief");
+	int error = read_workers_and_drains(call, name || brief || get_bool(request, "all"), &workers);
 	if (error == ZKQ_OK && name)
 		error = require_worker(call, workers, name);
-	for (size_t i = 0; error == ZKQ_OK && i < json_array_size(workers); i++)
+	if (error == ZKQ_OK && brief)
+		workers_describe_brief(workers, get_string(request, "by"), call->reply);
+	for (size_t i = 0; error == ZKQ_OK && !brief && i < json_array_size(workers); i++)
 		if (!name || has_string(json_array_get(workers, i), "name", name))
 			call_emit(call, json_incref(json_array_get(workers, i)));
 	json_decref(workers);
@@ -617,6 +642,8 @@ const struct method method_worker_list = {
 	.params =
 	    (const struct param[]){
 		{ .name = "all", .type = PARAM_BOOLEAN },
+		{ .name = "brief", .type = PARAM_BOOLEAN },
+		{ .name = "by", .type = PARAM_STRING },
 		{ "worker", PARAM_STRING, .check = check_worker_name },
 		{ 0 },
 	    },

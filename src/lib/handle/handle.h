@@ -70,6 +70,10 @@ struct zkq {
 	struct segment_index *failures;            /* a hash by queue and segment */
 	void (*free_failures)(struct zkq *handle); /* NULL until the index is used */
 
+	/* view/problems.c: */
+	struct json_t *findings; /* of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
+	int64_t doctor_due_ms;   /* NEVER while it runs */
+
 	/* submission.c: */
 	struct submitter *submitter;
 	struct plan plan;

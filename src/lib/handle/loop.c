@@ -15,8 +15,8 @@ wake_all(struct zkq *handle)
 		call_wake(call);
 }
 
-static void
-notify_watchers(struct zkq *handle)
+void
+loop_notify_watchers(struct zkq *handle)
 {
 	for (struct zkq_call *call = handle->running; call; call = call->next)
 		if (call->sets_watches && !call->watch_fired) {
@@ -67,7 +67,7 @@ loop_event(void *context, const struct core_event *event)
 	if (event->kind == EV_DISCONNECTED || event->kind == EV_EXPIRED)
 		handle->connected = false;
 	if (cache_handle_event(handle, event))
-		notify_watchers(handle);
+		loop_notify_watchers(handle);
 	if (event->kind == EV_REPLY && event->reply.tag == TAG_CALL)
 		requests_on_reply(handle, &event->reply);
 	else if (event->kind != EV_REPLY || event->reply.tag != TAG_CACHE)

@@ -64,6 +64,7 @@ handle_free(struct zkq *handle)
 		link_free(handle->link);
 	requests_free(handle);
 	cache_free(handle);
+	json_decref(handle->findings);
 	if (handle->free_failures)
 		handle->free_failures(handle);
 	submitter_free(handle->submitter);

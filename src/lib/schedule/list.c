@@ -14,9 +14,9 @@
 #include "lib/schedule/record.h"
 #include "lib/task/get.h"
 
-#define UPCOMING_MAX 10000
-/* The cursor keeps no more runs than this. */
-#define HISTORY_MAX 20
+/* "ahead" has at most this many series, which cover at most this many runs of a cron expression. */
+#define SERIES_MAX 100
+#define AHEAD_RUNS_MAX 2000
 
 struct schedule_znodes {
 	struct node node;
@@ -231,6 +231,31 @@ describe_future(json_t *item, const struct schedule_znodes *schedule, const stru
 		put_bool(item, "catching_up", true);
 }
 
+/* Adds the runs of the next 24 hours as series of [first, step, count], in seconds. */
+static void
+describe_ahead(json_t *item, const struct calendar *calendar)
+{
+	/* The end is a full hour, so that it does not move all the time. */
+	const int64_t until_s = (link_wall_ms() / HOUR_MS + 25) * (HOUR_MS / 1000), every_s = calendar->times.every_s;
+	int64_t at_s = calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000), total = 0;
+	json_t *ahead = put_value(item, "ahead", json_array());
+
+	while (at_s <= until_s && json_array_size(ahead) < SERIES_MAX && total < AHEAD_RUNS_MAX) {
+		const json_int_t first_s = at_s;
+		json_int_t count = every_s ? (until_s - at_s) / every_s + 1 : 1, step_s = every_s;
+
+		at_s = calendar_next(&calendar->times, &calendar->zone, first_s + (count - 1) * step_s);
+		for (;
+		     at_s <= until_s && total + count < AHEAD_RUNS_MAX && (!step_s || at_s == first_s + count * step_s);
+		     count++) {
+			step_s = step_s ? step_s : at_s - first_s;
+			at_s = calendar_next(&calendar->times, &calendar->zone, at_s);
+		}
+		total += count;
+		add_value(ahead, json_pack("[III]", first_s, step_s, count));
+	}
+}
+
 static void
 describe_schedule(struct reading *reading, json_t *item, const struct schedule_znodes *schedule)
 {
@@ -256,6 +281,8 @@ describe_schedule(struct reading *reading, json_t *item, const struct schedule_z
 	put_bool(item, "overdue", false);
 	if (!problem && !schedule->paused && !record.schedule.removed) {
 		describe_future(item, schedule, &record.schedule, &calendar);
+		if (reading->query.ahead)
+			describe_ahead(item, &calendar);
 		if (reading->query.upcoming)
 			put_upcoming(item, &calendar, link_wall_ms(), reading->query.upcoming);
 	}
@@ -273,7 +300,7 @@ take_state(void *context, int index, json_t *task)
 static void
 read_states(struct zkq_call *call, const json_t *items)
 {
-	const char **ids = xcalloc(json_array_size(items) * HISTORY_MAX, sizeof *ids);
+	const char **ids = xcalloc(json_array_size(items) * INSTANTS_KEPT, sizeof *ids);
 	json_t *runs = json_array(), *item, *run;
 	size_t i, k;
 
@@ -329,7 +356,8 @@ describe_schedules(struct zkq_call *call, struct schedule_query query, json_t **
 		if (complete)
 			describe_schedule(&reading, item, schedule);
 	}
-	read_states(call, *array);
+	if (!query.no_states)
+		read_states(call, *array);
 	free(reading.schedules);
 	arena_free(&reading.arena);
 	return error == ZKQ_OK && reading.denied && json_array_size(*array) == 0 ? ZKQ_ENOAUTH : error;
@@ -352,38 +380,3 @@ fail_no_schedule(struct zkq_call *call, const char *name)
 		put_string(call->error, "hint", "zkq cron list shows those there are");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);
 }
-
-static int
-run_list(struct zkq_call *call, const json_t *request)
-{
-	const struct schedule_query query = {
-		.queue = get_string(request, "queue"),
-		.name = get_string(request, "name"),
-		.upcoming = (int)get_int(request, "upcoming", 0),
-		.history = (int)get_int(request, "history", 1),
-	};
-	json_t *items;
-	int error = describe_schedules(call, query, &items);
-
-	if (error == ZKQ_OK && query.name && json_array_size(items) == 0)
-		error = fail_no_schedule(call, query.name);
-	for (size_t i = 0; i < json_array_size(items); i++)
-		call_emit(call, json_incref(json_array_get(items, i)));
-	json_decref(items);
-	return error;
-}
-
-const struct method method_schedule_list = {
-	.name = "schedule.list",
-	.params =
-	    (const struct param[]){
-		{ "history", PARAM_INTEGER, .max = HISTORY_MAX },
-		{ "name", PARAM_STRING, .check = check_worker_name },
-		{ "queue", PARAM_STRING, .check = check_queue_name },
-		{ "upcoming", PARAM_INTEGER, .max = UPCOMING_MAX },
-		{ 0 },
-	    },
-	.run = run_list,
-	.reads = true,
-	.items = true,
-};

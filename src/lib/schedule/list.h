@@ -10,9 +10,11 @@ struct tree;
 
 struct schedule_query {
 	const char *queue, *name; /* NULL = any */
-	int most;     /* if there are more schedules, only "name", "queue" and "paused" are read; 0 = no limit */
-	int upcoming; /* the number of future runs to describe */
-	int history;  /* the number of past runs to describe, with the states of their tasks */
+	int most;       /* if there are more schedules, only "name", "queue" and "paused" are read; 0 = no limit */
+	int upcoming;   /* the number of future runs to describe */
+	int history;    /* the number of past runs to describe, with the states of their tasks */
+	bool no_states; /* omit those states */
+	bool ahead;     /* describe the runs of the next 24 hours */
 	const struct tree *tree; /* a snapshot that saves listing the queues, or NULL */
 };
 

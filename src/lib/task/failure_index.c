@@ -21,6 +21,8 @@
 
 /* Retry records change, so every scan reads them again. It counts those beyond this number as unexamined. */
 #define RETRY_RECORDS_MAX 500
+/* A call that shares the budget of watches reads this many new results, so that it ends within seconds. */
+#define PACED_RESULTS_MAX 1000
 #define SEGMENT_KEY_SIZE (QUEUE_NAME_MAX + 12)
 
 /* What is known about the results and dead letters of one segment. */
@@ -32,6 +34,7 @@ struct segment_index {
 	json_t *read;      /* the set of results that were read; NULL once it is closed and all were */
 	json_t *letters;   /* its dead letters, each with whether it was read */
 	json_t *suspects;  /* the set of members that have failed, and of jobs of which any member may have */
+	json_t *successes; /* by schedule or else by name: when a task or job last ended as done */
 	struct failure *failures;
 	int failure_count, failure_room;
 	struct arena arena;
@@ -63,6 +66,7 @@ segment_of(const struct failure_scan *scan, const char *queue, uint32_t seg)
 		return segment;
 	segment = xcalloc(1, sizeof *segment);
 	*segment = (struct segment_index){ .read = json_object(), .letters = json_object(), .suspects = json_object() };
+	segment->successes = json_object();
 	strcpy(segment->key, key);
 	strcpy(segment->queue, queue);
 	HASH_ADD_STR(scan->call->handle->failures, key, segment);
@@ -76,6 +80,7 @@ free_segment(struct zkq *handle, struct segment_index *segment)
 	json_decref(segment->read);
 	json_decref(segment->letters);
 	json_decref(segment->suspects);
+	json_decref(segment->successes);
 	free(segment->failures);
 	arena_free(&segment->arena);
 	free(segment);
@@ -141,6 +146,13 @@ suspect_members(struct failure_scan *scan, const struct task_id *id, const struc
 }
 
 static void
+add_success(struct segment_index *segment, const char *name, int64_t ended_ms)
+{
+	if (name && ended_ms > get_int(segment->successes, name, 0))
+		put_int(segment->successes, name, ended_ms);
+}
+
+static void
 take_result(struct failure_scan *scan, struct segment_index *segment, const struct zk_reply *reply)
 {
 	const struct rec_result *result = &reply->record.result;
@@ -151,6 +163,9 @@ take_result(struct failure_scan *scan, struct segment_index *segment, const stru
 		.schedule = result->schedule };
 	char final_hash[ERROR_HASH_SIZE] = "", hash[ERROR_HASH_SIZE];
 
+	if (outcome->state == STATE_DONE && !token_is_member(failure.id.token, NULL, NULL))
+		add_success(segment, result->schedule ? result->schedule : result->name,
+		    outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
 	if (result->job && outcome->state != STATE_DONE) {
 		add_failure(segment, (struct failure){ .kind = FAILURE_JOB, .id = failure.id });
 		suspect_members(scan, &failure.id, result->job);
@@ -349,6 +364,12 @@ read_results(struct failure_scan *scan, bool all)
 	return call_read(scan->call, on_record, scan);
 }
 
+int64_t
+failure_scan_budget(const struct zkq_call *call)
+{
+	return call->cached ? PACED_RESULTS_MAX : INT64_MAX;
+}
+
 int
 failure_scan_run(struct failure_scan *scan)
 {
@@ -405,4 +426,15 @@ failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, c
 		    !was_read(segment, failure->id.token, true))
 			each(context, failure);
 	}
+}
+
+int64_t
+failure_last_success(const struct zkq *handle, const char *queue, const char *name)
+{
+	int64_t last_ms = 0;
+
+	for (const struct segment_index *segment = handle->failures; segment; segment = segment->hh.next)
+		if (strcmp(segment->queue, queue) == 0 && get_int(segment->successes, name, 0) > last_ms)
+			last_ms = get_int(segment->successes, name, 0);
+	return last_ms;
 }

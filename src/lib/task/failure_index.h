@@ -51,8 +51,15 @@ struct failure_scan {
 	int error;
 };
 
+/* Returns the budget for a scan by this call. */
+int64_t failure_scan_budget(const struct zkq_call *call);
 /* Brings the index up to date. Returns an error of call_read(), ZKQ_ENOTREE, ZKQ_ENOQUEUE or ZKQ_ENOAUTH. */
 int failure_scan_run(struct failure_scan *scan);
 /* Calls each for the jobs, and for the failures since scan->since_ms. It must not block, or keep the pointer. */
 void failure_scan_each(const struct failure_scan *scan, void (*each)(void *context, const struct failure *failure),
     void *context);
+/*
+ * Returns when a task or job of the schedule with this name, or else with this name of its own, last ended as done, or
+ * 0. Only the results that scans have read count.
+ */
+int64_t failure_last_success(const struct zkq *handle, const char *queue, const char *name);

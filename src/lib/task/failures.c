@@ -20,8 +20,6 @@
 #define OUTPUT_LINES 5
 #define OUTPUT_BYTES 600
 #define HISTOGRAM_STEPS 48 /* in a period; the histogram has one more, because the steps are aligned */
-/* A watch reads this many new results in a round, so that the round ends within seconds at its pace. */
-#define WATCH_BUDGET 1000
 /* This many failed attempts, all on one worker, point to that worker once one of the tasks succeeds on another. */
 #define DRAIN_FAILURES_MIN 3
 
@@ -320,7 +318,7 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 	struct failure_scan scan = { .call = call,
 		.queue = queue,
 		.since_ms = link_wall_ms() - period_ms,
-		.budget = call->watched ? WATCH_BUDGET : INT64_MAX };
+		.budget = failure_scan_budget(call) };
 	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
 	struct grouping grouping = { .call = call,
 		.period_ms = period_ms,

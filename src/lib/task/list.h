@@ -16,12 +16,13 @@ struct task_list {
 	struct filter filter;
 	listed_fn *each;
 	void *context;
-	int64_t max;       /* the most tasks to pass on; 0 = no limit */
-	int64_t max_ended; /* if not 0, the limit for results, which then do not count towards max */
-	bool brief;        /* omit the members of live tasks that cost a read */
-	bool newest_first; /* the order of results; implied by a limit */
-	bool all_counts;   /* read all segments of the selected queues, even if no live task can match */
-	int sample;        /* if not 0, examine only about this many of the newest results */
+	int64_t max;          /* the most tasks to pass on; 0 = no limit */
+	int64_t max_ended;    /* if not 0, the limit for results, which then do not count towards max */
+	bool brief;           /* omit the members of live tasks that cost a read */
+	bool newest_first;    /* the order of results; implied by a limit */
+	bool all_counts;      /* read all segments of the selected queues, even if no live task can match */
+	int64_t max_examined; /* if not 0, read only about this many definitions, and as many results */
+	int sample;           /* if not 0, examine only about this many of the newest results */
 
 	/* Results: */
 	struct tree_snapshot snapshot;
@@ -29,6 +30,8 @@ struct task_list {
 	int64_t matching;       /* including those beyond the limits, as far as they were examined */
 	int64_t matching_ended; /* the results among them */
 	int64_t examined;       /* results that were read */
+	int64_t examined_live;  /* definitions that were read for the filter */
+	int64_t unexamined;     /* tasks that max_examined has left out */
 	bool partial;           /* results that might match were not read */
 
 	json_t *live_ids; /* private: the set of live tasks that matched */
@@ -36,6 +39,11 @@ struct task_list {
 
 /* Returns ZKQ_ENOQUEUE, or an error of tree_snapshot_load(). In any case, call tree_snapshot_free() afterwards. */
 int list_tasks(struct task_list *list);
+/*
+ * Appends to array the objects of some tasks of list->snapshot, which the caller has loaded, in the given order. Of the
+ * list, only call and snapshot count. Returns an error of call_read().
+ */
+int list_given_tasks(struct task_list *list, const struct task *const *tasks, int count, json_t *array);
 
 /* For list.c. queues is a NULL-terminated array. */
 struct queue;

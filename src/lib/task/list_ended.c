@@ -269,6 +269,10 @@ list_queue(struct scan *scan, const char *queue)
 		plan_result_names(scan, queue,
 		    scan->segments[is_newest_first(list) ? scan->segment_count - 1 - i : i].seg);
 		error = call_read(list->call, on_result_names, scan);
+		if (has_room(list) && list->max_examined && list->examined >= list->max_examined) {
+			list->unexamined += scan->row_count;
+			scan->row_count = 0;
+		}
 		if (error == ZKQ_OK && has_room(list))
 			error = list_rows(scan);
 		list->matching += scan->row_count;

@@ -63,6 +63,13 @@ add_candidate(struct candidates *candidates, const struct task *task)
 {
 	struct task_list *list = candidates->list;
 
+	if (list->max_examined && filter_needs_definition(&list->filter) && !task->is_job) {
+		if (list->examined_live == list->max_examined) {
+			list->unexamined++;
+			return;
+		}
+		list->examined_live++;
+	}
 	list->matching++;
 	if (list->max && candidates->certain >= list->max && !filter_needs_definition(&list->filter) && !task->is_job)
 		return;
@@ -236,17 +243,44 @@ list_page(struct candidates *candidates, int first)
 	return error;
 }
 
+static int
+list_candidates(struct candidates *candidates)
+{
+	int error = ZKQ_OK;
+
+	if (candidates->count)
+		observer_evaluate(candidates->list->snapshot.observer, find_reasons, candidates);
+	for (int first = 0; error == ZKQ_OK && first < candidates->count; first += PAGE_TASKS)
+		error = list_page(candidates, first);
+	free(candidates->items);
+	return error;
+}
+
 int
 list_live_tasks(struct task_list *list, const struct queue *const *queues)
 {
 	struct candidates candidates = { .list = list };
-	int error = ZKQ_OK;
 
 	for (; *queues; queues++)
 		add_queue(&candidates, *queues);
-	observer_evaluate(list->snapshot.observer, find_reasons, &candidates);
-	for (int first = 0; error == ZKQ_OK && first < candidates.count; first += PAGE_TASKS)
-		error = list_page(&candidates, first);
-	free(candidates.items);
-	return error;
+	return list_candidates(&candidates);
+}
+
+static void
+append_task(void *array, json_t *task)
+{
+	add_value(array, json_incref(task));
+}
+
+int
+list_given_tasks(struct task_list *list, const struct task *const *tasks, int count, json_t *array)
+{
+	struct candidates candidates = { .list = list };
+
+	list->filter = filter_parse(NULL, SELECT_ALL);
+	list->each = append_task;
+	list->context = array;
+	for (int i = 0; i < count; i++)
+		add_candidate(&candidates, tasks[i]);
+	return list_candidates(&candidates);
 }

@@ -130,10 +130,19 @@ summarize(struct task_list *list)
 	return error;
 }
 
+struct page {
+	struct zkq_call *call;
+	int64_t skip; /* what is left of the offset */
+};
+
 static void
 emit_fields(void *context, json_t *task)
 {
-	struct zkq_call *call = context;
+	struct page *page = context;
+	struct zkq_call *call = page->call;
+
+	if (page->skip-- > 0)
+		return;
 	json_t *fields = json_object_get(call->request, "fields"), *field;
 	json_t *item = json_is_array(fields) && !json_object_get(task, "error") ? json_object() : json_incref(task);
 	size_t i;
@@ -146,12 +155,14 @@ emit_fields(void *context, json_t *task)
 static int
 run_list(struct zkq_call *call, const json_t *request)
 {
+	struct page page = { call, get_int(request, "offset", 0) };
 	struct task_list list = {
 		.call = call,
 		.filter = filter_parse(request, filter_scope(request, SELECT_LIVE)),
 		.each = emit_fields,
-		.context = call,
-		.max = get_int(request, "count", 0),
+		.context = &page,
+		.max = get_int(request, "count", 0) ? get_int(request, "count", 0) + page.skip : 0,
+		.max_examined = get_int(request, "max_examined", 0),
 		.brief = get_bool(request, "brief"),
 		.newest_first = get_bool(request, "newest_first"),
 		.all_counts = get_bool(request, "summary"),
@@ -168,6 +179,10 @@ run_list(struct zkq_call *call, const json_t *request)
 	}
 	int error = list_tasks(&list);
 	put_int(call->reply, "matching", list.matching);
+	if (list.max_examined) {
+		put_int(call->reply, "examined", list.examined + list.examined_live);
+		put_int(call->reply, "unexamined", list.unexamined);
+	}
 	if (list.sample) {
 		put_int(call->reply, "failed_last_hour", list.matching_ended);
 		put_int(call->reply, "results_examined", list.examined);
@@ -187,7 +202,9 @@ const struct method method_task_list = {
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", .type = PARAM_INTEGER, .max = INT32_MAX },
 		{ "fields", .type = PARAM_STRINGS },
+		{ "max_examined", PARAM_INTEGER, .max = INT32_MAX },
 		{ "newest_first", .type = PARAM_BOOLEAN },
+		{ "offset", PARAM_INTEGER, .max = INT32_MAX },
 		{ "scope", .type = PARAM_STRING, .words = SCOPE_WORDS " recent" },
 		{ "summary", .type = PARAM_BOOLEAN },
 		{ 0 },

@@ -193,30 +193,64 @@ feature_remedy(struct arena *arena, const char *queue, const char *features)
 	    secret, queue);
 }
 
+static int64_t
+capacity_of(const struct place_worker *worker, const char *name)
+{
+	return strcmp(name, "cpus") == 0 ? worker->load.slots : amount_of(worker->all, name);
+}
+
+/* The worker that comes closest to running a class. */
+struct closest {
+	enum refusal refusal;
+	const struct place_worker *worker; /* NULL = none serves the queue */
+	const char *about;
+};
+
+static struct closest
+find_closest(const struct place_worker *workers, int count, const struct place_class *class)
+{
+	struct closest best = { .refusal = REFUSAL_QUEUE };
+
+	for (int i = 0; i < count; i++) {
+		const char *about = NULL;
+		const enum refusal refusal = workers[i].lost ? REFUSAL_QUEUE : place_match(class, &workers[i], &about);
+
+		if (refusal > best.refusal ||
+		    (refusal == REFUSAL_TOO_SMALL && best.refusal == refusal &&
+			capacity_of(&workers[i], best.about) > capacity_of(best.worker, best.about)))
+			best = (struct closest){ refusal, &workers[i], about };
+	}
+	return best;
+}
+
+const char *
+refusal_text_mismatch(struct arena *arena, const struct place_worker *workers, int count,
+    const struct place_class *class)
+{
+	const struct closest best = find_closest(workers, count, class);
+	const struct need *need = &class->placing.need;
+
+	if (best.refusal != REFUSAL_TOO_SMALL)
+		return refusal_text_remedy(arena, workers, count, class);
+	return arena_printf(arena, "It needs %s=%s, but the largest worker has %s", best.about,
+	    format_amount(arena, best.about,
+		strcmp(best.about, "cpus") == 0 ? need->slots : amount_of(&need->resources, best.about)),
+	    format_amount(arena, best.about, capacity_of(best.worker, best.about)));
+}
+
 const char *
 refusal_text_remedy(struct arena *arena, const struct place_worker *workers, int count, const struct place_class *class)
 {
-	enum refusal nearest = REFUSAL_QUEUE;
-	const struct place_worker *best = NULL;
-	const char *about = NULL;
+	const struct closest best = find_closest(workers, count, class);
+	const enum refusal nearest = best.refusal;
 
-	for (int i = 0; i < count; i++) {
-		const char *what;
-		enum refusal refusal = workers[i].lost ? REFUSAL_QUEUE : place_match(class, &workers[i], &what);
-
-		if (refusal <= nearest)
-			continue;
-		nearest = refusal;
-		best = &workers[i];
-		about = what;
-	}
 	if (nearest == REFUSAL_NOT_ON)
 		return "start another worker: the task avoids all that serve its queue";
 	if (nearest == REFUSAL_WHERE)
 		return where_remedy(arena, workers, count, class);
 	if (nearest == REFUSAL_FEATURE)
-		return feature_remedy(arena, class->queue, about);
-	const char *lacks = best ? refusal_text(arena, best, class, nearest, about) : NULL;
+		return feature_remedy(arena, class->queue, best.about);
+	const char *lacks = best.worker ? refusal_text(arena, best.worker, class, nearest, best.about) : NULL;
 	return arena_printf(arena, "start a larger worker, or let the task ask for less (%s)",
 	    lacks ? lacks : "no worker will do");
 }

@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The methods behind the web console, on real clusters: cluster.overview, job.get, the brief lists, cluster.watch."""
+import json
+import os
+import socket
+import threading
+import time
+import unittest
+
+import api
+import democlusters
+import stories
+from stories import Cluster
+
+PROBLEMS = [("AlwaysFails", "import-orders"), ("ScheduleMissed", "cert-renew"), ("NoMatch", "gpu-train"),
+            ("WorkerUnhealthy", "hb07"), ("QueuePaused", "thumbs")]
+
+
+def packets_received(cluster):
+    host, port = cluster.ensemble.connect_string.split(",")[0].rsplit(":", 1)
+    with socket.create_connection((host, int(port)), 30) as server, server.makefile() as reply:
+        server.sendall(b"mntr")
+        return int(dict(line.split("\t") for line in reply)["zk_packets_received"])
+
+
+class Views(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        api.require_library(self)
+        self.called, self.problems = set(), []
+
+    def tearDown(self):
+        self.assertEqual(self.problems, [], "replies differ from openapi.json")
+
+    def fix(self, cluster, call, code):
+        """Runs the command that the overview proposes for a problem, and waits until the problem is gone."""
+        def find():
+            return [problem for problem in call("cluster.overview")["problems"] if problem["code"] == code]
+        command = cluster.wait(find, 60, code + " is reported")[0]["command"]
+        self.assertEqual(command[0], "zkq")
+        democlusters.zkq(cluster, *command[1:])
+        cluster.wait(lambda: not find(), 60, code + " is gone")
+
+    def test_five_problems(self):
+        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+            office = democlusters.Office(cluster)
+            replies = []
+            call("cluster.watch", method="cluster.overview",
+                 until=lambda item: replies.append(item.get("reply", {})) or replies[-1].get("advice"))
+            self.assertEqual([(problem["code"], problem["subject"]) for problem in replies[-1]["problems"]], PROBLEMS)
+            self.assertIn('relation "orders_2026_12" does not exist', replies[-1]["problems"][0]["detail"])
+
+            def figures_agree():
+                summary = call("cluster.overview")["summary"]
+                status = json.loads(democlusters.zkq(cluster, "status", "--json"))
+                return all(status[key] == summary[key] for key in summary.keys() - {"slots", "slots_used", "failed", "problems"})
+            cluster.wait(figures_agree, 60, "the overview has the figures of zkq status")
+            stages = call("job.get", id=office.ids["nightly-report"] + "[20]")["stages"]
+            self.assertEqual([(stage["name"], stage["after"]) for stage in stages],
+                             [("extract", []), ("clean", [0]), ("aggregate", [1]), ("charts", [2]), ("tables", [2]),
+                              ("publish", [3, 4])])
+            self.assertEqual(call("job.get", id=office.ids["hbase-compact"])["stages"][0]["workers"], ["hb05", "hb06"])
+            self.assertEqual(call("schedule.list", brief=True)["attention"], 2)
+            self.assertEqual(call("worker.list", brief=True)["by"], "role")
+            for code, _ in PROBLEMS[1:]:
+                self.fix(cluster, call, code)
+
+    def test_problems_of_failing_tasks_end_with_their_cause(self):
+        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            self.assertEqual(call("cluster.overview")["problems"], [])
+            script = "test -e %s/$0 || { echo 'error: no such table' >&2; exit 2; }" % cluster.folder
+
+            def repair(name):
+                with open(os.path.join(cluster.folder, name), "w"):
+                    pass
+            democlusters.zkq(cluster, "cron", "set", "import", "--at=@every 1s", "sh", "-c", script, "table")
+            cluster.wait(lambda: any(problem["code"] == "AlwaysFails" for problem in call("cluster.overview")["problems"]),
+                         60, "the import fails every time")
+            democlusters.zkq(cluster, "cron", "set", "import", "--at=@yearly", "sh", "-c", script, "table")
+            repair("table")
+            self.fix(cluster, call, "AlwaysFails")
+            cluster.result(*cluster.submit("--retries=1", "--retry-delay=0", "sh", "-c", script, "letter"))
+            repair("letter")
+            self.fix(cluster, call, "DeadLetters")
+
+    @stories.slow
+    def test_budget(self):
+        """Every report changes all the time, and viewers open one watch after another."""
+        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+            large = democlusters.Large(cluster)
+            views = [("cluster.overview", {}), ("worker.list", {"brief": True}), ("schedule.list", {"brief": True}),
+                     ("job.get", {"id": large.ids["job"]})]
+            for method, request in views:
+                item = call("cluster.watch", method=method, request=request, until=lambda item: True)["items"][0]
+                self.assertLess(len(json.dumps(item, separators=(",", ":"))), 100000, method)
+            own, done = [0], threading.Event()
+
+            def report():
+                while not done.is_set():
+                    large.report(range(own[0], own[0] + 100))
+                    own[0] += 2 * 101   # each record is read and written
+            reporter = threading.Thread(target=report)
+            before, began = packets_received(cluster), time.monotonic()
+            reporter.start()
+            try:
+                for method, request in views + [("task.list", {"name": "none", "max_examined": 2000})]:
+                    call("cluster.watch", method=method, request=request, until=lambda item: True)
+            finally:
+                done.set()
+                reporter.join()
+            requests = packets_received(cluster) - before - own[0]
+            self.assertGreater(requests, 2000)
+            self.assertLess(requests / (time.monotonic() - began), 500)
