@@ -112,9 +112,10 @@ export function render({ list, overview }) {
 	if (!list) return null;
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
+	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
 		headline(
-			S.title(list.matching, list.unexamined, param('state') || FILTERS.some(param)),
+			S.title(total, list.unexamined || list.truncated, param('state') || FILTERS.some(param)),
 			overview && T.overview.totals(overview.summary),
 		),
 		filters(),
@@ -170,6 +171,6 @@ export function render({ list, overview }) {
 				link(amend({ depth: 4 * depth }), T.searchFurther),
 			],
 		),
-		pager('from', list.matching),
+		pager('from', total),
 	];
 }

@@ -1,2 +1,25 @@
 # The files of the web console. They are installed as they are.
-dist_console_DATA =
+dist_console_DATA = \
+	%D%/ansi.js \
+	%D%/api.js \
+	%D%/app.js \
+	%D%/charts.js \
+	%D%/dom.js \
+	%D%/failures.js \
+	%D%/format.js \
+	%D%/icon.svg \
+	%D%/index.html \
+	%D%/job.js \
+	%D%/jobs.js \
+	%D%/output.js \
+	%D%/overview.js \
+	%D%/page.js \
+	%D%/problems.js \
+	%D%/schedules.js \
+	%D%/search.js \
+	%D%/stages.js \
+	%D%/strings.js \
+	%D%/style.css \
+	%D%/task.js \
+	%D%/widgets.js \
+	%D%/workers.js

@@ -30,7 +30,7 @@ export function memberAt(numbers, position) {
 	return member;
 }
 
-export const memberAddress = (job, member) => taskAddress(job.kind === 'task' ? job.id : `${job.id}[${member}]`);
+export const memberAddress = (job, member) => taskAddress(job.kind === 'task' ? job.id : `${job.id}_${member}`);
 
 /** The machines of a rolling run, by name. */
 export const machines = (job, stage) =>

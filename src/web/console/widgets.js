@@ -52,7 +52,7 @@ export const WORKER_MARKS = {
 	absent: 'cancelled',
 };
 export const isLive = task => ['waiting', 'running'].includes(markOf(task.state));
-export const taskName = task => (task.name ?? task.id) + (task.member == null ? '' : ` ${task.member}`);
+export const taskName = task => (task.name ?? task.id) + (task.member == null ? '' : `[${task.member}]`);
 
 /** How long a task or an attempt has run, or NaN. */
 export const runTime = task =>
