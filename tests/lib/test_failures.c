@@ -115,6 +115,19 @@ keep_reply(void *replies, json_t *item)
 	json_array_append(replies, json_object_get(item, "reply"));
 }
 
+/* Collects the replies of ten seconds, and closes the handle. */
+static void
+watch_failures(json_t *replies)
+{
+	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", json_pack("{ss}", "method", "failure.list"), keep_reply,
+			     NULL, replies, NULL),
+	    ZKQ_OK);
+	for (const int64_t until_ms = link_now_ms() + 10000; link_now_ms() < until_ms;)
+		zkq_dispatch(handle);
+	zkq_close(handle);
+	handle = NULL;
+}
+
 START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
 {
 	json_t *replies = json_array();
@@ -126,15 +139,29 @@ START_TEST(a_watch_reads_marked_members_first_and_reports_what_is_left)
 		if (i % 1000 == 7)
 			make(QUEUE "/retry/0/e.%s.failed", "", token);
 	}
-	ck_assert_int_eq(zkq_call_json(handle, "cluster.watch", json_pack("{ss}", "method", "failure.list"), keep_reply,
-			     NULL, replies, NULL),
-	    ZKQ_OK);
-	for (const int64_t until_ms = link_now_ms() + 10000; link_now_ms() < until_ms;)
-		zkq_dispatch(handle);
+	watch_failures(replies);
 	ck_assert_str_eq(members_of(replies, "tasks examined unexamined retried_unexamined"),
 	    "3:1000:0:1500 3:2000:0:500 3:2500:0:0");
-	zkq_close(handle);
-	handle = NULL;
+	json_decref(replies);
+}
+END_TEST
+
+START_TEST(a_busy_queue_does_not_hide_the_failures_of_a_small_one)
+{
+	const struct node node = node_of_token(NODE_RESULT, "small", 0, JOB);
+	json_t *replies = json_array();
+	char token[TOKEN_MAX + 1];
+
+	make_queue("small", "{}");
+	make_record(&node,
+	    &(struct record){
+		.kind = REC_RESULT, .result = { .id = task_id_of("small", 0, JOB), .outcome.state = STATE_FAILED } });
+	for (int i = 0; i < 1500; i++) {
+		snprintf(token, sizeof token, "%012d", i);
+		put_result(0, token, STATE_DONE, "", 0);
+	}
+	watch_failures(replies);
+	ck_assert_str_eq(members_of(replies, "tasks unexamined"), "1:501 1:0");
 	json_decref(replies);
 }
 END_TEST
@@ -201,5 +228,5 @@ main(void)
 	    a_closed_segment_is_read_once_but_retries_are_noticed,
 	    attempts_that_succeed_elsewhere_point_to_their_worker,
 	    a_watch_reads_marked_members_first_and_reports_what_is_left,
-	    history_omits_unknown_steps_and_adds_the_open_one);
+	    a_busy_queue_does_not_hide_the_failures_of_a_small_one, history_omits_unknown_steps_and_adds_the_open_one);
 }

@@ -14,7 +14,7 @@ line_of(struct outcome outcome, const char *tail)
 {
 	outcome.tail = tail;
 	outcome.tail_len = tail ? strlen(tail) : 0;
-	return error_line_find(&arena, &outcome);
+	return error_line_find(&arena, &outcome, "alpha");
 }
 
 static const struct outcome exited = { .state = STATE_FAILED, .has_exit = true, .exit_code = 2 };
@@ -57,7 +57,8 @@ START_TEST(prefers_what_zkq_knows)
 		{ { .reason_code = END_RETRIES_EXHAUSTED, .reason = "retries used up: timeout" },
 		    "time limit exceeded" },
 		{ { .reason_code = END_RETRIES_EXHAUSTED }, "an error" },
-		{ { .reason_code = END_CANNOT_EXECUTE, .reason = "/x: No such file" }, "/x: No such file" },
+		{ { .reason_code = END_CANNOT_EXECUTE, .reason = "/x: No such file on alpha" }, "/x: No such file" },
+		{ { .reason_code = END_SPAWN_FAILED, .reason = "cannot fork on alpha: full" }, "cannot fork: full" },
 		{ { .reason_code = END_WORKER_LOST, .reason = "worker alpha is gone" }, "worker lost" },
 		{ { .signal = 11 }, "killed by signal 11" },
 		{ { .signal = 6 }, "an error" },
@@ -76,8 +77,8 @@ START_TEST(any_bytes_give_a_short_printable_line)
 	for (int i = 0; i < 2000; i++) {
 		for (size_t k = 0; k < sizeof tail; k++)
 			tail[k] = (char)(i % 2 ? rand_r(&seed) : "1 \x1b[/\xc3\xa9."[rand_r(&seed) % 8]);
-		const char *line =
-		    error_line_find(&arena, &(struct outcome){ .tail = tail, .tail_len = (size_t)i % sizeof tail });
+		const char *line = error_line_find(&arena,
+		    &(struct outcome){ .tail = tail, .tail_len = (size_t)i % sizeof tail }, NULL);
 
 		ck_assert(*line && strlen(line) <= ERROR_LINE_MAX && utf8_ok(line, strlen(line)) &&
 		    !strchr(line, '\x1b'));

@@ -133,11 +133,16 @@ known_reason(const struct outcome *outcome)
 }
 
 const char *
-error_line_find(struct arena *arena, const struct outcome *outcome)
+error_line_find(struct arena *arena, const struct outcome *outcome, const char *worker)
 {
 	const char *reason = known_reason(outcome);
 	char line[ERROR_LINE_MAX + 1];
+	const char *where = arena_printf(arena, " on %s", worker ? worker : "");
+	const char *found = reason && worker ? strstr(reason, where) : NULL;
 
+	/* A command that is missing on every worker is one cause. */
+	if (found && strchr(" :;", found[strlen(where)]))
+		reason = arena_printf(arena, "%.*s%s", (int)(found - reason), reason, found + strlen(where));
 	if (reason && choose_line(reason, strlen(reason), line) != RANK_BLANK)
 		return arena_string(arena, line);
 	const enum rank rank = choose_line(outcome->tail, outcome->tail_len, line);
@@ -158,8 +163,9 @@ result_error_line(struct arena *arena, const struct rec_result *result)
 	if (result->job || !task_state_is_failure(state))
 		return NULL;
 	/* A discarded task keeps the line of its dead letter. */
-	return result->error_line || state == STATE_DISCARDED ? result->error_line
-							      : error_line_find(arena, &result->outcome);
+	return result->error_line || state == STATE_DISCARDED
+	    ? result->error_line
+	    : error_line_find(arena, &result->outcome, result->worker);
 }
 
 const char *

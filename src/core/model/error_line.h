@@ -12,9 +12,10 @@
 /*
  * Returns the error line for a failure, in arena: the reason that zkq knows, or else the last line of outcome->tail
  * that names an error, the last line of any kind, or the exit status. The line is UTF-8 without control characters, is
- * never empty, and has at most ERROR_LINE_MAX bytes.
+ * never empty, and has at most ERROR_LINE_MAX bytes. The name of the worker,
+ * which may be NULL, is removed from a reason.
  */
-const char *error_line_find(struct arena *arena, const struct outcome *outcome);
+const char *error_line_find(struct arena *arena, const struct outcome *outcome, const char *worker);
 /* Returns the line that the result has or should get. Returns NULL for a job, and for a task that has not failed. */
 const char *result_error_line(struct arena *arena, const struct rec_result *result);
 /* Returns NULL unless the attempt has failed or was lost with its worker. */

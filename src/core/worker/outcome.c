@@ -191,7 +191,7 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	retry->delay_ms = claim->delay_ms;
 	struct rec_attempt attempt = attempt_of(claim->node.run, end, worker->name, outcome);
 	if (end == ATTEMPT_FAILED || end == ATTEMPT_TIMEOUT || machine_failed(outcome))
-		attempt.error_line = error_line_find(arena, outcome);
+		attempt.error_line = error_line_find(arena, outcome, worker->name);
 	retry->name = payload_of(claim)->name;
 	retry_add(arena, retry, &attempt, error, arena_printf(arena, "worker %s", worker->name), worker->wall_ms);
 	return true;

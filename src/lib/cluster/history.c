@@ -10,14 +10,15 @@
 
 struct history_reader {
 	struct zkq_call *call;
-	const char *queue; /* NULL = all */
-	int64_t since_ms;  /* the start of the first step that is wanted */
-	int64_t open_ms;   /* the start of the unfinished step; 0 = unknown */
-	json_t *steps;     /* by position from since_ms on; null = not recorded */
-	json_t *queues;    /* the sums of each queue */
-	json_t *previous;  /* the same for the step before the unfinished one */
-	json_t *open;      /* the totals of the reports, less those that were stored at open_ms */
-	bool has_previous;
+	const char *queue;     /* NULL = all */
+	int64_t since_ms;      /* the start of the first step that is wanted */
+	int64_t open_ms;       /* the start of the unfinished step; 0 = unknown */
+	json_t *steps;         /* by position from since_ms on; null = not recorded */
+	json_t *queues;        /* the sums of each queue */
+	json_t *previous;      /* the same for the step before the unfinished one */
+	json_t *open;          /* the totals of the reports, less those that were stored at open_ms */
+	int64_t created_ms;    /* of the tree; a rate does not cover the time before it */
+	int64_t rate_since_ms; /* the start of the time that previous covers */
 	int error;
 };
 
@@ -74,7 +75,8 @@ take_step(struct history_reader *reader, const struct rec_step *step)
 		if (previous)
 			add_activity(sums_of(reader->previous, each->queue), each);
 	}
-	reader->has_previous |= previous;
+	if (previous)
+		reader->rate_since_ms -= HISTORY_STEP_MS;
 	put_time(object, "start", step->start_ms);
 	put_int(object, "slots", step->slots);
 	put_real(object, "slots_taken", step->slots_taken);
@@ -96,7 +98,8 @@ take_totals(struct history_reader *reader, const struct zk_reply *reply)
 	const struct rec_step totals =
 	    history_totals(reply->bad ? NULL : &reply->record.history, reply->stat.version, reply->stat.ctime_ms);
 
-	reader->open_ms = totals.start_ms;
+	reader->open_ms = reader->rate_since_ms = totals.start_ms;
+	reader->created_ms = reply->stat.ctime_ms;
 	for (int i = 0; i < totals.queue_count; i++)
 		add_open(reader, totals.queues[i].queue, -totals.queues[i].done, -totals.queues[i].failed);
 }
@@ -137,8 +140,10 @@ on_reply(void *context, const struct zk_reply *reply)
 static json_t *
 describe_open_step(struct history_reader *reader, int64_t now_ms)
 {
-	const int64_t minutes = (now_ms > reader->open_ms ? now_ms - reader->open_ms : 0) / MINUTE_MS + 1 +
-	    (reader->has_previous ? HISTORY_STEP_MS / MINUTE_MS : 0);
+	const int64_t since_ms =
+	    reader->rate_since_ms > reader->created_ms ? reader->rate_since_ms : reader->created_ms;
+	/* Whole minutes, so that the reply does not change with every reading. */
+	const int64_t minutes = (now_ms > since_ms ? now_ms - since_ms : 0) / MINUTE_MS + 1;
 	json_t *step = json_pack("{sb si si}", "open", true, "done", 0, "failed", 0), *sums;
 	const char *queue;
 

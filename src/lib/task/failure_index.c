@@ -44,6 +44,7 @@ struct unread_result {
 	struct task_id id;
 	bool dead;
 	int64_t changed_zxid; /* of its segment */
+	int64_t backlog;      /* the unread results of its queue */
 };
 
 static const char *
@@ -257,9 +258,12 @@ take_results(struct failure_scan *scan, const struct zk_reply *reply)
 		if (child->kind != NODE_STRANGER && !was_read(segment, child->task.token, dead))
 			*(struct unread_result *)array_add(&scan->unread, &scan->unread_count, &scan->unread_room,
 			    sizeof *scan->unread) =
-			    (struct unread_result){ task_id_of(child->queue, child->seg, child->task.token), dead,
-				    reply->stat.pzxid };
+			    (struct unread_result){ .id = task_id_of(child->queue, child->seg, child->task.token),
+				    .dead = dead,
+				    .changed_zxid = reply->stat.pzxid };
 	}
+	put_int(scan->listed, segment->queue,
+	    get_int(scan->listed, segment->queue, 0) + scan->unread_count - unread_before);
 	json_decref(dead ? segment->letters : letters);
 	if (dead) {
 		segment->letters = letters;
@@ -281,7 +285,7 @@ take_child(struct failure_scan *scan, const struct node *child)
 	uint32_t number;
 
 	if (child->kind == NODE_QUEUE && (!scan->queue || strcmp(child->queue, scan->queue) == 0)) {
-		put_bool(scan->listed, child->queue, true);
+		put_int(scan->listed, child->queue, 0);
 		for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
 			plan_list(plan, 0, 0, node_of_queue(parents[i], child->queue), false);
 	} else if (child->kind == NODE_DONE_SEG || child->kind == NODE_DEAD_SEG || child->kind == NODE_RETRY_SEG) {
@@ -320,7 +324,7 @@ on_listing(void *context, const struct zk_reply *reply)
 
 /* ---- the scan ---- */
 
-/* Dead letters first, then the results of the segments that changed last. */
+/* Dead letters first. Then small queues, so that a busy one does not hide their failures; then the newest segments. */
 static int
 compare_unread(const void *a, const void *b)
 {
@@ -328,6 +332,8 @@ compare_unread(const void *a, const void *b)
 
 	if (one->dead != other->dead)
 		return other->dead - one->dead;
+	if (one->backlog != other->backlog)
+		return one->backlog < other->backlog ? -1 : 1;
 	return (one->changed_zxid < other->changed_zxid) - (one->changed_zxid > other->changed_zxid);
 }
 
@@ -381,18 +387,20 @@ failure_scan_run(struct failure_scan *scan)
 	plan_list(&scan->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
 	int error = call_read(scan->call, on_listing, scan);
 
-	if (error == ZKQ_OK && !scan->error && scan->queue && !get_bool(scan->listed, scan->queue))
+	if (error == ZKQ_OK && !scan->error && scan->queue && !json_object_get(scan->listed, scan->queue))
 		error = ZKQ_ENOQUEUE;
 	HASH_ITER (hh, handle->failures, segment, next) {
 		if (error != ZKQ_OK || (scan->queue && strcmp(scan->queue, segment->queue) != 0))
 			continue;
 		/* An open segment may have been added by another call since this one listed the segments. */
 		if (!get_bool(scan->listed, segment->key) &&
-		    (segment->closed_ms || !get_bool(scan->listed, segment->queue)))
+		    (segment->closed_ms || !json_object_get(scan->listed, segment->queue)))
 			free_segment(handle, segment);
 		else if (is_in_scope(scan, segment))
 			scan->examined += segment->results + (int64_t)json_object_size(segment->letters);
 	}
+	for (int i = 0; i < scan->unread_count; i++)
+		scan->unread[i].backlog = get_int(scan->listed, scan->unread[i].id.queue, 0);
 	if (scan->unread_count)
 		qsort(scan->unread, (size_t)scan->unread_count, sizeof *scan->unread, compare_unread);
 	/* The results of jobs in the first pass name the members for the second one. */
