@@ -57,6 +57,12 @@ function health(summary) {
 	return [summary.workers ? 'blue' : 'amber', T.header.leader(summary.leader, summary.workers)];
 }
 
+/** A short name for "zk1:2181,zk2:2181/root": the root unless it is the default, else the first server. */
+function clusterName({ cluster = '', host }) {
+	const name = cluster.replace(/.*\/(?!zkq$)|[:,].*/g, '');
+	return /^(127\.|localhost$)/.test(name) ? host : name;
+}
+
 function header(viewName, summary) {
 	const current = { job: 'jobs', task: 'jobs' }[viewName] ?? viewName;
 	const [color, text] = health(summary);
@@ -64,7 +70,7 @@ function header(viewName, summary) {
 	return h(
 		'header',
 		h('a.logo', { href: address('/') }, 'zkq'),
-		h('span.cluster.cut', { title: cluster }, cluster?.replace(/.*\/(?!zkq$)|[:,].*/g, '')),
+		h('span.cluster.cut', { title: cluster }, clusterName(page.status)),
 		h(
 			'nav',
 			Object.entries(TABS).map(([name, path]) =>

@@ -2,7 +2,7 @@
 // The failures of the last 24 hours, grouped by error. The group in ?error=, or else the first, shows its output.
 
 import { styled } from './ansi.js';
-import { box, drawing, horizontal } from './charts.js';
+import { box, drawing, fit, horizontal } from './charts.js';
 import { h } from './dom.js';
 import { SECOND, ms, number, when } from './format.js';
 import { address, amend, param, taskAddress } from './page.js';
@@ -25,7 +25,7 @@ function histogram({ histogram: counts, count, first, last }) {
 function errorCell(group, isOpen) {
 	const { last, names, name_count, error_hash: error } = group;
 	const lastTask = taskAddress(last.id);
-	const sources = names.join(', ') + (name_count > names.length ? ', …' : '');
+	const sources = names.map(name => fit(name, 200)).join(', ') + (name_count > names.length ? ', …' : '');
 	return [
 		h(
 			'div.cut',
@@ -36,7 +36,7 @@ function errorCell(group, isOpen) {
 			h(
 				'blockquote',
 				h(
-					'div.cut.second',
+					'p.second',
 					S.latest,
 					link(lastTask, taskName(last)),
 					last.worker && [T.task.on, workerLink(last.worker)],
@@ -64,7 +64,7 @@ const groupTable = (groups, open, more) =>
 			[C.error, 0, '', group => errorCell(group, group === open)],
 			[C.where, 130, '', where],
 			[C.lastDay, 182, 'wide', histogram],
-			[C.last, 70, 'second right', group => when(group.last.ended)],
+			[C.last, 86, 'second right', group => when(group.last.ended)],
 			[null, '27%', 'right below', command],
 		],
 		groups,

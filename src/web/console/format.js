@@ -20,8 +20,8 @@ export function bytes(value) {
 }
 
 export const now = () => Date.now() + page.clockOffset;
-export const ms = time => new Date(time).getTime();
-export const age = time => Math.max(0, now() - ms(time));
+export const ms = time => new Date(time ?? NaN).getTime();
+export const age = time => Math.max(0, Math.floor((now() - ms(time)) / SECOND) * SECOND);
 
 /** Shifts a time so that its UTC fields show the wall clock of the displayed time zone. */
 export const wallTime = time => ms(time) - (param('utc') ? 0 : new Date(time).getTimezoneOffset() * MINUTE);
@@ -37,7 +37,8 @@ export const date = (time, from = 0, to = 3) =>
 export function when(time, length) {
 	if (!time) return UNKNOWN;
 	const distance = Math.abs(ms(time) - now());
-	const day = distance < DAY ? '' : distance < 6 * DAY ? date(time, 0, 1) : date(time, 1);
+	const isNear = distance < DAY / 2 || (date(time) === date(now()) && distance < DAY);
+	const day = isNear ? '' : distance < 6 * DAY ? date(time, 0, 1) : date(time, 1);
 	return `${day} ${clock(time, length)}`.trim();
 }
 
@@ -50,7 +51,8 @@ export function duration(length) {
 	const minutes = Math.floor(length / MINUTE);
 	const hours = Math.floor(minutes / 60);
 	if (Number.isNaN(minutes)) return UNKNOWN;
-	if (!minutes) return `${length < SECOND ? number(length / SECOND) : Math.floor(length / SECOND)} s`;
+	if (!minutes)
+		return length > 0 && length < SECOND ? `${Math.ceil(length)} ms` : `${Math.floor(length / SECOND)} s`;
 	if (!hours) return `${minutes} min`;
 	if (hours >= 48) return `${Math.floor(hours / 24)} d`;
 	return hours < 10 && minutes % 60 ? `${hours} h ${minutes % 60} min` : `${hours} h`;

@@ -26,6 +26,7 @@ import {
 } from './widgets.js';
 
 const MAX_STAGES = 12; // a larger graph becomes an indented list
+const ZOOM = 100; // a click on a square of several tasks opens this many squares
 const COLUMN = 106;
 const GAP = 44;
 const LABEL = 42;
@@ -102,7 +103,7 @@ function layOut(stages, pitch) {
 
 function graph(job, details) {
 	const { stages, per_square } = job;
-	const pitch = sum(stages.map(stage => stage.states.length)) <= 300 ? 16 : page.narrow ? 8 : 10;
+	const pitch = sum(stages.map(stage => stage.states.length)) <= 600 ? 16 : page.narrow ? 8 : 10;
 	const { nodes, height, isList, small } = layOut(stages, pitch);
 	const picture = drawing('edge', 'waiting', 'done');
 	for (const { stage, before, x, y, width, perRow } of nodes) {
@@ -136,9 +137,10 @@ function graph(job, details) {
 			const column = Math.floor((x - node.x) / pitch);
 			const i = Math.floor((y - node.y - LABEL) / pitch) * perRow + column;
 			if (column < 0 || column >= perRow || i < 0 || i >= count) continue;
-			const [first, last] = [0, per_square - 1].map(n => memberAt(stage.numbers, i * per_square + n));
-			const title = `${memberName(stage, first)}: ${squareMark(stage.states[i])}`;
-			return { title, href: first === last ? memberAddress(job, first) : amend({ first, last }) };
+			const member = square => memberAt(stage.numbers, square * per_square);
+			const title = `${memberName(stage, member(i))}: ${squareMark(stage.states[i])}`;
+			const part = { first: member(i - (i % ZOOM)), last: member(i - (i % ZOOM) + ZOOM) };
+			return { title, href: per_square > 1 ? amend(part) : memberAddress(job, member(i)) };
 		}
 	};
 	return h(
@@ -222,11 +224,11 @@ function concurrency(job, stages) {
 		picture.label(fit(stage.name, left - 10), 0, base - 3, 'label');
 		if (stage.started) {
 			const top = values
-				.map((value, i) => `V${base - scale * value}H${x(start + (i + 1) * step)}`)
+				.map((value, i) => `V${base - Math.max(1, scale * value)}H${x(start + (i + 1) * step)}`)
 				.join('');
 			picture.add(
 				stage.ended ? 'ended' : 'active',
-				`M${x(from)} ${base}${top}V${base - scale * stage.running}H${x(to)}V${base}z`,
+				`M${x(from)} ${base}${top}V${base - scale * stage.running}H${x(to) + 1}V${base}z`,
 			);
 			if (!page.narrow) picture.label(duration(to - from), page.width, base - 3, null, 'end');
 		}

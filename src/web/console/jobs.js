@@ -25,8 +25,7 @@ const FILTERS = ['queue', 'name', 'worker', 'user', 'schedule', 'error', 'since'
 const FAILED = ['failed', 'timeout', 'lost', 'dead', 'expired'];
 const STATES = { running: ['running', 'stopping'], waiting: ['waiting', 'blocked', 'delayed', 'held'], failed: FAILED };
 const FIELDS = (
-	'id name queue state reason job member worker submitted claimed started ended run_seconds error_line ' +
-	'message attempt'
+	'id name queue state reason job member worker claimed started ended run_seconds error_line ' + 'message attempt'
 ).split(' ');
 const MAX_EXAMINED = 500; // one second of the server's budget for reads
 const S = T.jobs;
@@ -160,7 +159,7 @@ export function render({ list, overview }) {
 					'second wide',
 					row => h('a', { href: amend({ queue: row.queue, from: 0 }) }, row.queue),
 				],
-				[C.submitted, 110, 'right second wide', row => when(row.submitted)],
+				[C.started, 110, 'right second wide', row => when(row.started ?? row.claimed)],
 				[C.time, 90, 'right second wide', row => duration(runTime(row))],
 			],
 			items,

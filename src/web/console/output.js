@@ -193,10 +193,12 @@ export function outputPane(task, attempt, attempts, end) {
 						h('span.stderr', S.stderr(stderr, log.lines.size < log.last)),
 					],
 				),
-			findField(),
-			option('time', S.time),
-			option('nowrap', S.wrap),
-			attempt && h('a', { href: download, download: `${task.id}.log` }, S.download),
+			attempt && [
+				findField(),
+				option('time', S.time),
+				option('nowrap', S.wrap),
+				h('a', { href: download, download: `${task.id}.log` }, S.download),
+			],
 		),
 		h(
 			'div.lines',

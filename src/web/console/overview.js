@@ -10,6 +10,7 @@ import { T } from './strings.js';
 import { chart, command, doneOf, headline, link, nameLink, notice, progress, table } from './widgets.js';
 
 const MAX_PROBLEMS = 6;
+const MAX_LABELS = 6;
 const STEP = 10 * MINUTE; // of cluster.history
 const S = T.overview;
 const C = T.column;
@@ -107,7 +108,13 @@ function annotate(picture, axis, problems, schedules, base) {
 					(other.y > y && x >= other.x && x < other.x + other.width),
 			);
 		const y = [22, 42, 62].find(level => !collides(level));
-		if (!y || time <= axis.start || time >= axis.end || (!kind && (page.narrow || x + width > page.width)))
+		if (
+			!y ||
+			taken.length >= MAX_LABELS ||
+			time <= axis.start ||
+			time >= axis.end ||
+			(!kind && (page.narrow || x + width > page.width))
+		)
 			return;
 		taken.push({ x, y, width });
 		picture.add(kind ? 'late' : 'edge', vertical(x, y - 3, base));
@@ -133,7 +140,7 @@ function dayStrip(history, schedules, problems, span) {
 	const middle = width / 2;
 	const steps = activity(history, schedules, step);
 	const picture = drawing('grid', 'forecast', 'done', 'edge', 'late');
-	const top = Math.max(1, ...steps.flatMap(row => [row.done ?? 0, row.expected ?? 0]));
+	const top = Math.max(10, ...steps.flatMap(row => [row.done ?? 0, row.expected ?? 0]));
 	const worst = Math.max(3, ...steps.map(row => row.failed ?? 0));
 	for (const { start, done, failed, expected } of steps) {
 		const left = axis.x(start);
@@ -151,6 +158,8 @@ function dayStrip(history, schedules, problems, span) {
 	annotate(picture, axis, problems, schedules, BASE);
 	picture.add('edge', horizontal(0, width, BASE + 0.5));
 	picture.add('now', vertical(middle, 14, BASE + 21));
+	if (!history.done && !history.failed && !narrow)
+		picture.label(S.noneEnded, middle / 2, BASE - 12, null, 'middle');
 	picture.label(T.now, middle, 10, 'blue', 'middle');
 	return pointable(picture.svg(width, BASE + 38, S.activity(span / HOUR)), x => {
 		const row = steps.findLast(({ start }) => axis.x(start) <= x && x < axis.x(start + step));
@@ -158,9 +167,9 @@ function dayStrip(history, schedules, problems, span) {
 	});
 }
 
-function activityChart(history, schedules, problems) {
+function activityChart(history, schedules, { problems, summary }) {
 	// A new cluster without schedules would show a day of nothing on both sides.
-	const span = schedules.length || age(history.steps[0]?.start) > 2 * HOUR ? DAY : 2 * HOUR;
+	const span = summary.schedules || age(history.steps[0]?.start) > 2 * HOUR ? DAY : 2 * HOUR;
 	return chart(
 		'activity',
 		S.activity(span / HOUR),
@@ -275,7 +284,7 @@ const manualTable = ({ manual, manual_more }) =>
 export const render = ({ overview, history, schedules }) =>
 	overview && [
 		attention(overview, history),
-		history && activityChart(history, schedules?.items ?? [], overview.problems),
+		history && activityChart(history, schedules?.items ?? [], overview),
 		h('div.columns', runningTable(overview), waitingTable(overview), queueTable(overview, history)),
 		overview.manual.length > 0 && manualTable(overview),
 		overview.advice?.length > 0 &&

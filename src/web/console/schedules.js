@@ -30,7 +30,7 @@ const LATE = 5 * MINUTE; // a shorter delay would be less than two pixels
 const BAND = 3; // runs that are closer than this many pixels merge
 const ROW = 33;
 const MIDDLE = 16.5;
-const OTHER_COLUMNS = 140 + 130 + 12 + 180 + 84; // pixels
+const OTHER_COLUMNS = 150 + 140 + 12 + 180 + 84; // pixels
 const S = T.schedules;
 const C = T.column;
 
@@ -121,7 +121,7 @@ function calendarRow(schedule, axis, width) {
 			count && time <= first + (count - 1) * every;
 			time += every ? stride * every : Infinity
 		)
-			upcoming.push([x(time * SECOND), x(time * SECOND + usual)]);
+			if (time * SECOND < axis.end) upcoming.push([x(time * SECOND), x(time * SECOND + usual)]);
 	}
 	if (runs.length >= RUNS_KEPT && x(runs[0].due) > 150)
 		picture.label(S.notKept, x(runs[0].due) - 8, 20, null, 'end');
@@ -159,6 +159,8 @@ function lastRun({ runs, exit }) {
 	return [mark(run.kind), run.kind === 'failed' && exit ? T.ending({ exit }) : describe(run)];
 }
 
+const city = zoneName => zoneName?.split('/').at(-1);
+
 const nextRun = ({ paused, next }) =>
 	paused ? S.paused : ms(next) - now() < HOUR ? T.in(duration(Math.max(0, ms(next) - now()))) : when(next);
 
@@ -168,8 +170,13 @@ function calendar(schedules) {
 	return table(
 		'calendar stack',
 		[
-			[C.schedule, 140, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
-			[null, 130, 'second right', row => S.times(row.times, row.zone !== zone() && row.zone)],
+			[C.schedule, 150, '', row => nameLink(scheduleAddress(row.name, row.queue), row.name)],
+			[
+				null,
+				140,
+				'second right',
+				row => S.times(row.times, city(row.zone) !== city(zone()) && city(row.zone)),
+			],
 			[calendarHeading(axis, width), 0, 'below', row => calendarRow(row, axis, width)],
 			[C.lastRun, 180, 'last', lastRun],
 			[C.next, 84, 'second right last', nextRun],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All text of the console, except what the API delivers. Functions build sentences from values.
 
-import { MINUTE, duration, number, stopwatch, when } from './format.js';
+import { MINUTE, duration, number, when } from './format.js';
 
 const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
 const tasks = n => count(n, 'task');
@@ -26,6 +26,7 @@ export const T = {
 	next: 'Next',
 	asTable: 'show as table',
 	asChart: 'show as chart',
+	noHistory: 'No history yet. The leader records it every 10 minutes.',
 	searchFurther: 'Search further',
 	kind: { array: 'array', graph: 'graph', rolling: 'rolling run' },
 	rows: (first, last, total) => `${number(first)} to ${number(last)} of ${number(total)}`,
@@ -68,7 +69,7 @@ export const T = {
 
 	column: {
 		...words('done failed expected now ends why reason waiting oldest by since time state'),
-		...words('submitted after started'),
+		...words('after started'),
 		...words('worker attempt due runs group slots usage tasks error where last problem detail command'),
 		running: 'Running',
 		Waiting: 'Waiting',
@@ -174,7 +175,7 @@ export const T = {
 			list([
 				`${tasks(running)} running`,
 				`${number(waiting)} waiting`,
-				history &&
+				history?.done > 0 &&
 					`${atLeast(history.partial, number(history.done))} done in the last 24 hours`,
 			]) + '.',
 		fewer: hidden => list(['Show fewer', hidden && `${number(hidden)} more are not listed`], '; '),
@@ -188,6 +189,7 @@ export const T = {
 				expected && `${number(expected)} expected`,
 			]),
 		advice: n => `${count(n, 'recommendation')} for the setup of this cluster`,
+		noneEnded: 'No ended tasks are recorded for this time.',
 		noneRunning: 'No tasks are running.',
 		noneWaiting: 'No tasks are waiting.',
 		why({ reason, queue, limit, next }, time) {
@@ -279,7 +281,7 @@ export const T = {
 			),
 		why(task, time, median) {
 			if (task.why === 'slow')
-				return `${Math.round(time / median)} times the stage's median (${stopwatch(median)})`;
+				return `${number(Math.round(time / median))} times the median (${duration(median)})`;
 			const failure = task.why === 'failed' ? task : (task.attempts?.at(-1) ?? task);
 			return list([task.why === 'retried' && 'retried', T.ending(failure), failure.error_line], ': ');
 		},

@@ -108,7 +108,7 @@ function details(task, job, stage) {
 		?.slice(0, MAX_ATTEMPTS);
 	const schedule = task.schedule ?? job?.task.schedule;
 	return facts([
-		[S.command, code(task.command)],
+		[S.command, task.command && h('pre', { tabindex: 0 }, task.command)],
 		[S.directory, code(cwd)],
 		[
 			S.needs,
@@ -126,13 +126,19 @@ function details(task, job, stage) {
 		[T.column.queue, T.queue(task.queue, task.priority)],
 		[
 			S.submitted,
-			[
-				when(task.submitted, 8),
+			joined(
+				[
+					when(task.submitted ?? job?.task.submitted, 8),
+					schedule
+						? [
+								T.schedule,
+								' ',
+								link(scheduleAddress(schedule, task.queue), schedule),
+							]
+						: (task.submitter ?? job?.task.submitter),
+				],
 				S.by,
-				schedule
-					? [T.schedule, ' ', link(scheduleAddress(schedule, task.queue), schedule)]
-					: task.submitter,
-			],
+			),
 		],
 		[S.startsAt, task.delayed_until && when(task.delayed_until, 8)],
 		[S.heldBy, task.held && joined([task.held.by, task.held.reason], ': ')],
