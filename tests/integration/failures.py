@@ -70,12 +70,14 @@ class Failures(unittest.TestCase):
         run("queue", "resume", "default")
 
     def check_lines(self, cluster, call, worker):
-        script = r"seq 3; echo warning >&2; printf '10%%\r99%%\r\n'; seq 6 3000; printf end"
+        # The kernel reports the order of writes but not their sizes, so the order is exact only with one line in each.
+        script = r"""echo 1; echo 2; echo 3; echo warning >&2; printf '10%%\r99%%\r\n'
+                     i=5; while [ $((i += 1)) -le 300 ]; do echo $i; done; printf end"""
         task = cluster.zkq("submit", "--", "sh", "-c", script).stdout.strip()
         followed = lines_of(call("task.output", id=task, numbered=True, follow=True))
         self.assertEqual(followed[2:6], [(3, "stdout", "3"), (4, "stderr", "warning"), (5, "stdout", "99%"),
                                          (6, "stdout", "6")])
-        self.assertEqual(followed[-2:], [(3000, "stdout", "3000"), (3001, "stdout", "end")])
+        self.assertEqual(followed[-2:], [(300, "stdout", "300"), (301, "stdout", "end")])
         last = call("task.output", id=task, numbered=True, lines=2)
         self.assertEqual(lines_of(last), followed[-2:])
         self.assertEqual({"time", "partial"} - set(last["items"][-1]["lines"][-1]), set())
@@ -84,4 +86,4 @@ class Failures(unittest.TestCase):
         self.assertEqual([item["data"] for item in skipped["items"]], ["ing\n"])
         worker.terminate()
         stored = call("task.output", id=task, numbered=True, lines=2)
-        self.assertEqual((stored["source"], [text for _, _, text in lines_of(stored)]), ("tail", ["3000", "end"]))
+        self.assertEqual((stored["source"], [text for _, _, text in lines_of(stored)]), ("tail", ["300", "end"]))
