@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Short tests for the guarantees of zkq(7) and the commands that no other test of the default set covers.
+"""Short tests for the guarantees of zkq-guarantees(7) and the commands that no other test of the default set covers.
 
 The file GUARANTEES lists the tests of every guarantee and command.
 """

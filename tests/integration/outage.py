@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The whole ensemble is stopped for minutes (or seconds) and started again: everything resumes by itself, nobody was
-restarted, and what ran meanwhile is what zkq(7) promises."""
+restarted, and what ran meanwhile is what zkq-guarantees(7) promises."""
 import shutil
 import time
 import unittest
@@ -87,7 +87,7 @@ class Outage(unittest.TestCase):
             found = cluster.judge([first, second] + ids + more, {"done"})
             resumed = min(task.ended_ms for task in found.ended() if task.ended_ms >= again)
             print("  results again %.1f s after the ensemble served again" % ((resumed - again) / 1000))
-            self.assertLess(resumed - again, 1000 * (15 if stories.OPTIONS.all else 30))     # zkq(7) promises 30 s
+            self.assertLess(resumed - again, 1000 * (15 if stories.OPTIONS.all else 30))     # zkq-guarantees(7) promises 30 s
             return result
 
     @stories.alone
