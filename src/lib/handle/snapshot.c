@@ -14,8 +14,8 @@
 
 #define READS_MAX 1000 /* at a time */
 #define TRIES 3        /* a queue may be made anew while it is read */
-/* Calls that use the cache and hold a snapshot at the same time. One with 100,000 tasks takes about 20 MB. */
-#define SNAPSHOT_CALLS_MAX 3
+/* Cached calls that hold a snapshot at the same time. 100,000 tasks and 1,000 workers take 45 MB. */
+#define SNAPSHOT_CALLS_MAX 2
 #define SNAPSHOT_POLL_MS 10
 
 /* ---- what lists show beyond the tree ---- */

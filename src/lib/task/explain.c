@@ -166,7 +166,6 @@ put_workers(struct arena *arena, const struct found_task *found)
 	const struct worker_list workers = sort_workers(arena, tree_of(found));
 	json_t *array = put_value(found->object, "workers", json_array());
 
-	round_survey(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
 	/* A lost worker without claims is of no interest. */
 	for (int i = 0; i < workers.count; i++)
 		if (!workers.items[i]->place.lost || workers.items[i]->unresolved)
@@ -450,7 +449,9 @@ explain_live_task(const struct found_task *found)
 	struct arena arena = { 0 };
 
 	put_string_or_null(found->object, "remedy", find_remedy(&arena, found));
-	put_workers(&arena, found);
+	round_survey(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
+	if (!get_bool(found->snapshot->call->request, "brief"))
+		put_workers(&arena, found);
 	if (found->task->phase == TASK_CLAIMED) {
 		put_loss(found);
 	} else if (waiting_state(found->task) == STATE_WAITING && found->task->phase != TASK_GATED) {
@@ -532,7 +533,7 @@ explain_selected(struct zkq_call *call, const json_t *request)
 
 const struct method method_task_explain = {
 	.name = "task.explain",
-	.params = (const struct param[]){ SELECTOR_PARAMS, { 0 } },
+	.params = (const struct param[]){ SELECTOR_PARAMS, { "brief", .type = PARAM_BOOLEAN }, { 0 } },
 	.run = explain_selected,
 	.reads = true,
 	.items = true,

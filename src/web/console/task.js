@@ -40,7 +40,7 @@ const shownAttempt = task => Number(param('attempt')) || attemptsOf(task)[0]?.at
 export function watches({ explanation }) {
 	const task = explanation?.items[0];
 	return {
-		explanation: ['task.explain', { ids: [pathId()] }],
+		explanation: ['task.explain', { ids: [pathId()], brief: true }],
 		job: task?.member != null && ['job.get', { id: task.id }],
 		schedule: scheduleWatch(task),
 		output: task && !task.job && outputWatch(task.id, shownAttempt(task)),
