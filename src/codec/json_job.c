@@ -32,6 +32,7 @@ write_data(struct text *text, const void *record)
 	text_words(text, "]");
 	write_json(text, "shared", data->shared);
 	write_json(text, "stages", data->stages);
+	write_json(text, "outline", data->outline);
 }
 
 /* Returns the JSON text of a field, or NULL if it is absent, empty or not of the given type. */
@@ -65,6 +66,7 @@ read_data(struct reader *reader, void *record)
 	data->parts = places;
 	data->shared = read_json(reader, "shared", JSON_OBJECT);
 	data->stages = read_json(reader, "stages", JSON_ARRAY);
+	data->outline = read_json(reader, "outline", JSON_ARRAY);
 }
 
 const struct field job_data_fields[] = { OWN(write_data, read_data), END };

@@ -514,6 +514,30 @@ allocate_lists(struct compiler *c, const json_t *stages, struct job_plan *plan)
 	return NULL;
 }
 
+/* Returns the stages with only what shows the shape of the job, or NULL if even that exceeds max_bytes. */
+static const char *
+outline_stages(struct arena *arena, const json_t *stages, size_t max_bytes)
+{
+	static const char *const kept[] = { "label", "name", "needs", "needs_any", "final", "on", "retries" };
+	json_t *outline = xcheck(json_array());
+	size_t len;
+
+	/* Each stage takes more than 20 bytes, so the rest of a long list need not be copied. */
+	for (size_t i = 0; i < json_array_size(stages) && i <= max_bytes / 20; i++) {
+		json_t *stage = xcheck(json_copy(json_array_get(stages, i))), *task = xcheck(json_object());
+
+		for (size_t k = 0; k < sizeof kept / sizeof *kept; k++)
+			json_object_set(task, kept[k], json_object_get(json_object_get(stage, "task"), kept[k]));
+		json_object_del(stage, "items");
+		json_object_del(stage, "index");
+		if (json_object_set_new(stage, "task", task) != 0 || json_array_append_new(outline, stage) != 0)
+			out_of_memory();
+	}
+	const char *text = jansson_format(arena, outline, &len);
+	json_decref(outline);
+	return len <= max_bytes ? text : NULL;
+}
+
 /* Compiles all stages. Returns NULL, or an error message with the position of the invalid stage in *index. */
 static const char *
 add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int *index)
@@ -540,6 +564,8 @@ add_stages(struct compiler *c, const json_t *stages, struct job_plan *plan, int 
 	const json_t *kept = !why && c->stage_bytes <= STAGES_BYTES_MAX ? stages : final;
 
 	plan->stages = json_array_size(kept) ? jansson_format(c->arena, kept, &len) : NULL;
+	if (!why && kept == final && len + STAGES_BYTES_MAX <= FINAL_BYTES_MAX)
+		plan->outline = outline_stages(c->arena, stages, STAGES_BYTES_MAX);
 	json_decref(final);
 	return why || len <= FINAL_BYTES_MAX ? why : "final: the final tasks are larger than 256 KiB together";
 }

@@ -405,6 +405,28 @@ START_TEST(stages_have_a_character_for_each_member)
 }
 END_TEST
 
+START_TEST(stages_of_a_large_definition)
+{
+	json_t *request = json_pack("{s{s[{ss s[s] s[]} {ss s[s] s[s]}]}}", "job", "tasks", "label", "a", "argv",
+	    "echo", "items", "label", "b", "argv", "true", "after", "a");
+	json_t *tasks = json_object_get(json_object_get(request, "job"), "tasks");
+	char *answer;
+
+	for (int i = 0; i < 100; i++)
+		add_string(json_object_get(json_array_get(tasks, 0), "items"), arena_printf(&arena, "%01000d", i));
+	char *text = json_dumps(request, 0);
+	ck_assert_int_eq(zkq_call_sync(handle, "job.submit", text, 0, &answer), ZKQ_OK);
+	json_t *accepted = json_loads(answer, 0, NULL);
+	adopt(get_string(accepted, "id"));
+	ck_assert_ptr_null(summary.data.stages);
+	ck_assert_str_eq(get_stages("", "name size"), "a:100 b:1");
+	json_decref(accepted);
+	json_decref(request);
+	free(answer);
+	free(text);
+}
+END_TEST
+
 START_TEST(a_square_of_a_large_job_has_the_worst_state)
 {
 	submit_job("'tasks':[{'argv':['true'],'array':'1-6001'}]");
@@ -428,5 +450,6 @@ main(void)
 	    failures_are_found_without_reading_other_results, removed_results_are_reported, wait_reports_progress,
 	    changes_go_to_the_job_or_to_its_members, retry_repeats_what_is_not_done, retry_from_the_results_of_members,
 	    retry_respects_the_retry_of_a_member, import_keeps_jobs_and_their_failures,
-	    stages_have_a_character_for_each_member, a_square_of_a_large_job_has_the_worst_state);
+	    stages_have_a_character_for_each_member, stages_of_a_large_definition,
+	    a_square_of_a_large_job_has_the_worst_state);
 }

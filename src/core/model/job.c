@@ -65,7 +65,8 @@ data_record(struct arena *arena, const struct job_plan *job, uint32_t seg, const
 			places[count++] = place;
 	}
 	return (struct record){ .kind = REC_JOB_DATA,
-		.job_data = { places, count, arena_string(arena, job->shared), arena_string(arena, job->stages) } };
+		.job_data = { places, count, arena_string(arena, job->shared), arena_string(arena, job->stages),
+		    arena_string(arena, job->outline) } };
 }
 
 void
@@ -100,8 +101,8 @@ job_fits_transaction(const struct job_plan *job)
 {
 	const int own_ops = 16; /* for the records of the job and its schedule, and the checks */
 	size_t ops = (size_t)(own_ops + job->condition_count);
-	size_t bytes =
-	    job->entry.len + (job->shared ? strlen(job->shared) : 0) + (job->stages ? strlen(job->stages) : 0);
+	size_t bytes = job->entry.len + (job->shared ? strlen(job->shared) : 0) +
+	    (job->stages ? strlen(job->stages) : 0) + (job->outline ? strlen(job->outline) : 0);
 	uint64_t class_hash = job->entry.class_hash;
 
 	for (const struct job_part *part = job->parts; part < job->parts + job->part_count; part++) {
@@ -125,6 +126,7 @@ job_data_copy(struct arena *arena, const struct rec_job_data *data)
 		.part_count = data->part_count,
 		.shared = arena_string(arena, data->shared),
 		.stages = arena_string(arena, data->stages),
+		.outline = arena_string(arena, data->outline),
 	};
 }
 

@@ -47,8 +47,8 @@ struct job_plan {
 	int size; /* the number of members */
 	const struct job_part *parts;
 	int part_count;
-	const char *shared, *stages; /* as in struct rec_job_data */
-	uint64_t fingerprint;        /* as in struct rec_key */
+	const char *shared, *stages, *outline; /* as in struct rec_job_data */
+	uint64_t fingerprint;                  /* as in struct rec_key */
 };
 
 /* Appends the creation of a part in an open segment. The caller checks the segment and the classes of the members. */

@@ -210,8 +210,9 @@ struct job_place {
 struct rec_job_data {
 	const struct job_place *parts; /* sorted by first */
 	int part_count;
-	const char *shared; /* a JSON object with the fields of the members that have job_files; NULL = none */
-	const char *stages; /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
+	const char *shared;  /* a JSON object with the fields of the members that have job_files; NULL = none */
+	const char *stages;  /* for a retry, a JSON array of all stages or, if too large, the final ones; or NULL */
+	const char *outline; /* if the stages are too large: all of them without commands and items; or NULL */
 };
 
 /* The progress of a job, or its summary in its result. */

@@ -158,7 +158,7 @@ find_stages(struct job_view *view, const char *job_name)
 	json_t *given = job_stages(&view->job), *stage = NULL;
 	int64_t merged = 0;
 
-	/* If the stages were too large to be kept, the members that still exist form one. */
+	/* If the stages were too many to be kept, the members that still exist form one. */
 	const int error = json_array_size(given) ? ZKQ_OK : job_members(view->call, &search);
 	if (found.list.text)
 		add_value(given, json_pack("{ss sb}", "numbers", found.list.text, "expand", true));

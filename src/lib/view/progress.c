@@ -12,7 +12,8 @@
 json_t *
 job_stages(const struct job_info *job)
 {
-	json_t *stages = job->data.stages ? json_loads(job->data.stages, 0, NULL) : NULL;
+	const char *text = job->data.outline ? job->data.outline : job->data.stages;
+	json_t *stages = text ? json_loads(text, 0, NULL) : NULL;
 	int64_t size = 0;
 
 	EACH_ITEM (stage, stages)

@@ -11,5 +11,5 @@
  * Replaces *job by the job, which is empty for a single task. Returns an error of job_read().
  */
 int put_progress(struct zkq_call *call, json_t *row, const json_t *task, struct job_info *job);
-/* Returns the stages of a job as it was submitted, a new array. It is empty if they were too large to be kept. */
+/* Returns the stages of a job, or their outline, as a new array. It is empty if they were too many to be kept. */
 json_t *job_stages(const struct job_info *job);
