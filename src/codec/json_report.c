@@ -319,7 +319,8 @@ check_load(struct reader *reader, void *record)
 static const struct field load_fields[] = { FIELD(rec_report, "load1", load1, .absent = -1),
 	FIELD(rec_report, "cpu_busy", cpu_busy, .absent = -1), FIELD(rec_report, "run_queue", run_queue, .absent = -1),
 	FIELD(rec_report, "mem_total_bytes", mem_total_bytes), FIELD(rec_report, "mem_free_bytes", mem_free_bytes),
-	FIELD(rec_report, "disk_free_bytes", disk_free_bytes), OWN(NULL, check_load), END };
+	FIELD(rec_report, "disk_total_bytes", disk_total_bytes), FIELD(rec_report, "disk_free_bytes", disk_free_bytes),
+	OWN(NULL, check_load), END };
 
 static void
 write_counts(struct text *text, const void *record)

@@ -87,7 +87,7 @@ struct coordinator {
 	bool sweeping;
 	int sweep_passes;
 	/* where output is kept, as the runner says: a disk can hang, and we watch whether it does */
-	uint64_t disk_free_bytes;
+	struct disk_space disk;
 	int64_t heard_ms; /* when the runner was heard last */
 	int64_t asked_ms; /* when it got the first message that it has not answered; 0 = none */
 	bool timing_answer, unresponsive;
@@ -489,7 +489,8 @@ measure_load(struct coordinator *c)
 	event.load.run_queue = load.run_queue;
 	event.load.mem_total_bytes = load.mem_total_bytes;
 	event.load.mem_free_bytes = load.mem_free_bytes;
-	event.load.disk_free_bytes = c->disk_free_bytes;
+	event.load.disk_free_bytes = c->disk.free_bytes;
+	event.load.disk_total_bytes = c->disk.total_bytes;
 	coordinator_step(c, &event);
 }
 
@@ -579,7 +580,7 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 	metrics_value(metrics, METRIC_WORKER_SLOTS, worker_options.slots);
 	metrics_value(metrics, METRIC_WORKER_USED, view.running);
 	metrics_histogram(metrics, METRIC_WAIT, &view.wait, NULL);
-	metrics_value(metrics, METRIC_DISK_FREE, (double)c->disk_free_bytes);
+	metrics_value(metrics, METRIC_DISK_FREE, (double)c->disk.free_bytes);
 }
 
 /* The runner passes it on to the HTTP process. */
@@ -736,7 +737,7 @@ coordinator_hello(struct coordinator *c, const struct message *message)
 		snprintf(c->name, sizeof c->name, "%s", message->hello.name);
 	}
 	c->runner = (pid_t)message->hello.process.pid;
-	c->disk_free_bytes = message->hello.free_bytes;
+	c->disk = message->hello.disk;
 	/*
 	 * Runner and coordinator always run in the same boot, but some sandboxes show one of them the boot id of the
 	 * machine, and the other one that of the container.
@@ -835,7 +836,7 @@ handle_message(struct coordinator *c, const struct message *message)
 		event.queues = message->queues;
 		break;
 	case MSG_DISK_FREE:
-		c->disk_free_bytes = message->number;
+		c->disk = message->disk;
 		measure_load(c);
 		return;
 	case MSG_SETTINGS:

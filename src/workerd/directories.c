@@ -422,7 +422,8 @@ on_checked(void *context)
 	timer_stop(folders->timer);
 	if (folders->renewed)
 		folders->conf.renewed(folders->conf.context);
-	folders->conf.seen(folders->conf.context, folders->fault[0] ? folders->fault : NULL, folders->space.bytes);
+	folders->conf.seen(folders->conf.context, folders->fault[0] ? folders->fault : NULL, folders->space.bytes,
+	    folders->space.bytes_total);
 	if (!folders->fault[0])
 		clean_when_due(folders);
 	if (folders->fault[0] || folders->again)
@@ -440,7 +441,7 @@ on_timer(void *context)
 		return;
 	}
 	snprintf(fault, sizeof fault, "%.120s does not answer", atomic_load(&folders->at));
-	folders->conf.seen(folders->conf.context, fault, 0);
+	folders->conf.seen(folders->conf.context, fault, 0, 0);
 }
 
 void

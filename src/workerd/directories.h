@@ -18,8 +18,8 @@ struct directories_conf {
 	/* The owner of a work_dir that root creates; NULL = tasks of several users share it. Kept by the caller. */
 	const struct owner *work_owner;
 	void *context;
-	/* After each look: why they cannot be used, NULL = they can; and the free bytes of state_dir, 0 = unknown. */
-	void (*seen)(void *context, const char *fault, uint64_t free_bytes);
+	/* After each look: why they cannot be used, NULL = they can; and the space of state_dir, 0 = unknown. */
+	void (*seen)(void *context, const char *fault, uint64_t free_bytes, uint64_t total_bytes);
 	void (*renewed)(void *context); /* the state directory is another one now: what stood in it is gone */
 	void (*removed)(void *context, uint64_t tasks, uint64_t bytes); /* old output */
 	void (*running)(void *context); /* calls directories_keep() for the output of each running task */

@@ -29,7 +29,7 @@ static struct directories *folders;
 static struct health_command *checkup;                            /* NULL = there is no health command */
 static char folders_fault[FAULT_SIZE], command_fault[FAULT_SIZE]; /* "" = nothing is wrong */
 static bool command_heard;
-static uint64_t free_bytes; /* for output */
+static uint64_t free_bytes, total_bytes; /* for output */
 
 /*
  * The coordinator is told one fault at a time. It is told that there is none only when the health command has run, too.
@@ -46,7 +46,7 @@ report_fault(void)
 static void
 report_free_bytes(void)
 {
-	runner_send(runner, &(struct message){ .kind = MSG_DISK_FREE, .number = free_bytes });
+	runner_send(runner, &(struct message){ .kind = MSG_DISK_FREE, .disk = { free_bytes, total_bytes } });
 }
 
 static void
@@ -59,7 +59,7 @@ on_checked(void *context, const char *fault)
 }
 
 static void
-on_seen(void *context, const char *fault, uint64_t bytes)
+on_seen(void *context, const char *fault, uint64_t bytes, uint64_t total)
 {
 	bool news = strcmp(folders_fault, fault ? fault : "") != 0;
 
@@ -71,6 +71,7 @@ on_seen(void *context, const char *fault, uint64_t bytes)
 		report_fault();
 	if (free_bytes != bytes) {
 		free_bytes = bytes;
+		total_bytes = total;
 		report_free_bytes();
 	}
 }

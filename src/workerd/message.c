@@ -282,7 +282,8 @@ walk_hello(struct walk *walk, struct message *message)
 	walk_string(walk, &message->hello.log);
 	walk_string(walk, &message->hello.log_token);
 	walk_string(walk, &message->hello.unenforced);
-	FIELD(walk, message->hello.free_bytes);
+	FIELD(walk, message->hello.disk.free_bytes);
+	FIELD(walk, message->hello.disk.total_bytes);
 	FIELD(walk, message->hello.gpus);
 	walk_flag(walk, &message->hello.stopping);
 	FIELD(walk, message->hello.count);
@@ -358,11 +359,14 @@ walk_message(struct walk *walk, struct message *message)
 	case MSG_EXIT:
 	case MSG_STARTED:
 	case MSG_PAUSED:
-	case MSG_DISK_FREE:
 	case MSG_STOP:
 	case MSG_PING:
 	case MSG_PONG:
 		FIELD(walk, message->number);
+		break;
+	case MSG_DISK_FREE:
+		FIELD(walk, message->disk.free_bytes);
+		FIELD(walk, message->disk.total_bytes);
 		break;
 	case MSG_ASK:
 		break;

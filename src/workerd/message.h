@@ -40,7 +40,7 @@ enum message_kind {
 	MSG_HEALTH,     /* text: EV_HEALTH */
 	MSG_PONG,
 	MSG_QUEUES,    /* queues: EV_QUEUES; follows MSG_HELLO as soon as the runner knows, and whenever it changes */
-	MSG_DISK_FREE, /* number: bytes free where output is kept; 0 = unknown */
+	MSG_DISK_FREE, /* disk: the space where output is kept */
 	/* somebody wants the worker to stop: EV_STOP; or, from an attached coordinator, number: 1 = drain, 2 = now */
 	MSG_STOP,
 	MSG_ASK, /* the HTTP process wants to know how you are; answered by MSG_SNAPSHOT */
@@ -55,6 +55,11 @@ enum message_kind {
 };
 
 /* Strings live as long as the arena that the message was decoded into. */
+/* 0 = unknown. */
+struct disk_space {
+	uint64_t free_bytes, total_bytes;
+};
+
 struct message {
 	enum message_kind kind;
 	union {
@@ -64,6 +69,7 @@ struct message {
 			const char *address; /* our end towards ZooKeeper, to serve logs on; NULL = not known */
 			const char *servers; /* of ZooKeeper, as the coordinator is configured; may be NULL */
 		} attach;
+		struct disk_space disk;
 		struct fx_lease lease;
 		struct fx_thaw thaw;
 		struct {
@@ -86,7 +92,7 @@ struct message {
 			const char *log;        /* address of the HTTP process, NULL = none */
 			const char *log_token;  /* the secret for trust_output_token() */
 			const char *unenforced; /* as in struct worker_conf */
-			uint64_t free_bytes;    /* as MSG_DISK_FREE */
+			struct disk_space disk; /* as MSG_DISK_FREE */
 			int gpus;               /* gpus_count() */
 			bool stopping;          /* MSG_STOP was said to an earlier coordinator */
 			const struct held_attempt *attempts;

@@ -43,7 +43,7 @@ struct runner {
 	bool greeted;            /* it has been told what is held: from then on it is told what happens */
 	struct arena arena;      /* for the message being handled */
 	struct worker_counters counts;
-	uint64_t free_bytes; /* the last MSG_DISK_FREE, for the next coordinator */
+	struct disk_space disk; /* the last MSG_DISK_FREE, for the next coordinator */
 	bool stopping, leaving;
 	int exit_code;
 };
@@ -161,7 +161,7 @@ send_hello(struct runner *runner, const char *address)
 		    .log = conf->listen ? conf->listen(conf->context, address) : NULL,
 		    .log_token = conf->log_token,
 		    .unenforced = runner->unenforced[0] ? runner->unenforced : NULL,
-		    .free_bytes = runner->free_bytes,
+		    .disk = runner->disk,
 		    .gpus = gpus_count(),
 		    .stopping = runner->stopping,
 		    .attempts = held,
@@ -508,7 +508,7 @@ void
 runner_send(struct runner *runner, const struct message *message)
 {
 	if (message->kind == MSG_DISK_FREE)
-		runner->free_bytes = message->number;
+		runner->disk = message->disk;
 	send_message(runner, message);
 }
 

@@ -72,6 +72,7 @@ class Views(unittest.TestCase):
             cluster.worker("w1")
             cluster.ready(1)
             self.assertEqual(call("cluster.overview")["problems"], [])
+            cluster.wait(lambda: call("worker.list")["items"][0].get("disk_total_bytes"), 60, "w1 reports its disk")
             script = "test -e %s/$0 || { echo 'error: no such table' >&2; exit 2; }" % cluster.folder
 
             def repair(name):

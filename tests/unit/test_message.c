@@ -198,10 +198,10 @@ START_TEST(others)
 	ck_assert_str_eq(back.queues.users, message.queues.users);
 	message = (struct message){ .kind = MSG_PONG };
 	round_trip(&message);
-	message = (struct message){ .kind = MSG_DISK_FREE };
-	message.number = 1ULL << 40;
+	message = (struct message){ .kind = MSG_DISK_FREE, .disk = { 1ULL << 40, 1ULL << 41 } };
 	back = round_trip(&message);
-	ck_assert_uint_eq(back.number, 1ULL << 40);
+	ck_assert_uint_eq(back.disk.free_bytes, 1ULL << 40);
+	ck_assert_uint_eq(back.disk.total_bytes, 1ULL << 41);
 }
 END_TEST
 

@@ -267,7 +267,7 @@ struct core_event {
 		struct ev_load {
 			double load1, cpu_busy; /* all members are as in struct rec_report */
 			int run_queue;
-			uint64_t mem_total_bytes, mem_free_bytes, disk_free_bytes;
+			uint64_t mem_total_bytes, mem_free_bytes, disk_total_bytes, disk_free_bytes;
 		} load;
 		const struct call *call;
 	};

@@ -400,8 +400,8 @@ struct rec_report {
 	double cpu_busy;      /* recent utilization of all CPUs, 0 to 1; < 0 = unknown */
 	int run_queue;        /* number of runnable processes; < 0 = unknown */
 	struct amounts taken; /* resources used by running tasks */
-	uint64_t mem_total_bytes, mem_free_bytes, disk_free_bytes; /* 0 = unknown */
-	double run_seconds_mean;                                   /* smoothed; 0 = unknown */
+	uint64_t mem_total_bytes, mem_free_bytes, disk_total_bytes, disk_free_bytes; /* 0 = unknown */
+	double run_seconds_mean;                                                     /* smoothed; 0 = unknown */
 	const struct queue_count *counts;
 	int counts_count;
 	int64_t at_wall_ms;     /* the worker's clock minus clock_ahead_ms */

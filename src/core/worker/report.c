@@ -179,6 +179,7 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	report->run_queue = worker->load.run_queue;
 	report->mem_total_bytes = worker->load.mem_total_bytes;
 	report->mem_free_bytes = worker->load.mem_free_bytes;
+	report->disk_total_bytes = worker->load.disk_total_bytes;
 	report->disk_free_bytes = worker->load.disk_free_bytes;
 	report->run_seconds_mean = expected_run_seconds(worker);
 	report->at_wall_ms = worker->wall_ms - telling->clock_ahead_ms;

@@ -72,6 +72,8 @@ add_report(json_t *item, const struct tree *tree, const struct snapshot_report *
 		put_int(item, "mem_total_bytes", (int64_t)report->mem_total_bytes);
 		put_int(item, "mem_free_bytes", (int64_t)report->mem_free_bytes);
 	}
+	if (report->disk_total_bytes)
+		put_int(item, "disk_total_bytes", (int64_t)report->disk_total_bytes);
 	if (report->disk_free_bytes)
 		put_int(item, "disk_free_bytes", (int64_t)report->disk_free_bytes);
 	put_time(item, "reported", seen->mtime_ms);
