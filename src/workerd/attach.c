@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * attach.c: the handshake between a runner and a separately started coordinator; see attach.h.
+ */
 #include "config.h"
 
 #include "workerd/attach.h"
@@ -27,16 +30,16 @@
 #include "io/self.h"
 #include "workerd/users.h"
 
-#define WAIT_MS 10000 /* for a runner that is being started, or another coordinator that is about to end */
-#define AGAIN_US 50000
-#define ANSWER_S 5 /* a runner takes microseconds */
+#define WAIT_MS 10000 /* how long a coordinator waits for the runner to start, or for its predecessor to exit */
+#define RETRY_US 50000
+#define REPLY_TIMEOUT_S 5 /* timeout for the runner's reply, which normally takes microseconds */
 #define WHY_SIZE 200
-#define GIFTS (1 + ATTACH_SOCKETS) /* the runner's program, and the sockets */
+#define PASSED_FDS (1 + ATTACH_SOCKETS) /* the runner's executable and the sockets */
 
 extern char **environ;
 
 static bool
-take_path(struct sockaddr_un *address, const char *path)
+set_socket_path(struct sockaddr_un *address, const char *path)
 {
 	*address = (struct sockaddr_un){ .sun_family = AF_UNIX };
 	if (strlen(path) >= sizeof address->sun_path) {
@@ -47,7 +50,7 @@ take_path(struct sockaddr_un *address, const char *path)
 	return true;
 }
 
-/* A connected socket, or -1 with errno. */
+/* Returns a connected socket, or -1 with errno. */
 static int
 connect_to_runner(const struct sockaddr_un *address)
 {
@@ -62,13 +65,13 @@ connect_to_runner(const struct sockaddr_un *address)
 	return fd;
 }
 
-/* ---- the runner's side ---- */
+/* ---- runner ---- */
 
-/* USERS_OWN, for a runner that is root; asked for once, as a directory service may be slow */
-static uid_t allowed = (uid_t)-1;
-static int peer_pidfd = -1; /* of the coordinator that attached last */
+/* The uid of USERS_OWN if the runner is root. It is looked up only once, because the user database may be slow. */
+static uid_t allowed_uid = (uid_t)-1;
+static int peer_pidfd = -1; /* pidfd of the coordinator that attached last */
 
-/* Root removes, creates and gives away the socket by name, so no other user may control its directory. */
+/* Root removes, creates and chowns the socket by name, so no other user may control its directory. */
 static bool
 check_socket_directory(const char *path, char *why, size_t why_size)
 {
@@ -93,8 +96,8 @@ attach_listen(const char *path, const char **why)
 	}
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (user)
-		allowed = user->pw_uid;
-	if (fd < 0 || !take_path(&address, path))
+		allowed_uid = user->pw_uid;
+	if (fd < 0 || !set_socket_path(&address, path))
 		goto failed;
 	int other = connect_to_runner(&address);
 	if (other >= 0) {
@@ -104,7 +107,7 @@ attach_listen(const char *path, const char **why)
 	}
 	if (errno == ECONNREFUSED && lstat(path, &old) == 0 && S_ISSOCK(old.st_mode))
 		unlink(path);
-	/* Linux gives the file this mode from the beginning. */
+	/* On Linux, fchmod() before bind() sets the mode with which the socket file is created. */
 	if (fchmod(fd, 0600) == 0 && bind(fd, (const struct sockaddr *)&address, sizeof address) == 0 &&
 	    (!user || lchown(path, user->pw_uid, user->pw_gid) == 0) && listen(fd, 8) == 0)
 		return fd;
@@ -119,22 +122,22 @@ static bool
 send_program(int fd, const int sockets[ATTACH_SOCKETS])
 {
 	char zero = 0,
-	     room[CMSG_SPACE(sizeof(int[GIFTS]))] __attribute__((aligned(__alignof__(struct cmsghdr)))) = { 0 };
+	     control[CMSG_SPACE(sizeof(int[PASSED_FDS]))] __attribute__((aligned(__alignof__(struct cmsghdr)))) = { 0 };
 	struct iovec piece = { &zero, 1 };
 	struct msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = room, .msg_controllen = sizeof room
+		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control
 	};
 	struct cmsghdr *head = CMSG_FIRSTHDR(&message);
-	int gifts[GIFTS] = { open(self_program(), O_PATH | O_CLOEXEC), sockets[0], sockets[1] };
+	int fds[PASSED_FDS] = { open(self_program(), O_PATH | O_CLOEXEC), sockets[0], sockets[1] };
 
-	if (gifts[0] < 0)
+	if (fds[0] < 0)
 		return false;
 	head->cmsg_level = SOL_SOCKET;
 	head->cmsg_type = SCM_RIGHTS;
-	head->cmsg_len = CMSG_LEN(sizeof gifts);
-	memcpy(CMSG_DATA(head), gifts, sizeof gifts);
+	head->cmsg_len = CMSG_LEN(sizeof fds);
+	memcpy(CMSG_DATA(head), fds, sizeof fds);
 	bool sent = sendmsg(fd, &message, MSG_NOSIGNAL) == 1;
-	close(gifts[0]);
+	close(fds[0]);
 	return sent;
 }
 
@@ -142,24 +145,24 @@ int
 attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKETS], pid_t *peer)
 {
 	int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-	struct ucred who;
-	socklen_t len = sizeof who;
+	struct ucred peer_cred;
+	socklen_t len = sizeof peer_cred;
 
 	if (fd < 0)
 		return -1;
-	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &who, &len) != 0 ||
-	    (who.uid != 0 && who.uid != geteuid() && who.uid != allowed))
+	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
+	    (peer_cred.uid != 0 && peer_cred.uid != geteuid() && peer_cred.uid != allowed_uid))
 		refusal = "only root and the user " USERS_OWN " may attach";
 	if (!refusal && send_program(fd, sockets)) {
-		*peer = who.pid;
+		*peer = peer_cred.pid;
 		if (peer_pidfd >= 0)
 			close(peer_pidfd);
-		peer_pidfd = (int)syscall(SYS_pidfd_open, who.pid, 0);
+		peer_pidfd = (int)syscall(SYS_pidfd_open, peer_cred.pid, 0);
 		return fd;
 	}
 	if (!refusal)
-		refusal = "its program cannot be handed over";
-	/* A peer that cannot take the text sees the connection end. */
+		refusal = "the runner cannot pass its executable";
+	/* A failed send can be ignored: the peer still sees that the connection is closed. */
 	ssize_t sent = send(fd, refusal, strlen(refusal), MSG_NOSIGNAL | MSG_DONTWAIT);
 	(void)sent;
 	close(fd);
@@ -172,55 +175,55 @@ attach_kill_peer(void)
 	return syscall(SYS_pidfd_send_signal, peer_pidfd, SIGKILL, NULL, 0) == 0;
 }
 
-/* ---- the coordinator's side ---- */
+/* ---- coordinator ---- */
 
 pid_t
 attach_peer(int fd)
 {
-	struct ucred who;
-	socklen_t len = sizeof who;
+	struct ucred peer_cred;
+	socklen_t len = sizeof peer_cred;
 
-	return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &who, &len) == 0 ? who.pid : 0;
+	return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) == 0 ? peer_cred.pid : 0;
 }
 
 /* The coordinator executes the program that it receives, so the sender must be root or its own user. */
 static bool
 check_runner(int fd, char why[WHY_SIZE])
 {
-	struct ucred who = { .uid = (uid_t)-1 };
-	socklen_t len = sizeof who;
+	struct ucred peer_cred = { .uid = (uid_t)-1 };
+	socklen_t len = sizeof peer_cred;
 
-	getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &who, &len);
-	snprintf(why, WHY_SIZE, "the socket is served by user %u, not by root or this user", (unsigned)who.uid);
-	return who.uid == 0 || who.uid == geteuid();
+	getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len);
+	snprintf(why, WHY_SIZE, "the socket is served by user %u, not by root or this user", (unsigned)peer_cred.uid);
+	return peer_cred.uid == 0 || peer_cred.uid == geteuid();
 }
 
-/* False, and why. */
+/* Receives the runner's executable and sockets. Returns false with the runner's refusal or an error message in why. */
 static bool
-receive_program(int fd, int gifts[GIFTS], char why[WHY_SIZE])
+receive_program(int fd, int fds[PASSED_FDS], char why[WHY_SIZE])
 {
-	char room[CMSG_SPACE(sizeof(int[GIFTS]))] __attribute__((aligned(__alignof__(struct cmsghdr))));
+	char control[CMSG_SPACE(sizeof(int[PASSED_FDS]))] __attribute__((aligned(__alignof__(struct cmsghdr))));
 	struct iovec piece = { why, WHY_SIZE - 1 };
 	struct msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = room, .msg_controllen = sizeof room
+		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control
 	};
-	struct timeval limit = { .tv_sec = ANSWER_S };
+	struct timeval limit = { .tv_sec = REPLY_TIMEOUT_S };
 
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 	ssize_t len = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
 	const struct cmsghdr *head = len > 0 ? CMSG_FIRSTHDR(&message) : NULL;
-	if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len <= CMSG_LEN(GIFTS * sizeof *gifts)) {
-		memcpy(gifts, CMSG_DATA(head), head->cmsg_len - CMSG_LEN(0));
+	if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len <= CMSG_LEN(PASSED_FDS * sizeof *fds)) {
+		memcpy(fds, CMSG_DATA(head), head->cmsg_len - CMSG_LEN(0));
 		return true;
 	}
 	why[len > 0 ? len : 0] = '\0';
 	if (!why[0])
-		strcpy(why, len < 0 ? "it does not answer" : "it hangs up");
+		strcpy(why, len < 0 ? "the runner is not responding" : "the runner closed the connection");
 	return false;
 }
 
 static void
-exec_program(int fd, const int gifts[GIFTS], const char *argument, char **argv)
+exec_program(int fd, const int fds[PASSED_FDS], const char *argument, char **argv)
 {
 	size_t count = 0;
 
@@ -230,13 +233,16 @@ exec_program(int fd, const int gifts[GIFTS], const char *argument, char **argv)
 	list[0] = argv[0];
 	list[1] = (char *)argument;
 	memcpy(list + 2, argv + 1, count * sizeof *list);
-	/* First move the descriptors away from the numbers that they are about to get. */
-	int program = fcntl(gifts[0], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
-	int keeper = fcntl(gifts[1], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
-	int watchdog = fcntl(gifts[2], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
+	/*
+	 * Duplicate the descriptors to higher numbers first, so that dup2() does not overwrite one that is still
+	 * needed.
+	 */
+	int program = fcntl(fds[0], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
+	int keeper = fcntl(fds[1], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
+	int watchdog = fcntl(fds[2], F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
 	int runner = fcntl(fd, F_DUPFD_CLOEXEC, HELPER_EXTRA + 1);
 	if (program >= 0 && dup2(runner, HELPER_SOCKET) >= 0 && dup2(keeper, HELPER_LISTENER) >= 0 &&
-	    (gifts[2] < 0 || dup2(watchdog, HELPER_EXTRA) >= 0))
+	    (fds[2] < 0 || dup2(watchdog, HELPER_EXTRA) >= 0))
 		execveat(program, "", list, environ, AT_EMPTY_PATH);
 	free(list);
 }
@@ -248,26 +254,25 @@ attach_exec(const char *path, const char *argument, char **argv)
 	struct sockaddr_un address;
 	char why[WHY_SIZE] = "";
 
-	if (!take_path(&address, path)) {
+	if (!set_socket_path(&address, path)) {
 		log_error("coordinator: --attach: %s: %s", path, strerror(errno));
 		return EXIT_USAGE;
 	}
 	do {
-		int fd = connect_to_runner(&address), gifts[GIFTS] = { -1, -1, -1 };
+		int fd = connect_to_runner(&address), fds[PASSED_FDS] = { -1, -1, -1 };
 
 		if (fd < 0)
 			strcpy(why, strerror(errno));
-		if (fd >= 0 && check_runner(fd, why) && receive_program(fd, gifts, why)) {
-			exec_program(fd, gifts, argument, argv);
-			log_error("coordinator: cannot become the program of the runner at %s: %s", path,
+		if (fd >= 0 && check_runner(fd, why) && receive_program(fd, fds, why)) {
+			exec_program(fd, fds, argument, argv);
+			log_error("coordinator: cannot execute the program of the runner at %s: %s", path,
 			    strerror(errno));
 			return EXIT_SYSTEM;
 		}
 		if (fd >= 0)
 			close(fd);
-		usleep(AGAIN_US);
+		usleep(RETRY_US);
 	} while (clock_boot_ms() < until_ms);
-	log_error("coordinator: no runner to attach to at %s: %s; journalctl -u zkq-runner says why one did not start",
-	    path, why);
+	log_error("coordinator: no runner to attach to at %s: %s; see journalctl -u zkq-runner", path, why);
 	return EXIT_UNAVAILABLE;
 }

@@ -1,24 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * attach.h: how a coordinator that somebody else has started finds its runner: at a Unix socket. The runner hands it
- * its own program, which the coordinator becomes: so both are of one build, whatever has been installed meanwhile.
+ * attach.h: connects a coordinator that the service manager has started to its runner, through a Unix socket. The
+ * runner passes a descriptor of its own executable, and the coordinator executes that file. Both processes therefore
+ * run the same build, even after an upgrade.
  *
- * This first exchange is the only one between two builds, and stays as it is for ever: the runner sends one message, a
- * byte 0 with the descriptor of its program and up to two for that program; or a text for people: why not.
+ * This handshake is the only exchange between different builds, so its format must never change. The runner sends one
+ * message: either a zero byte with the descriptor of its executable and up to two sockets, or a text that explains why
+ * the coordinator is refused.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define ATTACH_SOCKETS 2 /* that a coordinator gets: to the keeper and to the watchdog */
+#define ATTACH_SOCKETS 2 /* number of sockets passed to a coordinator: to the keeper and to the watchdog */
 
-/* Listens at path, where a dead runner may have left a socket. -1 and *why, a phrase for people. */
+/*
+ * Listens at path, replacing a stale socket that a dead runner has left. Returns the listening socket, or -1 with a
+ * static error message in *why.
+ */
 int attach_listen(const char *path, const char **why);
 /*
- * Accepts a coordinator that runs as root, as the runner's own user or as USERS_OWN, and gives it the sockets.
- * But with a refusal, a text for people, it gets only that. Returns the socket, and the coordinator's process in *peer;
- * or -1.
+ * Accepts a connection from a coordinator that runs as root, as the runner's user or as USERS_OWN, and passes the
+ * executable and the sockets to it. If refusal is not NULL, that text is sent instead and the connection is closed.
+ * Returns the connected socket and sets *peer to the coordinator's pid, or returns -1.
  */
 int attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKETS], pid_t *peer);
 /*
@@ -28,10 +33,11 @@ int attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SO
 bool attach_kill_peer(void);
 
 /*
- * Becomes the coordinator of the runner at path: executes the runner's program, with argument before the others, the
- * connection as descriptor 3 and the sockets from 4 on. Waits some seconds for the runner to start, and for an earlier
- * coordinator to end. Returns only when that fails: it has been logged, and the exit code is returned.
+ * Connects to the runner at path and replaces this process with the runner's executable. argument is inserted before
+ * the arguments in argv. The connection becomes descriptor 3, and the received sockets become descriptors 4 and 5.
+ * Retries for ten seconds while the runner starts or an earlier coordinator exits. Returns only on failure, which has
+ * been logged; the return value is the exit code.
  */
 int attach_exec(const char *path, const char *argument, char **argv);
-/* The process at the other end: for the coordinator, its runner. 0 = unknown. */
+/* Returns the pid of the process at the other end of the socket fd, or 0 if it is unknown. */
 pid_t attach_peer(int fd);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * attempt.c: starts, warns, stops and evaluates one attempt; see attempt.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -31,24 +34,27 @@
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
-/* In calls of attempt_poll(), which are seconds during which the runner itself was running: */
-#define TERMINATE_POLLS 2   /* then the thread that sends SIGTERM is taken to be blocked */
-#define SLOW_DISK_POLLS 2   /* then the state directory is checked */
-#define PREPARE_POLLS 6     /* then the task is better off on another worker */
-#define FINISH_POLLS 11     /* then the result is more important than the end of the output */
-#define UNPACK_POLLS 60     /* for at most 64 MiB */
-#define PACK_POLLS 600      /* for at most 1 GiB, possibly from a network file system */
-#define UNKILLABLE_POLLS 60 /* a process that outlives SIGKILL for so long hangs in the kernel */
-/* RLIMIT_DATA also counts writable pages that are never touched, such as most of the stack of each thread. */
+/* Timeouts, counted in calls of attempt_poll(). These are seconds during which the runner itself was running. */
+#define TERMINATE_POLLS 2   /* after this, the thread that sends SIGTERM is assumed to be blocked */
+#define SLOW_DISK_POLLS 2   /* after this, slow file operations trigger a check of the state directory */
+#define PREPARE_POLLS 6     /* after this, the start is abandoned so that another worker can run the task */
+#define FINISH_POLLS 11     /* after this, the result is reported without the rest of the output */
+#define UNPACK_POLLS 60     /* timeout for unpacking sent files, which are at most 64 MiB */
+#define PACK_POLLS 600      /* timeout for packing at most 1 GiB, possibly from a network file system */
+#define UNKILLABLE_POLLS 60 /* a process that survives SIGKILL this long is blocked in the kernel */
+/*
+ * A margin that is added to a per-process memory limit. RLIMIT_DATA also counts writable pages that are never touched,
+ * such as most of the stack of each thread.
+ */
 #define UNTOUCHED_MIB 128
 #define REUSE_GROUP_SECONDS 0.1   /* a longer task gains nothing from reusing a cgroup */
-#define CHDIR_MAX_S 30            /* includes opening the files for --stdout and --stderr */
-#define NOT_STARTED_DELAY_MS 1000 /* so a machine out of processes does not spin its tasks round */
+#define CHDIR_MAX_S 30            /* timeout for entering the directory and opening --stdout and --stderr */
+#define NOT_STARTED_DELAY_MS 1000 /* keeps a machine that cannot fork from failing tasks in a tight loop */
 
 static void
-notify_host(struct attempt *attempt, enum attempt_event news)
+notify_host(struct attempt *attempt, enum attempt_event event)
 {
-	attempt->host->news(attempt->host->context, attempt, news);
+	attempt->host->on_event(attempt->host->context, attempt, event);
 }
 
 static bool
@@ -78,9 +84,9 @@ abort_transfer(struct attempt *attempt)
 	attempt->transfer = NULL;
 }
 
-/* The outcome of an attempt that never had a process. */
+/* Sets the outcome of an attempt that never had a process, and moves it to ENDED. */
 static void
-end_at_once(struct attempt *attempt, enum task_state state, enum end_reason reason)
+end_without_process(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	struct outcome *outcome = &attempt->outcome;
 
@@ -94,12 +100,15 @@ end_at_once(struct attempt *attempt, enum task_state state, enum end_reason reas
 	outcome->log_complete = true;
 }
 
-/* The machine cannot start the task, which can run elsewhere or later. reason: as of fault_of(). */
+/*
+ * Ends the attempt as lost because this machine cannot start it. The task can run elsewhere or later. See
+ * classify_spawn_error() for the values of reason.
+ */
 static void
 refuse_start(struct attempt *attempt, enum end_reason reason, const char *why)
 {
 	log_error("task %s: cannot start a process: %s", attempt->id, why);
-	end_at_once(attempt, STATE_LOST, reason);
+	end_without_process(attempt, STATE_LOST, reason);
 	attempt->not_started = true;
 }
 
@@ -133,7 +142,10 @@ umask_of(const struct task_spec *spec)
 	return spec->umask ? (mode_t)strtoul(spec->umask, NULL, 8) : 022;
 }
 
-/* A root user keeps the runner's identity: some containers know no other user, and even forbid setting the groups. */
+/*
+ * Returns the identity to switch to, or NULL to keep the runner's. Tasks of root keep it, because some containers have
+ * no other user and even forbid setgroups(2).
+ */
 static const struct identity *
 identity_of(const struct user *user)
 {
@@ -150,7 +162,7 @@ describe_transfer_error(struct attempt *attempt, const char *what, const char *w
 	return arena_printf(&attempt->arena, "cannot %s on %s: %s", what, attempt->claim.worker, text);
 }
 
-/* why is NULL if all files have been packed. */
+/* Ends the packing of returned files and starts to finish the output. why is an error message, or NULL. */
 static void
 end_packing(struct attempt *attempt, const char *why)
 {
@@ -177,7 +189,10 @@ on_packed(void *context, const struct tarball_report *report)
 	end_packing(attempt, message[0] ? message : NULL);
 }
 
-/* All processes are gone, so the files do not change any more. The task_io is finished afterwards. */
+/*
+ * Starts packing the files that the task returns, if any. All processes are gone, so the files no longer change. The
+ * task_io is finished afterwards.
+ */
 static void
 pack_files(struct attempt *attempt)
 {
@@ -199,7 +214,7 @@ pack_files(struct attempt *attempt)
 		end_packing(attempt, strerror(errno));
 }
 
-/* A task whose products are incomplete has not succeeded, whatever its exit status. */
+/* Marks the attempt as failed if its files or its result file could not be kept, even if its exit code was 0. */
 static void
 apply_return_error(struct attempt *attempt)
 {
@@ -207,7 +222,7 @@ apply_return_error(struct attempt *attempt)
 
 	if (!attempt->return_error || outcome->reason_code != END_NONE)
 		return;
-	/* It is no surprise that a command which failed has not written all its files. */
+	/* A command that failed is not expected to have written all its files, so keep its own error. */
 	if (outcome->state != STATE_DONE && attempt->return_unmatched)
 		return;
 	outcome->state = STATE_FAILED;
@@ -217,7 +232,7 @@ apply_return_error(struct attempt *attempt)
 
 /* ---- stopping ---- */
 
-/* Signals the whole process group, or the child alone as long as it has not made its group yet. */
+/* Signals the task's process group, or only the child if it has not created its group yet. */
 static void
 send_signal(const struct attempt *attempt, int number)
 {
@@ -278,7 +293,7 @@ terminate_processes(struct attempt *attempt)
 		terminate_group(attempt);
 }
 
-/* Has all processes killed in grace_ms, unless they are to be killed earlier. */
+/* Orders the watchdog to kill all processes in grace_ms. An earlier deadline remains in effect. */
 static void
 begin_grace(struct attempt *attempt, int64_t grace_ms)
 {
@@ -290,7 +305,7 @@ begin_grace(struct attempt *attempt, int64_t grace_ms)
 }
 
 static void
-keep_stop(struct attempt *attempt, enum task_state state, enum end_reason reason)
+set_stop_outcome(struct attempt *attempt, enum task_state state, enum end_reason reason)
 {
 	attempt->stop_state = state;
 	attempt->stop_reason = reason;
@@ -300,14 +315,17 @@ void
 attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms)
 {
 	if (attempt->phase == ATTEMPT_PREPARING) {
-		end_at_once(attempt, state, reason);
+		end_without_process(attempt, state, reason);
 		notify_host(attempt, NEWS_ENDED);
 		return;
 	}
-	/* Other reasons to stop can wait for the files, which saves running the task again. */
+	/*
+	 * A cancellation or an immediate kill aborts the packing of returned files. Other stops let it finish, which
+	 * saves running the task again.
+	 */
 	if (attempt->transfer && (state == STATE_CANCELLED || grace_ms == 0)) {
 		if (!attempt->stopping)
-			keep_stop(attempt, state, reason);
+			set_stop_outcome(attempt, state, reason);
 		attempt->stopping = true;
 		end_packing(attempt, NULL);
 	}
@@ -315,7 +333,7 @@ attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason rea
 		return;
 	if (!attempt->stopping && attempt->phase == ATTEMPT_RUNNING) {
 		attempt->stopping = true;
-		keep_stop(attempt, state, reason);
+		set_stop_outcome(attempt, state, reason);
 	}
 	begin_grace(attempt, grace_ms < 0 ? attempt->kill_grace_ms : grace_ms);
 	terminate_processes(attempt);
@@ -352,7 +370,7 @@ attempt_warn(struct attempt *attempt, int64_t left_ms)
 		int64_t in_ms = left_ms > attempt->warn_before_ms ? left_ms - attempt->warn_before_ms : 0;
 		int64_t at_ms = clock_boot_ms() + in_ms;
 
-		/* It may be warned of its time limit and of a drain's deadline: the earlier one counts. */
+		/* Both the time limit and a drain deadline can schedule a warning. The earlier one takes effect. */
 		if (attempt->warn_at_ms == 0 || at_ms < attempt->warn_at_ms)
 			attempt->warn_at_ms = at_ms;
 		if (attempt->warn_at_ms == at_ms && attempt->phase == ATTEMPT_RUNNING)
@@ -383,12 +401,12 @@ attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_rea
 		return;
 	attempt_warn(attempt, 0);
 	attempt->stop_due = true;
-	keep_stop(attempt, state, reason);
+	set_stop_outcome(attempt, state, reason);
 	timer_set(attempt->warn_timer, attempt->warn_before_ms);
 	begin_grace(attempt, attempt->warn_before_ms + attempt->kill_grace_ms);
 }
 
-/* ---- ending ---- */
+/* ---- outcome ---- */
 
 /*
  * Classifies a failure to execute the command. END_SPAWN_FAILED is a problem of the worker that may affect every task.
@@ -396,7 +414,7 @@ attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_rea
  * END_CANNOT_EXECUTE is a problem of the task, which would occur on any worker.
  */
 static enum end_reason
-fault_of(const struct attempt *attempt, const struct spawn_error *error)
+classify_spawn_error(const struct attempt *attempt, const struct spawn_error *error)
 {
 	if (error->stage == SPAWN_SETUP || (error->stage == SPAWN_CHDIR && attempt->own_cwd))
 		return END_SPAWN_FAILED;
@@ -430,22 +448,35 @@ fault_of(const struct attempt *attempt, const struct spawn_error *error)
 	}
 }
 
-/* The child could not execute the program. Says why, for people who sit at another machine. */
+/* Returns advice to append to the message for a failed start, or "". */
+static const char *
+spawn_error_hint(const struct attempt *attempt, const struct spawn_error *error)
+{
+	if (error->stage == SPAWN_CHDIR)
+		return "; create it, or choose another with -C";
+	if (error->stage == SPAWN_NICE)
+		return "; a negative value requires root, or LimitNICE= in the worker's service";
+	if (error->stage == SPAWN_EXEC && error->error == ENOENT && !error->there)
+		return attempt->hint;
+	return "";
+}
+
+/*
+ * Sets the outcome after the child has failed to execute the program. The reason names the worker, because users read
+ * it on another machine.
+ */
 static void
-attempt_not_started(struct attempt *attempt)
+record_spawn_error(struct attempt *attempt)
 {
 	struct outcome *outcome = &attempt->outcome;
 	const struct spawn_error *error = attempt->error;
-	const char *hint = error->stage == SPAWN_CHDIR ? "; make it, or name another (-C)"
-	    : error->stage == SPAWN_NICE ? "; below 0 only root can have it, unless the worker's service has LimitNICE="
-	    : error->stage != SPAWN_EXEC || error->there || error->error != ENOENT ? ""
-										   : attempt->hint;
+	const char *hint = spawn_error_hint(attempt, error);
 	char where[WORKER_NAME_MAX + 8], why[SPAWN_WHY], text[sizeof attempt->reason];
 
 	snprintf(where, sizeof where, " on %s", attempt->claim.worker);
 	snprintf(text, sizeof text, "%s%s", spawn_error_text(error, where, why), hint);
 	utf8_copy(text, strlen(text), attempt->reason, sizeof attempt->reason);
-	outcome->reason_code = fault_of(attempt, error);
+	outcome->reason_code = classify_spawn_error(attempt, error);
 	outcome->reason = attempt->reason;
 	attempt->failed_at = (int)error->stage;
 	if (outcome->reason_code != END_CANNOT_EXECUTE) {
@@ -460,8 +491,8 @@ attempt_not_started(struct attempt *attempt)
 }
 
 /*
- * A script from Windows: its shell, or the env(1) of its first line, found no "python3\r". Each spells that as it
- * likes.
+ * Detects a script with Windows line endings: the shell or env(1) exits with 127 because it cannot find a program such
+ * as "python3\r". Some print the carriage return literally, and others escape it.
  */
 static bool
 has_carriage_return(const struct attempt *attempt)
@@ -472,7 +503,10 @@ has_carriage_return(const struct attempt *attempt)
 	    (memmem(attempt->tail, len, "\\r", 2) || memmem(attempt->tail, len, "\r: ", 3));
 }
 
-/* A shell may exit with this status if SIGKILL reaches its child first. */
+/*
+ * Returns whether the main process was killed by SIGKILL. A shell exits with 128 + SIGKILL instead if the signal
+ * reaches its child first.
+ */
 static bool
 died_of_sigkill(const struct attempt *attempt)
 {
@@ -481,17 +515,20 @@ died_of_sigkill(const struct attempt *attempt)
 	return WIFSIGNALED(status) ? WTERMSIG(status) == SIGKILL : WEXITSTATUS(status) == 128 + SIGKILL;
 }
 
-/* Under a per-process limit an allocation fails, and programs report that in their output or by crashing. */
+/*
+ * Suggests the memory limit as the cause of a failure. Under a per-process limit, allocations fail, and programs either
+ * crash or print a message about memory.
+ */
 static void
 explain_memory_limit(struct attempt *attempt)
 {
 	struct outcome *outcome = &attempt->outcome;
 	const bool crashed = outcome->signal == SIGABRT || outcome->signal == SIGSEGV || outcome->signal == SIGTRAP;
+	const bool mentions_memory = attempt->tail &&
+	    (memmem(attempt->tail, outcome->tail_len, "emory", 5) ||
+		memmem(attempt->tail, outcome->tail_len, "alloc", 5));
 
-	if (!crashed &&
-	    !(attempt->tail &&
-		(memmem(attempt->tail, outcome->tail_len, "emory", 5) ||
-		    memmem(attempt->tail, outcome->tail_len, "alloc", 5))))
+	if (!crashed && !mentions_memory)
 		return;
 	snprintf(attempt->reason, sizeof attempt->reason,
 	    "possibly out of memory: each process was limited to %llu MiB plus a margin of %d MiB; raise --mem",
@@ -543,13 +580,13 @@ end_when_finished(struct attempt *attempt)
 	if (attempt->phase != ATTEMPT_FINISHING || attempt->io || attempt->awaits_reports)
 		return;
 	if (!attempt->killed)
-		attempt->left_overs = 0; /* they have exited by themselves */
+		attempt->left_overs = 0; /* the orphaned processes exited by themselves */
 	if (error->stage == SPAWN_SETUP && error->error == ETIME) {
 		outcome->state = STATE_LOST;
 		outcome->reason_code = END_LEASE_EXPIRED;
 		outcome->started_wall_ms = 0;
 	} else if (error->error && !attempt->stopping) {
-		attempt_not_started(attempt);
+		record_spawn_error(attempt);
 	} else {
 		evaluate_exit(attempt);
 		apply_return_error(attempt);
@@ -565,19 +602,19 @@ end_when_finished(struct attempt *attempt)
 	outcome->message = attempt->message;
 	enter_phase(attempt, ATTEMPT_ENDED);
 	if (attempt->left_overs)
-		log_info("task %s: left processes running, which were killed: %d", attempt->id, attempt->left_overs);
+		log_info("task %s: killed orphaned processes: %d", attempt->id, attempt->left_overs);
 	notify_host(attempt, NEWS_ENDED);
 }
 
 static void
-keep_message(struct attempt *attempt)
+copy_message(struct attempt *attempt)
 {
 	free(attempt->message);
 	attempt->message = xstrdup(task_io_message(attempt->io));
 }
 
 static void
-keep_result_file(struct attempt *attempt)
+copy_result_file(struct attempt *attempt)
 {
 	const char *data;
 	const ssize_t len = task_io_result_file(attempt->io, &data);
@@ -594,7 +631,7 @@ keep_result_file(struct attempt *attempt)
 }
 
 static void
-keep_output(struct attempt *attempt)
+collect_output(struct attempt *attempt)
 {
 	const struct capture_result *captured = task_io_result(attempt->io);
 	struct outcome *outcome = &attempt->outcome;
@@ -610,9 +647,9 @@ keep_output(struct attempt *attempt)
 	outcome->log_complete = captured->complete;
 	attempt->output_lost = captured->error != 0;
 	if (captured->error)
-		log_warning("task %s: its output could not be kept: %s", attempt->id, strerror(captured->error));
-	keep_message(attempt);
-	keep_result_file(attempt);
+		log_warning("task %s: cannot write its output: %s", attempt->id, strerror(captured->error));
+	copy_message(attempt);
+	copy_result_file(attempt);
 	attempt->io = NULL;
 }
 
@@ -629,7 +666,7 @@ abandon_output(struct attempt *attempt)
 void
 attempt_main_ended(struct attempt *attempt, bool success)
 {
-	/* The main process may be a shell that died of the warning signal, while the program that it ran goes on. */
+	/* The main process may be a shell that died of the warning signal, while the program that it ran continues. */
 	if (attempt->warned && !success && !attempt->terminated) {
 		begin_grace(attempt, attempt->kill_grace_ms);
 		terminate_processes(attempt);
@@ -666,7 +703,10 @@ count_members(const struct attempt *attempt)
 	return count;
 }
 
-/* A task that was short and uneventful has left nothing in its cgroup that could affect the next one. */
+/*
+ * Returns whether a later task may use the attempt's cgroup. A short, successful task that was never signaled leaves
+ * nothing in it that could affect the next one.
+ */
 static bool
 can_reuse_group(const struct attempt *attempt)
 {
@@ -699,13 +739,13 @@ attempt_clear(struct attempt *attempt)
 	/* Until the watchdog has answered, it may still freeze or kill the group on behalf of this attempt. */
 	send_order(attempt,
 	    (struct watchdog_message){ .kind = WATCHDOG_REMOVE, .group = reuse ? attempt->group_number : 0 });
-	/* If the watchdog has killed processes, its report can arrive after their death. */
+	/* The watchdog's report of a kill can arrive after the processes have died. A ping flushes such reports. */
 	attempt->awaits_reports = (died_of_sigkill(attempt) || had_orphans) &&
 	    send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_PING });
 	return true;
 }
 
-/* ---- the watchdog's reports ---- */
+/* ---- watchdog reports ---- */
 
 static bool
 main_process_runs(const struct attempt *attempt)
@@ -722,8 +762,9 @@ handle_pause(struct attempt *attempt)
 	if (attempt->phase != ATTEMPT_RUNNING || attempt->killed)
 		return;
 	if (!attempt->paused)
-		log_warning("task %s: paused: ZooKeeper has not answered in time, and the lease is ending; "
-			    "the task resumes when its claim is confirmed",
+		log_warning(
+		    "task %s: paused: the lease is expiring because ZooKeeper is not responding; the task resumes "
+		    "when its claim is confirmed",
 		    attempt->id);
 	attempt->paused = true;
 	attempt->warn_at_ms = 0;
@@ -745,7 +786,7 @@ handle_resume(struct attempt *attempt, const struct watchdog_message *report)
 	notify_host(attempt, NEWS_MESSAGE);
 }
 
-/* timeout_at_ms: the new end of the time limit, or INT64_MAX. */
+/* Records a new time limit and reschedules the warning signal. timeout_at_ms is when the limit ends, or INT64_MAX. */
 static void
 handle_limit_set(struct attempt *attempt, int64_t time_limit_ms, int64_t timeout_at_ms)
 {
@@ -771,7 +812,7 @@ void
 attempt_set_limit(struct attempt *attempt, int64_t time_limit_ms)
 {
 	attempt->spec.time_limit_ms = time_limit_ms;
-	if (attempt->phase == ATTEMPT_PREPARING) /* the watchdog gets the limit with the process */
+	if (attempt->phase == ATTEMPT_PREPARING) /* the watchdog receives the limit when the process starts */
 		handle_limit_set(attempt, time_limit_ms, INT64_MAX);
 	else if (attempt_is_alive(attempt))
 		send_order(attempt,
@@ -841,52 +882,53 @@ attempt_thaw(struct attempt *attempt, const struct lease *lease)
 		send_order(attempt, (struct watchdog_message){ .kind = WATCHDOG_THAW, .lease = *lease });
 }
 
-/* ---- starting ---- */
+/* ---- startup ---- */
 
 /*
- * Limits the memory of the attempt to what its task asked for: by its control group, or else by the writable memory
- * of each process. Runtimes such as Java reserve far more address space than they use.
+ * Limits the attempt's memory to the amount that the task requested, and sets its CPU weight. Without a cgroup limit,
+ * the writable memory of each process is limited instead. The address space is not limited, because runtimes such as
+ * Java reserve far more of it than they use.
  */
 static void
-limit_memory(struct attempt *attempt, struct spawn *wanted)
+limit_memory(struct attempt *attempt, struct spawn *request)
 {
-	static bool told;
+	static bool logged;
 	uint64_t memory = (uint64_t)amount_of(&attempt->grant.need.resources, MEMORY);
 	int64_t share = attempt->grant.need.slots;
 
 	/*
-	 * Between groups only their weights count, not the niceness of processes. A step of it is a quarter, as within
-	 * a group.
+	 * The scheduler ignores niceness between cgroups, so convert it to a weight. As within a cgroup, each step of
+	 * niceness changes the share by a factor of 1.25.
 	 */
-	for (int step = wanted->nice; step != 0; step += step < 0 ? 1 : -1)
+	for (int step = request->nice; step != 0; step += step < 0 ? 1 : -1)
 		share = step < 0 ? share * 5 / 4 : share * 4 / 5;
 	if (attempt->group[0] && cgroup_limit(attempt->host->cgroup, attempt->group, memory, share))
 		return;
 	if (!memory)
 		return;
 	attempt->process_memory_max = memory;
-	wanted->memory_max = memory + ((uint64_t)UNTOUCHED_MIB << 20);
-	wanted->environ = environment_add_memory_limit(&attempt->arena, wanted->environ, memory);
-	if (!told)
-		log_info("runner: no control group can limit the memory of tasks here; the memory of each process is "
-			 "limited instead");
-	told = true;
+	request->memory_max = memory + ((uint64_t)UNTOUCHED_MIB << 20);
+	request->environ = environment_add_memory_limit(&attempt->arena, request->environ, memory);
+	if (!logged)
+		log_info(
+		    "runner: the cgroup memory controller is unavailable; limiting the memory of each process instead");
+	logged = true;
 }
 
 static void
-create_cgroup(struct attempt *attempt, struct spawn *wanted)
+create_cgroup(struct attempt *attempt, struct spawn *request)
 {
 	const struct need *need = &attempt->grant.need;
 
 	if (!attempt->host->cgroup)
 		return;
-	attempt->default_group = !amount_of(&need->resources, MEMORY) && need->slots == UNIT && wanted->nice == 0;
+	attempt->default_group = !amount_of(&need->resources, MEMORY) && need->slots == UNIT && request->nice == 0;
 	attempt->group_number = cgroup_next_number(attempt->host->cgroup, attempt->default_group);
 	snprintf(attempt->group, sizeof attempt->group, "%llu", (unsigned long long)attempt->group_number);
-	wanted->cgroup_fd = cgroup_make(attempt->host->cgroup, attempt->group);
-	/* Without a group the processes that the task leaves behind are found by their mark. */
-	if (wanted->cgroup_fd < 0) {
-		log_warning("task %s: no cgroup can be made for it: %s", attempt->id, strerror(errno));
+	request->cgroup_fd = cgroup_make(attempt->host->cgroup, attempt->group);
+	/* The task can run without a cgroup. Its orphaned processes are then found by their mark. */
+	if (request->cgroup_fd < 0) {
+		log_warning("task %s: cannot create its cgroup: %s", attempt->id, strerror(errno));
 		attempt->group[0] = '\0';
 		attempt->group_number = 0;
 	}
@@ -917,20 +959,19 @@ output_path(struct attempt *attempt, const char *pattern)
 		       : NULL;
 }
 
-/* 0, or -1 with errno: ESRCH if there is no watchdog. */
+/* Starts the task's main process. Returns 0, or -1 with errno, which is ESRCH if there is no watchdog. */
 static int
 spawn_task(struct attempt *attempt, const struct user *user, const char *const *environment, const char *path)
 {
 	const struct attempt_host *host = attempt->host;
 	const struct task_spec *spec = &attempt->spec;
 	const char *work_dir = host->work_dir, *home = user ? user->home : "/", *cwd = working_directory(attempt);
-	struct spawn wanted = {
+	const char *default_cwd = work_dir[0] ? work_dir : home;
+	struct spawn request = {
 		.argv = spec->argv,
 		.environ = environment,
 		.path = path,
-		.cwd = cwd        ? cwd
-		    : work_dir[0] ? work_dir
-				  : home,
+		.cwd = cwd ? cwd : default_cwd,
 		.in = spawn_input(spec->input, spec->input ? spec->input_len : 0),
 		.out = task_io_setup(attempt->io)->fds[CAPTURE_STDOUT],
 		.err = task_io_setup(attempt->io)->fds[CAPTURE_STDERR],
@@ -947,21 +988,24 @@ spawn_task(struct attempt *attempt, const struct user *user, const char *const *
 		.identity = identity_of(user),
 	};
 
-	if (wanted.in < 0)
+	if (request.in < 0)
 		return -1;
 	attempt->own_cwd = !spec->cwd;
-	create_cgroup(attempt, &wanted);
-	limit_memory(attempt, &wanted);
-	/* What sudo(8) has started outlives a killed runner: only a group finds it then. */
-	wanted.no_new_privileges = user && user->identity.uid != 0 && !attempt->group[0];
-	attempt->only_uid = wanted.no_new_privileges ? user->identity.uid : (uid_t)-1;
+	create_cgroup(attempt, &request);
+	limit_memory(attempt, &request);
+	/*
+	 * A process started through sudo(8) survives the runner, and only a cgroup can find it. So forbid gaining
+	 * privileges if the attempt has no cgroup.
+	 */
+	request.no_new_privileges = user && user->identity.uid != 0 && !attempt->group[0];
+	attempt->only_uid = request.no_new_privileges ? user->identity.uid : (uid_t)-1;
 	attempt->started = clock_boot_seconds();
 	const bool watched = register_with_watchdog(attempt);
-	const pid_t pid = watched ? spawn(&wanted, &attempt->error) : -1;
+	const pid_t pid = watched ? spawn(&request, &attempt->error) : -1;
 	const int error = watched ? errno : ESRCH;
-	close(wanted.in);
-	if (wanted.cgroup_fd >= 0)
-		close(wanted.cgroup_fd);
+	close(request.in);
+	if (request.cgroup_fd >= 0)
+		close(request.cgroup_fd);
 	if (pid > 0) {
 		attempt->pid = pid;
 		send_order(attempt,
@@ -976,14 +1020,18 @@ spawn_task(struct attempt *attempt, const struct user *user, const char *const *
 	return -1;
 }
 
-/* A hint for people who know tools that run a shell, or start in the current directory. */
+/*
+ * Returns advice for a program that was not found. Users often expect a shell to parse the command, or the task to
+ * start in their current directory.
+ */
 static const char *
-hint_for(const char *program)
+not_found_hint(const char *program)
 {
-	return strchr(program, ' ') ? "; --shell runs a whole line"
-	    : !strchr(program, '/') ? "; name a file with its path"
-	    : program[0] != '/'     ? "; -C sets the directory"
-				    : "";
+	if (strchr(program, ' '))
+		return "; use --shell to run a command line";
+	if (!strchr(program, '/'))
+		return "; check PATH, or use the full path";
+	return program[0] != '/' ? "; use -C to set the working directory" : "";
 }
 
 /* Finds the user that the task runs as. Returns false after ending the attempt if there is none. */
@@ -995,9 +1043,9 @@ find_user(struct attempt *attempt, const struct user **user)
 	*user = NULL;
 	if (!attempt->host->users || users_of(attempt->host->users, attempt->claim.queue, user, &why))
 		return true;
-	/* The worker does not serve this queue: the leader has old data, or the claim was written by hand. */
+	/* The queue cannot be served here: the leader's data is stale, or the claim was written by hand. */
 	log_warning("task %s: not started, queue %s: %s", attempt->id, attempt->claim.queue, why);
-	end_at_once(attempt, STATE_LOST, END_UNAVAILABLE);
+	end_without_process(attempt, STATE_LOST, END_UNAVAILABLE);
 	attempt->not_started = true;
 	return false;
 }
@@ -1026,7 +1074,7 @@ apply_features(struct attempt *attempt, const char *const **environment)
 		    arena_printf(&attempt->arena, "worker %s %s", attempt->claim.worker, setup->secret_error);
 		attempt->outcome.has_exit = true;
 		attempt->outcome.exit_code = 126;
-		end_at_once(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
+		end_without_process(attempt, STATE_FAILED, END_CANNOT_EXECUTE);
 		return false;
 	}
 	if (setup->secret_variables)
@@ -1047,9 +1095,9 @@ apply_features(struct attempt *attempt, const char *const **environment)
 	return true;
 }
 
-/* The runner may have another user for the queue by the time the files are packed. */
+/* Copies the identity, because a reload may change the queue's user before the returned files are packed. */
 static void
-keep_identity(struct attempt *attempt, const struct identity *identity)
+copy_identity(struct attempt *attempt, const struct identity *identity)
 {
 	struct arena *arena = &attempt->spec_arena;
 	struct identity *copy = arena_alloc(arena, sizeof *copy);
@@ -1062,7 +1110,7 @@ keep_identity(struct attempt *attempt, const struct identity *identity)
 	attempt->identity = copy;
 }
 
-/* The pipes and all files exist. Leaves the attempt RUNNING or ENDED. */
+/* Starts the process once the pipes and all files exist. Leaves the attempt RUNNING or ENDED. */
 static void
 start_process(struct attempt *attempt)
 {
@@ -1073,13 +1121,13 @@ start_process(struct attempt *attempt)
 
 	if (!find_user(attempt, &user))
 		return;
-	/* The decoder has allocated the list in spec_arena. */
+	/* Casting away const is safe, because the decoder has allocated argv in spec_arena. */
 	if (spec->script && spec->cwd)
 		((const char **)spec->argv)[0] =
 		    arena_printf(&attempt->spec_arena, "%s/%s", setup->directory, spec->argv[0]);
 	const char *const *environment =
 	    environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &path);
-	attempt->hint = hint_for(spec->argv[0]);
+	attempt->hint = not_found_hint(spec->argv[0]);
 	if (!apply_features(attempt, &environment))
 		return;
 	if (spawn_task(attempt, user, environment, path) != 0) {
@@ -1095,7 +1143,7 @@ start_process(struct attempt *attempt)
 		attempt_warn(attempt, spec->time_limit_ms);
 }
 
-/* Reports the end of PREPARING. */
+/* Notifies the host that PREPARING is over, and frees the task's spec unless it is needed to return files. */
 static void
 report_start(struct attempt *attempt)
 {
@@ -1119,12 +1167,12 @@ on_unpacked(void *context, const struct tarball_report *report)
 		if (report->status == TARBALL_FAILED)
 			refuse_start(attempt, END_UNAVAILABLE, attempt->outcome.reason);
 		else
-			end_at_once(attempt, STATE_FAILED, END_INVALID);
+			end_without_process(attempt, STATE_FAILED, END_INVALID);
 	}
 	report_start(attempt);
 }
 
-/* Returns false with errno. */
+/* Starts a transfer that unpacks the sent files. Returns false with errno. */
 static bool
 unpack_files(struct attempt *attempt)
 {
@@ -1167,10 +1215,10 @@ on_io_event(void *context, enum task_io_event event)
 	if (event == TASK_IO_READY) {
 		on_io_ready(attempt);
 	} else if (event == TASK_IO_MESSAGE) {
-		keep_message(attempt);
+		copy_message(attempt);
 		notify_host(attempt, NEWS_MESSAGE);
 	} else if (event == TASK_IO_FINISHED) {
-		keep_output(attempt);
+		collect_output(attempt);
 		end_when_finished(attempt);
 	} else {
 		notify_host(attempt, event == TASK_IO_STDOUT ? NEWS_STDOUT : NEWS_STDERR);
@@ -1179,7 +1227,7 @@ on_io_event(void *context, enum task_io_event event)
 
 /* Copies the task, because the process is started after the message is gone. Returns false if it is invalid. */
 static bool
-keep_spec(struct attempt *attempt, const struct message *message)
+copy_spec(struct attempt *attempt, const struct message *message)
 {
 	struct message copy;
 	size_t len;
@@ -1213,8 +1261,11 @@ prepare(struct attempt *attempt, const struct message *message)
 	if (!find_user(attempt, &conf.user))
 		return;
 	if ((spec->files || spec->returns) && identity_of(conf.user))
-		keep_identity(attempt, identity_of(conf.user));
-	/* A later lease does not count: it may come from a new registration, after the claim was revoked. */
+		copy_identity(attempt, identity_of(conf.user));
+	/*
+	 * The process must start under the current lease. A later lease may belong to a new registration, made after
+	 * the claim was revoked.
+	 */
 	attempt->start_by_ms = attempt->exclusive ? host->lease.kill_by_ms : 0;
 	attempt->kill_grace_ms = spec->kill_grace_ms >= 0 ? spec->kill_grace_ms : KILL_GRACE_MS;
 	attempt->has_gpus = message->start.has_gpus;
@@ -1222,18 +1273,19 @@ prepare(struct attempt *attempt, const struct message *message)
 	attempt->warn_before_ms = spec->warn_before_ms;
 	if (spec->warn_signal)
 		attempt->warn_timer = timer_new(host->base, on_warn_timer, attempt);
-	if (!keep_spec(attempt, message))
+	if (!copy_spec(attempt, message))
 		fail_to_spawn(attempt, EINVAL);
 	else if (spec->secrets &&
 	    !(conf.secrets = secrets_select(users_settings(host->users, attempt->claim.queue)->secrets, spec->secrets)))
-		refuse_start(attempt, END_UNAVAILABLE, "this worker lacks one of its secrets for its queue");
+		refuse_start(attempt, END_UNAVAILABLE,
+		    "one of its secrets is not configured for its queue on this worker");
 	else if (!(attempt->io = task_io_open(host->base, &conf)))
 		fail_to_spawn(attempt, errno);
 	attempt->prepared = attempt->phase == ATTEMPT_PREPARING;
 }
 
 static void
-keep_grant(struct attempt *attempt, const struct grant *grant)
+copy_grant(struct attempt *attempt, const struct grant *grant)
 {
 	static const struct grant one = { .need.slots = UNIT };
 
@@ -1256,14 +1308,14 @@ attempt_new(const struct attempt_host *host, const struct message *message)
 	id_write(&id, attempt->id);
 	attempt->mark = process_mark(claim->inc, claim->n);
 	attempt->exclusive = message->start.exclusive;
-	keep_grant(attempt, message->start.grant);
+	copy_grant(attempt, message->start.grant);
 	if (message->start.invalid) {
-		end_at_once(attempt, STATE_FAILED, END_INVALID);
+		end_without_process(attempt, STATE_FAILED, END_INVALID);
 		attempt->outcome.reason = arena_string(&attempt->arena, message->start.invalid);
 	} else if (attempt->exclusive && !lease_holds(&host->lease, clock_boot_ms())) {
-		end_at_once(attempt, STATE_LOST, END_LEASE_EXPIRED);
+		end_without_process(attempt, STATE_LOST, END_LEASE_EXPIRED);
 	} else if (spec->noop || !spec->argv) {
-		end_at_once(attempt, STATE_DONE, END_NONE);
+		end_without_process(attempt, STATE_DONE, END_NONE);
 		attempt->outcome.has_exit = true;
 		attempt->outcome.started_wall_ms = attempt->outcome.ended_wall_ms;
 	} else {
@@ -1290,14 +1342,14 @@ attempt_free(struct attempt *attempt)
 	free(attempt);
 }
 
-/* ---- what takes too long ---- */
+/* ---- timeouts ---- */
 
 static void
 poll_processes(struct attempt *attempt)
 {
 	const enum spawn_stage stage = attempt->error->stage;
 
-	/* The child still waits for its directory or its output file, which is on a mount that does not answer. */
+	/* The child is still blocked on its working directory or output file, probably on a hung mount. */
 	if ((stage == SPAWN_CHDIR || stage == SPAWN_OUTPUT) && !attempt->error->error && !attempt->killed &&
 	    clock_boot_seconds() > attempt->started + CHDIR_MAX_S)
 		attempt_stop(attempt, STATE_LOST,
@@ -1309,7 +1361,8 @@ poll_processes(struct attempt *attempt)
 	kill_processes(attempt);
 	if (attempt->polls == UNKILLABLE_POLLS) {
 		attempt->unkillable = true;
-		log_error("task %s: a process does not die after SIGKILL; the task ends when it has", attempt->id);
+		log_error("task %s: a process is still running after SIGKILL; the task cannot end until it exits",
+		    attempt->id);
 		notify_host(attempt, NEWS_UNKILLABLE);
 	}
 }

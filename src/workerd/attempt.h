@@ -51,137 +51,138 @@ struct watchdog_client;
 
 /* Events that an attempt reports to its host. After NEWS_ENDED and NEWS_DUE the host may free the attempt. */
 enum attempt_event {
-	NEWS_PREPARING,  /* it has been accepted; reported by attempts.c */
-	NEWS_STARTED,    /* it has a process now */
-	NEWS_KILLED,     /* it was killed while CLEARING: the host must kill the orphaned processes */
+	NEWS_PREPARING,  /* the attempt was accepted; reported by attempts.c */
+	NEWS_STARTED,    /* the main process has been started */
+	NEWS_KILLED,     /* killed while CLEARING: the host must kill its orphaned processes */
 	NEWS_STDOUT,     /* the file for standard output exists now */
 	NEWS_STDERR,     /* the file for standard error exists now */
-	NEWS_MESSAGE,    /* its progress message or its paused time has changed */
-	NEWS_PAUSED,     /* it is frozen, or a thaw was refused */
-	NEWS_SLOW_DISK,  /* its files are taking suspiciously long */
-	NEWS_UNKILLABLE, /* it does not die of SIGKILL */
-	NEWS_ENDED,      /* its outcome is complete */
+	NEWS_MESSAGE,    /* the progress message or the paused time has changed */
+	NEWS_PAUSED,     /* the attempt was frozen, or the watchdog refused to thaw it */
+	NEWS_SLOW_DISK,  /* creating or closing its files takes unusually long */
+	NEWS_UNKILLABLE, /* a process has survived SIGKILL for a minute */
+	NEWS_ENDED,      /* the attempt's outcome is complete */
 	NEWS_DUE,        /* the delay of attempt_delay_end() is over */
 };
 
-/* What all attempts of a runner share. */
+/* The resources and the callback that all attempts of a runner share. */
 struct attempt_host {
 	struct event_base *base;
-	const char *inc;          /* of the runner: processes bear its mark */
-	int logs_fd;              /* directory of the logs, or -1 */
-	int scratch_fd;           /* the directory of workerd/scratch.h */
-	const char *scratch_path; /* its absolute path */
-	const char *work_dir;     /* of tasks that name none, "" = the home of their user */
-	struct users *users; /* whose tasks these are; NULL = all queues are served and tasks run as we do, in tests */
-	struct cgroup *cgroup; /* NULL = none can be made */
+	const char *inc;          /* the runner's incarnation, which is part of the mark of each task process */
+	int logs_fd;              /* descriptor of the output directory, or -1 */
+	int scratch_fd;           /* descriptor of the scratch directory (workerd/scratch.h) */
+	const char *scratch_path; /* absolute path of the scratch directory */
+	const char *work_dir;     /* default working directory; "" = the home directory of the task's user */
+	struct users *users;      /* the user of each queue; NULL (in tests) = all tasks run as the runner's user */
+	struct cgroup *cgroup;    /* the parent of the attempts' cgroups; NULL = cgroups are unavailable */
 	struct watchdog_client *watchdog;
-	struct lease lease; /* without it nothing exclusive is started */
+	struct lease lease; /* an exclusive task is started only while this lease is valid */
 	void *context;
-	void (*news)(void *context, struct attempt *attempt, enum attempt_event news);
+	void (*on_event)(void *context, struct attempt *attempt, enum attempt_event event);
 };
 
 struct attempt {
 	const struct attempt_host *host;
 	struct node claim;
 	char id[ID_MAX + 1];
-	struct grant grant; /* its strings are in arena */
+	struct grant grant; /* the assigned resources; the strings are allocated in arena */
 	struct arena arena;
 	bool exclusive;
-	bool has_gpus; /* as in MSG_START */
+	bool has_gpus; /* the worker has GPUs, so the task must be restricted to those of its grant */
 	enum attempt_phase phase;
 	int polls;      /* calls of attempt_poll() since the phase began, or since it was killed or terminated */
-	bool forgotten; /* its result is not wanted: it is freed when it has ended */
+	bool forgotten; /* the result is no longer needed, so the attempt is freed when it ends */
 
-	/* Its start. */
-	struct task_spec spec; /* its strings are in spec_arena, until it is started or its files are packed */
+	/* Startup */
+	struct task_spec spec; /* strings are in spec_arena, which is freed at the start or after packing */
 	struct arena spec_arena;
-	bool prepared;       /* it is or was PREPARING */
-	int64_t start_by_ms; /* the end of the lease under which it was accepted; 0 = it needs none */
+	bool prepared;       /* the attempt has entered the phase PREPARING */
+	int64_t start_by_ms; /* end of the lease under which the attempt was accepted; 0 = no lease is needed */
 	struct spawn_error *error;
-	bool not_started;    /* the machine's fault: END_SPAWN_FAILED, END_UNAVAILABLE */
-	bool own_cwd;        /* it is started in the worker's own directory */
-	int failed_at;       /* enum spawn_stage; SPAWN_STAGES = it was started, or never tried */
-	const char *hint;    /* for when its program is not found; static */
+	bool not_started;    /* the start failed because of this machine: END_SPAWN_FAILED, END_UNAVAILABLE */
+	bool own_cwd;        /* the task runs in the worker's default working directory */
+	int failed_at;       /* the enum spawn_stage at which the start failed; SPAWN_STAGES = no failure */
+	const char *hint;    /* static advice that is added to the error if the program is not found */
 	struct timer *delay; /* see attempt_delay_end() */
 
-	/* Its processes. */
-	pid_t pid;             /* also of its group and session; 0 when nothing was started */
-	uint64_t mark;         /* of all its processes: io/process.h */
-	uid_t only_uid;        /* the user of all its processes; (uid_t)-1 = they can have any */
+	/* Processes */
+	pid_t pid;             /* pid, process group and session of the main process; 0 = not started */
+	uint64_t mark;         /* identifies all processes of the attempt; see io/process.h */
+	uid_t only_uid;        /* the user of all its processes; (uid_t)-1 = they may have any user */
 	char group[24];        /* name of its cgroup, "" = none */
-	uint64_t group_number; /* that name as a number; 0 = none */
+	uint64_t group_number; /* the cgroup's name as a number; 0 = none */
 	bool default_group;    /* the cgroup has no settings of its own, so other tasks may use it before and after */
-	double started;        /* clock_boot_seconds() */
+	double started;        /* start time, from clock_boot_seconds() */
 	bool in_container;     /* the main process is the image-command */
 	bool paused;
-	int orphans; /* CLEARING: processes that were found in the last check */
+	int orphans; /* while CLEARING: the number of processes found by the last check */
 
-	/* Its output. */
-	struct task_io *io; /* NULL when it is finished or abandoned */
-	bool output_lost;   /* it could not be written */
+	/* Output */
+	struct task_io *io; /* NULL once the output is finished or abandoned */
+	bool output_lost;   /* the output could not be written to disk */
 	char *message;      /* the last progress message; NULL = none */
 	char *tail;
 	struct transfer *transfer;       /* while its files are being unpacked or packed */
-	const struct identity *identity; /* of these transfers, in spec_arena; NULL = the runner's */
+	const struct identity *identity; /* the user that transfers run as, in spec_arena; NULL = the runner's user */
 	const char *return_error;        /* why its files or its result file were not kept; in arena */
-	bool return_unmatched;           /* that error is only a pattern without a match */
+	bool return_unmatched;           /* return_error only reports a pattern that matched no file */
 
-	/* Warning and stopping it. */
+	/* Warning signal and termination */
 	int64_t kill_grace_ms;
-	int warn_signal; /* for its main process, before something ends it; 0 = none */
+	int warn_signal; /* signal for the main process before the attempt is stopped; 0 = none */
 	int64_t warn_before_ms;
-	int64_t warn_at_ms;  /* 0 = not set */
-	int64_t drain_at_ms; /* when a drain stops it; 0 = no drain has a deadline */
+	int64_t warn_at_ms;  /* when the warning signal is due; 0 = not scheduled */
+	int64_t drain_at_ms; /* when a drain stops the attempt; 0 = there is no drain deadline */
 	bool warned;
 	struct timer *warn_timer; /* NULL without warn_signal */
-	bool stop_due;            /* it has been warned of a stop that follows with warn_timer */
-	bool stopping;            /* stop_state and stop_reason are its outcome */
+	bool stop_due;            /* the warning has been sent, and the attempt is stopped when warn_timer fires */
+	bool stopping;            /* a stop is in progress; stop_state and stop_reason will be the outcome */
 	enum task_state stop_state;
 	enum end_reason stop_reason;
-	bool in_grace;                   /* the watchdog has a time at which it kills it */
-	bool terminated;                 /* SIGTERM has been ordered */
-	struct termination *termination; /* may be NULL even then */
+	bool in_grace;                   /* the watchdog has been given a deadline for killing the attempt */
+	bool terminated;                 /* sending SIGTERM has begun */
+	struct termination *termination; /* the thread that sends SIGTERM; NULL if none was needed or could start */
 	bool killed;                     /* SIGKILL has been sent */
-	bool unkillable;                 /* that was long ago, and a process is still there */
-	bool timed_out, fenced;          /* as the watchdog has reported, possibly after the main process had ended */
-	bool awaits_reports;             /* FINISHING: reports of the watchdog may still be under way */
+	bool unkillable;                 /* a process still exists long after SIGKILL */
+	bool timed_out, fenced; /* the time limit or the lease ran out; may be set after the main process has exited */
+	bool awaits_reports;    /* while FINISHING: reports from the watchdog may still be in transit */
 
-	/* Its end. */
-	int status; /* of wait4(2), from CLEARING on */
+	/* Outcome */
+	int status; /* wait status of the main process; valid from CLEARING on */
 	struct rusage usage;
-	uint64_t process_memory_max; /* bytes, where no cgroup limits its memory; 0 = no such limit */
-	bool out_of_memory;          /* it has been killed for want of it */
+	uint64_t process_memory_max; /* per-process memory limit in bytes, used without a cgroup limit; 0 = none */
+	bool out_of_memory;          /* the kernel's OOM killer has killed a process in the attempt's cgroup */
 	int left_overs;              /* processes that outlived the main one and had to be killed */
 	char reason[SPAWN_WHY + 40];
-	struct outcome outcome; /* when ENDED; points into this struct */
+	struct outcome outcome; /* valid when ENDED; its strings are owned by this struct */
 
 	UT_hash_handle hh;           /* by claim.n */
 	UT_hash_handle hh_pid;       /* by pid, while RUNNING */
-	struct attempt *prev, *next; /* list of those that are CLEARING */
+	struct attempt *prev, *next; /* links in the list of CLEARING attempts */
 };
 
 /*
- * Makes an attempt from a MSG_START message. Its phase is ATTEMPT_PREPARING, and NEWS_STARTED or NEWS_ENDED follows; or
- * it is ATTEMPT_ENDED, and no NEWS_ENDED follows.
+ * Creates an attempt from a MSG_START message. Normally its phase is ATTEMPT_PREPARING, and NEWS_STARTED or NEWS_ENDED
+ * is reported later. If there is nothing to start, its phase is ATTEMPT_ENDED, and no NEWS_ENDED is reported.
  */
 struct attempt *attempt_new(const struct attempt_host *host, const struct message *message);
 void attempt_free(struct attempt *attempt);
-/* Whether it has, or is about to have, processes. */
+/* Returns whether the attempt has processes or is about to start one. */
 bool attempt_is_alive(const struct attempt *attempt);
 /*
- * Sends SIGTERM to all processes of the attempt, and SIGKILL grace_ms later (< 0 = the task's own grace, 0 = at once).
- * A paused attempt is killed at once, and one that is PREPARING ends at once, so the host may have freed it on return.
- * When it is called again the first reason stays, and the end can only come earlier.
+ * Sends SIGTERM to all processes of the attempt, and SIGKILL grace_ms later (< 0 = the task's own grace period, 0 =
+ * immediately). state and reason become the outcome. A paused attempt is killed immediately. An attempt that is
+ * PREPARING ends immediately, so the host may have freed it on return. A second call keeps the first reason, and can
+ * only shorten the grace period.
  */
 void attempt_stop(struct attempt *attempt, enum task_state state, enum end_reason reason, int64_t grace_ms);
 /*
- * The same with the task's own grace. But if the task has asked for a warning signal it gets that first, and SIGTERM
- * warn_before_ms later. An attempt that fails in between counts as stopped, too.
+ * Like attempt_stop() with the task's own grace period, except that a task with a warning signal receives that signal
+ * first and SIGTERM warn_before_ms later. If the task fails in between, its outcome is also state and reason.
  */
 void attempt_stop_warned(struct attempt *attempt, enum task_state state, enum end_reason reason);
 /*
- * The attempt will be stopped in left_ms: it gets its warning signal warn_before_ms before that, and only once. left_ms
- * 0: now, even if it has had one.
+ * Announces that the attempt will be stopped in left_ms. The warning signal is sent once, warn_before_ms before that
+ * time. If left_ms is 0, the signal is sent immediately, even if it has been sent before.
  */
 void attempt_warn(struct attempt *attempt, int64_t left_ms);
 /* Like attempt_warn(), for the deadline of a drain, which a change of the time limit does not move. */
@@ -194,20 +195,25 @@ void attempt_set_limit(struct attempt *attempt, int64_t time_limit_ms);
 /* Sends a signal to the main process, and logs a failure. */
 void attempt_send_signal(struct attempt *attempt, int number);
 /*
- * Kills an attempt that has a process, because it may not run any longer, and logs why. It ends as lost with the reason
- * END_LEASE_EXPIRED, unless it has ended by itself or is being stopped.
+ * Kills a started attempt that is no longer allowed to run, and logs the reason why. The attempt ends as lost with
+ * END_LEASE_EXPIRED, unless it has already exited or is being stopped.
  */
 void attempt_fence(struct attempt *attempt, const char *why);
-#define ATTEMPT_LEASE_ENDED "ZooKeeper has not answered in time, and the lease has ended"
+#define ATTEMPT_LEASE_ENDED "the lease expired because ZooKeeper did not respond in time"
 /* Asks the watchdog to resume a paused attempt; see deadlines_thaw() for the lease. */
 void attempt_thaw(struct attempt *attempt, const struct lease *lease);
 /* Handles a report of the watchdog about this attempt. The host may have freed the attempt on return. */
 void attempt_on_report(struct attempt *attempt, const struct watchdog_message *report);
-/* Call this every second unless it is ENDED. The host may have freed the attempt on return. */
+/*
+ * Checks for operations that take too long. Call this once per second until the attempt is ENDED. The host may have
+ * freed the attempt on return.
+ */
 void attempt_poll(struct attempt *attempt);
-/* The main process has ended, and is about to be reaped. */
+/* Call this when the main process has exited, before reaping it. success is true if its exit code is 0. */
 void attempt_main_ended(struct attempt *attempt, bool success);
-/* The main process has been reaped: RUNNING to CLEARING. */
+/*
+ * Call this after reaping the main process, with the results of wait4(2). Moves the attempt from RUNNING to CLEARING.
+ */
 void attempt_waited(struct attempt *attempt, int status, const struct rusage *usage);
 /*
  * Checks a CLEARING attempt, after the host has set orphans to the number of its processes outside its cgroup. Returns
@@ -215,7 +221,7 @@ void attempt_waited(struct attempt *attempt, int status, const struct rusage *us
  */
 bool attempt_clear(struct attempt *attempt);
 /*
- * True when the system could not start a process for it. Then its end must not be reported now, but when NEWS_DUE comes
- * after a delay.
+ * Returns true if the attempt ended because this machine could not start it. The caller must then postpone reporting
+ * the end until NEWS_DUE, so that a broken machine does not fail tasks in a tight loop.
  */
 bool attempt_delay_end(struct attempt *attempt);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * attempts.c: the table of attempts, the reaping of children, and orphaned processes; see attempts.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -21,7 +24,7 @@
 #include "workerd/transfer.h"
 #include "workerd/watchdog_client.h"
 
-#define ORPHANS_MAX 4096 /* looked at in one pass; the next pass sees the others */
+#define ORPHANS_MAX 4096 /* children examined in one pass; a later pass handles the rest */
 /* A cgroup can become empty without a SIGCHLD, so CLEARING attempts are checked again at growing intervals. */
 #define RECHECK_MIN_MS 5
 #define RECHECK_MAX_MS 1000
@@ -37,17 +40,17 @@ attempts_find(const struct attempts *attempts, uint64_t n)
 }
 
 static void
-on_attempt_event(void *context, struct attempt *attempt, enum attempt_event news)
+on_attempt_event(void *context, struct attempt *attempt, enum attempt_event event)
 {
 	struct attempts *attempts = context;
 
-	if (news == NEWS_STARTED)
+	if (event == NEWS_STARTED)
 		HASH_ADD(hh_pid, attempts->running, pid, sizeof attempt->pid, attempt);
-	else if (news == NEWS_KILLED)
+	else if (event == NEWS_KILLED)
 		timer_set(attempts->recheck, 0);
-	else if (news == NEWS_ENDED)
+	else if (event == NEWS_ENDED)
 		attempts->unended--;
-	attempts->news(attempts->context, attempt, news);
+	attempts->on_event(attempts->context, attempt, event);
 }
 
 void
@@ -101,7 +104,7 @@ attempts_kill(struct attempts *attempts, enum end_reason reason)
 		attempt_stop(attempt, STATE_LOST, reason, 0);
 }
 
-/* ---- the watchdog ---- */
+/* ---- watchdog ---- */
 
 void
 attempts_fence(struct attempts *attempts)
@@ -134,7 +137,7 @@ on_watchdog_lost(void *context)
 
 	HASH_ITER (hh, attempts->all, attempt, next) {
 		if (attempt->pid && (attempt_is_alive(attempt) || attempt->awaits_reports))
-			attempt_fence(attempt, "the watchdog that enforced its limits is gone");
+			attempt_fence(attempt, "the watchdog that enforced its limits has died");
 		if (attempt->awaits_reports)
 			attempt_on_report(attempt, &(struct watchdog_message){ .kind = WATCHDOG_PONG });
 	}
@@ -148,7 +151,7 @@ has_processes(const struct attempt *attempt)
 	return attempt->phase == ATTEMPT_RUNNING || attempt->phase == ATTEMPT_CLEARING;
 }
 
-/* The attempt whose processes bear that mark, or NULL. */
+/* Returns the attempt whose processes have that mark, or NULL. */
 static struct attempt *
 owner_of(const struct attempts *attempts, uint64_t mark)
 {
@@ -159,7 +162,10 @@ owner_of(const struct attempts *attempts, uint64_t mark)
 	return attempt;
 }
 
-/* Whether a process of that user, born no later than born (clock_boot_seconds()), can descend from the attempt. */
+/*
+ * Returns whether a process can descend from the attempt, given its user and an upper bound on its start time (born, in
+ * clock_boot_seconds()).
+ */
 static bool
 may_own(const struct attempt *attempt, uid_t uid, double born)
 {
@@ -167,7 +173,7 @@ may_own(const struct attempt *attempt, uid_t uid, double born)
 	    (attempt->only_uid == (uid_t)-1 || attempt->only_uid == uid);
 }
 
-/* Whether a child has ended and is about to be reaped. */
+/* Returns whether a child has exited and is about to be reaped. */
 static bool
 is_zombie(pid_t pid)
 {
@@ -176,17 +182,20 @@ is_zombie(pid_t pid)
 	return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == pid;
 }
 
-/* The process is our child, so its id and that of its group cannot be reused before we reap it. */
+/*
+ * Kills an orphaned process, with its whole group if that is the group of owner. The process is our child, so neither
+ * id can be reused before we reap it.
+ */
 static void
 kill_orphan(pid_t pid, const struct attempt *owner)
 {
 	if (kill(owner && getpgid(pid) == owner->pid ? -owner->pid : pid, SIGKILL) != 0)
-		log_error("runner: cannot kill process %d, which a task has left: %s", (int)pid, strerror(errno));
+		log_error("runner: cannot kill orphaned process %d: %s", (int)pid, strerror(errno));
 }
 
 /*
- * A process without the mark of an attempt has changed it, or comes from the health command. It counts for every
- * attempt that it can descend from, and is killed when none of them may run any longer.
+ * Handles an orphaned process whose mark matches no attempt: it has changed its mark, or the health command started it.
+ * The process counts for every attempt that it may descend from, and is killed when none of them may run any longer.
  */
 static void
 check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
@@ -197,7 +206,7 @@ check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
 	struct attempt *attempt;
 	bool in_grace = false;
 
-	/* The first process of a container inherits processes that belong to no task. */
+	/* As pid 1 of a container, the runner also inherits processes that belong to no task. */
 	if (!ours && getpid() == 1)
 		return;
 	double born =
@@ -217,8 +226,9 @@ check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
 }
 
 /*
- * A process whose parent has ended becomes our child. Counts it for its attempt if that is CLEARING, and kills it if
- * the attempt has been killed. A process in a task's cgroup needs neither, and its mark is not believed.
+ * Examines a child of the runner, which as a subreaper inherits every process whose parent has exited. An orphaned
+ * process is counted for its attempt if that is CLEARING, and is killed if the attempt has been killed. Processes in a
+ * task's cgroup are skipped: the cgroup accounts for them, and their mark is not trusted.
  */
 static void
 check_orphan(struct attempts *attempts, pid_t pid)
@@ -308,7 +318,7 @@ on_child(void *context)
 	on_recheck(attempts);
 }
 
-/* ---- life ---- */
+/* ---- setup and teardown ---- */
 
 bool
 attempts_begin(struct attempts *attempts)
@@ -316,7 +326,7 @@ attempts_begin(struct attempts *attempts)
 	struct event_base *base = attempts->host.base;
 
 	attempts->host.context = attempts;
-	attempts->host.news = on_attempt_event;
+	attempts->host.on_event = on_attempt_event;
 	attempts->host.watchdog = watchdog_client_new(base,
 	    &(struct watchdog_client_conf){
 		.inc = attempts->host.inc,

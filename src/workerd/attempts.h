@@ -13,36 +13,36 @@
 
 struct attempts {
 	struct attempt_host host;
-	int coordinator_fd, keeper_fd; /* for the watchdog: see watchdog_client.h */
+	int coordinator_fd, keeper_fd; /* sockets that are passed to the watchdog; see watchdog_client.h */
 	void *context;
-	void (*news)(void *context, struct attempt *attempt, enum attempt_event news);
-	bool (*is_helper)(void *context, pid_t pid); /* a child that is no task */
+	void (*on_event)(void *context, struct attempt *attempt, enum attempt_event event);
+	bool (*is_helper)(void *context, pid_t pid); /* returns whether the child is a helper process, not a task */
 	void (*helper_ended)(void *context, pid_t pid, int status);
-	/* The rest is for reading: */
+	/* The remaining members are read-only outside attempts.c. */
 	struct attempt *all;      /* table by claim number (hh) */
-	struct attempt *running;  /* table by pid (hh_pid): those RUNNING, which have a process */
-	struct attempt *clearing; /* list */
-	int unended;              /* attempts that are not ENDED */
-	struct timer *recheck;    /* of those that are CLEARING */
+	struct attempt *running;  /* the RUNNING attempts, by pid (hh_pid) */
+	struct attempt *clearing; /* list of the CLEARING attempts */
+	int unended;              /* number of attempts that are not ENDED */
+	struct timer *recheck;    /* triggers the next check of the CLEARING attempts */
 	int64_t recheck_ms;
 	struct timer *poll; /* set while unended > 0, and for up to a second longer */
 	bool polling;
 };
 
 /*
- * Begins to wait for the children of this process, and starts the watchdog. attempts: filled in up to helper_ended, the
- * rest zero. False when the system refuses.
+ * Starts the watchdog and begins to reap the children of this process. The caller sets the members of attempts up to
+ * helper_ended, and zeroes the rest. Returns false if a system call fails.
  */
 bool attempts_begin(struct attempts *attempts);
-/* Frees them all; does not stop them. */
+/* Frees all attempts without stopping their processes. */
 void attempts_free(struct attempts *attempts);
-/* NULL = it is not held. */
+/* Returns the attempt with claim number n, or NULL. */
 struct attempt *attempts_find(const struct attempts *attempts, uint64_t n);
-/* Creates an attempt and holds it. NEWS_ENDED follows in every case, possibly before this returns. */
+/* Creates an attempt from a MSG_START message and adds it. NEWS_ENDED always follows, possibly before this returns. */
 void attempts_start(struct attempts *attempts, const struct message *message);
-/* Frees one that has ENDED. */
+/* Removes and frees an attempt that has ENDED. */
 void attempts_drop(struct attempts *attempts, struct attempt *attempt);
 /* Kills all attempts. Those that were running end as lost, with that reason. */
 void attempts_kill(struct attempts *attempts, enum end_reason reason);
-/* The lease has ended: kills the exclusive attempts that the watchdog has neither frozen nor killed. */
+/* Call this when the lease has expired. Kills the exclusive attempts that the watchdog has not frozen or killed. */
 void attempts_fence(struct attempts *attempts);

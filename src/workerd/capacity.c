@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * capacity.c: parses the resources and labels of a worker; see capacity.h.
+ */
 #include "config.h"
 
 #include "workerd/capacity.h"
@@ -12,17 +15,16 @@
 #include "core/placement/where.h"
 #include "io/self.h"
 
-#define AMOUNT_DIGITS 7 /* before the point: what the leader takes is at most a million */
-#define BAD_NAME "a name begins with a letter and is at most 32 of a-z, 0-9 and _"
-#define BAD_THINGS \
-	"single things are letters, digits and _.:/- with commas between them, or a range such as 0-3, each once, at " \
-	"most 256"
-#define RANGE_DIGITS 9 /* of a number in 0-3 */
-#define THING_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:/-"
+#define AMOUNT_DIGITS 7 /* digits before the decimal point; the leader accepts amounts up to a million */
+#define BAD_NAME "a name must begin with a letter and have at most 32 characters from a-z, 0-9 and _"
+#define BAD_UNITS \
+	"units must be a range such as 0-3, or at most 256 unique, comma-separated names of letters, digits and _.:/-"
+#define RANGE_DIGITS 9 /* maximum digits of each bound in a range such as 0-3 */
+#define UNIT_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.:/-"
 
 /* ---- resources ---- */
 
-/* "5", "0.25": in thousandths; 0 = it is none. */
+/* Parses an amount such as "5" or "0.25". Returns it in thousandths, or 0 if the text is invalid. */
 static int64_t
 read_amount(const char *text)
 {
@@ -43,21 +45,24 @@ struct resource_units {
 	int count;
 };
 
-/* NULL, or what is wrong with it. */
+/* Adds one named unit of a resource. Returns NULL, or a static error message. */
 static const char *
 add_unit(struct resource_units *things, const char *name)
 {
-	if (!*name || strspn(name, THING_CHARACTERS) != strlen(name) || strlen(name) > LABEL_VALUE_MAX ||
+	if (!*name || strspn(name, UNIT_CHARACTERS) != strlen(name) || strlen(name) > LABEL_VALUE_MAX ||
 	    things->count == INDICES_MAX)
-		return BAD_THINGS;
+		return BAD_UNITS;
 	for (int i = 0; i < things->count; i++)
 		if (strcmp(things->names[i], name) == 0)
-			return BAD_THINGS;
+			return BAD_UNITS;
 	things->names[things->count++] = arena_string(things->arena, name);
 	return NULL;
 }
 
-/* "0-3" are 0, 1, 2 and 3, as elsewhere; "GPU-7a" is one thing. */
+/*
+ * Adds the units that text names. A numeric range such as "0-3" is expanded; any other text, such as "GPU-7a", is one
+ * unit. Returns NULL, or a static error message.
+ */
 static const char *
 add_units(struct resource_units *things, const char *text)
 {
@@ -68,7 +73,7 @@ add_units(struct resource_units *things, const char *text)
 	if (!first || !last || text[first + 1 + last])
 		return add_unit(things, text);
 	if (first > RANGE_DIGITS || last > RANGE_DIGITS || atoi(text) > atoi(text + first + 1))
-		return BAD_THINGS;
+		return BAD_UNITS;
 	for (int i = atoi(text); !why && i <= atoi(text + first + 1); i++) {
 		char name[RANGE_DIGITS + 1];
 
@@ -78,23 +83,23 @@ add_units(struct resource_units *things, const char *text)
 	return why;
 }
 
-/* Splits at commas, in place. */
+/* Parses a comma-separated list of units into resource, modifying text. Returns NULL, or a static error message. */
 static const char *
 read_units(struct arena *arena, char *text, struct resource *resource)
 {
 	struct resource_units things = { .arena = arena,
 		.names = arena_alloc(arena, INDICES_MAX * sizeof *things.names) };
 	const char *why = NULL;
-	char *thing;
+	char *unit;
 
-	while (!why && (thing = strsep(&text, ",")))
-		why = add_units(&things, thing);
+	while (!why && (unit = strsep(&text, ",")))
+		why = add_units(&things, unit);
 	resource->things = things.names;
 	resource->amount = (int64_t)things.count * UNIT;
 	return why;
 }
 
-/* GPUs are always single devices, because a task must be told which ones it has: gpu(2) means gpu[0-1]. */
+/* GPUs are always individual units, because a task must know which devices it has: gpu(2) means gpu[0-1]. */
 static const char *
 read_gpu_count(struct arena *arena, const char *text, struct resource *resource)
 {
@@ -106,7 +111,10 @@ read_gpu_count(struct arena *arena, const char *text, struct resource *resource)
 	return count > 0 ? read_units(arena, arena_printf(arena, "0-%ld", count - 1), resource) : NULL;
 }
 
-/* One entry, which is cut into its parts and lives in the arena. */
+/*
+ * Parses one entry such as "licence(5)" or "gpu[0,1]". text must be allocated in arena, because it is split in place
+ * and resource points into it. Returns NULL, or a static error message.
+ */
 static const char *
 read_resource(struct arena *arena, char *text, struct resource *resource)
 {
@@ -115,12 +123,12 @@ read_resource(struct arena *arena, char *text, struct resource *resource)
 	uint64_t bytes;
 
 	if (!open || end <= text + len || *end != (open == '[' ? ']' : ')'))
-		return "not NAME(NUMBER) or NAME[THING,...], such as licence(5) or gpu[0,1]";
+		return "must be NAME(NUMBER) or NAME[UNIT,...], such as licence(5) or gpu[0,1]";
 	text[len] = *end = '\0';
 	if (!resource_name_ok(text))
 		return BAD_NAME;
 	if (strcmp(text, "cpus") == 0 || strcmp(text, "slots") == 0)
-		return "processors are no resource: --slots tells how many there are";
+		return "CPUs are not a resource; set their number with --slots";
 	*resource = (struct resource){ .name = text };
 	if (strcmp(text, MEMORY) != 0) {
 		if (open == '[')
@@ -132,12 +140,12 @@ read_resource(struct arena *arena, char *text, struct resource *resource)
 					    : "must be a number from 0.001 to 1000000 with at most three decimals";
 	}
 	if (open == '[' || size_parse(text + len + 1, &bytes) || bytes < 1 || bytes > 1ULL << 50)
-		return "mem is a size, such as mem(12G)";
+		return "mem must be a size, such as mem(12G)";
 	resource->amount = (int64_t)bytes;
 	return NULL;
 }
 
-/* The end of the entry at text: a comma outside of brackets. */
+/* Returns the length of the first entry of text, which ends at a comma outside square brackets. */
 static size_t
 entry_length(const char *text)
 {
@@ -217,11 +225,11 @@ read_labels(const char *text, struct capacity *capacity)
 		if (!resource_name_ok(label.name))
 			return BAD_NAME;
 		if (label_is_always(label.name))
-			return "worker, host, cores, mem and version are known of every worker";
+			return "worker, host, cores, mem and version are built-in labels and cannot be set";
 		if (name < len) {
 			if (len - name - 1 > LABEL_VALUE_MAX ||
-			    strspn(text + name + 1, THING_CHARACTERS) != len - name - 1)
-				return "a value is at most 64 letters, digits and _.:/-";
+			    strspn(text + name + 1, UNIT_CHARACTERS) != len - name - 1)
+				return "a value must have at most 64 letters, digits and _.:/-";
 			memcpy(label.value, text + name + 1, len - name - 1);
 		}
 		why = add_label(capacity, &label);
@@ -231,7 +239,7 @@ read_labels(const char *text, struct capacity *capacity)
 	return why;
 }
 
-/* ---- both ---- */
+/* ---- public functions ---- */
 
 const char *
 capacity_check_resources(const char *text)

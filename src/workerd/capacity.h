@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * capacity.h: what a worker has for tasks: what was found out of the machine, and what was configured.
+ * capacity.h: the resources and labels that a worker offers to tasks, both detected and configured.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 #include "core/util/arena.h"
 
 struct capacity {
-	struct arena arena; /* of what the resources point to */
+	struct arena arena; /* owns the strings of resources */
 	struct resource resources[RESOURCES_MAX];
 	int resource_count;
 	struct labels labels;
@@ -17,15 +17,15 @@ struct capacity {
 };
 
 /*
- * For option tables: NULL, or a static phrase that says what is wrong with a list such as
- * "gpu[0-3],licence(5),mem(12G)" or "zone=eu,ssd".
+ * Validate an option value such as "gpu[0-3],licence(5),mem(12G)" or "zone=eu,ssd". Both return NULL if the list is
+ * valid, or else a static error message.
  */
 const char *capacity_check_resources(const char *text);
 const char *capacity_check_labels(const char *text);
 /*
- * Of all lists, in which a later entry takes the place of an earlier one of the same name; and mem of the machine if
- * none names it. Returns NULL, or a static phrase: there are too many. capacity: zeroed before; capacity_free() in
- * either case.
+ * Parses all resource and label lists into capacity. A later entry replaces an earlier one of the same name, and mem
+ * defaults to the machine's memory. Returns NULL, or a static error message if there are too many entries. The caller
+ * zeroes capacity first, and calls capacity_free() even after an error.
  */
 const char *capacity_read(const struct option_list *resources, const struct option_list *labels,
     struct capacity *capacity);

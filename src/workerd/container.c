@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * container.c: builds the command line that runs a task in a container; see container.h.
+ */
 #include "workerd/container.h"
 
 #include <string.h>
@@ -6,7 +9,10 @@
 const char *const *
 container_command(struct arena *arena, const char *image_command, const char *image, const char *const *argv)
 {
-	/* With exec, the runtime is the main process, which gets the warning signal. $0 begins the shell's messages. */
+	/*
+	 * Use exec so that the container runtime is the main process and receives the warning signal. "image-command"
+	 * becomes $0, the prefix of the shell's error messages.
+	 */
 	const char *const prefix[] = { "/bin/sh", "-c", arena_printf(arena, "exec %s \"$@\"", image_command),
 		"image-command", image };
 	size_t count = 0;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coordinator.c: carries out what core/worker.h wants: requests to ZooKeeper, messages to the runner.
- * It decides nothing about tasks. When the runner is gone, it ends as soon as no process of a task is left.
+ * coordinator.c: executes the plans of core/worker.h, as requests to ZooKeeper and messages to the runner. It makes no
+ * decisions about tasks. If the runner dies, the coordinator exits as soon as no task process is left.
  *
- * An attached one (attach.h) is a service of its own: it has the signals, the configuration files and the service
- * manager. It ends without a word to ZooKeeper or to tasks: the next one takes its session's place, and all that the
- * runner holds.
+ * An attached coordinator (attach.h) is a separate service: it handles signals, reads the configuration files and
+ * notifies the service manager. It can exit without updating ZooKeeper or stopping tasks, because its successor
+ * replaces its session and takes over the runner's attempts.
  */
 #include "config.h"
 
@@ -49,56 +49,56 @@
 #include "workerd/watchdog.h"
 #include "zk/link.h"
 
-#define LOAD_EVERY_MS 5000     /* while tasks run; and so often runner and coordinator hear of each other */
-#define LOAD_IDLE_MS 15000     /* while none do: each look wakes both */
-#define OUTDATED_EVERY_MS 1000 /* while another version waits until nothing runs */
+#define LOAD_EVERY_MS 5000     /* interval of load measurements and of pings to the runner, while tasks run */
+#define LOAD_IDLE_MS 15000     /* the interval while idle; longer, because each ping wakes both processes */
+#define OUTDATED_EVERY_MS 1000 /* the interval while an upgrade is waiting for the worker to become idle */
 #define UNRESPONSIVE_MS 5000   /* a runner that takes longer to answer makes the worker unhealthy */
-#define SILENT_MIN_MS 30000    /* a runner that is silent for so long, and for two lost_after, hangs and is killed */
-#define GONE_POLL_MS 50        /* between two checks for the processes of a dead runner */
-#define GONE_POLL_MAX_MS 1000  /* the interval doubles up to this while they do not die */
-#define KEEPER_WAIT_MS 10000   /* for the keeper of a dead runner, which may see processes that we cannot */
+#define SILENT_MIN_MS 30000    /* a runner is killed after a silence of this or twice lost_after, whichever is longer */
+#define GONE_POLL_MS 50        /* initial interval between checks for the processes of a dead runner */
+#define GONE_POLL_MAX_MS 1000  /* the interval doubles up to this limit while processes remain */
+#define KEEPER_WAIT_MS 10000   /* how long to wait for a dead runner's keeper, which may see more processes */
 #define KEEPER_FD HELPER_LISTENER
 #define WATCHDOG_FD HELPER_EXTRA
-#define FLUSH_MS 5000    /* the runner answers in microseconds; after this it hangs */
-#define SWEEP_PAUSE_MS 5 /* between two looks at the process table */
+#define FLUSH_MS 5000    /* timeout for sending to the runner, which normally reads within microseconds */
+#define SWEEP_PAUSE_MS 5 /* interval between scans for the processes of an earlier incarnation */
 #define SWEEP_WARN_PASSES 200
 
 struct coordinator {
-	struct driver driver;           /* of worker */
-	struct worker *worker;          /* NULL until the runner has said hello */
-	char name[WORKER_NAME_MAX + 1]; /* of the worker: the runner's */
-	int64_t drain_deadline_ms;      /* of late; the options have the first */
+	struct driver driver;           /* executes the plans of worker */
+	struct worker *worker;          /* the core's state; NULL until MSG_HELLO has arrived */
+	char name[WORKER_NAME_MAX + 1]; /* the worker's name, as reported by the runner */
+	int64_t drain_deadline_ms;      /* the current value, which a reload can change; < 0 = none */
 	struct event_base *base;
 	struct channel *channel;
 	struct alarm *guard;
-	struct lease lease;      /* the last one */
-	int64_t sent_kill_by_ms; /* of the last one that the watchdog got */
-	bool watchdog_silent;    /* it has not answered the last ping */
-	bool guard_pinged;       /* it has been pinged since the lease ended */
+	struct lease lease;      /* the most recent lease */
+	int64_t sent_kill_by_ms; /* kill_by_ms of the last lease sent to the watchdog */
+	bool watchdog_silent;    /* the watchdog has not answered the last ping */
+	bool guard_pinged;       /* the watchdog has been pinged since the lease expired */
 	struct timer *load, *sweep, *answer, *gone, *token_expiry;
-	struct arena arena; /* of the message being handled */
+	struct arena arena; /* holds the message that is being handled */
 	char boot[BOOT_ID_SIZE];
-	char inc[INC_MAX + 1]; /* of the runner; "" = not yet known */
+	char inc[INC_MAX + 1]; /* the runner's incarnation; "" = not yet known */
 	pid_t runner;
-	bool asked_again;          /* the runner was told our address */
-	bool connected, fresh_due; /* the session; the core has not heard of it yet */
+	bool address_sent;         /* MSG_ATTACH has been repeated with our local address */
+	bool connected, fresh_due; /* a session is connected; the core has yet to be notified of a new session */
 	struct core_event session; /* the last EV_CONNECTED */
 	char sweep_inc[INC_MAX + 1];
 	bool sweeping;
 	int sweep_passes;
-	/* where output is kept, as the runner says: a disk can hang, and we watch whether it does */
+	/* Disk space for task output. The runner measures it, so that a hung disk cannot block the coordinator. */
 	struct disk_space disk;
-	int64_t heard_ms; /* when the runner was heard last */
-	int64_t asked_ms; /* when it got the first message that it has not answered; 0 = none */
+	int64_t heard_ms; /* when the last message from the runner arrived */
+	int64_t asked_ms; /* when the oldest unanswered message was sent to the runner; 0 = none */
 	bool timing_answer, unresponsive;
-	int64_t runner_gone_ms; /* since when it is dead; 0 = it is not */
-	int64_t gone_poll_ms;   /* until the next check for its processes */
-	bool stopped_said;
-	bool outdated;                   /* attached: it leaves to become the version that is installed */
-	int stopping;                    /* attached: what the runner was asked for, as MSG_STOP has it */
-	int64_t stopping_ms;             /* ... since when */
-	char log_secret[TRUST_MAC_SIZE]; /* from the runner; "" = it serves no output */
-	struct keys token_keys;          /* that the current output token was derived from */
+	int64_t runner_gone_ms; /* when the runner was found dead; 0 = it is alive */
+	int64_t gone_poll_ms;   /* delay until the next check for the dead runner's processes */
+	bool stop_logged;
+	bool outdated;                   /* attached only: exiting to restart with a newly installed version */
+	int stopping;                    /* attached only: number of stop requests; 1 = drain, 2 = stop immediately */
+	int64_t stopping_ms;             /* when the first stop request arrived */
+	char log_secret[TRUST_MAC_SIZE]; /* the runner's secret for output tokens; "" = it serves no output */
+	struct keys token_keys;          /* the access keys from which the current output token was derived */
 	uint64_t token_ping;             /* the number of the ping that was sent after that token; 0 = none */
 };
 
@@ -117,7 +117,7 @@ send_number(struct coordinator *c, enum message_kind kind, uint64_t number)
 	send_to_runner(c, &(struct message){ .kind = kind, .number = number });
 }
 
-/* To be called when the runner is sent a message that it answers. */
+/* Starts the response timer. Call this after sending the runner a message that it must answer. */
 static void
 expect_answer(struct coordinator *c)
 {
@@ -135,7 +135,7 @@ ping_watchdog(struct coordinator *c)
 	watchdog_send_lease(WATCHDOG_FD, &c->lease, true);
 }
 
-/* To the service manager, if it watches us. */
+/* Sends the worker's status line to the service manager, if there is one. */
 static void
 notify_status(struct coordinator *c)
 {
@@ -153,19 +153,22 @@ notify_status(struct coordinator *c)
 			    "%d",
 		    c->drain_deadline_ms >= 0 ? "at most " : "", limit, view.running);
 	else
-		notify_send("STATUS=%s worker %s; running tasks: %d", c->stopping ? "stops" : "registered as", c->name,
-		    view.running);
+		notify_send("STATUS=%s worker %s; running tasks: %d", c->stopping ? "stopping" : "registered as",
+		    c->name, view.running);
 }
 
 static void
 send_registered(struct coordinator *c, const struct fx_lease *lease)
 {
 	send_to_runner(c, &(struct message){ .kind = MSG_REGISTERED, .lease = *lease });
-	service_manager_ready(); /* who is not attached has no service manager */
+	service_manager_ready(); /* does nothing unless the coordinator is attached */
 	notify_status(c);
-	/* The runner must have it before the registration is sent: this number is not to be used twice. */
+	/*
+	 * The runner must store the registration number before it is used in ZooKeeper, so that a later coordinator
+	 * never reuses it.
+	 */
 	if (channel_flush(c->channel, FLUSH_MS) != 0) {
-		log_error("worker: the runner does not answer");
+		log_error("worker: the runner is not responding");
 		exit(EXIT_SYSTEM);
 	}
 }
@@ -189,7 +192,7 @@ send_start(struct coordinator *c, const struct effect *effect)
 			message.start.invalid = "invalid task";
 	}
 	send_to_runner(c, &message);
-	/* A start may wait for the disk, so the runner gets a question that it can answer at once. */
+	/* The reply to a start can be delayed by the disk, so use a ping to check that the runner is responsive. */
 	if (!c->timing_answer) {
 		send_number(c, MSG_PING, 0);
 		expect_answer(c);
@@ -212,8 +215,8 @@ send_lease(struct coordinator *c, const struct fx_lease *lease)
 }
 
 /*
- * Looks once for processes that an earlier life of this worker has left, and kills them. True when there are none any
- * more.
+ * Scans once for the orphaned processes of an earlier incarnation of this worker, and kills them. Returns true if none
+ * was left. *passes counts the scans.
  */
 static bool
 sweep_once(const struct coordinator *c, const char *inc, int *passes)
@@ -222,10 +225,10 @@ sweep_once(const struct coordinator *c, const char *inc, int *passes)
 	bool gone = keeper_sweep(inc, &found);
 
 	if (found.found > 0 && *passes == 0)
-		log_info("worker %s: processes left by an earlier life, killed: %d", c->name, found.found);
+		log_info("worker %s: killed orphaned processes of an earlier incarnation: %d", c->name, found.found);
 	if (++*passes == SWEEP_WARN_PASSES)
-		log_warning("worker %s: %d processes left by an earlier life do not die%s", c->name, found.found,
-		    found.refused ? ": they belong to other users" : "");
+		log_warning("worker %s: %d orphaned processes of an earlier incarnation cannot be killed%s", c->name,
+		    found.found, found.refused ? ": they belong to other users" : "");
 	return gone;
 }
 
@@ -247,7 +250,7 @@ on_sweep(void *context)
 }
 
 static void
-coordinator_sweep(struct coordinator *c, const struct effect *effect)
+start_sweep(struct coordinator *c, const struct effect *effect)
 {
 	memcpy(c->sweep_inc, effect->sweep.inc, sizeof c->sweep_inc);
 	c->sweeping = true;
@@ -256,7 +259,7 @@ coordinator_sweep(struct coordinator *c, const struct effect *effect)
 }
 
 static void
-coordinator_leave(struct coordinator *c, int code)
+exit_worker(struct coordinator *c, int code)
 {
 	if (c->driver.ending)
 		return;
@@ -272,7 +275,7 @@ execute_effect(void *context, const struct effect *effect)
 
 	switch (effect->kind) {
 	case FX_EXIT:
-		coordinator_leave(c, c->outdated ? EXIT_TEMPORARY : effect->exit_code);
+		exit_worker(c, c->outdated ? EXIT_TEMPORARY : effect->exit_code);
 		break;
 	case FX_REGISTERED:
 		send_registered(c, &effect->lease);
@@ -302,9 +305,9 @@ execute_effect(void *context, const struct effect *effect)
 		ping_watchdog(c);
 		break;
 	case FX_SWEEP:
-		coordinator_sweep(c, effect);
+		start_sweep(c, effect);
 		break;
-	default: /* the driver's */
+	default: /* the driver executes all other effects */
 		break;
 	}
 }
@@ -323,12 +326,12 @@ step_kind(struct coordinator *c, enum event_kind kind)
 }
 
 static void
-worker_step_of(void *context, const struct core_event *event, struct plan *plan)
+step_worker(void *context, const struct core_event *event, struct plan *plan)
 {
 	worker_step(((struct coordinator *)context)->worker, event, plan);
 }
 
-/* ---- events of the loop ---- */
+/* ---- event loop callbacks ---- */
 
 static void
 report_unhealthy(struct coordinator *c, const char *why)
@@ -336,7 +339,10 @@ report_unhealthy(struct coordinator *c, const char *why)
 	coordinator_step(c, &(struct core_event){ .kind = EV_HEALTH, .health = why });
 }
 
-/* Closing the session lets the leader reassign the tasks, so it needs proof that their processes are gone. */
+/*
+ * Exits once all task processes of a dead runner are gone. Exiting closes the session, which lets the leader reassign
+ * the tasks, so it must not happen earlier.
+ */
 static void
 on_gone_poll(void *context)
 {
@@ -352,13 +358,16 @@ on_gone_poll(void *context)
 		return;
 	}
 	if (keeper_done) {
-		report_unhealthy(c, "its runner is dead, and processes of its tasks do not die");
+		report_unhealthy(c, "its runner is dead, and processes of its tasks cannot be killed");
 		c->gone_poll_ms = 2 * c->gone_poll_ms < GONE_POLL_MAX_MS ? 2 * c->gone_poll_ms : GONE_POLL_MAX_MS;
 	}
 	timer_set(c->gone, c->gone_poll_ms);
 }
 
-/* The main processes of the tasks have died with the runner. The keeper kills what else they had started. */
+/*
+ * Starts waiting for the orphaned processes of a dead runner. The main processes of its tasks died with it, and the
+ * keeper kills their descendants. what completes the log message.
+ */
 static void
 handle_runner_exit(struct coordinator *c, const char *what)
 {
@@ -393,15 +402,15 @@ on_keeper_readable(void *context, int fd)
 }
 
 /*
- * Whether the runner is stopped by a signal or a debugger, and may go on later. unseen: the answer when its state
- * cannot be read.
+ * Returns whether the runner is stopped by a signal or a debugger, and so may resume later. Returns if_unknown if its
+ * state cannot be read.
  */
 static bool
-runner_is_stopped(const struct coordinator *c, bool unseen)
+runner_is_stopped(const struct coordinator *c, bool if_unknown)
 {
 	struct process runner;
 
-	return process_read(c->runner, &runner) ? runner.state == 'T' || runner.state == 't' : unseen;
+	return process_read(c->runner, &runner) ? runner.state == 'T' || runner.state == 't' : if_unknown;
 }
 
 static void
@@ -413,7 +422,10 @@ kill_runner(struct coordinator *c, const char *what)
 	keeper_kill_runner(KEEPER_FD);
 }
 
-/* The lease is over. Either of watchdog and runner stops the exclusive tasks then. If neither can, the keeper does. */
+/*
+ * Called when the lease expires. Normally the watchdog or the runner then stops the exclusive tasks. If neither
+ * responds, the keeper is asked to kill the runner and its tasks.
+ */
 static void
 on_lease_guard(void *context)
 {
@@ -425,7 +437,7 @@ on_lease_guard(void *context)
 		return;
 	worker_view(c->worker, &view);
 	if (c->guard_pinged && view.running) {
-		kill_runner(c, "and the watchdog do not answer, and the lease has ended");
+		kill_runner(c, "and the watchdog are not responding, and the lease has expired");
 	} else if (view.running) {
 		c->guard_pinged = true;
 		ping_watchdog(c);
@@ -457,24 +469,28 @@ on_answer_late(void *context)
 	if (c->timing_answer || !c->asked_ms || c->runner_gone_ms)
 		return;
 	c->unresponsive = true;
-	report_unhealthy(c, "its runner does not answer");
-	/* A thread that waits in the kernel keeps the sockets of a dead process open. */
+	report_unhealthy(c, "its runner is not responding");
+	/* A thread that is blocked in the kernel keeps the sockets of a dead process open. */
 	if (process_read(c->runner, &runner) && runner.state == 'Z')
 		kill_runner(c, "has died, but cannot exit");
 }
 
-/* A runner that is silent, though nobody has stopped it, hangs. It should have sent something within every_ms. */
+/*
+ * Kills a runner that has been silent for too long. A runner that an operator has stopped with a signal only causes a
+ * warning. every_ms is the interval at which the runner is pinged.
+ */
 static void
 watch_runner(struct coordinator *c, int64_t every_ms)
 {
-	int64_t most_ms = 2 * worker_options.lost_after_ms;
-	bool silent = clock_boot_ms() > c->heard_ms + every_ms + (most_ms > SILENT_MIN_MS ? most_ms : SILENT_MIN_MS);
+	int64_t timeout_limit_ms = 2 * worker_options.lost_after_ms;
+	bool silent = clock_boot_ms() >
+	    c->heard_ms + every_ms + (timeout_limit_ms > SILENT_MIN_MS ? timeout_limit_ms : SILENT_MIN_MS);
 
 	if (silent && !runner_is_stopped(c, false))
-		kill_runner(c, "hangs");
-	else if (silent && !c->stopped_said)
-		log_warning("worker %s: the runner is stopped; kill -CONT %d lets it go on", c->name, (int)c->runner);
-	c->stopped_said = silent;
+		kill_runner(c, "has hung");
+	else if (silent && !c->stop_logged)
+		log_warning("worker %s: the runner is stopped; resume it with kill -CONT %d", c->name, (int)c->runner);
+	c->stop_logged = silent;
 }
 
 static void
@@ -495,9 +511,9 @@ measure_load(struct coordinator *c)
 }
 
 /*
- * Runner and coordinator must be of one version. So after an upgrade both go on as they are until no task runs; then
- * they end, and the service manager starts the new version. Tasks that restart always are not waited for: the stop
- * moves them.
+ * Restarts the worker after an upgrade, once it is idle. The runner and the coordinator must run the same version, so
+ * both exit together, and the service manager starts the new version. Services (tasks that always restart) do not delay
+ * this; the stop moves them to another worker. Returns whether an upgrade is pending.
  */
 static bool
 restart_when_idle(struct coordinator *c, const struct worker_view *view)
@@ -522,7 +538,9 @@ on_load(void *context)
 	if (c->worker)
 		worker_view(c->worker, &view);
 	bool outdated = restart_when_idle(c, &view);
-	int64_t every_ms = outdated ? OUTDATED_EVERY_MS : view.running ? LOAD_EVERY_MS : LOAD_IDLE_MS;
+	int64_t every_ms = view.running ? LOAD_EVERY_MS : LOAD_IDLE_MS;
+	if (outdated)
+		every_ms = OUTDATED_EVERY_MS;
 	if ((view.registered || c->stopping) && !c->outdated)
 		notify_status(c);
 	timer_set(c->load, every_ms);
@@ -535,7 +553,10 @@ on_load(void *context)
 	measure_load(c);
 }
 
-/* The session may be older than the core's state, which has to hear of it as of a new one. */
+/*
+ * Delivers EV_CONNECTED to the core as a new session. This is deferred if the session connects before the runner's
+ * MSG_HELLO, because the core's state does not exist until then.
+ */
 static void
 replay_session(struct coordinator *c)
 {
@@ -558,7 +579,7 @@ attach(struct coordinator *c)
 	send_to_runner(c, &message);
 }
 
-/* ---- what the HTTP process is told ---- */
+/* ---- metrics and health ---- */
 
 static void
 collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
@@ -569,11 +590,11 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 	if (c->worker)
 		worker_view(c->worker, &view);
 	connectivity_collect(c->driver.reach, snapshot);
-	snapshot_check(snapshot, "registered", view.registered, "not yet registered, or no longer");
-	snapshot_check(snapshot, "takes tasks", !view.draining && !view.disk_full && !view.unfit,
-	    view.draining        ? "drains"
-		: view.disk_full ? "its disk is full"
-				 : view.unfit);
+	snapshot_check(snapshot, "registered", view.registered, "not registered with ZooKeeper");
+	const char *problem = view.disk_full ? "its disk is full" : view.unfit;
+	if (view.draining)
+		problem = "draining";
+	snapshot_check(snapshot, "takes tasks", !problem, problem);
 	metrics_value(metrics, METRIC_WORKER_UP, view.registered);
 	metrics_value(metrics, METRIC_WORKER_DRAINING, view.draining);
 	metrics_value(metrics, METRIC_WORKER_UNFIT, view.unfit || view.disk_full);
@@ -583,7 +604,7 @@ collect_metrics(const struct coordinator *c, struct snapshot *snapshot)
 	metrics_value(metrics, METRIC_DISK_FREE, (double)c->disk.free_bytes);
 }
 
-/* The runner passes it on to the HTTP process. */
+/* Sends the coordinator's metrics and health to the runner, which forwards them to the HTTP process. */
 static void
 send_snapshot(struct coordinator *c)
 {
@@ -599,7 +620,7 @@ send_snapshot(struct coordinator *c)
 	snapshot_free(&snapshot);
 }
 
-/* ---- the session ---- */
+/* ---- ZooKeeper session ---- */
 
 static void
 on_link(void *context, const struct core_event *event)
@@ -617,8 +638,8 @@ on_link(void *context, const struct core_event *event)
 		timer_stop(c->token_expiry);
 		if (event->session.fresh)
 			c->fresh_due = true;
-		if (!c->worker && *c->inc && !c->asked_again) {
-			c->asked_again = true;
+		if (!c->worker && *c->inc && !c->address_sent) {
+			c->address_sent = true;
 			attach(c);
 		}
 		if (c->fresh_due) {
@@ -634,7 +655,7 @@ on_link(void *context, const struct core_event *event)
 	coordinator_step(c, &copy);
 }
 
-/* ---- the runner ---- */
+/* ---- messages from the runner ---- */
 
 /* Replaces the output token when the access keys of the tree have changed. */
 static void
@@ -651,7 +672,10 @@ on_keys(void *context, const struct keys *keys)
 	send_number(c, MSG_PING, ++c->token_ping);
 }
 
-/* The new token is published only after the runner has it, because that tells others that the old one is revoked. */
+/*
+ * Publishes the output token in the worker's record. Call this only after the runner has confirmed the token, because
+ * clients take its publication as proof that the old token is revoked.
+ */
 static void
 publish_token(struct coordinator *c)
 {
@@ -664,7 +688,10 @@ publish_token(struct coordinator *c)
 	step_kind(c, EV_TICK);
 }
 
-/* Without a session the worker would not notice a revoked key, and nobody would wait for it to replace its token. */
+/*
+ * Withdraws the output token when the session may have expired. Without a session, the worker would not notice that an
+ * access key was revoked, and the revocation would not wait for this worker.
+ */
 static void
 on_token_expiry(void *context)
 {
@@ -677,7 +704,7 @@ on_token_expiry(void *context)
 }
 
 static void
-make_worker(struct coordinator *c, const struct message *hello)
+create_worker(struct coordinator *c, const struct message *hello)
 {
 	const struct worker_options *options = &worker_options;
 	struct process process = { 0 };
@@ -725,13 +752,13 @@ make_worker(struct coordinator *c, const struct message *hello)
 }
 
 static void
-coordinator_hello(struct coordinator *c, const struct message *message)
+handle_hello(struct coordinator *c, const struct message *message)
 {
 	if (c->worker)
 		return;
 	memcpy(c->inc, message->hello.inc, sizeof c->inc);
 	if (message->hello.name && strcmp(message->hello.name, c->name) != 0) {
-		log_warning("worker %s: its name cannot change to %s while its runner goes on: stop the worker, and "
+		log_warning("worker %s: cannot change its name to %s while its runner is running; stop the worker and "
 			    "start it again",
 		    message->hello.name, c->name);
 		snprintf(c->name, sizeof c->name, "%s", message->hello.name);
@@ -739,22 +766,22 @@ coordinator_hello(struct coordinator *c, const struct message *message)
 	c->runner = (pid_t)message->hello.process.pid;
 	c->disk = message->hello.disk;
 	/*
-	 * Runner and coordinator always run in the same boot, but some sandboxes show one of them the boot id of the
-	 * machine, and the other one that of the container.
+	 * Use the runner's boot id. Both processes always run in the same boot, but some sandboxes show the machine's
+	 * boot id to one of them and the container's to the other.
 	 */
 	if (message->hello.process.boot)
 		snprintf(c->boot, sizeof c->boot, "%s", message->hello.process.boot);
 	/*
-	 * By default output is served at the address that we use towards ZooKeeper. A new runner does not know it
-	 * before we are connected, so it is asked again then.
+	 * By default, output is served on the local address of the ZooKeeper connection. A new runner does not know
+	 * that address yet, so repeat MSG_ATTACH once we are connected.
 	 */
-	if (!message->hello.log && message->hello.count == 0 && !c->asked_again) {
+	if (!message->hello.log && message->hello.count == 0 && !c->address_sent) {
 		if (message->hello.stopping) {
-			coordinator_leave(c, EXIT_OK);
+			exit_worker(c, EXIT_OK);
 			return;
 		}
 		if (c->connected) {
-			c->asked_again = true;
+			c->address_sent = true;
 			attach(c);
 		}
 		return;
@@ -762,17 +789,17 @@ coordinator_hello(struct coordinator *c, const struct message *message)
 	const char *why = capacity_add_gpus(&worker_options.capacity, message->hello.gpus);
 	if (why)
 		log_warning("worker %s: cannot offer its %d GPUs: %s", c->name, message->hello.gpus, why);
-	make_worker(c, message);
+	create_worker(c, message);
 }
 
 static void
-present_keys(struct coordinator *c, const char *keys)
+apply_keys(struct coordinator *c, const char *keys)
 {
 	char marks[KEY_MARKS_MAX];
 
 	if (!driver_set_keys(&c->driver, keys, marks))
 		return;
-	log_info("worker %s: presents the keys %s", c->name, marks[0] ? marks : "(none)");
+	log_info("worker %s: now using the access keys %s", c->name, marks[0] ? marks : "(none)");
 	if (c->worker)
 		worker_set_keys(c->worker, marks);
 	step_kind(c, EV_TICK);
@@ -789,7 +816,7 @@ apply_settings(struct coordinator *c, const struct message *message)
 	if (!message->settings.keys)
 		return;
 	daemon_options.open = message->settings.open;
-	present_keys(c, message->settings.keys);
+	apply_keys(c, message->settings.keys);
 }
 
 static void
@@ -799,7 +826,7 @@ handle_message(struct coordinator *c, const struct message *message)
 
 	switch (message->kind) {
 	case MSG_HELLO:
-		coordinator_hello(c, message);
+		handle_hello(c, message);
 		return;
 	case MSG_STARTED:
 		event.more = true;
@@ -847,11 +874,11 @@ handle_message(struct coordinator *c, const struct message *message)
 		return;
 	case MSG_STOP:
 		if (!c->worker)
-			coordinator_leave(c, EXIT_OK);
+			exit_worker(c, EXIT_OK);
 		event.kind = EV_STOP;
 		break;
 	default:
-		log_error("worker: the runner sent a message that is not for us (%d)", (int)message->kind);
+		log_error("worker: unexpected message type %d from the runner", (int)message->kind);
 		return;
 	}
 	coordinator_step(c, &event);
@@ -865,7 +892,10 @@ on_frame(void *context, const char *data, size_t len)
 
 	c->heard_ms = clock_boot_ms();
 	c->asked_ms = 0;
-	/* The runner answers this message with its real health. */
+	/*
+	 * The worker was reported as unhealthy while the runner was silent. MSG_REGISTERED makes the runner send its
+	 * actual health again.
+	 */
 	if (c->unresponsive)
 		send_to_runner(c, &(struct message){ .kind = MSG_REGISTERED });
 	c->unresponsive = false;
@@ -873,10 +903,10 @@ on_frame(void *context, const char *data, size_t len)
 	if (message_decode(&c->arena, data, len, &message))
 		handle_message(c, &message);
 	else
-		log_error("worker: a message of the runner cannot be read");
+		log_error("worker: invalid message from the runner");
 }
 
-/* Several messages in a row are one change for the core: only after the last one is it asked what it wants. */
+/* Runs the core's decisions once after a batch of messages from the runner, instead of after each message. */
 static void
 on_idle(void *context)
 {
@@ -892,7 +922,7 @@ on_closed(void *context)
 	handle_runner_exit(context, "has died");
 }
 
-/* ---- an attached one ---- */
+/* ---- attached coordinator ---- */
 
 static void
 send_settings(struct coordinator *c)
@@ -910,7 +940,7 @@ on_reload(void *context)
 {
 	struct coordinator *c = context;
 
-	log_info("worker %s: reads its configuration again", c->name);
+	log_info("worker %s: reloading the configuration", c->name);
 	if (!worker_options_reload())
 		return;
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
@@ -918,10 +948,10 @@ on_reload(void *context)
 		worker_set_drain_deadline(c->worker, c->drain_deadline_ms);
 	send_settings(c);
 	if (daemon_keys_read("worker"))
-		present_keys(c, daemon_options.credential.keys);
+		apply_keys(c, daemon_options.credential.keys);
 }
 
-/* The runner sends this back as MSG_STOP, and also tells a later coordinator. */
+/* Sends a stop request to the runner, which echoes it as MSG_STOP and repeats it to any later coordinator. */
 static void
 request_stop(struct coordinator *c)
 {
@@ -937,9 +967,12 @@ on_drain(void *context)
 	request_stop(context);
 }
 
-/* Nothing is lost when it ends: all that it knows is in ZooKeeper, or in the runner. */
+/*
+ * Handles SIGTERM by exiting, or by escalating a stop that is in progress. Exiting loses nothing, because all state is
+ * in ZooKeeper or in the runner.
+ */
 static void
-on_leave(void *context)
+on_terminate(void *context)
 {
 	struct coordinator *c = context;
 
@@ -947,15 +980,15 @@ on_leave(void *context)
 		request_stop(c);
 		return;
 	}
-	log_info("worker %s: the coordinator ends; running tasks go on", c->name);
+	log_info("worker %s: the coordinator is exiting; running tasks continue", c->name);
 	exit(EXIT_OK);
 }
 
 static bool
-serve_manager(struct coordinator *c)
+start_service_mode(struct coordinator *c)
 {
 	service_manager_begin(c->base);
-	if (loop_signal(c->base, SIGTERM, on_leave, c) != 0 || loop_signal(c->base, SIGINT, on_drain, c) != 0 ||
+	if (loop_signal(c->base, SIGTERM, on_terminate, c) != 0 || loop_signal(c->base, SIGINT, on_drain, c) != 0 ||
 	    loop_signal(c->base, SIGHUP, on_reload, c) != 0)
 		return false;
 	service_manager_connecting();
@@ -963,7 +996,7 @@ serve_manager(struct coordinator *c)
 	return true;
 }
 
-/* ---- life ---- */
+/* ---- setup and teardown ---- */
 
 static bool
 open_all(struct coordinator *c, int fd)
@@ -974,7 +1007,7 @@ open_all(struct coordinator *c, int fd)
 		.boot = c->boot,
 		.session_timeout_ms = worker_options.session_timeout_ms,
 		.context = c,
-		.step = worker_step_of,
+		.step = step_worker,
 		.carry_out = execute_effect,
 		.on_link = on_link,
 		.on_keys = on_keys,
@@ -992,7 +1025,7 @@ open_all(struct coordinator *c, int fd)
 	c->token_expiry = timer_new(c->base, on_token_expiry, c);
 	return c->channel && c->guard && loop_readable(c->base, KEEPER_FD, on_keeper_readable, c) == 0 &&
 	    loop_readable(c->base, WATCHDOG_FD, on_watchdog_readable, c) == 0 &&
-	    driver_open(&c->driver, c->base, &conf) && (!worker_options.attach || serve_manager(c));
+	    driver_open(&c->driver, c->base, &conf) && (!worker_options.attach || start_service_mode(c));
 }
 
 int
@@ -1001,27 +1034,29 @@ coordinator_run(int fd)
 	struct coordinator *c = xcalloc(1, sizeof *c);
 
 	/*
-	 * A terminal sends signals to all processes of the worker, but only the runner acts on them, and tells us. An
-	 * attached coordinator handles them itself, see serve_manager().
+	 * A terminal sends signals to all processes of the worker, but only the runner acts on them and notifies the
+	 * coordinator. An attached coordinator installs its own handlers in start_service_mode().
 	 */
 	signal(SIGTERM, SIG_IGN);
 	signal(SIGINT, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGXFSZ, SIG_IGN); /* a file at our size limit is a full disk */
+	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
 	if (!self_confine(USERS_OWN, true))
-		log_warning("worker %s: the coordinator keeps root's rights, as it cannot become the user " USERS_OWN
-			    ": %s",
+		log_warning(
+		    "worker %s: the coordinator keeps running as root, because it cannot switch to the user " USERS_OWN
+		    ": %s",
 		    worker_options.name,
-		    errno == ENOENT ? "there is none; make it with useradd -r " USERS_OWN : strerror(errno));
+		    errno == ENOENT ? "no such user; create it with useradd -r " USERS_OWN : strerror(errno));
 	snprintf(c->name, sizeof c->name, "%s", worker_options.name);
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
 	if (!open_all(c, fd)) {
-		log_error("worker: the system does not let the coordinator start");
+		log_error("worker: cannot start the coordinator: out of system resources; check the limits on open "
+			  "files and memory");
 		return EXIT_SYSTEM;
 	}
 	attach(c);
-	send_snapshot(c); /* it may have been asked before it was there */
+	send_snapshot(c); /* the HTTP process may have requested a snapshot before the coordinator started */
 	c->heard_ms = clock_boot_ms();
 	timer_set(c->load, LOAD_EVERY_MS);
 	int code = driver_run(&c->driver);

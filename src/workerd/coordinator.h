@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coordinator.h: the worker's process that speaks with ZooKeeper: it carries out what core/worker.h wants, and has the
- * runner start and end tasks.
+ * coordinator.h: the worker process that communicates with ZooKeeper. It executes the plans of core/worker.h, and
+ * directs the runner to start and stop tasks.
  */
 #pragma once
 
 #define HELPER_COORDINATOR "--coordinator"
-#define HELPER_ATTACHED "--attached-coordinator" /* the same, started by somebody else than the runner: see attach.h */
+#define HELPER_ATTACHED "--attached-coordinator" /* a coordinator that the runner did not start; see attach.h */
 
-/* Returns the exit code. fd: a socket to the runner. */
+/* Runs the coordinator, and returns its exit code. fd is a socket that is connected to the runner. */
 int coordinator_run(int fd);

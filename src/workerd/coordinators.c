@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * coordinators.c: starts, accepts and supervises the runner's coordinator; see coordinators.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -20,20 +23,20 @@
 #include "workerd/options.h"
 #include "workerd/runner.h"
 
-#define ALONE_MS 4000  /* a restart takes one or two; leases end after some twenty */
-#define WATCH_MS 60000 /* a coordinator silent for all of one such span hangs: it speaks every few seconds */
+#define ALONE_MS 4000  /* wait for a coordinator this long: a restart takes 1-2 s, and a lease lasts about 20 s */
+#define WATCH_MS 60000 /* a coordinator pings every few seconds, so one that is silent for this long has hung */
 
 static struct event_base *loop;
 static struct runner *runner;
-static struct helper *own;          /* NULL = somebody else starts it */
-static pid_t peer;                  /* the one that is attached, or was */
-static int sockets[ATTACH_SOCKETS]; /* by which it reaches the keeper and the watchdog */
-static int door = -1;               /* where others attach */
+static struct helper *own;          /* the coordinator that the runner started; NULL = none */
+static pid_t peer;                  /* pid of the current or most recent coordinator */
+static int sockets[ATTACH_SOCKETS]; /* the coordinator's sockets to the keeper and the watchdog */
+static int listen_fd = -1;          /* the Unix socket on which coordinators attach */
 static void (*on_attached)(void);
-static struct timer *watch, *alone; /* alone: no coordinator has said anything since it was set */
+static struct timer *watch, *alone; /* watch detects a hung coordinator, and alone a missing one */
 static bool is_alone;
-static bool dismissed; /* own is to end, and another one waits */
-static bool heard;     /* since watch was set */
+static bool dismissed; /* own is being killed to make way for an attaching coordinator */
+static bool heard;     /* a message has arrived since watch was last set */
 static bool stopping, leaving;
 
 static void
@@ -48,7 +51,7 @@ on_started(void *context, int fd)
 	}
 }
 
-/* Starts a coordinator of our own, unless there is one. */
+/* Starts a coordinator as a child of the runner, unless there already is a coordinator. */
 static void
 start_own_coordinator(void)
 {
@@ -80,13 +83,15 @@ coordinators_detached(void *context)
 		start_own_coordinator();
 		return;
 	}
-	notify_send("STATUS=waits for a coordinator: systemctl start zkq-worker");
+	notify_send("STATUS=waiting for a coordinator: systemctl start zkq-worker");
 	if (!is_alone)
 		timer_set(alone, ALONE_MS);
 	is_alone = true;
 }
 
-/* No coordinator has come for seconds, as when the configuration is wrong which it reads when it starts. */
+/*
+ * Starts a substitute when no coordinator has attached for ALONE_MS, for example because its configuration is invalid.
+ */
 static void
 on_no_coordinator(void *context)
 {
@@ -94,15 +99,14 @@ on_no_coordinator(void *context)
 	is_alone = false;
 	if (leaving || own || runner_attached(runner) || !runner_holds(runner))
 		return;
-	log_warning("worker %s: no coordinator comes for the running tasks, so the runner starts one with its own "
-		    "configuration; "
-		    "systemctl status zkq-worker tells why",
+	log_warning("worker %s: no coordinator has attached while tasks are running; starting one with the runner's "
+		    "configuration; see systemctl status zkq-worker",
 	    worker_options.name);
 	start_own_coordinator();
 }
 
 static void
-forget_own(void)
+free_own_coordinator(void)
 {
 	dismissed = false;
 	helper_free(own);
@@ -111,7 +115,7 @@ forget_own(void)
 		coordinators_detached(NULL);
 }
 
-/* Ends our own coordinator, which has stood in for the one that comes now. */
+/* Kills the runner's substitute coordinator, so that a separately started one can attach. */
 static void
 stop_own_coordinator(void)
 {
@@ -119,10 +123,10 @@ stop_own_coordinator(void)
 	helper_leave(own);
 	helper_kill(own);
 	if (!helper_pid(own))
-		forget_own();
+		free_own_coordinator();
 }
 
-/* A coordinator has connected to our socket. It is refused while there is another one, and tries again. */
+/* Handles a connection to the runner's socket. While another coordinator exists, the new one is refused and retries. */
 static void
 on_connection(void *context, int listener)
 {
@@ -131,7 +135,8 @@ on_connection(void *context, int listener)
 
 	(void)context;
 	/*
-	 * A newer program is installed: we end, the service manager starts it, and the coordinator tries again there.
+	 * If a new version is installed and the runner is idle, exit. The service manager starts the new version, and
+	 * the coordinator retries with it.
 	 */
 	if (!leaving && !runner_holds(runner) && !runner_attached(runner) && self_outdated(worker_options.argv[0]) &&
 	    notify_send("STATUS=" NEW_VERSION)) {
@@ -141,7 +146,7 @@ on_connection(void *context, int listener)
 	if (own && !stopping && !leaving)
 		stop_own_coordinator();
 	if (stopping || leaving) {
-		refusal = "it is about to end";
+		refusal = "the runner is shutting down";
 	} else if (own || runner_attached(runner)) {
 		snprintf(other, sizeof other, "another coordinator is attached, pid %d", (int)peer);
 		refusal = other;
@@ -149,21 +154,21 @@ on_connection(void *context, int listener)
 	int fd = attach_accept(listener, refusal, sockets, &peer);
 	if (fd < 0)
 		return;
-	log_debug("runner: coordinator %d attaches", (int)peer);
+	log_debug("runner: coordinator %d attached", (int)peer);
 	on_attached();
 	on_started(NULL, fd);
 }
 
 /*
- * A hanging coordinator would keep its session, and so its claims, for ever: its ZooKeeper client has threads of its
- * own.
+ * Replaces a coordinator that has hung. It would otherwise keep its session and its claims forever, because the
+ * ZooKeeper client sends heartbeats from its own threads.
  */
 static void
 on_watch(void *context)
 {
 	(void)context;
 	if (!heard && runner_attached(runner)) {
-		log_error("runner: the coordinator does not answer; it is started again");
+		log_error("runner: the coordinator is not responding; restarting it");
 		if (own) {
 			helper_kill(own);
 		} else if (!attach_kill_peer()) {
@@ -180,21 +185,22 @@ open_socket(void)
 {
 	const char *why;
 
-	door = attach_listen(worker_options.runner, &why);
-	if (door < 0) {
+	listen_fd = attach_listen(worker_options.runner, &why);
+	if (listen_fd < 0) {
 		log_error("runner: cannot listen at %s: %s", worker_options.runner, why);
 		exit(EXIT_SYSTEM);
 	}
 	service_manager_ready();
 	coordinators_detached(NULL);
-	return loop_readable(loop, door, on_connection, NULL) == 0;
+	return loop_readable(loop, listen_fd, on_connection, NULL) == 0;
 }
 
 bool
-coordinators_begin(struct event_base *base, struct runner *of, int keeper_fd, int watchdog_fd, void (*attached)(void))
+coordinators_begin(struct event_base *base, struct runner *owner, int keeper_fd, int watchdog_fd,
+    void (*attached)(void))
 {
 	loop = base;
-	runner = of;
+	runner = owner;
 	sockets[0] = keeper_fd;
 	sockets[1] = watchdog_fd;
 	on_attached = attached;
@@ -248,13 +254,13 @@ coordinators_ended(int status)
 {
 	helper_ended(own, status);
 	if (dismissed)
-		forget_own();
+		free_own_coordinator();
 }
 
 void
 coordinators_end(void)
 {
-	if (door >= 0)
+	if (listen_fd >= 0)
 		unlink(worker_options.runner);
 	helper_free(own);
 	timer_free(watch);

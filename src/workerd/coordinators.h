@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * coordinators.h: who coordinates the runner (coordinator.h): a process that the runner has started itself, or one that
- * comes to its socket. There is one at a time. It may end, and another one take its place, while tasks run.
+ * coordinators.h: provides the runner with a coordinator (coordinator.h). The runner either starts one as a child, or
+ * accepts one that connects to its Unix socket. There is at most one coordinator at a time, and it can be replaced
+ * while tasks run.
  *
  *     zkq-worker                      zkq-worker --runner=SOCKET      zkq-worker --attach=SOCKET
  *       runner ── coordinator           runner <──────────────────────── coordinator
@@ -11,9 +12,9 @@
  *
  * States of a runner with a socket:
  *
- *     ALONE <──its coordinator is restarted, or dies──> ATTACHED ──drained──> it ends
- *       ├──nobody comes for seconds──> it starts a coordinator of its own, as without a socket, until another one comes
- *       └──SIGTERM──> the same, and that one drains
+ *     ALONE <──the coordinator attaches, restarts or dies──> ATTACHED ──drained──> the runner exits
+ *       ├──none attaches for a few seconds──> the runner starts its own coordinator, until another one attaches
+ *       └──SIGTERM──> the runner starts its own coordinator, which drains the worker
  */
 #pragma once
 
@@ -24,23 +25,27 @@ struct event_base;
 struct runner;
 
 /*
- * Starts one, or listens at worker_options.runner for one to come. Each gets the sockets keeper_fd and watchdog_fd.
- * attached: called when one has come, which has read the configuration anew. False with errno when the system refuses.
+ * Starts a coordinator or, if worker_options.runner is set, listens on that socket for one. Each coordinator receives
+ * the sockets keeper_fd and watchdog_fd. attached is called when a coordinator has connected; that process has just
+ * read the configuration. Returns false with errno if a system call fails.
  */
 bool coordinators_begin(struct event_base *base, struct runner *runner, int keeper_fd, int watchdog_fd,
     void (*attached)(void));
-/* To be called when the present one has said something, and when it has gone. */
+/* Call the first function when a message from the coordinator arrives, and the second when it disconnects. */
 void coordinators_heard(void);
 void coordinators_detached(void *context);
-/* The worker is to stop: when there is no coordinator now the runner starts one, which drains it. */
+/* Call this when the worker must stop. If there is no coordinator, the runner starts one to drain the worker. */
 void coordinators_stop(void);
-/* Nothing runs any more: no other one is started or let in. The present one may still be closing its session. */
+/*
+ * Call this when no task is left. No further coordinator is started or accepted. The current one may still be closing
+ * its ZooKeeper session.
+ */
 void coordinators_leave(void);
-/* SIGKILL to the one that the runner has started. */
+/* Sends SIGKILL to the coordinator if it is a child of the runner. */
 void coordinators_kill(void);
-/* Its process; 0 = none runs. */
+/* Returns the pid of the coordinator that the runner has started, or 0 if there is none. */
 pid_t coordinators_pid(void);
-/* That process has been waited for. */
+/* Call this when the process coordinators_pid() has been reaped; status is that of wait(2). */
 void coordinators_ended(int status);
-/* Frees what is held, and removes the socket. */
+/* Frees the state of this module, and removes the Unix socket. */
 void coordinators_end(void);

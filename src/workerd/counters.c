@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * counters.c: counts ended attempts and exports the totals as metrics; see counters.h.
+ */
 #include "config.h"
 
 #include "workerd/counters.h"

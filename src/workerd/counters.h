@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * counters.h: what a runner has counted since it began, for metrics.
+ * counters.h: statistics about attempts since the runner started, which are exported as metrics.
  */
 #pragma once
 
@@ -14,14 +14,15 @@ struct attempt;
 struct metrics;
 
 struct worker_counters {
-	uint64_t started; /* processes */
+	uint64_t started; /* attempts whose process was started */
 	uint64_t ended[STATES];
 	uint64_t not_started[SPAWN_STAGES];
 	uint64_t left_overs, self_fenced;
-	uint64_t log_bytes, log_dropped_bytes; /* of ended attempts; dropped ones are among the bytes */
+	uint64_t log_bytes, log_dropped_bytes; /* output of ended attempts; log_bytes includes the dropped bytes */
 	struct histogram run;
 };
 
-/* An attempt has ENDED. */
+/* Adds an attempt that has ENDED to the counters. */
 void worker_counters_end(struct worker_counters *counts, const struct attempt *attempt);
+/* Appends the counters to metrics. */
 void worker_counters_collect(const struct worker_counters *counts, struct metrics *metrics);

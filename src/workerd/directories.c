@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * directories.c: checks, recreates and cleans the worker's directories; see directories.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -26,15 +29,15 @@
 #include "io/thread_call.h"
 #include "workerd/scratch.h"
 
-#define LOOK_PAUSE_MS 3000
-#define AGAIN_MS 200 /* when something went wrong during a look */
-#define LATE_MS 5000 /* a look that takes longer hangs, and so would tasks */
+#define CHECK_INTERVAL_MS 3000
+#define RECHECK_MS 200        /* delay before the next check if an error was reported during a check */
+#define CHECK_TIMEOUT_MS 5000 /* a check that takes longer indicates a hung mount, which would block tasks too */
 #define CLEAN_EVERY_MS (10 * 60 * 1000)
 #define OLD_AGE_S (7 * 24 * 3600)
 #define OLD_BYTES (5ULL * 1024 * 1024 * 1024)
 /*
- * With less free space than this (on a small disk: than an eighth of it) old output is removed, until there is half as
- * much again.
+ * Old output is removed when the free space falls below these thresholds (on a small disk, below an eighth of its
+ * size), until 1.5 times the threshold is free.
  */
 #define SPACE_BYTES (64ULL * 1024 * 1024)
 #define SPACE_INODES 2000
@@ -43,40 +46,40 @@
 
 struct directories {
 	struct directories_conf conf;
-	int state_fd, logs_fd, scratch_fd; /* numbers that stay */
+	int state_fd, logs_fd, scratch_fd; /* the descriptor numbers never change; see replace_fd() */
 	const char *inc;
-	struct thread_call *looker, *cleaner;
-	struct timer *timer; /* of a look that is late, or for the next one when something is wrong */
-	bool looking, cleaning, again;
-	int64_t looked_ms, cleaned_ms;
-	/* The looker's, while it is away: */
-	const char *_Atomic at; /* what it waits for */
-	bool closely, renewed;
-	bool writable; /* the work directory was: tasks may count on that */
+	struct thread_call *checker, *cleaner;
+	struct timer *timer; /* the timeout of the running check, or the delay before a retry */
+	bool checking, cleaning, again;
+	int64_t checked_ms, cleaned_ms;
+	/* Owned by the checker thread while a check runs. */
+	const char *_Atomic at; /* the path that is being checked, for the timeout message */
+	bool test_write, renewed;
+	bool writable; /* an earlier check could write to the work directory */
 	struct directory_space space;
 	char fault[FAULT_SIZE];
-	/* The cleaner's, while it is away: */
+	/* Owned by the cleaner thread while a cleanup runs. */
 	struct log_cleanup old;
 	struct arena names;
 	const char **list;
-	int list_room;
+	int list_capacity;
 };
 
-/* ---- a look, by a thread ---- */
+/* ---- checker thread ---- */
 
 /* Records why a directory cannot be used, and returns false. */
 static bool
-fail(struct directories *folders, const char *what, const char *path, const char *why)
+fail(struct directories *dirs, const char *what, const char *path, const char *why)
 {
-	snprintf(folders->fault, sizeof folders->fault, "cannot use the %s directory %.120s: %.*s", what, path,
-	    WHY_SIZE, why);
+	snprintf(dirs->fault, sizeof dirs->fault, "cannot use the %s directory %.120s: %.*s", what, path, WHY_SIZE,
+	    why);
 	return false;
 }
 
 static bool
-fail_with_errno(struct directories *folders, const char *what, const char *path)
+fail_with_errno(struct directories *dirs, const char *what, const char *path)
 {
-	return fail(folders, what, path, strerror(errno));
+	return fail(dirs, what, path, strerror(errno));
 }
 
 static bool
@@ -88,7 +91,7 @@ is_same_directory(int fd, int other_fd)
 	    stat.st_ino == other.st_ino;
 }
 
-/* Takes new_fd: from now on *fd stands for it. */
+/* Makes *fd refer to the file of new_fd, keeping its number if it is already open. Takes ownership of new_fd. */
 static void
 replace_fd(int *fd, int new_fd)
 {
@@ -101,16 +104,16 @@ replace_fd(int *fd, int new_fd)
 }
 
 static bool
-lock_directory(struct directories *folders, int fd)
+lock_directory(struct directories *dirs, int fd)
 {
 	int holder = 0, locked = directory_lock(fd, &holder);
 
 	if (locked > 0)
-		snprintf(folders->fault, sizeof folders->fault,
+		snprintf(dirs->fault, sizeof dirs->fault,
 		    "another zkq-worker, pid %d, uses the state directory %.80s: use another "
 		    "--name",
-		    holder, folders->conf.state_dir);
-	return locked == 0 || (locked < 0 && fail_with_errno(folders, "state", folders->conf.state_dir));
+		    holder, dirs->conf.state_dir);
+	return locked == 0 || (locked < 0 && fail_with_errno(dirs, "state", dirs->conf.state_dir));
 }
 
 /*
@@ -140,7 +143,7 @@ try_write(int fd)
 	return !error;
 }
 
-/* Tasks of other users pass through these directories to their own files, but cannot list the tasks. */
+/* Sets modes that let tasks of other users traverse both directories to their own files, but not list them. */
 static bool
 open_to_tasks(int state, int logs)
 {
@@ -163,9 +166,12 @@ is_empty(const char *path)
 	return entries <= 2; /* "." and ".." */
 }
 
-/* A new tmpfs has mode 1777. While it is empty, no user has prepared anything in it, and it can be closed. */
+/*
+ * Changes the mode of an empty sticky directory, such as a new tmpfs with mode 1777, to 0711. That is safe only while
+ * it is empty, because no user can have planted anything in it.
+ */
 static void
-close_empty_shared_directory(const char *path)
+restrict_empty_shared_directory(const char *path)
 {
 	struct stat old;
 
@@ -174,64 +180,66 @@ close_empty_shared_directory(const char *path)
 		chmod(path, old.st_mode & 07777);
 }
 
-/* Root creates, removes and gives away files below these two directories, so no other user may control them. */
+/*
+ * Creates the state directory and validates its path. Root creates, removes and chowns files below it and below "logs",
+ * so no other user may control either directory.
+ */
 static bool
-make_trusted_state_directory(struct directories *folders)
+make_trusted_state_directory(struct directories *dirs)
 {
-	const char *path = folders->conf.state_dir;
+	const char *path = dirs->conf.state_dir;
 	char logs[PATH_MAX], why[WHY_SIZE];
 	bool created;
 
 	snprintf(logs, sizeof logs, "%s/logs", path);
 	if (access(path, F_OK) == 0 && trusted_path_check(logs, why, sizeof why) == TRUST_MISSING)
-		close_empty_shared_directory(path);
+		restrict_empty_shared_directory(path);
 	if (!trusted_path_make(path, &created, why, sizeof why) ||
 	    trusted_path_check(logs, why, sizeof why) == TRUST_REFUSED)
-		return fail(folders, "state", path, why);
-	return !created || chmod(path, 0711) == 0 || fail_with_errno(folders, "state", path);
+		return fail(dirs, "state", path, why);
+	return !created || chmod(path, 0711) == 0 || fail_with_errno(dirs, "state", path);
 }
 
 /* Tasks of other users reach their own entries by name. Root trusts the entries, so it must own the directory. */
 static bool
-check_scratch_directory(struct directories *folders)
+check_scratch_directory(struct directories *dirs)
 {
-	const int fd = directory_open_below(folders->state_fd, "scratch");
+	const int fd = directory_open_below(dirs->state_fd, "scratch");
 
 	if (fd >= 0 && (geteuid() != 0 || (fchown(fd, 0, (gid_t)-1) == 0 && fchmod(fd, 0711) == 0))) {
-		replace_fd(&folders->scratch_fd, fd);
+		replace_fd(&dirs->scratch_fd, fd);
 		return true;
 	}
-	fail_with_errno(folders, "scratch directory in the state", folders->conf.state_dir);
+	fail_with_errno(dirs, "scratch directory in the state", dirs->conf.state_dir);
 	if (fd >= 0)
 		close(fd);
 	return false;
 }
 
 static bool
-check_state_directory(struct directories *folders)
+check_state_directory(struct directories *dirs)
 {
-	const char *path = folders->conf.state_dir;
+	const char *path = dirs->conf.state_dir;
 
-	if (geteuid() == 0 && !make_trusted_state_directory(folders))
+	if (geteuid() == 0 && !make_trusted_state_directory(dirs))
 		return false;
 	int state = directory_open(path), logs = state >= 0 ? directory_open_below(state, "logs") : -1;
-	/* A full disk is reported by its free space, and cured by removing old output. */
+	/* A full disk is not an error here: it is reported as low free space, and old output is removed. */
 	bool done = logs >= 0 && faccessat(state, ".", W_OK | X_OK, 0) == 0 &&
-	    faccessat(logs, ".", W_OK | X_OK, 0) == 0 && (!folders->closely || try_write(logs) || errno == ENOSPC) &&
+	    faccessat(logs, ".", W_OK | X_OK, 0) == 0 && (!dirs->test_write || try_write(logs) || errno == ENOSPC) &&
 	    (geteuid() != 0 || open_to_tasks(state, logs));
 
 	if (state >= 0 && logs < 0 && errno == ENOTDIR)
-		fail(folders, "state", path,
-		    "Not a directory: its entry \"logs\" must not be a file or a symbolic link");
+		fail(dirs, "state", path, "Not a directory: its entry \"logs\" must not be a file or a symbolic link");
 	else if (!done)
-		fail_with_errno(folders, "state", path);
-	/* When the lock file is gone another worker may have taken the directory. */
-	bool ours = done && is_same_directory(state, folders->state_fd) && faccessat(state, "lock", F_OK, 0) == 0;
-	done = done && (ours || lock_directory(folders, state));
-	if (done && !(ours && is_same_directory(logs, folders->logs_fd))) {
-		folders->renewed = true;
-		replace_fd(&folders->state_fd, state);
-		replace_fd(&folders->logs_fd, logs);
+		fail_with_errno(dirs, "state", path);
+	/* If the lock file has been removed, another worker may have locked the directory, so lock it again. */
+	bool ours = done && is_same_directory(state, dirs->state_fd) && faccessat(state, "lock", F_OK, 0) == 0;
+	done = done && (ours || lock_directory(dirs, state));
+	if (done && !(ours && is_same_directory(logs, dirs->logs_fd))) {
+		dirs->renewed = true;
+		replace_fd(&dirs->state_fd, state);
+		replace_fd(&dirs->logs_fd, logs);
 		return true;
 	}
 	if (logs >= 0)
@@ -243,31 +251,31 @@ check_state_directory(struct directories *folders)
 
 /* Creates a missing work directory for the users of tasks. An existing one may belong to anyone. */
 static bool
-make_work_directory_as_root(struct directories *folders)
+make_work_directory_as_root(struct directories *dirs)
 {
-	const char *path = folders->conf.work_dir;
-	const struct owner *owner = folders->conf.work_owner;
+	const char *path = dirs->conf.work_dir;
+	const struct owner *owner = dirs->conf.work_owner;
 	char why[WHY_SIZE];
 	bool created;
 
 	if (access(path, F_OK) == 0 || errno != ENOENT)
 		return true;
 	if (!trusted_path_make(path, &created, why, sizeof why))
-		return fail(folders, "work", path, why);
+		return fail(dirs, "work", path, why);
 	if (created && (owner ? chown(path, owner->uid, owner->gid) : chmod(path, 01777)) != 0)
-		return fail_with_errno(folders, "work", path);
+		return fail_with_errno(dirs, "work", path);
 	return true;
 }
 
 /* Returns false with errno if tasks would fail to write to the work directory. */
 static bool
-probe_work_directory(struct directories *folders, int fd)
+probe_work_directory(struct directories *dirs, int fd)
 {
 	struct directory_space space;
 	struct stat work, state;
 
 	if (try_write(fd)) {
-		folders->writable = true;
+		dirs->writable = true;
 		/* Root can still write to the reserved blocks of a disk that is full for other users. */
 		directory_space(fd, &space);
 		if (space.bytes != 1)
@@ -276,22 +284,25 @@ probe_work_directory(struct directories *folders, int fd)
 	}
 	/* The tasks' users may have a permission that the worker never had, as on NFS with root_squash. */
 	if (errno == EACCES || errno == EPERM)
-		return !folders->writable;
-	/* On the disk of the state directory, removing old output makes room, and --min-disk applies. */
-	return errno == ENOSPC && fstat(fd, &work) == 0 && fstat(folders->state_fd, &state) == 0 &&
+		return !dirs->writable;
+	/*
+	 * A full disk is acceptable if it also holds the state directory: removing old output frees space, and
+	 * --min-disk applies.
+	 */
+	return errno == ENOSPC && fstat(fd, &work) == 0 && fstat(dirs->state_fd, &state) == 0 &&
 	    work.st_dev == state.st_dev;
 }
 
 static void
-check_work_directory(struct directories *folders)
+check_work_directory(struct directories *dirs)
 {
-	const char *path = folders->conf.work_dir;
+	const char *path = dirs->conf.work_dir;
 
-	if (geteuid() == 0 && !make_work_directory_as_root(folders))
+	if (geteuid() == 0 && !make_work_directory_as_root(dirs))
 		return;
 	int fd = geteuid() == 0 ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : directory_open(path);
-	if (fd < 0 || faccessat(fd, ".", X_OK, 0) != 0 || !probe_work_directory(folders, fd))
-		fail_with_errno(folders, "work", path);
+	if (fd < 0 || faccessat(fd, ".", X_OK, 0) != 0 || !probe_work_directory(dirs, fd))
+		fail_with_errno(dirs, "work", path);
 	if (fd >= 0)
 		close(fd);
 }
@@ -299,176 +310,179 @@ check_work_directory(struct directories *folders)
 static void
 check_all(void *context)
 {
-	struct directories *folders = context;
+	struct directories *dirs = context;
 
-	folders->renewed = false;
-	folders->fault[0] = '\0';
-	atomic_store(&folders->at, folders->conf.state_dir);
-	bool done = check_state_directory(folders) && check_scratch_directory(folders);
+	dirs->renewed = false;
+	dirs->fault[0] = '\0';
+	atomic_store(&dirs->at, dirs->conf.state_dir);
+	bool done = check_state_directory(dirs) && check_scratch_directory(dirs);
 	if (done)
-		directory_space(folders->state_fd, &folders->space);
-	atomic_store(&folders->at, folders->conf.work_dir);
-	/* The work directory is looked at even so: both may be gone, and are made again. */
-	if (done && *folders->conf.work_dir)
-		check_work_directory(folders);
+		directory_space(dirs->state_fd, &dirs->space);
+	atomic_store(&dirs->at, dirs->conf.work_dir);
+	/* The work directory may be inside the state directory, so it is checked and recreated second. */
+	if (done && *dirs->conf.work_dir)
+		check_work_directory(dirs);
 }
 
 struct directories *
 directories_open(const struct directories_conf *conf, const char **fault)
 {
-	static struct directories only; /* the threads may never come back from it */
+	static struct directories instance; /* static, because a blocked thread may use it until the process exits */
 
-	only = (struct directories){ .conf = *conf, .state_fd = -1, .logs_fd = -1, .scratch_fd = -1 };
-	check_all(&only);
-	*fault = only.fault;
-	return only.fault[0] ? NULL : &only;
+	instance = (struct directories){ .conf = *conf, .state_fd = -1, .logs_fd = -1, .scratch_fd = -1 };
+	check_all(&instance);
+	*fault = instance.fault;
+	return instance.fault[0] ? NULL : &instance;
 }
 
 int
-directories_state(const struct directories *folders)
+directories_state(const struct directories *dirs)
 {
-	return folders->state_fd;
+	return dirs->state_fd;
 }
 
 int
-directories_logs(const struct directories *folders)
+directories_logs(const struct directories *dirs)
 {
-	return folders->logs_fd;
+	return dirs->logs_fd;
 }
 
 int
-directories_scratch(const struct directories *folders)
+directories_scratch(const struct directories *dirs)
 {
-	return folders->scratch_fd;
+	return dirs->scratch_fd;
 }
 
 /* ---- old output ---- */
 
-/* How much is missing; 0 = there is enough. */
+/*
+ * Returns the amount of space (bytes or inodes) to free, or 0 if enough is available. The threshold is wanted, capped
+ * at an eighth of total but not below least. The target is 1.5 times the threshold.
+ */
 static uint64_t
-missing_bytes(uint64_t there, uint64_t total, uint64_t wanted, uint64_t least)
+amount_to_free(uint64_t available, uint64_t total, uint64_t wanted, uint64_t least)
 {
 	if (wanted > total / 8)
 		wanted = total / 8;
 	if (wanted < least)
 		wanted = least;
-	return total && there < wanted ? wanted + wanted / 2 - there : 0;
+	return total && available < wanted ? wanted + wanted / 2 - available : 0;
 }
 
 static void
 clean_logs(void *context)
 {
-	struct directories *folders = context;
+	struct directories *dirs = context;
 
-	scratch_remove_stale(folders->scratch_fd, folders->inc);
-	log_cleanup_run(&folders->old);
+	scratch_remove_stale(dirs->scratch_fd, dirs->inc);
+	log_cleanup_run(&dirs->old);
 }
 
 void
-directories_keep(struct directories *folders, const char *name)
+directories_keep(struct directories *dirs, const char *name)
 {
-	struct log_cleanup *old = &folders->old;
-	const char **place = array_add(&folders->list, &old->in_use_count, &folders->list_room, sizeof *place);
+	struct log_cleanup *old = &dirs->old;
+	const char **place = array_add(&dirs->list, &old->in_use_count, &dirs->list_capacity, sizeof *place);
 
-	old->in_use = folders->list;
-	*place = arena_string(&folders->names, name);
+	old->in_use = dirs->list;
+	*place = arena_string(&dirs->names, name);
 }
 
 static void
-clean_when_due(struct directories *folders)
+clean_when_due(struct directories *dirs)
 {
-	const struct directory_space *space = &folders->space;
-	uint64_t least = 2 * DISK_ROOM_BYTES, wanted = folders->conf.min_free_bytes + folders->conf.min_free_bytes / 4;
+	const struct directory_space *space = &dirs->space;
+	uint64_t least = 2 * DISK_ROOM_BYTES, wanted = dirs->conf.min_free_bytes + dirs->conf.min_free_bytes / 4;
 
-	if (folders->cleaning)
+	if (dirs->cleaning)
 		return;
-	uint64_t bytes = missing_bytes(space->bytes, space->bytes_total, SPACE_BYTES, wanted > least ? wanted : least);
-	uint64_t inodes = missing_bytes(space->inodes, space->inodes_total, SPACE_INODES, 0);
-	if (!bytes && !inodes && folders->cleaned_ms && clock_boot_ms() < folders->cleaned_ms + CLEAN_EVERY_MS)
+	uint64_t bytes = amount_to_free(space->bytes, space->bytes_total, SPACE_BYTES, wanted > least ? wanted : least);
+	uint64_t inodes = amount_to_free(space->inodes, space->inodes_total, SPACE_INODES, 0);
+	if (!bytes && !inodes && dirs->cleaned_ms && clock_boot_ms() < dirs->cleaned_ms + CLEAN_EVERY_MS)
 		return;
-	arena_reset(&folders->names);
-	folders->old = (struct log_cleanup){ .fd = folders->logs_fd,
+	arena_reset(&dirs->names);
+	dirs->old = (struct log_cleanup){ .fd = dirs->logs_fd,
 		.age_max_s = OLD_AGE_S,
 		.bytes_max = OLD_BYTES,
 		.free_bytes = bytes,
 		.free_inodes = inodes };
-	folders->conf.running(folders->conf.context);
-	folders->cleaning = true;
-	thread_call_send(folders->cleaner);
+	dirs->conf.running(dirs->conf.context);
+	dirs->cleaning = true;
+	thread_call_send(dirs->cleaner);
 }
 
 static void
 on_cleaned(void *context)
 {
-	struct directories *folders = context;
+	struct directories *dirs = context;
 
-	folders->cleaning = false;
-	folders->cleaned_ms = clock_boot_ms();
-	if (!folders->old.removed)
+	dirs->cleaning = false;
+	dirs->cleaned_ms = clock_boot_ms();
+	if (!dirs->old.removed)
 		return;
-	folders->conf.removed(folders->conf.context, folders->old.removed, folders->old.removed_bytes);
-	directories_check(folders, true); /* there is space now */
+	dirs->conf.removed(dirs->conf.context, dirs->old.removed, dirs->old.removed_bytes);
+	directories_check(dirs, true); /* report the space that was freed */
 }
 
-/* ---- in the loop ---- */
+/* ---- event loop ---- */
 
 static void
 on_checked(void *context)
 {
-	struct directories *folders = context;
+	struct directories *dirs = context;
 
-	folders->looking = false;
-	folders->looked_ms = clock_boot_ms();
-	timer_stop(folders->timer);
-	if (folders->renewed)
-		folders->conf.renewed(folders->conf.context);
-	folders->conf.seen(folders->conf.context, folders->fault[0] ? folders->fault : NULL, folders->space.bytes,
-	    folders->space.bytes_total);
-	if (!folders->fault[0])
-		clean_when_due(folders);
-	if (folders->fault[0] || folders->again)
-		timer_set(folders->timer, folders->again ? AGAIN_MS : LOOK_PAUSE_MS);
+	dirs->checking = false;
+	dirs->checked_ms = clock_boot_ms();
+	timer_stop(dirs->timer);
+	if (dirs->renewed)
+		dirs->conf.renewed(dirs->conf.context);
+	dirs->conf.seen(dirs->conf.context, dirs->fault[0] ? dirs->fault : NULL, dirs->space.bytes,
+	    dirs->space.bytes_total);
+	if (!dirs->fault[0])
+		clean_when_due(dirs);
+	if (dirs->fault[0] || dirs->again)
+		timer_set(dirs->timer, dirs->again ? RECHECK_MS : CHECK_INTERVAL_MS);
 }
 
 static void
 on_timer(void *context)
 {
-	struct directories *folders = context;
+	struct directories *dirs = context;
 	char fault[FAULT_SIZE];
 
-	if (!folders->looking) {
-		directories_check(folders, true);
+	if (!dirs->checking) {
+		directories_check(dirs, true);
 		return;
 	}
-	snprintf(fault, sizeof fault, "%.120s does not answer", atomic_load(&folders->at));
-	folders->conf.seen(folders->conf.context, fault, 0, 0);
+	snprintf(fault, sizeof fault, "%.120s is not responding", atomic_load(&dirs->at));
+	dirs->conf.seen(dirs->conf.context, fault, 0, 0);
 }
 
 void
-directories_check(struct directories *folders, bool now)
+directories_check(struct directories *dirs, bool now)
 {
-	if (folders->looking) {
-		folders->again |= now;
+	if (dirs->checking) {
+		dirs->again |= now;
 		return;
 	}
-	if (!now && (folders->fault[0] || clock_boot_ms() < folders->looked_ms + LOOK_PAUSE_MS))
+	if (!now && (dirs->fault[0] || clock_boot_ms() < dirs->checked_ms + CHECK_INTERVAL_MS))
 		return;
-	folders->closely = now;
-	folders->looking = true;
-	folders->again = false;
-	timer_set(folders->timer, LATE_MS);
-	thread_call_send(folders->looker);
+	dirs->test_write = now;
+	dirs->checking = true;
+	dirs->again = false;
+	timer_set(dirs->timer, CHECK_TIMEOUT_MS);
+	thread_call_send(dirs->checker);
 }
 
 bool
-directories_begin(struct directories *folders, struct event_base *base, const char *inc)
+directories_begin(struct directories *dirs, struct event_base *base, const char *inc)
 {
-	folders->inc = inc;
-	folders->timer = timer_new(base, on_timer, folders);
-	folders->looker = thread_call_new(base, check_all, on_checked, folders);
-	folders->cleaner = thread_call_new(base, clean_logs, on_cleaned, folders);
-	if (!folders->looker || !folders->cleaner)
+	dirs->inc = inc;
+	dirs->timer = timer_new(base, on_timer, dirs);
+	dirs->checker = thread_call_new(base, check_all, on_checked, dirs);
+	dirs->cleaner = thread_call_new(base, clean_logs, on_cleaned, dirs);
+	if (!dirs->checker || !dirs->cleaner)
 		return false;
-	directories_check(folders, false);
+	directories_check(dirs, false);
 	return true;
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * environment.c: builds the environment variables of a task; see environment.h.
+ */
 #include "config.h"
 
 #include "workerd/environment.h"
@@ -19,7 +22,7 @@
 #define PATH_DEFAULT "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 static const char *const inherited[] = { "PATH", "LANG", "TZ", "HOME", "USER", "LOGNAME", "SHELL" };
-#define OF_USER 3 /* from here on they are the user's */
+#define FIRST_USER_VARIABLE 3 /* index of the first inherited variable that is taken from the task's user */
 #define INHERITED_COUNT (sizeof inherited / sizeof *inherited)
 #define OWN_COUNT (19 + RESOURCES_MAX)
 
@@ -31,9 +34,12 @@ same_name(const char *entry, const char *name)
 	return strncmp(entry, name, len) == 0 && entry[len] == '=';
 }
 
-/* Puts entry into list, in the place of one of the same name if there is one that may be replaced. */
+/*
+ * Appends a "NAME=VALUE" entry to list, or replaces the variable of the same name. The first fixed entries cannot be
+ * replaced.
+ */
 static void
-environment_put(const char **list, size_t fixed, size_t *count, const char *entry)
+set_variable(const char **list, size_t fixed, size_t *count, const char *entry)
 {
 	size_t name_len = strcspn(entry, "=");
 
@@ -47,18 +53,21 @@ environment_put(const char **list, size_t fixed, size_t *count, const char *entr
 	list[(*count)++] = entry;
 }
 
-/* "2", "0.5". */
+/* Formats an amount in thousandths without trailing zeros, such as "2" or "0.5". */
 static const char *
-environment_number(struct arena *arena, int64_t thousandths)
+format_amount(struct arena *arena, int64_t thousandths)
 {
-	int decimals = thousandths % 1000 == 0 ? 0 : thousandths % 100 == 0 ? 1 : thousandths % 10 == 0 ? 2 : 3;
+	int decimals = 3;
+
+	for (int64_t rest = thousandths; decimals > 0 && rest % 10 == 0; rest /= 10)
+		decimals--;
 
 	return arena_printf(arena, "%.*f", decimals, (double)thousandths / UNIT);
 }
 
-/* ZKQ_MEM=1073741824, ZKQ_RES_GPU=0,2, ZKQ_RES_LICENCE=2 */
+/* Returns the variable for one granted resource, such as ZKQ_MEM=1073741824, ZKQ_RES_GPU=0,2 or ZKQ_RES_LICENCE=2. */
 static const char *
-put_resource(struct arena *arena, const struct amount *amount, const char *things)
+format_resource(struct arena *arena, const struct amount *amount, const char *things)
 {
 	char name[RESOURCE_NAME_MAX + 1];
 
@@ -67,7 +76,7 @@ put_resource(struct arena *arena, const struct amount *amount, const char *thing
 	for (size_t i = 0; i < sizeof name; i++)
 		name[i] = amount->name[i] >= 'a' && amount->name[i] <= 'z' ? (char)(amount->name[i] - 'a' + 'A')
 									   : amount->name[i];
-	return arena_printf(arena, "ZKQ_RES_%s=%s", name, things ? things : environment_number(arena, amount->amount));
+	return arena_printf(arena, "ZKQ_RES_%s=%s", name, things ? things : format_amount(arena, amount->amount));
 }
 
 const char *const *
@@ -98,7 +107,7 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 	list[count++] = arena_printf(arena, "ZKQ_RESULT_FILE=%s", files->result_file);
 	if (files->directory)
 		list[count++] = arena_printf(arena, "ZKQ_SCRATCH=%s", files->directory);
-	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", environment_number(arena, grant->need.slots));
+	list[count++] = arena_printf(arena, "ZKQ_CPUS=%s", format_amount(arena, grant->need.slots));
 	if (spec->has_index)
 		list[count++] = arena_printf(arena, "ZKQ_INDEX=%d", spec->index);
 	if (spec->schedule) {
@@ -112,17 +121,18 @@ environment_of(struct arena *arena, const struct node *claim, const struct grant
 		list[count++] = arena_printf(arena, "ZKQ_HOOK_STATE=%s", spec->hook_state);
 	}
 	for (int i = 0; i < grant->need.resources.count; i++)
-		list[count++] = put_resource(arena, &grant->need.resources.list[i], grant->things[i]);
+		list[count++] = format_resource(arena, &grant->need.resources.list[i], grant->things[i]);
 	size_t fixed = count;
 	for (size_t i = 0; i < INHERITED_COUNT; i++) {
-		const char *value = user && i >= OF_USER ? of_user[i - OF_USER] : getenv(inherited[i]);
+		const char *value =
+		    user && i >= FIRST_USER_VARIABLE ? of_user[i - FIRST_USER_VARIABLE] : getenv(inherited[i]);
 		if (!value && i == 0)
 			value = PATH_DEFAULT;
 		if (value)
 			list[count++] = arena_printf(arena, "%s=%s", inherited[i], value);
 	}
 	for (size_t i = 0; i < wanted; i++)
-		environment_put(list, fixed, &count, spec->env[i]);
+		set_variable(list, fixed, &count, spec->env[i]);
 	list[count] = NULL;
 	*path = NULL;
 	for (size_t i = 0; i < count; i++) {
@@ -150,7 +160,7 @@ environment_override(struct arena *arena, const char *const *environment, const 
 
 	memcpy(list, environment, count * sizeof *list);
 	for (; *entries; entries++)
-		environment_put(list, 0, &count, *entries);
+		set_variable(list, 0, &count, *entries);
 	return list;
 }
 
@@ -169,7 +179,7 @@ environment_add_memory_limit(struct arena *arena, const char *const *environment
 	return environment_override(arena, environment, (const char *[]){ entry, NULL });
 }
 
-/* Whether the entry is one of the inherited variables, and was not replaced by one that the task requested. */
+/* Returns whether the entry is one of the inherited variables, and was not replaced by one that the task requested. */
 static bool
 is_inherited(const char *entry, const char *const *requested)
 {
@@ -206,7 +216,7 @@ environment_add_zkq_to_path(void)
 
 	if (realpath("/proc/self/exe", own))
 		*strrchr(own, '/') = '\0';
-	/* A build directory, an installation that may have been moved, and one with unusual directories. */
+	/* zkq is beside this program in a build directory, in ../bin in a relocated installation, or in BINDIR. */
 	const char *const candidates[] = { own, arena_printf(&arena, "%s/../bin", own), BINDIR };
 	for (size_t i = 0; i < sizeof candidates / sizeof *candidates; i++) {
 		if (access(arena_printf(&arena, "%s/zkq", candidates[i]), X_OK) != 0 ||

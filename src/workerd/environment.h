@@ -13,8 +13,9 @@ struct task_io_setup;
 struct user;
 
 /*
- * The environment, in arena, ending with NULL; *path is the value of PATH in it. It has HOME and the like of user, or
- * ours when that is NULL. The ZKQ_ variables by which the task's processes are found stand first.
+ * Builds the environment of a task, as a NULL-terminated list in arena, and sets *path to its value of PATH. HOME,
+ * USER, LOGNAME and SHELL are those of user, or the worker's own if user is NULL. The ZKQ_ variables that identify the
+ * task's processes come first.
  */
 const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
     const struct task_spec *spec, const struct user *user, const struct task_io_setup *files, const char **path);
@@ -25,7 +26,7 @@ const char *const *environment_of(struct arena *arena, const struct node *claim,
 const char *const *environment_override(struct arena *arena, const char *const *environment,
     const char *const *entries);
 /*
- * Returns a copy of environment, in arena, that tells Java about a per-process memory limit of that many bytes. Java
+ * Returns a copy of environment, in arena, that passes a per-process memory limit of that many bytes to Java. Java
  * detects a cgroup's limit by itself; otherwise it starts with a heap of 1/64 of the machine's memory, which may exceed
  * the limit.
  */

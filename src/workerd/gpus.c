@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * gpus.c: detects NVIDIA and AMD GPUs, and restricts tasks to their own; see gpus.h.
+ */
 #include "config.h"
 
 #include "workerd/gpus.h"
@@ -12,7 +15,10 @@
 
 static bool has_amd_gpus; /* as of the last gpus_count() */
 
-/* A node of the topology is a CPU or a GPU. A GPU has a render device, which a container may lack. */
+/*
+ * Returns whether a node of AMD's topology, which may also be a CPU, is a usable GPU. A GPU has a render device, which
+ * may be missing in a container.
+ */
 static bool
 is_amd_gpu(const char *properties)
 {
@@ -44,7 +50,7 @@ count_paths(const char *pattern, bool (*accept)(const char *path))
 	return count;
 }
 
-/* Both runtimes number the accessible devices from 0, whatever the names of their nodes, so the count is enough. */
+/* CUDA and ROCm number the accessible GPUs from 0, whatever their device files are called, so the count is enough. */
 int
 gpus_count(void)
 {
@@ -79,7 +85,7 @@ gpus_variables(struct arena *arena, const struct grant *grant)
 	/* AMD's HIP also reads CUDA_VISIBLE_DEVICES, as indexes into the devices that ROCR_VISIBLE_DEVICES leaves. */
 	list[1] = arena_printf(arena, "CUDA_VISIBLE_DEVICES=%s",
 	    has_amd_gpus && *devices ? renumber_devices(arena, devices) : devices);
-	/* With different orders, two tasks could mean the same device by different numbers. */
+	/* Fix the order, or two tasks could refer to the same device by different numbers. */
 	list[2] = "CUDA_DEVICE_ORDER=PCI_BUS_ID";
 	return list;
 }

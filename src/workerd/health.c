@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * health.c: combines the directory checks and the health command into the worker's health; see health.h.
+ */
 #include "config.h"
 
 #include "workerd/health.h"
@@ -25,21 +28,23 @@
 #define FAULT_SIZE 256
 
 static struct runner *runner;
-static struct directories *folders;
-static struct health_command *checkup;                            /* NULL = there is no health command */
-static char folders_fault[FAULT_SIZE], command_fault[FAULT_SIZE]; /* "" = nothing is wrong */
-static bool command_heard;
-static uint64_t free_bytes, total_bytes; /* for output */
+static struct directories *dirs;
+static struct health_command *checker;                              /* NULL = there is no health command */
+static char directory_fault[FAULT_SIZE], command_fault[FAULT_SIZE]; /* error messages; "" = healthy */
+static bool command_has_run;
+static uint64_t free_bytes, total_bytes; /* disk space for task output */
 
 /*
- * The coordinator is told one fault at a time. It is told that there is none only when the health command has run, too.
+ * Sends the current problem to the coordinator; a directory problem takes precedence. The worker is not reported as
+ * healthy until the health command has run once.
  */
 static void
 report_fault(void)
 {
-	const char *fault = folders_fault[0] ? folders_fault : command_fault[0] ? command_fault : NULL;
+	const char *text = directory_fault[0] ? directory_fault : command_fault;
+	const char *fault = text[0] ? text : NULL;
 
-	if (fault || command_heard || !checkup)
+	if (fault || command_has_run || !checker)
 		runner_send(runner, &(struct message){ .kind = MSG_HEALTH, .text = fault });
 }
 
@@ -50,24 +55,24 @@ report_free_bytes(void)
 }
 
 static void
-on_checked(void *context, const char *fault)
+on_command_result(void *context, const char *fault)
 {
 	(void)context;
-	command_heard = true;
+	command_has_run = true;
 	snprintf(command_fault, sizeof command_fault, "%s", fault ? fault : "");
 	report_fault();
 }
 
 static void
-on_seen(void *context, const char *fault, uint64_t bytes, uint64_t total)
+on_directories_checked(void *context, const char *fault, uint64_t bytes, uint64_t total)
 {
-	bool news = strcmp(folders_fault, fault ? fault : "") != 0;
+	bool changed = strcmp(directory_fault, fault ? fault : "") != 0;
 
 	(void)context;
 	if (!fault)
 		keeper_write_incarnations(false);
-	snprintf(folders_fault, sizeof folders_fault, "%s", fault ? fault : "");
-	if (news)
+	snprintf(directory_fault, sizeof directory_fault, "%s", fault ? fault : "");
+	if (changed)
 		report_fault();
 	if (free_bytes != bytes) {
 		free_bytes = bytes;
@@ -80,8 +85,7 @@ static void
 on_renewed(void *context)
 {
 	(void)context;
-	log_warning("worker %s: the state directory %s was gone, and is made again; the output of tasks is "
-		    "lost",
+	log_warning("worker %s: the state directory %s was missing and has been recreated; task output is lost",
 	    worker_options.name, worker_options.state_dir);
 	keeper_write_incarnations(true);
 	/* The HTTP process still has the old directory open. */
@@ -101,7 +105,7 @@ static void
 keep_log(void *context, const struct message *message)
 {
 	(void)context;
-	directories_keep(folders, message->log.folder);
+	directories_keep(dirs, message->log.folder);
 }
 
 static void
@@ -132,7 +136,10 @@ find_only_user(void)
 	return &owner;
 }
 
-/* Whether user is denied entry to the directory. Only a process of that user gets the kernel's real answer. */
+/*
+ * Returns whether user is denied entry to the directory. The test runs in a child process as that user, because only
+ * the kernel can evaluate all permissions.
+ */
 static bool
 is_denied(const char *user, const char *directory)
 {
@@ -144,7 +151,10 @@ is_denied(const char *user, const char *directory)
 	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) && WEXITSTATUS(status) == 1;
 }
 
-/* Reports at start-up what would otherwise make each task of a queue fail. */
+/*
+ * Checks at startup that the users of all queues can enter the worker's directories, because their tasks would
+ * otherwise fail. Returns false after logging an error if one cannot enter the work directory.
+ */
 static bool
 check_access_of_users(void)
 {
@@ -178,32 +188,33 @@ worker_health_open(void)
 	const bool root = geteuid() == 0;
 	const char *fault;
 
-	folders = directories_open(
+	dirs = directories_open(
 	    &(struct directories_conf){
 		.state_dir = worker_options.state_dir,
 		.work_dir = worker_options.work_dir,
 		.work_owner = root && worker_options.work_dir[0] ? find_only_user() : NULL,
 		.min_free_bytes = worker_options.min_disk_bytes,
-		.seen = on_seen,
+		.seen = on_directories_checked,
 		.renewed = on_renewed,
 		.removed = on_removed,
 		.running = keep_running,
 	    },
 	    &fault);
-	if (!folders)
+	if (!dirs)
 		log_error("worker %s: %s", worker_options.name, fault);
-	return folders && (!root || check_access_of_users()) ? folders : NULL;
+	return dirs && (!root || check_access_of_users()) ? dirs : NULL;
 }
 
 bool
-worker_health_begin(struct event_base *base, struct runner *of)
+worker_health_begin(struct event_base *base, struct runner *owner)
 {
 	const char *command = worker_options.health_command;
 
-	runner = of;
+	runner = owner;
 	if (command)
-		checkup = health_command_new(base, command, process_mark(runner_inc(runner), 0), on_checked, NULL);
-	return directories_begin(folders, base, runner_inc(runner));
+		checker =
+		    health_command_new(base, command, process_mark(runner_inc(runner), 0), on_command_result, NULL);
+	return directories_begin(dirs, base, runner_inc(runner));
 }
 
 void
@@ -211,23 +222,23 @@ worker_health_report(void)
 {
 	report_fault();
 	report_free_bytes();
-	health_command_run_now(checkup);
+	health_command_run_now(checker);
 }
 
 pid_t
 worker_health_pid(void)
 {
-	return health_command_pid(checkup);
+	return health_command_pid(checker);
 }
 
 void
 worker_health_ended(int status)
 {
-	health_command_ended(checkup, status);
+	health_command_ended(checker, status);
 }
 
 void
 worker_health_end(void)
 {
-	health_command_free(checkup);
+	health_command_free(checker);
 }

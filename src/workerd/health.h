@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * health.h: whether this machine is fit to take tasks: what is wrong with the worker's directories, how much output
- * they can still hold, and what the operator's health command says. The coordinator hears of every change. There is one
- * in a process.
+ * health.h: decides whether this machine is healthy enough to accept tasks. The inputs are the state of the worker's
+ * directories, their free space, and the operator's health command. Every change is sent to the coordinator. The state
+ * is global to the process.
  */
 #pragma once
 
@@ -14,16 +14,16 @@ struct directories;
 struct runner;
 
 /*
- * Opens the worker's directories and takes their lock, which waits for the disk. NULL when they cannot be used: it has
- * been logged.
+ * Opens and locks the worker's directories, which blocks on the disk. Logs an error and returns NULL if they are
+ * unusable.
  */
 struct directories *worker_health_open(void);
-/* Begins to look after them, and to run the command. False when the system refuses. */
+/* Starts monitoring the directories, and sets up the health command. Returns false if a system call fails. */
 bool worker_health_begin(struct event_base *base, struct runner *runner);
-/* A new coordinator has heard nothing yet. */
+/* Sends the current health and free space to a new coordinator, and runs the health command. */
 void worker_health_report(void);
-/* The command's process; 0 = none runs. */
+/* Returns the pid of the running health command, or 0. */
 pid_t worker_health_pid(void);
-/* It has been waited for. */
+/* Call this when the health command has been reaped; status is that of wait(2). */
 void worker_health_ended(int status);
 void worker_health_end(void);

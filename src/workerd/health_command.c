@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * health_command.c: runs the health command periodically and evaluates its result; see health_command.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -18,33 +21,33 @@
 #include "core/util/alloc.h"
 #include "io/spawn.h"
 
-#define EVERY_MS 60000   /* from the end of one run to the next */
-#define LIMIT_MS 30000   /* what takes longer hangs, and so does what it looked at */
-#define OUTPUT_MAX 65536 /* what a pipe holds: what prints more is stopped by the limit */
+#define INTERVAL_MS 60000 /* interval from the end of one run to the start of the next */
+#define TIMEOUT_MS 30000  /* timeout of a run; a hung command counts as a failure */
+#define OUTPUT_MAX 65536  /* the capacity of a pipe; a command that prints more blocks until the timeout */
 #define LINE_MAX_BYTES 160
 
 struct health_command {
 	const char *command;
 	uint64_t mark;
-	void (*told)(void *context, const char *text);
+	void (*on_result)(void *context, const char *text);
 	void *context;
-	struct timer *timer; /* the next run, or the limit of this one */
+	struct timer *timer; /* starts the next run, or is the timeout of the current one */
 	struct spawn_error *error;
-	pid_t pid; /* and its group; 0 = none runs */
+	pid_t pid; /* pid and process group of the command; 0 = not running */
 	int output;
-	bool late;
+	bool timed_out;
 };
 
 static void
-set_failure(struct health_command *checkup, const char *what)
+set_failure(struct health_command *checker, const char *what)
 {
 	char text[LINE_MAX_BYTES + 20];
 
 	snprintf(text, sizeof text, "health command: %.*s", LINE_MAX_BYTES, what);
-	checkup->told(checkup->context, text);
+	checker->on_result(checker->context, text);
 }
 
-/* The last line that is not empty, or NULL; in place. */
+/* Returns the last non-empty line of text with control characters replaced by spaces, or NULL. Modifies text. */
 static const char *
 last_line(char *text)
 {
@@ -61,22 +64,22 @@ last_line(char *text)
 }
 
 static void
-evaluate_exit(struct health_command *checkup, int status)
+evaluate_exit(struct health_command *checker, int status)
 {
 	static char output[OUTPUT_MAX + 1];
-	ssize_t len = read(checkup->output, output, OUTPUT_MAX);
+	ssize_t len = read(checker->output, output, OUTPUT_MAX);
 	char text[LINE_MAX_BYTES];
 
 	output[len > 0 ? len : 0] = '\0';
-	if (checkup->late) {
-		snprintf(text, sizeof text, "did not end within %d s", LIMIT_MS / 1000);
-		set_failure(checkup, text);
-	} else if (checkup->error->error) {
+	if (checker->timed_out) {
+		snprintf(text, sizeof text, "timed out after %d s", TIMEOUT_MS / 1000);
+		set_failure(checker, text);
+	} else if (checker->error->error) {
 		char why[SPAWN_WHY];
 
-		set_failure(checkup, spawn_error_text(checkup->error, "", why));
+		set_failure(checker, spawn_error_text(checker->error, "", why));
 	} else if (WIFEXITED(status) && WEXITSTATUS(status) == 0) {
-		checkup->told(checkup->context, NULL);
+		checker->on_result(checker->context, NULL);
 	} else {
 		const char *line = last_line(output);
 
@@ -84,25 +87,25 @@ evaluate_exit(struct health_command *checkup, int status)
 			snprintf(text, sizeof text, "exit code %d", WEXITSTATUS(status));
 		else
 			snprintf(text, sizeof text, "signal %d", WTERMSIG(status));
-		set_failure(checkup, line ? line : text);
+		set_failure(checker, line ? line : text);
 	}
 }
 
 static int
-start_command(struct health_command *checkup)
+start_command(struct health_command *checker)
 {
 	const char *path = getenv("PATH"), *home = getenv("HOME");
 	char path_entry[4096], home_entry[4096];
-	const char *const argv[] = { "/bin/sh", "-c", checkup->command, NULL };
+	const char *const argv[] = { "/bin/sh", "-c", checker->command, NULL };
 	const char *const environment[] = { path_entry, home_entry, NULL };
-	struct spawn wanted = { .argv = argv,
+	struct spawn request = { .argv = argv,
 		.environ = environment,
 		.cwd = "/",
 		.in = -1,
 		.cgroup_fd = -1,
 		.task = true,
 		.umask = 022,
-		.mark = checkup->mark,
+		.mark = checker->mark,
 		.dies_with_us = true };
 	int ends[2];
 
@@ -112,8 +115,8 @@ start_command(struct health_command *checkup)
 	if (pipe2(ends, O_CLOEXEC) != 0)
 		return -1;
 	fcntl(ends[0], F_SETFL, O_NONBLOCK);
-	wanted.out = wanted.err = ends[1];
-	pid_t pid = spawn(&wanted, &checkup->error);
+	request.out = request.err = ends[1];
+	pid_t pid = spawn(&request, &checker->error);
 	int number = errno;
 	close(ends[1]);
 	if (pid < 0) {
@@ -121,76 +124,76 @@ start_command(struct health_command *checkup)
 		errno = number;
 		return -1;
 	}
-	checkup->pid = pid;
-	checkup->output = ends[0];
-	checkup->late = false;
+	checker->pid = pid;
+	checker->output = ends[0];
+	checker->timed_out = false;
 	return 0;
 }
 
 static void
 on_timer(void *context)
 {
-	struct health_command *checkup = context;
+	struct health_command *checker = context;
 
-	if (checkup->pid) {
-		checkup->late = true;
-		kill(-checkup->pid, SIGKILL);
-		timer_set(checkup->timer, 1000); /* again until it is seen dead */
-	} else if (start_command(checkup) == 0) {
-		timer_set(checkup->timer, LIMIT_MS);
+	if (checker->pid) {
+		checker->timed_out = true;
+		kill(-checker->pid, SIGKILL);
+		timer_set(checker->timer, 1000); /* repeat the kill until the command has been reaped */
+	} else if (start_command(checker) == 0) {
+		timer_set(checker->timer, TIMEOUT_MS);
 	} else {
-		set_failure(checkup, strerror(errno));
-		timer_set(checkup->timer, EVERY_MS);
+		set_failure(checker, strerror(errno));
+		timer_set(checker->timer, INTERVAL_MS);
 	}
 }
 
 struct health_command *
 health_command_new(struct event_base *base, const char *command, uint64_t mark,
-    void (*told)(void *context, const char *text), void *context)
+    void (*on_result)(void *context, const char *text), void *context)
 {
-	struct health_command *checkup = xcalloc(1, sizeof *checkup);
+	struct health_command *checker = xcalloc(1, sizeof *checker);
 
-	*checkup = (struct health_command){ .command = command,
+	*checker = (struct health_command){ .command = command,
 		.mark = mark,
-		.told = told,
+		.on_result = on_result,
 		.context = context,
-		.timer = timer_new(base, on_timer, checkup) };
-	return checkup;
+		.timer = timer_new(base, on_timer, checker) };
+	return checker;
 }
 
 void
-health_command_free(struct health_command *checkup)
+health_command_free(struct health_command *checker)
 {
-	if (!checkup)
+	if (!checker)
 		return;
-	if (checkup->pid) {
-		kill(-checkup->pid, SIGKILL);
-		close(checkup->output);
-		spawn_forget(checkup->error);
+	if (checker->pid) {
+		kill(-checker->pid, SIGKILL);
+		close(checker->output);
+		spawn_forget(checker->error);
 	}
-	timer_free(checkup->timer);
-	free(checkup);
+	timer_free(checker->timer);
+	free(checker);
 }
 
 void
-health_command_run_now(struct health_command *checkup)
+health_command_run_now(struct health_command *checker)
 {
-	if (checkup && !checkup->pid)
-		timer_set(checkup->timer, 0);
+	if (checker && !checker->pid)
+		timer_set(checker->timer, 0);
 }
 
 pid_t
-health_command_pid(const struct health_command *checkup)
+health_command_pid(const struct health_command *checker)
 {
-	return checkup ? checkup->pid : 0;
+	return checker ? checker->pid : 0;
 }
 
 void
-health_command_ended(struct health_command *checkup, int status)
+health_command_ended(struct health_command *checker, int status)
 {
-	evaluate_exit(checkup, status);
-	close(checkup->output);
-	spawn_forget(checkup->error);
-	checkup->pid = 0;
-	timer_set(checkup->timer, EVERY_MS);
+	evaluate_exit(checker, status);
+	close(checker->output);
+	spawn_forget(checker->error);
+	checker->pid = 0;
+	timer_set(checker->timer, INTERVAL_MS);
 }

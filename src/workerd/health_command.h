@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * health_command.h: the health command: an operator's own program that says, every minute, whether this machine is fit
- * to take tasks. It is a child of the runner, which has no threads, and never waited for.
+ * health_command.h: runs the operator's health command once per minute. Its exit status decides whether this machine
+ * may accept tasks. The command is a child of the runner, whose loop never blocks on it.
  */
 #pragma once
 
@@ -12,15 +12,16 @@ struct health_command;
 struct event_base;
 
 /*
- * Calls told after each run: text is what it says is wrong, NULL = nothing; valid during the call. command is borrowed;
- * its processes bear mark (io/process.h). The first run is begun by health_command_run_now().
+ * Creates the state for running command, which is borrowed. on_result is called after each run, with a description of
+ * the failure or NULL for success; the text is valid only during the call. The command's processes get mark
+ * (io/process.h). The first run starts with health_command_run_now().
  */
 struct health_command *health_command_new(struct event_base *base, const char *command, uint64_t mark,
-    void (*told)(void *context, const char *text), void *context);
-void health_command_free(struct health_command *checkup); /* what runs is killed; NULL is fine */
-/* Begins a run unless one is under way. NULL is fine. */
-void health_command_run_now(struct health_command *checkup);
-/* The process of the run that is under way; 0 = there is none. NULL is fine. */
-pid_t health_command_pid(const struct health_command *checkup);
-/* That process has been waited for. */
-void health_command_ended(struct health_command *checkup, int status);
+    void (*on_result)(void *context, const char *text), void *context);
+void health_command_free(struct health_command *checker); /* kills a running command; checker may be NULL */
+/* Starts a run unless one is in progress. checker may be NULL. */
+void health_command_run_now(struct health_command *checker);
+/* Returns the pid of the running command, or 0. checker may be NULL. */
+pid_t health_command_pid(const struct health_command *checker);
+/* Call this when the command has been reaped; status is that of wait(2). */
+void health_command_ended(struct health_command *checker, int status);

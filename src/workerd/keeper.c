@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * keeper.c: the keeper process, and the runner's list of incarnations; see keeper.h.
+ */
 #include "config.h"
 
 #include "workerd/keeper.h"
@@ -21,14 +24,17 @@
 #include "io/directory.h"
 #include "workerd/options.h"
 
-#define RUNNER_ENDS_MS 1000   /* after it has closed its end, which comes before it is seen dead */
-#define AGAIN_S 1             /* something does not die */
-#define MARKS_MAX 1024        /* that one scan of /proc looks for */
-#define UNGUARDED_POLL_MS 100 /* between two checks of the runner while there is no watchdog */
-#define LIVES_MAX 64
-#define LIVES_SIZE 4096
-/* what does not die by then is left to the keeper, and to the coordinator, which keeps its claims */
-#define LIFE_MS 1000
+#define RUNNER_ENDS_MS 1000   /* how long to wait for the runner to exit after its socket has closed */
+#define RETRY_S 1             /* retry interval while processes survive SIGKILL */
+#define MARKS_MAX 1024        /* maximum number of marks that one scan of /proc searches for */
+#define UNGUARDED_POLL_MS 100 /* interval between checks of the runner while there is no watchdog */
+#define INCARNATIONS_MAX 64
+#define INCARNATIONS_SIZE 4096
+/*
+ * How long to wait for killed processes to die. The keeper retries later for any that survive, and the coordinator
+ * keeps their claims until then.
+ */
+#define KILL_WAIT_MS 1000
 
 bool
 keeper_sweep(const char *inc, struct process_sweep *found)
@@ -41,11 +47,11 @@ keeper_sweep(const char *inc, struct process_sweep *found)
 	return gone && found->found == 0;
 }
 
-/* Whether nothing is left of it. */
+/* Kills all processes of an incarnation, for up to KILL_WAIT_MS. Returns whether they are all gone. */
 static bool
 kill_incarnation(const char *inc)
 {
-	int64_t until_ms = clock_boot_ms() + LIFE_MS;
+	int64_t until_ms = clock_boot_ms() + KILL_WAIT_MS;
 	struct process_sweep found;
 	bool gone;
 
@@ -54,16 +60,16 @@ kill_incarnation(const char *inc)
 	return gone;
 }
 
-/* ---- the runner's side ---- */
+/* ---- runner ---- */
 
 /*
- * What the file "lives" in the state directory says, a line for each: those that may still run, and behind them our
- * own.
+ * The contents of the file "lives" in the state directory, with one incarnation per line: the earlier ones that may
+ * still have processes, followed by the current one.
  */
-static char lives[LIVES_SIZE];
-static char *own; /* the last line */
+static char incarnations[INCARNATIONS_SIZE];
+static char *own; /* points to the last line of incarnations */
 static bool written;
-static int state;     /* descriptor of the directory */
+static int state;     /* descriptor of the state directory */
 static int caller_fd; /* the end of the keeper's packet socket that others send to */
 static pid_t (*get_watchdog_pid)(void);
 
@@ -72,26 +78,30 @@ keeper_write_incarnations(bool gone)
 {
 	if (written && !gone)
 		return;
-	written = directory_write(state, "lives", lives) == 0;
+	written = directory_write(state, "lives", incarnations) == 0;
 	if (!written)
 		log_warning("worker %s: cannot write %s/lives: %s", worker_options.name, worker_options.state_dir,
 		    strerror(errno));
 }
 
-/* Ends all earlier lives that the file names, whether ZooKeeper still has anything of them or not. */
+/*
+ * Kills the processes of all earlier incarnations in the file, even if ZooKeeper no longer has a record of them. Then
+ * rewrites the file with the survivors and our_inc.
+ */
 static void
 kill_earlier_incarnations(const char *our_inc)
 {
-	char before[LIVES_SIZE] = "", *rest = before, *inc;
+	char before[INCARNATIONS_SIZE] = "", *rest = before, *inc;
 
-	own = lives;
+	own = incarnations;
 	directory_read(state, "lives", before, sizeof before);
 	while ((inc = strsep(&rest, "\n"))) {
 		if (strlen(inc) != INC_MAX || strspn(inc, "abcdefghijklmnopqrstuvwxyz0123456789") != INC_MAX ||
 		    kill_incarnation(inc))
 			continue;
-		log_warning("worker %s: processes of its earlier life %s do not die", worker_options.name, inc);
-		if (own + 2 * (INC_MAX + 1) < lives + sizeof lives)
+		log_warning("worker %s: processes of earlier incarnation %s cannot be killed", worker_options.name,
+		    inc);
+		if (own + 2 * (INC_MAX + 1) < incarnations + sizeof incarnations)
 			own += sprintf(own, "%s\n", inc);
 	}
 	sprintf(own, "%s\n", our_inc);
@@ -108,15 +118,15 @@ on_started(void *context, int fd)
 		close(before);
 	before = fd;
 	/* The socket is new and has room for all of this, so send() does not wait. */
-	bool told = send(fd, own, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
-	for (const char *inc = lives; told && inc < own; inc += INC_MAX + 1)
-		told = send(fd, inc, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
+	bool sent = send(fd, own, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
+	for (const char *inc = incarnations; sent && inc < own; inc += INC_MAX + 1)
+		sent = send(fd, inc, INC_MAX, MSG_NOSIGNAL) == INC_MAX;
 	/* A watchdog announces itself only once, possibly to an earlier keeper. */
 	const uint64_t watchdog = (uint64_t)get_watchdog_pid();
-	if (told && watchdog)
-		told = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
-	if (!told)
-		log_warning("runner: the keeper does not listen: %s", strerror(errno));
+	if (sent && watchdog)
+		sent = send(caller_fd, &watchdog, sizeof watchdog, MSG_DONTWAIT | MSG_NOSIGNAL) == sizeof watchdog;
+	if (!sent)
+		log_warning("runner: cannot send to the keeper: %s", strerror(errno));
 }
 
 struct helper *
@@ -138,7 +148,7 @@ keeper_start(struct event_base *base, int state_fd, const char *inc, const int c
 	    });
 }
 
-/* ---- the process ---- */
+/* ---- keeper process ---- */
 
 struct mark_sweep {
 	uint64_t marks[MARKS_MAX];
@@ -162,10 +172,10 @@ kill_if_listed(void *context, pid_t pid, uint64_t mark)
  * Returns true if the runner is to be killed.
  */
 static bool
-answer_calls(int calls, const char *inc, int *watchdog)
+handle_requests(int calls, const char *inc, int *watchdog)
 {
 	struct mark_sweep sweep = { .count = 0 };
-	const int64_t until_ms = clock_boot_ms() + LIFE_MS;
+	const int64_t until_ms = clock_boot_ms() + KILL_WAIT_MS;
 	uint64_t mark;
 
 	while (sweep.count < MARKS_MAX && recv(calls, &mark, sizeof mark, MSG_DONTWAIT) == sizeof mark) {
@@ -189,7 +199,10 @@ answer_calls(int calls, const char *inc, int *watchdog)
 	return false;
 }
 
-/* A stop by a tracer does not count: strace(1) causes many, and a leak checker one after the watchdog has exited. */
+/*
+ * Returns whether the process is stopped by a signal. A stop by a tracer does not count: strace(1) causes many, and a
+ * leak checker causes one after the watchdog has exited.
+ */
 static bool
 is_stopped(pid_t pid)
 {
@@ -199,34 +212,35 @@ is_stopped(pid_t pid)
 }
 
 /*
- * Works until the runner hangs up (false) or is to be killed (true). A process that does not die may wait for a disk
- * for hours. Its task is not started elsewhere before it has ended.
+ * The keeper's main loop. Returns false when the runner closes its socket, or true if the runner must be killed. It
+ * keeps retrying to kill earlier incarnations, because a process can be blocked on a disk for hours, and its task
+ * cannot start elsewhere until it has died.
  */
 static bool
 guard_runner(int fd, int calls, const char *own_inc)
 {
-	struct pollfd wanted[] = { { .fd = fd, .events = POLLIN }, { .fd = calls, .events = POLLIN },
+	struct pollfd fds[] = { { .fd = fd, .events = POLLIN }, { .fd = calls, .events = POLLIN },
 		{ .fd = -1, .events = POLLIN } };
-	char left[LIVES_MAX][INC_MAX + 1];
+	char left[INCARNATIONS_MAX][INC_MAX + 1];
 	int count = 0, turn = 0;
 
 	for (;;) {
-		wanted[0].revents = wanted[1].revents = wanted[2].revents = 0;
-		poll(wanted, 3, count ? AGAIN_S * 1000 : -1);
-		if ((wanted[1].revents & POLLIN) && answer_calls(calls, own_inc, &wanted[2].fd))
+		fds[0].revents = fds[1].revents = fds[2].revents = 0;
+		poll(fds, 3, count ? RETRY_S * 1000 : -1);
+		if ((fds[1].revents & POLLIN) && handle_requests(calls, own_inc, &fds[2].fd))
 			return true;
 		/* The watchdog is dead. The runner kills its tasks and replaces it, unless the runner is stopped. */
-		if (wanted[2].revents && !wanted[1].revents) {
+		if (fds[2].revents && !fds[1].revents) {
 			if (is_stopped(getppid()))
 				return true;
-			poll(wanted, 2, UNGUARDED_POLL_MS);
+			poll(fds, 2, UNGUARDED_POLL_MS);
 		}
-		if (wanted[0].revents) {
-			char *inc = left[count < LIVES_MAX ? count : LIVES_MAX - 1];
+		if (fds[0].revents) {
+			char *inc = left[count < INCARNATIONS_MAX ? count : INCARNATIONS_MAX - 1];
 			if (recv(fd, inc, INC_MAX, MSG_WAITALL) != INC_MAX)
 				return false;
 			inc[INC_MAX] = '\0';
-			count += count < LIVES_MAX;
+			count += count < INCARNATIONS_MAX;
 		} else if (count) {
 			char *inc = left[turn++ % count];
 			if (kill_incarnation(inc))
@@ -260,11 +274,11 @@ keeper_run(int fd, int calls)
 			return EXIT_OK;
 	}
 	while (!kill_incarnation(inc))
-		sleep(AGAIN_S);
+		sleep(RETRY_S);
 	return EXIT_OK;
 }
 
-/* ---- for coordinators ---- */
+/* ---- coordinator ---- */
 
 void
 keeper_kill_runner(int calls)

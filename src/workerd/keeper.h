@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * keeper.h: ends what dead lives of this worker have left running: those before this one, and this one when its runner
- * dies.
+ * keeper.h: kills the orphaned task processes of dead incarnations of this worker. An incarnation is one run of the
+ * runner process.
  *
- * For that a process stands beside the runner, the keeper. It has the runner's rights, which coordinator and HTTP
- * process lack. It also kills the runner when a coordinator finds that it hangs, and scans /proc for the watchdog.
+ * The keeper is a helper process that cleans up after earlier incarnations, and after the current one when its runner
+ * dies. It keeps the runner's privileges, which the coordinator and the HTTP process give up. It also kills a hung
+ * runner at the request of the coordinator, and scans /proc for the watchdog.
  */
 #pragma once
 
@@ -17,28 +18,35 @@ struct helper;
 
 #define HELPER_KEEPER "--keeper"
 
-/* Looks once for processes and control groups of the life inc, and kills them. True when there are none (any more). */
+/*
+ * Scans once for the processes and cgroups of the incarnation inc, kills them, and stores the counts in *found. Returns
+ * true if none was left.
+ */
 bool keeper_sweep(const char *inc, struct process_sweep *found);
 
 /*
- * For the runner, whose life is inc: ends earlier lives with the same state directory, waiting a second for each, and
- * starts the keeper. state_fd: the directory, borrowed for ever. calls: a socket pair whose end 0 goes to keeper_run().
- * watchdog_pid: returns the pid of the current watchdog, or 0. Returns NULL with errno on failure.
+ * Called by the runner, whose incarnation is inc. Kills the processes of earlier incarnations that used the same state
+ * directory, waiting up to a second for each, and starts the keeper. state_fd is the state directory, and must stay
+ * open. calls is a socket pair whose end 0 is passed to keeper_run(). watchdog_pid returns the pid of the current
+ * watchdog, or 0. Returns NULL with errno on failure.
  */
 struct helper *keeper_start(struct event_base *base, int state_fd, const char *inc, const int calls[2],
     pid_t (*watchdog_pid)(void));
-/* Writes the list of lives again if it is not in the state directory: gone tells that it cannot be there any more. */
+/*
+ * Writes the list of incarnations to the state directory if the last write failed, or if gone is set because the
+ * directory has been recreated.
+ */
 void keeper_write_incarnations(bool gone);
 
 /*
- * The keeper itself. fd: a socket to the runner, which says its own life first, then earlier ones that did not die at
- * once: of INC_MAX characters each. calls: a packet socket on which it receives the mark (uint64_t) of processes to
- * kill, the pid of each new watchdog, or 0 for keeper_kill_runner(). Returns the exit code.
+ * The main function of the keeper; returns the exit code. On the stream socket fd, the runner sends its own incarnation
+ * and then the earlier ones whose processes survived, INC_MAX characters each. On the packet socket calls, each
+ * uint64_t is the mark of processes to kill, the pid of a new watchdog, or 0 from keeper_kill_runner().
  */
 int keeper_run(int fd, int calls);
 
 /*
- * For a coordinator: has the keeper kill the runner and all that it runs. The socket becomes readable when the runner
- * has been killed, and is hung up when the keeper has exited.
+ * Called by the coordinator: asks the keeper to kill the runner and all its tasks. The socket calls becomes readable
+ * when the runner has been killed, and is hung up when the keeper has exited.
  */
 void keeper_kill_runner(int calls);

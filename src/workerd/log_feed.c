@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * log_feed.c: starts the worker's HTTP process and sends it updates; see log_feed.h.
+ */
 #include "config.h"
 
 #include "workerd/log_feed.h"
@@ -21,22 +24,22 @@
 #include "workerd/runner.h"
 
 #define DEFAULT_PORT 9797
-#define QUEUE_MAX (8 * 1024 * 1024) /* an HTTP process that does not read is replaced */
+#define QUEUE_MAX (8 * 1024 * 1024) /* the HTTP process is restarted if it leaves more bytes than this unread */
 
 static struct event_base *loop;
 static struct runner *runner;
 static char log_token[LOG_TOKEN_MAX + 1]; /* "" = none */
 static struct http_process *feed;
-static char reached_at[ADDRESS_SIZE]; /* "" = not known yet */
+static char public_address[ADDRESS_SIZE]; /* the address that clients connect to; "" = not known yet */
 static int listener = -1;
-static bool port_taken; /* DEFAULT_PORT was in use */
-static bool refused;    /* it cannot listen: not tried again */
+static bool port_taken;    /* DEFAULT_PORT was in use */
+static bool listen_failed; /* listening has failed, and is not retried */
 
 void
-log_feed_begin(struct event_base *base, struct runner *of)
+log_feed_begin(struct event_base *base, struct runner *owner)
 {
 	loop = base;
-	runner = of;
+	runner = owner;
 }
 
 struct http_process *
@@ -53,7 +56,7 @@ log_feed_send(void *context, const struct message *message)
 	(void)context;
 	if (!channel || (message_send(channel, message) == 0 && channel_queued(channel) <= QUEUE_MAX))
 		return;
-	log_error("runner: the HTTP process does not read its input; it is started again");
+	log_error("runner: the HTTP process is not reading its input; restarting it");
 	http_process_replace(feed);
 }
 
@@ -70,7 +73,7 @@ log_feed_set_token(const char *token)
 	send_token();
 }
 
-/* The coordinator is asked, too: its snapshot comes through the runner. */
+/* Forwards the HTTP process's request for a snapshot to the coordinator, which replies through the runner. */
 static void
 on_request(void *context)
 {
@@ -89,7 +92,7 @@ static void
 collect_metrics(void *context, struct snapshot *snapshot)
 {
 	(void)context;
-	snapshot_check(snapshot, "coordinator process", runner_attached(runner), "does not run");
+	snapshot_check(snapshot, "coordinator process", runner_attached(runner), "is not running");
 	worker_counters_collect(runner_counts(runner), &snapshot->metrics);
 }
 
@@ -132,7 +135,7 @@ start_serving(const char *where)
 		log_warning("worker %s: cannot serve logs and metrics at %s: %s; correct http-address and start the "
 			    "worker again",
 		    worker_options.name, where, why);
-		refused = true;
+		listen_failed = true;
 		return;
 	}
 	feed = http_process_new(loop,
@@ -150,13 +153,13 @@ start_serving(const char *where)
 static void
 log_address(const char *local_address)
 {
-	const bool local_only = listener_is_local_only(reached_at);
+	const bool local_only = listener_is_local_only(public_address);
 	const bool remote_zookeeper = local_address && !listener_is_local_only(local_address);
 
 	if (port_taken)
 		log_info("worker %s: port %d is in use; using a free port instead", worker_options.name, DEFAULT_PORT);
 	log_write(local_only && remote_zookeeper ? LEVEL_WARNING : LEVEL_INFO, "worker %s: serving task output at %s%s",
-	    worker_options.name, reached_at,
+	    worker_options.name, public_address,
 	    local_only ? ", which other machines cannot reach; if they need it, set http-address = 0.0.0.0" : "");
 }
 
@@ -166,10 +169,10 @@ log_feed_listen(void *context, const char *address)
 	char external[ADDRESS_SIZE];
 
 	(void)context;
-	if (listener < 0 && !refused && (worker_options.http_address || address))
+	if (listener < 0 && !listen_failed && (worker_options.http_address || address))
 		start_serving(worker_options.http_address ? worker_options.http_address
 							  : choose_default_host(address, external));
-	if (listener >= 0 && !reached_at[0] && listener_address(listener, address, reached_at))
+	if (listener >= 0 && !public_address[0] && listener_address(listener, address, public_address))
 		log_address(address);
-	return reached_at[0] ? reached_at : NULL;
+	return public_address[0] ? public_address : NULL;
 }

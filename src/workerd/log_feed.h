@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * log_feed.h: what the runner tells the worker's HTTP process (log_server.h): which output grows, and how runner and
- * coordinator are. There is one in a process. It listens when its address is known, which may be that towards
+ * log_feed.h: the runner's side of the HTTP process (log_server.h). It reports which attempts are writing output, and
+ * sends the metrics and health of the runner and the coordinator. The state is global to the process.
+ *
+ * The HTTP process starts as soon as its address is known. By default, that is the local address of the connection to
  * ZooKeeper.
  */
 #pragma once
@@ -14,8 +16,8 @@ struct runner;
 void log_feed_begin(struct event_base *base, struct runner *runner);
 /* Sets the token that readers of output must present; it is copied. Without one (NULL, initially) all are refused. */
 void log_feed_set_token(const char *token);
-/* For struct runner_conf: */
+/* The callbacks listen, log_event and snapshot of struct runner_conf. */
 const char *log_feed_listen(void *context, const char *address);
 void log_feed_send(void *context, const struct message *message);
-/* The process; NULL while nothing is served. */
+/* Returns the HTTP process, or NULL if it has not been started. */
 struct http_process *log_feed_process(void);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * log_server.c: the worker's HTTP process: it serves the output of this worker's tasks, and what daemon/web.h answers.
- * It has no session with ZooKeeper and cannot change anything about tasks; the runner tells it which ones run.
+ * log_server.c: the worker's HTTP process. It serves the output of this worker's tasks, and the metrics and health
+ * endpoints of daemon/web.h. It has no ZooKeeper session and cannot modify tasks. The runner reports which attempts are
+ * running.
  *
  *     GET /log/<id>/<attempt>/<stdout|stderr>?from=OFFSET&follow=1     Authorization: Bearer <token>
  *     GET ...?lines=N&follow=1
@@ -48,13 +49,13 @@
 #include "workerd/users.h"
 
 #define PIECE HTTP_PIECE_MAX
-#define PREFIX 25 /* a time and a space */
+#define PREFIX 25 /* length of a line's timestamp, including the space after it */
 #define PREFIX_TEXT "25"
-#define YEAR_10000_MS 253402300800000 /* no such time fits */
-#define FRAME 4                       /* what a frame begins with */
-#define LINES_SPAN (4 * 1024 * 1024)  /* lines are looked for in so many bytes: others wait meanwhile */
-#define ENDED_MAX 4096                /* ends remembered: a task that wrote nothing has no files to be known by */
-#define LOOK_MS 500                   /* a person who reads along sees little of that */
+#define YEAR_10000_MS 253402300800000 /* timestamps from this time on do not fit in PREFIX */
+#define FRAME 4                       /* length of a frame header */
+#define LINES_SPAN (4 * 1024 * 1024)  /* bytes searched for the last lines; the search blocks other clients */
+#define ENDED_MAX 4096                /* attempts remembered, so that one without output is not a 404 */
+#define POLL_MS 500                   /* polling interval for followed files; barely noticeable to a user */
 
 #define ATTEMPT_DIGITS 10
 #define KEY_SIZE (ID_MAX + 1 + ATTEMPT_DIGITS + 1) /* <id>/<attempt> */
@@ -62,18 +63,18 @@
 struct attempt_log {
 	char key[KEY_SIZE];
 	bool running;
-	UT_hash_handle hh; /* in order of begin, then of end */
+	UT_hash_handle hh; /* ordered by the time of the last begin or end message */
 };
 
-/* What a reader gets of one stream. */
+/* The state of one stream (stdout or stderr) within a response. */
 struct part {
 	bool wanted;
 	char file[32];
-	int fd;     /* -1 = the file is not there (yet) */
-	int number; /* of its growth, or -1 */
+	int fd;     /* -1 = the file does not exist, or not yet */
+	int number; /* the file's watch number in log_server.growth, or -1 */
 	uint64_t offset;
-	struct timestamps *marks; /* once the file is open, where they are needed */
-	bool in_line;             /* no prefix is due */
+	struct timestamps *marks; /* the file's timestamps; opened with the file if times or both is set */
+	bool in_line;             /* offset is in the middle of a line, so no timestamp is due */
 };
 
 struct reader {
@@ -82,23 +83,23 @@ struct reader {
 	char key[KEY_SIZE];
 	char folder[ID_MAX + 1];
 	struct part parts[CAPTURE_STREAMS];
-	bool both;         /* in frames */
-	uint64_t expected; /* then: the number behind that of the last byte which was sent */
+	bool both;         /* both streams are sent, in frames */
+	uint64_t expected; /* with both: the sequence number that follows the last byte sent */
 	bool follow;
-	bool times;          /* each line gets a prefix */
-	char prefix[PREFIX]; /* the last one, of prefix_ms */
+	bool times;          /* each line is prefixed with its timestamp */
+	char prefix[PREFIX]; /* the last timestamp that was formatted, for the time prefix_ms */
 	int64_t prefix_ms;
-	bool sending; /* a piece is on its way, or the answer has been broken off */
+	bool sending; /* a chunk is being sent, or the response has been aborted */
 	struct reader *prev, *next;
 };
 
 struct log_server {
 	struct event_base *base;
 	struct web *web;
-	struct file_watch *growth; /* NULL = the system has none for us: files are looked at instead */
-	struct timer *look;        /* at files that are followed and not watched */
+	struct file_watch *growth; /* NULL = inotify is unavailable, so files are polled */
+	struct timer *poll_timer;  /* polls the followed files that have no watch */
 	const char *state_dir;
-	int logs_fd; /* -1 = it could not be opened yet */
+	int logs_fd; /* the output directory; -1 = not opened yet */
 	char *token;
 	struct attempt_log *attempts;
 	struct reader *readers;
@@ -106,7 +107,7 @@ struct log_server {
 };
 
 static struct attempt_log *
-log_server_find(const struct log_server *server, const char *key)
+find_attempt(const struct log_server *server, const char *key)
 {
 	struct attempt_log *found;
 
@@ -117,7 +118,7 @@ log_server_find(const struct log_server *server, const char *key)
 static bool
 running(const struct log_server *server, const char *key)
 {
-	const struct attempt_log *found = log_server_find(server, key);
+	const struct attempt_log *found = find_attempt(server, key);
 
 	return found && found->running;
 }
@@ -162,7 +163,7 @@ free_reader(struct reader *reader)
 	free(reader);
 }
 
-/* False with errno when the file may be there and cannot be opened now. */
+/* Opens the file of a stream. A missing file is not an error. Returns false with errno for any other failure. */
 static bool
 open_part(struct reader *reader, struct part *part)
 {
@@ -174,7 +175,7 @@ open_part(struct reader *reader, struct part *part)
 	if (reader->follow && running(server, reader->key)) {
 		part->number = server->growth ? file_watch_add(server->growth, part->fd) : -1;
 		if (part->number < 0)
-			timer_set(server->look, LOOK_MS);
+			timer_set(server->poll_timer, POLL_MS);
 	}
 	if (!reader->times && !reader->both)
 		return true;
@@ -182,9 +183,12 @@ open_part(struct reader *reader, struct part *part)
 	return true;
 }
 
-/* Lines that came together share their prefix, so it is kept. */
+/*
+ * Returns the timestamp prefix for the byte at offset at. The last prefix is cached, because lines that were written
+ * together share it.
+ */
 static const char *
-prefix_of(struct reader *reader, const struct part *part, uint64_t at)
+format_prefix(struct reader *reader, const struct part *part, uint64_t at)
 {
 	int64_t wall_ms = timestamps_time(part->marks, at);
 	char time[PREFIX] = "-";
@@ -200,11 +204,12 @@ prefix_of(struct reader *reader, const struct part *part, uint64_t at)
 }
 
 /*
- * Puts what is at the part's offset into the piece, with the times of its lines when they are wanted: as much of it as
- * there is room for, which is more than PREFIX. Returns the bytes put; *taken: of data.
+ * Copies data, which was read at the part's offset, into piece, and inserts a timestamp before each line if requested.
+ * Copies as much as fits in room, which must exceed PREFIX, and advances the offset. Returns the number of bytes
+ * written to piece, and sets *taken to the number consumed from data.
  */
 static size_t
-put_lines(struct reader *reader, struct part *part, const char *data, size_t len, char *piece, size_t room,
+copy_lines(struct reader *reader, struct part *part, const char *data, size_t len, char *piece, size_t room,
     size_t *taken)
 {
 	size_t size = 0;
@@ -212,7 +217,7 @@ put_lines(struct reader *reader, struct part *part, const char *data, size_t len
 	*taken = 0;
 	while (*taken < len && room - size > (reader->times ? PREFIX : 0)) {
 		if (reader->times && !part->in_line) {
-			memcpy(piece + size, prefix_of(reader, part, part->offset), PREFIX);
+			memcpy(piece + size, format_prefix(reader, part, part->offset), PREFIX);
 			size += PREFIX;
 		}
 		size_t most = room - size < len - *taken ? room - size : len - *taken;
@@ -227,13 +232,13 @@ put_lines(struct reader *reader, struct part *part, const char *data, size_t len
 	return size;
 }
 
-/* What was read of a stream and not yet sent. */
+/* Bytes that have been read from a stream; those from at to len have not been sent yet. */
 struct rest {
 	char data[PIECE];
 	size_t at, len;
 };
 
-/* False when it cannot be read now. */
+/* Fills rest from the stream's current offset. Returns false if the file cannot be opened or read. */
 static bool
 read_part(struct reader *reader, int stream, struct rest *rest)
 {
@@ -248,8 +253,9 @@ read_part(struct reader *reader, int stream, struct rest *rest)
 }
 
 /*
- * The stream whose next byte came first, or -1; *run: so many bytes came in a row. sure: all that is older than what
- * has been read has been read, too.
+ * Returns the stream whose next buffered byte was written first, and sets *run to the number of bytes that it wrote
+ * consecutively. Returns -1 if the buffers are empty, or if an older byte of the other stream may still be unread. The
+ * caller sets sure if it has ruled out the latter.
  */
 static int
 first_stream(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure, uint64_t *run)
@@ -275,7 +281,7 @@ first_stream(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sur
 	return first;
 }
 
-/* Sends what was read of both streams in the order in which it came: as much of it as gives a piece. */
+/* Sends one chunk with the buffered bytes of both streams, in the order in which they were written. */
 static void
 send_both(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure)
 {
@@ -289,7 +295,7 @@ send_both(struct reader *reader, struct rest rests[CAPTURE_STREAMS], bool sure)
 			timestamps_refresh(reader->parts[i].marks);
 	while (sizeof piece - size > FRAME + PREFIX && (stream = first_stream(reader, rests, sure, &run)) >= 0) {
 		struct rest *rest = &rests[stream];
-		size_t len = put_lines(reader, &reader->parts[stream], rest->data + rest->at, (size_t)run,
+		size_t len = copy_lines(reader, &reader->parts[stream], rest->data + rest->at, (size_t)run,
 		    piece + size + FRAME, sizeof piece - size - FRAME, &taken);
 		const unsigned char frame[FRAME] = { (unsigned char)(stream + 1), (unsigned char)(len >> 16),
 			(unsigned char)(len >> 8), (unsigned char)len };
@@ -310,11 +316,14 @@ send_one(struct reader *reader, struct part *part, const struct rest *rest)
 
 	if (part->marks)
 		timestamps_refresh(part->marks);
-	size_t size = put_lines(reader, part, rest->data, rest->len, piece, sizeof piece, &taken);
+	size_t size = copy_lines(reader, part, rest->data, rest->len, piece, sizeof piece, &taken);
 	http_stream_send(reader->request, piece, size);
 }
 
-/* Sends the next piece, ends the answer, or waits for more to be written. What cannot be read is no end. */
+/*
+ * Sends the next chunk, ends the response, or waits for more output. A read error aborts the response, so that the
+ * client does not mistake it for the end of the output.
+ */
 static void
 send_next(struct reader *reader)
 {
@@ -323,10 +332,10 @@ send_next(struct reader *reader)
 
 	if (reader->sending)
 		return;
-	/* This must be asked before the files are read, or the last output could be missed. */
+	/* Check whether the attempt is running before reading its files, or its last output could be missed. */
 	bool more = reader->follow && running(server, reader->key);
 	bool good = read_part(reader, 0, &rests[0]) && read_part(reader, 1, &rests[1]);
-	/* Between the two reads something may have come that is older than what the second one found. */
+	/* Between the two reads, stdout may have received bytes that are older than those read from stderr. */
 	if (good && reader->both && !rests[0].len && rests[1].len)
 		good = read_part(reader, 0, &rests[0]);
 	if (!good) {
@@ -371,7 +380,7 @@ on_grown(void *context, int number)
 	}
 }
 
-/* A file of it grows and nobody tells. */
+/* Returns whether the reader follows a file that has no inotify watch. */
 static bool
 needs_polling(const struct reader *reader)
 {
@@ -382,8 +391,8 @@ needs_polling(const struct reader *reader)
 }
 
 /*
- * Some systems allow few inotify watches, and other programs may have taken them all. So these files are read again and
- * again.
+ * Polls the followed files that have no watch. Some systems allow few inotify watches, and other programs may have used
+ * them all.
  */
 static void
 on_poll(void *context)
@@ -399,7 +408,7 @@ on_poll(void *context)
 		send_next(reader);
 	}
 	if (any)
-		timer_set(server->look, LOOK_MS);
+		timer_set(server->poll_timer, POLL_MS);
 }
 
 static void
@@ -415,7 +424,7 @@ wake(struct log_server *server, const char *key)
 
 /* ---- requests ---- */
 
-/* Reads "/log/<id>/<attempt>/<stream>". */
+/* Parses "/log/<id>/<attempt>/<stream>" into reader. Returns false if the path is invalid. */
 static bool
 parse_path(const char *path, struct reader *reader)
 {
@@ -459,7 +468,9 @@ parse_from(const char *text, uint64_t *offset)
 	return true;
 }
 
-/* Offsets into the files, and whether both are wanted. */
+/*
+ * Parses the query parameters "from" and "stderr"; the latter requests both streams. Returns false if one is invalid.
+ */
 static bool
 parse_offsets(const struct http_request *request, struct reader *reader)
 {
@@ -487,11 +498,11 @@ parse_lines(const char *text, long *lines)
 }
 
 /*
- * Where the last lines of the file begin, or what of them is in the last LINES_SPAN bytes. A last line without an end
- * is one. -1 with errno when that cannot be read.
+ * Returns the offset at which the last lines lines of the file begin, searching at most LINES_SPAN bytes back. A final
+ * line without a newline counts as a line. Returns -1 with errno if the file cannot be read.
  */
 static off_t
-begin_of_lines(int fd, long lines)
+find_last_lines(int fd, long lines)
 {
 	static char piece[PIECE];
 	off_t size = lseek(fd, 0, SEEK_END), end = size;
@@ -517,9 +528,9 @@ begin_of_lines(int fd, long lines)
 	return end;
 }
 
-/* Opens what is asked for and finds where to begin. False with errno: not now. */
+/* Opens the requested streams and, unless lines is 0, seeks to their last lines. Returns false with errno. */
 static bool
-find_begin(struct reader *reader, long lines)
+open_streams(struct reader *reader, long lines)
 {
 	for (int i = 0; i < CAPTURE_STREAMS; i++) {
 		struct part *part = &reader->parts[i];
@@ -530,7 +541,7 @@ find_begin(struct reader *reader, long lines)
 			return false;
 		if (!lines)
 			continue;
-		off_t begin = part->fd >= 0 ? begin_of_lines(part->fd, lines) : 0;
+		off_t begin = part->fd >= 0 ? find_last_lines(part->fd, lines) : 0;
 		if (begin < 0)
 			return false;
 		part->offset = (uint64_t)begin;
@@ -555,7 +566,7 @@ add_headers(const struct reader *reader)
 		http_header(reader->request, "Zkq-Prefix", PREFIX_TEXT);
 }
 
-/* Opens the directory of the output if it is not open yet. Metrics and health are served without it. */
+/* Opens the output directory if it is not open yet. Metrics and health are served even if this fails. */
 static void
 open_logs(struct log_server *server)
 {
@@ -590,10 +601,10 @@ serve_log(struct log_server *server, struct http_request *request)
 		http_reply(request, 400, "from, stderr: not a number\n");
 	} else if (!parse_lines(http_query(request, "lines"), &lines)) {
 		http_reply(request, 400, "lines: not a number\n");
-	} else if (!find_begin(reader, lines)) {
+	} else if (!open_streams(reader, lines)) {
 		snprintf(text, sizeof text, "cannot be read now: %s\n", strerror(errno));
 		http_reply(request, 503, text);
-	} else if (reader->parts[0].fd < 0 && reader->parts[1].fd < 0 && !log_server_find(server, reader->key)) {
+	} else if (reader->parts[0].fd < 0 && reader->parts[1].fd < 0 && !find_attempt(server, reader->key)) {
 		http_reply(request, 404, "no such log\n");
 	} else {
 		add_headers(reader);
@@ -616,12 +627,12 @@ on_request(void *context, struct http_request *request)
 		serve_log(server, request);
 }
 
-/* ---- what the runner tells ---- */
+/* ---- messages from the runner ---- */
 
 static void
-log_server_put(struct log_server *server, const char *key, bool is_running)
+record_attempt(struct log_server *server, const char *key, bool is_running)
 {
-	struct attempt_log *entry = log_server_find(server, key), *oldest, *next;
+	struct attempt_log *entry = find_attempt(server, key), *oldest, *next;
 
 	if (entry)
 		HASH_DEL(server->attempts, entry);
@@ -640,7 +651,10 @@ log_server_put(struct log_server *server, const char *key, bool is_running)
 	}
 }
 
-/* Disconnects the readers that presented the previous token. Those that can read the new one resume. */
+/*
+ * Sets the output token, and disconnects the readers that presented the previous one. Clients that are allowed to read
+ * the new token reconnect with it.
+ */
 static void
 set_token(struct log_server *server, const char *token)
 {
@@ -679,7 +693,7 @@ on_frame(void *context, const char *data, size_t len)
 		return;
 	snprintf(key, sizeof key, "%s/%u", message.log.folder ? message.log.folder : "", message.log.run);
 	if (message.kind != MSG_LOG_FILE)
-		log_server_put(server, key, message.kind == MSG_LOG_BEGIN);
+		record_attempt(server, key, message.kind == MSG_LOG_BEGIN);
 	wake(server, key);
 }
 
@@ -691,14 +705,14 @@ on_closed(void *context)
 	loop_stop(server->base);
 }
 
-/* ---- life ---- */
+/* ---- main function ---- */
 
 int
 log_server_run(const char *state_dir, int fd, int listener)
 {
 	static const struct channel_callbacks callbacks = { .frame = on_frame, .closed = on_closed };
-	static struct log_server only; /* lives as long as the process, as all it holds */
-	struct log_server *server = &only;
+	static struct log_server instance; /* never freed: it is needed until the process exits */
+	struct log_server *server = &instance;
 	struct web_conf web = {
 		.program = "zkq-worker",
 		.second = "coordinator",
@@ -711,18 +725,19 @@ log_server_run(const char *state_dir, int fd, int listener)
 	web_confine();
 	server->state_dir = state_dir;
 	server->logs_fd = -1;
-	/* Open what only root can reach before we give up root's rights. */
+	/* Open the output directory before dropping privileges, because its path may be accessible only to root. */
 	open_logs(server);
 	if (!self_confine(USERS_OWN, false))
-		log_info("HTTP process: keeps root's rights, as it cannot become the user " USERS_OWN ": %s",
+		log_info("HTTP process: keeps running as root, because it cannot switch to the user " USERS_OWN ": %s",
 		    strerror(errno));
 	server->base = loop_new();
 	if (!server->base || !(web.channel = channel_new(server->base, fd, &callbacks, server)) ||
 	    !(server->web = web_new(server->base, listener, &web))) {
-		log_error("HTTP process: the system does not let it start");
+		log_error(
+		    "HTTP process: cannot start: out of system resources; check the limits on open files and memory");
 		return EXIT_SYSTEM;
 	}
-	server->look = timer_new(server->base, on_poll, server);
+	server->poll_timer = timer_new(server->base, on_poll, server);
 	server->growth = file_watch_new(server->base, on_grown, server);
 	web_enter_sandbox(true);
 	return loop_run(server->base) == 0 ? EXIT_OK : EXIT_SYSTEM;

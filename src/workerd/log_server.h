@@ -5,7 +5,7 @@
 #pragma once
 
 /*
- * Serves what listener accepts until the runner at the other end of the socket fd hangs up. Returns the exit code.
- * state_dir: where the output is, in logs.
+ * Serves HTTP requests on listener until the runner closes the socket fd, and returns the exit code. Task output is
+ * read from the subdirectory "logs" of state_dir.
  */
 int log_server_run(const char *state_dir, int fd, int listener);

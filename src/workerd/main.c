@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * main.c: zkq-worker(8): finds out which process of the worker it is to become, and becomes it.
+ * main.c: the entry point of zkq-worker(8). The first argument selects which of the worker's processes to run.
  */
 #include "config.h"
 
@@ -25,22 +25,22 @@
 static int
 start_worker(int argc, char **argv)
 {
-	const char *become = argc > 1 ? argv[1] : "";
-	bool coordinator = strcmp(become, HELPER_COORDINATOR) == 0, attached = strcmp(become, HELPER_ATTACHED) == 0;
-	bool http = strcmp(become, HELPER_HTTP) == 0;
+	const char *role = argc > 1 ? argv[1] : "";
+	bool coordinator = strcmp(role, HELPER_COORDINATOR) == 0, attached = strcmp(role, HELPER_ATTACHED) == 0;
+	bool http = strcmp(role, HELPER_HTTP) == 0;
 	int code;
 
-	if (strcmp(become, HELPER_KEEPER) == 0) {
+	if (strcmp(role, HELPER_KEEPER) == 0) {
 		self_set_name("zkq-keeper");
 		return keeper_run(HELPER_SOCKET, HELPER_LISTENER);
 	}
-	if (strcmp(become, HELPER_WATCHDOG) == 0 && argc == 3) {
+	if (strcmp(role, HELPER_WATCHDOG) == 0 && argc == 3) {
 		self_set_name("zkq-watchdog");
 		return watchdog_run(argv[2], HELPER_SOCKET, HELPER_LISTENER, HELPER_EXTRA);
 	}
-	if (strcmp(become, HELPER_USERS) == 0)
+	if (strcmp(role, HELPER_USERS) == 0)
 		return users_print(argc - 2, argv + 2);
-	if (strcmp(become, HELPER_TRANSFER) == 0) {
+	if (strcmp(role, HELPER_TRANSFER) == 0) {
 		self_set_name("zkq-transfer");
 		transfer_run(argv + 2);
 	}
@@ -51,8 +51,9 @@ start_worker(int argc, char **argv)
 		self_set_name(http ? "zkq-http" : "zkq-coordinator");
 	}
 	if (attached)
-		self_stands_for(attach_peer(HELPER_SOCKET)); /* tasks have what the runner may use */
-	/* What the runner has read in files comes to its helpers as options, see daemon/helper.c. */
+		/* the default slots and memory come from the runner's limits */
+		self_stands_for(attach_peer(HELPER_SOCKET));
+	/* Helpers read no configuration files. The runner passes its settings as options; see daemon/helper.c. */
 	if ((code = worker_options_read(argc, argv, !coordinator && !http, !http)) >= 0)
 		return code;
 	if (coordinator)
@@ -69,6 +70,6 @@ start_worker(int argc, char **argv)
 int
 main(int argc, char **argv)
 {
-	output_open(); /* else a socket could become what the log is written to */
+	output_open(); /* first, so that a socket cannot take the place of a closed stderr */
 	return output_close("zkq-worker", start_worker(argc, argv), EXIT_IO);
 }

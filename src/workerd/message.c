@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * message.c: encodes, decodes and validates the messages of message.h.
+ */
 #include "config.h"
 
 #include "workerd/message.h"
@@ -15,15 +18,16 @@
 #include "io/channel.h"
 
 /*
- * One walk over the fields serves both directions, so that reader and writer cannot differ.
- * Numbers are in the machine's order; a string is its length + 1 (0 = NULL) and its bytes.
+ * The state of encoding or decoding. The same functions walk the fields in both directions, so the encoder and the
+ * decoder cannot disagree. Numbers are in host byte order. A string is its length + 1 (0 = NULL), followed by its
+ * bytes.
  */
 struct walk {
 	struct arena *arena;
 	bool writing, failed;
-	char *data; /* writing: what is there so far */
-	size_t len, room;
-	const char *at, *end; /* reading */
+	char *data; /* when encoding: the bytes written so far */
+	size_t len, capacity;
+	const char *at, *end; /* when decoding: the bytes that remain */
 };
 
 static void
@@ -40,9 +44,9 @@ walk_bytes(struct walk *walk, void *data, size_t len)
 		walk->at += len;
 		return;
 	}
-	if (walk->room - walk->len < len) {
-		walk->room = (walk->room + len) * 2 + 256;
-		walk->data = xrealloc(walk->data, walk->room);
+	if (walk->capacity - walk->len < len) {
+		walk->capacity = (walk->capacity + len) * 2 + 256;
+		walk->data = xrealloc(walk->data, walk->capacity);
 	}
 	memcpy(walk->data + walk->len, data, len);
 	walk->len += len;
@@ -50,7 +54,7 @@ walk_bytes(struct walk *walk, void *data, size_t len)
 
 #define FIELD(walk, field) walk_bytes(walk, &(field), sizeof(field))
 
-/* A byte that is no truth value would be undefined behaviour to look at. */
+/* Encodes or decodes a bool through a byte, because reading a bool that is neither 0 nor 1 is undefined behavior. */
 static void
 walk_flag(struct walk *walk, bool *value)
 {
@@ -78,9 +82,9 @@ walk_reason(struct walk *walk, enum end_reason *value)
 	walk->failed |= !walk->writing && *value >= END_REASONS;
 }
 
-#define HAS_END(text) (memchr((text), '\0', sizeof(text)) != NULL)
+#define IS_TERMINATED(text) (memchr((text), '\0', sizeof(text)) != NULL)
 
-/* A borrowed string of known length; NULL stays NULL. */
+/* Encodes or decodes *len bytes at *data, which may be NULL. Decoded bytes are allocated in the arena. */
 static void
 walk_blob(struct walk *walk, const char **data, size_t *len)
 {
@@ -120,10 +124,10 @@ static void
 walk_strings(struct walk *walk, const char *const **list)
 {
 	uint32_t count = 0;
-	bool there = walk->writing && *list;
+	bool present = walk->writing && *list;
 
-	walk_flag(walk, &there);
-	for (; there && walk->writing && (*list)[count]; count++)
+	walk_flag(walk, &present);
+	for (; present && walk->writing && (*list)[count]; count++)
 		;
 	FIELD(walk, count);
 	if (walk->failed)
@@ -136,9 +140,12 @@ walk_strings(struct walk *walk, const char *const **list)
 		return;
 	}
 	*list = NULL;
-	/* Each string takes 8 bytes at least, so a count that lies cannot ask for much memory. */
-	if (!there || count > (size_t)(walk->end - walk->at) / 8) {
-		walk->failed |= there;
+	/*
+	 * Each string takes at least 8 bytes. Checking the count against that keeps a forged one from causing a huge
+	 * allocation.
+	 */
+	if (!present || count > (size_t)(walk->end - walk->at) / 8) {
+		walk->failed |= present;
 		return;
 	}
 	const char **texts = arena_alloc(walk->arena, (count + 1) * sizeof *texts);
@@ -147,13 +154,16 @@ walk_strings(struct walk *walk, const char *const **list)
 	*list = texts;
 }
 
-/* The runner makes file names from these, and the coordinator that sends them has fewer privileges. */
+/*
+ * Validates the names in a claim. The runner builds file names from them, and the coordinator that sends them has fewer
+ * privileges.
+ */
 static bool
 is_valid_claim(const struct node *claim)
 {
-	/* A claim's node has no text, so its bytes are all of it. */
-	if (claim->kind != NODE_CLAIM || claim->text || !HAS_END(claim->queue) || !HAS_END(claim->worker) ||
-	    !HAS_END(claim->inc) || !HAS_END(claim->task.token))
+	/* The struct is copied byte for byte, so it must not contain a pointer. Claims never use text. */
+	if (claim->kind != NODE_CLAIM || claim->text || !IS_TERMINATED(claim->queue) || !IS_TERMINATED(claim->worker) ||
+	    !IS_TERMINATED(claim->inc) || !IS_TERMINATED(claim->task.token))
 		return false;
 	return queue_ok(claim->queue, strlen(claim->queue)) && worker_ok(claim->worker, strlen(claim->worker)) &&
 	    inc_ok(claim->inc, strlen(claim->inc)) && token_ok(claim->task.token, strlen(claim->task.token));
@@ -167,37 +177,37 @@ walk_node(struct walk *walk, struct node *claim)
 }
 
 static void
-walk_grant(struct walk *walk, struct grant *given)
+walk_grant(struct walk *walk, struct grant *grant)
 {
-	struct amounts *resources = &given->need.resources;
+	struct amounts *resources = &grant->need.resources;
 
-	FIELD(walk, given->need.slots);
+	FIELD(walk, grant->need.slots);
 	FIELD(walk, resources->count);
 	if (resources->count < 0 || resources->count > RESOURCES_MAX)
 		walk->failed = true;
 	for (int i = 0; i < resources->count && !walk->failed; i++) {
 		FIELD(walk, resources->list[i]);
-		walk->failed |= !HAS_END(resources->list[i].name);
-		walk_string(walk, &given->things[i]);
+		walk->failed |= !IS_TERMINATED(resources->list[i].name);
+		walk_string(walk, &grant->things[i]);
 	}
 }
 
-/* A grant that the message borrows. */
+/* Encodes or decodes a pointer to a grant, which may be NULL. A decoded grant is allocated in the arena. */
 static void
-walk_grant_at(struct walk *walk, const struct grant **given)
+walk_grant_at(struct walk *walk, const struct grant **grant)
 {
-	struct grant *own = walk->writing ? (struct grant *)*given : arena_alloc(walk->arena, sizeof *own);
-	bool there = own != NULL;
+	struct grant *own = walk->writing ? (struct grant *)*grant : arena_alloc(walk->arena, sizeof *own);
+	bool present = own != NULL;
 
-	walk_flag(walk, &there);
-	if (!own || !there) {
-		*given = NULL;
+	walk_flag(walk, &present);
+	if (!own || !present) {
+		*grant = NULL;
 		return;
 	}
 	if (!walk->writing)
 		memset(own, 0, sizeof *own);
 	walk_grant(walk, own);
-	*given = own;
+	*grant = own;
 }
 
 static void
@@ -272,7 +282,7 @@ static void
 walk_hello(struct walk *walk, struct message *message)
 {
 	FIELD(walk, message->hello.inc);
-	walk->failed |= !walk->writing && !HAS_END(message->hello.inc);
+	walk->failed |= !walk->writing && !IS_TERMINATED(message->hello.inc);
 	walk_string(walk, &message->hello.name);
 	FIELD(walk, message->hello.r);
 	walk_string(walk, &message->hello.process.host);
@@ -291,9 +301,9 @@ walk_hello(struct walk *walk, struct message *message)
 		return;
 	struct held_attempt *attempts = (struct held_attempt *)message->hello.attempts;
 	if (!walk->writing) {
-		/* Each takes a node and a byte at least, as above. */
-		size_t most = (size_t)(walk->end - walk->at) / (sizeof attempts->claim + 1);
-		if (message->hello.count < 0 || (size_t)message->hello.count > most) {
+		/* Each attempt takes at least a node and a byte, which bounds a forged count. */
+		size_t max_count = (size_t)(walk->end - walk->at) / (sizeof attempts->claim + 1);
+		if (message->hello.count < 0 || (size_t)message->hello.count > max_count) {
 			walk->failed = true;
 			return;
 		}
@@ -444,7 +454,7 @@ message_encode(struct arena *arena, const struct message *message, size_t *len)
 	return data;
 }
 
-/* ---- values from a coordinator ---- */
+/* ---- validation ---- */
 
 static bool
 is_valid_duration(int64_t ms)

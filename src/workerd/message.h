@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * message.h: what the processes of a worker say to each other: runner and coordinator, runner and HTTP process.
- * Both ends are of one build, so the form is simply the fields in a row; message.c alone knows it.
+ * message.h: the messages that the runner exchanges with the coordinator and with the HTTP process. Both ends run the
+ * same build, so the encoding is simply the sequence of fields. It is private to message.c.
+ *
+ * The comment on each kind names the member of struct message that it uses, and the effect (FX_) or event (EV_) of the
+ * core that it carries.
  */
 #pragma once
 
@@ -17,7 +20,7 @@ struct channel;
 
 enum message_kind {
 	/* coordinator to runner */
-	MSG_ATTACH,     /* attach: I am here; answered by MSG_HELLO */
+	MSG_ATTACH,     /* attach: a new coordinator's first message; answered by MSG_HELLO */
 	MSG_REGISTERED, /* lease.r: FX_REGISTERED */
 	MSG_LEASE,      /* lease: FX_LEASE */
 	MSG_THAW,       /* thaw: FX_THAW */
@@ -26,48 +29,51 @@ enum message_kind {
 	MSG_WARN,       /* warn: FX_WARN */
 	MSG_LIMIT,      /* limit: FX_LIMIT */
 	MSG_FORGET,     /* number: FX_FORGET of that claim */
-	/* number, which MSG_PONG repeats; comes every few seconds, so that either end notices a hang of the other */
+	/* number, which MSG_PONG echoes. Sent every few seconds, so that each end notices when the other hangs. */
 	MSG_PING,
-	MSG_EXIT,     /* number: the worker is done, with this exit code */
-	MSG_SETTINGS, /* settings: they have changed. Between the two, in the direction of who has not read the files */
+	MSG_EXIT,     /* number: the exit code with which the worker must exit */
+	MSG_SETTINGS, /* settings: the reloaded configuration; sent in either direction by the process that read it */
 	/* runner to coordinator */
 	MSG_HELLO,      /* hello */
-	MSG_STARTED,    /* number: of the claim */
+	MSG_STARTED,    /* number: the claim whose process has started */
 	MSG_ENDED,      /* ended */
 	MSG_PROGRESS,   /* progress: EV_RUNNER_SAID */
 	MSG_PAUSED,     /* number: EV_RUNNER_PAUSED of that claim */
 	MSG_UNKILLABLE, /* unkillable: EV_RUNNER_UNKILLABLE */
 	MSG_HEALTH,     /* text: EV_HEALTH */
 	MSG_PONG,
-	MSG_QUEUES,    /* queues: EV_QUEUES; follows MSG_HELLO as soon as the runner knows, and whenever it changes */
-	MSG_DISK_FREE, /* disk: the space where output is kept */
-	/* somebody wants the worker to stop: EV_STOP; or, from an attached coordinator, number: 1 = drain, 2 = now */
+	MSG_QUEUES,    /* queues: EV_QUEUES; sent after MSG_HELLO once the users are known, and after each change */
+	MSG_DISK_FREE, /* disk: the space on the disk that stores task output */
+	/*
+	 * A request to stop the worker (EV_STOP). An attached coordinator also sends it, with number 1 = drain or 2 =
+	 * stop immediately.
+	 */
 	MSG_STOP,
-	MSG_ASK, /* the HTTP process wants to know how you are; answered by MSG_SNAPSHOT */
-	/* coordinator to runner, which passes it on, and runner to HTTP process */
+	MSG_ASK, /* requests metrics and health for the HTTP process; answered by MSG_SNAPSHOT */
+	/* coordinator to runner, and runner to HTTP process */
 	MSG_SNAPSHOT, /* snapshot */
 	/* runner to HTTP process */
 	MSG_SERVE,     /* serve; the first message. The coordinator sends each new token, which the runner passes on */
 	MSG_LOG_BEGIN, /* log: an attempt has begun */
-	MSG_LOG_FILE,  /* log: its file for log.stream exists now */
-	MSG_LOG_END,   /* log: it has ended, its files are complete */
+	MSG_LOG_FILE,  /* log: the attempt's file for log.stream has been created */
+	MSG_LOG_END,   /* log: the attempt has ended, and its files are complete */
 	MESSAGES
 };
 
-/* Strings live as long as the arena that the message was decoded into. */
-/* 0 = unknown. */
+/* The free and total space of a file system; 0 = unknown. */
 struct disk_space {
 	uint64_t free_bytes, total_bytes;
 };
 
+/* A decoded message. Its strings live as long as the arena that it was decoded into. */
 struct message {
 	enum message_kind kind;
 	union {
 		uint64_t number;
 		const char *text;
 		struct {
-			const char *address; /* our end towards ZooKeeper, to serve logs on; NULL = not known */
-			const char *servers; /* of ZooKeeper, as the coordinator is configured; may be NULL */
+			const char *address; /* local address of the ZooKeeper connection, for HTTP; NULL = unknown */
+			const char *servers; /* the ZooKeeper servers in the coordinator's configuration; may be NULL */
 		} attach;
 		struct disk_space disk;
 		struct fx_lease lease;
@@ -76,8 +82,8 @@ struct message {
 			struct node claim;
 			const struct grant *grant; /* NULL = one slot */
 			bool exclusive;
-			bool has_gpus; /* the worker has some, so the task must be restricted to those of its grant */
-			const char *invalid; /* it cannot be started: why; then the rest of spec is zero */
+			bool has_gpus;       /* the worker has GPUs, so the task is restricted to those of its grant */
+			const char *invalid; /* why the task is invalid, or NULL; if set, spec is zeroed */
 			struct task_spec spec;
 		} start;
 		struct fx_kill kill;
@@ -86,7 +92,7 @@ struct message {
 		struct ev_unkillable unkillable;
 		struct {
 			char inc[INC_MAX + 1];
-			const char *name; /* of the worker */
+			const char *name; /* the worker's name */
 			uint32_t r;
 			struct process_id process;
 			const char *log;        /* address of the HTTP process, NULL = none */
@@ -94,7 +100,7 @@ struct message {
 			const char *unenforced; /* as in struct worker_conf */
 			struct disk_space disk; /* as MSG_DISK_FREE */
 			int gpus;               /* gpus_count() */
-			bool stopping;          /* MSG_STOP was said to an earlier coordinator */
+			bool stopping;          /* a stop was requested before this coordinator attached */
 			const struct held_attempt *attempts;
 			int count;
 		} hello;
@@ -102,22 +108,22 @@ struct message {
 		struct ev_progress progress;
 		struct ev_queues queues;
 		struct {
-			const char *folder; /* id of the task */
+			const char *folder; /* the task's id, which names its output directory */
 			uint32_t run;
 			uint32_t stream; /* enum capture_stream */
 		} log;
 		struct {
-			const char *token; /* that readers of output show */
+			const char *token; /* the bearer token that clients need to read output */
 		} serve;
 		struct {
 			uint32_t source;  /* enum web_source */
-			const char *data; /* of snapshot_encode() */
+			const char *data; /* the result of snapshot_encode() */
 			size_t len;
 		} snapshot;
 		struct {
 			uint32_t log_level, log_format; /* enums of base/log.h */
 			int64_t drain_deadline_ms;      /* < 0 = none */
-			const char *keys;               /* to be presented, a line each; NULL = as they are */
+			const char *keys;               /* the access keys, one per line; NULL = unchanged */
 			bool open;                      /* daemon_options.open; applies together with keys */
 		} settings;
 	};
@@ -125,7 +131,10 @@ struct message {
 
 /* Encodes message in arena and sets *len. Returns NULL if the message is invalid. */
 const char *message_encode(struct arena *arena, const struct message *message, size_t *len);
-/* False when data is not a message, or has an invalid name or value. */
+/*
+ * Decodes data into message, allocating strings in arena. Returns false if data is malformed, or contains an invalid
+ * name or value.
+ */
 bool message_decode(struct arena *arena, const char *data, size_t len, struct message *message);
-/* Encodes and queues. Returns -1 if the message is invalid or cannot be queued. */
+/* Encodes message and queues it on channel. Returns -1 if the message is invalid or cannot be queued. */
 int message_send(struct channel *channel, const struct message *message);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * options.c: the option table of zkq-worker, and the defaults that are derived from it; see options.h.
+ */
 #include "config.h"
 
 #include "workerd/options.h"
@@ -31,16 +34,16 @@
 struct worker_options worker_options = { .drain_deadline_ms = -1 };
 static struct worker_options *const options = &worker_options;
 
-/* What the options say that are not taken as they are. */
+/* Raw option values that must be parsed further, or completed with defaults, before they go into worker_options. */
 static struct {
 	const char *name, *queues, *user, *state_dir, *work_dir, *max_load, *secrets, *image_command;
 	struct option_list resources, labels;
-} wanted;
+} raw;
 
 static const char *
 check_name(const char *text)
 {
-	return worker_name_ok(text) ? NULL : "a worker name is at most 64 letters, digits, - and _";
+	return worker_name_ok(text) ? NULL : "a worker name must have at most 64 letters, digits, - and _";
 }
 
 static const char *
@@ -60,7 +63,7 @@ check_queues(const char *text)
 			return "too many queues";
 		for (const char *other = all; other < text; other += strcspn(other, ",") + 1)
 			if (strcspn(other, ",") == len && strncmp(other, text, len) == 0)
-				return "a queue is there twice";
+				return "a queue is listed twice";
 		text += len;
 		if (*text == '\0')
 			return NULL;
@@ -70,10 +73,11 @@ check_queues(const char *text)
 static const char *
 check_user(const char *text)
 {
-	return strcmp(text, USERS_OWN) == 0
-	    ? "that is the user of the worker itself, who can read all output; use another"
-	    : !*text || text[0] == '-' || strpbrk(text, ":/ \t\n") ? "must be the name of a user"
-								   : NULL;
+	if (strcmp(text, USERS_OWN) == 0)
+		return "is the worker's own user, which can read all task output; choose another user";
+	if (!*text || text[0] == '-' || strpbrk(text, ":/ \t\n"))
+		return "must be the name of a user";
+	return NULL;
 }
 
 static const char *
@@ -82,10 +86,10 @@ check_load(const char *text)
 	char *end;
 	double load = strtod(text, &end);
 
-	/* Digits and a point only: strtod() reads "inf" and "0x1", too. */
+	/* Allow only digits and a decimal point, because strtod() also accepts "inf" and "0x1". */
 	return *text && !*end && strspn(text, "0123456789.") == strlen(text) && load > 0 && load <= LOAD_MAX
 	    ? NULL
-	    : "must be a number above 0, as 1.5, at most 1000";
+	    : "must be a number above 0 and at most 1000, such as 1.5";
 }
 
 static const char *
@@ -96,9 +100,9 @@ check_lost_after(const char *text)
 	int64_t ms;
 
 	if (duration_parse(text, &ms) || ms >= lease_smallest_lost_after())
-		return NULL; /* what is no time is told of by others */
+		return NULL; /* the option parser reports an invalid duration itself */
 	duration_exact(lease_smallest_lost_after(), smallest);
-	snprintf(why, sizeof why, "too short to renew a lease in; the shortest that works is %s", smallest);
+	snprintf(why, sizeof why, "too short to renew the lease; the minimum is %s", smallest);
 	return why;
 }
 
@@ -112,10 +116,10 @@ static const struct option_row rows[] = {
 	{ .name = "name",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.name,
+	    .into = &raw.name,
 	    .section = "worker",
 	    .check = check_name,
-	    .help = "name of the worker (default: the host name, with dashes for dots)" },
+	    .help = "worker name (default: the host name, with dots replaced by dashes)" },
 	{ .name = "slots",
 	    .argument = "NUMBER",
 	    .kind = OPTION_NUMBER,
@@ -123,24 +127,23 @@ static const struct option_row rows[] = {
 	    .min = 1,
 	    .max = SLOTS_MAX,
 	    .section = "worker",
-	    .help = "number of slots; a task needs one, or what it asks for (default: one for each\nprocessor that the "
-		    "worker may "
-		    "use)" },
+	    .help = "number of task slots; a task uses one unless it requests more (default: the number of available "
+		    "CPUs)" },
 	{ .name = "resource",
 	    .argument = "LIST",
 	    .kind = OPTION_LIST,
-	    .into = &wanted.resources,
+	    .into = &raw.resources,
 	    .section = "worker",
 	    .check = capacity_check_resources,
-	    .help = "what else there is for tasks: gpu[0,1],licence(5),mem(12G)\n"
-		    "(default: the memory that the worker may use, and its GPUs)" },
+	    .help = "other resources for tasks, such as gpu[0,1],licence(5),mem(12G) (default: the available memory "
+		    "and the detected GPUs)" },
 	{ .name = "label",
 	    .argument = "LIST",
 	    .kind = OPTION_LIST,
-	    .into = &wanted.labels,
+	    .into = &raw.labels,
 	    .section = "worker",
 	    .check = capacity_check_labels,
-	    .help = "what tasks can ask for with --where: zone=eu,ssd" },
+	    .help = "labels that tasks can select with --where, such as zone=eu,ssd" },
 	{ .name = "weight",
 	    .argument = "NUMBER",
 	    .kind = OPTION_NUMBER,
@@ -148,18 +151,18 @@ static const struct option_row rows[] = {
 	    .min = 1,
 	    .max = WEIGHT_MAX,
 	    .section = "worker",
-	    .help = "share of tasks, compared to other workers (default: number of slots)" },
+	    .help = "share of tasks relative to other workers (default: the number of slots)" },
 	{ .name = "location",
 	    .argument = "PLACE",
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.location,
 	    .section = "worker",
 	    .check = check_location,
-	    .help = "place of the worker, /eu/fr/par1 or LATITUDE,LONGITUDE, for tasks that use --near" },
+	    .help = "location for tasks that use --near, as /eu/fr/par1 or LATITUDE,LONGITUDE" },
 	{ .name = "queues",
 	    .argument = "NAME,...",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.queues,
+	    .into = &raw.queues,
 	    .preset = "default",
 	    .section = "worker",
 	    .check = check_queues,
@@ -168,32 +171,30 @@ static const struct option_row rows[] = {
 	{ .name = "user",
 	    .argument = "NAME",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.user,
+	    .into = &raw.user,
 	    .section = "worker",
 	    .each = "queue",
 	    .live = true,
 	    .check = check_user,
-	    .help = "user as whom tasks run, if root starts the worker (default: none, and then it refuses to\nstart; "
-		    "if others "
-		    "start it: their own)" },
+	    .help = "run tasks as this user; required if the worker runs as root (default: the worker's own user)" },
 	{ .name = "secrets",
 	    .argument = "NAME=FILE,...",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.secrets,
+	    .into = &raw.secrets,
 	    .section = "worker",
 	    .each = "queue",
 	    .live = true,
 	    .check = secrets_check,
-	    .help = "secrets that tasks of these queues can ask for with --secret (default: none)" },
+	    .help = "secrets that tasks of these queues can request with --secret (default: none)" },
 	{ .name = "image-command",
 	    .argument = "COMMAND",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.image_command,
+	    .into = &raw.image_command,
 	    .section = "worker",
 	    .each = "queue",
 	    .live = true,
-	    .help = "runs tasks that have an --image; the image and their command are appended\n(default: "
-		    "none, and such tasks run on other workers)" },
+	    .help = "command that runs tasks with an --image; the image and the task's command are appended (default: "
+		    "none; such tasks run on other workers)" },
 	{ .name = "lost-after",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -203,7 +204,7 @@ static const struct option_row rows[] = {
 	    .max = LOST_AFTER_MAX_MS,
 	    .section = "worker",
 	    .check = check_lost_after,
-	    .help = "when its session is lost, wait this long before its exclusive tasks run elsewhere" },
+	    .help = "time after losing the session before this worker's exclusive tasks may run elsewhere" },
 	{ .name = "session-timeout",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -212,35 +213,35 @@ static const struct option_row rows[] = {
 	    .min = SESSION_MIN_MS,
 	    .max = SESSION_MAX_MS,
 	    .section = "worker",
-	    .help = "ZooKeeper session time-out to ask for" },
+	    .help = "ZooKeeper session timeout to request" },
 	{ .name = "state-dir",
 	    .argument = "DIRECTORY",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.state_dir,
+	    .into = &raw.state_dir,
 	    .section = "worker",
-	    .help =
-		"where output is kept (default: /var/lib/zkq-worker/NAME for root, else $XDG_STATE_HOME/zkq/NAME)" },
+	    .help = "directory for task output (default: /var/lib/zkq-worker/NAME for root, otherwise "
+		    "$XDG_STATE_HOME/zkq/NAME)" },
 	{ .name = "work-dir",
 	    .argument = "DIRECTORY",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.work_dir,
+	    .into = &raw.work_dir,
 	    .section = "worker",
-	    .help = "working directory of tasks that name none (default: the home of their user; if\nothers than root "
-		    "start the worker: "
-		    "work in the state directory)" },
+	    .help = "default working directory of tasks (default: the home directory of the task's user if the worker "
+		    "runs as root, otherwise work in the state directory)" },
 	{ .name = "open",
 	    .kind = OPTION_FLAG,
 	    .into = &daemon_options.open,
 	    .section = "worker",
 	    .live = true,
-	    .help = "with a key, also use an open tree: everybody on the network can then run commands here" },
+	    .help = "accept an unprotected tree despite having an access key; anyone on the network can then run "
+		    "commands here" },
 	{ .name = "drain-deadline",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
 	    .into = &worker_options.drain_deadline_ms,
 	    .section = "worker",
 	    .live = true,
-	    .help = "let tasks go on for this time after SIGTERM (default: as long as they take)" },
+	    .help = "stop running tasks this long after SIGTERM (default: wait until they finish)" },
 	{ .name = "idle-exit",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -252,46 +253,46 @@ static const struct option_row rows[] = {
 	{ .name = "max-load",
 	    .argument = "NUMBER",
 	    .kind = OPTION_TEXT,
-	    .into = &wanted.max_load,
+	    .into = &raw.max_load,
 	    .section = "worker",
 	    .check = check_load,
-	    .help = "take no new tasks above this load average per processor (default: no limit)" },
+	    .help = "accept no new tasks above this load average per CPU (default: no limit)" },
 	{ .name = "min-memory",
 	    .argument = "SIZE",
 	    .kind = OPTION_SIZE,
 	    .into = &worker_options.min_memory_bytes,
 	    .section = "worker",
-	    .help = "... with less memory available (default: no limit)" },
+	    .help = "accept no new tasks with less available memory than this (default: no limit)" },
 	{ .name = "min-disk",
 	    .argument = "SIZE",
 	    .kind = OPTION_SIZE,
 	    .into = &worker_options.min_disk_bytes,
 	    .section = "worker",
-	    .help = "... with less room for output on the disk (default: 1 MiB)" },
+	    .help = "accept no new tasks with less free disk space for output than this (default: 1 MiB)" },
 	{ .name = "health-command",
 	    .argument = "COMMAND",
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.health_command,
 	    .section = "worker",
-	    .help = "... while this, run by the shell every minute, fails (default: none)" },
+	    .help = "shell command to run every minute; accept no new tasks while it fails (default: none)" },
 	{ .name = "http-address",
 	    .argument = "ADDRESS",
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.http_address,
 	    .section = "worker",
 	    .check = listener_fault,
-	    .help = "address for output, metrics and health, HOST[:PORT] (default: the address used to reach "
-		    "ZooKeeper,\nport 9797, or a free port if that is in use)" },
+	    .help = "address for task output, metrics and health checks, HOST[:PORT] (default: the address used to "
+		    "reach ZooKeeper, with port 9797, or a free port if that is in use)" },
 	{ .name = "runner",
 	    .argument = "SOCKET",
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.runner,
-	    .help = "only run tasks, for a coordinator that attaches to this Unix socket" },
+	    .help = "run only the runner, and accept a coordinator on this Unix socket" },
 	{ .name = "attach",
 	    .argument = "SOCKET",
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.attach,
-	    .help = "only coordinate the tasks of the runner at this Unix socket" },
+	    .help = "run only the coordinator, for the runner at this Unix socket" },
 	{ 0 },
 };
 
@@ -306,7 +307,7 @@ static struct options command = {
 	.version = PACKAGE_VERSION,
 	.service = true,
 	.tables = { daemon_zk_rows, rows, daemon_common_rows },
-	.titles = { "ZooKeeper:", "Worker:", "Log and others:" },
+	.titles = { "ZooKeeper:", "Worker:", "Logging and other options:" },
 };
 
 static int
@@ -317,8 +318,8 @@ options_invalid(const char *option, const char *value, const char *why)
 }
 
 /*
- * Applies one key of a section [queue NAME], which is served even if "queues" lacks it. context points to the key's
- * offset.
+ * Applies one setting of a section [queue NAME]. Such a queue is served even if the option "queues" does not list it.
+ * context points to the offset of the setting in struct served.
  */
 static void
 on_queue_setting(void *context, const char *name, const char *text)
@@ -329,30 +330,31 @@ on_queue_setting(void *context, const char *name, const char *text)
 		i++;
 	if (i == QUEUES_MAX || !queue_name_ok(name)) {
 		log_error("worker %s: [queue %s]: %s; it is not served", options->name, name,
-		    i == QUEUES_MAX ? "too many queues" : "no queue can have that name");
+		    i == QUEUES_MAX ? "too many queues" : "invalid queue name");
 		return;
 	}
-	/* The secrets of [worker] are only for its "queues", so that a new section does not give them away. */
+	/*
+	 * The secrets of [worker] apply only to the queues in "queues", so that adding a section does not expose them.
+	 */
 	if (i == options->served_count)
 		options->served[options->served_count++] =
-		    (struct served){ .queue = name, .user = wanted.user, .image_command = wanted.image_command };
+		    (struct served){ .queue = name, .user = raw.user, .image_command = raw.image_command };
 	*(const char **)((char *)&options->served[i] + *(size_t *)context) = text;
 }
 
-/* Those of "queues", which check_queues() has looked at, then those that have a section. */
+/* Builds the list of served queues: first those of the option "queues", then those that have their own section. */
 static void
 read_queues(void)
 {
 	static char queues[QUEUES_MAX * (QUEUE_NAME_MAX + 1) + 1];
 	char *name, *rest = queues;
 
-	snprintf(queues, sizeof queues, "%s", wanted.queues);
+	snprintf(queues, sizeof queues, "%s", raw.queues);
 	options->served_count = 0;
 	while ((name = strsep(&rest, ",")) && options->served_count < QUEUES_MAX)
-		options->served[options->served_count++] = (struct served){ .queue = name,
-			.user = wanted.user,
-			.secrets = wanted.secrets,
-			.image_command = wanted.image_command };
+		options->served[options->served_count++] = (struct served){
+			.queue = name, .user = raw.user, .secrets = raw.secrets, .image_command = raw.image_command
+		};
 	options_each_named("queue", "user", on_queue_setting, &(size_t){ offsetof(struct served, user) });
 	options_each_named("queue", "secrets", on_queue_setting, &(size_t){ offsetof(struct served, secrets) });
 	options_each_named("queue", "image-command", on_queue_setting,
@@ -364,8 +366,8 @@ read_name(void)
 {
 	char host[256];
 
-	if (wanted.name) {
-		snprintf(options->name, sizeof options->name, "%s", wanted.name);
+	if (raw.name) {
+		snprintf(options->name, sizeof options->name, "%s", raw.name);
 		return EXIT_OK;
 	}
 	if (gethostname(host, sizeof host) != 0)
@@ -377,7 +379,8 @@ read_name(void)
 			*c = '-';
 	}
 	if (!worker_name_ok(options->name))
-		return options_invalid("name", host, "the host name cannot be used as name; give another");
+		return options_invalid("name", host,
+		    "the host name is not a valid worker name; choose one with --name");
 	return EXIT_OK;
 }
 
@@ -387,12 +390,12 @@ read_directories(void)
 	const char *base = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 	int len;
 
-	if (wanted.state_dir && !*wanted.state_dir)
+	if (raw.state_dir && !*raw.state_dir)
 		return options_invalid("state-dir", "''", "must be the path of a directory");
-	if (wanted.work_dir && !*wanted.work_dir)
+	if (raw.work_dir && !*raw.work_dir)
 		return options_invalid("work-dir", "''", "must be the path of a directory");
-	if (wanted.state_dir)
-		len = snprintf(options->state_dir, sizeof options->state_dir, "%s", wanted.state_dir);
+	if (raw.state_dir)
+		len = snprintf(options->state_dir, sizeof options->state_dir, "%s", raw.state_dir);
 	else if (geteuid() == 0)
 		len = snprintf(options->state_dir, sizeof options->state_dir, "/var/lib/zkq-worker/%s", options->name);
 	else if (base && base[0] == '/')
@@ -402,11 +405,14 @@ read_directories(void)
 		    home ? home : "", options->name);
 	if (len <= 0 || (size_t)len >= sizeof options->state_dir)
 		return options_invalid("state-dir", options->state_dir, "too long");
-	/* Where tasks are other users each is in its home: what is the worker's is closed to them. */
-	if (!wanted.work_dir && geteuid() == 0)
+	/*
+	 * Under root, tasks run as other users and cannot write to the state directory, so they default to their home
+	 * directory.
+	 */
+	if (!raw.work_dir && geteuid() == 0)
 		return EXIT_OK;
-	if (wanted.work_dir)
-		len = snprintf(options->work_dir, sizeof options->work_dir, "%s", wanted.work_dir);
+	if (raw.work_dir)
+		len = snprintf(options->work_dir, sizeof options->work_dir, "%s", raw.work_dir);
 	else
 		len = snprintf(options->work_dir, sizeof options->work_dir, "%s/work", options->state_dir);
 	if (len <= 0 || (size_t)len >= sizeof options->work_dir)
@@ -428,14 +434,14 @@ read_all(bool with_credential)
 		return code;
 	if (!options->slots)
 		options->slots = self_cpus();
-	const char *why = capacity_read(&wanted.resources, &wanted.labels, &options->capacity);
+	const char *why = capacity_read(&raw.resources, &raw.labels, &options->capacity);
 	if (why)
-		return options_invalid("resource", "with those of the configuration", why);
-	options->max_load = wanted.max_load ? strtod(wanted.max_load, NULL) : 0;
+		return options_invalid("resource", "combined with the configuration file", why);
+	options->max_load = raw.max_load ? strtod(raw.max_load, NULL) : 0;
 	if (options->health_command && !*options->health_command)
 		options->health_command = NULL;
 	if (options->runner && options->attach)
-		return options_invalid("attach", options->attach, "another process than the --runner");
+		return options_invalid("attach", options->attach, "cannot be combined with --runner");
 	command.silent = options->runner;
 	self_host(options->host, sizeof options->host);
 	return EXIT_OK;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * progress.c: polls the message file of a running task; see progress.h.
+ */
 #include "config.h"
 
 #include "workerd/progress.h"
@@ -33,7 +36,10 @@ progress_begin(struct progress *progress, int scratch_fd, const char *name, uid_
 	return true;
 }
 
-/* As UTF-8 of at most MESSAGE_BYTES, without the white space around it; NULL for none. To be freed. */
+/*
+ * Returns bytes as valid UTF-8 of at most MESSAGE_BYTES, without leading and trailing white space, or NULL if nothing
+ * remains. The caller frees the result.
+ */
 static char *
 sanitize_message(char *bytes, size_t len)
 {
@@ -51,7 +57,7 @@ sanitize_message(char *bytes, size_t len)
 }
 
 static bool
-read_message(struct progress *progress, char *text)
+replace_message(struct progress *progress, char *text)
 {
 	bool changed = (text == NULL) != (progress->text == NULL) || (text && strcmp(text, progress->text) != 0);
 
@@ -63,31 +69,31 @@ read_message(struct progress *progress, char *text)
 bool
 progress_poll(struct progress *progress)
 {
-	char bytes[MESSAGE_BYTES + 64]; /* some white space goes */
+	char bytes[MESSAGE_BYTES + 64]; /* with extra room for white space, which is trimmed */
 	struct stat stat;
 
 	if (!progress->fd || fstat(progress->fd, &stat) != 0)
 		return false;
 	/*
-	 * The file shares a disk with the output of all tasks, and only its beginning is ever read. It can grow without
-	 * a change of its size or times, through a mapping.
+	 * Truncate a large file: it shares a disk with the output of all tasks, and only its beginning is ever read.
+	 * Test its blocks, because writes through a mapping can allocate them without changing its size or times.
 	 */
 	if (stat.st_blocks > FILE_BYTES_MAX / 512 && ftruncate(progress->fd, sizeof bytes) != 0)
 		log_debug("runner: cannot truncate a message file: %s", strerror(errno));
 	if (stat.st_nlink == 0)
-		return read_message(progress, NULL);
+		return replace_message(progress, NULL);
 	bool same = progress->size == stat.st_size && progress->changed.tv_sec == stat.st_ctim.tv_sec &&
 	    progress->changed.tv_nsec == stat.st_ctim.tv_nsec;
 	if (same && !progress->again)
 		return false;
-	/* The clock of files is coarse: one more look tells what was written in the same moment. */
+	/* File timestamps are coarse, so read the file once more to catch a write within the same clock tick. */
 	progress->again = !same;
 	progress->size = stat.st_size;
 	progress->changed = stat.st_ctim;
 	ssize_t len = stat.st_size > 0 ? pread(progress->fd, bytes, sizeof bytes, 0) : 0;
 	secrets_mask(progress->secrets, bytes, len > 0 ? (size_t)len : 0);
-	/* Empty: it is being written anew. */
-	return len > 0 && read_message(progress, sanitize_message(bytes, (size_t)len));
+	/* An empty file is probably being rewritten, so keep the previous message. */
+	return len > 0 && replace_message(progress, sanitize_message(bytes, (size_t)len));
 }
 
 void

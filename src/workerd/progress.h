@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * progress.h: what a running task says of itself, in the file that ZKQ_MESSAGE_FILE names. It is made before the task,
- * and from then on known by its descriptor alone: what the task has put at its path is never opened, as that may be a
- * link to what only we can read.
+ * progress.h: reads the progress message that a running task writes to the file $ZKQ_MESSAGE_FILE.
+ *
+ * The file is opened before the task starts, and is then accessed only through that descriptor. Its path is never
+ * opened again, because the task could replace the file with a link to one that only the runner may read.
  */
 #pragma once
 
@@ -15,18 +16,18 @@ struct secrets;
 
 /* A zeroed struct has no file. */
 struct progress {
-	const char *name;              /* of the file; borrowed */
-	char *text;                    /* what it said last: UTF-8, at most MESSAGE_BYTES; NULL = nothing */
+	const char *name;              /* the file's name; borrowed */
+	char *text;                    /* the last message: UTF-8, at most MESSAGE_BYTES; NULL = none */
 	const struct secrets *secrets; /* masked in text; set by the caller, may be NULL */
 	int fd;                        /* 0 = not open */
-	bool again;                    /* it may have been written to while it was read */
+	bool again;                    /* read the file once more, because a write may have raced with the last read */
 	off_t size;
 	struct timespec changed;
 };
 
 /* Prepares the file as scratch_prepare_file() does, and opens it. name must stay valid until progress_end(). */
 bool progress_begin(struct progress *progress, int scratch_fd, const char *name, uid_t uid);
-/* Looks whether the file has changed; true when text has. Never waits, reads little more than MESSAGE_BYTES. */
+/* Rereads the file if it has changed, and returns whether text has changed. Reads little more than MESSAGE_BYTES. */
 bool progress_poll(struct progress *progress);
 /* Reads the file a last time, and removes it unless it is empty. */
 void progress_end(struct progress *progress, int scratch_fd);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * runner.c: connects the runner's attempts with its coordinator; see runner.h.
+ */
 #include "config.h"
 
 #include "io/random.h"
@@ -28,19 +31,19 @@
 #include "workerd/users.h"
 #include "workerd/watchdog_client.h"
 
-#define UNREAD_WAIT_MS 5 /* for the loop to read messages that have arrived */
+#define UNREAD_WAIT_MS 5 /* delay that lets the loop read pending lease renewals */
 
 struct runner {
 	struct runner_conf conf;
 	char inc[INC_MAX + 1];
 	char boot[BOOT_ID_SIZE];
 	uint64_t start;
-	uint32_t r;               /* registrations that coordinators have asked for */
-	struct attempts attempts; /* and the lease */
+	uint32_t r;               /* the highest registration number that a coordinator has used */
+	struct attempts attempts; /* also holds the lease, in host.lease */
 	struct alarm *lease_alarm;
-	char unenforced[400];    /* what cannot be enforced on this machine, for people */
+	char unenforced[400];    /* describes the limits that this machine cannot enforce; "" = none */
 	struct channel *channel; /* to the coordinator; NULL = none attached */
-	bool greeted;            /* it has been told what is held: from then on it is told what happens */
+	bool greeted;            /* MSG_HELLO has been sent, so further events are sent as they occur */
 	struct arena arena;      /* for the message being handled */
 	struct worker_counters counts;
 	struct disk_space disk; /* the last MSG_DISK_FREE, for the next coordinator */
@@ -85,7 +88,7 @@ runner_each_log(struct runner *runner, void (*each)(void *context, const struct 
 	}
 }
 
-/* ---- to the coordinator ---- */
+/* ---- messages to the coordinator ---- */
 
 static void
 send_message(struct runner *runner, const struct message *message)
@@ -116,7 +119,10 @@ send_unkillable(struct runner *runner, const struct attempt *attempt)
 	    &(struct message){ .kind = MSG_UNKILLABLE, .unkillable = { attempt->claim.n, attempt->pid } });
 }
 
-/* Returns the features of the queues as in the worker's record, in arena. */
+/*
+ * Returns the features of the queues (images and secrets) in the format of the worker's record, allocated in arena, or
+ * NULL if there are none.
+ */
 static const char *
 list_features(struct arena *arena, const struct users *users, const char *const *queues)
 {
@@ -205,7 +211,10 @@ renew_lease(struct runner *runner, const struct fx_lease *renewal)
 	alarm_set(runner->lease_alarm, lease->kill_by_ms);
 }
 
-/* The watchdog has paused or killed all exclusive attempts by now, unless it hangs. */
+/*
+ * Kills any exclusive attempt that still runs when the lease expires. This is a fallback: unless the watchdog hangs, it
+ * has already paused or killed them all.
+ */
 static void
 on_lease_end(void *context)
 {
@@ -218,10 +227,10 @@ on_lease_end(void *context)
 		attempts_fence(&runner->attempts);
 }
 
-/* ---- ends ---- */
+/* ---- attempt events ---- */
 
 static void
-leave_when_empty(struct runner *runner)
+finish_if_idle(struct runner *runner)
 {
 	if (!runner->leaving || runner->attempts.unended > 0)
 		return;
@@ -257,15 +266,15 @@ handle_end(struct runner *runner, struct attempt *attempt)
 		check_directories(runner);
 	if (!attempt_delay_end(attempt))
 		report_end(runner, attempt);
-	leave_when_empty(runner);
+	finish_if_idle(runner);
 }
 
 static void
-on_attempt_event(void *context, struct attempt *attempt, enum attempt_event news)
+on_attempt_event(void *context, struct attempt *attempt, enum attempt_event event)
 {
 	struct runner *runner = context;
 
-	switch (news) {
+	switch (event) {
 	case NEWS_PREPARING:
 		/* The HTTP process must know of the attempt before it can find its files. */
 		log_event(runner, attempt, MSG_LOG_BEGIN, 0);
@@ -276,7 +285,7 @@ on_attempt_event(void *context, struct attempt *attempt, enum attempt_event news
 		break;
 	case NEWS_STDOUT:
 	case NEWS_STDERR:
-		log_event(runner, attempt, MSG_LOG_FILE, news == NEWS_STDOUT ? CAPTURE_STDOUT : CAPTURE_STDERR);
+		log_event(runner, attempt, MSG_LOG_FILE, event == NEWS_STDOUT ? CAPTURE_STDOUT : CAPTURE_STDERR);
 		break;
 	case NEWS_MESSAGE:
 		if (!attempt->forgotten)
@@ -297,7 +306,7 @@ on_attempt_event(void *context, struct attempt *attempt, enum attempt_event news
 	case NEWS_DUE:
 		report_end(runner, attempt);
 		break;
-	case NEWS_KILLED: /* for attempts.c */
+	case NEWS_KILLED: /* handled by attempts.c */
 		break;
 	}
 }
@@ -318,10 +327,10 @@ on_helper_ended(void *context, pid_t pid, int status)
 	runner->conf.helper_ended(runner->conf.context, pid, status);
 }
 
-/* ---- from the coordinator ---- */
+/* ---- messages from the coordinator ---- */
 
 static void
-runner_forget(struct runner *runner, uint64_t n)
+forget_attempt(struct runner *runner, uint64_t n)
 {
 	struct attempt *attempt = attempts_find(&runner->attempts, n);
 
@@ -341,12 +350,12 @@ runner_abandon(struct runner *runner, int exit_code)
 	attempts_kill(&runner->attempts, END_DRAINED);
 	runner->leaving = true;
 	runner->exit_code = exit_code;
-	leave_when_empty(runner);
+	finish_if_idle(runner);
 }
 
 /*
- * Clients send their keys to whoever listens at the port of a ZooKeeper server. So no task may listen there, which it
- * could while the server is down.
+ * Forbids tasks to listen on the ports of the ZooKeeper servers. Clients send their access keys to whichever process
+ * listens there, so a task could collect keys while a server on this machine is down.
  */
 static void
 guard_ports(const struct runner *runner, const char *servers)
@@ -361,8 +370,8 @@ guard_ports(const struct runner *runner, const char *servers)
 		if (!server_name_parse(at, len, &server) ||
 		    cgroup_forbid_port(runner->attempts.host.cgroup, server.port))
 			continue;
-		log_info("runner: tasks cannot be kept from the ports of ZooKeeper (%s): run no tasks on its "
-			 "servers",
+		log_info("runner: cannot block tasks from listening on the ZooKeeper ports (%s); do not run tasks on "
+			 "ZooKeeper servers",
 		    strerror(errno));
 		return;
 	}
@@ -419,7 +428,7 @@ handle_message(struct runner *runner, const struct message *message)
 			attempt_set_limit(attempt, message->limit.time_limit_ms);
 		break;
 	case MSG_FORGET:
-		runner_forget(runner, message->number);
+		forget_attempt(runner, message->number);
 		break;
 	case MSG_PING:
 		send_number(runner, MSG_PONG, message->number);
@@ -438,7 +447,7 @@ handle_message(struct runner *runner, const struct message *message)
 			runner->conf.asked(runner->conf.context, message);
 		break;
 	default:
-		log_error("runner: the coordinator sent a message that is not for us (%d)", (int)message->kind);
+		log_error("runner: unexpected message type %d from the coordinator", (int)message->kind);
 	}
 }
 
@@ -454,7 +463,7 @@ on_frame(void *context, const char *data, size_t len)
 	if (message_decode(&runner->arena, data, len, &message))
 		handle_message(runner, &message);
 	else
-		log_error("runner: a message of the coordinator cannot be read");
+		log_error("runner: invalid message from the coordinator");
 }
 
 static void
@@ -512,7 +521,7 @@ runner_send(struct runner *runner, const struct message *message)
 	send_message(runner, message);
 }
 
-/* ---- life ---- */
+/* ---- setup and teardown ---- */
 
 static void
 add_unenforced(struct runner *runner, const char *text)
@@ -560,19 +569,19 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 		.coordinator_fd = conf->coordinator_fd,
 		.keeper_fd = conf->keeper_fd,
 		.context = runner,
-		.news = on_attempt_event,
+		.on_event = on_attempt_event,
 		.is_helper = is_helper,
 		.helper_ended = on_helper_ended,
 	};
 	bool known = process_boot_id(runner->boot);
 	if (!known && errno == ENXIO)
-		log_error("runner: /proc is not that of our PID namespace: mount it again (mount -t proc proc /proc)");
+		log_error("runner: /proc belongs to another PID namespace; mount it again (mount -t proc proc /proc)");
 	if (process_hides())
 		log_info("runner: /proc hides the processes of other users: in tasks, set-user-ID programs run as this "
 			 "user");
 	if (!process_can_mark())
-		log_error("runner: the hard limit of file locks (ulimit -H -x) must be unlimited: the processes of "
-			  "tasks are found by it");
+		log_error("runner: the hard limit of file locks (ulimit -H -x) must be unlimited, because the worker "
+			  "uses it to identify task processes");
 	if (!known || !process_can_mark() || !runner->lease_alarm || !attempts_begin(&runner->attempts) ||
 	    !process_read(getpid(), &self) || spawn_init() != 0) {
 		runner_free(runner);

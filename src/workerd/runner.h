@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * runner.h: holds the attempts of a worker: starts them, watches them, keeps their outcomes until the coordinator has
- * recorded them. Its loop never waits for a task or a disk, and it does not use ZooKeeper. It outlives its
- * coordinators; one at a time is attached.
+ * runner.h: the runner starts and supervises the attempts of a worker, and keeps their outcomes until the coordinator
+ * has recorded them. Its loop never waits for a task or a disk, and it does not use ZooKeeper. Coordinators can come
+ * and go while it runs; at most one is attached at a time.
  */
 #pragma once
 
@@ -18,64 +18,64 @@ struct runner;
 struct users;
 
 struct runner_conf {
-	const char *name; /* of the worker; coordinators take it over, as claims bear it */
+	const char *name; /* the worker's name; coordinators adopt it, because it is part of each claim */
 	const char *host;
-	/* of tasks that name none, "" = the home of their user; kept by the caller, like all strings here */
+	/* The default working directory; "" = the home directory of the task's user. All strings here are borrowed. */
 	const char *work_dir;
 	const char *log_token;
-	int logs_fd;                   /* directory of the logs, or -1 */
-	int scratch_fd;                /* the directory of workerd/scratch.h */
-	const char *scratch_path;      /* its absolute path */
-	bool without_cgroup;           /* even where one could be made */
+	int logs_fd;                   /* descriptor of the output directory, or -1 */
+	int scratch_fd;                /* descriptor of the scratch directory (workerd/scratch.h) */
+	const char *scratch_path;      /* absolute path of the scratch directory */
+	bool without_cgroup;           /* do not use cgroups, even if they are available */
 	int coordinator_fd, keeper_fd; /* sockets that are passed on to the watchdog (watchdog.h); 0 = none */
-	struct users *users; /* whose tasks these are; NULL = all queues are served and tasks run as we do, in tests */
-	/* Below: what the runner asks of its program. All but context may be NULL. */
+	struct users *users; /* the user of each queue; NULL (in tests) = all tasks run as the runner's user */
+	/* Callbacks, each of which may be NULL. context is their first argument. */
 	void *context;
-	void (*registers)(void *context); /* the coordinator has a session and registers the worker */
-	/* An attempt's output began, got a file, is complete (MSG_LOG_*). */
+	void (*registers)(void *context); /* the coordinator has a session and is registering the worker */
+	/* Receives MSG_LOG_BEGIN, MSG_LOG_FILE and MSG_LOG_END for each attempt. */
 	void (*log_event)(void *context, const struct message *message);
 	/*
-	 * Makes the HTTP process listen, at address if nothing else was said; returns what it can be reached at, or
-	 * NULL.
+	 * Starts the HTTP process, on address unless another address is configured. Returns the address at which
+	 * clients can reach it, or NULL.
 	 */
 	const char *(*listen)(void *context, const char *address);
-	void (*heard)(void *context); /* the coordinator has said something */
-	/* MSG_STOP, MSG_SETTINGS of an attached coordinator */
+	void (*heard)(void *context); /* a message from the coordinator has arrived */
+	/* Receives MSG_STOP, MSG_SETTINGS and MSG_SERVE from the coordinator. */
 	void (*asked)(void *context, const struct message *message);
-	/* a task failed, could not be started or lost output, perhaps because of a directory */
+	/* A task failed, could not start or lost output, so the directories should be checked. */
 	void (*trouble)(void *context);
 	void (*snapshot)(void *context, const struct message *message); /* MSG_SNAPSHOT, for the HTTP process */
-	void (*finished)(void *context, int exit_code); /* the coordinator ended the worker, nothing runs any more */
-	void (*detached)(void *context);                /* the coordinator has gone, or died */
-	bool (*is_helper)(void *context, pid_t pid);    /* a child that is no task */
+	void (*finished)(void *context, int exit_code);                 /* the worker is exiting, and no task is left */
+	void (*detached)(void *context);                                /* the coordinator has disconnected or died */
+	bool (*is_helper)(void *context, pid_t pid); /* returns whether the child is a helper process, not a task */
 	void (*helper_ended)(void *context, pid_t pid, int status);
 };
 
-/* Begins a new life of the worker, with a name of its own (runner_inc()). NULL when the system refuses. */
+/* Creates a runner with a new random incarnation (runner_inc()). Returns NULL if a system call fails. */
 struct runner *runner_new(struct event_base *base, const struct runner_conf *conf);
-/* Does not stop attempts: their processes die with this one. The loop must not run afterwards. */
+/* Frees the runner. Task processes are not stopped; they die with this process. The loop must not run afterwards. */
 void runner_free(struct runner *runner);
 const char *runner_inc(const struct runner *runner);
 /* Returns the pid of the current watchdog, or 0 while there is none. */
 pid_t runner_watchdog_pid(const struct runner *runner);
 const struct worker_counters *runner_counts(const struct runner *runner);
 /*
- * Talks from now on to the coordinator at the other end of fd, and to no earlier one. Takes fd. 0, or -1 when memory
- * runs out.
+ * Attaches the coordinator at the other end of fd, and disconnects the previous one. Takes ownership of fd. Returns 0,
+ * or -1 if memory runs out.
  */
 int runner_attach(struct runner *runner, int fd);
-/* Hangs up on the coordinator. */
+/* Closes the connection to the coordinator. */
 void runner_detach(struct runner *runner);
 bool runner_attached(const struct runner *runner);
-/* Whether it holds any attempt, running or ended, that a coordinator has to record. */
+/* Returns whether the runner has an attempt, running or ended, that a coordinator has yet to record. */
 bool runner_holds(const struct runner *runner);
-/* Passes a request to stop on to the coordinator, this one or the next. */
+/* Forwards a stop request to the current coordinator, and to every coordinator that attaches later. */
 void runner_stop(struct runner *runner);
 /* Passes a message on to the coordinator, if there is one. */
 void runner_send(struct runner *runner, const struct message *message);
-/* Tells the coordinator which queues can be served, if that is known. */
+/* Sends the list of queues that can be served to the coordinator, unless the user lookup is still pending. */
 void runner_send_queues(struct runner *runner);
-/* Kills everything now, then calls finished() with exit_code. */
+/* Kills all attempts immediately, and calls finished() with exit_code when they have ended. */
 void runner_abandon(struct runner *runner, int exit_code);
-/* Calls each for every attempt whose output is not complete. */
+/* Calls each with a MSG_LOG_BEGIN message for every attempt whose output is not complete. */
 void runner_each_log(struct runner *runner, void (*each)(void *context, const struct message *message), void *context);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * scratch.c: creates and removes the files and directories that tasks can write to; see scratch.h.
+ */
 #include "config.h"
 
 #include "workerd/scratch.h"
@@ -92,7 +95,7 @@ remove_entry(int parent, const char *name, int top, int depth)
 
 	if (unlinkat(parent, name, 0) == 0 || unlinkat(parent, name, AT_REMOVEDIR) == 0)
 		return true;
-	/* A mount point gives EBUSY, and its contents are not the task's. */
+	/* Removing a mount point fails with EBUSY. Skip it, because its contents do not belong to the task. */
 	if (errno != ENOTEMPTY && errno != EEXIST)
 		return false;
 	if (geteuid() != 0 && fchmodat(parent, name, 0700, 0) != 0)
@@ -154,7 +157,7 @@ scratch_remove_stale(int scratch_fd, const char *inc)
 
 	if (!directory)
 		return;
-	/* Other names, such as lost+found, are not those of a runner. */
+	/* Only remove names of the form "<incarnation>-...", and leave others, such as lost+found, alone. */
 	for (const struct dirent *entry; (entry = readdir(directory));)
 		if (strcspn(entry->d_name, "-") == strlen(inc) && strncmp(entry->d_name, inc, strlen(inc)) != 0)
 			remove_tree(scratch_fd, entry->d_name);

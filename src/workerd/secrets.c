@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * secrets.c: reads the secrets of a task from files, and masks them in text; see secrets.h.
+ */
 #include "config.h"
 
 #include "workerd/secrets.h"
@@ -16,9 +19,9 @@
 #include "core/util/arena.h"
 
 #define VALUE_MAX (64 * 1024) /* enough for a certificate chain, and half of the kernel's limit for a variable */
-#define ENTRIES_MAX 64        /* of a queue; the worker's record lists their names */
+#define ENTRIES_MAX 64        /* maximum secrets per queue; the worker's record lists their names */
 #define WHY_SIZE 512
-#define IGNORED "'\"\\ \t\r\n" /* by secrets_mask() */
+#define IGNORED "'\"\\ \t\r\n" /* characters that secrets_mask() skips when it compares */
 
 struct secrets {
 	struct arena arena;
@@ -28,7 +31,7 @@ struct secrets {
 	const char *patterns[SECRETS_MAX + 1]; /* the values without IGNORED */
 };
 
-/* ---- the configuration ---- */
+/* ---- configuration ---- */
 
 bool
 secrets_next(const char **list, struct secret_file *entry)
@@ -90,7 +93,9 @@ secrets_select(const char *list, const char *const *names)
 	return secrets;
 }
 
-/* Reads a file without its final line breaks. Returns NULL, or what is wrong, which may be in why. */
+/*
+ * Reads a file into value, without its trailing line breaks. Returns NULL, or an error message that may point to why.
+ */
 static const char *
 read_value(const char *path, char value[VALUE_MAX + 1], char why[WHY_SIZE])
 {

@@ -19,7 +19,7 @@
 struct secrets;
 
 struct secret_file {
-	char name[SECRET_NAME_MAX + 2], path[PATH_MAX]; /* a name that is too long stays too long */
+	char name[SECRET_NAME_MAX + 2], path[PATH_MAX]; /* name has a spare byte, so truncation cannot make it valid */
 };
 
 /*

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * service.c: the main process of zkq-worker: the runner, which starts tasks and keeps their outcomes until a
- * coordinator has recorded them. It stays until a coordinator says that the worker is done.
+ * service.c: the main process of zkq-worker, called the runner. It starts tasks and keeps their outcomes until a
+ * coordinator has recorded them. It exits when a coordinator reports that the worker has stopped.
  *
- * Without a coordinator tasks go on, and their ends wait here. What can be lost:
+ * Tasks keep running while there is no coordinator. Failures have the following effects:
  *
- * - exclusive tasks, when no coordinator reaches ZooKeeper and renews the lease in time: they are paused or
- *   killed;
- * - orders under way to a coordinator that ends: it did not carry them out, and the next one reads them in ZooKeeper;
- * - ends that were told to it: they are kept until a coordinator says that they are recorded, so the next one hears
- *   them, too;
- * - all that runs, when the runner dies: its tasks die with it.
+ *     - If no coordinator renews the lease in time, exclusive tasks are paused or killed.
+ *     - If a coordinator exits before executing an order, the next one reads the order from ZooKeeper.
+ *     - If a coordinator exits before recording an outcome, the runner sends the outcome to the next one.
+ *     - If the runner dies, its tasks die with it.
  */
 #include "config.h"
 
@@ -49,23 +47,26 @@
 #include "workerd/runner.h"
 #include "workerd/users.h"
 
-#define LEAVE_MS 5000 /* for the coordinator to close its session; after a second signal, to do anything */
+#define LEAVE_MS 5000 /* time for the coordinator to close its session, or to react to a second stop signal */
 
 static struct event_base *loop;
 static struct runner *runner;
 static struct helper *keeper;
-/* Packet sockets that outlive their users. The keeper or watchdog has end 0, and those that call it have end 1. */
+/*
+ * Packet sockets that stay open across restarts of the helpers. The keeper or watchdog uses end 0, and its clients use
+ * end 1.
+ */
 static int keeper_socket[2], watchdog_socket[2];
 static struct users *users;
-static struct directories *folders;
-static struct timer *late; /* the end does not wait for ever */
+static struct directories *dirs;
+static struct timer *shutdown_timer; /* limits how long the shutdown waits for the coordinator */
 static int signals;
-static int stopping;   /* 1 = drains, 2 = stops now, 3 = gives up */
-static bool had_tasks; /* when late was last set */
+static int stopping;   /* 0 = running, 1 = draining, 2 = stopping tasks, 3 = exiting without the coordinator */
+static bool had_tasks; /* tasks were running when shutdown_timer was last set */
 static bool leaving;
 static int exit_code;
 
-/* The users of tasks are known now, or others than before: so other queues can be served. */
+/* Called after a user lookup, which may have changed the queues that can be served. */
 static void
 on_users(void *context)
 {
@@ -81,8 +82,8 @@ serve_queues(void)
 }
 
 /*
- * An attached coordinator reads its configuration by itself, but the users of tasks are the runner's business, so it
- * reads the files, too.
+ * Reloads the queues and their users. An attached coordinator reads the configuration itself, but only the runner may
+ * decide which users tasks run as.
  */
 static void
 read_users(void)
@@ -92,19 +93,19 @@ read_users(void)
 }
 
 static void
-on_heard(void *context)
+on_coordinator_message(void *context)
 {
 	(void)context;
 	coordinators_heard();
-	directories_check(folders, false);
+	directories_check(dirs, false);
 }
 
-/* A task failed, could not be started or lost output. */
+/* Checks the directories after a task has failed, could not be started or lost output. */
 static void
-on_trouble(void *context)
+on_task_error(void *context)
 {
 	(void)context;
-	directories_check(folders, true);
+	directories_check(dirs, true);
 }
 
 static bool
@@ -133,7 +134,7 @@ on_helper_ended(void *context, pid_t pid, int status)
 		loop_stop(loop);
 }
 
-/* Nothing runs any more. The coordinator may still be closing its session. */
+/* Begins the exit once no task is left. The coordinator may still be closing its session. */
 static void
 on_finished(void *context, int code)
 {
@@ -146,11 +147,11 @@ on_finished(void *context, int code)
 	if (!coordinators_pid())
 		loop_stop(loop);
 	/*
-	 * A coordinator that is leaving goes on to close its session by itself. Any other one sees the end of the
-	 * connection, and ends.
+	 * A coordinator that is already exiting still closes its session. Any other coordinator exits when it sees that
+	 * the connection is closed.
 	 */
 	runner_detach(runner);
-	timer_set(late, LEAVE_MS);
+	timer_set(shutdown_timer, LEAVE_MS);
 }
 
 static void
@@ -160,7 +161,10 @@ note_running(void *running, const struct message *message)
 	*(bool *)running = true;
 }
 
-/* After a second request to stop, tasks have their kill grace, and then the coordinator has LEAVE_MS to return them. */
+/*
+ * Returns whether the shutdown should wait another LEAVE_MS. After a second stop request, tasks get their kill grace
+ * period, and then the coordinator gets LEAVE_MS to return them.
+ */
 static bool
 waits_for_tasks(void)
 {
@@ -174,36 +178,36 @@ waits_for_tasks(void)
 }
 
 static void
-on_late(void *context)
+on_shutdown_timeout(void *context)
 {
 	(void)context;
 	if (leaving) {
 		coordinators_kill();
 		loop_stop(loop);
 	} else if (waits_for_tasks()) {
-		runner_stop(runner); /* a coordinator that has just started knows only of the first request */
-		timer_set(late, LEAVE_MS);
+		runner_stop(runner); /* repeat it, because a new coordinator learns only of the first request */
+		timer_set(shutdown_timer, LEAVE_MS);
 	} else {
-		log_warning("worker %s: stops without telling ZooKeeper", worker_options.name);
+		log_warning("worker %s: exiting without updating ZooKeeper", worker_options.name);
 		runner_abandon(runner, EXIT_OK);
 	}
 }
 
 static void
-stop_service(int how)
+stop_service(int level)
 {
-	if (leaving || how <= stopping)
+	if (leaving || level <= stopping)
 		return;
-	stopping = how;
-	notify_send("STOPPING=1\nSTATUS=%s", how == 1 ? "draining: running tasks can finish" : "stops now");
-	if (how == 1) {
+	stopping = level;
+	notify_send("STOPPING=1\nSTATUS=%s", level == 1 ? "draining: running tasks can finish" : "stopping now");
+	if (level == 1) {
 		log_info("worker %s: draining: no new tasks start, and running tasks can finish", worker_options.name);
-	} else if (how == 2) {
-		log_info("worker %s: stops now", worker_options.name);
+	} else if (level == 2) {
+		log_info("worker %s: stopping now", worker_options.name);
 		runner_each_log(runner, note_running, &had_tasks);
-		timer_set(late, LEAVE_MS);
+		timer_set(shutdown_timer, LEAVE_MS);
 	} else {
-		on_late(NULL);
+		on_shutdown_timeout(NULL);
 		return;
 	}
 	runner_stop(runner);
@@ -217,7 +221,10 @@ on_stop_signal(void *context)
 	stop_service(++signals);
 }
 
-/* An attached coordinator gets the signals, and has read the files last. */
+/*
+ * Handles a stop request, a new output token or reloaded settings from the coordinator. An attached coordinator
+ * receives the service's signals, and so has the most recent settings.
+ */
 static void
 on_request(void *context, const struct message *message)
 {
@@ -236,7 +243,7 @@ on_request(void *context, const struct message *message)
 	http_process_send_snapshot(log_feed_process());
 }
 
-/* The coordinator has its first session, or another one. */
+/* Called whenever the coordinator registers the worker in a new session. */
 static void
 on_registering(void *context)
 {
@@ -253,13 +260,13 @@ on_reload_signal(void *context)
 	struct message message = { .kind = MSG_SETTINGS };
 
 	(void)context;
-	log_info("worker %s: reads its configuration again", worker_options.name);
+	log_info("worker %s: reloading the configuration", worker_options.name);
 	if (!worker_options_reload())
 		return;
 	message.settings.log_level = log_get_level();
 	message.settings.log_format = log_get_format();
 	message.settings.drain_deadline_ms = worker_options.drain_deadline_ms;
-	if (!worker_options.runner && daemon_keys_read("worker")) /* an attached coordinator reads them itself */
+	if (!worker_options.runner && daemon_keys_read("worker")) /* an attached coordinator reads the keys itself */
 		message.settings.keys = daemon_options.credential.keys;
 	message.settings.open = daemon_options.open;
 	runner_send(runner, &message);
@@ -267,11 +274,11 @@ on_reload_signal(void *context)
 	serve_queues();
 }
 
-/* ---- life ---- */
+/* ---- startup ---- */
 
 /*
- * Root's rights are given to nobody who is not said to have them. And once at each start the log tells what the users
- * mean, and what root has allowed.
+ * Logs the security consequences of the configured users. Returns false if the worker runs as root and no queue names a
+ * user, because tasks must never run as root by default.
  */
 static bool
 check_users(void)
@@ -281,27 +288,26 @@ check_users(void)
 	bool named = false;
 
 	if (geteuid() != 0) {
-		log_info("worker %s: all tasks run as %s: whoever can submit here can read the tasks of the "
-			 "others",
+		log_info(
+		    "worker %s: all tasks run as %s; anyone who can submit to this worker can read other users' tasks",
 		    worker_options.name, own ? own->pw_name : "this user");
 		return true;
 	}
 	for (; served < end; served++) {
 		named |= served->user != NULL;
 		if (served->user && strcmp(served->user, "root") == 0)
-			log_warning("worker %s: tasks of queue %s run as root: whoever can submit to it is root "
-				    "here",
+			log_warning("worker %s: tasks of queue %s run as root; anyone who can submit to that queue has "
+				    "root access to this machine",
 			    worker_options.name, served->queue);
 	}
 	if (!named)
-		log_error("worker %s: root starts it, so it must know as which user tasks run: write user = NAME under "
-			  "[worker] in "
-			  "%s, or use --user=NAME; --user=root lets them do everything here",
+		log_error("worker %s: running as root, but no user is configured for tasks; set user = NAME under "
+			  "[worker] in %s, or use --user=NAME (--user=root gives tasks full access to this machine)",
 		    worker_options.name, options_file());
 	return named;
 }
 
-/* What the runner needs before it can run anything. */
+/* Creates the event loop and the runner, and installs the signal handlers. Returns false on failure. */
 static bool
 open_runner(const char *log_token, const char *scratch_path)
 {
@@ -310,8 +316,8 @@ open_runner(const char *log_token, const char *scratch_path)
 		.host = worker_options.host,
 		.work_dir = worker_options.work_dir,
 		.log_token = log_token,
-		.logs_fd = directories_logs(folders),
-		.scratch_fd = directories_scratch(folders),
+		.logs_fd = directories_logs(dirs),
+		.scratch_fd = directories_scratch(dirs),
 		.scratch_path = scratch_path,
 		.log_event = log_feed_send,
 		.listen = log_feed_listen,
@@ -321,8 +327,8 @@ open_runner(const char *log_token, const char *scratch_path)
 		.asked = on_request,
 		.detached = coordinators_detached,
 		.is_helper = is_helper,
-		.heard = on_heard,
-		.trouble = on_trouble,
+		.heard = on_coordinator_message,
+		.trouble = on_task_error,
 		.helper_ended = on_helper_ended,
 	};
 
@@ -337,7 +343,7 @@ open_runner(const char *log_token, const char *scratch_path)
 	if (!(runner = runner_new(loop, &conf)))
 		return false;
 	log_feed_begin(loop, runner);
-	late = timer_new(loop, on_late, NULL);
+	shutdown_timer = timer_new(loop, on_shutdown_timeout, NULL);
 	service_manager_begin(loop);
 	return worker_health_begin(loop, runner) && loop_signal(loop, SIGTERM, on_stop_signal, NULL) == 0 &&
 	    loop_signal(loop, SIGINT, on_stop_signal, NULL) == 0 &&
@@ -350,15 +356,17 @@ get_watchdog_pid(void)
 	return runner_watchdog_pid(runner);
 }
 
-/* Starts the other processes. */
+/* Starts the helper processes. Returns false on failure. */
 static bool
 open_service(void)
 {
-	/* Looking up the name of the address may take minutes. Now nobody waits for us yet. */
+	/*
+	 * Resolve the configured address now, before any process depends on the runner: a DNS lookup can take minutes.
+	 */
 	if (worker_options.http_address)
 		log_feed_listen(NULL, NULL);
 	serve_queues();
-	keeper = keeper_start(loop, directories_state(folders), runner_inc(runner), keeper_socket, get_watchdog_pid);
+	keeper = keeper_start(loop, directories_state(dirs), runner_inc(runner), keeper_socket, get_watchdog_pid);
 	return coordinators_begin(loop, runner, keeper_socket[1], watchdog_socket[1], read_users);
 }
 
@@ -370,10 +378,10 @@ service_run(void)
 
 	self_hide();
 	signal(SIGPIPE, SIG_IGN);
-	signal(SIGXFSZ, SIG_IGN); /* a file at our size limit is a full disk */
-	if (!(folders = worker_health_open()) || !check_users())
+	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
+	if (!(dirs = worker_health_open()) || !check_users())
 		return EXIT_CONFIG;
-	/* Tasks run in other directories, and get paths below this one: so it must be absolute. */
+	/* The path must be absolute, because it is passed to tasks that run in other directories. */
 	snprintf(scratch, sizeof scratch, "%s/scratch", worker_options.state_dir);
 	if (!realpath(scratch, scratch_path)) {
 		log_error("worker %s: cannot use %s: %s", worker_options.name, scratch, strerror(errno));
@@ -382,17 +390,16 @@ service_run(void)
 	random_word(log_token, sizeof log_token - 1);
 	if (open_runner(log_token, scratch_path) && open_service() && loop_run(loop) == 0) {
 		code = exit_code;
-		log_info("worker %s: ends", worker_options.name);
+		log_info("worker %s: exiting", worker_options.name);
 	} else {
-		log_error("worker %s: the system does not let the runner start: %s", worker_options.name,
-		    strerror(errno));
+		log_error("worker %s: cannot start the runner: %s", worker_options.name, strerror(errno));
 	}
 	coordinators_end();
 	http_process_free(log_feed_process());
 	helper_free(keeper);
 	worker_health_end();
 	users_free(users);
-	timer_free(late);
+	timer_free(shutdown_timer);
 	runner_free(runner);
 	loop_free(loop);
 	return code;

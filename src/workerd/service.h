@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * service.h: the main process of zkq-worker, which runs the tasks and looks after the other processes.
+ * service.h: the main process of zkq-worker, which runs the tasks and supervises the helper processes.
  */
 #pragma once
 
-/* Returns the exit code. */
+/* Runs the worker with worker_options until it is stopped, and returns the exit code. */
 int service_run(void);

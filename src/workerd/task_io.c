@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_io.c: the thread that handles the pipes and files of an attempt; see task_io.h.
+ */
 #include "config.h"
 
 #include "workerd/task_io.h"
@@ -55,7 +58,7 @@ struct task_io {
 	const struct owner *owner;
 	uid_t uid; /* (uid_t)-1 = unchanged */
 	gid_t gid;
-	uint64_t number;      /* of this task_io, in the names of the files that it reuses */
+	uint64_t number;      /* identifies this task_io in the names of the files that it reuses */
 	uint64_t task_number; /* unique in the runner, in the name of the scratch directory */
 	/* Written by the thread before the event that announces them. */
 	struct task_io_setup setup;
@@ -63,7 +66,7 @@ struct task_io {
 	char tail[TAIL_OTHER_BYTES];
 	char result_file[RESULT_FILE_BYTES + 1];
 	ssize_t result_file_len;
-	char *_Atomic new_message; /* the loop takes it; "" = there is no message any more */
+	char *_Atomic new_message; /* ownership passes to the loop; "" = the message was removed */
 	/* Owned by the thread. */
 	struct event_base *base;
 	struct timer *poll;
@@ -92,7 +95,7 @@ take_events(struct doorbell *bell)
 	return atomic_exchange(&bell->events, 0);
 }
 
-/* ---- in the thread ---- */
+/* ---- I/O thread ---- */
 
 static void
 on_file_opened(void *context, enum capture_stream stream)
@@ -136,7 +139,10 @@ path_of(struct task_io *io, const char *name)
 	return arena_printf(&io->arena, "%s/%s", io->conf.scratch_path, name);
 }
 
-/* Returns false with errno. A task can do without its message file, and notices if its result file is missing. */
+/*
+ * Creates the message file, the result file and, if needed, the scratch directory. Returns false with errno only if the
+ * directory cannot be created: a task can do without its message file, and notices a missing result file itself.
+ */
 static bool
 open_scratch(struct task_io *io)
 {
@@ -168,7 +174,7 @@ close_scratch(struct task_io *io)
 	io->result_name = io->directory_name = NULL;
 }
 
-/* Returns false with errno. */
+/* Creates the pipes and files of the attempt. Returns false with errno. */
 static bool
 open_files(struct task_io *io)
 {
@@ -204,7 +210,7 @@ open_files(struct task_io *io)
 	return open_scratch(io);
 }
 
-/* The tail is stored in ZooKeeper. */
+/* Masks the secrets in the last bytes of the output, because those are stored in ZooKeeper. */
 static void
 mask_tail(struct task_io *io)
 {
@@ -250,7 +256,8 @@ on_request(void *context, int fd)
 		arena_reset(&io->arena);
 		io->setup = (struct task_io_setup){ .archive_fd = -1 };
 		read_secrets(io);
-		io->setup.error = open_files(io) ? 0 : errno ? errno : ENOMEM;
+		if (!open_files(io))
+			io->setup.error = errno ? errno : ENOMEM;
 		ring(&io->to_loop, TASK_IO_READY);
 	}
 	if (requests & 1u << REQUEST_FINISH) {
@@ -269,7 +276,7 @@ run_thread(void *context)
 	return NULL;
 }
 
-/* ---- in the loop ---- */
+/* ---- runner's loop ---- */
 
 static void
 on_events(void *context, int fd)

@@ -20,7 +20,7 @@ struct secrets;
 struct task_io;
 struct user;
 
-/* In the order in which they are delivered. */
+/* Events, in the order in which they are delivered. */
 enum task_io_event {
 	TASK_IO_READY,    /* task_io_setup() is valid */
 	TASK_IO_STDOUT,   /* the file for standard output exists now */
@@ -31,16 +31,16 @@ enum task_io_event {
 };
 
 struct task_io_conf {
-	int logs_fd; /* directory of the logs, or -1 */
+	int logs_fd; /* descriptor of the output directory, or -1 */
 	int scratch_fd;
 	const char *scratch_path, *inc; /* borrowed for the life of the process */
 	bool needs_directory;           /* create a scratch directory, and remove it at the end */
-	bool returns_files;             /* create the file for their archive */
-	const char *id;                 /* of the task; copied */
+	bool returns_files;             /* create the archive file for the files that the task returns */
+	const char *id;                 /* the task's id; copied */
 	uint32_t run;
-	bool service;            /* only the output of its last RESTART_LOGS_KEPT attempts is kept */
-	const struct user *user; /* who gets the files and pipes; copied. NULL = this process keeps them */
-	/* To read and mask; may be NULL. The task_io frees them, even if it cannot be opened. */
+	bool service; /* the task is a service: keep only the output of its last RESTART_LOGS_KEPT attempts */
+	const struct user *user; /* the owner of the files and pipes; copied. NULL = the runner's user */
+	/* The secrets to read and mask, or NULL. task_io_open() takes ownership, even if it fails. */
 	struct secrets *secrets;
 	void (*on_event)(void *context, enum task_io_event event);
 	void *context;
@@ -51,7 +51,7 @@ struct task_io_setup {
 	int fds[CAPTURE_STREAMS]; /* for the task to write to; open until the task_io is finished */
 	const char *secret_error; /* why a secret could not be read, or NULL */
 	const char *const *secret_variables;    /* "NAME=VALUE", ending with NULL; NULL without secrets */
-	const char *message_file, *result_file; /* their paths */
+	const char *message_file, *result_file; /* absolute paths */
 	const char *directory;                  /* the path of the scratch directory, or NULL */
 	int archive_fd;                         /* for the returned files, or -1; open until the task_io is finished */
 };
@@ -63,7 +63,10 @@ const struct task_io_setup *task_io_setup(const struct task_io *io);
 const char *task_io_message(const struct task_io *io);
 /* Between TASK_IO_READY and task_io_finish(): hides the task's secrets in a text that will be stored in ZooKeeper. */
 void task_io_mask(const struct task_io *io, char *text);
-/* The task's processes are gone: reads the rest of the output and closes everything. TASK_IO_FINISHED follows. */
+/*
+ * Call this when the task's processes are gone. Reads the remaining output and closes all files and pipes.
+ * TASK_IO_FINISHED follows.
+ */
 void task_io_finish(struct task_io *io);
 const struct capture_result *task_io_result(const struct task_io *io);
 /*

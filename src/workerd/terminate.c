@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * terminate.c: the thread that sends SIGTERM to the processes of an attempt; see terminate.h.
+ */
 #include "config.h"
 
 #include "workerd/terminate.h"
@@ -111,7 +114,10 @@ run_thread(void *context)
 	const pid_t group = termination->conf.group;
 
 	visit_processes(termination, hold_pipes);
-	/* The group gets the signal as a whole, because it may be forking. A new child may not have its group yet. */
+	/*
+	 * Signal the group with one call, so that a process that is forking cannot escape. A new child may not have
+	 * created its group yet.
+	 */
 	if (group && termination_cancel_group(termination) && send_sigterm(-group) != 0)
 		send_sigterm(group);
 	visit_processes(termination, terminate_process);
@@ -146,6 +152,6 @@ termination_end(struct termination *termination)
 {
 	if (!termination)
 		return;
-	termination_cancel_group(termination); /* its id may be reused from now on */
+	termination_cancel_group(termination); /* the process group id may be reused from now on */
 	sem_post(&termination->ended);
 }

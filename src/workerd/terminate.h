@@ -17,14 +17,14 @@
 struct termination;
 
 struct termination_conf {
-	const char *inc; /* of the runner; copied */
-	uint64_t mark;   /* of the attempt's processes */
-	pid_t group;     /* process group of its main process; 0 = that has been reaped */
-	int members;     /* cgroup_open_members(), which is taken over; -1 = the attempt has no cgroup */
-	uint64_t output_pipes[CAPTURE_STREAMS]; /* process_pipe() of those that the runner reads anyway */
+	const char *inc; /* the runner's incarnation; copied */
+	uint64_t mark;   /* the mark of the attempt's processes (io/process.h) */
+	pid_t group;     /* process group of the main process; 0 = the main process has been reaped */
+	int members;     /* from cgroup_open_members(); closed by the thread. -1 = no cgroup */
+	uint64_t output_pipes[CAPTURE_STREAMS]; /* process_pipe() of the output pipes, which need not be held open */
 };
 
-/* Starts the thread. Returns NULL if the system refuses; no signal is sent then. */
+/* Starts the thread. Returns NULL if it cannot be created, in which case no signal is sent. */
 struct termination *termination_start(const struct termination_conf *conf);
 /* Cancels the signal to the process group. Returns true if the thread had not sent it, because it is blocked. */
 bool termination_cancel_group(struct termination *termination);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * transfer.c: the child process that packs or unpacks a task's files, and its control; see transfer.h.
+ */
 #include "config.h"
 
 #include "workerd/transfer.h"
@@ -24,9 +27,9 @@
 #define ARCHIVE_FD 3
 #define REPORT_FD 4
 
-/* ---- in the child ---- */
+/* ---- child process ---- */
 
-/* Returns whether the pattern matched a file. */
+/* Adds the files that match pattern to the archive. Returns whether there was a match. */
 static bool
 pack_matches(struct tarball_writer *writer, const char *pattern)
 {
@@ -60,7 +63,7 @@ pack(char **patterns, struct tarball_report *report)
 		else if (!unmatched)
 			unmatched = *patterns;
 	}
-	/* The result will promise these files, so they must survive a crash of the machine. */
+	/* The task's result will refer to these files, so they must survive a crash of the machine. */
 	if (tarball_finish(writer) && fsync(ARCHIVE_FD) != 0) {
 		report->status = TARBALL_FAILED;
 		snprintf(report->message, sizeof report->message, "cannot write the archive: %s", strerror(errno));
@@ -70,7 +73,7 @@ pack(char **patterns, struct tarball_report *report)
 	if (report->status == TARBALL_OK && !empty)
 		return;
 	report->bytes = report->crc32 = 0;
-	/* If this fails, the space is freed with the output of the task. */
+	/* Discard the empty or incomplete archive. If this fails, its space is freed with the task's output. */
 	(void)!ftruncate(ARCHIVE_FD, 0);
 }
 
@@ -90,7 +93,7 @@ transfer_run(char **patterns)
 	_exit(pwrite(REPORT_FD, &report, sizeof report, 0) == sizeof report ? 0 : 1);
 }
 
-/* ---- in the runner ---- */
+/* ---- runner ---- */
 
 struct transfer {
 	pid_t pid;
@@ -101,7 +104,7 @@ struct transfer {
 	struct transfer *next;
 };
 
-static struct transfer *transfers; /* whose children have not been reaped */
+static struct transfer *transfers; /* list of the transfers whose child has not been reaped */
 
 struct transfer *
 transfer_start(const struct transfer_conf *conf)
@@ -124,7 +127,7 @@ transfer_start(const struct transfer_conf *conf)
 		.environ = (const char *[]){ variable, NULL },
 		.cwd = conf->directory,
 		.in = -1,
-		.out = transfer.report_fd, /* the runner's log is not for the task's user */
+		.out = transfer.report_fd, /* the task's user must not write to the runner's log */
 		.err = transfer.report_fd,
 		.pass = { conf->archive_fd, transfer.report_fd },
 		.cgroup_fd = -1,
@@ -174,7 +177,7 @@ read_report(const struct transfer *transfer, int status, struct tarball_report *
 {
 	char why[SPAWN_WHY];
 
-	/* Other processes of the task's user could have tampered with the child. */
+	/* Validate the report, because other processes of the task's user could have tampered with the child. */
 	if (status == 0 && pread(transfer->report_fd, report, sizeof *report, 0) == sizeof *report &&
 	    report->status <= TARBALL_FAILED && report->bytes <= 2 * TARBALL_RETURNED_MAX) {
 		report->message[sizeof report->message - 1] = '\0';

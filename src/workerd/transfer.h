@@ -18,14 +18,14 @@ struct identity;
 struct transfer;
 
 struct transfer_conf {
-	const char *directory;           /* where the files are */
-	const char *const *patterns;     /* of the files to pack, NULL-terminated; NULL = unpack instead */
-	int archive_fd;                  /* to write or read; the caller keeps it */
-	const struct identity *identity; /* NULL = that of the runner */
+	const char *directory;           /* the directory to unpack into or to pack from */
+	const char *const *patterns;     /* glob patterns of the files to pack, NULL-terminated; NULL = unpack */
+	int archive_fd;                  /* the archive to write or read; the caller keeps ownership */
+	const struct identity *identity; /* the user that the child runs as; NULL = the runner's user */
 	mode_t umask;
 	/*
-	 * The transfer is freed after this. If the status is TARBALL_OK and there is a message, a pattern matched no
-	 * file, and the archive holds the other files.
+	 * Called when the child has exited; the transfer is freed afterwards. TARBALL_OK together with a message means
+	 * that a pattern matched no file, and that the archive holds the other files.
 	 */
 	void (*on_done)(void *context, const struct tarball_report *report);
 	void *context;

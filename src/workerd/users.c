@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * users.c: looks up and validates the users that tasks run as; see users.h.
+ */
 #include "config.h"
 
 #include "io/timer.h"
@@ -20,13 +23,13 @@
 #include "core/util/alloc.h"
 #include "io/self.h"
 
-#define EVERY_MS (10 * 60 * 1000)
-#define SOON_MS 60000    /* while a queue cannot be served */
-#define LIMIT_MS 20000   /* a directory that takes longer hangs */
-#define GROUPS_MAX 65536 /* that a process can have */
+#define REFRESH_MS (10 * 60 * 1000)
+#define RETRY_MS 60000   /* lookup interval while a queue cannot be served */
+#define TIMEOUT_MS 20000 /* a lookup that takes longer is killed */
+#define GROUPS_MAX 65536 /* the kernel's limit on supplementary groups */
 #define WHY_SIZE 160
 #define UNSERVED_SIZE 512
-#define NAME_SIZE 65 /* longer names are cut where they are told */
+#define NAME_SIZE 65 /* longer user names are truncated in the worker's record */
 
 enum answer {
 	ANSWER_NONE,
@@ -34,10 +37,10 @@ enum answer {
 	ANSWER_FOUND
 };
 
-/* What the directory said last of a name. */
+/* The cached result of looking up one user name. */
 struct user_entry {
 	enum answer answer;
-	char *name, *text; /* its line, cut into the strings of: */
+	char *name, *text; /* text is the lookup's output line, which holds the strings of user */
 	struct user user;
 	gid_t *groups;
 };
@@ -45,15 +48,15 @@ struct user_entry {
 struct users {
 	void (*changed)(void *context);
 	void *context;
-	struct timer *timer; /* the next look, or the limit of this one */
+	struct timer *timer; /* starts the next lookup, or is the timeout of the current one */
 	struct served served[QUEUES_MAX];
 	int count;
-	struct user_entry persons[QUEUES_MAX + 1]; /* that served names, and USERS_OWN */
-	int person_count;
-	bool heard;   /* of all of them, or that nothing is to be heard */
-	bool guarded; /* spawn_guards_memory() */
+	struct user_entry entries[QUEUES_MAX + 1]; /* the users that served names, and USERS_OWN */
+	int entry_count;
+	bool resolved; /* a lookup of all configured users has finished, or none is needed */
+	bool guarded;  /* the last result of spawn_guards_memory() */
 	pid_t pid;
-	bool again; /* served has changed since it was started */
+	bool again; /* served has changed during the current lookup, so another one is needed */
 	int output;
 	struct spawn_error *error;
 	char why[WHY_SIZE], unserved[UNSERVED_SIZE];
@@ -61,9 +64,12 @@ struct users {
 	char names[QUEUES_MAX * NAME_SIZE + 1];
 };
 
-/* ---- the child process ---- */
+/* ---- lookup process ---- */
 
-/* A line: name, and if there is one, uid, gid, home, shell and groups, with tabs between them. */
+/*
+ * Prints one line of tab-separated fields: the name and, if the user exists, the uid, gid, home directory, shell and
+ * groups. Returns 0, or -1 if the lookup fails.
+ */
 static int
 print_user(const char *name)
 {
@@ -72,7 +78,7 @@ print_user(const char *name)
 
 	errno = 0;
 	const struct passwd *user = getpwnam(name);
-	/* Several numbers stand for "there is none", see getpwnam(3). */
+	/* Several errno values mean that the user does not exist; see getpwnam(3). */
 	if (!user && errno && errno != ENOENT && errno != ESRCH && errno != EBADF && errno != EPERM)
 		return -1;
 	if (!user || strpbrk(user->pw_dir, "\t\n") || strpbrk(user->pw_shell, "\t\n")) {
@@ -99,31 +105,34 @@ users_print(int count, char *const *names)
 	return fflush(stdout) == 0 ? EXIT_OK : EXIT_IO;
 }
 
-/* ---- what it said ---- */
+/* ---- parsing ---- */
 
 static void
-users_forget(struct user_entry *person)
+free_entry(struct user_entry *entry)
 {
-	free(person->name);
-	free(person->text);
-	free(person->groups);
-	memset(person, 0, sizeof *person);
+	free(entry->name);
+	free(entry->text);
+	free(entry->groups);
+	memset(entry, 0, sizeof *entry);
 }
 
 static struct user_entry *
-users_find(struct users *users, const char *name)
+find_entry(struct users *users, const char *name)
 {
-	for (int i = 0; i < users->person_count; i++)
-		if (strcmp(users->persons[i].name, name) == 0)
-			return &users->persons[i];
+	for (int i = 0; i < users->entry_count; i++)
+		if (strcmp(users->entries[i].name, name) == 0)
+			return &users->entries[i];
 	return NULL;
 }
 
-/* Takes line, which begins behind the name. False when it cannot be read. */
+/*
+ * Updates entry from the fields that follow the name in a line of output. line is NULL if the user does not exist.
+ * Returns false if the line is malformed.
+ */
 static bool
-parse_user(struct user_entry *person, char *line)
+parse_user(struct user_entry *entry, char *line)
 {
-	struct user_entry new = { .answer = ANSWER_MISSING, .name = xstrdup(person->name), .text = xstrdup(line) };
+	struct user_entry new = { .answer = ANSWER_MISSING, .name = xstrdup(entry->name), .text = xstrdup(line) };
 	char *rest = new.text;
 
 	if (line) {
@@ -139,15 +148,15 @@ parse_user(struct user_entry *person, char *line)
 		new.user.identity.groups = new.groups;
 		new.answer = ANSWER_FOUND;
 	}
-	users_forget(person);
-	*person = new;
+	free_entry(entry);
+	*entry = new;
 	return true;
 failed:
-	users_forget(&new);
+	free_entry(&new);
 	return false;
 }
 
-/* The whole output, or NULL. */
+/* Returns the contents of the file fd, which the caller frees, or NULL on failure. */
 static char *
 read_output(int fd)
 {
@@ -167,26 +176,26 @@ parse_all_users(struct users *users)
 	bool good = text != NULL;
 
 	while (good && (line = strsep(&rest, "\n")) && rest) {
-		struct user_entry *person = users_find(users, strsep(&line, "\t"));
-		good = !person || parse_user(person, line);
+		struct user_entry *entry = find_entry(users, strsep(&line, "\t"));
+		good = !entry || parse_user(entry, line);
 	}
 	free(text);
 	return good;
 }
 
-/* ---- asking ---- */
+/* ---- lookups ---- */
 
 static int
-users_start(struct users *users)
+start_lookup(struct users *users)
 {
 	static const char *const environment[] = { NULL };
 	const char *argv[QUEUES_MAX + 4] = { "zkq-users", HELPER_USERS };
 	int count = 2;
 
 	users->again = false;
-	for (int i = 0; i < users->person_count; i++)
-		argv[count++] = users->persons[i].name;
-	struct spawn wanted = { .argv = argv,
+	for (int i = 0; i < users->entry_count; i++)
+		argv[count++] = users->entries[i].name;
+	struct spawn request = { .argv = argv,
 		.environ = environment,
 		.program = self_program(),
 		.cwd = "/",
@@ -197,8 +206,8 @@ users_start(struct users *users)
 	users->output = memfd_create("users", MFD_CLOEXEC);
 	if (users->output < 0)
 		return -1;
-	wanted.out = users->output;
-	users->pid = spawn(&wanted, &users->error);
+	request.out = users->output;
+	users->pid = spawn(&request, &users->error);
 	if (users->pid > 0)
 		return 0;
 	users->pid = 0;
@@ -206,19 +215,19 @@ users_start(struct users *users)
 	return -1;
 }
 
-/* Every user has been asked for: tells the owner which queues can be served. */
+/* Completes a lookup: logs the queues that cannot be served, schedules the next lookup, and calls changed(). */
 static void
 finish_lookup(struct users *users)
 {
 	const char *unserved, *names;
 	char before[UNSERVED_SIZE];
 
-	users->heard = true;
+	users->resolved = true;
 	snprintf(before, sizeof before, "%s", users->unserved);
 	users_queues(users, &unserved, &names);
-	timer_set(users->timer, unserved ? SOON_MS : EVERY_MS);
+	timer_set(users->timer, unserved ? RETRY_MS : REFRESH_MS);
 	if (unserved && strcmp(before, unserved) != 0)
-		log_warning("worker: does not serve %s", unserved);
+		log_warning("worker: cannot serve %s", unserved);
 	users->changed(users->context);
 }
 
@@ -228,13 +237,13 @@ on_timer(void *context)
 	struct users *users = context;
 
 	if (users->pid) {
-		log_warning("worker: the directory of users does not answer (getpwnam); its last answer counts");
+		log_warning("worker: user lookup (getpwnam) timed out; using the cached result");
 		kill(users->pid, SIGKILL);
-		timer_set(users->timer, LIMIT_MS); /* again until it is seen dead */
-	} else if (users_start(users) == 0) {
-		timer_set(users->timer, LIMIT_MS);
+		timer_set(users->timer, TIMEOUT_MS); /* repeat the kill until the process has been reaped */
+	} else if (start_lookup(users) == 0) {
+		timer_set(users->timer, TIMEOUT_MS);
 	} else {
-		log_warning("worker: cannot ask for users: %s", strerror(errno));
+		log_warning("worker: cannot start the user lookup: %s", strerror(errno));
 		finish_lookup(users);
 	}
 }
@@ -243,7 +252,7 @@ void
 users_ended(struct users *users, int status)
 {
 	if (status != 0 || !parse_all_users(users))
-		log_warning("worker: the directory of users cannot be asked; its last answer counts");
+		log_warning("worker: user lookup (getpwnam) failed; using the cached result");
 	users->guarded = spawn_guards_memory();
 	close(users->output);
 	spawn_forget(users->error);
@@ -261,18 +270,19 @@ users_pid(const struct users *users)
 	return users ? users->pid : 0;
 }
 
-/* ---- answers ---- */
+/* ---- queries ---- */
 
 /*
- * The group that may read the output of that person's tasks: the person's own, unless tasks of others are in it, too.
+ * Returns the group that may read the output of a user's tasks. This is the user's primary group, unless another task
+ * user is a member of it; then it is group 0.
  */
 static gid_t
-reader_group(const struct users *users, const struct user_entry *person)
+reader_group(const struct users *users, const struct user_entry *entry)
 {
-	const struct identity *own = &person->user.identity;
+	const struct identity *own = &entry->user.identity;
 
-	for (int i = 0; i < users->person_count; i++) {
-		const struct identity *other = &users->persons[i].user.identity;
+	for (int i = 0; i < users->entry_count; i++) {
+		const struct identity *other = &users->entries[i].user.identity;
 
 		for (int j = 0; j < other->group_count; j++)
 			if (other->uid != own->uid && other->groups[j] == own->gid)
@@ -285,30 +295,30 @@ static bool
 validate_user(struct users *users, const struct served *served, const struct user **user)
 {
 	const bool root = geteuid() == 0;
-	const struct user_entry *own = users_find(users, USERS_OWN);
-	struct user_entry *person = served->user ? users_find(users, served->user) : NULL;
+	const struct user_entry *own = find_entry(users, USERS_OWN);
+	struct user_entry *entry = served->user ? find_entry(users, served->user) : NULL;
 	char *why = users->why;
 
 	*user = NULL;
 	why[0] = '\0';
 	if (!served->user && root)
-		snprintf(why, WHY_SIZE, "no user is named for its tasks");
+		snprintf(why, WHY_SIZE, "no user is configured for its tasks");
 	if (!served->user)
 		return !root;
-	person->user.owner = (struct owner){ own && own->answer == ANSWER_FOUND ? own->user.identity.uid : 0,
-		reader_group(users, person) };
-	*user = &person->user;
-	if (person->answer == ANSWER_NONE)
-		snprintf(why, WHY_SIZE, "the directory of users does not answer");
-	else if (person->answer == ANSWER_MISSING)
+	entry->user.owner = (struct owner){ own && own->answer == ANSWER_FOUND ? own->user.identity.uid : 0,
+		reader_group(users, entry) };
+	*user = &entry->user;
+	if (entry->answer == ANSWER_NONE)
+		snprintf(why, WHY_SIZE, "the user lookup failed or timed out");
+	else if (entry->answer == ANSWER_MISSING)
 		snprintf(why, WHY_SIZE, "no user \"%.64s\"", served->user);
-	else if (!root && person->user.identity.uid != geteuid())
+	else if (!root && entry->user.identity.uid != geteuid())
 		snprintf(why, WHY_SIZE, "only root can run tasks as %.64s", served->user);
 	else if (!root)
 		*user = NULL;
-	else if (own && own->answer == ANSWER_FOUND && own->user.identity.uid == person->user.identity.uid)
-		snprintf(why, WHY_SIZE, "%.64s is the user of the worker itself", served->user);
-	else if (!users->guarded && person->user.identity.uid != 0)
+	else if (own && own->answer == ANSWER_FOUND && own->user.identity.uid == entry->user.identity.uid)
+		snprintf(why, WHY_SIZE, "%.64s is the worker's own user", served->user);
+	else if (!users->guarded && entry->user.identity.uid != 0)
 		snprintf(why, WHY_SIZE, "fs.suid_dumpable is 1 (sysctl), so tasks could read the worker's memory");
 	return !why[0];
 }
@@ -339,7 +349,7 @@ users_queues(struct users *users, const char **unserved, const char **names)
 	const struct user *user;
 	int count = 0, len = 0, names_len = 0;
 
-	if (!users->heard)
+	if (!users->resolved)
 		return NULL;
 	users->unserved[0] = '\0';
 	for (int i = 0; i < users->count; i++) {
@@ -359,7 +369,7 @@ users_queues(struct users *users, const char **unserved, const char **names)
 	return users->queues;
 }
 
-/* ---- life ---- */
+/* ---- setup and teardown ---- */
 
 struct users *
 users_new(struct event_base *base, void (*changed)(void *context), void *context)
@@ -374,7 +384,7 @@ users_new(struct event_base *base, void (*changed)(void *context), void *context
 }
 
 static void
-forget_served(struct users *users)
+free_served(struct users *users)
 {
 	while (users->count > 0) {
 		free((char *)users->served[--users->count].queue);
@@ -394,9 +404,9 @@ users_free(struct users *users)
 		close(users->output);
 		spawn_forget(users->error);
 	}
-	forget_served(users);
-	while (users->person_count > 0)
-		users_forget(&users->persons[--users->person_count]);
+	free_served(users);
+	while (users->entry_count > 0)
+		free_entry(&users->entries[--users->entry_count]);
 	timer_free(users->timer);
 	free(users);
 }
@@ -404,8 +414,8 @@ users_free(struct users *users)
 static void
 add_user(struct users *users, const char *name)
 {
-	if (!users_find(users, name))
-		users->persons[users->person_count++].name = xstrdup(name);
+	if (!find_entry(users, name))
+		users->entries[users->entry_count++].name = xstrdup(name);
 }
 
 void
@@ -413,11 +423,11 @@ users_serve(struct users *users, const struct served *list, int count)
 {
 	bool named = false;
 
-	forget_served(users);
-	/* Users that no queue names any more stay in the table, and are asked for, until it is full. */
-	if (users->person_count + count >= QUEUES_MAX)
-		while (users->person_count > 0)
-			users_forget(&users->persons[--users->person_count]);
+	free_served(users);
+	/* Users that are no longer configured stay in the table, and are still looked up, until the table is full. */
+	if (users->entry_count + count >= QUEUES_MAX)
+		while (users->entry_count > 0)
+			free_entry(&users->entries[--users->entry_count]);
 	for (int i = 0; i < count; i++) {
 		struct served *served = &users->served[users->count++];
 		*served = (struct served){ .queue = xstrdup(list[i].queue),
@@ -427,7 +437,7 @@ users_serve(struct users *users, const struct served *list, int count)
 		if (list[i].user)
 			add_user(users, list[i].user);
 		named |= list[i].user != NULL;
-		users->heard &= !list[i].user || users_find(users, list[i].user)->answer != ANSWER_NONE;
+		users->resolved &= !list[i].user || find_entry(users, list[i].user)->answer != ANSWER_NONE;
 	}
 	if (named) {
 		users->again = users->pid != 0;

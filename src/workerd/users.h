@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * users.h: whose rights the tasks of each queue have. The worker's own file says it, nothing in ZooKeeper: so nobody
- * who can write there gets an identity by it. What the machine's directory of users knows of them is asked by a child
- * process, as it may be elsewhere and hang: at start, when the file is read again, and every ten minutes.
+ * users.h: maps each queue to the user that its tasks run as. The mapping comes only from the worker's configuration
+ * file, so write access to ZooKeeper does not allow choosing a user.
+ *
+ * A child process looks up the users, because the user database may be remote and can hang. The lookup runs at startup,
+ * after a reload, and every ten minutes.
  */
 #pragma once
 
@@ -15,9 +17,10 @@
 struct event_base;
 struct users;
 
-#define QUEUES_MAX 64 /* that one worker serves */
+#define QUEUES_MAX 64 /* maximum number of queues that one worker serves */
 #define HELPER_USERS "--users"
-#define USERS_OWN "zkq-worker" /* talks to the network, reads all output: no task may be this user */
+/* the user of the network-facing processes. It can read all output, so tasks must not run as it. */
+#define USERS_OWN "zkq-worker"
 
 /* The settings of a queue. NULL = not set; a worker that is not root needs no user. */
 struct served {
@@ -29,26 +32,29 @@ struct served {
 struct user {
 	const char *name, *home, *shell;
 	struct identity identity;
-	struct owner owner; /* of its output: the HTTP process, and the user's group may read it */
+	struct owner owner; /* owner and group of the user's output files: the HTTP process and the user's group */
 };
 
-/* The child process: prints what is known of each. Returns its exit code. */
+/* The main function of the lookup process: prints the account data of each name, and returns the exit code. */
 int users_print(int count, char *const *names);
 
-/* changed is called in the loop when other queues can be served than before. */
+/*
+ * Creates an empty table. changed is called from the loop after each lookup, because the set of queues that can be
+ * served may have changed.
+ */
 struct users *users_new(struct event_base *base, void (*changed)(void *context), void *context);
 void users_free(struct users *users);
-/* Tells which queues the configuration names, with which users. Copies the list. */
+/* Sets the configured queues, and starts a lookup of their users. The list is copied. */
 void users_serve(struct users *users, const struct served *list, int count);
 /*
- * The user of that queue's tasks, valid until the loop runs again: *user NULL = they run as this process. False, and
- * why: they must not run here; *why is valid as long.
+ * Sets *user to the user that the tasks of queue run as, or to NULL if they run as this process's user. Returns false
+ * and sets *why if they must not run on this worker. Both results are valid until the loop runs again.
  */
 bool users_of(struct users *users, const char *queue, const struct user **user, const char **why);
 /*
- * The queues that can be served, ending with NULL, and in *unserved why others cannot, or NULL; in *names the users of
- * their tasks, in the same order, with commas between, or NULL: they run as this process. Valid until the next call.
- * NULL when the directory has not answered yet.
+ * Returns the NULL-terminated list of queues that can be served, or NULL until the first lookup has finished. Sets
+ * *unserved to the reasons why other queues cannot be served, or to NULL. Sets *names to the comma-separated users of
+ * the listed queues, or to NULL if tasks run as this process's user. The results are valid until the next call.
  */
 const char *const *users_queues(struct users *users, const char **unserved, const char **names);
 /*
@@ -56,6 +62,6 @@ const char *const *users_queues(struct users *users, const char **unserved, cons
  */
 const struct served *users_settings(const struct users *users, const char *queue);
 
-pid_t users_pid(const struct users *users); /* of the child process; 0 = none runs */
-/* It has been waited for. */
+pid_t users_pid(const struct users *users); /* returns the pid of the lookup process, or 0 */
+/* Call this when the lookup process has been reaped; status is that of wait(2). */
 void users_ended(struct users *users, int status);

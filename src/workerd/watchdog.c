@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * watchdog.c: the watchdog process, which enforces the deadlines of all attempts; see watchdog.h.
+ */
 #include "config.h"
 
 #include "workerd/watchdog.h"
@@ -29,12 +32,12 @@
 struct entry {
 	uint64_t n;
 	char group[24]; /* name of its cgroup; "" = none */
-	pid_t pid;      /* of its main process and process group; 0 = not known, or no longer valid */
+	pid_t pid;      /* pid and process group of the main process; 0 = not known, or no longer valid */
 	struct deadlines deadlines;
 	UT_hash_handle hh;
 };
 
-/* One packet from the coordinator. */
+/* A lease renewal, as the coordinator sends it. */
 struct lease_packet {
 	struct lease lease;
 	uint64_t ping;
@@ -42,7 +45,7 @@ struct lease_packet {
 
 static struct {
 	const char *inc;
-	struct cgroup *cgroup; /* NULL = none */
+	struct cgroup *cgroup; /* the parent of the attempts' cgroups; NULL = none */
 	struct channel *runner;
 	int keeper;
 	struct lease lease;
@@ -68,7 +71,7 @@ kill_processes(const struct entry *entry)
 	send(watchdog.keeper, &mark, sizeof mark, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
-/* Without the watchdog nothing would enforce the deadlines. */
+/* Kills all attempts and exits, because nothing would enforce their deadlines without the watchdog. */
 static void __attribute__((noreturn)) exit_killing_all(int code)
 {
 	for (const struct entry *entry = watchdog.entries; entry; entry = entry->hh.next)
@@ -102,7 +105,7 @@ next_action(struct entry *entry)
 	return deadlines_next(&entry->deadlines, &watchdog.lease, clock_boot_ms(), frozen);
 }
 
-/* Executes what is due for one attempt, and moves the alarm forward to its next deadline if necessary. */
+/* Executes the actions that are due for one attempt, and sets the alarm earlier if its next deadline requires that. */
 static void
 enforce(struct entry *entry)
 {
@@ -141,7 +144,7 @@ on_alarm(void *context)
 static void
 renew_lease(const struct lease *lease)
 {
-	/* The coordinator is not trusted with values that would overflow. */
+	/* Ignore an older lease, and values from the less privileged coordinator that would overflow. */
 	if (lease->kill_by_ms <= watchdog.lease.kill_by_ms || lease->freeze_ms < 0)
 		return;
 	/* If the old lease has run out unnoticed, the new one must not save the attempts that ran under it. */
@@ -167,7 +170,10 @@ add_entry(const struct watchdog_message *order)
 	if (order->group)
 		snprintf(entry->group, sizeof entry->group, "%llu", (unsigned long long)order->group);
 	entry->deadlines = deadlines_new(order->exclusive);
-	/* Pausing is enabled later: a process that is born frozen would block the runner, which waits for its pid. */
+	/*
+	 * Pausing is enabled only by WATCHDOG_STARTED: a process that is created frozen would block the runner, which
+	 * waits for its pid.
+	 */
 	deadlines_start(&entry->deadlines, order->at_ms, order->time_limit_ms, order->grace_ms, 0);
 	HASH_ADD(hh, watchdog.entries, n, sizeof entry->n, entry);
 	return entry;
@@ -213,7 +219,7 @@ on_order(void *context, const char *data, size_t len)
 	if (!entry && order.kind == WATCHDOG_ADD)
 		entry = add_entry(&order);
 	if (!entry)
-		return; /* an earlier watchdog had it, and the runner has killed it */
+		return; /* the attempt belonged to an earlier watchdog, and the runner has killed it */
 	switch (order.kind) {
 	case WATCHDOG_STARTED:
 		entry->pid = order.pid;
@@ -270,13 +276,13 @@ watchdog_send_lease(int fd, const struct lease *lease, bool ping)
 {
 	const struct lease_packet packet = { .lease = *lease, .ping = ping };
 
-	/* If the socket is full, the watchdog hangs, and the runner replaces it. */
+	/* A failed send can be ignored: a full socket means that the watchdog hangs, and the runner replaces it. */
 	send(fd, &packet, sizeof packet, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 /*
- * A watchdog that cannot start must kill the tasks. Once it runs, it aborts and the runner replaces it. It does not
- * log, because a write could block.
+ * Handles a failed allocation. A watchdog that cannot start must kill the tasks. Once it runs, it aborts and the runner
+ * replaces it. It does not log, because a write could block.
  */
 static void
 on_out_of_memory(void)
@@ -305,7 +311,7 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 	signal(SIGINT, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
-	/* Where this is permitted, pages that are in use are never read from a disk again. */
+	/* Lock the pages in memory, if permitted, so that a hung disk cannot block the watchdog in a page fault. */
 	mlockall(MCL_CURRENT | MCL_ONFAULT);
 	out_of_memory_set_handler(on_out_of_memory);
 	snprintf(group, sizeof group, "zkq-%s", inc);

@@ -25,28 +25,28 @@
 #define HELPER_WATCHDOG "--watchdog"
 
 enum watchdog_kind {
-	/* Orders of the runner: */
-	WATCHDOG_ADD,     /* it gets a process at at_ms: exclusive, group, lease, time_limit_ms, grace_ms */
-	WATCHDOG_STARTED, /* it has one: pid, pause_limit_ms */
-	WATCHDOG_REAPING, /* its main process has ended, and pid is about to become invalid */
+	/* Orders from the runner about attempt n. Each comment lists the members that are used. */
+	WATCHDOG_ADD,     /* the attempt starts at at_ms: exclusive, group, lease, time_limit_ms, grace_ms */
+	WATCHDOG_STARTED, /* the main process exists: pid, pause_limit_ms */
+	WATCHDOG_REAPING, /* the main process has ended, and pid is about to become invalid */
 	WATCHDOG_STOP,    /* kill it at at_ms, or at once if it is paused */
 	WATCHDOG_THAW,    /* resume it: lease */
 	WATCHDOG_LIMIT,   /* replace its time limit: time_limit_ms */
 	WATCHDOG_REMOVE,  /* all its processes are gone; with group, answer with WATCHDOG_RELEASED */
 	WATCHDOG_PING,    /* answer with WATCHDOG_PONG and the same n, after all earlier reports */
-	/* Reports of the watchdog: */
+	/* Reports from the watchdog about attempt n. */
 	WATCHDOG_TIMEOUT,       /* the time limit is reached, and the kill grace has begun */
-	WATCHDOG_PAUSED,        /* it is frozen; repeated when a thaw is refused */
+	WATCHDOG_PAUSED,        /* the attempt is frozen; repeated when a thaw is refused */
 	WATCHDOG_RESUMED,       /* paused_ms; at_ms is the new end of its time limit, or INT64_MAX */
 	WATCHDOG_LIMIT_SET,     /* time_limit_ms is in effect; at_ms as for WATCHDOG_RESUMED */
-	WATCHDOG_LIMIT_REFUSED, /* it is already being stopped */
-	WATCHDOG_KILLED,        /* its kill grace is over, or it was stopped while paused: paused_ms */
-	WATCHDOG_FENCED,        /* it was killed because it had no lease: paused_ms */
+	WATCHDOG_LIMIT_REFUSED, /* the limit was not changed, because the attempt is already being stopped */
+	WATCHDOG_KILLED,        /* killed after its grace period, or stopped while paused: paused_ms */
+	WATCHDOG_FENCED,        /* the attempt was killed because the lease expired: paused_ms */
 	WATCHDOG_RELEASED, /* the watchdog will not touch group again; reusable if it has not frozen or killed it */
 	WATCHDOG_PONG,
 };
 
-/* One frame of the channel between runner and watchdog, without padding. Times are of the boot-time clock. */
+/* A message between the runner and the watchdog; it has no padding. Times are on the boot-time clock. */
 struct watchdog_message {
 	enum watchdog_kind kind;
 	pid_t pid;
@@ -56,7 +56,7 @@ struct watchdog_message {
 	struct lease lease;
 	int64_t at_ms;
 	int64_t time_limit_ms, grace_ms, pause_limit_ms;
-	int64_t paused_ms; /* total so far */
+	int64_t paused_ms; /* total time for which the attempt has been paused */
 };
 
 /*

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * watchdog_client.c: starts the watchdog and exchanges messages with it; see watchdog_client.h.
+ */
 #include "config.h"
 
 #include "workerd/watchdog_client.h"
@@ -14,9 +17,12 @@
 #include "io/channel.h"
 #include "io/loop.h"
 
-/* Counted in polls instead of seconds, so that a stall of the whole machine is not mistaken for a hang. */
+/*
+ * The watchdog is replaced after this many unanswered pings. Counting polls instead of seconds keeps a stall of the
+ * whole machine from being mistaken for a hang.
+ */
 #define SILENT_POLLS_MAX 10
-#define FLUSH_MS 1000 /* applies only if the socket is full */
+#define FLUSH_MS 1000 /* timeout for sending orders, which applies only if the socket is full */
 
 struct watchdog_client {
 	struct watchdog_client_conf conf;
@@ -131,7 +137,7 @@ watchdog_client_poll(struct watchdog_client *client)
 		watchdog_client_send(client, &(struct watchdog_message){ .kind = WATCHDOG_PING });
 		return;
 	}
-	log_error("runner: the watchdog has not answered for %d s; replacing it", SILENT_POLLS_MAX);
+	log_error("runner: the watchdog has not responded for %d s; replacing it", SILENT_POLLS_MAX);
 	on_closed(client);
 }
 

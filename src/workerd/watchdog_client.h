@@ -14,15 +14,18 @@ struct event_base;
 struct watchdog_client;
 
 struct watchdog_client_conf {
-	const char *inc;               /* of the runner; borrowed */
+	const char *inc;               /* the runner's incarnation; borrowed */
 	int coordinator_fd, keeper_fd; /* passed on to each watchdog process; 0 = none */
 	void *context;
 	void (*on_report)(void *context, const struct watchdog_message *report);
-	/* The process is gone, and its successor will not know the existing attempts. The caller must kill them. */
+	/*
+	 * Called when the watchdog has died. Its successor will not know the existing attempts, so the caller must kill
+	 * them.
+	 */
 	void (*on_lost)(void *context);
 };
 
-/* Starts the process from the loop. */
+/* Creates the client. The watchdog process is started once the loop runs. */
 struct watchdog_client *watchdog_client_new(struct event_base *base, const struct watchdog_client_conf *conf);
 /* Hangs up, which makes the process kill all remaining attempts and exit. */
 void watchdog_client_free(struct watchdog_client *client);

@@ -630,7 +630,7 @@ Configuration("a wrong word", "[log]\nlog-level = loud\n", ":2: log-level = loud
 Configuration("a wrong unit", "[worker]\ndrain-deadline = 10x\n", ":2: drain-deadline = 10x: ", ("WORKER",))
 Configuration("a number too large", "[worker]\nslots = 99999999999999999999\n", ":2: slots = 9+: must be a number from 1 to 4096", ("WORKER",))
 Configuration("a time too large", "[worker]\ndrain-deadline = 99999999999999999999s\n", ":2: drain-deadline = 9+s: ", ("WORKER",))
-Configuration("a queue twice", "[worker]\nqueues = a,b,a\n", ":2: queues = a,b,a: a queue is there twice", ("WORKER",))
+Configuration("a queue twice", "[worker]\nqueues = a,b,a\n", ":2: queues = a,b,a: a queue is listed twice", ("WORKER",))
 Configuration("servers of another form", "[zookeeper]\nzk = a:b\n", ":2: zk = a:b: not HOST", ("WORKER", "DISPATCHER"))
 Configuration("root in ZooKeeper's own", "[zookeeper]\nroot = /zookeeper/x\n", ":2: root = /zookeeper/x: not an absolute path", ("WORKER", "DISPATCHER"))
 NotApplicable("include loops", "files do not include others")
@@ -680,12 +680,12 @@ Command("zkq: 4 files may be open", "ulimit -n 4; exec $ZKQ status --timeout=2s"
         "cannot create a ZooKeeper client: Too many open files")
 Command("zkq: 5 files may be open", "ulimit -n 5; exec $ZKQ status --timeout=2s", 69, "cannot reach ZooKeeper.*Too many open files")
 for name in ("", "a.b", "x" * 65, "a/b", "\x1b[2J", "\u00e9"):
-    Command("worker name %r" % name[:8], ["$WORKER", "--name=" + name], 64, "a worker name is at most 64 letters")
+    Command("worker name %r" % name[:8], ["$WORKER", "--name=" + name], 64, "a worker name must have at most 64 letters")
 for name in ("", "x" * 129, "\x1b[2J", "\u202e", b"\xff"):
     Command("dispatcher name %r" % (name[:8],), ["$DISPATCHER", b"--name=" + (name if isinstance(name, bytes) else name.encode())], 64,
             "must be 1 to 128 bytes of UTF-8 without control characters")
 for option, why in (("--slots=0", "a number from 1 to 4096"), ("--slots=4097", "a number from 1 to 4096"), ("--queues=a,,b", "a queue name is"),
-                    ("--queues=", "a queue name is"), ("--queues=a,a", "a queue is there twice"), ("--lost-after=1ms", "too short to renew a lease in"),
+                    ("--queues=", "a queue name is"), ("--queues=a,a", "a queue is listed twice"), ("--lost-after=1ms", "too short to renew the lease"),
                     ("--lost-after=25h", "a time from"), ("--session-timeout=1ms", "a time from 500ms"), ("--state-dir=", "the path of a directory"),
                     ("--work-dir=", "the path of a directory"), ("--state-dir=/" + "x" * 2000, "too long")):
     Command("worker %s" % option[:24], ["$WORKER", "--name=w", option], 64, why)

@@ -275,7 +275,7 @@ def width(table, quick):
             leader = processor_share(arena.leader().pid, 3 if quick else 10)
             used = (arena.worker_seconds() - before) / (time.monotonic() - start) / steps[-1]
             rolling_seconds, reached, together_seconds = rolling_run(arena, steps[-1])
-            lost = sum(worker.log().count("session is over") for worker in arena.workers())
+            lost = sum(worker.log().count("session has expired") for worker in arena.workers())
         finally:
             arena.end_workers()
     table.part("width: workers on this machine")

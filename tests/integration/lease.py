@@ -224,7 +224,7 @@ class Lease(unittest.TestCase):
             one, = cluster.submit_many([{"argv": ["sh", "-c", BEAT, "sh", ledger.path]}])
             cluster.wait(lambda: len(ledger.lines()) > 5, 20, "the task beats")
             twin = cluster.worker("w1", 1, extra=("--state-dir=%s/state-twin" % cluster.folder,))
-            cluster.wait(lambda: "another worker named w1" in twin.log() or "takes its name over" in twin.log(), 20,
+            cluster.wait(lambda: "another worker named w1" in twin.log() or "taking over its name" in twin.log(), 20,
                          "the second worker of that name has decided")
             beats = len(ledger.lines())
             cluster.wait(lambda: len(ledger.lines()) > beats + 20, 8, "it still beats")

@@ -136,7 +136,7 @@ class Recovery(unittest.TestCase):
             cluster.ready(2)
             worker.signal(signal.SIGSTOP)
             # One that hangs would be killed then.
-            cluster.wait(lambda: "its runner does not answer" in cluster.zkq("worker", "list", "--json").stdout, 60,
+            cluster.wait(lambda: "its runner is not responding" in cluster.zkq("worker", "list", "--json").stdout, 60,
                          "the worker is unhealthy")
             pause(self.stopped_s(cluster))
             beats = len(ledger.lines())
@@ -530,7 +530,7 @@ class Recovery(unittest.TestCase):
             os.unlink(inside + "/fill")
             cluster.wait(lambda: all(cluster.state(task) == "done" for task in waits), 30, "they run when there is room")
             self.assertNotIn("degraded", cluster.zkq("worker", "list").stdout)
-            self.assertIn("its disk has room again", worker.log())
+            self.assertIn("disk space is available again", worker.log())
             cluster.judge([one] + waits)
 
     @stories.slow
@@ -592,7 +592,7 @@ class Recovery(unittest.TestCase):
             refused = cluster.worker("w0")
             refused.expected = True
             self.assertEqual(refused.process.wait(120), 64)
-            smallest = re.search(r"the shortest that works is (\d+)ms", refused.log())
+            smallest = re.search(r"the minimum is (\d+)ms", refused.log())
             self.assertTrue(smallest, refused.log())
             cluster.lost_after_s = (int(smallest.group(1)) - 1) / 1000
             refused = cluster.worker("w0")

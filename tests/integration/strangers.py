@@ -59,7 +59,7 @@ class Closed(unittest.TestCase):
             self.assertEqual(dispatcher.process.wait(120), 78)
             self.assertIn('dispatcher d1: no tree at /deep/zkq, and no key: run "sudo zkq admin init", or start with --open to let anyone '
                           'on the network run commands here\n', dispatcher.log())
-            cluster.wait(lambda: 'waiting until "zkq admin init" or a dispatcher makes it' in worker.log(), 20, "the worker waits")
+            cluster.wait(lambda: 'waiting until "zkq admin init" or a dispatcher creates it' in worker.log(), 20, "the worker waits")
             self.assertEqual(cluster.children("/"), ["zookeeper"])
 
     def test_what_strangers_change(self):

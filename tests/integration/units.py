@@ -235,7 +235,7 @@ class Units(unittest.TestCase):
             machine.run("systemctl kill -s KILL --kill-whom=main zkq-worker")
             machine.run(configure % (conf + "slotz = 3") + "! systemctl restart zkq-worker")
             # The runner goes on by itself meanwhile, or the lease of what runs would end.
-            wait_until(lambda: "the runner starts one" in machine.run("journalctl -u zkq-runner"), 20, "it has a coordinator of its own")
+            wait_until(lambda: "no coordinator has attached" in machine.run("journalctl -u zkq-runner"), 20, "it has a coordinator of its own")
             # It is not up yet when the next one comes: no ZooKeeper there.
             machine.run(configure % conf.replace("zk = ", "zk = 127.0.0.1:1 ; ") + "systemctl restart --no-block zkq-worker")
             wait_until(lambda: "connecting" in machine.run("systemctl show -P StatusText zkq-worker"), 20, "it looks for ZooKeeper")

@@ -126,7 +126,7 @@ class Users(unittest.TestCase):
         self.assertEqual(self.run_task("nice", "studio", "--nice=%d" % allowed), "%d\n" % allowed)
         done = self.cluster.zkq("run", "-Q", "studio", "--nice=%d" % refused, "echo", "started", seconds=30)
         self.assertEqual((done.returncode, done.stdout), (126, ""))
-        self.assertIn("cannot set niceness %d on w1: Permission denied; below 0 only root can have it" % refused,
+        self.assertIn("cannot set niceness %d on w1: Permission denied; a negative value requires root" % refused,
                       done.stderr)
 
     def test_task_reads_worker_key(self):
@@ -151,7 +151,7 @@ class Users(unittest.TestCase):
 
     def test_task_takes_port_of_server(self):
         """... and would be told the key while no server listens there."""
-        if not conditions.can_create_cgroup() or "cannot be kept from the ports" in self.worker.log():
+        if not conditions.can_create_cgroup() or "cannot block tasks from listening" in self.worker.log():
             self.skipTest("needs permission to create cgroups (version 2) and to attach BPF programs to them")
         port = str(self.cluster.ensemble.address[1])
         script = "import socket, sys; socket.socket(int(sys.argv[1])).bind((sys.argv[2], int(sys.argv[3])))"
@@ -252,7 +252,7 @@ class Users(unittest.TestCase):
         return done.stderr
 
     def test_root_only_by_name(self):
-        self.assertIn("write user = NAME under [worker]", self.refusal())
+        self.assertIn("set user = NAME under [worker]", self.refusal())
 
     def test_config_writable_by_others(self):
         path = self.cluster.folder + "/open.conf"

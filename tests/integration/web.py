@@ -140,7 +140,7 @@ class Metrics(Web):
             worker.expected = True
             worker.signal(signal.SIGTERM)
             self.becomes(w1, "/readyz", 503)
-            self.assertIn("[-]takes tasks drains", ask(w1, "/readyz")[1])
+            self.assertIn("[-]takes tasks draining", ask(w1, "/readyz")[1])
             self.assertEqual(ask(w1, "/livez")[0], 200)
             self.expect(d1, {'zkq_workers{state="draining"}': 1, 'zkq_workers{state="up"}': 0})
 

@@ -458,7 +458,7 @@ START_TEST(not_started)
 		{ "no-such-command-anywhere", .exit_code = 127,
 		    .reason = "no-such-command-anywhere: No such file on w1 in PATH=" },
 		{ "./frame.sh", .exit_code = 127,
-		    .reason = "./frame.sh: No such file in @ on w1; -C sets the directory" },
+		    .reason = "./frame.sh: No such file in @ on w1; use -C to set the working directory" },
 		{ "sleep 5", .exit_code = 127, .reason = "sleep 5: No such file on w1 in PATH=" },
 		{ "/no/such/file", .exit_code = 127, .reason = "/no/such/file: No such file on w1" },
 		{ "/etc/passwd", .exit_code = 126,
@@ -477,7 +477,7 @@ START_TEST(not_started)
 		{ "./old", "#! /usr/bin/python1 -u\\n", .mode = "700", .exit_code = 127,
 		    .reason = "bad interpreter: /usr/bin/python1 is missing" },
 		{ "true", .cwd = "/no/such/directory", .exit_code = 126,
-		    .reason = "cannot enter directory /no/such/directory on w1: No such file or directory; make it" },
+		    .reason = "cannot enter directory /no/such/directory on w1: No such file or directory; create it" },
 	};
 
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {

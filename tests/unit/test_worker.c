@@ -2278,7 +2278,7 @@ expect_report_without_lease(const char *why)
 /* Health is reported while the watchdog is silent, but the lease is renewed only when it answers again. */
 START_TEST(health_is_reported_without_watchdog)
 {
-	static const char why[] = "its runner does not answer";
+	static const char why[] = "its runner is not responding";
 
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
@@ -2288,7 +2288,7 @@ START_TEST(health_is_reported_without_watchdog)
 	expect_report_without_lease(why);
 	tick(5000);
 	step(&(struct core_event){ .kind = EV_HEALTH });
-	expect_report_without_lease("its watchdog does not answer");
+	expect_report_without_lease("its watchdog is not responding");
 	simple(EV_RUNNER_PONG);
 	ck_assert_str_eq(unfit(), "");
 	answer(REQ_MULTI, NODE_FOLDER, RC_OK);
@@ -2397,14 +2397,14 @@ START_TEST(cannot_start_tasks)
 	fail_to_start(2, "bbbbbbbbbbbb", END_SPAWN_FAILED);
 	ck_assert_str_eq(unfit(), "");
 	fail_to_start(3, "cccccccccccc", END_SPAWN_FAILED);
-	ck_assert_str_eq(unfit(), "cannot start tasks: 3 in a row could not be");
+	ck_assert_str_eq(unfit(), "cannot start tasks: 3 consecutive failures");
 	tick(59000);
 	ck_assert_str_ne(unfit(), "");
 	tick(1000);
 	ck_assert_str_eq(unfit(), "");
 	report_all();
 	fail_to_start(4, "dddddddddddd", END_SPAWN_FAILED);
-	ck_assert_str_eq(unfit(), "cannot start tasks: 4 in a row could not be");
+	ck_assert_str_eq(unfit(), "cannot start tasks: 4 consecutive failures");
 	tick(60000);
 	report_all();
 	struct node children[] = { live(1), claim(5, "eeeeeeeeeeee", 5, 1), claim(6, "ffffffffffff", 5, 1) };

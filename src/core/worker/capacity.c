@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * capacity.c: what this worker has, what of it is taken, and whether one more task fits beside that. The leader counts
- * the same from claims and classes; what is started is decided here, so nothing is promised twice whatever is on its
- * way.
+ * capacity.c: tracks the worker's slots and resources, and decides whether another task fits. The leader computes the
+ * same totals from claims and classes, but only the worker decides what starts. So resources are never overcommitted,
+ * even if the leader's view is stale.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-/* ---- what there is ---- */
+/* ---- resources ---- */
 
 static void
 copy_units(struct stock *stock, const char *const *names)
@@ -54,7 +54,7 @@ capacity_clear(struct worker *worker)
 	}
 }
 
-/* The resource of that name if it is made of single things. */
+/* Returns the resource with that name if it consists of named units, or else NULL. */
 static struct stock *
 units_of(const struct worker *worker, const char *name)
 {
@@ -64,10 +64,11 @@ units_of(const struct worker *worker, const char *name)
 	return NULL;
 }
 
-/* ---- single things ---- */
+/* ---- named units ---- */
 
 /*
- * A task that asks for less than one shares a thing with others; any other has whole ones, and one more for a fraction.
+ * Returns the number of units that an amount occupies. An amount below one shares a unit with other tasks; a larger
+ * amount gets whole units, rounded up.
  */
 static int64_t
 whole_units(int64_t amount)
@@ -75,7 +76,10 @@ whole_units(int64_t amount)
 	return (amount + UNIT - 1) / UNIT;
 }
 
-/* For less than one: the fullest that has room for it, so that whole ones stay free. */
+/*
+ * Selects a unit for a fractional amount: the fullest one that has room, so that whole units stay free. Returns NULL if
+ * none has room.
+ */
 static struct thing *
 shared_unit(const struct stock *stock, int64_t amount)
 {
@@ -102,7 +106,7 @@ units_fit(const struct stock *stock, int64_t amount)
 	return unused >= whole_units(amount);
 }
 
-/* Takes them; returns their names, "0,2". */
+/* Allocates units for amount, which must fit. Returns their names, such as "0,2", which the caller frees. */
 static char *
 take_units(struct stock *stock, int64_t amount)
 {
@@ -129,7 +133,7 @@ take_units(struct stock *stock, int64_t amount)
 	return names;
 }
 
-/* Adds to what is used of the things in names, or takes away from it. */
+/* Adds amount, which may be negative, to the usage of each unit in the comma-separated list names. */
 static void
 use_units(struct stock *stock, const char *names, int64_t amount)
 {
@@ -141,7 +145,7 @@ use_units(struct stock *stock, const char *names, int64_t amount)
 	}
 }
 
-/* ---- tasks ---- */
+/* ---- grants ---- */
 
 bool
 capacity_suffices(const struct worker *worker, const struct need *need)
@@ -160,7 +164,7 @@ capacity_suffices(const struct worker *worker, const struct need *need)
 }
 
 static bool
-fits_in_all(const struct worker *worker, const struct need *need, const struct need *taken)
+fits_in_total(const struct worker *worker, const struct need *need, const struct need *taken)
 {
 	return taken->slots + need->slots <= (int64_t)worker->self.slots * UNIT &&
 	    !need_misses(need, &worker->self.resources, &taken->resources);
@@ -169,7 +173,7 @@ fits_in_all(const struct worker *worker, const struct need *need, const struct n
 bool
 capacity_fits(const struct worker *worker, const struct need *need, const struct need *taken)
 {
-	if (!fits_in_all(worker, need, taken))
+	if (!fits_in_total(worker, need, taken))
 		return false;
 	for (int i = 0; i < need->resources.count; i++) {
 		const struct stock *stock = units_of(worker, need->resources.list[i].name);
@@ -181,9 +185,9 @@ capacity_fits(const struct worker *worker, const struct need *need, const struct
 }
 
 bool
-capacity_scattered(const struct worker *worker, const struct need *need)
+capacity_is_fragmented(const struct worker *worker, const struct need *need)
 {
-	return fits_in_all(worker, need, &worker->capacity.taken) &&
+	return fits_in_total(worker, need, &worker->capacity.taken) &&
 	    !capacity_fits(worker, need, &worker->capacity.taken);
 }
 

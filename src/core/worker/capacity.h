@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * capacity.h: what this worker has, what of it is taken, and whether one more task fits beside that.
+ * capacity.h: tracks the worker's slots and resources, and decides whether another task fits.
  */
 #pragma once
 
@@ -8,30 +8,33 @@
 
 struct claim;
 
-/* A resource of this worker. */
+/* A resource of this worker. It is either a plain amount, or a set of named units such as GPUs. */
 struct stock {
 	char *name;
 	int64_t amount;
 	struct thing {
 		char *name;
-		int64_t used; /* of UNIT */
-	} * things;           /* NULL = it is only counted */
+		int64_t used; /* the share in use, from 0 to UNIT */
+	} * things;           /* the named units; NULL = the resource is a plain amount */
 	int thing_count;
 };
 
 struct capacity {
-	struct need taken; /* slots and resources that claims have */
+	struct need taken; /* the slots and resources that are granted to claims */
 	struct stock stocks[RESOURCES_MAX];
 	int stock_count;
 };
 
 void capacity_init(struct worker *worker, const struct worker_conf *conf);
 void capacity_clear(struct worker *worker);
-bool capacity_suffices(const struct worker *worker, const struct need *need); /* if nothing else were there */
-/* Whether there is room beside taken, which is worker->capacity.taken and perhaps more. */
+/* Returns whether need would fit on the worker if it were idle. */
+bool capacity_suffices(const struct worker *worker, const struct need *need);
+/* Returns whether need fits in addition to taken, which is worker->capacity.taken plus any reservations. */
 bool capacity_fits(const struct worker *worker, const struct need *need, const struct need *taken);
-/* There is enough for it in all, but in parts of several things. */
-bool capacity_scattered(const struct worker *worker, const struct need *need);
-void capacity_take(struct worker *worker, struct claim *claim, const struct need *need);   /* there is room for it */
-void capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *held); /* it has that already */
-void capacity_release(struct worker *worker, struct claim *claim); /* what it has, if anything, is free again */
+/* Returns whether need fails to fit only through fragmentation: enough is free, but spread over partly used units. */
+bool capacity_is_fragmented(const struct worker *worker, const struct need *need);
+/* Grants need to the claim. The caller has checked capacity_fits(). */
+void capacity_take(struct worker *worker, struct claim *claim, const struct need *need);
+/* Records the grant of an attempt that an earlier coordinator started. held NULL = one slot. */
+void capacity_adopt(struct worker *worker, struct claim *claim, const struct grant *held);
+void capacity_release(struct worker *worker, struct claim *claim); /* Releases the claim's grant, if it has one. */

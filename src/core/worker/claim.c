@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * claim.c: the worker's list of claims, and their state transitions; see claim.h.
+ */
 #include "core/worker/claim.h"
 
 #include <assert.h>
@@ -8,7 +11,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-/* ---- the list ---- */
+/* ---- list ---- */
 
 int
 claim_place(const struct worker *worker, uint64_t n)
@@ -42,7 +45,7 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	int place = claim_place(worker, node->n);
 
 	assert(state == CLAIM_SEEN || state == CLAIM_RUNNING);
-	assert(worker->runner.there);
+	assert(worker->runner.exists);
 	if (claim_find(worker, node->n))
 		return NULL;
 	struct claim *claim = xcalloc(1, sizeof *claim);
@@ -67,11 +70,11 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	return claim;
 }
 
-/* ---- from state to state ---- */
+/* ---- state transitions ---- */
 
 #define TO(state) (1u << (state))
 
-static const unsigned ways[CLAIM_STATES] = {
+static const unsigned transitions[CLAIM_STATES] = {
 	[CLAIM_SEEN] = TO(CLAIM_READY) | TO(CLAIM_OVER),
 	[CLAIM_READY] = TO(CLAIM_MARKING) | TO(CLAIM_RUNNING) | TO(CLAIM_OVER),
 	[CLAIM_MARKING] = TO(CLAIM_READY),
@@ -84,7 +87,7 @@ static const unsigned ways[CLAIM_STATES] = {
 void
 claim_move(struct worker *worker, struct claim *claim, enum claim_state state)
 {
-	assert(ways[claim->state] & TO(state));
+	assert(transitions[claim->state] & TO(state));
 	assert(worker->claims.in_state[claim->state] > 0);
 	assert(claim->grant || (state != CLAIM_MARKING && state != CLAIM_RUNNING && state != CLAIM_DOOMED));
 	assert(claim->in_runner || state != CLAIM_RUNNING);
@@ -165,9 +168,11 @@ claim_remove(struct worker *worker, struct claim *claim)
 	free(claim);
 }
 
-/* A claim that vanished without our doing is reported as returned. If the leader revoked it, it knows better; if
- * not, its task waits again. Called finished, a task that still waits would be forgotten; called returned, one
- * that is over costs the leader a refused assign. */
+/*
+ * A claim that disappeared without the worker's action is reported as returned, which is the safe choice. If the leader
+ * revoked it, the leader ignores that; otherwise its task waits again. Reporting it as finished could lose a waiting
+ * task, whereas reporting a finished task as returned only costs the leader one failed assignment.
+ */
 void
 claim_vanished(struct worker *worker, uint64_t from, uint64_t to)
 {
@@ -178,24 +183,24 @@ claim_vanished(struct worker *worker, uint64_t from, uint64_t to)
 void
 claim_revoked(struct worker *worker, struct claim *claim)
 {
-	/* A running attempt must end first, and a transaction under way still points to its claims. */
+	/* A running attempt must end first, and a transaction in flight still points to its claims. */
 	assert(claim->state != CLAIM_RUNNING && claim->state != CLAIM_DOOMED && claim->state != CLAIM_LEAVING);
 	worker->total.revoked++;
 	claim_vanished(worker, claim->node.n, claim->node.n);
 	claim_remove(worker, claim);
 }
 
-/* ---- its attempt ---- */
+/* ---- attempts ---- */
 
 /*
- * How much of the end of the output is kept. What is left of a character at its begin is not: it would make binary data
- * of text.
+ * Returns how many bytes at the end of the output are stored in the result. A partial UTF-8 character at the start of a
+ * truncated tail is dropped, because it would make text look like binary data.
  */
 static size_t
 tail_length(const struct outcome *outcome)
 {
-	size_t most = outcome->state == STATE_DONE ? TAIL_DONE_BYTES : TAIL_OTHER_BYTES;
-	size_t len = outcome->tail_len > most ? most : outcome->tail_len;
+	size_t max_len = outcome->state == STATE_DONE ? TAIL_DONE_BYTES : TAIL_OTHER_BYTES;
+	size_t len = outcome->tail_len > max_len ? max_len : outcome->tail_len;
 	bool cut = len < outcome->stdout_bytes + outcome->stderr_bytes;
 
 	for (int i = 0; i < 3 && cut && len > 0 && (outcome->tail[outcome->tail_len - len] & 0xc0) == 0x80; i++)
@@ -203,7 +208,7 @@ tail_length(const struct outcome *outcome)
 	return len;
 }
 
-/* The strings may be those that the claim holds already: copies are made before anything is freed. */
+/* The outcome's strings may be the claim's own, so copy them before freeing anything. */
 void
 claim_keep_outcome(struct claim *claim, const struct outcome *outcome)
 {

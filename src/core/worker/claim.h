@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * claim.h: the claims of this worker: what the leader has given to it, from the first sight in its folder until it has
- * left.
+ * claim.h: the claims of this worker. A claim is a task that the leader has assigned to it. It is tracked from when it
+ * is first listed in the worker's assignment znode until the worker removes it from there.
  *
- *	listing -> SEEN -> READY -> MARKING -> READY -> RUNNING -> OVER -> LEAVING -> gone
- *	                                                    |       ^  ^      |
- *	                                    revoked: DOOMED +       |  +------+ refused
- *	                                                            +-> QUARANTINED
+ *     listing -> SEEN -> READY -> MARKING -> READY -> RUNNING -> OVER -> LEAVING -> gone
+ *                                                         |       ^  ^      |
+ *                                         revoked: DOOMED +       |  +------+ transaction failed
+ *                                                                 +-> QUARANTINED
  *
- * What has not been started may be OVER at once. Only what must not run twice is marked.
+ * A claim that has not started can move directly to OVER. Only tasks that must not simply run again after a worker loss
+ * pass through MARKING. This header also declares the functions of the files that move claims between states.
  */
 #pragma once
 
@@ -17,139 +18,149 @@
 
 struct worker;
 
-#define ORDERS_MAX 64    /* orders without a claim that are deleted in one multi */
-#define PROGRESS_MAX 100 /* messages in one multi: of 1 KiB, which JSON may spell with 6 */
+#define ORDERS_MAX 64    /* maximum number of obsolete orders that one transaction deletes */
+#define PROGRESS_MAX 100 /* maximum progress messages per transaction; each is up to 1 KiB, or 6 KiB as JSON */
 
 enum claim_state {
-	CLAIM_SEEN,        /* something must be read before it can start */
-	CLAIM_READY,       /* waits for a slot */
-	CLAIM_MARKING,     /* its "started" mark is on its way */
-	CLAIM_RUNNING,     /* at the runner */
-	CLAIM_DOOMED,      /* revoked while it ran: waits for its end, is no claim any more */
-	CLAIM_OVER,        /* wants to leave */
-	CLAIM_LEAVING,     /* in the multi under way */
-	CLAIM_QUARANTINED, /* could not leave; tried again later */
+	CLAIM_SEEN,        /* the task, class or retry record has yet to be read */
+	CLAIM_READY,       /* waiting for a slot */
+	CLAIM_MARKING,     /* the "started" mark is being written */
+	CLAIM_RUNNING,     /* handed to the runner */
+	CLAIM_DOOMED,      /* revoked while running: the znode is gone, and the attempt is being killed */
+	CLAIM_OVER,        /* waiting to be included in a finish transaction */
+	CLAIM_LEAVING,     /* included in the finish transaction that is in flight */
+	CLAIM_QUARANTINED, /* the finish transaction failed, and is retried later */
 	CLAIM_STATES
 };
 
-/* How a claim leaves. */
+/* The action that the finish transaction takes in addition to removing the claim. */
 enum leave {
-	LEAVE_DONE,       /* with a result */
-	LEAVE_DEAD,       /* as a dead letter */
-	LEAVE_UNRECORDED, /* a result was there already: claim and task only */
-	LEAVE_TASKLESS,   /* the task was removed by hand: claim only */
-	LEAVE_RETURN,     /* back to the leader, to wait again */
+	LEAVE_DONE,       /* deletes the task and writes its result */
+	LEAVE_DEAD,       /* deletes the task and writes a dead letter */
+	LEAVE_UNRECORDED, /* only deletes the task, because a result already exists */
+	LEAVE_TASKLESS,   /* nothing, because the task no longer exists */
+	LEAVE_RETURN,     /* keeps the task, which the leader assigns again */
 };
 
-/* Why it goes back. */
+/* Why a claim is returned to the leader (LEAVE_RETURN). */
 enum return_reason {
-	BACK_UNUSED,  /* it has not run: nothing is recorded */
-	BACK_STOPPED, /* it was stopped by us, or could not be started here: counts for nothing */
-	BACK_FAILED,  /* it is to be tried again */
-	BACK_SNOOZED, /* it asked to be run later */
-	BACK_RESTART, /* it is a service */
+	BACK_UNUSED,  /* the task did not run, so nothing is recorded */
+	BACK_STOPPED, /* the worker stopped it or could not start it; no retry is used up */
+	BACK_FAILED,  /* the attempt failed, and is retried */
+	BACK_SNOOZED, /* the task asked to run again later */
+	BACK_RESTART, /* the task is a service, which is always restarted */
 };
 
 struct claim {
 	struct node node;
 	enum claim_state state;
-	uint32_t sight; /* the last listing that showed it */
+	uint32_t listed_in; /* number of the last listing that contained the claim */
 	int64_t seen_ms;
-	int64_t started_ms; /* 0 = before this coordinator */
+	int64_t started_ms; /* when the attempt started; 0 = not yet, or under an earlier coordinator */
 
-	/* orders of the leader: bit 1 << verb */
-	unsigned orders;                    /* seen in the folder */
-	unsigned orders_reading;            /* their data is being read */
+	/* Orders from the leader (order.c). The masks have the bit 1 << verb. */
+	unsigned orders;                    /* orders whose znode has been listed */
+	unsigned orders_reading;            /* orders whose data is being read */
 	int64_t signal_czxid;               /* identifies the last signal order that was executed */
-	bool cancel_read;                   /* the data of the kill order has been read: */
-	char *cancelled_by, *cancel_reason; /* owned; may be NULL */
+	bool cancel_read;                   /* the data of the kill order has been read */
+	char *cancelled_by, *cancel_reason; /* from the kill order; owned, may be NULL */
 
-	/* its znode: range.c */
-	bool split;  /* wants one of its own, while it has one together with others */
-	bool moving; /* the multi under way gives it another one: */
+	/* The claim's znode, which it may share with a range of claims (range.c). */
+	bool split;  /* the claim needs a znode of its own */
+	bool moving; /* the transaction in flight moves it to the range given by to_together and to_place */
 	uint16_t to_together, to_place;
 
-	/* what was read of it: fetch.c */
+	/* The task, its class and its retry record (fetch.c). */
 	enum reading payload, retry;
-	bool gone, whole_task; /* no such task; whole_task: read the task itself, not its batch */
-	struct class_known *class;
+	bool gone, whole_task; /* gone: the task does not exist; whole_task: read its own znode, not its batch */
+	struct cached_class *class;
 	struct batch *batch;
-	struct batch *shared;   /* the fields that the members of its job share, as the only item; NULL = not needed */
-	struct payload own;     /* of a task without batch: see payload_of() */
-	struct arena own_arena; /* of own.hooks */
-	bool has_retry;         /* there is a retry record: deleted when the task ends */
-	struct history *past;   /* it; NULL = none */
+	struct batch *shared;   /* holds the shared fields of its job as the only item; NULL = not needed */
+	struct payload own;     /* the payload of a task that is not in a batch; see payload_of() */
+	struct arena own_arena; /* owns own.hooks */
+	bool has_retry;         /* a retry record exists, and must be deleted when the task ends */
+	struct history *past;   /* the contents of the retry record; NULL = none */
 
-	/* its attempt */
-	bool adopted;              /* from an earlier coordinator of this life */
-	bool in_runner;            /* the runner holds something of it */
-	bool marked;               /* carries the "started" mark */
+	/* The attempt. */
+	bool adopted;              /* the attempt was started by an earlier coordinator of this incarnation */
+	bool in_runner;            /* the runner holds the attempt, so FX_FORGET is needed at the end */
+	bool marked;               /* the claim's znode has the "started" mark */
 	bool paused;               /* frozen by the watchdog; waits for pause_drive() */
-	bool killed;               /* FX_KILL is out */
-	bool returning;            /* ... in order to return it */
-	struct grant *grant;       /* what it has taken of the worker: MARKING, RUNNING, DOOMED; else NULL */
-	char *message;             /* what the task says of itself, or said last; NULL = nothing */
-	bool message_due;          /* ... and its znode does not */
-	int64_t message_at_ms;     /* not to be written before */
-	double paused_seconds;     /* total of its pauses that have ended; written with the message */
+	bool killed;               /* FX_KILL has been sent */
+	bool returning;            /* the attempt is being killed in order to return the task */
+	struct grant *grant;       /* the granted resources while MARKING, RUNNING or DOOMED; otherwise NULL */
+	char *message;             /* the task's most recent progress message; NULL = none */
+	bool message_due;          /* the claim's znode does not have that message yet */
+	int64_t message_at_ms;     /* earliest time for writing the next message */
+	double paused_seconds;     /* total duration of its completed pauses; written with the message */
 	struct limit_change limit; /* as reported by the runner; written with the message */
-	struct outcome outcome;    /* its strings are owned: message, and: */
+	struct outcome outcome;    /* the outcome's strings point to message, reason, tail and result */
 	char *reason, *tail, *result;
 
-	/* how it leaves, once it is OVER: outcome.c */
+	/* The decision about the task, made once the claim is OVER (outcome.c). */
 	enum leave leave;
-	bool judged;             /* what its end means has been decided: leave, back, delay_ms */
-	enum return_reason back; /* LEAVE_RETURN */
-	int64_t delay_ms;        /* ... and not before so long */
-	uint32_t backoff;        /* ... BACK_RESTART: for the retry record */
-	bool hold;               /* ... the leader is to hold it */
-	int children;            /* strangers' znodes below its task that are being deleted */
-	bool children_stay;      /* ... some of them could not be */
+	bool decided;            /* outcome_leave() has set leave, back and delay_ms */
+	enum return_reason back; /* for LEAVE_RETURN: why the claim is returned */
+	int64_t delay_ms;        /* for LEAVE_RETURN: minimum delay before the next attempt */
+	uint32_t backoff;        /* for BACK_RESTART: the backoff level for the retry record */
+	bool hold;               /* for LEAVE_RETURN: the leader must hold the task */
+	int children;            /* foreign child znodes of the task whose deletion is in flight */
+	bool children_stay;      /* some of those children could not be deleted */
 };
 
-/* Ascending by number. */
+/* All claims of the worker, sorted by claim number. */
 struct claims {
 	struct claim **list;
 	int count, room;
 	int in_state[CLAIM_STATES];
-	uint64_t highest_n; /* of all that were ever seen */
+	uint64_t highest_n; /* the highest claim number that has ever been seen */
 	bool any_paused;    /* false = no claim is paused, which saves a scan after each event */
 };
 
-/* claim.c */
+/* ---- claim.c ---- */
+/* Returns the claim with number n, or NULL. */
 struct claim *claim_find(const struct worker *worker, uint64_t n);
-/* Index of the first claim with a number of at least n. */
+/* Returns the index of the first claim whose number is at least n. */
 int claim_place(const struct worker *worker, uint64_t n);
-/* Returns NULL if a claim with that number exists. */
+/* Creates a claim for node in the given state. Returns NULL if a claim with that number exists. */
 struct claim *claim_add(struct worker *worker, const struct node *node, enum claim_state state);
 /*
- * The only way from state to state: what the claim has taken of the worker is free again when it does not run any more.
+ * Changes the claim's state; no other function may. The claim's grant is released unless the new state is MARKING,
+ * RUNNING or DOOMED.
  */
 void claim_move(struct worker *worker, struct claim *claim, enum claim_state state);
+/* Moves the claim to OVER, and records how it is to be finished. */
 void claim_leave(struct worker *worker, struct claim *claim, enum leave leave);
-void claim_remove(struct worker *worker, struct claim *claim); /* frees it; the runner may forget it */
-/* its znode is gone, and not by our doing: it is removed */
+/* Frees the claim, and orders the runner to forget its attempt. */
+void claim_remove(struct worker *worker, struct claim *claim);
+/* Removes a claim whose znode was deleted by another client, normally the leader. */
 void claim_revoked(struct worker *worker, struct claim *claim);
+/* Resolves the claim numbers from..to, whose znodes have disappeared, as returned. */
 void claim_vanished(struct worker *worker, uint64_t from, uint64_t to);
-/* Whether its task restarts always; false until the task has been read. */
+/* Returns whether the claim's task is a service, which is always restarted; false until the task has been read. */
 bool claim_is_service(const struct claim *claim);
-/* Returns whether the worker drains without an exception for one task. */
+/* Returns whether the worker is draining with no task exempt from the drain. */
 bool claim_all_drained(const struct worker *worker);
 /* Returns whether the claim may start although the worker drains, because the drain is for its task. */
 bool claim_is_exempt(const struct worker *worker, const struct node *claim);
-/* Those that have not been started go back, except with keep_exempt the one that claim_is_exempt(). */
+/* Returns all claims that have not started to the leader. With keep_exempt, one that claim_is_exempt() is kept. */
 void claim_return_unstarted(struct worker *worker, bool keep_exempt);
-/* Keeps a copy of the outcome, with as much of the end of the output as a result holds. */
+/* Copies the outcome into the claim. The tail of the output is cut to the length that a result can store. */
 void claim_keep_outcome(struct claim *claim, const struct outcome *outcome);
-/* FX_KILL: reason and state become those of its outcome. */
+/*
+ * Orders the runner to stop the attempt (FX_KILL), with reason and state as its outcome. grace_ms < 0 = the task's own
+ * grace period.
+ */
 void claim_kill(struct worker *worker, struct claim *claim, enum end_reason reason, enum task_state state,
     int64_t grace_ms);
-/* A running one is warned, stopped and given back; nothing when that has begun, or it is being killed. */
+/* Warns and stops a running attempt, so that its task is returned. Does nothing if it is already being killed. */
 void claim_requeue(struct worker *worker, struct claim *claim, enum end_reason reason);
-void claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms); /* FX_WARN */
-const char *claim_id(struct worker *worker, const struct claim *claim); /* "<queue>.<seg>.<token>" in the plan */
+/* Notifies the runner that the attempt will be stopped in left_ms (FX_WARN). */
+void claim_warn(struct worker *worker, const struct claim *claim, int64_t left_ms);
+/* Returns the task id, "<queue>.<seg>.<token>", allocated in the plan's arena. */
+const char *claim_id(struct worker *worker, const struct claim *claim);
 
-/* Znodes of orders that mean nothing any more: what they were about is gone, or it has been done. */
+/* Order znodes that must be deleted, because they have been executed or their claim is gone. */
 struct orders {
 	struct {
 		uint64_t n;
@@ -158,41 +169,49 @@ struct orders {
 	int count;
 };
 
-/* order.c */
-/* Nothing when there are too many: a later listing shows it again. */
+/* ---- order.c ---- */
+/* Adds an order to the list. If the list is full, the order is dropped; a later listing finds it again. */
 void order_add(struct orders *orders, uint64_t n, enum verb verb);
 void order_delete(struct worker *worker, struct zk_request *multi, const char *inc, const struct orders *orders);
-/* Does what the orders seen so far want of the claim as it is now. */
+/* Executes the listed orders of the claim, as far as they apply in its current state. */
 void order_execute(struct worker *worker, struct claim *claim);
 /* Reads the data of the orders that need it. */
 void order_drive(struct worker *worker);
 void order_reply(struct worker *worker, const struct zk_reply *reply);
-/* Whether the result of a cancelled claim must wait until it is known who cancelled it and why. */
+/* Returns whether the result of a cancelled claim must wait for the user and reason in its kill order to be read. */
 bool order_awaits_remark(const struct claim *claim);
 
-/* listing.c */
+/* ---- listing.c ---- */
 void listing_drive(struct worker *worker);
 void listing_reply(struct worker *worker, const struct zk_reply *reply);
-void listing_again(struct worker *worker); /* after a lost session: what was only seen may be somebody else's by now */
+/* Forgets the unstarted claims when the registration is lost, because the leader may have reassigned them. */
+void listing_reset(struct worker *worker);
 
-/* start.c */
+/* ---- start.c ---- */
 void start_drive(struct worker *worker);
-/* It can start: when it must not any more is minded from now on. */
-void start_mind(struct worker *worker, const struct claim *claim);
+/* Call this when a claim becomes READY. Schedules a check of its start-by deadline, if it has one. */
+void start_watch_deadline(struct worker *worker, const struct claim *claim);
 void start_marked(struct worker *worker, const struct zk_reply *reply);
 
-/* pause.c */
-void pause_begin(struct worker *worker, uint64_t n); /* EV_RUNNER_PAUSED */
+/* ---- pause.c ---- */
+void pause_begin(struct worker *worker, uint64_t n); /* handles EV_RUNNER_PAUSED */
 /* Thaws the paused attempts once their claims are confirmed, or kills them if the worker drains. */
 void pause_drive(struct worker *worker);
 
-/* progress.c */
-void progress_received(struct worker *worker, const struct ev_progress *progress); /* EV_RUNNER_SAID */
+/* ---- progress.c ---- */
+void progress_received(struct worker *worker, const struct ev_progress *progress); /* handles EV_RUNNER_SAID */
 void progress_drive(struct worker *worker);
 void progress_reply(struct worker *worker, const struct zk_reply *reply);
 
-/* outcome.c */
-void outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome); /* EV_RUNNER_ENDED */
-void outcome_leave(struct worker *worker, struct claim *claim); /* once, when all is known of it: how it leaves */
-/* What the claim's return adds to the retry record; false = nothing. Strings live as long as the plan. */
+/* ---- outcome.c ---- */
+void outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome); /* handles EV_RUNNER_ENDED */
+/*
+ * Decides whether the task of an OVER claim ends, is retried or becomes a dead letter. Call this once its task, class
+ * and retry record have been read. Later calls do nothing.
+ */
+void outcome_leave(struct worker *worker, struct claim *claim);
+/*
+ * Builds the retry record of a claim that is being returned, with strings in the plan's arena. Returns false if the
+ * record does not need to change.
+ */
 bool outcome_record(struct worker *worker, const struct claim *claim, struct rec_retry *retry);

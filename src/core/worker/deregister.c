@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * deregister.c: a worker that has nothing left takes its registration back, returns what the leader gave it in the
- * meantime, and ends.
+ * deregister.c: removes the registration of a drained worker, returns the claims that the leader has assigned in the
+ * meantime, and exits.
  */
 #include "core/worker/state.h"
 
@@ -13,8 +13,8 @@ deregister_begin(struct worker *worker)
 
 	add_delete(plan, multi, node_of_worker(NODE_WORKER, worker->name), ANY_VERSION);
 	add_delete(plan, multi, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
-	/* The request has been carried out, and must not end the next worker of this name as well. */
-	if (worker->drain.there && worker->drain.leave)
+	/* Delete the fulfilled drain request, or it would also stop the next worker with this name. */
+	if (worker->drain.exists && worker->drain.leave)
 		add_delete(plan, multi, node_of_worker(NODE_DRAIN_WORKER, worker->name), ANY_VERSION);
 	worker->reg.state = REG_LEAVING;
 }
@@ -22,11 +22,11 @@ deregister_begin(struct worker *worker)
 static void
 finish_deregistering(struct worker *worker)
 {
-	plan_note(worker->plan, NOTICE, "worker %s: has left", worker->name);
+	plan_note(worker->plan, NOTICE, "worker %s: deregistered", worker->name);
 	step_exit(worker, 0);
 }
 
-/* Whether one of the claims of the znode is still ours to end. */
+/* Returns whether the worker still tracks one of the claims in the znode. */
 static bool
 has_own_claim(const struct worker *worker, const struct node *znode)
 {
@@ -36,7 +36,7 @@ has_own_claim(const struct worker *worker, const struct node *znode)
 	return false;
 }
 
-/* Resolves those that are not over; returns how many. */
+/* Resolves the unresolved claims of the znode as returned, and returns their number. */
 static int
 return_claims(struct worker *worker, const struct node *znode)
 {
@@ -53,8 +53,11 @@ return_claims(struct worker *worker, const struct node *znode)
 	return count;
 }
 
-/* Claims that the leader made before it saw that this worker drains are given back, too. The version of
- * the folder takes the place of the check: a leader that revokes them checks it as well. */
+/*
+ * Returns the claims that the leader assigned before it saw the drain. The live- znode is already gone, so the
+ * transaction is guarded by the version of the assignment znode instead. A leader that revokes these claims checks the
+ * same version.
+ */
 static void
 on_claims_listed(struct worker *worker, const struct zk_reply *reply)
 {
@@ -79,7 +82,7 @@ on_claims_listed(struct worker *worker, const struct zk_reply *reply)
 	}
 	report_write(worker, &record.report, &worker->resolved);
 	add_set(plan, multi, node_dir(worker->name, worker->inc), worker->folder.version, &record);
-	plan_note(plan, NOTE_INFO, "worker %s: gives back %d tasks that came while it was leaving", worker->name,
+	plan_note(plan, NOTE_INFO, "worker %s: returning %d tasks that were assigned during shutdown", worker->name,
 	    count);
 }
 
@@ -89,8 +92,8 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->tag == TAG_LEAVE && reply->rc == RC_OK) {
 		worker->reg.state = REG_LEFT;
 		/*
-		 * This is no part of "leave", because the entry may not exist. Now the leader cannot create it any
-		 * more.
+		 * Remove an idle worker from the roster. This is separate from the "leave" transaction because the
+		 * entry may not exist, and after "leave" the leader can no longer create it.
 		 */
 		if (worker->stop.idle)
 			add_delete(worker->plan, plan_multi(worker->plan, "forget", TAG_FORGET, 0),
@@ -99,6 +102,6 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 	} else if (reply->tag == TAG_LEFT_LIST) {
 		on_claims_listed(worker, reply);
 	} else if (reply->tag != TAG_FORGET) {
-		finish_deregistering(worker); /* the end of the session takes the znodes along */
+		finish_deregistering(worker); /* after an error, closing the session deletes the ephemeral znodes */
 	}
 }

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * drain.c: the worker takes nothing new and gets rid of what it has: because it is stopped (EV_STOP), or because
- * somebody wants it so: R/drain/<w>, which stands until it is deleted, whoever is restarted meanwhile. The first ends
- * in leaving, the second if told; the worker then deletes the znode.
+ * drain.c: drains the worker, so that it accepts no new tasks and finishes or returns those that it has.
+ *
+ * A drain has one of two causes. A local stop (EV_STOP) always ends with the worker exiting. An operator's request is
+ * the znode R/drain/<w>, which persists across restarts until it is deleted. If that request asks the worker to exit,
+ * the worker deletes the znode when it does.
  */
 #include "core/worker/state.h"
 
-#define STOP_UNREACHABLE_MS 10000 /* a worker that stops waits so long for ZooKeeper */
-#define FETCH_START_MS 3000       /* for a waiting client to see the result and request the files */
-#define FETCH_BYTES_PER_MS 10000  /* the slowest download that a leaving worker waits for: 10 MB/s */
+#define STOP_UNREACHABLE_MS 10000 /* how long a stopping worker waits for an unreachable ZooKeeper */
+#define FETCH_START_MS 3000       /* time for a waiting client to see the result and request the files */
+#define FETCH_BYTES_PER_MS 10000  /* the slowest download that an exiting worker waits for: 10 MB/s */
 
-/* ---- what runs ---- */
+/* ---- running attempts ---- */
 
-/* Running attempts are stopped, to be returned. */
+/* Stops the running attempts, so that their tasks are returned. grace_ms < 0 = each task's own grace period. */
 static void
 stop_attempts(struct worker *worker, int64_t grace_ms)
 {
@@ -44,18 +46,18 @@ move_services(struct worker *worker)
 	}
 }
 
-/* Those that run are told when the drain will stop them. */
+/* Schedules the warning signals of the running attempts, which the drain will stop in left_ms. */
 static void
 warn_attempts(struct worker *worker, int64_t left_ms)
 {
 	if (left_ms <= 0)
-		return; /* with the same breath they are stopped */
+		return; /* the attempts are about to be stopped anyway */
 	for (int i = 0; i < worker->claims.count; i++)
 		if (worker->claims.list[i]->state == CLAIM_RUNNING)
 			claim_warn(worker, worker->claims.list[i], left_ms);
 }
 
-/* ---- stopped ---- */
+/* ---- local stop ---- */
 
 void
 worker_set_drain_deadline(struct worker *worker, int64_t drain_deadline_ms)
@@ -92,8 +94,8 @@ drain_stop(struct worker *worker)
 }
 
 /*
- * An idle worker leaves as after EV_STOP, so it returns a task that is assigned at that moment. It cannot tell whether
- * it is needed while it is not registered, so that time does not count.
+ * An idle worker exits as it does after EV_STOP, so it returns a task that is assigned at that moment. Time during
+ * which it is not registered does not count as idle, because it cannot receive tasks then.
  */
 void
 drain_idle_drive(struct worker *worker)
@@ -116,14 +118,14 @@ drain_idle_drive(struct worker *worker)
 	stop->wanted = stop->idle = worker->draining = true;
 }
 
-/* ---- wanted by somebody ---- */
+/* ---- drain requests ---- */
 
 /*
- * How much the servers' clock is ahead of ours. The entry's date is at most the present time there, and hardly less
- * when it is read for the first time; what passes since is added on our own clock.
+ * The record's mtime is a lower bound on the servers' current time, and a close one when the record is first read. So
+ * keep the largest offset. Later times are computed from it with the local clock.
  */
 void
-drain_time(struct worker *worker, const struct znode_stat *stat)
+drain_measure_clock(struct worker *worker, const struct znode_stat *stat)
 {
 	struct drain *drain = &worker->drain;
 	int64_t ahead_ms = stat->mtime_ms - worker->now_ms;
@@ -134,16 +136,19 @@ drain_time(struct worker *worker, const struct znode_stat *stat)
 	drain->ahead_ms = ahead_ms;
 }
 
-/* When the deadline comes, on our clock. The servers' clock may be set at any time: so it is asked once, and a record
- * that a watch has told of is no older than that. */
+/*
+ * Converts a drain deadline, which counts deadline_ms from the record's mtime_ms, to the local clock. Returns NEVER if
+ * deadline_ms is 0. The servers' clock may have been set since it was measured, so a record that triggered a watch is
+ * taken to be no older than that notification.
+ */
 static int64_t
 deadline_of(const struct worker *worker, int64_t deadline_ms, int64_t mtime_ms)
 {
 	const struct drain *drain = &worker->drain;
 	int64_t age_ms = worker->now_ms + drain->ahead_ms - mtime_ms;
 
-	if (drain->told_ms && age_ms > worker->now_ms - drain->told_ms)
-		age_ms = worker->now_ms - drain->told_ms;
+	if (drain->notified_ms && age_ms > worker->now_ms - drain->notified_ms)
+		age_ms = worker->now_ms - drain->notified_ms;
 	return deadline_ms ? worker->now_ms + deadline_ms - (age_ms > 0 ? age_ms : 0) : NEVER;
 }
 
@@ -156,7 +161,7 @@ drain_read_drive(struct worker *worker)
 		return;
 	drain->wanted = false;
 	drain->busy = true;
-	/* The watch is left whether it is there or not. */
+	/* Unlike a read, an exists request sets the watch even if the znode is missing. */
 	plan_exists(worker->plan, TAG_DRAIN, 0, node_of_worker(NODE_DRAIN_WORKER, worker->name), true);
 }
 
@@ -164,20 +169,20 @@ static void
 drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime_ms)
 {
 	struct drain *drain = &worker->drain;
-	static const char *const what[] = { [DRAIN_FINISH] = "may end",
-		[DRAIN_REQUEUE] = "are stopped and given back",
-		[DRAIN_KILL] = "are killed and given back" };
+	static const char *const what[] = { [DRAIN_FINISH] = "may finish",
+		[DRAIN_REQUEUE] = "are stopped and requeued",
+		[DRAIN_KILL] = "are killed and requeued" };
 
-	drain->there = worker->draining = true;
+	drain->exists = worker->draining = true;
 	drain->over = false;
 	drain->mode = record->mode;
 	drain->leave = record->leave;
 	drain->task = record->task;
 	drain->end_ms = deadline_of(worker, record->deadline_ms, mtime_ms);
-	plan_note(worker->plan, NOTICE, "worker %s: takes no new tasks: drained by %s%s%s; %d running ones %s%s",
-	    worker->name, record->by ? record->by : "somebody", record->reason ? ": " : "",
+	plan_note(worker->plan, NOTICE, "worker %s: takes no new tasks: drained by %s%s%s; %d running tasks %s%s",
+	    worker->name, record->by ? record->by : "an unknown user", record->reason ? ": " : "",
 	    record->reason ? record->reason : "", worker->claims.in_state[CLAIM_RUNNING], what[drain->mode],
-	    drain->leave ? "; then it ends" : "");
+	    drain->leave ? "; then the worker exits" : "");
 	if (drain->mode == DRAIN_KILL)
 		stop_attempts(worker, 0);
 	for (int i = 0; i < worker->claims.count && drain->mode == DRAIN_REQUEUE; i++)
@@ -190,10 +195,10 @@ drain_begin(struct worker *worker, const struct rec_drain *record, int64_t mtime
 static void
 drain_end(struct worker *worker)
 {
-	if (worker->drain.there)
-		plan_note(worker->plan, NOTICE, "worker %s: is not drained any more%s", worker->name,
-		    worker->stop.wanted ? "" : ", it takes tasks");
-	worker->drain.there = false;
+	if (worker->drain.exists)
+		plan_note(worker->plan, NOTICE, "worker %s: no longer drained%s", worker->name,
+		    worker->stop.wanted ? "" : "; accepting tasks");
+	worker->drain.exists = false;
 	worker->draining = worker->stop.wanted;
 }
 
@@ -204,7 +209,7 @@ drain_reply(struct worker *worker, const struct zk_reply *reply)
 
 	drain->busy = false;
 	if (reply->rc == RC_NONODE && reply->kind == REQ_GET) {
-		drain->wanted = true; /* deleted since it was looked for */
+		drain->wanted = true; /* the znode was deleted after the exists request */
 	} else if (reply->rc == RC_NONODE) {
 		drain->known = true;
 		drain_end(worker);
@@ -212,27 +217,27 @@ drain_reply(struct worker *worker, const struct zk_reply *reply)
 		drain->wanted = step_unanswered(reply);
 		if (drain->wanted)
 			return;
-		plan_note(worker->plan, NOTE_WARNING, "worker %s: cannot see whether it is to be drained: %s",
-		    worker->name, rc_word(reply->rc));
+		plan_note(worker->plan, NOTE_WARNING, "worker %s: cannot read its drain request: %s", worker->name,
+		    rc_word(reply->rc));
 		drain->known = true;
 	} else if (reply->kind == REQ_EXISTS) {
 		drain->busy = true;
 		plan_get(worker->plan, TAG_DRAIN, 0, reply->node, REC_DRAIN, false);
 	} else {
-		/* What cannot be read, or was changed by whom nobody knows, was meant to keep tasks away. */
+		/* Treat an unreadable or modified record as a drain, because its purpose was to keep tasks away. */
 		static const struct rec_drain unreadable = { .mode = DRAIN_FINISH,
 			.reason = "its record is unreadable, or was changed" };
 		bool bad = reply->bad || reply->record.kind != REC_DRAIN;
 
 		drain->known = true;
-		if (drain->there && (drain->mzxid == reply->stat.mzxid || reply->stat.version > 0))
-			return; /* looked at again after a reconnect; or changed, and it counts as it was created */
+		if (drain->exists && (drain->mzxid == reply->stat.mzxid || reply->stat.version > 0))
+			return; /* already known, or modified; a request counts as it was created */
 		drain->mzxid = reply->stat.mzxid;
 		drain_begin(worker, bad ? &unreadable : &reply->record.drain, reply->stat.mtime_ms);
 	}
 }
 
-/* ---- the drain ---- */
+/* ---- drain progress ---- */
 
 void
 drain_note_files(struct worker *worker, uint64_t bytes)
@@ -244,10 +249,10 @@ drain_note_files(struct worker *worker, uint64_t bytes)
 }
 
 static void
-keep_deadlines(struct worker *worker)
+enforce_deadlines(struct worker *worker)
 {
 	struct drain *drain = &worker->drain;
-	int64_t by_ms = drain->over || !drain->there ? NEVER : drain->end_ms;
+	int64_t by_ms = drain->over || !drain->exists ? NEVER : drain->end_ms;
 
 	if (by_ms > worker->stop.by_ms)
 		by_ms = worker->stop.by_ms;
@@ -257,17 +262,16 @@ keep_deadlines(struct worker *worker)
 	worker->stop.serve_until_ms = 0;
 	if (stop_due)
 		worker->stop.by_ms = NEVER;
-	if (drain->there && worker->now_ms >= drain->end_ms)
+	if (drain->exists && worker->now_ms >= drain->end_ms)
 		drain->over = true;
-	plan_note(worker->plan, NOTICE,
-	    "worker %s: the time to drain is over; %d running tasks are stopped and given back", worker->name,
-	    worker->claims.in_state[CLAIM_RUNNING]);
+	plan_note(worker->plan, NOTICE, "worker %s: drain deadline reached; stopping and requeuing %d running tasks",
+	    worker->name, worker->claims.in_state[CLAIM_RUNNING]);
 	stop_attempts(worker, stop_due && worker->stop.now ? 0 : -1);
 }
 
 /*
- * A stopped worker waits for what runs, unless a second request to stop has come, but not long for ZooKeeper. False
- * when it has left without.
+ * Exits if the worker is stopping and ZooKeeper stays unreachable for STOP_UNREACHABLE_MS. That timeout starts only
+ * when no task is running, or after a second stop request. Returns false if the worker has exited.
  */
 static bool
 wait_for_zookeeper(struct worker *worker)
@@ -288,24 +292,28 @@ wait_for_zookeeper(struct worker *worker)
 	if (!step_due(worker, worker->stop.give_up_ms))
 		return true;
 	plan_note(worker->plan, NOTE_WARNING,
-	    "worker %s: ends without ZooKeeper; the ends of %d tasks are not recorded, and these will run "
-	    "again",
+	    "worker %s: exiting while ZooKeeper is unreachable; the results of %d tasks are not recorded, so they "
+	    "will run again",
 	    worker->name, worker->claims.count);
 	step_exit(worker, 0);
 	return false;
 }
 
-/* All has left, the leader knows that it drains, and no answer is awaited. */
+/*
+ * Returns whether the worker may deregister: only quarantined claims remain, the report shows the drain, and no request
+ * is in flight.
+ */
 static bool
 may_leave(const struct worker *worker)
 {
 	const bool quiet = !worker->listing.busy && !worker->listing.wanted && !worker->finish.busy &&
 	    !worker->finish.unknown && !worker->proof.busy;
-	/* Leaving deletes the drain znode, which must not be a newer one. */
-	const bool drain_changed = worker->drain.there && (worker->drain.wanted || worker->drain.busy);
+	/* Deregistering deletes the drain znode, so make sure that it has not been replaced by a newer request. */
+	const bool drain_changed = worker->drain.exists && (worker->drain.wanted || worker->drain.busy);
 
 	return worker->claims.count == worker->claims.in_state[CLAIM_QUARANTINED] && worker->orders.count == 0 &&
-	    (worker->stop.wanted || recover_idle(worker)) && worker->report.told.draining && quiet && !drain_changed;
+	    (worker->stop.wanted || recover_idle(worker)) && worker->report.reported.draining && quiet &&
+	    !drain_changed;
 }
 
 bool
@@ -314,7 +322,7 @@ drain_drive(struct worker *worker)
 	if (!worker->draining)
 		return true;
 	move_services(worker);
-	keep_deadlines(worker);
+	enforce_deadlines(worker);
 	if (worker->stop.wanted && !wait_for_zookeeper(worker))
 		return false;
 	if (worker->reg.state != REG_DONE || !worker->connected || !worker->listing.done)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * drain.h: the worker takes nothing new and gets rid of what it has.
+ * drain.h: draining, in which the worker accepts no new tasks and finishes or returns those that it has.
  */
 #pragma once
 
@@ -8,41 +8,42 @@
 
 struct worker;
 
-/* EV_STOP. */
+/* The state of a local stop request (EV_STOP, or idle-exit). */
 struct stop {
-	bool wanted, now;       /* now: it came twice */
-	bool idle;              /* it is wanted because of idle-exit */
-	int64_t deadline_ms;    /* what still runs so long after it is stopped; < 0 = never */
-	int64_t by_ms;          /* that is then */
-	int64_t give_up_ms;     /* leave without ZooKeeper then; 0 = not set */
+	bool wanted, now;       /* wanted: a stop was requested; now: it was requested twice */
+	bool idle;              /* the stop was caused by idle-exit */
+	int64_t deadline_ms;    /* the configured time from the request until attempts are stopped; < 0 = never */
+	int64_t by_ms;          /* when the running attempts are stopped; NEVER = not scheduled */
+	int64_t give_up_ms;     /* when to exit if ZooKeeper is still unreachable; 0 = not set */
 	int64_t idle_exit_ms;   /* as in worker_conf */
-	int64_t idle_until_ms;  /* it leaves then; 0 = it is not idle */
-	int64_t serve_until_ms; /* it stays until then, so that clients can fetch returned files */
+	int64_t idle_until_ms;  /* when idle-exit takes effect; 0 = the worker is not idle */
+	int64_t serve_until_ms; /* do not exit before this time, so that clients can fetch returned files */
 };
 
-/* What R/drain/<w> says. */
+/* The state of an operator's drain request, the znode R/drain/<w>. */
 struct drain {
-	bool wanted, busy; /* a look at it, which leaves a watch */
-	bool known;        /* it has been looked at: nothing is started before */
-	bool there;        /* then: */
+	bool wanted, busy; /* the znode must be read and watched; such a read is in flight */
+	bool known;        /* the znode has been checked; no task starts before that */
+	bool exists;       /* the znode exists, and the following members are valid */
 	enum drain_mode mode;
 	bool leave;
 	struct task_id task; /* the worker still starts this task; token "" = none */
 	int64_t mzxid;
-	int64_t end_ms;  /* the deadline, on our clock; NEVER = none */
-	bool over;       /* the deadline has come */
-	int64_t told_ms; /* when a watch told that it is there; 0 = we have found it */
-	bool time_known; /* the servers' clock was so much ahead of ours when we registered: */
+	int64_t end_ms;      /* the drain deadline on the local clock; NEVER = none */
+	bool over;           /* the deadline has passed */
+	int64_t notified_ms; /* when the znode's watch last fired; 0 = not since connecting */
+	bool time_known;     /* ahead_ms, the servers' clock minus now_ms, has been measured */
 	int64_t ahead_ms;
 };
 
-void drain_stop(struct worker *worker); /* EV_STOP */
+void drain_stop(struct worker *worker); /* handles EV_STOP */
 /* Begins a stop if the worker has had no claim for idle_exit_ms. */
 void drain_idle_drive(struct worker *worker);
 void drain_read_drive(struct worker *worker);
 void drain_reply(struct worker *worker, const struct zk_reply *reply);
-void drain_time(struct worker *worker, const struct znode_stat *stat); /* of the own entry, made just now */
-/* Gets rid of what there is, if it drains. False when the worker has gone or is going. */
+/* Estimates the servers' clock from the stat of the worker's newly created record. */
+void drain_measure_clock(struct worker *worker, const struct znode_stat *stat);
+/* Advances a drain that is in progress. Returns false if the worker has exited or has begun to deregister. */
 bool drain_drive(struct worker *worker);
 /* An attempt has returned an archive of this size. The worker stays until a client has had time to fetch it. */
 void drain_note_files(struct worker *worker, uint64_t bytes);

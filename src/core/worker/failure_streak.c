@@ -1,31 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * failure_streak.c: a worker on which all tasks of a class fail has free slots sooner than the others, and would take
- * most of those tasks. Only a comparison with other workers shows whether the worker or the tasks are at fault; the
- * time until the failure does not. So after a few consecutive failures, the worker returns the tasks that it has not
- * started and reports the streak. The leader assigns them to workers that do better (core/placement/place.h). If there
- * are none, the tasks come back and run without delay. After a pause the worker is tried again.
+ * failure_streak.c: keeps a broken worker from consuming all tasks of a class.
+ *
+ * A worker on which these tasks fail has free slots sooner than the others, and would receive most of them. Only a
+ * comparison with other workers shows whether the worker or the tasks are at fault; the time until the failure does
+ * not. So after a few consecutive failures, the worker returns the tasks that it has not started and reports the
+ * streak. The leader assigns them to workers that do better (core/placement/place.h). If there are none, the tasks come
+ * back and run without delay. After a pause the worker is tried again.
  */
 #include <string.h>
 
 #include "core/worker/state.h"
 
-#define SETTLED_MS 250     /* a task that has run this long has probably found what it needs */
+#define SETTLED_MS 250     /* a task that has run this long has probably started successfully */
 #define TRIAL_MAX_MS 10000 /* after a pause, one task runs alone for at most this long */
-#define TRUST_MS 1000      /* after a task that did well many are started at the same time */
-#define PAUSE_MS 30000     /* before it is tried again; doubled each time */
+#define TRUST_MS 1000      /* for this long after a success, concurrent starts are not limited */
+#define PAUSE_MS 30000     /* initial pause before a failing class is tried again; doubled each time */
 #define PAUSE_MAX_MS (10 * 60 * 1000)
-#define FORGET 32 /* so many that did well halve what is remembered */
+#define DECAY_SUCCESSES 32 /* the worst streak is halved after this many successes */
 
 static bool
-is_failing(const struct class_known *class)
+is_failing(const struct cached_class *class)
 {
 	return class->streak.failed >= streak_limit(class->streak.worst);
 }
 
 /*
- * A task that ends long before the point at which others fail says nothing about the cause. Such successes end a
- * streak only if they outnumber its failures, as they do where a few tasks reach their time limit.
+ * Returns whether a success is ignored. A task that ends long before the point at which others fail is no evidence that
+ * the problem is gone. Such successes end a streak only if they outnumber its failures, as they do where a few tasks
+ * reach their time limit.
  */
 static bool
 is_inconclusive(const struct class_streak *streak, int64_t run_ms)
@@ -34,7 +37,7 @@ is_inconclusive(const struct class_streak *streak, int64_t run_ms)
 }
 
 static void
-record_success(struct worker *worker, struct class_known *class, int64_t run_ms)
+record_success(struct worker *worker, struct cached_class *class, int64_t run_ms)
 {
 	struct class_streak *streak = &class->streak;
 
@@ -50,12 +53,12 @@ record_success(struct worker *worker, struct class_known *class, int64_t run_ms)
 	streak->failed = streak->ignored = 0;
 	streak->pause_ms = 0;
 	streak->well_ms = worker->now_ms;
-	if (streak->worst && ++streak->well % FORGET == 0)
+	if (streak->worst && ++streak->well % DECAY_SUCCESSES == 0)
 		streak->worst /= 2;
 }
 
 static void
-return_claims(struct worker *worker, const struct class_known *class)
+return_claims(struct worker *worker, const struct cached_class *class)
 {
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
@@ -66,7 +69,7 @@ return_claims(struct worker *worker, const struct class_known *class)
 }
 
 static void
-record_failure(struct worker *worker, struct class_known *class)
+record_failure(struct worker *worker, struct cached_class *class)
 {
 	struct class_streak *streak = &class->streak;
 	bool before = is_failing(class);
@@ -75,9 +78,9 @@ record_failure(struct worker *worker, struct class_known *class)
 		streak->failed++;
 	if (before || !is_failing(class))
 		return;
-	streak->pause_ms = !streak->pause_ms      ? PAUSE_MS
-	    : streak->pause_ms < PAUSE_MAX_MS / 2 ? 2 * streak->pause_ms
-						  : PAUSE_MAX_MS;
+	streak->pause_ms = streak->pause_ms ? 2 * streak->pause_ms : PAUSE_MS;
+	if (streak->pause_ms > PAUSE_MAX_MS)
+		streak->pause_ms = PAUSE_MAX_MS;
 	streak->again_ms = worker->now_ms + streak->pause_ms;
 	plan_note(worker->plan, NOTE_WARNING,
 	    "worker %s: %d tasks in a row of class %016llx of queue %s have failed; workers on which they "
@@ -117,7 +120,9 @@ failure_streak_ended(struct worker *worker, const struct claim *claim)
 	return known || claim->class->streak.run_ms >= AHEAD_WORK_MS;
 }
 
-/* How long a task must run before more of its class start. A trial after a pause must outlast the last failure. */
+/*
+ * Returns how long a task must run before more of its class start. A trial after a pause must outlast the last failure.
+ */
 static int64_t
 settle_time_ms(const struct class_streak *streak)
 {
@@ -126,14 +131,17 @@ settle_time_ms(const struct class_streak *streak)
 	return trial_ms < TRIAL_MAX_MS ? trial_ms : TRIAL_MAX_MS;
 }
 
-/* Only as many at the same time as may fail, until one has done well. */
+/*
+ * Until a task of the class has succeeded or run for a while, start only as many as would complete a streak if they all
+ * failed.
+ */
 bool
 failure_streak_may_start(struct worker *worker, const struct claim *wanted)
 {
-	const struct class_known *class = wanted->class;
+	const struct cached_class *class = wanted->class;
 	const struct class_streak *streak = &class->streak;
 	int64_t first_ms = NEVER;
-	int young = 0;
+	int unsettled = 0;
 
 	if (payload_of(wanted)->noop || is_failing(class) ||
 	    (streak->well_ms && worker->now_ms < streak->well_ms + TRUST_MS))
@@ -145,22 +153,22 @@ failure_streak_may_start(struct worker *worker, const struct claim *wanted)
 			continue;
 		if (worker->now_ms >= claim->started_ms + settle_time_ms(streak))
 			return true;
-		young++;
+		unsettled++;
 		if (claim->started_ms < first_ms)
 			first_ms = claim->started_ms;
 	}
-	if (young + streak->failed < STREAK_MIN)
+	if (unsettled + streak->failed < STREAK_MIN)
 		return true;
-	if (young)
+	if (unsettled)
 		plan_wake(worker->plan, first_ms + settle_time_ms(streak));
-	return !young;
+	return !unsettled;
 }
 
 void
 failure_streak_drive(struct worker *worker)
 {
 	for (int i = 0; i < worker->classes.count; i++) {
-		struct class_known *class = worker->classes.list[i];
+		struct cached_class *class = worker->classes.list[i];
 
 		if (is_failing(class) && step_due(worker, class->streak.again_ms))
 			class->streak.failed = streak_limit(class->streak.worst) - 1;
@@ -177,7 +185,7 @@ failure_streak_failing(const struct worker *worker)
 	return count;
 }
 
-/* Those that fail first, should there be too many. */
+/* Failing classes are listed first, in case there are more than STREAKS_MAX. */
 void
 failure_streak_report(struct worker *worker, struct rec_report *report)
 {
@@ -186,7 +194,7 @@ failure_streak_report(struct worker *worker, struct rec_report *report)
 
 	for (int failing = 1; failing >= 0; failing--)
 		for (int i = 0; i < worker->classes.count && count < STREAKS_MAX; i++) {
-			const struct class_known *class = worker->classes.list[i];
+			const struct cached_class *class = worker->classes.list[i];
 
 			if ((class->streak.failed || class->streak.worst) && is_failing(class) == failing)
 				streaks[count++] = (struct streak){ arena_string(&worker->plan->arena, class->queue),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fetch.c: what must be read before a claim can start: its task, alone or in its batch; the retry record of a later
- * run; its class. Reads are pipelined, in the order in which tasks will start.
+ * fetch.c: reads the data that a claim needs before it can start: its task or batch, its class, and its retry record if
+ * this is not the first attempt. Reads are pipelined, in the order in which the tasks will start.
  */
 #include "core/worker/state.h"
 
@@ -11,7 +11,7 @@
 
 #include "core/util/alloc.h"
 
-#define READS_MAX 256 /* of payloads and retry records in flight */
+#define READS_MAX 256 /* maximum number of reads in flight */
 
 bool
 fetch_done(const struct claim *claim)
@@ -42,14 +42,17 @@ read_shared(struct worker *worker, struct claim *claim)
 	plan_get(worker->plan, TAG_BATCH, shared->id, node_job(NODE_JOB_DATA, shared->queue, job), REC_JOB_DATA, false);
 }
 
-/* Something was read that the claim waits for: if it was the last, the claim gets on. */
+/*
+ * Advances a SEEN claim once all its data has been read. It becomes READY, unless its task is missing, invalid or too
+ * large for this worker.
+ */
 static void
 check_complete(struct worker *worker, struct claim *claim)
 {
 	if (claim->state != CLAIM_SEEN || !fetch_done(claim))
 		return;
 	if (claim->gone) {
-		plan_note(worker->plan, NOTE_WARNING, "task %s: was removed by hand before it could start",
+		plan_note(worker->plan, NOTE_WARNING, "task %s: its znode was deleted manually before it could start",
 		    claim_id(worker, claim));
 		claim_leave(worker, claim, LEAVE_TASKLESS);
 		return;
@@ -70,10 +73,11 @@ check_complete(struct worker *worker, struct claim *claim)
 		return;
 	}
 	claim_move(worker, claim, CLAIM_READY);
-	start_mind(worker, claim);
+	start_watch_deadline(worker, claim);
 	order_execute(worker, claim);
 	if (claim->state == CLAIM_READY && !capacity_suffices(worker, &claim->class->need)) {
-		plan_note(worker->plan, NOTE_WARNING, "task %s: needs more than this worker has, it is given back",
+		plan_note(worker->plan, NOTE_WARNING,
+		    "task %s: needs more resources than this worker has; returning it to the dispatcher",
 		    claim_id(worker, claim));
 		claim_leave(worker, claim, LEAVE_RETURN);
 	}
@@ -81,20 +85,20 @@ check_complete(struct worker *worker, struct claim *claim)
 
 /* ---- classes ---- */
 
-static struct class_known *
-fetch_class_of(struct worker *worker, const char *queue, uint64_t hash)
+static struct cached_class *
+find_or_add_class(struct worker *worker, const char *queue, uint64_t hash)
 {
 	for (int i = 0; i < worker->classes.count; i++)
 		if (worker->classes.list[i]->hash == hash && strcmp(worker->classes.list[i]->queue, queue) == 0)
 			return worker->classes.list[i];
-	struct class_known *class = xcalloc(1, sizeof *class);
+	struct cached_class *class = xcalloc(1, sizeof *class);
 	step_add(&worker->classes.list, &worker->classes.count, &worker->classes.room, class);
 	strcpy(class->queue, queue);
 	class->hash = hash;
 	return class;
 }
 
-/* Classes come and go; what no claim can point to is forgotten now and then. */
+/* Empties the class cache when it is full and no claim or read refers to it. */
 static void
 trim_classes(struct worker *worker)
 {
@@ -109,7 +113,7 @@ read_class(struct worker *worker, struct claim *claim)
 {
 	assert(claim->state == CLAIM_SEEN || claim->adopted);
 	if (!claim->class)
-		claim->class = fetch_class_of(worker, claim->node.queue, claim->node.task.class_hash);
+		claim->class = find_or_add_class(worker, claim->node.queue, claim->node.task.class_hash);
 	if (claim->class->reading != READ_NOT)
 		return;
 	uint64_t index = 0;
@@ -122,11 +126,11 @@ read_class(struct worker *worker, struct claim *claim)
 }
 
 static void
-fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
+class_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->arg >= (uint64_t)worker->classes.count)
 		return;
-	struct class_known *class = worker->classes.list[reply->arg];
+	struct cached_class *class = worker->classes.list[reply->arg];
 	assert(class->reading == READ_ASKED);
 	if (step_inconclusive(worker, reply)) {
 		class->reading = READ_NOT;
@@ -143,8 +147,7 @@ fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
 		class->need.slots = UNIT;
 	if (class->missing)
 		plan_note(worker->plan, NOTE_WARNING,
-		    "queue %s: class %016llx is missing or unreadable; its tasks are not tried again when they "
-		    "fail",
+		    "queue %s: class %016llx is missing or unreadable; its tasks will not be retried if they fail",
 		    class->queue, (unsigned long long)class->hash);
 	for (int i = worker->claims.count - 1; i >= 0; i--)
 		if (worker->claims.list[i]->class == class)
@@ -153,13 +156,13 @@ fetch_class_reply(struct worker *worker, const struct zk_reply *reply)
 
 /* ---- tasks and batches ---- */
 
-/* The batch of the claim has been read. */
+/* Completes the claim's payload after its batch has been read. */
 static void
 take_item(struct worker *worker, struct claim *claim)
 {
 	assert(claim->payload == READ_ASKED && claim->batch && claim->batch->reading == READ_HAVE);
 	if (payload_of(claim) == &claim->own) {
-		/* No such batch, or too short: perhaps the task carries its payload itself. */
+		/* The batch is missing or too short. The task's own znode may hold the payload, so read that. */
 		payload_drop(worker, claim);
 		claim->whole_task = true;
 		claim->payload = READ_NOT;
@@ -228,7 +231,7 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 		batch->reading = READ_HAVE;
 		keep_batch(batch, reply);
 	}
-	batch->refs++; /* so that it outlives the loop */
+	batch->refs++; /* keep the batch alive while the loop releases claims */
 	for (int i = worker->claims.count - 1; i >= 0; i--) {
 		struct claim *claim = worker->claims.list[i];
 
@@ -297,17 +300,17 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(!claim->past && claim->node.run > 1);
 	claim->retry = READ_HAVE;
 	claim->has_retry = reply->rc != RC_NONODE;
-	bool told = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
-	/* What cannot be known is taken for the worse: every run a failure, the last worker lost. */
+	bool readable = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
+	/* If the record is unreadable, assume the worst: every attempt failed, and the last worker was lost. */
 	struct rec_retry worst = { .runs = claim->node.run - 1, .failures = claim->node.run - 1, .suspect = true };
-	claim->past = history_new(told ? &reply->record.retry : &worst);
+	claim->past = history_new(readable ? &reply->record.retry : &worst);
 	check_complete(worker, claim);
 }
 
-/* ---- all together ---- */
+/* ---- scheduling reads ---- */
 
 static bool
-wants_reading(const struct claim *claim)
+needs_read(const struct claim *claim)
 {
 	if (claim->state != CLAIM_SEEN && !claim->adopted)
 		return false;
@@ -332,7 +335,7 @@ fetch_drive(struct worker *worker)
 {
 	assert(worker->connected && worker->reading.busy >= 0);
 	trim_classes(worker);
-	/* A batch that turns out to be cached may want the task itself after all: hence the loop. */
+	/* Loop, because a cached batch may lack the task, whose own znode must then be read. */
 	while (worker->reading.wanted && worker->reading.busy < READS_MAX && step_due(worker, worker->reading.at_ms)) {
 		const size_t room = (size_t)worker->claims.count + 1;
 		struct claim **wanted = arena_alloc(&worker->plan->arena, room * sizeof(struct claim *));
@@ -340,7 +343,7 @@ fetch_drive(struct worker *worker)
 
 		worker->reading.wanted = false;
 		for (int i = 0; i < worker->claims.count; i++)
-			if (wants_reading(worker->claims.list[i]))
+			if (needs_read(worker->claims.list[i]))
 				wanted[count++] = worker->claims.list[i];
 		qsort(wanted, (size_t)count, sizeof(struct claim *), compare_by_start);
 		for (int i = 0; i < count; i++) {
@@ -348,12 +351,13 @@ fetch_drive(struct worker *worker)
 				worker->reading.wanted = true;
 				return;
 			}
-			queue_hooks_known(worker, wanted[i]->node.queue); /* early, so that the result need not wait */
+			/* read early, so that the result need not wait */
+			queue_hooks_known(worker, wanted[i]->node.queue);
 			if (lacks_shared(wanted[i]))
 				read_shared(worker, wanted[i]);
 			read_class(worker, wanted[i]);
 			read_retry(worker, wanted[i]);
-			read_payload(worker, wanted[i]); /* may settle the claim: last */
+			read_payload(worker, wanted[i]); /* last, because it may change the claim's state */
 			check_complete(worker, wanted[i]);
 		}
 	}
@@ -375,7 +379,7 @@ fetch_reply(struct worker *worker, const struct zk_reply *reply)
 		retry_reply(worker, reply);
 		break;
 	default:
-		fetch_class_reply(worker, reply);
+		class_reply(worker, reply);
 		break;
 	}
 }

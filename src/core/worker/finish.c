@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * finish.c: claims leave in batches, each in one multi with the report that says so. Only one such multi is under way;
- * what ends meanwhile gathers for the next, so batches form by themselves. While others wait here for a slot they leave
- * at most every GATHER_MS or GATHER_BUSY_MS; one task alone never waits.
+ * finish.c: records results and returns claims. Each batch is one transaction, which also updates the report.
+ *
+ * Only one such transaction is in flight, and attempts that end in the meantime form the next batch. While other claims
+ * are waiting for a slot, transactions are at least GATHER_MS or GATHER_BUSY_MS apart. The result of a single task is
+ * never delayed.
  */
 #include <assert.h>
 #include <string.h>
@@ -10,16 +12,18 @@
 #include "core/model/task_end.h"
 #include "core/worker/state.h"
 
-/* Estimates, in bytes; the codec refuses what is too large all the same, and then the batch is halved. */
+/*
+ * Size estimates, in bytes. If a transaction is too large nevertheless, the codec rejects it and the batch is halved.
+ */
 #define CLAIM_BYTES 300
 #define PATH_BYTES 160
 #define RESULT_BYTES 760
 #define REPORT_BYTES 20000
-#define GATHER_MS 20 /* the least between two multis while others wait here: a few large ones cost the ensemble less */
-/* The same for very short tasks, while more of them wait here than have ended. */
+#define GATHER_MS 20 /* minimum interval between transactions while claims wait; batching reduces the load */
+/* The minimum interval for very short tasks, while more claims are waiting than have ended. */
 #define GATHER_BUSY_MS 200
-#define ATTEMPT_BYTES (360 + ERROR_LINE_MAX) /* one that is told of in a record */
-#define CONTESTED_MAX 3                      /* refused reports in a row before it must be a second coordinator */
+#define ATTEMPT_BYTES (360 + ERROR_LINE_MAX) /* an entry in a record's list of attempts */
+#define CONTESTED_MAX 3 /* more consecutive version conflicts than this mean that a second coordinator exists */
 
 static size_t
 encoded_size(const char *bytes, size_t len)
@@ -37,7 +41,10 @@ encoded_size(const char *bytes, size_t len)
 	return size;
 }
 
-/* The record of a task that did not end well tells what it was: a person may want to run it again. */
+/*
+ * Returns whether the result includes the task's definition. Unsuccessful results do, so that a user can run the task
+ * again.
+ */
 static bool
 carries_task(const struct claim *claim)
 {
@@ -63,7 +70,7 @@ estimate_size(const struct claim *claim, size_t *data)
 	if (claim->message)
 		*data += encoded_size(claim->message, strlen(claim->message));
 	if (claim->cancel_read)
-		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON may need six bytes for one */
+		*data += 2 * 6 * RESULT_REMARK_MAX; /* JSON escapes a byte in up to six bytes */
 	if (carries_task(claim))
 		*data += encoded_size(payload_of(claim)->text, payload_of(claim)->len) + 2 * ERROR_LINE_MAX;
 	if (payload_of(claim)->command)
@@ -74,16 +81,16 @@ estimate_size(const struct claim *claim, size_t *data)
 }
 
 /*
- * An adopted attempt is not recorded before its task was read, for the result carries its name, and its znode was seen,
- * which may be one of many claims.
+ * Returns whether enough is known to finish the claim. An adopted attempt must wait until its task has been read,
+ * because the result includes the name, and until it has been listed, because its znode may be a range.
  */
 static bool
 can_leave(const struct claim *claim)
 {
-	return (!claim->adopted || (claim->sight && fetch_done(claim))) && !order_awaits_remark(claim);
+	return (!claim->adopted || (claim->listed_in && fetch_done(claim))) && !order_awaits_remark(claim);
 }
 
-/* ---- the transaction ---- */
+/* ---- building the transaction ---- */
 
 static struct rec_result
 build_result(struct worker *worker, const struct claim *claim)
@@ -116,7 +123,9 @@ build_result(struct worker *worker, const struct claim *claim)
 	return result;
 }
 
-/* "finish": delete the claim and the task, create done or dead. */
+/*
+ * Adds the operations of "finish": delete the task, and create its result or dead letter. The caller deletes the claim.
+ */
 static void
 add_finish(struct worker *worker, struct zk_request *multi, const struct claim *claim)
 {
@@ -134,8 +143,8 @@ add_finish(struct worker *worker, struct zk_request *multi, const struct claim *
 }
 
 /*
- * "return": delete the claim, create or set retry. The next attempt must know the number of this one at least, or it
- * would write its output to the same files.
+ * Adds the operations of "return": create or update the retry record. The caller deletes the claim. The record must
+ * hold at least the number of this attempt, or the next one would write its output to the same files.
  */
 static void
 add_return(struct worker *worker, struct zk_request *multi, const struct claim *claim)
@@ -162,7 +171,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 	const bool ends = claim->leave != LEAVE_RETURN && claim->leave != LEAVE_TASKLESS;
 
 	assert(claim->state == CLAIM_OVER && can_leave(claim) && !claim->grant);
-	if (node->together <= 1) /* else range_leave() sees to its znode */
+	if (node->together <= 1) /* range_leave() handles a range znode */
 		add_delete(plan, multi, *node, ANY_VERSION);
 	for (enum verb verb = 0; verb < VERBS; verb++)
 		if (claim->orders & 1u << verb)
@@ -177,7 +186,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 	claim_move(worker, claim, CLAIM_LEAVING);
 }
 
-/* What the claims of the multi come to when they leave. */
+/* Adds the claims of the transaction to resolved, as returned or as finished. */
 static void
 finish_resolve(const struct finish *finish, struct resolved *resolved)
 {
@@ -194,19 +203,19 @@ finish_resolve(const struct finish *finish, struct resolved *resolved)
 	}
 }
 
-/* The report as it will be when they have left. */
+/* Builds the report as it must be once the transaction has committed. */
 static void
 write_report(struct worker *worker, struct rec_report *report)
 {
-	struct resolved then;
+	struct resolved resolved_after;
 
-	resolved_copy(&then, &worker->resolved);
-	finish_resolve(&worker->finish, &then);
-	report_write(worker, report, &then);
-	resolved_free(&then);
+	resolved_copy(&resolved_after, &worker->resolved);
+	finish_resolve(&worker->finish, &resolved_after);
+	report_write(worker, report, &resolved_after);
+	resolved_free(&resolved_after);
 }
 
-/* multi[ check live-<r>, (delete claim ...) ..., set report ] */
+/* Sends the transaction: multi[ check live-<r>, (delete claim ...) ..., set report ]. */
 static void
 finish_send(struct worker *worker, const struct record *report)
 {
@@ -215,7 +224,7 @@ finish_send(struct worker *worker, const struct record *report)
 
 	/* Only one transaction sets the report at a time, because each expects the version that the last one left. */
 	assert(!finish->busy && !finish->unknown);
-	assert(worker->reg.state == REG_DONE && worker->folder.there);
+	assert(worker->reg.state == REG_DONE && worker->folder.exists);
 	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
 	for (int i = 0; i < finish->count; i++) {
 		multi->item = i;
@@ -230,14 +239,15 @@ finish_send(struct worker *worker, const struct record *report)
 	finish->sent_ms = worker->now_ms;
 }
 
-/* ---- what goes into it, and when ---- */
+/* ---- batching ---- */
 
 /*
- * Whether another claim of its task leaves already: a revoked one, whose task has come back here. That one is refused;
- * in the same multi this one would be refused, too, as if somebody had removed its task.
+ * Returns whether the batch already has another claim of the same task. This happens when a claim was revoked and its
+ * task was assigned here again. The revoked claim will be rejected; in the same transaction, the new claim would also
+ * fail, as if its task had been deleted.
  */
 static bool
-task_leaves(const struct finish *finish, const struct claim *claim)
+task_is_in_batch(const struct finish *finish, const struct claim *claim)
 {
 	for (int i = 0; i < finish->count && claim->node.run > 1; i++) {
 		const struct node *other = &finish->items[i]->node;
@@ -249,9 +259,9 @@ task_leaves(const struct finish *finish, const struct claim *claim)
 	return false;
 }
 
-/* Chooses what leaves now. */
+/* Selects the claims and orders for the next transaction, within its size limits. */
 static void
-finish_gather(struct worker *worker)
+select_batch(struct worker *worker)
 {
 	struct finish *finish = &worker->finish;
 	size_t bytes = REPORT_BYTES + 4 * PATH_BYTES + (size_t)worker->orders.count * PATH_BYTES +
@@ -265,18 +275,18 @@ finish_gather(struct worker *worker)
 	     i < worker->claims.count && finish->count < finish->limit && worker->claims.in_state[CLAIM_OVER]; i++) {
 		struct claim *claim = worker->claims.list[i];
 
-		if (claim->state != CLAIM_OVER || !can_leave(claim) || task_leaves(finish, claim))
+		if (claim->state != CLAIM_OVER || !can_leave(claim) || task_is_in_batch(finish, claim))
 			continue;
 		outcome_leave(worker, claim);
 		if (claim->leave != LEAVE_RETURN && !queue_hooks_known(worker, claim->node.queue))
 			continue;
-		size_t its_data = 0, size = estimate_size(claim, &its_data);
+		size_t claim_data = 0, size = estimate_size(claim, &claim_data);
 		if (payload_of(claim)->hooks || queue_hooks_of(worker, claim->node.queue))
 			size *= 2; /* a hook record repeats the result */
-		if (finish->count && (bytes + size > REQUEST_BYTES_MAX || data + its_data > MULTI_DATA_MAX))
+		if (finish->count && (bytes + size > REQUEST_BYTES_MAX || data + claim_data > MULTI_DATA_MAX))
 			break;
 		bytes += size;
-		data += its_data;
+		data += claim_data;
 		finish->items[finish->count++] = claim;
 	}
 	finish->orders = worker->orders;
@@ -287,7 +297,7 @@ finish_gather(struct worker *worker)
 static bool
 may_report(struct worker *worker)
 {
-	return worker->stop.wanted || strcmp(worker->report.told.unfit, worker->health.unfit) != 0 ||
+	return worker->stop.wanted || strcmp(worker->report.reported.unfit, worker->health.unfit) != 0 ||
 	    renew_runner_answers(worker);
 }
 
@@ -310,16 +320,16 @@ finish_drive(struct worker *worker)
 	if (!due && !finish->split_wanted && in_state[CLAIM_READY] && in_state[CLAIM_OVER] < finish->limit &&
 	    !step_due(worker, finish->sent_ms + (busy ? GATHER_BUSY_MS : GATHER_MS)))
 		return;
-	finish_gather(worker);
+	select_batch(worker);
 	if (!finish->count && !finish->orders.count && !finish->split_wanted && (!due || !may_report(worker)))
 		return;
 	write_report(worker, &report.report);
 	finish_send(worker, &report);
 }
 
-/* ---- what came of it ---- */
+/* ---- replies ---- */
 
-/* All that was in the multi has left. */
+/* Resolves and frees the claims of a transaction that has committed. */
 static void
 finish_applied(struct worker *worker)
 {
@@ -337,7 +347,7 @@ finish_applied(struct worker *worker)
 		claim_remove(worker, claim);
 	}
 	assert(worker->claims.in_state[CLAIM_LEAVING] == 0);
-	range_left(worker, true);
+	range_settle(worker, true);
 	finish->count = 0;
 	finish->unknown = false;
 	finish->contested = 0;
@@ -351,7 +361,7 @@ finish_not_applied(struct worker *worker)
 	assert(worker->claims.in_state[CLAIM_LEAVING] == finish->count);
 	for (int i = 0; i < finish->count; i++)
 		claim_move(worker, finish->items[i], CLAIM_OVER);
-	range_left(worker, false);
+	range_settle(worker, false);
 	finish->count = 0;
 	finish->unknown = false;
 }
@@ -371,7 +381,7 @@ finish_settle(struct worker *worker, const struct rec_report *report)
 		finish_applied(worker);
 	else if (worker->reg.state == REG_DONE)
 		finish_not_applied(worker);
-	/* Else the old session may still carry it out: the registering multi draws the line. */
+	/* Otherwise the old session may still commit it. The register transaction rules that out. */
 }
 
 void
@@ -386,13 +396,16 @@ finish_verify_drive(struct worker *worker)
 	plan_get(worker->plan, TAG_VERIFY, 0, node_dir(worker->name, worker->inc), REC_REPORT, false);
 }
 
-/* ---- one operation was refused ---- */
+/* ---- failed transactions ---- */
 
-/* About a claim: that is changed so that the next multi does better. False when nothing is known against it. */
+/*
+ * Handles a failed operation that belongs to a claim, by adjusting the claim so that a retry can succeed. Returns false
+ * if there is no remedy for the error.
+ */
 static bool
 repair_claim(struct worker *worker, struct claim *claim, const struct op_name *op, enum rc rc)
 {
-	const bool missing = rc == RC_NONODE, there = rc == RC_NODEEXISTS;
+	const bool missing = rc == RC_NONODE, exists = rc == RC_NODEEXISTS;
 
 	assert(claim->state == CLAIM_OVER);
 	switch (op->node) {
@@ -407,17 +420,17 @@ repair_claim(struct worker *worker, struct claim *claim, const struct op_name *o
 		if (rc == RC_NOTEMPTY)
 			quarantine_clear(worker, claim);
 		else if (missing) {
-			plan_note(worker->plan, NOTE_WARNING, "task %s: was removed by hand, its result is dropped",
-			    claim_id(worker, claim));
+			plan_note(worker->plan, NOTE_WARNING,
+			    "task %s: its znode was deleted manually; discarding its result", claim_id(worker, claim));
 			claim->leave = LEAVE_TASKLESS;
 		}
 		return missing || rc == RC_NOTEMPTY;
 	case NODE_RETRY:
 		if (missing && !claim->has_retry)
 			quarantine_repair(worker, claim, op->node);
-		if (missing || there)
-			claim->has_retry = there;
-		return missing || there;
+		if (missing || exists)
+			claim->has_retry = exists;
+		return missing || exists;
 	case NODE_MARK:
 		if (missing)
 			quarantine_repair(worker, claim, NODE_RETRY);
@@ -430,20 +443,19 @@ repair_claim(struct worker *worker, struct claim *claim, const struct op_name *o
 	case NODE_DEAD:
 		if (missing)
 			quarantine_repair(worker, claim, op->node);
-		else if (there) {
+		else if (exists) {
 			plan_note(worker->plan, NOTE_ERROR,
-			    "task %s: has a result already, which must not happen; "
-			    "the older result stays",
+			    "task %s: unexpectedly has a result already; keeping the older result",
 			    claim_id(worker, claim));
 			claim->leave = LEAVE_UNRECORDED;
 		}
-		return missing || there;
+		return missing || exists;
 	default:
 		return false;
 	}
 }
 
-/* About the worker itself. False when nothing is known against it. */
+/* Handles a failed operation that belongs to no single claim. Returns false if there is no remedy for the error. */
 static bool
 repair_worker(struct worker *worker, const struct op_name *op, enum rc rc)
 {
@@ -453,12 +465,11 @@ repair_worker(struct worker *worker, const struct op_name *op, enum rc rc)
 	case NODE_FOLDER:
 		if (rc == RC_BADVERSION && ++finish->contested > CONTESTED_MAX) {
 			plan_note(worker->plan, NOTE_ERROR,
-			    "worker %s: another coordinator writes the report of incarnation %s; this one "
-			    "ends",
+			    "worker %s: another coordinator is writing the report of incarnation %s; exiting",
 			    worker->name, worker->inc);
 			step_exit(worker, EXIT_CONTESTED);
 		} else if (rc == RC_BADVERSION) {
-			finish->unknown = true; /* an empty one: its version is read again */
+			finish->unknown = true; /* causes the report and its version to be read again */
 		}
 		if (rc == RC_BADVERSION)
 			return true;
@@ -468,17 +479,20 @@ repair_worker(struct worker *worker, const struct op_name *op, enum rc rc)
 		return rc == RC_NONODE;
 	case NODE_ORDER:
 		return rc == RC_NONODE;
-	case NODE_CLAIM: /* of many tasks */
+	case NODE_CLAIM: /* a range znode */
 		if (rc != RC_NONODE && rc != RC_NODEEXISTS)
 			return false;
-		finish->relist = worker->listing.wanted = true; /* revoked, or others are in it than we thought */
+		finish->relist = worker->listing.wanted = true; /* the range was revoked, or our view of it is stale */
 		return true;
 	default:
 		return false;
 	}
 }
 
-/* Larger than a request may be, in spite of the estimate. */
+/*
+ * Handles a transaction that exceeds the request size limit despite the estimate. The batch is halved; a single claim
+ * loses its output tail, and is quarantined if that is not enough.
+ */
 static void
 handle_too_large(struct worker *worker, int count, struct claim *first)
 {
@@ -488,7 +502,7 @@ handle_too_large(struct worker *worker, int count, struct claim *first)
 	else if (first->outcome.tail_len)
 		first->outcome.tail_len = 0;
 	else
-		quarantine_add(worker, first, "it is larger than a request may be");
+		quarantine_add(worker, first, "it exceeds the ZooKeeper request size limit");
 }
 
 static void
@@ -508,14 +522,14 @@ finish_refused(struct worker *worker, const struct zk_reply *reply)
 	    (op->node == NODE_LIVE || op->node == NODE_FOLDER || (op->node == NODE_CLAIM && claim))) {
 		worker->reg.refused = true;
 	} else if (claim) {
-		const char *why = arena_printf(&worker->plan->arena, "ZooKeeper says: %s", rc_word(reply->rc));
+		const char *why = arena_printf(&worker->plan->arena, "ZooKeeper error: %s", rc_word(reply->rc));
 
 		if (!repair_claim(worker, claim, op, reply->rc))
 			quarantine_add(worker, claim, why);
 	} else if (!repair_worker(worker, op, reply->rc)) {
 		if (op->node != NODE_STRANGER)
-			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot report: %s; trying again", worker->name,
-			    rc_word(reply->rc));
+			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot write its report: %s; retrying",
+			    worker->name, rc_word(reply->rc));
 		finish->at_ms = worker->now_ms + step_pause(worker);
 	}
 }
@@ -528,8 +542,8 @@ finish_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(finish->busy && !finish->unknown);
 	finish->busy = false;
 	/*
-	 * Orders without a claim that were in it and are still there are seen again; so are more of them than it had
-	 * room for.
+	 * List the claims again to find the orders that remain: after a failure those of this transaction, and after a
+	 * success those that did not fit in it.
 	 */
 	if (reply->rc == RC_OK ? finish->orders.count == ORDERS_MAX : finish->orders.count > 0)
 		worker->listing.wanted = true;
@@ -537,7 +551,7 @@ finish_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->folder.version++;
 		report_sent(worker, reply);
 		if (finish->renews_lease)
-			renew_proved(worker, reply->sent_ms);
+			renew_confirmed(worker, reply->sent_ms);
 		finish_applied(worker);
 		worker->pause_ms = RETRY_MIN_MS;
 		finish->limit = finish->limit * 2 > FINISH_TASKS_MAX ? FINISH_TASKS_MAX : finish->limit * 2;

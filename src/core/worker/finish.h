@@ -1,49 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * finish.h: how claims leave: in batches, with the report that says so.
+ * finish.h: removes ended and returned claims from ZooKeeper. They are batched into finish transactions, each of which
+ * also updates the worker's report.
  */
 #pragma once
 
 #include "core/worker/claim.h"
 
-/* The one multi that may set the report: finishes, returns, deletes orders without a claim, or only reports. */
+/*
+ * The state of the finish transaction. It records results, returns claims, deletes obsolete orders, or only updates the
+ * report. At most one is in flight.
+ */
 struct finish {
 	bool busy;
-	bool renews_lease; /* renew_allowed() was true when it was sent */
-	bool unknown;      /* its outcome must be found out */
-	bool verifying;    /* ... and is being asked for */
-	bool relist;       /* it was refused for a znode of many claims: the folder is listed first */
-	bool split_wanted; /* some claim wants a znode of its own */
+	bool renews_lease; /* renew_allowed() was true when the transaction was sent */
+	bool unknown;      /* the reply was lost, so the transaction may or may not have been committed */
+	bool verifying;    /* the report is being read to find that out */
+	bool relist;       /* an operation on a range znode failed, so list the claims before a retry */
+	bool split_wanted; /* a claim in a range needs a znode of its own */
 	int64_t sent_ms;
 	struct claim *items[FINISH_TASKS_MAX];
 	int count;
 	struct orders orders;
-	int limit;                /* of claims in one multi */
-	int64_t at_ms;            /* the next one not before: pause after an odd refusal */
-	int contested;            /* refused reports in a row */
-	int64_t quarantine_at_ms; /* then those that could not leave try it again */
+	int limit;                /* current maximum number of claims per transaction */
+	int64_t at_ms;            /* earliest time for the next transaction, after an unexpected error */
+	int contested;            /* consecutive transactions that failed on the report's version */
+	int64_t quarantine_at_ms; /* when the quarantined claims are retried */
 };
 
-/* finish.c */
+/* ---- finish.c ---- */
 void finish_drive(struct worker *worker);
 void finish_reply(struct worker *worker, const struct zk_reply *reply);
-/* The own folder was read: was the multi of unknown outcome applied? report NULL = no folder or unreadable. */
+/*
+ * Determines from the stored report whether a transaction with a lost reply was committed. report is NULL if the
+ * assignment znode is missing or unreadable.
+ */
 void finish_settle(struct worker *worker, const struct rec_report *report);
-void finish_not_applied(struct worker *worker);  /* what was unknown did not and will not happen */
-void finish_verify_drive(struct worker *worker); /* the own folder is read when it must be known */
+/* Call this when the transaction is known never to commit. Moves its claims back to OVER. */
+void finish_not_applied(struct worker *worker);
+/* Reads the stored report if the outcome of the last transaction is unknown. */
+void finish_verify_drive(struct worker *worker);
 
-/* quarantine.c */
-void quarantine_add(struct worker *worker, struct claim *claim, const char *why); /* it cannot be recorded now */
+/* ---- quarantine.c ---- */
+/* Sets aside a claim whose result cannot be recorded now, and logs why. */
+void quarantine_add(struct worker *worker, struct claim *claim, const char *why);
 void quarantine_drive(struct worker *worker);
 void quarantine_reply(struct worker *worker, const struct zk_reply *reply);
-/* The folder of the segment is missing that a record of the claim's task lies in: it is made first. */
+/* Quarantines the claim, and creates the missing segment znode that is the parent of its record of that kind. */
 void quarantine_repair(struct worker *worker, struct claim *claim, enum node_kind record);
-/* Strangers' znodes below the task keep it from being deleted: they go first, if they can. */
+/* Quarantines the claim, and tries to delete the foreign child znodes that prevent deleting its task. */
 void quarantine_clear(struct worker *worker, struct claim *claim);
 
-/* range.c */
-#define SPLITS_MAX 100                                        /* claims that get a znode of their own in one multi */
-bool range_split(struct worker *worker, struct claim *claim); /* it has no znode of its own; one is asked for */
-/* Adds to the multi that finishes what the znodes of many claims need: those leave that are LEAVING. */
+/* ---- range.c ---- */
+#define SPLITS_MAX 100 /* maximum number of claims that one transaction splits off */
+/* Returns true if the claim shares a range znode, and then requests a znode of its own for it. */
+bool range_split(struct worker *worker, struct claim *claim);
+/* Adds the operations on range znodes that LEAVING and split claims need to a finish transaction. */
 void range_leave(struct worker *worker, struct zk_request *multi);
-void range_left(struct worker *worker, bool applied); /* its outcome */
+/* Updates the claims after that transaction has been committed (applied) or has failed. */
+void range_settle(struct worker *worker, bool applied);

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * health.c: whether the worker is fit to take tasks. What speaks against it is the machine's load, memory or disk
- * beyond a threshold (until it is well back: no worker shall come and go with every measurement), what EV_HEALTH says,
- * a task that cannot be killed, and tasks that cannot be started: after a few in a row nothing is, but for one task
- * every minute that tries it. What runs goes on.
+ * health.c: decides whether the worker is healthy enough to accept tasks. Running tasks are not affected.
+ *
+ * The worker is unhealthy if its load, memory or disk space crosses a threshold, if EV_HEALTH reports a problem, if the
+ * watchdog is not responding, if a task cannot be killed, or if several tasks in a row cannot be started. In the last
+ * case, one trial task starts every minute. The thresholds have hysteresis, so that the state does not flap.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "core/worker/state.h"
 
-#define BACK_PART 0.2        /* a value is well back when it is better than its threshold by a fifth */
-#define START_FAILURES_MAX 3 /* in a row, then it is not the tasks */
+#define HYSTERESIS 0.2       /* hysteresis: a value must recover to 20 % beyond its threshold */
+#define START_FAILURES_MAX 3 /* this many consecutive failures to start are blamed on the machine */
 #define PROBE_PAUSE_MS 60000
-#define PROBE_MS 5000 /* an attempt that lives so long has been started: the runner tells of others after a second */
+#define PROBE_MS 5000 /* a trial task that runs this long has started; the runner reports a failure after 1 s */
 #define WATCHDOG_SILENT_MS 5000 /* a watchdog that takes longer to answer a ping makes the worker unhealthy */
 #define MIB (1024.0 * 1024.0)
 
@@ -23,28 +24,34 @@ health_is_unhealthy(const struct worker *worker)
 	return worker->health.unfit[0] != '\0';
 }
 
-/* ---- the machine ---- */
+/* ---- load, memory and disk ---- */
 
-/* Whether value is too high now; was: it was before. Below zero: unknown, which changes nothing. */
+/*
+ * Returns whether value exceeds limit, with hysteresis; was is the previous result. A negative value is unknown, and
+ * keeps the previous result.
+ */
 static bool
 is_above(double value, double limit, bool was)
 {
-	return limit > 0 && (value < 0 ? was : value > (was ? limit * (1 - BACK_PART) : limit));
+	return limit > 0 && (value < 0 ? was : value > (was ? limit * (1 - HYSTERESIS) : limit));
 }
 
 static bool
 is_below(uint64_t value, uint64_t limit, bool was)
 {
-	return limit > 0 && (value == 0 ? was : (double)value < (double)limit * (was ? 1 + BACK_PART : 1));
+	return limit > 0 && (value == 0 ? was : (double)value < (double)limit * (was ? 1 + HYSTERESIS : 1));
 }
 
 static void
-log_shortage(char *text, size_t size, const char *what, uint64_t free_bytes, uint64_t limit)
+format_shortage(char *text, size_t size, const char *what, uint64_t free_bytes, uint64_t limit)
 {
 	snprintf(text, size, "%s: %.0f MiB free, below %.0f", what, (double)free_bytes / MIB, (double)limit / MIB);
 }
 
-/* What runs goes on, and its results are recorded as ever: they lie in ZooKeeper. But output would be lost. */
+/*
+ * Updates disk_full. New tasks are refused on a full disk because their output would be lost. Running tasks continue,
+ * and their results are still recorded, because results are stored in ZooKeeper.
+ */
 static void
 evaluate_disk(struct worker *worker)
 {
@@ -56,12 +63,11 @@ evaluate_disk(struct worker *worker)
 	worker->health.disk_full = full;
 	if (full)
 		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: the disk of its state directory is full; it takes no new tasks until there is room for "
-		    "their "
-		    "output",
+		    "worker %s: the disk of its state directory is full; it takes no new tasks until space is freed",
 		    worker->name);
 	else
-		plan_note(worker->plan, NOTICE, "worker %s: its disk has room again; it takes tasks", worker->name);
+		plan_note(worker->plan, NOTICE, "worker %s: disk space is available again; accepting tasks",
+		    worker->name);
 }
 
 void
@@ -76,42 +82,45 @@ health_load(struct worker *worker, const struct ev_load *load)
 	health->measured = true;
 	worker->load = *load;
 	evaluate_disk(worker);
-	/* The words keep the first number: a report is not worth writing for each one that follows. */
+	/*
+	 * Format each message only when its threshold is crossed. A message that followed every measurement would cause
+	 * a new report each time.
+	 */
 	if (overloaded && !health->overloaded)
 		snprintf(health->overload, sizeof health->overload, "load %.1f above %.1f", load->load1, limits->load);
 	if (short_of_memory && !health->short_of_memory)
-		log_shortage(health->memory_shortage, sizeof health->memory_shortage, "memory", load->mem_free_bytes,
+		format_shortage(health->memory_shortage, sizeof health->memory_shortage, "memory", load->mem_free_bytes,
 		    limits->memory_bytes);
 	if (short_of_disk && !health->short_of_disk)
-		log_shortage(health->disk_shortage, sizeof health->disk_shortage, "disk", load->disk_free_bytes,
+		format_shortage(health->disk_shortage, sizeof health->disk_shortage, "disk", load->disk_free_bytes,
 		    limits->disk_bytes);
 	health->overloaded = overloaded;
 	health->short_of_memory = short_of_memory;
 	health->short_of_disk = short_of_disk;
 }
 
-/* Both at once: it goes without a warning at every start. */
+/* Setting unfit as well as problem keeps health_drive() from logging a warning at every startup. */
 void
-health_unheard(struct worker *worker)
+health_await_command(struct worker *worker)
 {
 	struct health *health = &worker->health;
 
-	snprintf(health->sick, sizeof health->sick, "its health command has not finished yet");
-	memcpy(health->unfit, health->sick, sizeof health->sick);
+	snprintf(health->problem, sizeof health->problem, "its health command has not finished yet");
+	memcpy(health->unfit, health->problem, sizeof health->problem);
 }
 
 void
-health_heard(struct worker *worker, const char *text)
+health_set_problem(struct worker *worker, const char *text)
 {
 	struct health *health = &worker->health;
 
-	/* What was wrong may have kept tasks from starting. */
-	if (!text && health->sick[0])
+	/* The problem that has just cleared may have caused the start failures, so try a task immediately. */
+	if (!text && health->problem[0])
 		health->probe_at_ms = worker->now_ms;
-	snprintf(health->sick, sizeof health->sick, "%s", text ? text : "");
+	snprintf(health->problem, sizeof health->problem, "%s", text ? text : "");
 }
 
-/* ---- its tasks ---- */
+/* ---- start failures and unkillable tasks ---- */
 
 void
 health_unkillable(struct worker *worker, uint64_t n, int64_t pid)
@@ -127,7 +136,7 @@ health_started(struct worker *worker, uint64_t n)
 		worker->health.probe_since_ms = worker->now_ms;
 }
 
-/* Tasks can be started again, as far as is known. */
+/* Resets the count of start failures after a task has started successfully. */
 static void
 mark_can_start(struct health *health)
 {
@@ -169,9 +178,9 @@ health_may_start(const struct worker *worker)
 	    (worker->health.start_failures < START_FAILURES_MAX || !worker->health.probe);
 }
 
-/* ---- what of it counts ---- */
+/* ---- overall state ---- */
 
-/* The gravest reason, or "". */
+/* Writes the most serious current problem to why, or "" if the worker is healthy. */
 static void
 health_evaluate(struct worker *worker, char *why, size_t size)
 {
@@ -182,11 +191,11 @@ health_evaluate(struct worker *worker, char *why, size_t size)
 		snprintf(why, size, "process %lld of a task cannot be killed", (long long)health->unkillable_pid);
 	else if (health->start_failures >= START_FAILURES_MAX && !health->probe &&
 	    !step_due(worker, health->probe_at_ms))
-		snprintf(why, size, "cannot start tasks: %d in a row could not be", health->start_failures);
-	else if (health->sick[0])
-		snprintf(why, size, "%s", health->sick);
+		snprintf(why, size, "cannot start tasks: %d consecutive failures", health->start_failures);
+	else if (health->problem[0])
+		snprintf(why, size, "%s", health->problem);
 	else if (worker->runner.ping_ms && step_due(worker, worker->runner.ping_ms + WATCHDOG_SILENT_MS))
-		snprintf(why, size, "its watchdog does not answer");
+		snprintf(why, size, "its watchdog is not responding");
 	else if (health->short_of_memory)
 		snprintf(why, size, "%s", health->memory_shortage);
 	else if (health->short_of_disk)
@@ -206,8 +215,8 @@ health_drive(struct worker *worker)
 	health_evaluate(worker, why, sizeof why);
 	if (!why[0] && health->unfit[0])
 		plan_note(worker->plan, NOTICE, "worker %s: %s", worker->name,
-		    health->start_failures >= START_FAILURES_MAX ? "tries to start a task again"
-								 : "is healthy again, and takes tasks");
+		    health->start_failures >= START_FAILURES_MAX ? "trying to start a task again"
+								 : "is healthy again; accepting tasks");
 	else if (why[0] && strcmp(why, health->unfit) != 0)
 		plan_note(worker->plan, NOTE_WARNING, "worker %s: takes no new tasks: %s", worker->name, why);
 	memcpy(health->unfit, why, sizeof why);

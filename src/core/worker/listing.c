@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * listing.c: whenever something has changed in the worker's own folder, the folder is listed and compared with the
- * claims that are known: new ones are taken, those that are gone are stopped, orders are obeyed.
+ * listing.c: lists the children of the worker's assignment znode whenever they change, and compares them with the known
+ * claims. New claims are added, revoked ones are stopped, and orders are executed.
  */
 #include "core/worker/state.h"
 
@@ -9,7 +9,7 @@
 #include <string.h>
 
 void
-listing_again(struct worker *worker)
+listing_reset(struct worker *worker)
 {
 	for (int i = worker->claims.count - 1; i >= 0; i--) {
 		struct claim *claim = worker->claims.list[i];
@@ -35,17 +35,17 @@ listing_drive(struct worker *worker)
 	plan_list(worker->plan, TAG_LIST, 0, node_dir(worker->name, worker->inc), true);
 }
 
-/* The claim is not in the folder any more. */
+/* Handles a claim that is missing from the listing, which means that it was revoked. */
 static void
-listing_gone(struct worker *worker, struct claim *claim)
+handle_missing_claim(struct worker *worker, struct claim *claim)
 {
 	switch (claim->state) {
 	case CLAIM_RUNNING:
 		plan_note(worker->plan, NOTE_WARNING, "task %s: its claim was revoked, stopping it",
 		    claim_id(worker, claim));
 		/*
-		 * Told when nothing of it runs any more: if nobody else has revoked it, its task is then assigned
-		 * again.
+		 * Report the claim as returned only after its processes are gone, because the leader may then assign
+		 * the task again.
 		 */
 		claim_kill(worker, claim, END_REVOKED, STATE_LOST, 0);
 		claim_move(worker, claim, CLAIM_DOOMED);
@@ -61,7 +61,7 @@ listing_gone(struct worker *worker, struct claim *claim)
 		claim_revoked(worker, claim);
 		break;
 	default:
-		break; /* MARKING and LEAVING learn it from their own reply; DOOMED knows it */
+		break; /* MARKING and LEAVING find out from their own reply; DOOMED is already handled */
 	}
 }
 
@@ -73,9 +73,12 @@ same_claim(const struct node *a, const struct node *b)
 	    strcmp(a->task.token, b->task.token) == 0;
 }
 
-/* Claims are made in ascending order, so a number below a listed one that is neither listed nor known is over, or its
- * assign was refused. The leader may not know which, so it is told as for any claim that vanished. Numbers of leaders
- * before the one that made the highest are only resolved: it found out by listing which of their claims there are. */
+/*
+ * Resolves the unknown claim numbers below highest, the largest listed one. Claims are created in ascending order, so
+ * such a claim has either ended or was never created because its assignment failed. The leader may not know which, so
+ * the number is reported as returned, like any vanished claim. Numbers of earlier leaders are only resolved, because
+ * the leader that created highest has already listed which of their claims exist.
+ */
 static void
 resolve_gaps(struct worker *worker, uint64_t highest)
 {
@@ -102,8 +105,8 @@ resolve_gaps(struct worker *worker, uint64_t highest)
 }
 
 /*
- * Whether all that it claims is over, and was reported so. Such a znode should be gone: a server must have given a
- * wrong answer.
+ * Returns whether all claims in the znode have already been reported as resolved. Such a znode should not exist, so a
+ * server must have returned a wrong answer.
  */
 static bool
 is_finished(const struct worker *worker, const struct node *znode)
@@ -115,7 +118,7 @@ is_finished(const struct worker *worker, const struct node *znode)
 	return true;
 }
 
-/* Its claims, of which some may be over. */
+/* Adds or confirms the claims of a listed znode. In a range, those that are already resolved are skipped. */
 static void
 process_znode(struct worker *worker, const struct node *znode)
 {
@@ -123,7 +126,7 @@ process_znode(struct worker *worker, const struct node *znode)
 
 	assert(znode->kind == NODE_CLAIM);
 	if (left) {
-		left->sight = worker->listing.sight;
+		left->listed_in = worker->listing.sequence;
 		claim_leave(worker, left, LEAVE_TASKLESS);
 		return;
 	}
@@ -138,7 +141,7 @@ process_znode(struct worker *worker, const struct node *znode)
 			claim = claim_add(worker, &node, CLAIM_SEEN);
 		if (!claim || !same_claim(&claim->node, &node))
 			continue;
-		claim->sight = worker->listing.sight;
+		claim->listed_in = worker->listing.sequence;
 		claim->node.together = node.together;
 		claim->node.place = node.place;
 	}
@@ -150,15 +153,18 @@ process_order(struct worker *worker, const struct node *order)
 	struct claim *claim = claim_find(worker, order->n);
 
 	assert(order->kind == NODE_ORDER);
-	if (claim && claim->sight == worker->listing.sight)
+	if (claim && claim->listed_in == worker->listing.sequence)
 		claim->orders |= 1u << order->verb;
 	else
 		order_add(&worker->orders, order->n, order->verb);
 }
 
-/* Whether the folder could be listed, and the registration stands. */
+/*
+ * Returns whether the listing succeeded and shows that the registration is still valid. Otherwise schedules a retry or
+ * a new registration.
+ */
 static bool
-may_compare(struct worker *worker, const struct zk_reply *reply)
+validate_listing(struct worker *worker, const struct zk_reply *reply)
 {
 	const bool registered = worker->reg.state == REG_DONE;
 
@@ -189,9 +195,9 @@ listing_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(worker->listing.busy);
 	worker->listing.busy = false;
 	worker->listing.at_ms = worker->now_ms + list_pause_ms(reply->child_count);
-	if (!may_compare(worker, reply))
+	if (!validate_listing(worker, reply))
 		return;
-	worker->listing.sight++;
+	worker->listing.sequence++;
 	worker->listing.lease = worker->listing.pending_lease;
 	worker->orders.count = 0;
 	for (int i = 0; i < reply->child_count; i++) {
@@ -208,8 +214,8 @@ listing_reply(struct worker *worker, const struct zk_reply *reply)
 		if (reply->children[i].kind == NODE_ORDER)
 			process_order(worker, &reply->children[i]);
 	for (int i = worker->claims.count - 1; i >= 0; i--)
-		if (worker->claims.list[i]->sight != worker->listing.sight)
-			listing_gone(worker, worker->claims.list[i]);
+		if (worker->claims.list[i]->listed_in != worker->listing.sequence)
+			handle_missing_claim(worker, worker->claims.list[i]);
 	resolve_gaps(worker, highest);
 	for (int i = worker->claims.count - 1; i >= 0; i--)
 		if (worker->claims.list[i]->orders)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * order.c: the leader orders a claim to be stopped, given back, signalled or given another time limit by a znode
- * beside it. The worker deletes that znode when it has obeyed: together with the claim or, when that stays or is gone
- * already, with the next report.
+ * order.c: executes the leader's orders to kill, return or signal a claim, or to change its time limit. An order is a
+ * znode next to the claim. The worker deletes it after executing it: together with the claim or, if the claim remains
+ * or is already gone, with the next report.
  */
 #include <assert.h>
 
@@ -27,7 +27,7 @@ order_delete(struct worker *worker, struct zk_request *multi, const char *inc, c
 		    ANY_VERSION);
 }
 
-/* The order has been obeyed, or comes too late: only its znode is left to be deleted. */
+/* Queues the znode of an order for deletion, because it has been executed or has come too late. */
 static void
 mark_done(struct worker *worker, struct claim *claim, enum verb verb)
 {
@@ -45,7 +45,7 @@ execute_unstarted(struct worker *worker, struct claim *claim)
 	assert(!claim->in_runner && !claim->grant);
 	mark_done(worker, claim, VERB_SIGNAL); /* there is no process to receive it */
 	if (claim->orders & 1u << VERB_KILL) {
-		/* What the task is called is known when it has been read. */
+		/* Wait until the task has been read, because the result needs its name. */
 		if (claim->state == CLAIM_READY) {
 			claim_keep_outcome(claim, &outcome);
 			claim_leave(worker, claim, LEAVE_DONE);
@@ -61,7 +61,7 @@ execute_running(struct worker *worker, struct claim *claim)
 	bool cancel = claim->orders & 1u << VERB_KILL;
 
 	assert(claim->in_runner);
-	mark_done(worker, claim, VERB_RELEASE); /* too late */
+	mark_done(worker, claim, VERB_RELEASE); /* only an unstarted claim can be released */
 	/* A cancel does not wait for a task that is still saving its work. */
 	if (claim->killed && !(cancel && claim->returning))
 		return;
@@ -86,7 +86,7 @@ order_execute(struct worker *worker, struct claim *claim)
 		execute_running(worker, claim);
 }
 
-/* ---- the data of orders ---- */
+/* ---- order data ---- */
 
 static void
 read_order(struct worker *worker, struct claim *claim, enum verb verb)
@@ -116,7 +116,7 @@ order_drive(struct worker *worker)
 	}
 }
 
-/* Successive signal orders of a claim have the same name, so their czxid tells a new one from one seen before. */
+/* Successive signal orders of a claim have the same name, so a new one is recognized by its czxid. */
 static void
 on_signal_read(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
 {
@@ -154,7 +154,7 @@ on_limit_read(struct worker *worker, struct claim *claim, const struct zk_reply 
 	    (struct fx_limit){ claim->node.n, reply->record.request.time_limit_ms };
 }
 
-/* An order that cannot be read must not hold up the result. */
+/* Stores who cancelled the task and why. A read error is ignored, because it must not delay the result. */
 static void
 on_kill_read(struct claim *claim, const struct zk_reply *reply)
 {

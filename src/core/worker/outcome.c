@@ -1,31 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * outcome.c: what the end of an attempt means for its task: a result, another attempt now or later, or a dead letter;
- * and what its retry record says then. The task itself tells (core/model/retry.h); what we stopped ourselves counts for
- * nothing.
+ * outcome.c: decides what the end of an attempt means for its task: a result, another attempt, or a dead letter. It
+ * also builds the retry record. The task's retry policy applies (core/model/retry.h), but an attempt that the worker
+ * itself stopped does not use up a retry.
  */
 #include <assert.h>
 
 #include "core/model/error_line.h"
 #include "core/worker/state.h"
 
-#define SPAWN_PAUSE_MS 1000 /* what cannot be started now cannot be a moment later: no task goes round and round */
+#define SPAWN_PAUSE_MS 1000 /* retry delay after a failed start, so that the task does not bounce in a tight loop */
 
-/* Runs at most once, as far as we know. */
+/* Returns whether the task must be treated as at-most-once, which includes a task whose class is missing. */
 static bool
 runs_once(const struct claim *claim)
 {
 	return claim->class && (claim->class->missing || claim->class->mode == MODE_AT_MOST_ONCE);
 }
 
-/* Whether the attempt did not start because of a problem of the machine. */
+/* Returns whether the attempt did not start because of a problem of the machine. */
 static bool
 machine_failed(const struct outcome *outcome)
 {
 	return outcome->reason_code == END_SPAWN_FAILED || outcome->reason_code == END_UNAVAILABLE;
 }
 
-/* Whether the attempt ended through no fault of the task, which then runs again without using a retry. */
+/* Returns whether the attempt ended through no fault of the task, which then runs again without using a retry. */
 static bool
 was_interrupted(const struct outcome *outcome)
 {
@@ -46,15 +46,15 @@ static void
 return_task(struct claim *claim)
 {
 	const bool spawn = machine_failed(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
-	const struct class_known *class = claim->class;
+	const struct cached_class *class = claim->class;
 
 	claim->back = claim->outcome.started_wall_ms || spawn ? BACK_STOPPED : BACK_UNUSED;
 	claim->delay_ms = spawn ? SPAWN_PAUSE_MS : 0;
 	if (!claim->outcome.started_wall_ms || spawn || !class || class->missing)
 		return;
 	/*
-	 * Started at most once means that it ends here, whatever stopped it. A lapsed lease is a lost worker that
-	 * lives.
+	 * An at-most-once task that has started ends here, whatever stopped it. An expired lease counts as a lost
+	 * worker, so the task's on-lost policy applies.
 	 */
 	if (class->mode == MODE_AT_MOST_ONCE || (lease && class->on_lost == ON_LOST_FAIL))
 		claim->leave = LEAVE_DONE;
@@ -79,7 +79,7 @@ record_dead(struct worker *worker, struct claim *claim)
 	claim->leave = LEAVE_DEAD;
 }
 
-/* For people: how the attempt ended. */
+/* Returns a short description of how the attempt ended, such as "exit 1", for logs and records. */
 static const char *
 describe_end(struct worker *worker, const struct outcome *outcome)
 {
@@ -138,9 +138,9 @@ void
 outcome_leave(struct worker *worker, struct claim *claim)
 {
 	assert(claim->state == CLAIM_OVER);
-	if (claim->judged)
+	if (claim->decided)
 		return;
-	claim->judged = true;
+	claim->decided = true;
 	decide_leave(worker, claim);
 	const enum task_state state = claim->outcome.state;
 	if (claim->leave != LEAVE_DONE || state == STATE_DONE || state == STATE_CANCELLED)
@@ -171,7 +171,7 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 		break;
 	case BACK_FAILED:
 		retry->failures++;
-		retry->suspect = false; /* it has ended beside a worker that lives */
+		retry->suspect = false; /* the attempt ended without crashing its worker */
 		break;
 	case BACK_RESTART:
 		if (outcome->state == STATE_DONE)
@@ -222,7 +222,7 @@ outcome_ended(struct worker *worker, uint64_t n, const struct outcome *outcome)
 	 * in a crash loop is a single task, and is no evidence of the worker's health or speed.
 	 */
 	if (!claim_is_service(claim) && failure_streak_ended(worker, claim) && outcome->started_wall_ms)
-		report_ran(worker, outcome);
+		report_add_run(worker, outcome);
 	const bool again = was_interrupted(outcome);
 	const char *word = again ? "stopped and given back" : task_state_word(outcome->state);
 	const char *reason =

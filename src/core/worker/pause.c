@@ -3,7 +3,7 @@
  * pause.c: decides when an attempt that the watchdog has paused may resume (zkq-znodes(7), "Paused attempts").
  *
  * A renewed lease is not enough, because a registration also commits after the leader has revoked the claims. Only a
- * listing of the worker's own directory shows that a claim still exists. listing.c has already killed the attempts
+ * listing of the worker's assignment znode shows that a claim still exists. listing.c has already killed the attempts
  * whose claim is missing from that listing or has an order to stop.
  */
 #include <assert.h>

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * payload.c: stores the tasks of claims, and caches batches; see payload.h.
+ */
 #include "core/worker/payload.h"
 
 #include <assert.h>
@@ -8,7 +11,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-#define IDLE_BATCHES_MAX 4 /* kept although no claim points there: a batch often comes in portions */
+#define IDLE_BATCHES_MAX 4 /* unreferenced batches that stay cached, because a batch is often assigned in parts */
 
 const struct payload *
 payload_of(const struct claim *claim)
@@ -115,7 +118,7 @@ payload_batch(struct worker *worker, struct claim *claim, const char *token)
 	return claim->batch;
 }
 
-/* They are kept like a batch in a segment that no queue can have. */
+/* The shared fields are cached as a batch with a segment number that no queue can have. */
 struct batch *
 payload_shared(struct worker *worker, struct claim *claim, const char *job)
 {
@@ -165,7 +168,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 	}
 }
 
-/* ---- the end ---- */
+/* ---- cleanup ---- */
 
 void
 payload_drop(struct worker *worker, struct claim *claim)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * payload.h: what claims are for: tasks, alone or in batches, and the classes that say how they are to be treated.
+ * payload.h: the task data that the worker has read for its claims: single tasks, batches of tasks, and the classes
+ * that define their execution mode and resource needs.
  */
 #pragma once
 
@@ -17,65 +18,67 @@ enum reading {
 };
 
 struct payload {
-	const char *text; /* JSON; NULL = not known */
+	const char *text; /* the task as JSON; NULL = not read yet */
 	size_t len;
-	const char *name, *invalid;        /* label; why it is no task; or NULL */
+	const char *name, *invalid;        /* the task's label, and why it is invalid; both may be NULL */
 	const char *submitter, *command;   /* may be NULL */
-	bool noop;                         /* it starts nothing */
-	bool job_files;                    /* it cannot start without claim.shared */
-	const struct retry_policy *policy; /* NULL = the first end is the task's */
+	bool noop;                         /* the task starts no process */
+	bool job_files;                    /* the task needs the shared fields of its job (claim.shared) */
+	const struct retry_policy *policy; /* NULL = the task is not retried */
 	const struct hooks *hooks;         /* NULL = none */
-	int64_t start_by_ms; /* it must not begin later, by the servers' clock, unless it has run before; 0 = it may */
+	int64_t start_by_ms; /* deadline for starting the first attempt, on the servers' clock; 0 = none */
 };
 
 struct batch {
-	uint64_t id; /* of this copy: the arg of its read */
+	uint64_t id; /* unique per cache entry; identifies the reply to its read */
 	char queue[QUEUE_NAME_MAX + 1];
 	uint32_t seg;
 	char token[TOKEN_MAX + 1];
 	enum reading reading;
 	bool gone;
-	int refs; /* claims that point here */
+	int refs; /* number of claims that refer to the batch */
 	struct payload *items;
 	int count;
 	struct arena arena;
 };
 
-struct class_known {
+struct cached_class {
 	char queue[QUEUE_NAME_MAX + 1];
 	uint64_t hash;
 	enum reading reading;
 	enum class_mode mode;
 	enum on_lost on_lost;
 	struct need need;
-	bool missing;    /* nobody can say how it is to be treated: marked as at-most-once tasks are */
-	uint32_t passed; /* the last round of starts in which there was no free capacity for it */
+	bool missing;    /* the class is missing or unreadable; its tasks are treated as at-most-once */
+	uint32_t passed; /* the last start round in which the class was skipped */
 	struct class_streak {
 		int failed, worst;          /* as in struct streak */
 		int ignored;                /* short successes that did not end the streak */
-		unsigned well;              /* tasks that did well since there was a worst */
-		int64_t well_ms;            /* the last one; 0 = none */
-		int64_t run_ms;             /* how long the last failed task ran */
-		int64_t pause_ms, again_ms; /* while it fails here: then it is tried again */
+		unsigned well;              /* successes counted since worst became nonzero */
+		int64_t well_ms;            /* time of the last success; 0 = none */
+		int64_t run_ms;             /* run time of the last failed task */
+		int64_t pause_ms, again_ms; /* length and end of the pause before a failing class is tried again */
 	} streak;
 };
 
-/* payload.c */
-const struct payload *payload_of(const struct claim *claim); /* all zero while it is not known */
-/* of a task without batch */
+/* ---- payload.c ---- */
+/* Returns the claim's task. All members are zero until it has been read. */
+const struct payload *payload_of(const struct claim *claim);
+/* Copies a task that is not in a batch into the claim. */
 void payload_keep(struct claim *claim, const struct rec_task *task);
-void payload_drop(struct worker *worker, struct claim *claim); /* what the claim holds of it */
-/* Points the claim to its batch, which is made if it is not there. */
+/* Frees the claim's own payload, and releases its references to batches. */
+void payload_drop(struct worker *worker, struct claim *claim);
+/* Returns the claim's batch. The first call takes a reference, and creates an empty cache entry if necessary. */
 struct batch *payload_batch(struct worker *worker, struct claim *claim, const char *token);
-/* The same for the shared fields of its job. */
+/* Like payload_batch(), for the shared fields of the claim's job. */
 struct batch *payload_shared(struct worker *worker, struct claim *claim, const char *job);
 /* Returns the complete JSON of the task, in the arena of the plan if it has shared fields. */
 const char *payload_text(struct worker *worker, const struct claim *claim, size_t *len);
 void payload_keep_batch(struct batch *batch, const struct rec_batch *record);
-void payload_trim(struct worker *worker); /* frees batches that no claim needs, but for a few */
+void payload_trim(struct worker *worker); /* frees unreferenced batches, except for a few recent ones */
 void payload_free(struct worker *worker);
 
-/* fetch.c */
-bool fetch_done(const struct claim *claim); /* all that must be known before it can start */
+/* ---- fetch.c ---- */
+bool fetch_done(const struct claim *claim); /* returns whether its task, class and retry record have been read */
 void fetch_drive(struct worker *worker);
 void fetch_reply(struct worker *worker, const struct zk_reply *reply);

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * progress.c: what running tasks say of themselves goes into their claims, for people who ask how far they are. It is
- * worth little and each is a write of the ensemble: seldom for one task, those of all tasks together, and never waited
- * for. A claim that carries a message is marked as started by that, which is true: only what runs can say something.
- * The time for which a running task has been paused, and changes of its time limit, are published in the same way.
+ * progress.c: writes the progress messages of running tasks into their claim znodes, where users can read them. The
+ * paused time of a task and changes of its time limit are published in the same way.
+ *
+ * Each update is a ZooKeeper write of little importance. So updates are rate-limited per task, batched across tasks,
+ * and never waited for. Writing a message also marks the claim as started, which is correct because only a running task
+ * has a message.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -12,7 +14,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-#define PROGRESS_PAUSE_MS 1000 /* between two multis: so more tasks go into one */
+#define PROGRESS_PAUSE_MS 1000 /* minimum interval between transactions, so that each holds more tasks */
 
 void
 progress_received(struct worker *worker, const struct ev_progress *progress)
@@ -26,13 +28,13 @@ progress_received(struct worker *worker, const struct ev_progress *progress)
 	claim->paused_seconds = progress->paused_seconds;
 	if (progress->limit.applied != claim->limit.applied || progress->limit.refused != claim->limit.refused ||
 	    progress->limit.time_limit_ms != claim->limit.time_limit_ms)
-		claim->message_at_ms = 0; /* a user is waiting for this */
+		claim->message_at_ms = 0; /* write at once: a user is waiting for the new limit */
 	claim->limit = progress->limit;
 	claim->message_due = true;
 	worker->progress.wanted = true;
 }
 
-/* Message: multi[ check live-<r>, set claim ... ]. */
+/* Adds the claim's message to the transaction "message": multi[ check live-<r>, set claim ... ]. */
 static void
 add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 {
@@ -40,7 +42,7 @@ add_claim(struct worker *worker, struct zk_request *multi, struct claim *claim)
 		.started = { .paused_seconds = claim->paused_seconds, .limit = claim->limit } };
 
 	assert(worker->progress.count < PROGRESS_MAX);
-	/* A copy: the task may say something else before this is sent. */
+	/* Copy the message, because the task may replace it before the request is sent. */
 	if (claim->message)
 		record.started.message = arena_string(&worker->plan->arena, claim->message);
 	multi->item = worker->progress.count;
@@ -79,7 +81,7 @@ progress_drive(struct worker *worker)
 	worker->progress.at_ms = worker->now_ms + PROGRESS_PAUSE_MS;
 }
 
-/* Nothing of the multi was written: all its messages are due again. */
+/* Marks all messages of a failed transaction as due again. */
 static void
 resend_all(struct worker *worker)
 {
@@ -99,17 +101,17 @@ progress_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->rc == RC_OK)
 		return;
 	if (step_unanswered(reply)) {
-		resend_all(worker); /* written twice it says the same */
+		resend_all(worker); /* writing a message twice is harmless */
 	} else if (reply_refused(reply, OP_CHECK, NODE_LIVE, RC_NONODE)) {
 		resend_all(worker);
 		worker->reg.lost = true;
 	} else if (reply_refused(reply, OP_SET, NODE_CLAIM, RC_NONODE)) {
-		/* That claim has been revoked, or left in the meantime; the listing tells. */
+		/* The claim was revoked or has finished in the meantime. A new listing shows which. */
 		resend_all(worker);
 		struct claim *claim = claim_find(worker, worker->progress.claims[reply->refused.item]);
 		if (claim)
 			claim->message_due = false;
 		worker->listing.wanted = true;
 	}
-	/* Refused for good: it is not worth more trouble. What the tasks say next is tried again. */
+	/* After any other error the messages are dropped. Later messages are sent as usual. */
 }

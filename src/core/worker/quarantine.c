@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * quarantine.c: claims whose end cannot be recorded, because a folder is missing or something strange is in the way.
- * What the worker can mend it mends; the claims try again every minute, as a person may have mended the rest.
+ * quarantine.c: handles claims whose result cannot be recorded, because a parent znode is missing or a foreign znode is
+ * in the way. The worker repairs what it can. Quarantined claims are retried every minute, because an operator may have
+ * fixed the rest.
  */
 #include "core/worker/state.h"
 
 #define QUARANTINE_MS 60000
-#define MENDED_MS 5000 /* a dispatcher makes parts of a queue again that somebody has deleted */
+#define REPAIR_WAIT_MS 5000 /* retry delay while a dispatcher recreates deleted parent znodes of the queue */
 
 void
 quarantine_add(struct worker *worker, struct claim *claim, const char *why)
 {
-	plan_note(worker->plan, NOTE_ERROR, "task %s: its result cannot be recorded: %s; trying again every %d s",
+	plan_note(worker->plan, NOTE_ERROR, "task %s: its result cannot be recorded: %s; retrying every %d s",
 	    claim_id(worker, claim), why, QUARANTINE_MS / 1000);
 	if (worker->claims.in_state[CLAIM_QUARANTINED] == 0)
 		worker->finish.quarantine_at_ms = worker->now_ms + QUARANTINE_MS;
@@ -28,29 +29,29 @@ quarantine_drive(struct worker *worker)
 			claim_move(worker, worker->claims.list[i], CLAIM_OVER);
 }
 
-/* ---- a folder is missing ---- */
+/* ---- missing parent znode ---- */
 
-/* For a task that is not there any more none is made. */
+/* The transaction checks the task, so that no parent znode is created for a task that no longer exists. */
 void
 quarantine_repair(struct worker *worker, struct claim *claim, enum node_kind record)
 {
 	const struct node *node = &claim->node;
-	const enum node_kind folder = record == NODE_RETRY ? NODE_RETRY_SEG
-	    : record == NODE_DEAD                          ? NODE_DEAD_SEG
-							   : NODE_DONE_SEG;
-	struct zk_request *multi = step_txn(worker, "create-folder", TAG_MEND, node->n);
+	const enum node_kind result_parent = record == NODE_DEAD ? NODE_DEAD_SEG : NODE_DONE_SEG;
+	const enum node_kind parent = record == NODE_RETRY ? NODE_RETRY_SEG : result_parent;
+	struct zk_request *multi = step_txn(worker, "create-folder", TAG_REPAIR, node->n);
 
 	add_check(worker->plan, multi, node_task(node->queue, node->seg, &node->task), ANY_VERSION);
-	add_create(worker->plan, multi, node_of_segment(folder, node->queue, node->seg), 0, NULL);
+	add_create(worker->plan, multi, node_of_segment(parent, node->queue, node->seg), 0, NULL);
 	quarantine_add(worker, claim,
-	    record == NODE_RETRY ? "the folder for retry records was missing" : "the folder for it was missing");
+	    record == NODE_RETRY ? "the parent znode for retry records was missing"
+				 : "the parent znode for results was missing");
 }
 
 static void
 on_repaired(struct worker *worker, struct claim *claim, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_NONODE && reply->refused.op == OP_CREATE)
-		worker->finish.quarantine_at_ms = worker->now_ms + MENDED_MS;
+		worker->finish.quarantine_at_ms = worker->now_ms + REPAIR_WAIT_MS;
 	if (reply_refused(reply, OP_CHECK, NODE_TASK, RC_NONODE))
 		claim->leave = LEAVE_TASKLESS;
 	else if (reply->rc != RC_OK && reply->rc != RC_NODEEXISTS)
@@ -58,12 +59,12 @@ on_repaired(struct worker *worker, struct claim *claim, const struct zk_reply *r
 	claim_move(worker, claim, CLAIM_OVER);
 }
 
-/* ---- the task has children ---- */
+/* ---- foreign children ---- */
 
 void
 quarantine_clear(struct worker *worker, struct claim *claim)
 {
-	quarantine_add(worker, claim, "its task has children that are not zkq's; they are deleted");
+	quarantine_add(worker, claim, "its znode has children that zkq did not create; deleting them");
 	plan_list(worker->plan, TAG_CHILDREN, claim->node.n,
 	    node_task(claim->node.queue, claim->node.seg, &claim->node.task), false);
 }
@@ -75,10 +76,9 @@ on_children_listed(struct worker *worker, struct claim *claim, const struct zk_r
 	claim->children_stay = reply->rc != RC_OK;
 	for (int i = 0; i < reply->child_count && claim->children < MULTI_TASKS_MAX; i++) {
 		if (reply->children[i].kind != NODE_TASK_CHILD) {
-			claim->children_stay = true; /* its name is beyond our grammar */
+			claim->children_stay = true; /* the child's name cannot be represented in a struct node */
 			continue;
 		}
-		/* "delete-child" */
 		add_delete(worker->plan, step_txn(worker, "delete-child", TAG_CHILD, claim->node.n), reply->children[i],
 		    ANY_VERSION);
 		claim->children++;
@@ -96,8 +96,8 @@ on_child_deleted(struct worker *worker, struct claim *claim, const struct zk_rep
 		claim_move(worker, claim, CLAIM_OVER);
 	else
 		plan_note(worker->plan, NOTE_ERROR,
-		    "task %s: children of its znode cannot be deleted (%s): its result is kept "
-		    "here until somebody removes them",
+		    "task %s: children of its znode cannot be deleted (%s): the worker keeps its result until an "
+		    "operator deletes them",
 		    claim_id(worker, claim), rc_word(reply->rc));
 }
 
@@ -108,7 +108,7 @@ quarantine_reply(struct worker *worker, const struct zk_reply *reply)
 
 	if (!claim || claim->state != CLAIM_QUARANTINED)
 		return;
-	if (reply->tag == TAG_MEND)
+	if (reply->tag == TAG_REPAIR)
 		on_repaired(worker, claim, reply);
 	else if (reply->tag == TAG_CHILDREN)
 		on_children_listed(worker, claim, reply);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * queue_hooks.c: reads and caches the hooks of queues; see queue_hooks.h.
+ */
 #include "core/worker/queue_hooks.h"
 
 #include <assert.h>
@@ -8,7 +11,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-#define UNWATCHED_MS 10000 /* a read that fails leaves no watch, so its answer counts only this long */
+#define UNWATCHED_MS 10000 /* a failed read sets no watch, so its result is cached only this long */
 
 static struct queue_hooks *
 find_queue(const struct worker *worker, const char *queue)
@@ -32,7 +35,7 @@ queue_hooks_known(struct worker *worker, const char *queue)
 	}
 	if (!known->reading && worker->now_ms >= known->valid_until_ms && step_due(worker, worker->reading.at_ms)) {
 		known->reading = true;
-		known->valid_until_ms = NEVER; /* now, so that a watch that fires before the reply is not lost */
+		known->valid_until_ms = NEVER; /* set now, so that a watch firing before the reply resets it */
 		plan_get(worker->plan, TAG_QUEUE, 0, node_of_queue(NODE_QUEUE, queue), REC_QUEUE, true);
 	}
 	return !known->reading && worker->now_ms < known->valid_until_ms;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue_hooks.h: the hooks of whole queues, which the worker must know when it records the end of a task.
+ * queue_hooks.h: caches the hooks of queues, which the worker needs when it records the end of a task.
  *
- * The record of a queue is read along with its first task, and is then watched. So a task costs no request.
+ * A queue's record is read together with its first task, and is then watched, so later tasks cost no request.
  */
 #pragma once
 
@@ -18,11 +18,11 @@ struct queue_hooks {
 	struct arena arena;
 };
 
-/* Whether the current hooks of the queue are known. If not, they are requested. The worker must be connected. */
+/* Returns whether the queue's current hooks are known, and requests them if not. The worker must be connected. */
 bool queue_hooks_known(struct worker *worker, const char *queue);
-/* The hooks of the queue as last read, or NULL if it has none. */
+/* Returns the hooks of the queue as last read, or NULL if it has none. */
 const struct hooks *queue_hooks_of(const struct worker *worker, const char *queue);
 void queue_hooks_reply(struct worker *worker, const struct zk_reply *reply);
-/* The record of the queue may have changed. queue NULL = all queues. */
+/* Invalidates the cached hooks of a queue whose record may have changed. queue NULL = all queues. */
 void queue_hooks_invalidate(struct worker *worker, const char *queue);
 void queue_hooks_free(struct worker *worker);

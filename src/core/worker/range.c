@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * range.c: claims of many tasks in one znode (core/model/node.h). It claims those of them that are live, so each that
- * ends leaves it by its task's end alone, and the last one deletes it. What goes back, or is to carry a mark or a
- * message, needs a znode of its own, or none: then the old one is deleted, and others are made for those that stay, in
- * the same multi.
+ * range.c: handles range znodes, which hold the claims of several consecutive tasks (core/model/node.h).
+ *
+ * A range claims only those of its tasks that still exist. So a task that ends leaves the range without changing the
+ * znode, and the last one deletes it. A claim that is returned must be removed from the range, and one that needs a
+ * mark or a message must get a znode of its own. In both cases, one transaction deletes the range and creates new
+ * znodes for the claims that remain.
  */
 #include <assert.h>
 
@@ -18,29 +20,29 @@ range_split(struct worker *worker, struct claim *claim)
 	return true;
 }
 
-/* How one leaves, or stays. */
-enum claim_exit {
-	WAY_OVER,
-	WAY_BACK,
-	WAY_SPLIT,
-	WAY_STAYS
+/* The effect of a transaction on one claim of a range. */
+enum claim_fate {
+	FATE_ENDED,
+	FATE_RETURNED,
+	FATE_SPLIT,
+	FATE_STAYS
 };
 
-static enum claim_exit
-exit_of(const struct worker *worker, uint64_t n)
+static enum claim_fate
+fate_of(const struct worker *worker, uint64_t n)
 {
 	const struct claim *claim = claim_find(worker, n);
 
 	if (resolved_has(&worker->resolved, n))
-		return WAY_OVER;
+		return FATE_ENDED;
 	if (claim && claim->state == CLAIM_LEAVING)
-		return claim->leave == LEAVE_RETURN ? WAY_BACK : WAY_OVER;
-	return claim && claim->split ? WAY_SPLIT : WAY_STAYS;
+		return claim->leave == LEAVE_RETURN ? FATE_RETURNED : FATE_ENDED;
+	return claim && claim->split ? FATE_SPLIT : FATE_STAYS;
 }
 
-/* Makes a znode of the claims from one place to before another. */
+/* Creates a znode for the claims at positions from to to - 1 of the range. */
 static void
-range_make(struct worker *worker, struct zk_request *multi, const struct node *znode, int from, int to)
+create_range(struct worker *worker, struct zk_request *multi, const struct node *znode, int from, int to)
 {
 	const struct node first = claim_at(znode, from), node = claim_of_many(&first, to - from);
 
@@ -63,39 +65,39 @@ recreate_ranges(struct worker *worker, struct zk_request *multi, const struct no
 	int from = 0, staying = 0;
 
 	for (int place = 0; place <= znode->together; place++) {
-		const enum claim_exit way =
-		    place < znode->together ? exit_of(worker, znode->n + (uint64_t)place) : WAY_BACK;
+		const enum claim_fate fate =
+		    place < znode->together ? fate_of(worker, znode->n + (uint64_t)place) : FATE_RETURNED;
 
-		staying += way == WAY_STAYS;
-		if (way != WAY_BACK && way != WAY_SPLIT)
+		staying += fate == FATE_STAYS;
+		if (fate != FATE_RETURNED && fate != FATE_SPLIT)
 			continue;
 		if (staying)
-			range_make(worker, multi, znode, from, place);
-		if (way == WAY_SPLIT)
-			range_make(worker, multi, znode, place, place + 1);
+			create_range(worker, multi, znode, from, place);
+		if (fate == FATE_SPLIT)
+			create_range(worker, multi, znode, place, place + 1);
 		from = place + 1;
 		staying = 0;
 	}
 }
 
-/* "split": check the claim of many tasks, or delete it and create claims for those that stay. */
+/* Adds the operations of "split": check the range znode, or delete it and create znodes for the remaining claims. */
 static void
 add_split(struct worker *worker, struct zk_request *multi, const struct node *znode)
 {
-	bool anew = false, empty = true;
+	bool recreate = false, empty = true;
 
 	assert(znode->together > 1);
 	for (int place = 0; place < znode->together; place++) {
-		const enum claim_exit way = exit_of(worker, znode->n + (uint64_t)place);
+		const enum claim_fate fate = fate_of(worker, znode->n + (uint64_t)place);
 
-		anew |= way == WAY_BACK || way == WAY_SPLIT;
-		empty &= way == WAY_OVER || way == WAY_BACK;
+		recreate |= fate == FATE_RETURNED || fate == FATE_SPLIT;
+		empty &= fate == FATE_ENDED || fate == FATE_RETURNED;
 	}
-	if (empty || anew)
+	if (empty || recreate)
 		add_delete(worker->plan, multi, *znode, ANY_VERSION);
 	else
 		add_check(worker->plan, multi, *znode, ANY_VERSION);
-	if (!empty && anew)
+	if (!empty && recreate)
 		recreate_ranges(worker, multi, znode);
 }
 
@@ -110,7 +112,7 @@ range_leave(struct worker *worker, struct zk_request *multi)
 		struct claim *claim = worker->claims.list[i];
 
 		if (claim->split && ++splits > SPLITS_MAX)
-			claim->split = false; /* asked for again */
+			claim->split = false; /* postponed; the claim requests the split again */
 		if (claim->node.together <= 1 || (claim->state != CLAIM_LEAVING && !claim->split) ||
 		    claim_same_znode(&claim->node, &znode))
 			continue;
@@ -121,7 +123,7 @@ range_leave(struct worker *worker, struct zk_request *multi)
 }
 
 void
-range_left(struct worker *worker, bool applied)
+range_settle(struct worker *worker, bool applied)
 {
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * recover.c: an earlier life of this worker, of this boot of this host and provably dead, left claims behind. Nobody
- * needs to wait until the leader takes them for lost: once nothing of that life runs any more they are given back; nor
- * does the leader take them for lost before.
- * Nothing is counted against a task unless it carried the "started" mark (zkq-znodes(7), "Lost workers and suspects").
+ * recover.c: returns the claims of an earlier incarnation of this worker without waiting for the leader to declare it
+ * lost. This applies only to an incarnation from the same boot of the same host, whose runner is certainly dead.
+ *
+ * Its orphaned processes are killed first. While any survive, this worker keeps the old incarnation registered, so that
+ * the leader does not reassign its tasks. A crash is counted against a task only if its claim has the "started" mark
+ * (zkq-znodes(7), "Lost workers and suspects").
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -12,59 +14,60 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-#define LIFE_CLAIMS_MAX 100  /* in one multi, and what else has one znode with the last */
-#define LIFE_ATTEMPTS_MAX 20 /* then the leader will see to it */
-#define VOUCH_PART 4 /* of lost_after: what has not ended by then may do so after the leader has revoked its claim */
+#define RECOVER_CLAIMS_MAX 100  /* claims per transaction, exceeded only to complete a range */
+#define RECOVER_ATTEMPTS_MAX 20 /* after this many conflicts, the incarnation is left to the leader */
+#define VOUCH_PART 4            /* processes that survive for lost_after / VOUCH_PART might outlive their claims */
 
 static uint64_t
-arg_of(const struct recovery *life, int index)
+arg_of(const struct recovery *recovery, int index)
 {
-	return (uint64_t)life->epoch << 32 | (uint32_t)index;
+	return (uint64_t)recovery->epoch << 32 | (uint32_t)index;
 }
 
 static void
-drop_claims(struct recovery *life)
+drop_claims(struct recovery *recovery)
 {
-	free(life->claims);
-	life->claims = NULL;
-	life->claim_count = life->waiting = 0;
-	life->live_count = life->orders.count = 0;
+	free(recovery->claims);
+	recovery->claims = NULL;
+	recovery->claim_count = recovery->waiting = 0;
+	recovery->live_count = recovery->orders.count = 0;
 }
 
 static void
 finish_incarnation(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	drop_claims(life);
-	life->state = RECOVER_NONE;
-	life->epoch++;
+	drop_claims(recovery);
+	recovery->state = RECOVER_NONE;
+	recovery->epoch++;
 }
 
 static void
 read_dir(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
 	/* The claims of the running incarnation must never be returned as orphans. */
-	assert(strcmp(life->inc, worker->inc) != 0);
-	drop_claims(life);
-	arena_reset(&life->arena);
-	life->epoch++;
-	life->state = RECOVER_DIR;
-	plan_get(worker->plan, TAG_EARLIER_FOLDER, arg_of(life, 0), node_dir(worker->name, life->inc), REC_REPORT,
-	    false);
+	assert(strcmp(recovery->inc, worker->inc) != 0);
+	drop_claims(recovery);
+	arena_reset(&recovery->arena);
+	recovery->epoch++;
+	recovery->state = RECOVER_DIR;
+	plan_get(worker->plan, TAG_EARLIER_FOLDER, arg_of(recovery, 0), node_dir(worker->name, recovery->inc),
+	    REC_REPORT, false);
 }
 
-/* Something has changed under our hands: from its report on. */
+/* Starts over with the incarnation's report, after its znodes were changed concurrently. */
 static void
 restart_reading(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	if (++life->attempts > LIFE_ATTEMPTS_MAX) {
+	if (++recovery->attempts > RECOVER_ATTEMPTS_MAX) {
 		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: leaves the tasks of its earlier life %s to the leader", worker->name, life->inc);
+		    "worker %s: leaving the tasks of earlier incarnation %s to the leader", worker->name,
+		    recovery->inc);
 		finish_incarnation(worker);
 		return;
 	}
@@ -72,7 +75,7 @@ restart_reading(struct worker *worker)
 }
 
 void
-recover_again(struct worker *worker)
+recover_restart(struct worker *worker)
 {
 	finish_incarnation(worker);
 	worker->earlier.count = 0;
@@ -91,79 +94,78 @@ recover_free(struct worker *worker)
 static void
 sweep_processes(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 	struct effect *effect = plan_effect(worker->plan, FX_SWEEP);
 
-	assert(life->state == RECOVER_PROBING && life->inc[0]);
-	memcpy(effect->sweep.inc, life->inc, sizeof effect->sweep.inc);
-	life->state = RECOVER_SWEEPING;
-	life->vouch_at_ms = worker->now_ms + life->report.lost_after_ms / VOUCH_PART;
+	assert(recovery->state == RECOVER_PROBING && recovery->inc[0]);
+	memcpy(effect->sweep.inc, recovery->inc, sizeof effect->sweep.inc);
+	recovery->state = RECOVER_SWEEPING;
+	recovery->vouch_at_ms = worker->now_ms + recovery->report.lost_after_ms / VOUCH_PART;
 }
 
 /*
- * Something of that life does not die. Its session is over, so the leader would soon take its tasks for lost and let
- * them run again: now ours stands for it, as one of its own would if it had come back.
+ * Creates a live- znode for the old incarnation in the current session, because some of its processes cannot be killed.
+ * Its own session has ended, so the leader would otherwise soon declare it lost and run its tasks a second time.
  */
 static void
 vouch(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 	struct plan *plan = worker->plan;
 	struct record record = { .kind = REC_REPORT };
 
-	assert(life->state == RECOVER_SWEEPING && !life->swept);
-	life->vouch_at_ms = INT64_MAX;
-	life->state = RECOVER_VOUCHING;
-	life->report.r++;
-	record.report = life->report;
-	resolved_save(&life->resolved, &plan->arena, &record.report);
-	struct zk_request *multi = step_txn(worker, "vouch", TAG_EARLIER_VOUCH, arg_of(life, 0));
-	add_create(plan, multi, node_live(worker->name, life->inc, life->report.r), CREATE_EPHEMERAL, NULL);
-	add_set(plan, multi, node_dir(worker->name, life->inc), life->version, &record);
+	assert(recovery->state == RECOVER_SWEEPING && !recovery->swept);
+	recovery->vouch_at_ms = INT64_MAX;
+	recovery->state = RECOVER_VOUCHING;
+	recovery->report.r++;
+	record.report = recovery->report;
+	resolved_save(&recovery->resolved, &plan->arena, &record.report);
+	struct zk_request *multi = step_txn(worker, "vouch", TAG_EARLIER_VOUCH, arg_of(recovery, 0));
+	add_create(plan, multi, node_live(worker->name, recovery->inc, recovery->report.r), CREATE_EPHEMERAL, NULL);
+	add_set(plan, multi, node_dir(worker->name, recovery->inc), recovery->version, &record);
 	plan_note(plan, NOTE_WARNING,
-	    "worker %s: processes of its earlier life %s do not die; the tasks that it had run nowhere else until they "
-	    "have "
-	    "ended",
-	    worker->name, life->inc);
+	    "worker %s: processes of earlier incarnation %s cannot be killed; its tasks will not run elsewhere "
+	    "until they exit",
+	    worker->name, recovery->inc);
 }
 
 static void
 list_dir(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	life->state = RECOVER_LISTING;
-	plan_list(worker->plan, TAG_EARLIER_LIST, arg_of(life, 0), node_dir(worker->name, life->inc), false);
+	recovery->state = RECOVER_LISTING;
+	plan_list(worker->plan, TAG_EARLIER_LIST, arg_of(recovery, 0), node_dir(worker->name, recovery->inc), false);
 }
 
 static void
 on_dir_read(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 	const struct rec_report *report = &reply->record.report;
 
-	assert(life->state == RECOVER_DIR);
+	assert(recovery->state == RECOVER_DIR);
 	if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_REPORT || !report->process.host ||
 	    !report->process.boot || strcmp(report->process.host, worker->self.process.host) != 0 ||
 	    strcmp(report->process.boot, worker->self.process.boot) != 0) {
 		finish_incarnation(
-		    worker); /* gone, or not ours to judge: another boot may be another machine of that name */
+		    worker); /* missing, or from another boot, which may be another machine with the same name */
 		return;
 	}
-	life->version = reply->stat.version;
-	life->report = *report;
-	life->report.draining = true; /* it takes nothing any more: the leader may delete the empty folder at once */
-	/* These strings and lists belong to the reply, and no longer matter. */
-	life->report.unfit = life->report.keys = NULL;
-	life->report.unstarted_count = life->report.streak_count = 0;
-	life->report.process.host = arena_string(&life->arena, report->process.host);
-	life->report.process.boot = arena_string(&life->arena, report->process.boot);
-	resolved_load(&life->resolved, report);
-	if (life->swept) {
+	recovery->version = reply->stat.version;
+	recovery->report = *report;
+	recovery->report.draining = true; /* lets the leader delete the assignment znode as soon as it is empty */
+	/* Drop the strings and lists that point into the reply; they are no longer needed. */
+	recovery->report.unfit = recovery->report.keys = NULL;
+	recovery->report.unstarted_count = recovery->report.streak_count = 0;
+	recovery->report.process.host = arena_string(&recovery->arena, report->process.host);
+	recovery->report.process.boot = arena_string(&recovery->arena, report->process.boot);
+	resolved_load(&recovery->resolved, report);
+	if (recovery->swept) {
 		list_dir(worker);
 	} else {
-		life->state = RECOVER_PROBING;
-		step_probe(worker, &life->report.process);
+		recovery->state = RECOVER_PROBING;
+		step_probe(worker, &recovery->report.process);
 	}
 }
 
@@ -181,40 +183,44 @@ recover_probed(struct worker *worker, bool dead)
 void
 recover_swept(struct worker *worker, const char *inc)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	if ((life->state != RECOVER_SWEEPING && life->state != RECOVER_VOUCHING) || strcmp(life->inc, inc) != 0)
+	if ((recovery->state != RECOVER_SWEEPING && recovery->state != RECOVER_VOUCHING) ||
+	    strcmp(recovery->inc, inc) != 0)
 		return;
-	life->swept = true;
-	if (life->state == RECOVER_VOUCHING)
-		return; /* the answer to that goes on */
+	recovery->swept = true;
+	if (recovery->state == RECOVER_VOUCHING)
+		return; /* on_vouched() continues when the reply arrives */
 	if (worker->connected)
 		list_dir(worker);
 	else
-		recover_again(worker);
+		recover_restart(worker);
 }
 
-/* ---- returning ---- */
+/* ---- returning claims ---- */
 
-/* How the claim is to be returned, now that all is known of it. */
+/* Decides whether the claim can be returned or must be left to the leader, once all its data has been read. */
 static void
 decide_return(struct recover_claim *claim)
 {
-	if (claim->gone || claim->leave_it || claim->version == 0)
+	if (claim->gone || claim->for_leader || claim->version == 0)
 		return;
 	claim->past.crashes += claim->past.suspect;
 	/*
-	 * A mark means that it may have run: the leader ends or holds those that must not just run again, and those
-	 * that crash their workers.
+	 * The claim is marked, so its task may have run. Leave it to the leader if the task must not simply run again,
+	 * or has crashed too many workers; the leader ends or holds it.
 	 */
 	if (class_wants_mark(claim->mode, claim->on_lost) ||
 	    loss_limit_reached(claim->past.crashes, claim->crash_limit))
-		claim->leave_it = true;
+		claim->for_leader = true;
 }
 
-/* beside: it has one znode with the claim before. */
+/*
+ * Adds the return of one claim, and records the loss in its retry record. same_znode: the claim is in the same range as
+ * the previous one, so its znode is already being deleted.
+ */
 static void
-add_return(struct worker *worker, struct zk_request *multi, const struct recover_claim *claim, bool beside)
+add_return(struct worker *worker, struct zk_request *multi, const struct recover_claim *claim, bool same_znode)
 {
 	struct plan *plan = worker->plan;
 	struct record record = { .kind = REC_RETRY, .retry = claim->past };
@@ -229,9 +235,9 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 	record.retry.losses++;
 	record.retry.suspect = !claim->service && (claim->past.suspect || lost_is_suspect(record.retry.losses));
 	record.retry.delay_ms = 0;
-	retry_add(&plan->arena, &record.retry, &attempt, "its worker ended while it had the task",
+	retry_add(&plan->arena, &record.retry, &attempt, "its worker exited while the task was assigned to it",
 	    arena_printf(&plan->arena, "worker %s", worker->name), worker->wall_ms);
-	if (!beside)
+	if (!same_znode)
 		add_delete(plan, multi, *node, claim->version);
 	if (claim->has_retry)
 		add_set(plan, multi, retry, ANY_VERSION, &record);
@@ -240,63 +246,67 @@ add_return(struct worker *worker, struct zk_request *multi, const struct recover
 }
 
 /*
- * Whether the claim has one znode with the one before. Of these all go back, and at once: none has run or been marked.
+ * Returns whether the claim is in the same range znode as the previous one. The claims of a range are returned
+ * together, and none of them is marked.
  */
 static bool
-shares_znode(const struct recovery *life, int index)
+shares_znode(const struct recovery *recovery, int index)
 {
-	return index > 0 && claim_same_znode(&life->claims[index - 1].node, &life->claims[index].node);
+	return index > 0 && claim_same_znode(&recovery->claims[index - 1].node, &recovery->claims[index].node);
 }
 
 static void
 send_returns(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 	struct plan *plan = worker->plan;
-	int from = life->sent_from + life->sent_count, count = 0, end = from;
+	int from = recovery->sent_from + recovery->sent_count, count = 0, end = from;
 
-	assert(life->state == RECOVER_READING || life->state == RECOVER_RETURNING);
-	assert(life->waiting == 0 && from <= life->claim_count);
-	while (end < life->claim_count && (count < LIFE_CLAIMS_MAX || shares_znode(life, end))) {
-		const struct recover_claim *claim = &life->claims[end++];
+	assert(recovery->state == RECOVER_READING || recovery->state == RECOVER_RETURNING);
+	assert(recovery->waiting == 0 && from <= recovery->claim_count);
+	while (end < recovery->claim_count && (count < RECOVER_CLAIMS_MAX || shares_znode(recovery, end))) {
+		const struct recover_claim *claim = &recovery->claims[end++];
 
-		count += !claim->gone && !claim->leave_it;
+		count += !claim->gone && !claim->for_leader;
 	}
-	life->sent_from = from;
-	life->sent_count = end - from;
-	if (!count && !life->live_count && !life->orders.count) {
+	recovery->sent_from = from;
+	recovery->sent_count = end - from;
+	if (!count && !recovery->live_count && !recovery->orders.count) {
 		finish_incarnation(worker);
 		return;
 	}
-	struct resolved then;
+	struct resolved resolved_after;
 	struct record record = { .kind = REC_REPORT };
-	record.report = life->report;
-	resolved_copy(&then, &life->resolved);
+	record.report = recovery->report;
+	resolved_copy(&resolved_after, &recovery->resolved);
 	for (int i = from; i < end; i++)
-		if (!life->claims[i].gone && !life->claims[i].leave_it)
-			resolved_return(&then, life->claims[i].node.n, life->claims[i].node.n);
-	resolved_save(&then, &plan->arena, &record.report);
-	resolved_free(&then);
-	life->state = RECOVER_RETURNING;
-	struct zk_request *multi = step_txn(worker, "recover", TAG_EARLIER_RETURN, arg_of(life, 0));
-	for (int i = 0; i < life->live_count; i++)
-		add_delete(plan, multi, node_live(worker->name, life->inc, life->live[i]), ANY_VERSION);
-	order_delete(worker, multi, life->inc, &life->orders);
+		if (!recovery->claims[i].gone && !recovery->claims[i].for_leader)
+			resolved_return(&resolved_after, recovery->claims[i].node.n, recovery->claims[i].node.n);
+	resolved_save(&resolved_after, &plan->arena, &record.report);
+	resolved_free(&resolved_after);
+	recovery->state = RECOVER_RETURNING;
+	struct zk_request *multi = step_txn(worker, "recover", TAG_EARLIER_RETURN, arg_of(recovery, 0));
+	for (int i = 0; i < recovery->live_count; i++)
+		add_delete(plan, multi, node_live(worker->name, recovery->inc, recovery->live[i]), ANY_VERSION);
+	order_delete(worker, multi, recovery->inc, &recovery->orders);
 	for (int i = from; i < end; i++)
-		if (!life->claims[i].gone && !life->claims[i].leave_it)
-			add_return(worker, multi, &life->claims[i], shares_znode(life, i));
-	add_set(plan, multi, node_dir(worker->name, life->inc), life->version, &record);
+		if (!recovery->claims[i].gone && !recovery->claims[i].for_leader)
+			add_return(worker, multi, &recovery->claims[i], shares_znode(recovery, i));
+	add_set(plan, multi, node_dir(worker->name, recovery->inc), recovery->version, &record);
 	if (count)
-		plan_note(plan, NOTICE, "worker %s: gives back %d tasks of its earlier life %s", worker->name, count,
-		    life->inc);
+		plan_note(plan, NOTICE, "worker %s: returning %d tasks of earlier incarnation %s", worker->name, count,
+		    recovery->inc);
 }
 
-/* Whether our change of its folder went in; else what must be done is on its way. */
+/*
+ * Returns whether the transaction on the incarnation's assignment znode has committed. If not, a retry or a new
+ * registration has been arranged.
+ */
 static bool
 change_applied(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK) {
-		renew_proved(worker, reply->sent_ms);
+		renew_confirmed(worker, reply->sent_ms);
 		worker->earlier.version++;
 		return true;
 	}
@@ -310,66 +320,66 @@ change_applied(struct worker *worker, const struct zk_reply *reply)
 static void
 on_vouched(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	assert(life->state == RECOVER_VOUCHING);
+	assert(recovery->state == RECOVER_VOUCHING);
 	if (!change_applied(worker, reply))
 		return;
-	life->state = RECOVER_SWEEPING;
-	if (life->swept)
+	recovery->state = RECOVER_SWEEPING;
+	if (recovery->swept)
 		list_dir(worker);
 }
 
 static void
 on_returned(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	assert(life->state == RECOVER_RETURNING);
+	assert(recovery->state == RECOVER_RETURNING);
 	if (!change_applied(worker, reply))
 		return;
-	life->live_count = life->orders.count = 0;
-	for (int i = life->sent_from; i < life->sent_from + life->sent_count; i++)
-		if (!life->claims[i].gone && !life->claims[i].leave_it)
-			resolved_return(&life->resolved, life->claims[i].node.n, life->claims[i].node.n);
+	recovery->live_count = recovery->orders.count = 0;
+	for (int i = recovery->sent_from; i < recovery->sent_from + recovery->sent_count; i++)
+		if (!recovery->claims[i].gone && !recovery->claims[i].for_leader)
+			resolved_return(&recovery->resolved, recovery->claims[i].node.n, recovery->claims[i].node.n);
 	send_returns(worker);
 }
 
-/* ---- what must be known of its claims ---- */
+/* ---- reading claims ---- */
 
 static void
 all_read(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
-	for (int i = 0; i < life->claim_count; i++)
-		decide_return(&life->claims[i]);
-	life->sent_from = life->sent_count = 0;
+	for (int i = 0; i < recovery->claim_count; i++)
+		decide_return(&recovery->claims[i]);
+	recovery->sent_from = recovery->sent_count = 0;
 	send_returns(worker);
 }
 
-/* Those of a znode that are not over. */
+/* Adds the claims of a znode to the recovery, skipping those of a range that are already resolved. */
 static void
-add_claims(struct recovery *life, const struct node *znode)
+add_claims(struct recovery *recovery, const struct node *znode)
 {
 	for (int place = 0; place < claim_count(znode); place++) {
-		struct recover_claim *claim = &life->claims[life->claim_count];
+		struct recover_claim *claim = &recovery->claims[recovery->claim_count];
 
-		if (znode->together > 1 && resolved_has(&life->resolved, znode->n + (uint64_t)place))
+		if (znode->together > 1 && resolved_has(&recovery->resolved, znode->n + (uint64_t)place))
 			continue;
 		claim->node = claim_at(znode, place);
 		claim->crash_limit = CRASH_LIMIT;
-		life->claim_count++;
+		recovery->claim_count++;
 	}
 }
 
 static void
 on_listed(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 	struct plan *plan = worker->plan;
 
-	assert(life->state == RECOVER_LISTING && !life->claims);
+	assert(recovery->state == RECOVER_LISTING && !recovery->claims);
 	if (reply->rc != RC_OK) {
 		finish_incarnation(worker);
 		return;
@@ -378,33 +388,34 @@ on_listed(struct worker *worker, const struct zk_reply *reply)
 
 	for (int i = 0; i < reply->child_count; i++)
 		room += (size_t)claim_count(&reply->children[i]);
-	life->claims = xcalloc(room, sizeof *life->claims);
+	recovery->claims = xcalloc(room, sizeof *recovery->claims);
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *node = &reply->children[i];
 
-		if (node->kind == NODE_LIVE && life->live_count < (int)(sizeof life->live / sizeof life->live[0])) {
-			life->live[life->live_count++] = node->r;
+		if (node->kind == NODE_LIVE &&
+		    recovery->live_count < (int)(sizeof recovery->live / sizeof recovery->live[0])) {
+			recovery->live[recovery->live_count++] = node->r;
 		} else if (node->kind == NODE_ORDER) {
-			order_add(&life->orders, node->n, node->verb);
+			order_add(&recovery->orders, node->n, node->verb);
 		} else if (node->kind == NODE_CLAIM) {
-			add_claims(life, node);
+			add_claims(recovery, node);
 		}
 	}
-	life->state = RECOVER_READING;
-	for (int i = 0; i < life->claim_count; i++) {
-		const struct node *node = &life->claims[i].node;
+	recovery->state = RECOVER_READING;
+	for (int i = 0; i < recovery->claim_count; i++) {
+		const struct node *node = &recovery->claims[i].node;
 
 		if (node->together > 1)
 			continue;
-		life->waiting++;
-		plan_exists(plan, TAG_EARLIER_CLAIM, arg_of(life, i), *node, false);
+		recovery->waiting++;
+		plan_exists(plan, TAG_EARLIER_CLAIM, arg_of(recovery, i), *node, false);
 		if (node->run < 2)
 			continue;
-		life->waiting++;
-		plan_get(plan, TAG_EARLIER_RETRY, arg_of(life, i),
+		recovery->waiting++;
+		plan_get(plan, TAG_EARLIER_RETRY, arg_of(recovery, i),
 		    node_of_token(NODE_RETRY, node->queue, node->seg, node->task.token), REC_RETRY, false);
 	}
-	if (!life->waiting)
+	if (!recovery->waiting)
 		all_read(worker);
 }
 
@@ -419,16 +430,16 @@ read_class(struct worker *worker, const struct recover_claim *claim, uint64_t ar
 static void
 on_claim_read(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
-	struct recover_claim *claim = &life->claims[(uint32_t)reply->arg];
+	struct recovery *recovery = &worker->earlier;
+	struct recover_claim *claim = &recovery->claims[(uint32_t)reply->arg];
 
-	assert(life->state == RECOVER_READING && life->waiting > 0);
-	assert((uint32_t)reply->arg < (uint32_t)life->claim_count);
-	life->waiting--;
+	assert(recovery->state == RECOVER_READING && recovery->waiting > 0);
+	assert((uint32_t)reply->arg < (uint32_t)recovery->claim_count);
+	recovery->waiting--;
 	switch (reply->tag) {
 	case TAG_EARLIER_CLAIM:
 		claim->gone = reply->rc == RC_NONODE;
-		claim->leave_it = claim->leave_it || (reply->rc != RC_OK && reply->rc != RC_NONODE);
+		claim->for_leader = claim->for_leader || (reply->rc != RC_OK && reply->rc != RC_NONODE);
 		claim->version = reply->rc == RC_OK ? reply->stat.version : 0;
 		if (claim->version != 0)
 			read_class(worker, claim, reply->arg);
@@ -436,17 +447,17 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 	case TAG_EARLIER_RETRY:
 		claim->has_retry = reply->rc == RC_OK;
 		if (reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY)
-			retry_copy(&life->arena, &reply->record.retry, &claim->past);
+			retry_copy(&recovery->arena, &reply->record.retry, &claim->past);
 		else if (reply->rc != RC_NONODE)
-			claim->leave_it = true;
-		/* This loss would make it a suspect, unless its class says that it is a service. */
+			claim->for_leader = true;
+		/* This loss would make the task a suspect, unless it is a service, which only its class shows. */
 		if (!claim->past.suspect && lost_is_suspect(claim->past.losses + 1))
 			read_class(worker, claim, reply->arg);
 		break;
 	default:
 		if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CLASS ||
 		    !reply->record.class.hash_matches) {
-			claim->leave_it = true;
+			claim->for_leader = true;
 			break;
 		}
 		claim->mode = reply->record.class.mode;
@@ -456,7 +467,7 @@ on_claim_read(struct worker *worker, const struct zk_reply *reply)
 			claim->crash_limit = reply->record.class.crash_limit;
 		break;
 	}
-	if (!life->waiting)
+	if (!recovery->waiting)
 		all_read(worker);
 }
 
@@ -493,21 +504,21 @@ recover_idle(const struct worker *worker)
 void
 recover_drive(struct worker *worker)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
 	assert(worker->connected && worker->reg.state == REG_DONE);
-	if (life->state == RECOVER_SWEEPING && step_due(worker, life->vouch_at_ms))
+	if (recovery->state == RECOVER_SWEEPING && step_due(worker, recovery->vouch_at_ms))
 		vouch(worker);
-	if (worker->stop.wanted || !worker->listing.done || life->state != RECOVER_NONE || worker->earlier.busy)
+	if (worker->stop.wanted || !worker->listing.done || recovery->state != RECOVER_NONE || worker->earlier.busy)
 		return;
 	if (worker->earlier.wanted) {
 		worker->earlier.wanted = false;
 		worker->earlier.busy = true;
 		plan_list(worker->plan, TAG_EARLIER, 0, node_plain(NODE_ASSIGN), false);
 	} else if (worker->earlier.count) {
-		memcpy(life->inc, worker->earlier.incs[--worker->earlier.count], sizeof life->inc);
-		life->attempts = 0;
-		life->swept = false;
+		memcpy(recovery->inc, worker->earlier.incs[--worker->earlier.count], sizeof recovery->inc);
+		recovery->attempts = 0;
+		recovery->swept = false;
 		read_dir(worker);
 	}
 }
@@ -515,16 +526,16 @@ recover_drive(struct worker *worker)
 void
 recover_reply(struct worker *worker, const struct zk_reply *reply)
 {
-	struct recovery *life = &worker->earlier;
+	struct recovery *recovery = &worker->earlier;
 
 	if (reply->tag == TAG_EARLIER) {
 		on_incarnations_listed(worker, reply);
 		return;
 	}
-	if (reply->arg >> 32 != life->epoch || life->state == RECOVER_NONE)
+	if (reply->arg >> 32 != recovery->epoch || recovery->state == RECOVER_NONE)
 		return;
 	if (step_unanswered(reply)) {
-		recover_again(worker); /* what a lost reply had done is seen in the folder */
+		recover_restart(worker); /* reading the znodes again shows whether the request was applied */
 		return;
 	}
 	switch (reply->tag) {

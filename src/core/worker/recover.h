@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * recover.h: earlier lives of this worker, whose claims are handed back.
+ * recover.h: returns the claims that dead earlier incarnations of this worker have left behind.
  */
 #pragma once
 
@@ -9,55 +9,55 @@
 
 enum recover_state {
 	RECOVER_NONE,
-	RECOVER_DIR,      /* its report is being read */
-	RECOVER_PROBING,  /* is its runner provably dead? */
-	RECOVER_SWEEPING, /* what it left running is being killed */
-	RECOVER_VOUCHING, /* ... and does not die in time: so its claims are kept */
+	RECOVER_DIR,      /* reading the incarnation's report */
+	RECOVER_PROBING,  /* checking that its runner is dead */
+	RECOVER_SWEEPING, /* killing its orphaned processes */
+	RECOVER_VOUCHING, /* processes survive, so its registration is being renewed to keep its claims */
 	RECOVER_LISTING,
-	RECOVER_READING, /* what must be known of each claim */
+	RECOVER_READING, /* reading the marks, retry records and classes of its claims */
 	RECOVER_RETURNING,
 };
 
 struct recover_claim {
 	struct node node;
-	bool gone, leave_it; /* leave_it: for the leader to decide */
-	int32_t version;     /* 1 or more: marked as started */
+	bool gone, for_leader; /* gone: already deleted; for_leader: the leader must decide about it */
+	int32_t version;       /* version of the claim's znode; 1 or more = marked as started */
 	bool has_retry;
-	struct rec_retry past; /* strings in the life's arena */
+	struct rec_retry past; /* the retry record; its strings are in recovery.arena */
 	enum class_mode mode;
 	enum on_lost on_lost;
 	uint32_t crash_limit;
 	bool service;
 };
 
-/* One after the other: the one whose claims are being handed back, and those still to come. */
+/* Incarnations are recovered one at a time. inc is the current one, and incs lists those that remain. */
 struct recovery {
-	bool wanted, busy; /* a listing of all of them */
+	bool wanted, busy; /* the incarnations must be listed; that listing is in flight */
 	char (*incs)[INC_MAX + 1];
 	int count;
 
 	enum recover_state state;
 	char inc[INC_MAX + 1];
-	uint32_t epoch;           /* replies to an earlier attempt at this life are dropped */
-	int32_t version;          /* of its folder */
-	struct rec_report report; /* strings in arena */
+	uint32_t epoch;           /* incremented on each restart, so that stale replies can be dropped */
+	int32_t version;          /* version of the incarnation's assignment znode */
+	struct rec_report report; /* the incarnation's report; its strings are in arena */
 	struct arena arena;
 	struct resolved resolved;
-	uint32_t live[8]; /* registrations of it that are still there */
+	uint32_t live[8]; /* numbers of its live- znodes that still exist */
 	int live_count;
 	struct orders orders;
 	struct recover_claim *claims;
 	int claim_count, waiting;
-	int sent_from, sent_count; /* the claims in the multi under way */
+	int sent_from, sent_count; /* the range of claims in the transaction in flight */
 	int attempts;
 	bool swept;
-	int64_t vouch_at_ms; /* when something of it still runs */
+	int64_t vouch_at_ms; /* when to protect its claims if processes still survive */
 };
 
 void recover_drive(struct worker *worker);
 void recover_reply(struct worker *worker, const struct zk_reply *reply);
 void recover_probed(struct worker *worker, bool dead);
 void recover_swept(struct worker *worker, const char *inc);
-bool recover_idle(const struct worker *worker); /* nothing of earlier lives is to be done */
-void recover_again(struct worker *worker);      /* the session was lost */
+bool recover_idle(const struct worker *worker); /* returns whether no recovery work remains */
+void recover_restart(struct worker *worker);    /* restarts the recovery, as after a lost session */
 void recover_free(struct worker *worker);

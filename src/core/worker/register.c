@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * register.c: being known to the leader. Each registration reads the own folder and the znode of the
- * name first, then does all in one multi; whatever is refused or lost, it begins again with reading.
+ * register.c: registers the worker. A registration first reads the assignment znode and workers/<w>, and then writes
+ * everything in one transaction. After any failure or lost reply, it starts over with the reads.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -10,10 +10,10 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-#define BLOCKED_HERE_MS 1000  /* a holder on this host is probed again */
-#define BLOCKED_AWAY_MS 10000 /* the watch tells of the end of one elsewhere; this is for a missed one */
+#define BLOCKED_HERE_MS 1000  /* interval for probing a process on this host that holds the name */
+#define BLOCKED_AWAY_MS 10000 /* interval for a holder on another host; a fallback, because a watch reports its exit */
 #define NO_TREE_MS 500
-#define REFUSED_MS 10000 /* who may not take part looks again so often */
+#define REFUSED_MS 10000 /* retry interval after permission was denied */
 
 void
 register_begin(struct worker *worker)
@@ -23,8 +23,8 @@ register_begin(struct worker *worker)
 	worker->reg.unknown = false;
 	worker->holder.no_live_r = 0;
 	worker->probe.arg = 0;
-	listing_again(worker);
-	recover_again(worker);
+	listing_reset(worker);
+	recover_restart(worker);
 }
 
 void
@@ -43,7 +43,7 @@ register_forget_queues(struct worker *worker)
 }
 
 static bool
-register_same(const char *a, const char *b)
+same_text(const char *a, const char *b)
 {
 	return strcmp(a ? a : "", b ? b : "") == 0;
 }
@@ -53,8 +53,8 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
     const char *features)
 {
 	struct rec_worker *self = &worker->self;
-	bool unchanged = self->queues && count == self->queue_count && register_same(self->unserved, unserved) &&
-	    register_same(self->users, users) && register_same(self->features, features);
+	bool unchanged = self->queues && count == self->queue_count && same_text(self->unserved, unserved) &&
+	    same_text(self->users, users) && same_text(self->features, features);
 
 	assert(count >= 0);
 	for (int i = 0; i < count && unchanged; i++)
@@ -72,15 +72,17 @@ register_queues(struct worker *worker, const char *const *names, int count, cons
 	worker->reg.queues_sent = false;
 }
 
-/* It is not allowed to do what a worker must. Its session ends, so that nobody gives it tasks which it would never see.
- * What runs goes on as long as its lease. */
+/*
+ * Handles a permission error. The worker ends its session, so that the leader does not assign tasks that it could never
+ * read. Running tasks continue for as long as their lease allows.
+ */
 static void
-register_refused(struct worker *worker)
+handle_denied(struct worker *worker)
 {
-	if (!worker->reg.told_refused)
-		plan_note(worker->plan, NOTE_DENIED, "worker %s: is not allowed to register; it tries again every %d s",
+	if (!worker->reg.refused_logged)
+		plan_note(worker->plan, NOTE_DENIED, "worker %s: is not allowed to register; retrying every %d s",
 		    worker->name, REFUSED_MS / 1000);
-	worker->reg.told_refused = true;
+	worker->reg.refused_logged = true;
 	worker->reg.refused_until_ms = worker->now_ms + REFUSED_MS;
 	register_begin(worker);
 	if (worker->reg.session && worker->reg.session == worker->session)
@@ -95,7 +97,7 @@ register_repair(struct worker *worker)
 
 	worker->reg.refused = worker->reg.lost = false;
 	if (worker->reg.state == REG_DONE && denied)
-		register_refused(worker);
+		handle_denied(worker);
 	else if (worker->reg.state == REG_DONE && lost)
 		register_begin(worker);
 }
@@ -118,22 +120,25 @@ static void
 handle_contested(struct worker *worker, uint32_t r)
 {
 	plan_note(worker->plan, NOTE_ERROR,
-	    "worker %s: another coordinator uses registration %u of incarnation %s; this one (registration %u) "
-	    "ends",
+	    "worker %s: another coordinator uses registration %u of incarnation %s; this coordinator "
+	    "(registration %u) is exiting",
 	    worker->name, r, worker->inc, worker->r);
 	step_exit(worker, EXIT_CONTESTED);
 }
 
-/* The data of the own folder as it stands: settles what was unknown. False: the program must end. */
+/*
+ * Processes the stored report, which settles a finish transaction with an unknown outcome. Returns false if another
+ * coordinator has taken over, so that this one must exit.
+ */
 static bool
-register_dir_read(struct worker *worker, const struct zk_reply *reply)
+on_report_read(struct worker *worker, const struct zk_reply *reply)
 {
 	assert(reply->rc == RC_OK);
-	worker->folder.there = true;
+	worker->folder.exists = true;
 	worker->folder.version = reply->stat.version;
 	if (reply->bad || reply->record.kind != REC_REPORT) {
-		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: the report in its folder is unreadable; writing it again", worker->name);
+		plan_note(worker->plan, NOTE_WARNING, "worker %s: its report in ZooKeeper is unreadable; rewriting it",
+		    worker->name);
 		worker->folder.r = 0;
 		finish_settle(worker, NULL);
 		return true;
@@ -144,9 +149,12 @@ register_dir_read(struct worker *worker, const struct zk_reply *reply)
 		return false;
 	}
 	worker->folder.r = report->r;
-	report_dated(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
+	report_note_mtime(worker, report->at_wall_ms + report->clock_ahead_ms, reply->stat.mtime_ms, 0);
 	if (!worker->reg.ever) {
-		/* What an earlier coordinator of this life resolved. lost_after is fixed for the incarnation. */
+		/*
+		 * Resume from the report of this incarnation's previous coordinator, including its lost_after, which
+		 * must not change.
+		 */
 		resolved_load(&worker->resolved, report);
 		if (report->lost_after_ms >= lease_smallest_lost_after())
 			worker->lost_after_ms = report->lost_after_ms;
@@ -156,16 +164,16 @@ register_dir_read(struct worker *worker, const struct zk_reply *reply)
 }
 
 static void
-dir_missing(struct worker *worker)
+on_report_missing(struct worker *worker)
 {
-	worker->folder.there = false;
+	worker->folder.exists = false;
 	worker->folder.r = 0;
 	finish_settle(worker, NULL);
-	/* The leader counts on from what the report says, so numbers that were seen here are never used twice. */
+	/* Resolve all numbers seen so far. The leader continues numbering from the report, so they are never reused. */
 	resolved_add(&worker->resolved, 1, worker->claims.highest_n);
 }
 
-/* ---- the registering multi ---- */
+/* ---- register transaction ---- */
 
 static void
 send_registration(struct worker *worker)
@@ -174,9 +182,9 @@ send_registration(struct worker *worker)
 	struct effect *effect = plan_effect(plan, FX_REGISTERED);
 
 	assert(worker->reg.state == REG_READING || worker->reg.state == REG_PROBING);
-	/* This transaction sets the report, so no other one that does may be under way. */
+	/* This transaction sets the report, so no other one that does may be in flight. */
 	assert(!worker->finish.busy);
-	assert(worker->runner.there && worker->self.queues);
+	assert(worker->runner.exists && worker->self.queues);
 	worker->r++;
 	effect->lease.r = worker->r;
 	effect->lease.kill_by_ms = worker->lease.kill_by_ms;
@@ -187,7 +195,7 @@ send_registration(struct worker *worker)
 	record.worker.at_wall_ms = worker->wall_ms;
 	worker->reg.queues_sent = true;
 	report_write(worker, &report.report, &worker->resolved);
-	worker->report.telling.first = true;
+	worker->report.pending.first = true;
 
 	struct zk_request *multi = plan_multi(plan, "register", TAG_REGISTER, 0);
 	struct node name = node_of_worker(NODE_WORKER, worker->name);
@@ -197,7 +205,7 @@ send_registration(struct worker *worker)
 		add_delete(plan, multi, node_live(worker->name, worker->holder.inc, worker->holder.r), ANY_VERSION);
 	add_create(plan, multi, name, CREATE_EPHEMERAL, &record);
 	struct node folder = node_dir(worker->name, worker->inc);
-	if (worker->folder.there)
+	if (worker->folder.exists)
 		add_set(plan, multi, folder, worker->folder.version, &report);
 	else
 		add_create(plan, multi, folder, 0, &report);
@@ -206,8 +214,10 @@ send_registration(struct worker *worker)
 	worker->reg.unknown = true;
 }
 
-/* Whether a process was started on this machine since it booted: only then can it be proved dead. Another boot of a
- * host of this name may be another machine of that name. */
+/*
+ * Returns whether the process was started on this machine since its last boot. Only such a process can be proved dead,
+ * because the same host name with another boot id may belong to another machine.
+ */
 static bool
 is_of_this_boot(const struct worker *worker, const struct process_id *process)
 {
@@ -215,13 +225,13 @@ is_of_this_boot(const struct worker *worker, const struct process_id *process)
 	    strcmp(process->boot, worker->self.process.boot) == 0;
 }
 
-/* The znode of the name is to be taken over from a life or session that is over. */
+/* Registers the worker, replacing the workers/<w> of a dead incarnation or an earlier session. */
 static void
 take_over(struct worker *worker)
 {
 	const struct holder *holder = &worker->holder;
 
-	assert(holder->there);
+	assert(holder->exists);
 	worker->reg.del_holder = true;
 	worker->reg.del_live = !worker->holder.bad && holder->r > 0 && holder->inc[0] &&
 	    !(holder->r == worker->holder.no_live_r && strcmp(holder->inc, worker->holder.no_live_inc) == 0);
@@ -233,12 +243,12 @@ handle_blocked(struct worker *worker)
 {
 	bool here = !worker->holder.bad && is_of_this_boot(worker, &worker->holder.process);
 
-	assert(worker->holder.there);
+	assert(worker->holder.exists);
 	worker->reg.state = REG_BLOCKED;
 	worker->reg.at_ms = worker->now_ms + (here ? BLOCKED_HERE_MS : BLOCKED_AWAY_MS);
-	if (worker->reg.told_blocked)
+	if (worker->reg.blocked_logged)
 		return;
-	worker->reg.told_blocked = true;
+	worker->reg.blocked_logged = true;
 	if (worker->holder.bad)
 		plan_note(worker->plan, NOTE_ERROR,
 		    "worker %s: the name is taken by an unreadable record; "
@@ -247,7 +257,7 @@ handle_blocked(struct worker *worker)
 	else
 		plan_note(worker->plan, NOTE_ERROR,
 		    "worker %s: another worker named %s runs on host %s, pid %lld: "
-		    "give this one another name with --name; waiting for its end",
+		    "give this one another name with --name; waiting for the other to exit",
 		    worker->name, worker->name, worker->holder.process.host ? worker->holder.process.host : "?",
 		    (long long)worker->holder.process.pid);
 }
@@ -256,11 +266,11 @@ static void
 handle_registered(struct worker *worker)
 {
 	assert(worker->reg.state == REG_SENT || worker->reg.state == REG_READING);
-	assert(worker->r > 0 && worker->folder.there && worker->folder.r == worker->r);
+	assert(worker->r > 0 && worker->folder.exists && worker->folder.r == worker->r);
 	worker->reg.state = REG_DONE;
 	worker->reg.unknown = false;
 	worker->pause_ms = RETRY_MIN_MS;
-	worker->reg.told_blocked = worker->reg.told_no_tree = worker->reg.told_refused = false;
+	worker->reg.blocked_logged = worker->reg.no_tree_logged = worker->reg.refused_logged = false;
 	worker->reg.session = worker->session;
 	worker->drain.time_known = false;
 	worker->finish.contested = 0;
@@ -270,25 +280,28 @@ handle_registered(struct worker *worker)
 	worker->reg.name_wanted = true;
 	worker->reg.key_wanted = worker->log_token[0] != '\0';
 	worker->reg.key_replace = false;
-	finish_not_applied(worker); /* or the registering multi had met another version of the folder */
+	finish_not_applied(worker); /* had it committed, the register transaction would have failed its version check */
 	plan_note(worker->plan, NOTE_INFO, "worker %s: registered as incarnation %s (registration %u), %d slots",
 	    worker->name, worker->inc, worker->r, worker->self.slots);
 	worker->reg.ever = true;
 }
 
-/* Folder and holder have been read. */
+/* Decides how to register, once the assignment znode and workers/<w> have been read. */
 static void
 register_decide(struct worker *worker)
 {
 	const struct holder *holder = &worker->holder;
-	bool ours = worker->holder.there && !worker->holder.bad && strcmp(holder->inc, worker->inc) == 0;
+	bool ours = worker->holder.exists && !worker->holder.bad && strcmp(holder->inc, worker->inc) == 0;
 
 	assert(worker->reg.state == REG_READING && worker->reg.waiting == 0 && !worker->reg.broken);
 	worker->reg.del_holder = worker->reg.del_live = false;
-	if (!worker->holder.there) {
+	if (!worker->holder.exists) {
 		send_registration(worker);
 	} else if (worker->holder.owner == worker->session) {
-		/* A registering multi whose reply was lost: its parts are there together or not at all. */
+		/*
+		 * This may be our own transaction whose reply was lost. It is atomic, so the registration is then
+		 * complete.
+		 */
 		if (ours && worker->reg.unknown && holder->r == worker->r && worker->folder.r == worker->r)
 			handle_registered(worker);
 		else
@@ -314,14 +327,18 @@ register_probed(struct worker *worker, bool dead)
 		handle_blocked(worker);
 		return;
 	}
-	plan_note(worker->plan, NOTE_INFO, "worker %s: takes its name over from incarnation %s, whose process is gone",
-	    worker->name, worker->holder.inc);
+	plan_note(worker->plan, NOTE_INFO,
+	    "worker %s: taking over its name from incarnation %s, whose process has exited", worker->name,
+	    worker->holder.inc);
 	take_over(worker);
 }
 
-/* An incarnation is the life of its runner; the name's znode knows the coordinator only. */
+/*
+ * Probes the runner of the incarnation that holds the name. The runner's lifetime defines the incarnation, but
+ * workers/<w> only names the coordinator, so the runner is taken from the report.
+ */
 static void
-holder_dir(struct worker *worker, const struct zk_reply *reply)
+on_holder_report_read(struct worker *worker, const struct zk_reply *reply)
 {
 	const struct process_id *process = &worker->holder.process;
 
@@ -341,16 +358,16 @@ holder_dir(struct worker *worker, const struct zk_reply *reply)
 }
 
 static void
-keep_holder(struct worker *worker, const struct zk_reply *reply)
+store_holder(struct worker *worker, const struct zk_reply *reply)
 {
 	struct holder *holder = &worker->holder;
 	const struct rec_worker *record = &reply->record.worker;
 
 	arena_reset(&holder->arena);
-	holder->there = reply->rc == RC_OK;
+	holder->exists = reply->rc == RC_OK;
 	holder->owner = reply->stat.owner;
-	holder->bad = holder->there && (reply->bad || reply->record.kind != REC_WORKER);
-	if (!holder->there || holder->bad)
+	holder->bad = holder->exists && (reply->bad || reply->record.kind != REC_WORKER);
+	if (!holder->exists || holder->bad)
 		return;
 	memcpy(holder->inc, record->inc, sizeof holder->inc);
 	holder->r = record->r;
@@ -369,21 +386,21 @@ handle_read(struct worker *worker, const struct zk_reply *reply)
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		worker->reg.denied |= reply->rc == RC_NOAUTH;
 		if (!step_unanswered(reply) && reply->rc != RC_NOAUTH)
-			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot read what it needs to register: %s",
+			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot read its registration znodes: %s",
 			    worker->name, rc_word(reply->rc));
 		worker->reg.broken = true;
 	} else if (reply->tag == TAG_HOLDER) {
-		keep_holder(worker, reply);
+		store_holder(worker, reply);
 	} else if (reply->rc == RC_OK) {
-		if (!register_dir_read(worker, reply))
+		if (!on_report_read(worker, reply))
 			return;
 	} else {
-		dir_missing(worker);
+		on_report_missing(worker);
 	}
 	if (worker->reg.waiting)
 		return;
 	if (worker->reg.denied)
-		register_refused(worker);
+		handle_denied(worker);
 	else if (worker->reg.broken)
 		retry_later(worker, step_pause(worker));
 	else
@@ -394,12 +411,12 @@ static void
 registration_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	if (reply->rc == RC_OK) {
-		worker->folder.version = worker->folder.there ? worker->folder.version + 1 : 0;
-		worker->folder.there = true;
+		worker->folder.version = worker->folder.exists ? worker->folder.version + 1 : 0;
+		worker->folder.exists = true;
 		worker->folder.r = worker->r;
 		report_sent(worker, reply);
 		handle_registered(worker);
-		renew_proved(worker, reply->sent_ms);
+		renew_confirmed(worker, reply->sent_ms);
 		return;
 	}
 	if (step_unanswered(reply)) {
@@ -410,7 +427,7 @@ registration_reply(struct worker *worker, const struct zk_reply *reply)
 	}
 	worker->reg.unknown = false;
 	if (reply->rc == RC_NOAUTH) {
-		register_refused(worker);
+		handle_denied(worker);
 		return;
 	}
 	int64_t pause = step_pause(worker);
@@ -418,22 +435,22 @@ registration_reply(struct worker *worker, const struct zk_reply *reply)
 		worker->holder.no_live_r = worker->holder.r;
 		memcpy(worker->holder.no_live_inc, worker->holder.inc, sizeof worker->holder.no_live_inc);
 	} else if (reply_refused(reply, OP_CREATE, NODE_WORKER, RC_NONODE)) {
-		if (!worker->reg.told_no_tree)
+		if (!worker->reg.no_tree_logged)
 			plan_note(worker->plan, NOTICE,
-			    "worker %s: no zkq tree at this root yet; waiting until \"zkq admin init\" "
-			    "or a dispatcher makes it",
+			    "worker %s: no zkq tree at this root yet; waiting until \"zkq admin init\" or a "
+			    "dispatcher creates it",
 			    worker->name);
-		worker->reg.told_no_tree = true;
+		worker->reg.no_tree_logged = true;
 		if (pause > NO_TREE_MS)
 			pause = NO_TREE_MS;
 	} else if (reply->rc != RC_NONODE && reply->rc != RC_NODEEXISTS && reply->rc != RC_BADVERSION) {
-		plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot register: %s; trying again", worker->name,
+		plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot register: %s; retrying", worker->name,
 		    rc_word(reply->rc));
 	}
 	retry_later(worker, pause);
 }
 
-/* ---- the key of the log server ---- */
+/* ---- output token ---- */
 
 void
 worker_set_log_token(struct worker *worker, const char *token)
@@ -466,13 +483,13 @@ logkey_drive(struct worker *worker)
 static void
 logkey_reply(struct worker *worker, const struct zk_reply *reply)
 {
-	const bool changed = worker->reg.key_wanted; /* while the request was under way */
+	const bool changed = worker->reg.key_wanted; /* the token changed while the request was in flight */
 
 	assert(worker->reg.key_busy);
 	worker->reg.key_busy = false;
 	worker->reg.key_wanted = true;
 	if (step_unanswered(reply))
-		return; /* asked again: a second one finds the first and replaces it */
+		return; /* retry; if the first request was applied, the retry replaces its znode */
 	if (reply->rc == RC_NODEEXISTS && !worker->reg.key_replace) {
 		worker->reg.key_replace = true;
 		return;
@@ -483,17 +500,20 @@ logkey_reply(struct worker *worker, const struct zk_reply *reply)
 	}
 	worker->reg.key_wanted = changed;
 	if (reply->rc == RC_OK)
-		renew_proved(worker, reply->sent_ms);
+		renew_confirmed(worker, reply->sent_ms);
 	else if (worker->reg.state == REG_DONE)
 		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: nobody can read the output of its tasks, because its log key was refused: "
+		    "worker %s: cannot publish its output token, so clients cannot read the output of its tasks: "
 		    "%s",
 		    worker->name, rc_word(reply->rc));
 }
 
-/* ---- the entry among the workers ---- */
+/* ---- the worker's record ---- */
 
-/* Without workers/<w> no new leader knows what this worker serves. */
+/*
+ * Watches workers/<w>, so that it is recreated if it is deleted. Without it, a new leader would not know the worker's
+ * queues.
+ */
 static void
 name_drive(struct worker *worker)
 {
@@ -510,18 +530,19 @@ name_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(worker->reg.name_busy);
 	worker->reg.name_busy = false;
 	if (reply->rc == RC_OK) {
-		drain_time(worker, &reply->stat);
-		/* That znode is as old as the report that was written along with it. */
-		if (worker->report.told.first && reply->arg == worker->r)
-			report_dated(worker, worker->report.told.wall_ms, reply->stat.mtime_ms,
-			    worker->report.told.at_ms);
+		drain_measure_clock(worker, &reply->stat);
+		/* This znode and the first report were written in one transaction, so they have the same mtime. */
+		if (worker->report.reported.first && reply->arg == worker->r)
+			report_note_mtime(worker, worker->report.reported.wall_ms, reply->stat.mtime_ms,
+			    worker->report.reported.at_ms);
 	}
 	bool changed = reply->rc == RC_OK && reply->stat.version > 0;
 	if (step_unanswered(reply)) {
 		worker->reg.name_wanted = true;
 	} else if ((reply->rc == RC_NONODE || changed) && worker->reg.state == REG_DONE && reply->arg == worker->r) {
-		plan_note(worker->plan, NOTE_WARNING, "worker %s: somebody has %s its record; registering again",
-		    worker->name, changed ? "changed" : "deleted");
+		plan_note(worker->plan, NOTE_WARNING,
+		    "worker %s: its record was %s by another client; registering again", worker->name,
+		    changed ? "changed" : "deleted");
 		register_begin(worker);
 	}
 }
@@ -537,7 +558,7 @@ register_drive(struct worker *worker)
 		worker->reg.state = REG_NEEDED;
 		/* fall through */
 	case REG_NEEDED:
-		/* A multi that checks the old live- znode is waited for: its outcome is settled by what is read. */
+		/* Wait for a finish transaction that is in flight, so that the reads below show its outcome. */
 		if (!worker->self.queues || !step_due(worker, worker->reg.at_ms) ||
 		    !step_due(worker, worker->reg.refused_until_ms) || worker->finish.busy ||
 		    worker->finish.verifying || worker->reg.waiting)
@@ -551,7 +572,7 @@ register_drive(struct worker *worker)
 		break;
 	case REG_DONE:
 		if (!worker->reg.queues_sent) {
-			plan_note(worker->plan, NOTE_INFO, "worker %s: serves other queues now; registering again",
+			plan_note(worker->plan, NOTE_INFO, "worker %s: its queues have changed; registering again",
 			    worker->name);
 			register_begin(worker);
 			register_drive(worker);
@@ -575,7 +596,7 @@ register_reply(struct worker *worker, const struct zk_reply *reply)
 		break;
 	case TAG_HOLDER_FOLDER:
 		if (worker->reg.state == REG_HOLDER)
-			holder_dir(worker, reply);
+			on_holder_report_read(worker, reply);
 		break;
 	case TAG_REGISTER:
 		if (worker->reg.state == REG_SENT)
@@ -591,7 +612,7 @@ register_reply(struct worker *worker, const struct zk_reply *reply)
 		assert(worker->finish.verifying);
 		worker->finish.verifying = false;
 		if (reply->rc == RC_OK)
-			register_dir_read(worker, reply);
+			on_report_read(worker, reply);
 		else if (reply->rc == RC_NONODE && worker->reg.state == REG_DONE)
 			register_begin(worker);
 		else if (!step_unanswered(reply))

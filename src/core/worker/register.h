@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * register.h: being known to the leader, and proving from time to time that the worker still lives.
+ * register.h: registers the worker with the leader, deregisters it, and renews its lease.
  */
 #pragma once
 
@@ -12,71 +12,81 @@ struct worker;
 #define EXIT_CONTESTED 70 /* EX_SOFTWARE: two coordinators of one incarnation */
 
 enum registration_state {
-	REG_NEEDED,  /* to be begun, at at_ms */
-	REG_READING, /* own folder and the holder of the name are being read */
-	REG_HOLDER,  /* the holder's folder is being read */
+	REG_NEEDED,  /* a registration must be started at at_ms */
+	REG_READING, /* reading the assignment znode and workers/<w> */
+	REG_HOLDER,  /* reading the report of the incarnation that holds the name */
 	REG_PROBING,
 	REG_BLOCKED, /* another worker holds the name */
 	REG_SENT,
 	REG_DONE,
-	REG_LEAVING, /* the multi that takes it back is out */
-	REG_LEFT,    /* claims that came too late are being handed back */
+	REG_LEAVING, /* the transaction that deregisters the worker is in flight */
+	REG_LEFT,    /* deregistered; returning claims that were assigned meanwhile */
 };
 
 struct registration {
 	enum registration_state state;
-	int64_t at_ms; /* not before */
-	bool lost;     /* a reply tells that it does not stand any more: set anywhere, seen to after the event */
-	bool refused;  /* ... or that the worker is not allowed to do what it must */
-	bool unknown;  /* the last registering multi may have been applied */
-	bool ever;     /* it was registered once */
-	bool told_no_tree, told_blocked, told_refused;
-	int64_t refused_until_ms;               /* it was not allowed to take part, and does not try before */
-	int64_t session;                        /* that has its znodes; 0 = none */
-	int waiting;                            /* REG_READING: replies still to come */
-	bool broken;                            /* ... and one of them said nothing */
-	bool denied;                            /* ... because it is not allowed */
-	bool del_holder, del_live;              /* what the registering multi deletes */
-	bool queues_sent;                       /* the last one names the queues that it serves now */
-	bool name_wanted, name_busy;            /* a look whether workers/<w> is still there, and a watch on it */
-	bool key_wanted, key_busy, key_replace; /* logkeys/<w>: the key of the log server */
+	int64_t at_ms; /* earliest time for the next attempt to register */
+	bool lost;     /* a reply showed that the registration is gone; handled by register_repair() */
+	bool refused;  /* a reply showed that the worker lacks a permission; handled likewise */
+	bool unknown;  /* the last register transaction may have been committed */
+	bool ever;     /* this coordinator has registered at least once */
+	bool no_tree_logged, blocked_logged, refused_logged;
+	int64_t refused_until_ms;    /* earliest retry after permission was denied */
+	int64_t session;             /* the session that owns the registration's znodes; 0 = none */
+	int waiting;                 /* in REG_READING: number of outstanding replies */
+	bool broken;                 /* a read in REG_READING failed */
+	bool denied;                 /* a read in REG_READING failed for lack of permission */
+	bool del_holder, del_live;   /* the register transaction deletes the old workers/<w> and live- znode */
+	bool queues_sent;            /* the last registration lists the current queues */
+	bool name_wanted, name_busy; /* workers/<w> must be checked and watched; that request is in flight */
+	bool key_wanted, key_busy, key_replace; /* state of publishing the output token in logkeys/<w> */
 };
 
-/* Who has the name of this worker in workers/<w>: perhaps itself. */
+/* The record in workers/<w>, which identifies the process that holds this worker's name. That may be this one. */
 struct holder {
-	bool there, bad; /* bad: unreadable */
-	int64_t owner;   /* its session */
+	bool exists, bad; /* the znode exists; its record is unreadable */
+	int64_t owner;    /* the session that owns the znode */
 	char inc[INC_MAX + 1];
 	uint32_t r;
-	struct process_id process; /* strings in arena */
+	struct process_id process; /* the holder's coordinator; its strings are in arena */
 	struct arena arena;
-	uint32_t no_live_r; /* this live- znode is known to be gone already */
+	uint32_t no_live_r; /* with no_live_inc: a live- znode that is known to be deleted */
 	char no_live_inc[INC_MAX + 1];
 };
 
-/* register.c */
+/* ---- register.c ---- */
 void register_drive(struct worker *worker);
 void register_reply(struct worker *worker, const struct zk_reply *reply);
-void register_begin(struct worker *worker);  /* the session or live- znode is gone: from the start */
-void register_repair(struct worker *worker); /* the same, when some file has found out that it is so */
-/* The worker serves these from now on; unserved, users and features as in the record. All are copied. */
+/* Starts a new registration, because the session or the live- znode is gone. */
+void register_begin(struct worker *worker);
+/* Starts a new registration if reg.lost or reg.refused was set while handling the event. */
+void register_repair(struct worker *worker);
+/*
+ * Sets the queues that the worker serves, and causes a new registration if anything has changed. unserved, users and
+ * features are as in struct rec_worker. All strings are copied.
+ */
 void register_queues(struct worker *worker, const char *const *names, int count, const char *unserved,
     const char *users, const char *features);
 void register_forget_queues(struct worker *worker);
 void register_probed(struct worker *worker, bool dead);
 void register_holder_gone(struct worker *worker);
 
-/* deregister.c */
+/* ---- deregister.c ---- */
 void deregister_begin(struct worker *worker);
 void deregister_reply(struct worker *worker, const struct zk_reply *reply);
 
-/* renew.c */
-bool renew_holds(const struct worker *worker, bool exclusive); /* long enough to start something under it */
-/* Whether the watchdog or the runner has answered recently. Only then may a report or a check renew the lease. */
+/* ---- renew.c ---- */
+/* Returns whether the lease was renewed recently enough to start an exclusive or a non-exclusive task. */
+bool renew_holds(const struct worker *worker, bool exclusive);
+/*
+ * Returns whether the watchdog or the runner has answered recently. Only then may a report or a check renew the lease.
+ */
 bool renew_allowed(const struct worker *worker);
 /* Returns renew_allowed(), and pings the watchdog if that is false. */
 bool renew_runner_answers(struct worker *worker);
-void renew_proved(struct worker *worker, int64_t sent_ms);
-int64_t renew_due_ms(const struct worker *worker); /* when the next proof is to be sent; NEVER = none is needed */
+/* Extends the lease after a transaction that checked the live- znode has committed. sent_ms is when it was sent. */
+void renew_confirmed(struct worker *worker, int64_t sent_ms);
+/* Returns when the next renewal is due, or NEVER if no task needs the lease. */
+int64_t renew_due_ms(const struct worker *worker);
 void renew_drive(struct worker *worker);
 void renew_reply(struct worker *worker, const struct zk_reply *reply);

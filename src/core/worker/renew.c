@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * renew.c: keeps the lease of the attempts that must not run twice. A committed multi with a check of the
- * own live- znode is the only proof; when none goes out for other reasons, a check alone does.
+ * renew.c: renews the lease under which exclusive attempts run. Only a committed transaction that checks the worker's
+ * live- znode proves that the worker is still registered. If no such transaction is sent for another reason, one with
+ * only that check is sent.
  */
 #include <assert.h>
 
@@ -12,10 +13,10 @@ renew_holds(const struct worker *worker, bool exclusive)
 {
 	int64_t interval = lease_interval(worker->lost_after_ms);
 
-	/* A task that may overlap needs no lease, but a worker that was not heard of lately takes no new one. */
+	/* A task that may overlap needs no lease, but a worker without a recent renewal starts no new task. */
 	if (!exclusive)
 		return worker->lease.kill_by_ms && worker->now_ms < worker->proof.sent_ms + 2 * interval;
-	/* The rest must outlast one interval, so that a renewal has time to arrive. */
+	/* The remaining lease must last for one interval, so that the next renewal has time to arrive. */
 	return lease_holds(&worker->lease, worker->now_ms + interval);
 }
 
@@ -35,20 +36,20 @@ renew_runner_answers(struct worker *worker)
 	if (!worker->runner.ping_ms) {
 		plan_effect(worker->plan, FX_PING);
 		worker->runner.ping_ms = worker->now_ms ? worker->now_ms : 1;
-	} else if (step_due(worker, worker->runner.ping_ms + interval) && !worker->runner.ping_noted) {
-		worker->runner.ping_noted = true;
+	} else if (step_due(worker, worker->runner.ping_ms + interval) && !worker->runner.ping_logged) {
+		worker->runner.ping_logged = true;
 		plan_note(worker->plan, NOTE_WARNING,
-		    "worker %s: its watchdog does not answer; its lease is not renewed", worker->name);
+		    "worker %s: its watchdog is not responding; its lease is not renewed", worker->name);
 	}
 	return false;
 }
 
 void
-renew_proved(struct worker *worker, int64_t sent_ms)
+renew_confirmed(struct worker *worker, int64_t sent_ms)
 {
 	int64_t before_ms = worker->lease.kill_by_ms;
 
-	/* A lease counts from when its proof was sent. */
+	/* A lease counts from the time at which the renewing transaction was sent. */
 	assert(sent_ms <= worker->now_ms);
 	assert(worker->r > 0);
 	if (sent_ms > worker->proof.sent_ms)
@@ -79,7 +80,7 @@ runs_exclusive(const struct worker *worker)
 	return false;
 }
 
-/* Something runs or waits that may run only under the lease. */
+/* Returns whether a claim is waiting to start, or an exclusive attempt is running. */
 static bool
 lease_needed(const struct worker *worker)
 {
@@ -103,7 +104,7 @@ renew_drive(struct worker *worker)
 	int64_t due_ms = renew_due_ms(worker);
 	if (worker->proof.busy || due_ms == NEVER)
 		return;
-	/* A multi that is under way for another reason proves as much. */
+	/* A finish transaction that is in flight renews the lease as well. */
 	if (worker->finish.busy && worker->finish.renews_lease && worker->finish.sent_ms + interval > due_ms)
 		due_ms = worker->finish.sent_ms + interval;
 	if (!step_due(worker, due_ms) || !renew_runner_answers(worker))
@@ -119,7 +120,7 @@ renew_reply(struct worker *worker, const struct zk_reply *reply)
 	assert(worker->proof.busy);
 	worker->proof.busy = false;
 	if (reply->rc == RC_OK)
-		renew_proved(worker, reply->sent_ms);
+		renew_confirmed(worker, reply->sent_ms);
 	else if (reply->rc == RC_NOAUTH)
 		worker->reg.refused = true;
 	else if (!step_unanswered(reply))

@@ -1,30 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * report.c: what the leader is told. A report rides on every multi that lets claims leave; one of its own
- * goes out for what changes by itself, and seldom, so that an idle worker is quiet.
+ * report.c: builds the worker's report to the leader. Every finish transaction includes a report. A separate one is
+ * sent only when the load, health or similar values change, and is rate-limited so that idle workers cause little
+ * traffic.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "core/worker/state.h"
 
-/* between two reports of their own because of "ahead", health, or claims that vanished or wait here */
+/* Minimum interval between separate reports about prefetch, health, and vanished or waiting claims. */
 #define REPORT_PAUSE_MS 1000
-#define LOAD_PAUSE_MS 10000    /* ... because of the load, while tasks run */
-#define IDLE_PAUSE_MS 60000    /* ... and else: a thousand idle workers are to cost fewer than 50 requests a second */
-#define SMOOTHING 8            /* a new measurement counts for an eighth */
-#define RUN_SECONDS_MIN 0.0001 /* a task of no length at all still costs that much */
-#define ROUND_TRIP_FACTOR 4    /* report, leader's view of it, its multi, the listing here: each a request */
-#define ROUND_TRIP_EXTRA_MS 20 /* pauses between listings, scheduling */
+#define LOAD_PAUSE_MS 10000    /* minimum interval between load reports while tasks run */
+#define IDLE_PAUSE_MS 60000    /* interval while idle: 1000 idle workers must cost under 50 requests per second */
+#define SMOOTHING 8            /* a new measurement has a weight of 1/8 in the moving averages */
+#define RUN_SECONDS_MIN 0.0001 /* lower bound on a task's run time, which stands for its overhead */
+#define ROUND_TRIP_FACTOR 4    /* requests in a round trip: report, leader's read, assignment, listing */
+#define ROUND_TRIP_EXTRA_MS 20 /* allowance for pauses between listings and for scheduling */
 /* Tasks this short cost ZooKeeper more than they cost the worker, unless many share a transaction. */
 #define TINY_TASK_SECONDS 0.01
-#define STREAM_MIN 100      /* consecutive successes; a broken worker ends its tasks quickly, too */
-#define STREAM_EXTRA_MS 300 /* the worker then holds this much more work, and reports after about half of it */
-#define LEAP_MS 60000       /* of the servers' clock; it must last as long to be believed */
+#define STREAM_MIN 100      /* consecutive successes required, because a broken worker is fast, too */
+#define STREAM_EXTRA_MS 300 /* extra prefetch while streaming; results are sent after about half of it */
+#define LEAP_MS 60000       /* a larger jump of the servers' clock is accepted only after lasting this long */
 
-/* ---- what is measured ---- */
+/* ---- measurements ---- */
 
-/* The mean so far, with one more value; 0 = none so far. */
+/* Returns the moving average after adding value. A mean of 0 means that there is no earlier value. */
 static double
 moving_average(double mean, double value)
 {
@@ -32,7 +33,7 @@ moving_average(double mean, double value)
 }
 
 void
-report_ran(struct worker *worker, const struct outcome *outcome)
+report_add_run(struct worker *worker, const struct outcome *outcome)
 {
 	double run = outcome->run_seconds > RUN_SECONDS_MIN ? outcome->run_seconds : RUN_SECONDS_MIN;
 
@@ -52,7 +53,10 @@ is_full(const struct worker *worker)
 	return worker->capacity.taken.slots >= (int64_t)worker->self.slots * UNIT;
 }
 
-/* The mean run time. It does not predict the next free slot while long tasks occupy all slots, so it is raised then. */
+/*
+ * Returns the mean run time of tasks. While long tasks occupy all slots, the mean does not predict the next free slot,
+ * so it is raised to at least AHEAD_WORK_MS.
+ */
 static double
 expected_run_seconds(const struct worker *worker)
 {
@@ -80,13 +84,13 @@ report_ahead(int slots, double took_ms, double run_seconds)
 void
 worker_set_keys(struct worker *worker, const char *keys)
 {
-	worker->keys_turn += strcmp(worker->keys, keys ? keys : "") != 0;
+	worker->keys_version += strcmp(worker->keys, keys ? keys : "") != 0;
 	snprintf(worker->keys, sizeof worker->keys, "%s", keys ? keys : "");
 }
 
-/* ---- the report ---- */
+/* ---- building the report ---- */
 
-/* What a report that is written now says of the things that change by themselves. */
+/* Returns the values that a report would contain now, for comparison with the last one. */
 static struct reported_values
 current_values(const struct worker *worker)
 {
@@ -97,7 +101,7 @@ current_values(const struct worker *worker)
 		.load = worker->load,
 		.returned_total = worker->resolved.returned_total,
 		.failing = failure_streak_failing(worker),
-		.keys_turn = worker->keys_turn,
+		.keys_version = worker->keys_version,
 		.at_ms = worker->now_ms,
 		.wall_ms = worker->wall_ms,
 		.clock_ahead_ms = worker->report.clock_ahead_ms };
@@ -109,9 +113,12 @@ current_values(const struct worker *worker)
 	return now;
 }
 
-/* There is no free capacity for it. Others start in a moment, and no report would tell of that. */
+/*
+ * Returns whether the claim is waiting for free capacity. Other READY claims are not reported as unstarted, because
+ * they start in a moment and no report would announce that.
+ */
 static bool
-waits_here(const struct worker *worker, const struct claim *claim)
+waits_for_capacity(const struct worker *worker, const struct claim *claim)
 {
 	return claim->state == CLAIM_READY && !capacity_fits(worker, &claim->class->need, &worker->capacity.taken);
 }
@@ -122,7 +129,7 @@ count_unstarted(const struct worker *worker)
 	int count = 0;
 
 	for (int i = 0; worker->claims.in_state[CLAIM_READY] && i < worker->claims.count; i++)
-		count += waits_here(worker, worker->claims.list[i]);
+		count += waits_for_capacity(worker, worker->claims.list[i]);
 	return count;
 }
 
@@ -137,7 +144,7 @@ fill_unstarted(const struct worker *worker, struct rec_report *report)
 	for (int i = 0; ranges && i < worker->claims.count; i++) {
 		uint64_t n = worker->claims.list[i]->node.n;
 
-		if (!waits_here(worker, worker->claims.list[i]))
+		if (!waits_for_capacity(worker, worker->claims.list[i]))
 			continue;
 		if (count && ranges[count - 1].to == n - 1)
 			ranges[count - 1].to = n;
@@ -154,24 +161,24 @@ void
 report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved)
 {
 	struct arena *arena = &worker->plan->arena;
-	struct reported_values *telling = &worker->report.telling;
+	struct reported_values *pending = &worker->report.pending;
 
 	memset(report, 0, sizeof *report);
 	resolved_save(resolved, arena, report);
-	*telling = current_values(worker);
-	telling->returned_total = report->returned_total;
+	*pending = current_values(worker);
+	pending->returned_total = report->returned_total;
 	report->lost_after_ms = worker->lost_after_ms;
 	report->r = worker->r;
 	report->process = worker->runner.process;
 	report->slots = worker->self.slots;
 	report->in_use = worker->claims.in_state[CLAIM_RUNNING] + worker->claims.in_state[CLAIM_DOOMED];
 	report->taken = worker->capacity.taken.resources;
-	report->ahead = telling->ahead;
+	report->ahead = pending->ahead;
 	fill_unstarted(worker, report);
-	telling->unstarted = count_unstarted(worker);
-	report->draining = telling->draining;
-	report->disk_full = telling->disk_full;
-	report->unfit = telling->unfit[0] ? arena_string(arena, telling->unfit) : NULL;
+	pending->unstarted = count_unstarted(worker);
+	report->draining = pending->draining;
+	report->disk_full = pending->disk_full;
+	report->unfit = pending->unfit[0] ? arena_string(arena, pending->unfit) : NULL;
 	report->keys = worker->keys[0] ? arena_string(arena, worker->keys) : NULL;
 	failure_streak_report(worker, report);
 	report->load1 = worker->load.load1;
@@ -182,39 +189,41 @@ report_write(struct worker *worker, struct rec_report *report, const struct reso
 	report->disk_total_bytes = worker->load.disk_total_bytes;
 	report->disk_free_bytes = worker->load.disk_free_bytes;
 	report->run_seconds_mean = expected_run_seconds(worker);
-	report->at_wall_ms = worker->wall_ms - telling->clock_ahead_ms;
-	report->clock_ahead_ms = telling->clock_ahead_ms;
+	report->at_wall_ms = worker->wall_ms - pending->clock_ahead_ms;
+	report->clock_ahead_ms = pending->clock_ahead_ms;
 }
 
 /*
- * Their clock is ahead of ours by at least that and by at most that: the write was done between our question and the
- * answer. The most that is known counts, until it is proved wrong. A leap forward counts when it has lasted: what ends
- * because of it ends for good. False when nothing has changed.
+ * Updates the estimate of the servers' clock from one write, which shows that its offset from now_ms is between
+ * lower_ms and upper_ms. The lowest upper bound is kept until a measurement contradicts it. A large forward jump is
+ * accepted only after it has lasted, because it expires tasks irreversibly. Returns false if the estimate is unchanged.
  */
 static bool
-update_server_clock(struct worker *worker, int64_t least_ms, int64_t most_ms)
+update_server_clock(struct worker *worker, int64_t lower_ms, int64_t upper_ms)
 {
 	struct reports *report = &worker->report;
 
-	if (report->servers_ms && least_ms <= report->servers_ms) {
+	if (report->servers_ms && lower_ms <= report->servers_ms) {
 		report->leap_ms = 0;
-		if (most_ms >= report->servers_ms)
+		if (upper_ms >= report->servers_ms)
 			return false;
-	} else if (report->servers_ms && least_ms > report->servers_ms + LEAP_MS) {
+	} else if (report->servers_ms && lower_ms > report->servers_ms + LEAP_MS) {
 		if (!report->leap_ms)
 			report->leap_ms = worker->now_ms;
 		if (worker->now_ms < report->leap_ms + LEAP_MS)
 			return false;
 	}
-	report->servers_ms = most_ms;
-	report->servers_error_ms = most_ms - least_ms;
+	report->servers_ms = upper_ms;
+	report->servers_error_ms = upper_ms - lower_ms;
 	return true;
 }
 
-/* The servers wrote down at mtime_ms what was dated by our clock. If that is ahead, the leader would not believe the
- * report; if it is behind, no harm is done. */
+/*
+ * If our wall clock is ahead of the servers', the leader would distrust the report's timestamp, so later reports are
+ * corrected. A clock that is behind does no harm.
+ */
 void
-report_dated(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t sent_ms)
+report_note_mtime(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t sent_ms)
 {
 	if (mtime_ms <= 0)
 		return;
@@ -222,7 +231,8 @@ report_dated(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t s
 	if (!sent_ms || !update_server_clock(worker, mtime_ms - worker->now_ms, mtime_ms - sent_ms))
 		return;
 	if (worker->starting.late_ms)
-		worker->starting.late_ms = worker->now_ms; /* that clock may have been set */
+		/* the estimate has changed, so recheck the start-by deadlines */
+		worker->starting.late_ms = worker->now_ms;
 }
 
 int64_t
@@ -234,35 +244,37 @@ report_servers_ms(const struct worker *worker)
 void
 report_sent(struct worker *worker, const struct zk_reply *reply)
 {
-	worker->report.told = worker->report.telling;
+	worker->report.reported = worker->report.pending;
 	worker->report.took_ms = moving_average(worker->report.took_ms, (double)reply->took_ms);
-	report_dated(worker, worker->report.told.wall_ms, reply->stat.mtime_ms, reply->sent_ms);
+	report_note_mtime(worker, worker->report.reported.wall_ms, reply->stat.mtime_ms, reply->sent_ms);
 }
 
-/* ---- when the next one is due ---- */
+/* ---- report scheduling ---- */
 
-/* By more than a fifth; what is below floor counts as that much. */
+/*
+ * Returns whether now differs from the reported value by more than 20 % of that value or of floor, whichever is larger.
+ */
 static bool
-differs_significantly(double now, double told, double floor)
+differs_significantly(double now, double reported, double floor)
 {
-	double base = told > floor ? told : floor;
+	double base = reported > floor ? reported : floor;
 
-	return (now > told ? now - told : told - now) > base / 5;
+	return (now > reported ? now - reported : reported - now) > base / 5;
 }
 
 static bool
-load_changed(const struct ev_load *now, const struct ev_load *told)
+load_changed(const struct ev_load *now, const struct ev_load *reported)
 {
-	return differs_significantly(now->load1, told->load1, 1.0) ||
-	    differs_significantly(now->cpu_busy, told->cpu_busy, 0.5) ||
-	    differs_significantly((double)now->mem_free_bytes, (double)told->mem_free_bytes,
+	return differs_significantly(now->load1, reported->load1, 1.0) ||
+	    differs_significantly(now->cpu_busy, reported->cpu_busy, 0.5) ||
+	    differs_significantly((double)now->mem_free_bytes, (double)reported->mem_free_bytes,
 		(double)now->mem_total_bytes / 2) ||
-	    differs_significantly((double)now->disk_free_bytes, (double)told->disk_free_bytes, 0);
+	    differs_significantly((double)now->disk_free_bytes, (double)reported->disk_free_bytes, 0);
 }
 
 /*
- * When the load may be told again. While proofs for the lease must be sent, such a report takes the place of one of
- * them, and only once in lost_after, because the leader reads each report.
+ * Returns the earliest time for the next load report. While the lease is being renewed, the report replaces one of the
+ * renewals. It does so only about once per lost_after, because the leader reads every report.
  */
 static int64_t
 load_due_ms(const struct worker *worker)
@@ -271,42 +283,45 @@ load_due_ms(const struct worker *worker)
 		pause_ms = worker->claims.in_state[CLAIM_RUNNING] ? LOAD_PAUSE_MS : IDLE_PAUSE_MS;
 
 	if (proof_ms == NEVER)
-		return worker->report.told.at_ms + pause_ms;
+		return worker->report.reported.at_ms + pause_ms;
 	if (pause_ms < worker->lost_after_ms)
 		pause_ms = worker->lost_after_ms < IDLE_PAUSE_MS ? worker->lost_after_ms : IDLE_PAUSE_MS;
-	return proof_ms > worker->report.told.at_ms + pause_ms ? proof_ms : worker->report.told.at_ms + pause_ms;
+	return proof_ms > worker->report.reported.at_ms + pause_ms ? proof_ms
+								   : worker->report.reported.at_ms + pause_ms;
 }
 
 bool
 report_due(struct worker *worker)
 {
-	const struct reported_values *told = &worker->report.told, now = current_values(worker);
+	const struct reported_values *reported = &worker->report.reported, now = current_values(worker);
 
 	/*
-	 * Without proofs for a lease only a report shows whether the worker may still take part: who has no right to
-	 * read its folder is not told of claims in it.
+	 * Without lease renewals, only a periodic report reveals that the worker has lost its permissions. ZooKeeper
+	 * does not notify a client of new claims in a znode that it may not read.
 	 */
-	if (renew_due_ms(worker) == NEVER && step_due(worker, told->at_ms + IDLE_PAUSE_MS))
+	if (renew_due_ms(worker) == NEVER && step_due(worker, reported->at_ms + IDLE_PAUSE_MS))
 		return true;
 	if (now.ahead && is_full(worker))
 		plan_wake(worker->plan, worker->report.started_ms + AHEAD_WORK_MS); /* see expected_run_seconds() */
 	if (worker->starting.late_ms && !report_servers_ms(worker))
 		return true;
-	if (told->draining != now.draining || told->disk_full != now.disk_full || !told->unfit[0] != !now.unfit[0] ||
-	    told->failing != now.failing || told->keys_turn != now.keys_turn || (told->ahead == 0 && now.ahead > 0) ||
-	    now.clock_ahead_ms > told->clock_ahead_ms + CLOCK_WRONG_MS)
+	if (reported->draining != now.draining || reported->disk_full != now.disk_full ||
+	    !reported->unfit[0] != !now.unfit[0] || reported->failing != now.failing ||
+	    reported->keys_version != now.keys_version || (reported->ahead == 0 && now.ahead > 0) ||
+	    now.clock_ahead_ms > reported->clock_ahead_ms + CLOCK_WRONG_MS)
 		return true;
-	/* When claims have vanished the leader may not know, and does not list the folder. */
-	if ((strcmp(told->unfit, now.unfit) != 0 || told->returned_total != now.returned_total ||
-		(now.ahead != told->ahead &&
-		    (now.ahead == 0 || differs_significantly(now.ahead, told->ahead, worker->self.slots)))) &&
-	    step_due(worker, told->at_ms + REPORT_PAUSE_MS))
+	/* Vanished claims must be reported, because the leader may not know of them and does not list the claims. */
+	const bool claims_vanished = reported->returned_total != now.returned_total;
+	const bool prefetch_changed = now.ahead != reported->ahead &&
+	    (now.ahead == 0 || differs_significantly(now.ahead, reported->ahead, worker->self.slots));
+	if ((strcmp(reported->unfit, now.unfit) != 0 || claims_vanished || prefetch_changed) &&
+	    step_due(worker, reported->at_ms + REPORT_PAUSE_MS))
 		return true;
-	/* One that starts later needs no report: what ended before it is told. */
-	if (worker->claims.in_state[CLAIM_READY] && count_unstarted(worker) > told->unstarted &&
-	    step_due(worker, told->at_ms + REPORT_PAUSE_MS))
+	/* Report only an increase in waiting claims. A claim starts when another one ends, which is reported anyway. */
+	if (worker->claims.in_state[CLAIM_READY] && count_unstarted(worker) > reported->unstarted &&
+	    step_due(worker, reported->at_ms + REPORT_PAUSE_MS))
 		return true;
-	/* With a proof under way it can wait for the next one. */
-	return worker->health.measured && !worker->proof.busy && load_changed(&now.load, &told->load) &&
+	/* If a renewal is in flight, the load report can wait for the next one. */
+	return worker->health.measured && !worker->proof.busy && load_changed(&now.load, &reported->load) &&
 	    step_due(worker, load_due_ms(worker));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * report.h: what the leader is told of this worker, and what speaks against giving it tasks.
+ * report.h: the worker's report to the leader, and the health checks that decide whether it accepts tasks.
  */
 #pragma once
 
@@ -9,87 +9,110 @@
 
 struct claim;
 
-#define HEALTH_TEXT_MAX 200               /* of a reason */
-#define UNFIT_SIZE (HEALTH_TEXT_MAX + 64) /* of the one that counts, with the words around it */
+#define HEALTH_TEXT_MAX 200               /* buffer size for the text of EV_HEALTH */
+#define UNFIT_SIZE (HEALTH_TEXT_MAX + 64) /* buffer size for the reported reason for being unhealthy */
 
-/* What the last report that is known to stand in the folder said of the things that change by themselves. */
+/*
+ * A snapshot of the values in a report that can change without a claim ending. A new report is due when the current
+ * values differ from the last snapshot.
+ */
 struct reported_values {
 	int ahead;
-	int unstarted; /* claims that wait here */
+	int unstarted; /* number of claims that are waiting for capacity */
 	bool draining, disk_full;
 	char unfit[UNFIT_SIZE];
-	int failing; /* classes */
+	int failing; /* number of classes with a failure streak */
 	uint64_t returned_total;
 	struct ev_load load;
 	int64_t at_ms;
-	int64_t wall_ms, clock_ahead_ms; /* our clock then, and what was taken off it */
-	bool first;                      /* of a registration */
-	int keys_turn;
+	int64_t wall_ms, clock_ahead_ms; /* the wall clock, and the correction that was subtracted from it */
+	bool first;                      /* the report was written by a register transaction */
+	int keys_version;
 };
 
 struct reports {
-	struct reported_values told, telling; /* telling: the one on its way */
-	int64_t clock_ahead_ms;               /* so much ours is ahead of the servers'; 0 = hardly */
-	int64_t servers_ms;                   /* theirs less now_ms, at most; 0 = not known yet */
-	int64_t servers_error_ms;             /* servers_ms may be too high by this much */
-	int64_t leap_ms;                      /* since when it is much more than that; 0 = it is not */
-	int64_t started_ms;                   /* when the last task started */
-	double run_seconds_mean;              /* smoothed; 0 = unknown */
-	uint64_t successes;                   /* consecutive ones, up to now */
-	double took_ms;                       /* smoothed latency of the multis that set the report */
+	struct reported_values reported, pending; /* the last committed report, and the one in flight */
+	int64_t clock_ahead_ms;   /* how far our wall clock is ahead of the servers'; 0 = not significantly */
+	int64_t servers_ms;       /* upper bound on the servers' clock minus now_ms; 0 = not known yet */
+	int64_t servers_error_ms; /* servers_ms may be too high by this much */
+	int64_t leap_ms;          /* when a large forward jump of the servers' clock was first seen; 0 = none */
+	int64_t started_ms;       /* when the last task started */
+	double run_seconds_mean;  /* moving average of the run time of tasks; 0 = unknown */
+	uint64_t successes;       /* length of the current series of successful tasks */
+	double took_ms;           /* moving average of the latency of report transactions */
 };
 
-/* What speaks against taking tasks. */
+/* The conditions that can keep the worker from accepting tasks. */
 struct health {
 	struct health_limits limits;
-	bool measured;                                             /* worker->load is known */
-	bool disk_full;                                            /* no room for output */
-	bool overloaded, short_of_memory, short_of_disk;           /* beyond the threshold, and not yet well back */
-	char overload[64], memory_shortage[64], disk_shortage[64]; /* as it was then, for people */
-	char sick[HEALTH_TEXT_MAX]; /* what is wrong with the machine, as EV_HEALTH says; "" = nothing */
-	int start_failures;         /* in a row; from START_FAILURES_MAX on nothing is started, but for a probe: */
-	int64_t probe_at_ms;        /* not before */
-	uint64_t probe;             /* the claim that is tried; 0 = none */
+	bool measured;  /* worker->load is known */
+	bool disk_full; /* there is no disk space for output */
+	/* the threshold was crossed, and the value has not recovered */
+	bool overloaded, short_of_memory, short_of_disk;
+	/* messages that were formatted when each threshold was crossed */
+	char overload[64], memory_shortage[64], disk_shortage[64];
+	char problem[HEALTH_TEXT_MAX]; /* the problem reported by EV_HEALTH; "" = none */
+	int start_failures;  /* consecutive failures to start; from START_FAILURES_MAX on, only a trial task starts */
+	int64_t probe_at_ms; /* earliest time for the next trial task */
+	uint64_t probe;      /* claim number of the trial task; 0 = none */
 	int64_t probe_since_ms;
-	uint64_t unkillable; /* the claim; 0 = none */
+	uint64_t unkillable; /* number of a claim whose process cannot be killed; 0 = none */
 	int64_t unkillable_pid;
-	char unfit[UNFIT_SIZE]; /* what of all that counts now; "" = it takes tasks */
+	char unfit[UNFIT_SIZE]; /* the most serious current problem; "" = the worker accepts tasks */
 };
 
-/* report.c */
+/* ---- report.c ---- */
+/*
+ * Returns how many tasks to prefetch so that the slots stay busy during one round trip to the leader. took_ms is the
+ * latency of a request, and run_seconds the mean run time. Tasks of a second or more need no prefetch.
+ */
 int report_ahead(int slots, double took_ms, double run_seconds);
-/* Whether the worker is completing a long series of very short tasks, so that their results should wait for more. */
+/*
+ * Returns whether the worker is completing a long series of very short tasks, whose results should be batched longer.
+ */
 bool report_is_streaming(const struct worker *worker);
-void report_ran(struct worker *worker, const struct outcome *outcome);
+void report_add_run(struct worker *worker, const struct outcome *outcome);
 /* Builds the report for the given resolved claims. Its strings live as long as the plan. */
 void report_write(struct worker *worker, struct rec_report *report, const struct resolved *resolved);
-void report_sent(struct worker *worker, const struct zk_reply *reply); /* it is in the folder now */
-/* The reply tells when the servers wrote down what we dated so. sent_ms: when we did, or later; 0 = long ago. */
-void report_dated(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t sent_ms);
+/* Records that the last report built by report_write() has been committed. */
+void report_sent(struct worker *worker, const struct zk_reply *reply);
 /*
- * Now by the servers' clock, or a little later than that; 0 = not known before the first report, which is sent when a
- * claim needs it.
+ * Updates the estimates of the servers' clock from a write. wall_ms is our wall clock when the record was built, and
+ * mtime_ms is the servers' timestamp of the write. sent_ms is when it was sent, or 0 if that was long ago.
+ */
+void report_note_mtime(struct worker *worker, int64_t wall_ms, int64_t mtime_ms, int64_t sent_ms);
+/*
+ * Returns an upper bound on the current time of the servers' clock, or 0 if it is not known yet. A report is sent to
+ * measure it when a claim needs it.
  */
 int64_t report_servers_ms(const struct worker *worker);
 bool report_due(struct worker *worker);
 
-/* health.c */
-bool health_is_unhealthy(const struct worker *worker); /* takes no new tasks */
-bool health_may_start(const struct worker *worker);    /* one more, now */
+/* ---- health.c ---- */
+/* Returns whether a health problem keeps the worker from accepting new tasks. */
+bool health_is_unhealthy(const struct worker *worker);
+/* Returns whether the worker's health allows starting another task now. */
+bool health_may_start(const struct worker *worker);
 void health_starting(struct worker *worker, uint64_t n);
 void health_load(struct worker *worker, const struct ev_load *load);
-void health_unheard(struct worker *worker);                 /* the health command has yet to speak for the first time */
-void health_heard(struct worker *worker, const char *text); /* of the health command; NULL = well */
+/* Marks the worker as unhealthy until the health command has run for the first time. */
+void health_await_command(struct worker *worker);
+/* Handles EV_HEALTH. text describes the problem, or is NULL if there is none. */
+void health_set_problem(struct worker *worker, const char *text);
 void health_started(struct worker *worker, uint64_t n);
 void health_ended(struct worker *worker, uint64_t n, const struct outcome *outcome);
 void health_unkillable(struct worker *worker, uint64_t n, int64_t pid);
 void health_drive(struct worker *worker);
 
-/* failure_streak.c */
-/* false: it failed at once, and others may be right */
+/* ---- failure_streak.c ---- */
+/*
+ * Records the outcome of an attempt. Returns false if its run time must be left out of the statistics, because it
+ * failed quickly and this worker may be the cause.
+ */
 bool failure_streak_ended(struct worker *worker, const struct claim *claim);
 bool failure_streak_may_start(struct worker *worker,
-    const struct claim *wanted); /* else the plan is woken when it may */
+    const struct claim *wanted); /* Returns whether the claim may start now. If not, a wake-up is scheduled. */
 void failure_streak_drive(struct worker *worker);
-int failure_streak_failing(const struct worker *worker); /* classes of which all tasks fail here */
+/* Returns the number of classes whose tasks all fail on this worker. */
+int failure_streak_failing(const struct worker *worker);
 void failure_streak_report(struct worker *worker, struct rec_report *report);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * resolved.c: the set of resolved claim numbers, stored as sorted ranges; see resolved.h.
+ */
 #include "core/worker/resolved.h"
 
 #include <assert.h>
@@ -16,7 +19,7 @@ resolved_free(struct resolved *resolved)
 	memset(resolved, 0, sizeof *resolved);
 }
 
-/* Index of the first range that ends at n or behind it. */
+/* Returns the index of the first range that ends at or after n. */
 static int
 range_of(const struct resolved *resolved, uint64_t n)
 {
@@ -48,7 +51,7 @@ resolved_gap(const struct resolved *resolved, uint64_t from, uint64_t to, uint64
 		from = resolved->low + 1;
 	int place = range_of(resolved, from);
 	if (place < resolved->count && from >= resolved->ranges[place].from)
-		from = resolved->ranges[place++].to + 1; /* ranges never touch: this one is free */
+		from = resolved->ranges[place++].to + 1; /* ranges are never adjacent, so this number is unresolved */
 	if (from > to)
 		return false;
 	*gap_from = from;
@@ -56,7 +59,7 @@ resolved_gap(const struct resolved *resolved, uint64_t from, uint64_t to, uint64
 	return true;
 }
 
-/* Lets low swallow the ranges that it has reached. */
+/* Merges the leading ranges into low once it has reached them. */
 static void
 raise_low(struct resolved *resolved)
 {
@@ -82,11 +85,11 @@ resolved_add(struct resolved *resolved, uint64_t from, uint64_t to)
 		raise_low(resolved);
 		return;
 	}
-	/* First range that touches or follows from..to. */
+	/* Find the first range that overlaps, adjoins or follows from..to. */
 	int first = resolved->count;
 	while (first > 0 && resolved->ranges[first - 1].to >= from - 1)
 		first--;
-	int last = first; /* behind the last one that touches */
+	int last = first; /* becomes the index after the last range that is merged */
 	while (last < resolved->count && resolved->ranges[last].from <= to + 1) {
 		if (resolved->ranges[last].from < from)
 			from = resolved->ranges[last].from;

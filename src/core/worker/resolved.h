@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * resolved.h: which claim numbers of an incarnation are resolved, which of them were returned, and how
- * many tasks of each queue ended there: the part of a report that must never forget.
+ * resolved.h: the cumulative part of a worker's report. It records which claim numbers of an incarnation are resolved
+ * (finished or returned), which of them were returned, and how many tasks of each queue have ended.
  */
 #pragma once
 
@@ -16,13 +16,13 @@ struct tally {
 	uint64_t done, failed, cancelled;
 };
 
-/* Zero-initialised: nothing is resolved. */
+/* A set of claim numbers, with counters. A zeroed struct is empty. */
 struct resolved {
-	uint64_t low;         /* all numbers up to this one */
-	struct range *ranges; /* and these: ascending, never touching each other or low */
+	uint64_t low;         /* all numbers up to and including this one are resolved */
+	struct range *ranges; /* further resolved numbers; sorted, and not adjacent to each other or to low */
 	int count, room;
 	uint64_t returned_total;
-	uint64_t returned_last[RETURNED_LAST_MAX]; /* oldest first */
+	uint64_t returned_last[RETURNED_LAST_MAX]; /* the most recently returned numbers, oldest first */
 	int returned_count;
 	struct tally *tallies;
 	int tally_count, tally_room;
@@ -30,16 +30,16 @@ struct resolved {
 
 void resolved_free(struct resolved *resolved);
 bool resolved_has(const struct resolved *resolved, uint64_t n);
-/* Adds from..to, both included; nothing if from > to. */
+/* Adds the numbers from..to, inclusive. Does nothing if from > to. */
 void resolved_add(struct resolved *resolved, uint64_t from, uint64_t to);
-/* The same, and remembers that they were returned. */
+/* Like resolved_add(), and also records the claims as returned. */
 void resolved_return(struct resolved *resolved, uint64_t from, uint64_t to);
-/* The first run of numbers from..to that are not resolved; false when all are. */
+/* Finds the first range of unresolved numbers within from..to. Returns false if all are resolved. */
 bool resolved_gap(const struct resolved *resolved, uint64_t from, uint64_t to, uint64_t *gap_from, uint64_t *gap_to);
 void resolved_count(struct resolved *resolved, const char *queue, enum task_state state);
-/* Makes *copy, which must be empty, the same. */
+/* Makes a deep copy of resolved in *copy, which must not own any memory. */
 void resolved_copy(struct resolved *copy, const struct resolved *resolved);
-/* Forgets all, then takes what a report says. */
+/* Replaces the contents of resolved with those of a report. */
 void resolved_load(struct resolved *resolved, const struct rec_report *report);
-/* Writes it into the report's fields; arrays go to arena. */
+/* Stores resolved in the fields of report. The arrays are allocated in arena. */
 void resolved_save(const struct resolved *resolved, struct arena *arena, struct rec_report *report);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * start.c: which claim is started next, and when. What must not run twice is marked as started before.
+ * start.c: decides which claim starts next, and when. A task that must not simply run again after a worker loss is
+ * marked as started in ZooKeeper first.
  */
 #include <assert.h>
 
@@ -8,15 +9,18 @@
 
 #include "core/model/start_rule.h"
 
-#define URGENT_READ_MS 100 /* a free slot waits so long for a more urgent claim that is being read */
-#define PASSED_MS 30000    /* what waits for free capacity lets others pass so long */
-/* ... and goes back if only parts of things are free then: another worker may have a whole one */
-#define SCATTERED_MS 60000
+#define URGENT_READ_MS 100 /* how long a free slot waits for a higher-priority claim that is being read */
+#define OVERTAKE_MS 30000  /* how long other claims may overtake one that is waiting for capacity */
+/*
+ * After this long, a claim that is blocked only by fragmented units is returned. Another worker may have a whole unit.
+ */
+#define FRAGMENTED_MS 60000
 
 /*
- * Of those for which there may be room the highest priority; among these the class of the lowest claim; of that class
- * the oldest task. Other classes had their turn when they were assigned: older tasks that come later must not pass them
- * again and again. None before *from is ready; it is moved on.
+ * Returns the next READY claim to try, or NULL. Classes that were skipped in this round are ignored. The highest
+ * priority wins, then the class with the lowest claim number, then the oldest task of that class. Age does not count
+ * between classes: the leader has already ordered them, and older tasks that arrive later must not keep overtaking.
+ * *from is the index at which the search begins, and is advanced to the first READY claim.
  */
 static struct claim *
 next_start(const struct worker *worker, int *from)
@@ -44,8 +48,9 @@ next_start(const struct worker *worker, int *from)
 }
 
 /*
- * A claim of a higher priority is being read: it gets the slot, which might be taken for hours. While such claims come
- * without a gap, others start beside them after a while.
+ * Returns whether the claim must wait because a claim with a higher priority is still being read. That claim should get
+ * the slot, which might otherwise be taken for hours. The wait ends after URGENT_READ_MS, so that a steady stream of
+ * such claims does not leave slots idle.
  */
 static bool
 must_yield(struct worker *worker, const struct claim *claim)
@@ -70,7 +75,7 @@ must_yield(struct worker *worker, const struct claim *claim)
 	return reading > claim->node.task.priority && !step_due(worker, worker->starting.urgent_until_ms);
 }
 
-/* A task that starts nothing takes no room: as many as wait start at once, while any slot is free. */
+/* Returns the capacity that the claim takes. A no-op takes none, so all waiting no-ops start while any slot is free. */
 static const struct need *
 need_of(const struct claim *claim)
 {
@@ -79,7 +84,7 @@ need_of(const struct claim *claim)
 	return payload_of(claim)->noop ? &none : &claim->class->need;
 }
 
-/* Whether it may run only under the lease. */
+/* Returns whether the task may run only under a valid lease. */
 static bool
 is_exclusive(const struct claim *claim)
 {
@@ -109,33 +114,33 @@ start_claim(struct worker *worker, struct claim *claim)
 	PLAN_DEBUG(worker->plan, "task %s: started, run %u", claim_id(worker, claim), claim->node.run);
 }
 
-/* Until then it may begin, by the servers' clock; 0 = whenever. */
+/* Returns the task's start-by deadline on the servers' clock, or 0 if it has none. Only the first attempt has one. */
 static int64_t
-start_by_of(const struct claim *claim)
+start_deadline(const struct claim *claim)
 {
 	return claim->node.run > 1 ? 0 : payload_of(claim)->start_by_ms;
 }
 
 void
-start_mind(struct worker *worker, const struct claim *claim)
+start_watch_deadline(struct worker *worker, const struct claim *claim)
 {
 	assert(claim->state == CLAIM_READY);
-	if (start_by_of(claim))
+	if (start_deadline(claim))
 		worker->starting.late_ms = worker->now_ms;
 }
 
 static bool
 needs_mark(const struct claim *claim)
 {
-	const struct class_known *class = claim->class;
+	const struct cached_class *class = claim->class;
 
 	return !claim->marked &&
 	    (history_of(claim->past)->suspect || class->missing || class_wants_mark(class->mode, class->on_lost));
 }
 
-/* Start: multi[ check live-<r>, set claim "started" ]. */
+/* Marks the claim as started, with the transaction "start": multi[ check live-<r>, set claim "started" ]. */
 static void
-start_mark(struct worker *worker, struct claim *claim)
+send_mark(struct worker *worker, struct claim *claim)
 {
 	struct record record = { .kind = REC_STARTED };
 
@@ -155,43 +160,49 @@ start_marked(struct worker *worker, const struct zk_reply *reply)
 	if (!claim || claim->state != CLAIM_MARKING)
 		return;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_SET, NODE_CLAIM, RC_BADVERSION)) {
-		/* A mark that is there already is our own, of a multi whose reply was lost, or of an earlier
-		 * coordinator: then the runner would have told of the attempt if it had begun. */
+		/*
+		 * BADVERSION means that the mark already exists, from our own transaction whose reply was lost or from
+		 * an earlier coordinator. The attempt has not started in either case, or the runner would have reported
+		 * it.
+		 */
 		claim->marked = true;
 		claim_move(worker, claim, CLAIM_READY);
-		start_mind(worker, claim);
+		start_watch_deadline(worker, claim);
 		if (reply->rc == RC_OK)
-			renew_proved(worker, reply->sent_ms);
+			renew_confirmed(worker, reply->sent_ms);
 		order_execute(worker, claim);
 	} else if (reply_refused(reply, OP_SET, NODE_CLAIM, RC_NONODE)) {
 		claim_revoked(worker, claim);
 	} else {
-		claim_move(worker, claim, CLAIM_READY); /* sent again; BADVERSION then tells that it had been applied */
+		claim_move(worker, claim, CLAIM_READY); /* retry; BADVERSION then shows that this request was applied */
 		if (step_unanswered(reply))
 			return;
 		worker->reg.lost |= reply->rc == RC_NONODE;
 		if (reply->rc == RC_NONODE)
 			return;
-		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be marked as started: %s; trying again",
+		plan_note(worker->plan, NOTE_WARNING, "task %s: cannot be marked as started: %s; retrying",
 		    claim_id(worker, claim), rc_word(reply->rc));
 		worker->starting.mark_at_ms = worker->now_ms + step_pause(worker);
 	}
 }
 
-/* ---- too late ---- */
+/* ---- start-by deadlines ---- */
 
-/* Whether the task's start-by time may have passed. It expires only when that is certain. */
+/*
+ * Returns whether the task's start-by time may have passed. Such a task is not started, but it expires only when that
+ * is certain.
+ */
 static bool
 may_be_late(const struct worker *worker, const struct claim *claim)
 {
-	const int64_t by_ms = start_by_of(claim), servers_ms = report_servers_ms(worker);
+	const int64_t by_ms = start_deadline(claim), servers_ms = report_servers_ms(worker);
 
 	return by_ms && (!servers_ms || servers_ms >= by_ms);
 }
 
 /* Ends the tasks whose start-by time has passed. If they were returned, they might be assigned again. */
 static void
-start_expire(struct worker *worker)
+expire_late_claims(struct worker *worker)
 {
 	const int64_t servers_ms = report_servers_ms(worker);
 
@@ -200,7 +211,7 @@ start_expire(struct worker *worker)
 	worker->starting.late_ms = 0;
 	for (int i = 0; i < worker->claims.count; i++) {
 		struct claim *claim = worker->claims.list[i];
-		const int64_t by_ms = claim->state == CLAIM_READY ? start_by_of(claim) : 0;
+		const int64_t by_ms = claim->state == CLAIM_READY ? start_deadline(claim) : 0;
 		const int64_t late_ms = worker->now_ms + by_ms - servers_ms + worker->report.servers_error_ms;
 		struct outcome outcome = {
 			.state = STATE_EXPIRED, .reason_code = END_START_DEADLINE, .log_complete = true
@@ -222,10 +233,9 @@ start_expire(struct worker *worker)
 }
 
 /*
- * What does not fit beside what runs lets others pass, so that no slot is idle for it. But a task that needs much would
- * wait for ever where small ones come and go: once it has waited for PASSED_MS, what it needs counts as taken, and so
- * comes free in time. The leader does not know which parts of single things are free here: what waits for these goes
- * back.
+ * A claim that does not fit lets smaller ones overtake it, so that no slot stays idle. To keep a large task from
+ * starving, its needs are reserved once it has waited for OVERTAKE_MS, so that capacity accumulates for it. A claim
+ * that is blocked only by fragmented units is eventually returned, because the leader cannot see that fragmentation.
  */
 void
 start_drive(struct worker *worker)
@@ -235,7 +245,7 @@ start_drive(struct worker *worker)
 	int from = 0;
 
 	assert(worker->reg.state == REG_DONE);
-	start_expire(worker);
+	expire_late_claims(worker);
 	if (!worker->claims.in_state[CLAIM_SEEN])
 		worker->starting.urgent_until_ms = 0;
 	if (claim_all_drained(worker) || worker->health.disk_full || !worker->listing.done || !worker->drain.known)
@@ -250,9 +260,9 @@ start_drive(struct worker *worker)
 			continue;
 		} else if (!capacity_fits(worker, need, &taken)) {
 			claim->class->passed = worker->starting.round;
-			if (worker->now_ms < claim->seen_ms + PASSED_MS)
+			if (worker->now_ms < claim->seen_ms + OVERTAKE_MS)
 				continue;
-			if (worker->now_ms >= claim->seen_ms + SCATTERED_MS && capacity_scattered(worker, need)) {
+			if (worker->now_ms >= claim->seen_ms + FRAGMENTED_MS && capacity_is_fragmented(worker, need)) {
 				claim_leave(worker, claim, LEAVE_RETURN);
 				continue;
 			}
@@ -260,13 +270,13 @@ start_drive(struct worker *worker)
 			claim->class->passed = worker->starting.round;
 			continue;
 		} else if (must_yield(worker, claim) || !renew_holds(worker, is_exclusive(claim))) {
-			return; /* renew_drive() asks for a proof; its reply comes back here */
+			return; /* the reply to the pending read or lease renewal triggers another attempt */
 		} else if (needs_mark(claim)) {
 			if (!worker->connected || !step_due(worker, worker->starting.mark_at_ms) ||
 			    range_split(worker, claim))
 				return;
 			capacity_take(worker, claim, need);
-			start_mark(worker, claim);
+			send_mark(worker, claim);
 		} else {
 			capacity_take(worker, claim, need);
 			start_claim(worker, claim);

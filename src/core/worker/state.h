@@ -1,33 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * state.h: what a worker's coordinator knows; private to the files of its step function. Those above call those below.
+ * state.h: the state of a worker's coordinator, private to the files of its step function. Each file calls only files
+ * below it in this list.
  *
- *	worker.c	events in, and in which order the others look at the state after each
- *	drain.c		nothing new is taken, what there is leaves: the worker is stopped, or somebody wants it so;
- *			deregister.c: it goes
- *	register.c	being known to the leader, again after every lost session
- *	pause.c		paused attempts are resumed or killed
- *	recover.c	claims of earlier lives of this worker handed back
- *	listing.c	own folder listed, claims compared
- *	fetch.c		what must be read before a claim can start
- *	start.c		the next start chosen
- *	finish.c	results and returned claims leave in batches; quarantine.c: those that cannot
- *	queue_hooks.c	the hooks of queues, which results need
- *	outcome.c		what the end of an attempt means
- *	progress.c	what running tasks say of themselves
- *	order.c		what the leader wants of claims that it has given
- *	range.c		claims of many tasks in one znode
- *	report.c	what the leader is told
- *	health.c	whether it is fit to take tasks; failure_streak.c: whether those of some class fail here, all of
- *			them and at once
- *	renew.c		the lease
- *	claim.c		the list of claims, and the ways of each through its states
- *	capacity.c	what the worker has, and what of it is taken
- *	payload.c	tasks and batches, as read
- *	step.c		time, the beginning of a transaction
+ *     worker.c          dispatches events, and runs the other files after each one
+ *     drain.c           drains the worker after a stop or an operator's request; deregister.c then removes it
+ *     register.c        registers the worker, again after every lost session
+ *     pause.c           resumes or kills paused attempts
+ *     recover.c         returns the claims of earlier incarnations
+ *     listing.c         lists the assignment znode and compares it with the known claims
+ *     fetch.c           reads the data that a claim needs before it can start
+ *     start.c           selects the next claim to start
+ *     finish.c          records results and returns claims in batches; quarantine.c retries those that fail
+ *     queue_hooks.c     caches the hooks of queues, which results need
+ *     outcome.c         decides whether a task ends, is retried or becomes a dead letter
+ *     progress.c        publishes the progress messages of running tasks
+ *     order.c           executes the leader's orders for claims
+ *     range.c           handles znodes that hold a range of claims
+ *     report.c          builds the report to the leader
+ *     health.c          decides whether the worker is healthy
+ *     failure_streak.c  detects classes whose tasks all fail on this worker
+ *     renew.c           renews the lease
+ *     claim.c           the list of claims and their state machine
+ *     capacity.c        accounts for slots and resources
+ *     payload.c         caches tasks and batches
+ *     step.c            helpers for time and transactions
  *
- * After each event every file looks at the state and asks for what is wanted and not under way; a reply only clears
- * what was under way. So a lost reply costs a repetition and nothing else.
+ * After each event, the *_drive() function of every file examines the state, and sends the requests that are needed
+ * ("wanted") and not already in flight ("busy"). A reply only clears the in-flight flag and updates the state. A lost
+ * reply therefore costs nothing more than a repeated request.
  */
 #pragma once
 
@@ -43,31 +44,32 @@
 #include "core/worker/step.h"
 
 struct worker {
-	/* the step under way */
+	/* The current step. */
 	int64_t now_ms, wall_ms;
 	struct plan *plan;
-	int64_t pause_ms; /* the next one: see step_pause() */
+	int64_t pause_ms; /* the next retry delay; see step_pause() */
 
-	/* who it is */
+	/* The worker's identity. */
 	char *name;
-	char inc[INC_MAX + 1];  /* told by the runner */
-	uint32_t r;             /* registrations asked for so far: the last one is live-<r> */
-	struct rec_worker self; /* its record, but for inc, r and at; strings are owned; queues NULL = not told yet */
+	char inc[INC_MAX + 1]; /* the incarnation, as reported by the runner */
+	uint32_t r;            /* number of the latest registration, whose znode is live-<r> */
+	/* The worker's record, except for inc, r and at. Its strings are owned. queues is NULL until they are known. */
+	struct rec_worker self;
 	char log_token[LOG_TOKEN_MAX + 1]; /* "" = none */
 	char keys[KEY_MARKS_MAX];
-	int keys_turn; /* so often they were set */
+	int keys_version; /* incremented whenever keys changes */
 	int64_t lost_after_ms;
 	struct rng rng;
 
 	struct {
-		bool there;
-		struct process_id process; /* strings owned */
-		int64_t seen_ms;           /* last sign of life */
-		int64_t ping_ms;           /* FX_PING out since; 0 = none */
-		bool ping_noted;
+		bool exists;
+		struct process_id process; /* the runner process; its strings are owned */
+		int64_t seen_ms;           /* time of the last event from the runner or the watchdog */
+		int64_t ping_ms;           /* when the unanswered FX_PING was sent; 0 = none */
+		bool ping_logged;
 	} runner;
 	struct {
-		uint64_t arg; /* of the FX_PROBE that is out, 0 = none */
+		uint64_t arg; /* identifies the outstanding FX_PROBE; 0 = none */
 		uint64_t count;
 	} probe;
 
@@ -76,40 +78,43 @@ struct worker {
 	struct registration reg;
 	struct holder holder;
 	struct {
-		bool there;
+		bool exists;
 		int32_t version;
-		uint32_t r; /* registration that wrote the report in it */
-	} folder;           /* assign/<w>.<inc> */
+		uint32_t r; /* the registration that wrote the stored report */
+	} folder; /* the assignment znode, assign/<w>.<inc>: its data is the report, and its children are the claims */
 	struct lease lease;
 	struct {
-		int64_t sent_ms; /* when the last committed one was sent */
+		int64_t sent_ms; /* when the last committed renewal was sent */
 		bool busy;
-	} proof; /* of being alive */
+	} proof; /* lease renewals */
 
 	struct claims claims;
 	struct capacity capacity;
 	struct {
 		bool wanted, busy;
-		bool done;      /* once since this registration */
-		int64_t at_ms;  /* not before */
-		uint32_t sight; /* number of the last one */
-		/* The worker's lease when the pending listing was requested, and the same for the last compared one. */
+		bool done;         /* a listing has been processed since the current registration */
+		int64_t at_ms;     /* earliest time for the next listing */
+		uint32_t sequence; /* sequence number of the last listing */
+		/*
+		 * The worker's lease when the listing in flight was requested, and when the last processed one was
+		 * requested.
+		 */
 		struct lease pending_lease, lease;
 	} listing;
 	struct orders orders;
-	bool orders_unread; /* some claim may have an order whose data must be read */
+	bool orders_unread; /* a claim may have an order whose data must be read */
 	struct {
-		bool wanted;   /* some claim wants something read */
-		int busy;      /* in flight */
-		int64_t at_ms; /* not before: pause after an odd refusal */
+		bool wanted;   /* a claim needs data that has not been requested */
+		int busy;      /* number of reads in flight */
+		int64_t at_ms; /* earliest time for the next read, after an unexpected error */
 	} reading;
 	struct {
-		struct batch **list; /* the most recently used last */
+		struct batch **list; /* ordered by last use, most recent last */
 		int count, room;
 		uint64_t ids;
 	} batches;
 	struct {
-		struct class_known **list;
+		struct cached_class **list;
 		int count, room;
 	} classes;
 	struct {
@@ -118,18 +123,21 @@ struct worker {
 	} queue_hooks;
 	struct {
 		uint32_t round;
-		int64_t mark_at_ms; /* not before: pause after an odd refusal */
-		/* less urgent claims wait until then for those being read, 0 = there are none */
+		int64_t mark_at_ms; /* earliest time for writing a mark, after an unexpected error */
+		/*
+		 * Until this time, claims wait for higher-priority claims that are still being read; 0 = there are
+		 * none.
+		 */
 		int64_t urgent_until_ms;
-		/* when it is looked again whether a claim is too late to start; 0 = there is none to look at */
+		/* When to check the start-by deadlines next; 0 = no claim has one. */
 		int64_t late_ms;
 	} starting;
 	struct {
-		bool wanted; /* some claim has message_due */
+		bool wanted; /* a claim has message_due set */
 		bool busy;
-		uint64_t claims[PROGRESS_MAX]; /* in the multi under way */
+		uint64_t claims[PROGRESS_MAX]; /* the claim numbers in the transaction in flight */
 		int count;
-		int64_t at_ms; /* the next multi not before */
+		int64_t at_ms; /* earliest time for the next transaction */
 	} progress;
 	struct finish finish;
 
@@ -138,7 +146,7 @@ struct worker {
 	struct ev_load load;
 	struct health health;
 
-	bool draining; /* takes nothing new, for either reason: */
+	bool draining; /* the worker accepts no new tasks, because of stop or drain */
 	struct stop stop;
 	struct drain drain;
 	bool exited;
@@ -147,5 +155,5 @@ struct worker {
 	struct {
 		uint64_t started, finished, returned, revoked;
 	} total;
-	struct histogram wait; /* from the first sight of a claim to its start */
+	struct histogram wait; /* time from first listing a claim until its start */
 };

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * step.c: helpers for the worker's step function; see step.h.
+ */
 #include "core/worker/step.h"
 
 #include <assert.h>
@@ -48,7 +51,7 @@ step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg)
 {
 	struct zk_request *multi = plan_multi(worker->plan, name, tag, arg);
 
-	assert(worker->runner.there);
+	assert(worker->runner.exists);
 	add_check(worker->plan, multi, node_live(worker->name, worker->inc, worker->r), ANY_VERSION);
 	return multi;
 }

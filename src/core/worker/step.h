@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * step.h: what every file of this folder needs while it looks at an event: memory, time, and the beginning of a
- * transaction.
+ * step.h: helpers that all files of the worker's step function use, for lists, time and transactions.
  */
 #pragma once
 
@@ -9,10 +8,10 @@
 
 struct worker;
 
-#define RETRY_MIN_MS 50 /* pause before a refused step is tried again; doubled each time */
+#define RETRY_MIN_MS 50 /* initial delay before a failed request is retried; doubled after each failure */
 #define RETRY_MAX_MS 2000
 
-/* Which request a reply belongs to. */
+/* Request tags, which route a reply to its handler. */
 enum {
 	TAG_SYNC,
 	TAG_OWN_FOLDER,
@@ -33,7 +32,7 @@ enum {
 	TAG_CLASS,
 	TAG_MARK,
 	TAG_FINISH,
-	TAG_MEND,
+	TAG_REPAIR,
 	TAG_CHILDREN,
 	TAG_CHILD,
 	TAG_RENEW,
@@ -54,15 +53,18 @@ enum {
 /* Appends item to a list of pointers; see core/util/array.h. */
 void step_add(void *list, int *count, int *room, void *item);
 void step_exit(struct worker *worker, int code);
-/* Pause before the next attempt at something that was refused; grows until worker->pause_ms is set back. */
+/* Returns the delay before retrying a failed request. It doubles with each call until worker->pause_ms is reset. */
 int64_t step_pause(struct worker *worker);
-/* Whether that time has come. If not, the plan is woken for it. */
+/* Returns whether the time at_ms has been reached. If not, schedules a wake-up for it. */
 bool step_due(struct worker *worker, int64_t at_ms);
-/* A multi that is applied only as long as the registration stands: it begins with the check of the own live- znode. */
+/*
+ * Begins a transaction with a check of the worker's live- znode, so that it commits only while the registration is
+ * valid.
+ */
 struct zk_request *step_txn(struct worker *worker, const char *name, uint32_t tag, uint64_t arg);
-/* Whether a reply says only that the connection broke: what was asked must be asked again. */
+/* Returns whether the request failed because the connection was lost, and so must be repeated. */
 bool step_unanswered(const struct zk_reply *reply);
-/* Whether a read must be repeated. Reads pause for a while (worker.reading.at_ms) after a server has shed load. */
+/* Returns whether a read must be repeated. If a server has shed load, also delays all reads (worker.reading.at_ms). */
 bool step_inconclusive(struct worker *worker, const struct zk_reply *reply);
-/* FX_PROBE: is that process provably dead? The answer comes as EV_PROBED. */
+/* Asks the driver whether a process is certainly dead (FX_PROBE). The answer arrives as EV_PROBED. */
 void step_probe(struct worker *worker, const struct process_id *process);

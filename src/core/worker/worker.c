@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * worker.c: the entry points of the worker's step function, which dispatch events to the other files; see
+ * core/worker.h.
+ */
 #include "core/worker.h"
 
 #include <assert.h>
@@ -8,7 +12,7 @@
 #include "core/util/alloc.h"
 #include "core/worker/state.h"
 
-/* ---- life of the state ---- */
+/* ---- creation and destruction ---- */
 
 static void
 init_worker(struct worker *worker, const struct worker_conf *conf)
@@ -36,13 +40,13 @@ init_worker(struct worker *worker, const struct worker_conf *conf)
 	worker->stop.idle_exit_ms = conf->idle_exit_ms;
 	worker->health.limits = conf->health;
 	if (conf->health_command)
-		health_unheard(worker);
+		health_await_command(worker);
 	rng_seed(&worker->rng, conf->seed);
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->finish.limit = FINISH_TASKS_MAX;
 	worker->stop.by_ms = NEVER;
 	worker->load.load1 = worker->load.cpu_busy = worker->load.run_queue = -1;
-	worker->report.told.load.load1 = -1;
+	worker->report.reported.load.load1 = -1;
 	worker->earlier.wanted = true;
 	worker_set_log_token(worker, conf->log_token ? conf->log_token : "");
 }
@@ -113,7 +117,7 @@ worker_view(const struct worker *worker, struct worker_view *view)
 static void
 on_hello(struct worker *worker, const struct core_event *event)
 {
-	if (worker->runner.there) {
+	if (worker->runner.exists) {
 		if (strcmp(worker->inc, event->hello.inc) != 0) {
 			plan_note(worker->plan, NOTE_ERROR,
 			    "worker %s: another runner (incarnation %s) has replaced %s", worker->name,
@@ -127,13 +131,13 @@ on_hello(struct worker *worker, const struct core_event *event)
 	worker->runner.process.boot = xstrdup(event->hello.process.boot);
 	memcpy(worker->inc, event->hello.inc, sizeof worker->inc);
 	worker->r = event->hello.r;
-	worker->runner.there = true;
+	worker->runner.exists = true;
 	for (int i = 0; i < event->hello.count; i++) {
 		const struct held_attempt *held = &event->hello.attempts[i];
 		struct claim *claim = claim_add(worker, &held->claim, CLAIM_RUNNING);
 
 		if (!claim)
-			continue; /* the runner named one twice */
+			continue; /* the runner listed this claim twice */
 		claim->adopted = true;
 		claim->in_runner = true;
 		capacity_adopt(worker, claim, held->grant);
@@ -162,11 +166,11 @@ on_expired(struct worker *worker)
 	worker->connected = false;
 	worker->session = 0;
 	if (worker->reg.state == REG_LEAVING || worker->reg.state == REG_LEFT) {
-		step_exit(worker, 0); /* the session took its znodes with it */
+		step_exit(worker, 0); /* the expiry has deleted the worker's ephemeral znodes */
 		return;
 	}
 	if (worker->reg.state == REG_DONE)
-		plan_note(worker->plan, NOTE_WARNING, "worker %s: its ZooKeeper session is over; registering again",
+		plan_note(worker->plan, NOTE_WARNING, "worker %s: its ZooKeeper session has expired; registering again",
 		    worker->name);
 	register_begin(worker);
 }
@@ -180,12 +184,12 @@ on_connected(struct worker *worker, const struct core_event *event)
 	worker->connected = true;
 	worker->pause_ms = RETRY_MIN_MS;
 	worker->listing.wanted = worker->drain.wanted = true;
-	worker->drain.told_ms = 0;
+	worker->drain.notified_ms = 0;
 	queue_hooks_invalidate(worker, NULL);
 	if (worker->reg.state == REG_NEEDED)
 		worker->reg.at_ms = worker->now_ms;
 	else if (worker->reg.state == REG_BLOCKED)
-		register_holder_gone(worker); /* its end may have been missed */
+		register_holder_gone(worker); /* the holder's exit may have been missed while disconnected */
 }
 
 static void
@@ -224,7 +228,7 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 	case TAG_FINISH:
 		finish_reply(worker, reply);
 		break;
-	case TAG_MEND:
+	case TAG_REPAIR:
 	case TAG_CHILDREN:
 	case TAG_CHILD:
 		quarantine_reply(worker, reply);
@@ -265,15 +269,15 @@ on_watch(struct worker *worker, const struct core_event *event)
 		queue_hooks_invalidate(worker, node->queue);
 	else if (node->kind == NODE_DRAIN_WORKER) {
 		worker->drain.wanted = true;
-		worker->drain.told_ms = worker->now_ms;
+		worker->drain.notified_ms = worker->now_ms;
 	}
 }
 
-/* Asks for whatever is wanted and not under way. */
+/* Lets each file send the requests that are needed and not already in flight. */
 static void
 drive_all(struct worker *worker)
 {
-	if (!worker->runner.there) {
+	if (!worker->runner.exists) {
 		if (worker->stop.wanted)
 			step_exit(worker, 0);
 		return;
@@ -303,7 +307,7 @@ drive_all(struct worker *worker)
 	if (worker->connected) {
 		finish_verify_drive(worker);
 		progress_drive(worker);
-		finish_drive(worker); /* after all who may want a claim to get a znode of its own */
+		finish_drive(worker); /* after start_drive() and progress_drive(), which may request splits */
 		recover_drive(worker);
 		renew_drive(worker);
 	}
@@ -372,11 +376,11 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 		on_queues(worker, event);
 		break;
 	case EV_HEALTH:
-		health_heard(worker, event->health);
+		health_set_problem(worker, event->health);
 		break;
 	case EV_RUNNER_PONG:
 		worker->runner.ping_ms = 0;
-		worker->runner.ping_noted = false;
+		worker->runner.ping_logged = false;
 		break;
 	case EV_PROBED:
 		if (worker->probe.arg && event->probed.arg == worker->probe.arg) {
