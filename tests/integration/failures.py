@@ -67,7 +67,13 @@ class Failures(unittest.TestCase):
         self.assertEqual(len(run(*group["command"][1:]).split()), 1)
         run("discard", slow)
         self.assertEqual(call("failure.list")["groups"], [])
+        run("cancel", "--queue=default")
         run("queue", "resume", "default")
+
+        # A retry of the member alone would leave the skipped ones undone.
+        stopped = run("submit", "--array=1-3", "--max-running=1", "--max-fails=0", "--", "false").strip()
+        cluster.zkq("wait", stopped)
+        self.assertEqual([group["command"] for group in call("failure.list")["groups"]], [["zkq", "retry", stopped]])
 
     def check_lines(self, cluster, call, worker):
         # The kernel reports the order of writes but not their sizes, so the order is exact only with one line in each.

@@ -168,7 +168,9 @@ take_result(struct failure_scan *scan, struct segment_index *segment, const stru
 		add_success(segment, result->schedule ? result->schedule : result->name,
 		    outcome->ended_wall_ms ? outcome->ended_wall_ms : result->at_wall_ms);
 	if (result->job && outcome->state != STATE_DONE) {
-		add_failure(segment, (struct failure){ .kind = FAILURE_JOB, .id = failure.id });
+		add_failure(segment,
+		    (struct failure){
+			.kind = FAILURE_JOB, .id = failure.id, .has_skipped = result->job->counts[STATE_SKIPPED] > 0 });
 		suspect_members(scan, &failure.id, result->job);
 	}
 	if ((failure.line = result_error_line(&scan->call->arena, result))) {

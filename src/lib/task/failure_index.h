@@ -15,7 +15,7 @@
 enum failure_kind {
 	FAILURE_FINAL,   /* the task has ended as a failure */
 	FAILURE_ATTEMPT, /* the task ran again after this attempt */
-	FAILURE_JOB,     /* a job with failed members; only id is set */
+	FAILURE_JOB,     /* a job with failed members; only id and has_skipped are set */
 };
 
 /* The strings may be NULL, except for line. */
@@ -24,6 +24,7 @@ struct failure {
 	struct task_id id;
 	enum task_state task_state; /* STATE_WAITING for any live task */
 	bool done_elsewhere;        /* the task has then succeeded on another worker */
+	bool has_skipped;           /* members of the job were skipped */
 	struct rec_attempt attempt; /* the attempt that failed; its reason is not kept */
 	const char *line, *name, *schedule;
 	char hash[ERROR_HASH_SIZE];

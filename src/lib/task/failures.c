@@ -13,6 +13,7 @@
 #include "core/util/utf8.h"
 #include "lib/task/failure_index.h"
 #include "lib/task/retry_key.h"
+#include "lib/view/row.h"
 
 /* These limits keep the reply below 100 kB. */
 #define GROUPS_SHOWN 20
@@ -26,7 +27,7 @@
 struct group {
 	UT_hash_handle hh;
 	struct failure last; /* the strings are in the arena of the call */
-	bool lines_differ, done_elsewhere;
+	bool lines_differ, jobs_differ, done_elsewhere;
 	int64_t count, done, live, first_ms;
 	json_t *names, *workers, *schedules; /* sets */
 	int histogram[HISTOGRAM_STEPS + 1];
@@ -34,9 +35,11 @@ struct group {
 
 struct grouping {
 	struct zkq_call *call;
+	const char *queue;                    /* NULL = all */
 	int64_t period_ms, start_ms, step_ms; /* start_ms and step_ms are those of the histograms */
 	struct group *groups[2];              /* by FAILURE_FINAL and FAILURE_ATTEMPT: a hash by error hash */
 	json_t *job_ids;                      /* by token */
+	json_t *jobs_with_skipped;            /* a set of ids */
 	json_t *keys;                         /* sets of the keys that are of interest and that exist; see key_name() */
 	json_t *wanted;
 };
@@ -69,6 +72,8 @@ want_key(void *context, const struct failure *failure)
 		return;
 	if (failure->kind == FAILURE_JOB)
 		put_id(grouping->job_ids, failure->id.token, &failure->id);
+	if (failure->has_skipped)
+		put_bool(grouping->jobs_with_skipped, get_string(grouping->job_ids, failure->id.token), true);
 	if (!get_bool(grouping->wanted, failure->id.queue))
 		plan_list(&grouping->call->plan, 0, 0, node_of_queue(NODE_KEYS, failure->id.queue), false);
 	put_bool(grouping->wanted, failure->id.queue, true);
@@ -145,6 +150,7 @@ add_to_group(void *context, const struct failure *failure)
 		HASH_ADD_STR(grouping->groups[failure->kind], last.hash, group);
 	}
 	group->lines_differ |= strcmp(group->last.line, failure->line) != 0;
+	group->jobs_differ |= strncmp(group->last.id.token, failure->id.token, TOKEN_LEN) != 0;
 	if (ended_ms >= group->last.attempt.ended_wall_ms)
 		group->last = *failure;
 	if (ended_ms < group->first_ms)
@@ -195,35 +201,40 @@ describe_last(const struct grouping *grouping, const struct failure *last)
 	return object;
 }
 
+/* Members that are retried alone leave the rest of their job skipped, so such a job is retried as a whole. */
 static void
-describe_remedy(const struct grouping *grouping, const struct group *group, json_t *object)
+propose_retry(const struct grouping *grouping, const struct group *group, json_t *object)
 {
-	const struct failure *last = &group->last;
-	const char *queue = get_string(grouping->call->request, "queue");
+	const char *hash = group->last.hash, *job_id = job_id_of(grouping, &group->last.id);
 	const bool hours = grouping->period_ms % HOUR_MS == 0;
 	char period[32];
 
-	if (last->kind == FAILURE_FINAL) {
-		json_t *request = json_pack("{ss ss*}", "error", last->hash, "queue", queue);
-
-		snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
-		    hours ? "h" : "s");
-		put_time(request, "since", group->first_ms);
-		put_value(object, "command",
-		    json_pack("[ssssss s*s*]", "zkq", "retry", "--error", last->hash, "--since", period,
-			queue ? "--queue" : NULL, queue));
-		put_value(object, "action",
-		    json_pack("{ss so sI}", "method", "task.retry", "request", request, "count",
-			(json_int_t)group->count));
-	} else if (group->count >= DRAIN_FAILURES_MIN && json_object_size(group->workers) == 1 &&
-	    group->done_elsewhere && last->attempt.worker && last->attempt.end != ATTEMPT_LOST) {
-		put_value(object, "command",
-		    json_pack("[ssssss]", "zkq", "worker", "drain", "--reason", "tasks fail here",
-			last->attempt.worker));
-		put_value(object, "action",
-		    json_pack("{ss s{s[s] ss}}", "method", "worker.drain", "request", "workers", last->attempt.worker,
-			"reason", "tasks fail here"));
+	if (job_id && !group->jobs_differ && get_bool(grouping->jobs_with_skipped, job_id)) {
+		PUT_COMMAND(object, "zkq", "retry", job_id);
+		put_action(object, "task.retry", json_pack("{s[s]}", "ids", job_id), 0);
+		return;
 	}
+	json_t *request = json_pack("{ss ss*}", "error", hash, "queue", grouping->queue);
+
+	snprintf(period, sizeof period, "%lld%s", (long long)(grouping->period_ms / (hours ? HOUR_MS : 1000)),
+	    hours ? "h" : "s");
+	put_time(request, "since", group->first_ms);
+	PUT_COMMAND(object, "zkq", "retry", "--error", hash, "--since", period, grouping->queue ? "--queue" : NULL,
+	    grouping->queue);
+	put_action(object, "task.retry", request, group->count);
+}
+
+static void
+propose_drain(const struct group *group, json_t *object)
+{
+	const char *worker = group->last.attempt.worker, *reason = "tasks fail here";
+	const bool one_worker = worker && json_object_size(group->workers) == 1;
+
+	if (!one_worker || group->count < DRAIN_FAILURES_MIN || !group->done_elsewhere ||
+	    group->last.attempt.end == ATTEMPT_LOST)
+		return;
+	PUT_COMMAND(object, "zkq", "worker", "drain", "--reason", reason, worker);
+	put_action(object, "worker.drain", json_pack("{s[s] ss}", "workers", worker, "reason", reason), 0);
 }
 
 static json_t *
@@ -247,8 +258,10 @@ describe_group(const struct grouping *grouping, const struct group *group)
 	if (group->last.kind == FAILURE_ATTEMPT) {
 		put_int(object, "done", group->done);
 		put_int(object, "live", group->live);
+		propose_drain(group, object);
+	} else {
+		propose_retry(grouping, group, object);
 	}
-	describe_remedy(grouping, group, object);
 	return object;
 }
 
@@ -321,10 +334,12 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 		.budget = failure_scan_budget(call) };
 	const int64_t step_ms = period_ms / HISTOGRAM_STEPS;
 	struct grouping grouping = { .call = call,
+		.queue = queue,
 		.period_ms = period_ms,
 		.start_ms = scan.since_ms - scan.since_ms % step_ms,
 		.step_ms = step_ms,
 		.job_ids = json_object(),
+		.jobs_with_skipped = json_object(),
 		.keys = json_object(),
 		.wanted = json_object() };
 	int error = failure_scan_run(&scan);
@@ -345,6 +360,7 @@ failures_describe(struct zkq_call *call, const char *queue, int64_t period_ms, j
 	/* The next round of a watch continues the scan. */
 	call->watch_fired |= scan.budget == 0;
 	json_decref(grouping.job_ids);
+	json_decref(grouping.jobs_with_skipped);
 	json_decref(grouping.keys);
 	json_decref(grouping.wanted);
 	free(scan.live);
