@@ -79,7 +79,14 @@ function header(viewName, summary) {
 					{ href: address(path), 'aria-current': name === current && 'page' },
 					T.header[name],
 					name === 'failures' &&
-						summary?.failed > 0 && [' ', h('b.red', number(summary.failed))],
+						summary?.failed > 0 && [
+							' ',
+							h(
+								'b.red',
+								number(summary.failed),
+								summary.failed_unexamined > 0 && '+',
+							),
+						],
 				),
 			),
 		),

@@ -26,7 +26,7 @@ export function h(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
 	const { key, ...attributes } = children[0]?.constructor === Object && !children[0].tag ? children.shift() : {};
 	attributes.class = [...classes, attributes.class].filter(Boolean).join(' ') || null;
-	return { tag, key, attributes, children: children.flat(Infinity).filter(present) };
+	return { tag, selector, key, attributes, children: children.flat(Infinity).filter(present) };
 }
 
 function setAttributes(element, attributes) {
@@ -70,7 +70,7 @@ function createNode(parent, tag) {
 export function update(parent, children) {
 	if (parent.localName === 'tbody' && isInUse(parent)) children = keepOrder(parent, children);
 	const identify = (child, counts) => {
-		const kind = `${child?.tag} ${child?.key ?? child?.attributes?.class}`;
+		const kind = `${child?.selector} ${child?.key}`;
 		return kind + (counts[kind] = (counts[kind] ?? 0) + 1);
 	};
 	const oldCounts = {};

@@ -192,7 +192,7 @@ function activityChart(history, schedules, { problems, summary }) {
 	);
 }
 
-const runningTable = ({ running, running_more }) =>
+const runningTable = ({ running, running_more, summary }) =>
 	table(
 		'running',
 		[
@@ -225,7 +225,12 @@ const runningTable = ({ running, running_more }) =>
 		],
 		running,
 		row => row.id,
-		running_more ? link(address('/jobs'), T.more(running_more)) : !running.length && S.noneRunning,
+		running_more
+			? link(address('/jobs'), T.more(running_more))
+			: !running.length && [
+					S.noneRunning,
+					summary.results + summary.dead > 0 && link(address('/jobs'), S.showEnded),
+				],
 	);
 
 const waitingTable = ({ waiting }) =>

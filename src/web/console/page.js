@@ -12,8 +12,8 @@ export const page = {
 
 export const param = name => new URLSearchParams(location.search).get(name) || undefined;
 
-/** The ID in /job/ID or /task/ID. */
-export const pathId = () => decodeURIComponent(location.pathname.split('/')[2] ?? '');
+/** The ID in /job/ID or /task/ID. Unlike decodeURIComponent(), this accepts invalid escapes. */
+export const pathId = () => new URLSearchParams('id=' + location.pathname.split('/')[2]).get('id');
 
 function queryString(params) {
 	const query = String(new URLSearchParams(Object.entries(params).filter(([, value]) => value)));

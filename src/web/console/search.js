@@ -11,7 +11,7 @@ import { T } from './strings.js';
 import { WORKER_MARKS, copy, mark, markOf, scheduleAddress, second, taskName } from './widgets.js';
 
 const PER_SECTION = 5;
-const MAX_SCHEDULES = 200;
+const MAX_SCHEDULES = 100; // the most that schedule.list returns at once
 const TYPING_PAUSE = 150; // milliseconds without a key before tasks are looked up
 const FILTER = /\b(state|queue|name|worker|user|schedule|error|since|until):(\S+)/g;
 const S = T.search;
@@ -115,7 +115,7 @@ function results(overview, text, filters) {
 		),
 		failures: pick(
 			[...(failures?.groups ?? []), ...(failures?.retried ?? [])],
-			row => [row.title, row.error_hash, ...row.names, ...row.workers],
+			row => [row.title, row.error_hash, ...row.workers],
 			row => [
 				'failed',
 				row.title,

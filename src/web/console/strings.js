@@ -190,7 +190,8 @@ export const T = {
 			]),
 		advice: n => `${count(n, 'recommendation')} for the setup of this cluster`,
 		noneEnded: 'No ended tasks are recorded for this time.',
-		noneRunning: 'No tasks are running.',
+		noneRunning: 'No tasks are running. ',
+		showEnded: 'Show ended jobs and tasks',
 		noneWaiting: 'No tasks are waiting.',
 		why({ reason, queue, limit, next }, time) {
 			if (limit) return `queue ${queue} is limited to ${number(limit)}`;
@@ -393,7 +394,8 @@ export const T = {
 
 	workers: {
 		title: ({ available, workers }) =>
-			`${number(available)} of ${count(workers, 'worker accepts', 'workers accept')} tasks.`,
+			(available < workers ? `${number(available)} of ` : '') +
+			`${count(workers, 'worker accepts', 'workers accept')} tasks.`,
 		summary: (reply, many) =>
 			`${count(reply.running, 'task uses', 'tasks use')} ${number(reply.slots_used)} of ` +
 			`${count(reply.slots, 'slot')}.` +

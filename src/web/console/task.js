@@ -160,7 +160,7 @@ function details(task, job, stage) {
 export function render({ explanation, job, schedule, output, errors }) {
 	const task = explanation?.items[0];
 	if (!task) return null;
-	if (task.error) return notice(T.state.error(task.error));
+	if (task.error) return notice(T.state.error({ ...task.error, message: `${task.id}: ${task.error.message}` }));
 	if (task.job)
 		return void queueMicrotask(
 			() => location.pathname.startsWith('/task/') && go(jobAddress(task.id), true),
