@@ -57,6 +57,13 @@ START_TEST(groups_the_failures_of_the_period)
 	ck_assert_int_eq(invoke("failure.list", "{'period_seconds':100000}"), ZKQ_OK);
 	ck_assert_int_eq(get_int(reply, "tasks", 0), 4);
 	ck_assert_int_eq(invoke("failure.list", "{'queue':'other'}"), ZKQ_ENOQUEUE);
+	/* A segment that the handle last saw open is removed. */
+	make(QUEUE "/done/9", "");
+	put_result(9, "aaaaaaaaaaa8", STATE_FAILED, "invalid\n", 0);
+	ck_assert_str_eq(list_groups("groups", "count"), "2 1 1");
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/9/aaaaaaaaaaa8", NULL, 0), RC_OK);
+	ck_assert_int_eq(do_op(OP_DELETE, QUEUE "/done/9", NULL, 0), RC_OK);
+	ck_assert_str_eq(list_groups("groups", "count"), "2 1");
 }
 END_TEST
 

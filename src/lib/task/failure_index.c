@@ -29,6 +29,7 @@
 struct segment_index {
 	char key[SEGMENT_KEY_SIZE], queue[QUEUE_NAME_MAX + 1];
 	UT_hash_handle hh;
+	int64_t listed_ms; /* when a scan last found it in the tree, by link_now_ms() */
 	int64_t closed_ms; /* when its last task had ended; 0 = it has live tasks */
 	int64_t results;   /* in done/<seg> */
 	json_t *read;      /* the set of results that were read; NULL once it is closed and all were */
@@ -47,13 +48,6 @@ struct unread_result {
 	int64_t backlog;      /* the unread results of its queue */
 };
 
-static const char *
-segment_key(const char *queue, uint32_t seg, char key[SEGMENT_KEY_SIZE])
-{
-	snprintf(key, SEGMENT_KEY_SIZE, "%s.%u", queue, seg);
-	return key;
-}
-
 /* Returns the index of a segment, which is added if necessary. */
 static struct segment_index *
 segment_of(const struct failure_scan *scan, const char *queue, uint32_t seg)
@@ -61,7 +55,7 @@ segment_of(const struct failure_scan *scan, const char *queue, uint32_t seg)
 	struct segment_index *segment;
 	char key[SEGMENT_KEY_SIZE];
 
-	segment_key(queue, seg, key);
+	snprintf(key, sizeof key, "%s.%u", queue, seg);
 	HASH_FIND_STR(scan->call->handle->failures, key, segment);
 	if (segment)
 		return segment;
@@ -232,10 +226,9 @@ on_record(void *context, const struct zk_reply *reply)
 static void
 plan_segment(struct failure_scan *scan, const struct node *node)
 {
-	const struct segment_index *segment = segment_of(scan, node->queue, node->seg);
-	char key[SEGMENT_KEY_SIZE];
+	struct segment_index *segment = segment_of(scan, node->queue, node->seg);
 
-	put_bool(scan->listed, segment_key(node->queue, node->seg, key), true);
+	segment->listed_ms = link_now_ms();
 	if (is_in_scope(scan, segment) &&
 	    (segment->read || (node->kind == NODE_DEAD_SEG && json_object_size(segment->letters))))
 		plan_list(&scan->call->plan, 0, 0, *node, false);
@@ -264,8 +257,8 @@ take_results(struct failure_scan *scan, const struct zk_reply *reply)
 				    .dead = dead,
 				    .changed_zxid = reply->stat.pzxid };
 	}
-	put_int(scan->listed, segment->queue,
-	    get_int(scan->listed, segment->queue, 0) + scan->unread_count - unread_before);
+	put_int(scan->backlogs, segment->queue,
+	    get_int(scan->backlogs, segment->queue, 0) + scan->unread_count - unread_before);
 	json_decref(dead ? segment->letters : letters);
 	if (dead) {
 		segment->letters = letters;
@@ -287,7 +280,7 @@ take_child(struct failure_scan *scan, const struct node *child)
 	uint32_t number;
 
 	if (child->kind == NODE_QUEUE && (!scan->queue || strcmp(child->queue, scan->queue) == 0)) {
-		put_int(scan->listed, child->queue, 0);
+		put_int(scan->backlogs, child->queue, 0);
 		for (size_t i = 0; i < sizeof parents / sizeof *parents; i++)
 			plan_list(plan, 0, 0, node_of_queue(parents[i], child->queue), false);
 	} else if (child->kind == NODE_DONE_SEG || child->kind == NODE_DEAD_SEG || child->kind == NODE_RETRY_SEG) {
@@ -382,34 +375,34 @@ int
 failure_scan_run(struct failure_scan *scan)
 {
 	struct zkq *handle = scan->call->handle;
+	const int64_t began_ms = link_now_ms();
 	struct segment_index *segment, *next;
 
 	handle->free_failures = free_index;
-	scan->listed = json_object();
+	scan->backlogs = json_object();
 	plan_list(&scan->call->plan, 0, 0, node_plain(NODE_QUEUES), false);
 	int error = call_read(scan->call, on_listing, scan);
 
-	if (error == ZKQ_OK && !scan->error && scan->queue && !json_object_get(scan->listed, scan->queue))
+	if (error == ZKQ_OK && !scan->error && scan->queue && !json_object_get(scan->backlogs, scan->queue))
 		error = ZKQ_ENOQUEUE;
 	HASH_ITER (hh, handle->failures, segment, next) {
 		if (error != ZKQ_OK || (scan->queue && strcmp(scan->queue, segment->queue) != 0))
 			continue;
-		/* An open segment may have been added by another call since this one listed the segments. */
-		if (!get_bool(scan->listed, segment->key) &&
-		    (segment->closed_ms || !json_object_get(scan->listed, segment->queue)))
+		/* Retention has removed the segment, or its queue was deleted. */
+		if (segment->listed_ms < began_ms)
 			free_segment(handle, segment);
 		else if (is_in_scope(scan, segment))
 			scan->examined += segment->results + (int64_t)json_object_size(segment->letters);
 	}
 	for (int i = 0; i < scan->unread_count; i++)
-		scan->unread[i].backlog = get_int(scan->listed, scan->unread[i].id.queue, 0);
+		scan->unread[i].backlog = get_int(scan->backlogs, scan->unread[i].id.queue, 0);
 	if (scan->unread_count)
 		qsort(scan->unread, (size_t)scan->unread_count, sizeof *scan->unread, compare_unread);
 	/* The results of jobs in the first pass name the members for the second one. */
 	for (int pass = 0; pass < 3 && error == ZKQ_OK; pass++)
 		error = read_results(scan, pass == 2);
 	free(scan->unread);
-	json_decref(scan->listed);
+	json_decref(scan->backlogs);
 	return error != ZKQ_OK ? error : scan->error;
 }
 

@@ -48,7 +48,7 @@ struct failure_scan {
 	struct unread_result *unread;
 	int unread_count, unread_room;
 	int retry_records;
-	json_t *listed; /* the segments that exist, and the queues with their numbers of unread results */
+	json_t *backlogs; /* the number of unread results of each queue */
 	int error;
 };
 
