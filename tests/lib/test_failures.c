@@ -209,7 +209,8 @@ list_steps(const char *request)
 START_TEST(history_omits_unknown_steps_and_adds_the_open_one)
 {
 	make("/zkq/assign/w1.aaaaaaaa",
-	    "{\"lost_after\":30,\"r\":1,\"slots\":1,\"low\":0,\"counts\":{\"default\":{\"done\":30,\"failed\":3,\"cancelled\":1}}}");
+	    "{\"lost_after\":30,\"r\":1,\"slots\":1,\"low\":0,"
+	    "\"counts\":{\"default\":{\"done\":30,\"failed\":3,\"cancelled\":1}}}");
 	ck_assert_str_eq(list_steps("{}"), "30:true:-");
 	ck_assert_int_eq(get_int(reply, "failed", 0), 2);
 	ck_assert(!get_bool(reply, "partial"));

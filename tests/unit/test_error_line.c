@@ -20,11 +20,14 @@ line_of(struct outcome outcome, const char *tail)
 static const struct outcome exited = { .state = STATE_FAILED, .has_exit = true, .exit_code = 2 };
 
 static const char *const outputs[][2] = {
-	{ "Traceback (most recent call last):\n  File \"a.py\", line 1, in <module>\n    raise error\napp.Stale: x\nbye\n",
+	{ "Traceback (most recent call last):\n  File \"a.py\", line 1, in <module>\n"
+	  "    raise error\napp.Stale: x\nbye\n",
 	    "app.Stale: x" },
-	{ "  File \"a.py\", line 1\n    run()\npsycopg2.errors.UndefinedTable: no t\nLINE 1: insert into errors\n   ^\n\n",
+	{ "  File \"a.py\", line 1\n    run()\npsycopg2.errors.UndefinedTable: no t\n"
+	  "LINE 1: insert into errors\n   ^\n\n",
 	    "psycopg2.errors.UndefinedTable: no t" },
-	{ "Exception in thread \"main\" x.Wrapped: a\n\tat x.Main.fail(Main.java:3)\nCaused by: java.io.IOException: b\n"
+	{ "Exception in thread \"main\" x.Wrapped: a\n\tat x.Main.fail(Main.java:3)\n"
+	  "Caused by: java.io.IOException: b\n"
 	  "\tat x.Errors.read(Errors.java:9)\n\t... 3 more\n",
 	    "Caused by: java.io.IOException: b" },
 	{ "psql:a.sql:3: ERROR:  duplicate key\nDETAIL:  Key (id)=(1) is invalid.\nROLLBACK\n",

@@ -29,7 +29,7 @@ struct output_lines {
 	struct open_line open[2];
 };
 
-/* Emits one item with the wanted lines that the data ends or extends. Each line begins with a timestamp of prefix bytes. */
+/* Emits one item with the wanted lines that data ends or extends. prefix is the length of their timestamps. */
 void output_lines_add(struct output_lines *lines, int stream, size_t prefix, const char *data, size_t size);
 /* Returns whether all wanted lines have been delivered in full. */
 bool output_lines_complete(const struct output_lines *lines);
