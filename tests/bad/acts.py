@@ -338,7 +338,7 @@ def no_parent(place):
 
 def foreign_root(place):
     place.client.create("/foreign", b"something else")
-    dispatcher_at(place, "/foreign", "what is at its root is not zkq's; choose another root")
+    dispatcher_at(place, "/foreign", "the root znode does not belong to zkq; choose another root")
 
 
 def newer_format(place):
@@ -356,7 +356,7 @@ def read_only(place):
 def manager(text, **more):
     """A service manager that talks nonsense."""
     def do(place):
-        dispatcher_at(place, "/zkq-manager", "leads", dict(more, NOTIFY_SOCKET=text))
+        dispatcher_at(place, "/zkq-manager", "elected leader", dict(more, NOTIFY_SOCKET=text))
     return do
 
 
@@ -368,7 +368,7 @@ def clock(when):
         if not library or "libasan" in linked:
             print("  skipped: faketime is missing, or the sanitizer wants to be first")
             return
-        dispatcher_at(place, "/zkq-clock", "leads", {"FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME": when, "LD_PRELOAD": library[0]})
+        dispatcher_at(place, "/zkq-clock", "elected leader", {"FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME": when, "LD_PRELOAD": library[0]})
     return do
 
 

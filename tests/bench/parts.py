@@ -166,7 +166,7 @@ class Depth:
         old.terminate()
         first = wait_until(lambda: any(claim_number(claim) > before + 1e8 for claim in arena.claim_znodes()) and time.time(), 60, "a new claim")
         self.answer()
-        led = re.findall(r"^(\S+)Z .*: leads$", other.log(), re.M)[-1]
+        led = re.findall(r"^(\S+)Z .*: elected leader$", other.log(), re.M)[-1]
         arena.dispatcher(old.name, extra=["--tree-memory=4G"])
         return first - datetime.datetime.fromisoformat(led + "+00:00").timestamp()
 

@@ -200,7 +200,7 @@ class Recovery(unittest.TestCase):
             self.assertLess(second.log().index("cannot serve logs"), second.log().index("started the coordinator"))
             os.write(terminal, b"\x11")
             said = b""
-            while b"leads" not in said:
+            while b"elected leader" not in said:
                 self.assertTrue(select.select([terminal], [], [], 60)[0], said)
                 said += os.read(terminal, 65536)
             cluster.judge(ids, {"done"})

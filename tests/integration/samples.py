@@ -36,7 +36,7 @@ HTTP = r"10\.0\.0\.7:979[78]"    # of the daemon that the page describes
 CLI = "/usr/share/zookeeper/bin/zkCli.sh"
 SECONDS = 60
 CLI_LOG = "^(Connecting to|Welcome to|JLine support|.zk: |WATCHER::|WatchedEvent|SLF4J|[0-9]{4}-|$)"
-UP = r": (stands by|leads|registered)\b"     # a daemon says so
+UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
 DRAWING, NOTATION, BUILD = "a drawing", "notation, no language", "installs or builds; tests/run does so in its own stages"
 SECOND = {"zkq-migrate.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07

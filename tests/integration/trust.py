@@ -126,7 +126,7 @@ class Trust(unittest.TestCase):
             self.assertIn("can change this schedule", cluster.zkq("doctor", "--no-write").stdout)
             cluster.client.set(path, schedule("injected"))
             leader = cluster.dispatcher("d2")
-            cluster.wait(lambda: "schedule left makes no tasks: ignored" in leader.log(), 30, "the leader ignores it")
+            cluster.wait(lambda: "schedule left cannot create tasks: ignored" in leader.log(), 30, "the leader ignores it")
 
     def test_znodes_created_without_an_acl(self):
         with Cluster() as cluster:
@@ -153,7 +153,7 @@ class Trust(unittest.TestCase):
             other.create(ROOT + "/queues/loose/inbox/t-", b'{"argv":["true"]}', OPEN_ACL_UNSAFE, makepath=True)
 
             leader = cluster.dispatcher("d1")
-            for text in ("schedule changed makes no tasks: ignored", "schedule disguised makes no tasks: ignored",
+            for text in ("schedule changed cannot create tasks: ignored", "schedule disguised cannot create tasks: ignored",
                          "request %s cannot be read: ignored" % held.partition(".")[2],
                          "queue loose: its record cannot be read: ignored"):
                 cluster.wait(lambda text=text: text in leader.log(), 30, text)

@@ -100,11 +100,12 @@ END_TEST
 START_TEST(worker_doubted_by_the_leader)
 {
 	make_dispatcher("d1", 3,
-	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"doubted\":{\"w1.abcdefgh\":\"its report names claims that were "
-	    "never made\"}");
+	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"doubted\":{\"w1.abcdefgh\":\"its report lists claims that were "
+	    "never assigned\"}");
 	make_dispatcher("d2", 4, "");
 	make_worker(NULL);
-	ck_assert_str_eq(list("worker.list", "state unfit"), "degraded:its report names claims that were never made");
+	ck_assert_str_eq(list("worker.list", "state unfit"),
+	    "degraded:its report lists claims that were never assigned");
 }
 END_TEST
 

@@ -805,7 +805,7 @@ START_TEST(test_folder_that_nobody_may_read)
 	look(d1);
 	ck_assert_int_eq(view.claimed, 0);
 	ck_assert_ptr_nonnull(strstr(notes,
-	    "worker hidden: not allowed to list the folder of its incarnation aaaaaaab: it may have claims"));
+	    "worker hidden: not allowed to list the assignment znode of incarnation aaaaaaab: it may contain claims"));
 	op(OP_DELETE, 0, "", ROOT "/assign/hidden.aaaaaaab/child");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(15000);
@@ -881,7 +881,7 @@ START_TEST(test_leader_hangs)
 	ck_assert_int_eq(view.claimed, 1);
 	look(d3);
 	ck_assert_int_eq(view.role, ROLE_CANDIDATE);
-	ck_assert(strstr(notes, "d2 dispatcher d2: removes the leader d1, which has given no sign of life for 12"));
+	ck_assert(strstr(notes, "d2 dispatcher d2: removing the leader d1, which has sent no heartbeat for 12"));
 	driver_kill(d2);
 	driver_kill(d3);
 }
@@ -1422,7 +1422,7 @@ START_TEST(test_condition_that_stays)
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(5000);
 	ck_assert_str_eq(conditions(), "c.aaaaaaaaaaa1.after-any.default.0.zzzzzzzzzzz1 ");
-	ck_assert_int_eq(said("a condition that is met cannot be deleted"), 1);
+	ck_assert_int_eq(said("cannot delete a condition that is met"), 1);
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/c.aaaaaaaaaaa1.after-any.default.0.zzzzzzzzzzz1/stray");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(70000);
@@ -2104,7 +2104,7 @@ START_TEST(test_schedules_not_valid)
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
 		char text[64];
 
-		snprintf(text, sizeof text, "schedule w%zu makes no tasks: ", i);
+		snprintf(text, sizeof text, "schedule w%zu cannot create tasks: ", i);
 		const char *said = strstr(notes, text);
 		ck_assert(said && !strstr(said + 1, text));
 	}
@@ -2115,7 +2115,7 @@ START_TEST(test_schedules_not_valid)
 	run_ms(64000);
 	ck_assert_int_eq(cursor_of("w0").made, 1);
 	ck_assert_int_eq(cursor_of("a").made, 32);
-	ck_assert_ptr_nonnull(strstr(notes, "somebody has changed how far schedule a has come"));
+	ck_assert_ptr_nonnull(strstr(notes, "the cursor of schedule a is invalid"));
 }
 END_TEST
 

@@ -2,12 +2,12 @@
 /*
  * assign.c: assigns waiting tasks to workers.
  *
- * A suspect gets a worker for itself: what runs beside it would be lost with it, and be a suspect for
- * no fault of its own.
+ * core/placement/round.c decides which worker gets which task, and this file writes the claims. A suspect (a task that
+ * may have crashed a worker) gets a worker to itself, because any task running beside it would be lost with it and
+ * become a suspect too.
  *
- * Who gets what is decided by core/placement/round.c, from what is kept here. One assign of a folder is out at a time;
- * its claims are made here when it is sent, and undone when it is refused. Fences and numbers are drawn anew for every
- * send.
+ * At most one "assign" transaction is pending for each worker. Its claims exist in memory from the time it is sent, and
+ * are undone if it fails. Fencing tokens and claim numbers are never reused when an assignment is repeated.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -24,12 +24,13 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-#define RATE_SAVED_MS 100 /* a longer burst would disturb others */
+#define RATE_SAVED_MS 100 /* unused rate is saved for this long; a longer burst would disturb other ZooKeeper clients */
 
 /*
- * Where tasks are short, so that many wait ahead: each of those that run for long is easier to look at, and to undo, in
- * a znode of its own. Nor can there be a mark in one of many claims, which may decide what becomes of a task when its
- * worker is lost.
+ * Returns whether the claim may be part of a range, which stores many claims in one znode. Ranges are used only on
+ * workers that prefetch many tasks, which implies that the tasks are short; a long task is easier to inspect and to
+ * revoke in a znode of its own. A range also cannot store a start mark, which some classes need to decide what happens
+ * to a task when its worker is lost.
  */
 static bool
 may_share_znode(const struct claim *claim)
@@ -40,7 +41,7 @@ may_share_znode(const struct claim *claim)
 	    class->phase == CLASS_KNOWN && !class_wants_mark(class->mode, class->on_lost);
 }
 
-/* ---- the answer ---- */
+/* ---- replies ---- */
 
 static void
 undo_claim(struct dispatcher *d, struct claim *claim)
@@ -77,8 +78,8 @@ freeze_claims(struct dispatcher *d, struct txn *txn)
 
 	for (int i = 0; i < txn->item_count; i++)
 		claim_set_phase(d->tree, txn->items[i], CLAIM_FROZEN);
-	plan_note(d->plan, NOTICE, "worker %s: it is unknown whether %d tasks were assigned to it", worker->name,
-	    txn->item_count);
+	plan_note(d->plan, NOTICE, "worker %s: the outcome of assigning %d tasks is unknown; checking its claims",
+	    worker->name, txn->item_count);
 	worker_settle(d->tree, worker);
 }
 
@@ -86,14 +87,14 @@ static void
 handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
-	const bool task_is_why = reply->refused.node == NODE_TASK;
+	const bool task_caused_it = reply->refused.node == NODE_TASK;
 
 	assert(reply->rc != RC_OK && multi_outcome(reply) != MULTI_UNKNOWN);
 	for (int i = 0; i < txn->item_count; i++) {
 		struct claim *claim = txn->items[i];
 		struct task *task = claim->task;
 
-		if (!task_is_why || i != reply->refused.item) {
+		if (!task_caused_it || i != reply->refused.item) {
 			undo_claim(d, claim);
 			continue;
 		}
@@ -102,9 +103,9 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 			task_gone(d->tree, task);
 		else
 			task_quarantine(d->tree, task,
-			    arena_printf(&d->plan->arena, "it cannot be checked: %s", rc_word(reply->rc)));
+			    arena_printf(&d->plan->arena, "cannot check its znode: %s", rc_word(reply->rc)));
 	}
-	if (task_is_why || reply->rc == RC_NOTSENT)
+	if (task_caused_it || reply->rc == RC_NOTSENT)
 		return;
 	worker->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (reply_refused(reply, OP_CHECK, NODE_LIVE, RC_NONODE)) {
@@ -116,12 +117,12 @@ handle_refused(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 	} else if (reply->rc == RC_NODEEXISTS) {
 		worker_settle(d->tree, worker);
 	} else if (reply->rc == RC_NOAUTH && worker->rules->assign.succeeded) {
-		read_denied(d->tree, arena_printf(&d->plan->arena, "assign tasks to worker %s any more", worker->name));
+		read_denied(d->tree, arena_printf(&d->plan->arena, "assign tasks to worker %s", worker->name));
 	} else if (worker->refused != reply->rc) {
 		worker->refused = reply->rc;
 		d->tree->record_due = true;
-		plan_note(d->plan, NOTE_WARNING, "worker %s: no tasks can be assigned to it: %s; trying again",
-		    worker->name, rc_word(reply->rc));
+		plan_note(d->plan, NOTE_WARNING, "worker %s: cannot assign tasks to it: %s; retrying", worker->name,
+		    rc_word(reply->rc));
 	}
 }
 
@@ -143,7 +144,7 @@ on_assign_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *re
 	worker_release(d->tree, worker);
 }
 
-/* One znode for each row of claims that follow each other. */
+/* Adds the creation of the claims to the transaction. Consecutive claims share one znode where that is allowed. */
 static void
 add_claims(struct txn *txn)
 {
@@ -201,9 +202,12 @@ send_assignments(struct dispatcher *d, struct worker *worker)
 	worker->picked_count = 0;
 }
 
-/* ---- rows ---- */
+/* ---- claim ranges ---- */
 
-/* Never by address: the same events are to have the same effects. */
+/*
+ * Orders tasks so that those with the same class and priority are adjacent. Pointers are never ordered, because the
+ * same events must always produce the same plan.
+ */
 static int
 compare_by_class(const struct task *a, const struct task *b)
 {
@@ -215,7 +219,7 @@ compare_by_class(const struct task *a, const struct task *b)
 }
 
 static int
-compare_by_place(const void *a, const void *b)
+compare_by_position(const void *a, const void *b)
 {
 	const struct task *x = *(struct task *const *)a, *y = *(struct task *const *)b;
 	const int order = compare_by_class(x, y);
@@ -227,21 +231,23 @@ compare_by_place(const void *a, const void *b)
 	return x->seq < y->seq ? -1 : x->seq > y->seq;
 }
 
-/* Claims that were picked one after the other keep that order. */
+/* Orders claims by class, then by worker, then in the order in which the round picked them. */
 static int
 compare_by_pick(const void *a, const void *b)
 {
 	const struct claim *x = *(struct claim *const *)a, *y = *(struct claim *const *)b;
 	const int order = compare_by_class(x->task, y->task);
 
-	if (order || x->worker == y->worker)
-		return order ? order : x->n < y->n ? -1 : x->n > y->n;
-	return strcmp(x->worker->key, y->worker->key);
+	if (order)
+		return order;
+	if (x->worker != y->worker)
+		return strcmp(x->worker->key, y->worker->key);
+	return x->n < y->n ? -1 : x->n > y->n;
 }
 
 /*
- * Tasks that wait ahead were dealt to the workers in turn. Each of them gets as many that follow each other instead, as
- * these share a znode: it matters to none of them which of the like it has.
+ * The placement round deals prefetched tasks to the workers round-robin. Tasks of one class are interchangeable, so
+ * redistribute them to give each worker the same number of consecutive tasks: such a range needs only one znode.
  */
 static void
 make_ranges_consecutive(struct dispatcher *d)
@@ -264,7 +270,7 @@ make_ranges_consecutive(struct dispatcher *d)
 				tasks[count++] = worker->picked[i]->task;
 			}
 	qsort(claims, (size_t)count, sizeof *claims, compare_by_pick);
-	qsort(tasks, (size_t)count, sizeof *tasks, compare_by_place);
+	qsort(tasks, (size_t)count, sizeof *tasks, compare_by_position);
 	for (int i = 0; i < count; i++) {
 		assert(claims[i]->phase == CLAIM_SENDING);
 		claims[i]->task = tasks[i];
@@ -273,11 +279,11 @@ make_ranges_consecutive(struct dispatcher *d)
 	}
 }
 
-/* ---- no faster than somebody wants it ---- */
+/* ---- rate limit ---- */
 
-/* Whether a task may be assigned; else we are woken when it may. */
+/* Returns whether the rate limit allows another assignment. If not, schedules a wake-up for the time when it does. */
 static bool
-rate_left(struct dispatcher *d)
+has_allowance(struct dispatcher *d)
 {
 	assert(d->max_rate > 0);
 	if (d->rules.assign.allowance >= UNIT)
@@ -286,7 +292,10 @@ rate_left(struct dispatcher *d)
 	return false;
 }
 
-/* Counts what may be assigned by now: what has not been used is saved for RATE_SAVED_MS. */
+/*
+ * Refills the token bucket, which holds at most RATE_SAVED_MS of unused rate, and returns whether a task may be
+ * assigned now.
+ */
 static bool
 rate_allows(struct dispatcher *d)
 {
@@ -300,7 +309,7 @@ rate_allows(struct dispatcher *d)
 	if (d->rules.assign.allowance > most)
 		d->rules.assign.allowance = most;
 	d->rules.assign.allowance_ms = d->now_ms;
-	return rate_left(d);
+	return has_allowance(d);
 }
 
 static void
@@ -310,8 +319,8 @@ rate_consume(struct dispatcher *d, int given)
 	if (!d->max_rate)
 		return;
 	d->rules.assign.allowance -= (int64_t)given * UNIT;
-	if (!rate_left(d))
-		d->tree->place_due = true; /* there may have been more to assign */
+	if (!has_allowance(d))
+		d->tree->place_due = true; /* the rate limit may have cut the round short */
 }
 
 void

@@ -5,8 +5,11 @@
 #include "core/leader/rule.h"
 
 struct assign_rule {
-	uint64_t fence_counter; /* of the last fencing token */
-	/* Rate limit: the thousandths of tasks that may be assigned, and when that was computed. */
+	uint64_t fence_counter; /* the counter of the last fencing token issued */
+	/*
+	 * Token bucket for max_rate: the assignments allowed now, in thousandths of a task, and the time of the last
+	 * refill.
+	 */
 	int64_t allowance, allowance_ms;
 };
 

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * bootstrap.c: creates the parts of the tree that are missing, before there is a leader. Creates are
- * sent one behind the other; what is there already is left as it is.
+ * bootstrap.c: creates the missing top-level znodes of the tree before the election. The creates are pipelined as
+ * separate transactions, so that existing znodes are left unchanged. A final read of the root verifies the result.
  */
 #include <assert.h>
 
 #include "core/leader/election.h"
 
-#define EXIT_NO_TREE 78           /* EX_CONFIG: somebody must decide who may do what in it */
-#define ASK_ROOT (TREE_PARTS + 1) /* reading it: the last answer, but for creates that were not sent */
+#define EXIT_NO_TREE 78 /* EX_CONFIG: an administrator must create the tree and choose its permissions */
+/* the read of the root; its reply comes last, except for creates that were never sent */
+#define ASK_ROOT (TREE_PARTS + 1)
 
 static void
 retry_later(struct dispatcher *d)
@@ -24,7 +25,7 @@ bootstrap_start(struct dispatcher *d)
 	char cluster[TOKEN_LEN + 1];
 	struct record root = { .kind = REC_ROOT };
 
-	assert(!d->tree->worker_list); /* it does not lead */
+	assert(!d->tree->worker_list); /* this dispatcher is not the leader */
 	d->standing = STAND_BOOT;
 	d->election_turn = (d->election_turn + 1) & GENERATION_MASK;
 	d->boot_again = false;
@@ -37,7 +38,7 @@ bootstrap_start(struct dispatcher *d)
 		const struct node part = tree_part(i);
 
 		if (part.kind == NODE_ROOT && d->no_tree)
-			continue; /* without it nothing else is created either */
+			continue; /* if the root is missing, the other creates fail too */
 		struct zk_request *multi = plan_multi(d->plan, "create-tree", tag, (uint64_t)i + 1);
 
 		add_create(d->plan, multi, part, 0, part.kind == NODE_ROOT ? &root : NULL);
@@ -61,7 +62,7 @@ handle_missing_root(struct dispatcher *d)
 	}
 }
 
-/* True when it is there. */
+/* Handles the final read of the root. Returns true if the tree is complete and usable. */
 static bool
 handle_root_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
@@ -78,7 +79,7 @@ handle_root_reply(struct dispatcher *d, const struct zk_reply *reply)
 	}
 	if (reply->rc == RC_OK && reply->bad)
 		plan_note(d->plan, NOTE_ERROR,
-		    "tree: what is at its root is not zkq's; choose another root, or remove it");
+		    "tree: the root znode does not belong to zkq; choose another root, or delete that znode");
 	else if (reply->rc == RC_OK && reply->record.root.format == 0)
 		plan_note(d->plan, NOTE_WARNING,
 		    "tree: an import has not finished; waiting. If it was interrupted, run the same import again");
@@ -92,7 +93,7 @@ bootstrap_reply(struct dispatcher *d, const struct zk_reply *reply)
 	bool lost = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
 
 	if (d->standing != STAND_BOOT || (lost && !d->tree->connected))
-		return false; /* begun again when the connection is back */
+		return false; /* the bootstrap restarts after the reconnection */
 	if (reply->arg == ASK_ROOT)
 		return handle_root_reply(d, reply);
 	assert(d->boot_out > 0);
@@ -103,10 +104,10 @@ bootstrap_reply(struct dispatcher *d, const struct zk_reply *reply)
 	} else if (reply->rc != RC_NODEEXISTS) {
 		d->boot_again = true;
 		if (reply->rc == RC_NONODE && d->no_tree)
-			return false; /* the last answer tells */
+			return false; /* handle_root_reply() reports the missing root */
 		if (!lost && d->boot_said != reply->rc)
 			plan_note(d->plan, reply->rc == RC_NOAUTH ? NOTE_DENIED : NOTE_ERROR,
-			    "tree: cannot be created: %s%s; trying again", rc_word(reply->rc),
+			    "tree: cannot be created: %s%s; retrying", rc_word(reply->rc),
 			    reply->rc == RC_NONODE && reply->arg == 1 ? " (the parent of the root is missing)" : "");
 		if (!lost)
 			d->boot_said = reply->rc;

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * candidate_record.c: what the own candidate says. What only a leader can know stands there, so that observers can
- * tell: how many tasks it assigns in a second, which workers get nothing because it does not believe their reports or
- * may not write into their folders, what it cannot read, and where it keeps room for a task that has waited for long.
- * It goes with the candidate; the next leader judges anew.
+ * candidate_record.c: writes the data of the leader's candidate znode.
  *
- * It is written every half a minute, too, as a sign of life: a process can hang and keep its session, and then nobody
- * else would ever lead. The next in line removes a leader that gives none: predecessor.c. The write also tells the
- * servers' time.
+ * The record publishes facts that observers cannot derive from the tree: the assignment rate limit, the workers that
+ * get no tasks (because their reports are implausible or their znodes are not writable), the znodes that the leader
+ * cannot read, and the workers that are reserved for long-waiting tasks. These facts disappear with the candidate
+ * znode, and the next leader derives its own.
+ *
+ * The record is also rewritten every 30 s as a heartbeat. A process can hang and still keep its session, which would
+ * block the election forever, so the next candidate removes a leader whose heartbeat stops (predecessor.c). The reply
+ * to each write also provides the time on the servers' clock.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -22,9 +24,12 @@
 #include "core/tree/unreadable.h"
 #include "core/tree/worker.h"
 
-#define EXCLUDED_MAX 100   /* named there; more than a few are no worker's mistake */
-#define UNREADABLE_MAX 100 /* the same of what it cannot read; its log names all */
-/* between two writes because of tree.known_due: many short tasks may take turns in being reserved for */
+#define EXCLUDED_MAX 100 /* excluded workers listed in the record; with more, the cause is not the individual workers */
+#define UNREADABLE_MAX 100 /* unreadable items listed in the record; the log lists all of them */
+/*
+ * The minimum interval between writes caused by tree.known_due. With many short tasks, the reservations can change in
+ * every round.
+ */
 #define KNOWN_PAUSE_MS 1000
 
 struct rec_candidate
@@ -59,40 +64,43 @@ on_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		return;
 	}
 	if (reply->rc == RC_NOAUTH)
-		read_denied(d->tree, "write into its own candidate");
+		read_denied(d->tree, "write to its own candidate znode");
 	d->rules.candidate_record.short_form |=
-	    reply->rc == RC_QUOTA; /* what is as long as before may be written all the same */
+	    reply->rc == RC_QUOTA; /* a quota still allows a record of the original size */
 	d->tree->record_due = true;
 	d->rules.candidate_record.retry_ms = d->now_ms + RETRY_PAUSE_MS;
 }
 
-/* Why the worker gets nothing; NULL = it does, or its znodes tell. */
+/*
+ * Returns why the leader assigns no tasks to the worker, or NULL if it does, or if the reason is visible in the
+ * worker's znodes.
+ */
 static const char *
 exclusion_reason(const struct dispatcher *d, const struct worker *worker)
 {
 	if (worker->doubted)
-		return "its report names claims that were never made";
+		return "its report lists claims that were never assigned";
 	return worker->refused == RC_OK
 	    ? NULL
-	    : arena_printf(&d->plan->arena, "no tasks can be assigned to it: %s", rc_word(worker->refused));
+	    : arena_printf(&d->plan->arena, "cannot assign tasks to it: %s", rc_word(worker->refused));
 }
 
-/* A list that is being filled. */
-struct unreadables {
+/* The list of unreadable items while it is being built. */
+struct unreadable_list {
 	struct arena *arena;
 	struct rec_known *list;
 	int count;
 };
 
 static void
-add_unreadable(struct unreadables *all, const char *of, const char *what)
+add_unreadable(struct unreadable_list *all, const char *of, const char *what)
 {
 	assert(all->count < UNREADABLE_MAX);
 	all->list[all->count++] = (struct rec_known){ of, KNOWN_UNREADABLE, what };
 }
 
 static void
-add_unreadable_tasks(struct unreadables *all, const struct tree *tree, const struct segment *segment)
+add_unreadable_tasks(struct unreadable_list *all, const struct tree *tree, const struct segment *segment)
 {
 	const char *queue = segment->queue->name;
 	const unsigned seg = (unsigned)segment->seg;
@@ -110,14 +118,14 @@ add_unreadable_tasks(struct unreadables *all, const struct tree *tree, const str
 		}
 }
 
-/* Fills in at most UNREADABLE_MAX, and returns how many. */
+/* Stores up to UNREADABLE_MAX items that the leader cannot read in list, and returns their number. */
 static int
 list_unreadable(struct dispatcher *d, struct rec_known *list)
 {
 	const struct tree *tree = d->tree;
-	struct unreadables all = { &d->plan->arena, list, 0 };
+	struct unreadable_list all = { &d->plan->arena, list, 0 };
 
-	/* Any task may have a claim in that folder. */
+	/* A worker whose claims cannot be listed blocks all queues, because it may have claimed any task. */
 	for (const struct worker *worker = tree->workers_ready ? NULL : tree->workers; worker && !all.count;
 	     worker = worker->hh.next)
 		if (!worker->listed && worker->list && worker->list->denied)
@@ -136,7 +144,7 @@ list_unreadable(struct dispatcher *d, struct rec_known *list)
 }
 
 static void
-add_known(struct dispatcher *d, struct rec_candidate *record)
+add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 {
 	struct arena *arena = &d->plan->arena;
 	struct rec_known *list = arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
@@ -153,11 +161,12 @@ add_known(struct dispatcher *d, struct rec_candidate *record)
 	}
 	record->known_count += list_unreadable(d, list + record->known_count);
 	for (int i = 0; i < d->rules.candidate_record.reserved_count; i++) {
-		const struct announced_reservation *told = &d->rules.candidate_record.reserved[i];
+		const struct announced_reservation *announced = &d->rules.candidate_record.reserved[i];
 
-		list[record->known_count++] = (struct rec_known){ arena_string(arena, told->worker),
-			told->cleared ? KNOWN_CLEARED : KNOWN_RESERVED,
-			arena_printf(arena, "%s.%u.%s", told->task.queue, (unsigned)told->task.seg, told->task.token) };
+		list[record->known_count++] = (struct rec_known){ arena_string(arena, announced->worker),
+			announced->cleared ? KNOWN_CLEARED : KNOWN_RESERVED,
+			arena_printf(arena, "%s.%u.%s", announced->task.queue, (unsigned)announced->task.seg,
+			    announced->task.token) };
 	}
 	record->known = list;
 }
@@ -177,7 +186,7 @@ candidate_record_reserved(struct dispatcher *d)
 		const struct task *task = heap_first(&class->ready[reserved->priority][reserved->line->suspect]);
 
 		if (!task || task->segment->seg != reserved->seg || task->seq != reserved->seq)
-			continue; /* it has just got its place */
+			continue; /* the task has just been assigned */
 		snprintf(now[count].worker, sizeof now[count].worker, "%s",
 		    ((const struct worker *)reserved->worker)->key);
 		now[count].task = task_id_of(task->segment->queue->name, task->segment->seg, task->token);
@@ -197,7 +206,7 @@ candidate_record_run(struct dispatcher *d)
 	struct record record = { .kind = REC_CANDIDATE, .candidate = candidate_record_own(d) };
 
 	if (d->now_ms >= d->rules.candidate_record.heartbeat_ms) {
-		/* another round now and then, should one have been missed */
+		/* Also run a placement round, as a safeguard against a missed trigger. */
 		d->tree->record_due = d->tree->place_due = true;
 		d->rules.candidate_record.heartbeat_ms = d->now_ms + SIGN_OF_LIFE_MS;
 	}
@@ -215,7 +224,7 @@ candidate_record_run(struct dispatcher *d)
 	struct txn *txn = txn_new(d, "announce", on_written, NULL);
 	if (!d->rules.candidate_record.short_form) {
 		record.candidate.leads = d->tree->ready;
-		add_known(d, &record.candidate);
+		add_leader_facts(d, &record.candidate);
 	}
 	txn_set(txn, txn_own_node(d), ANY_VERSION, &record);
 	d->tree->record_due = d->tree->known_due = false;

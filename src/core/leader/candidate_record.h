@@ -20,7 +20,7 @@ struct candidate_record_rule {
 
 /* Writes the record if that is due. */
 void candidate_record_run(struct dispatcher *d);
-/* Takes note of the reservations of the round that has just ended. */
+/* Saves the reservations of the placement round that has just ended, and schedules a write if they have changed. */
 void candidate_record_reserved(struct dispatcher *d);
 /* Returns the part of the record that every candidate has. Its strings belong to d. */
 struct rec_candidate candidate_record_own(const struct dispatcher *d);

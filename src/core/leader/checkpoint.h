@@ -5,8 +5,8 @@
 #include "core/leader/rule.h"
 
 struct checkpoint_rule {
-	struct read *read; /* of the checkpoints of earlier leaders */
-	int64_t save_ms;   /* when they are saved next; 0 = they have not been read yet */
+	struct read *read; /* reads the checkpoints of earlier leaders */
+	int64_t save_ms;   /* the time of the next save; 0 = the stored checkpoints have not been read yet */
 };
 
 void checkpoint_run(struct dispatcher *d);

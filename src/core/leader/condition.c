@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * condition.c: what has to stand after a request was fulfilled: znodes beside the task (core/tree/condition.h). A task
- * is held, released, bound to a worker, or freed from its dependencies; a job gets another limit.
+ * condition.c: applies the requests whose effect lasts. The effect is stored as condition znodes next to the task
+ * (core/tree/condition.h). Such requests hold or release a task, bind it to a worker, change its start time, remove its
+ * dependencies, or change the concurrency limit of a job.
  *
- * One that a worker gave back to be held says so in its retry record. Its condition is made, and the record set without
- * that, in one transaction: else it would be held again after its release.
+ * A task that must be held after the loss of its worker has a hold flag in its retry record. One transaction creates
+ * the hold condition and clears that flag; otherwise the task would be held again after its release.
  */
 #include <assert.h>
 #include <string.h>
@@ -18,13 +19,16 @@
 #include "core/tree/request_queue.h"
 
 struct condition_diff {
-	struct node hold;           /* NODE_STRANGER = as it is */
-	bool held;                  /* hold is there, and is to go */
-	struct node old[3], new[3]; /* of the others: those that go, those that come */
+	struct node hold;           /* the hold condition to create or delete; NODE_STRANGER = no change */
+	bool held;                  /* the task is held now, so a change means deleting the condition */
+	struct node old[3], new[3]; /* the other conditions to delete and to create */
 	int old_count, new_count;
 };
 
-/* Of that kind there is to be this one, or none. */
+/*
+ * Adds the changes that make 'wanted' the task's only condition of this kind. If wanted is NULL, the existing one is
+ * deleted.
+ */
 static void
 want_condition(struct condition_diff *difference, const struct task *task, enum condition_kind kind,
     const struct condition *wanted)
@@ -43,9 +47,9 @@ want_condition(struct condition_diff *difference, const struct task *task, enum 
 		    node_condition(queue, task->segment->seg, task->token, *wanted);
 }
 
-/* What is to be made and deleted, so that the task is as it is asked for. */
+/* Returns the condition znodes to create and to delete in order to fulfil the request. */
 static struct condition_diff
-difference_of(const struct request_item *asked)
+compute_diff(const struct request_item *asked)
 {
 	const struct rec_request *wanted = &asked->request->wanted;
 	const struct task *task = asked->task;
@@ -75,7 +79,7 @@ next_dependency(struct condition_znode *znode)
 
 /* Returns the first dependency that the request removes, or NULL. */
 static struct condition_znode *
-first_unwanted(const struct request_item *asked)
+first_removed_dependency(const struct request_item *asked)
 {
 	const struct conditions *conditions = asked->task->conditions;
 
@@ -85,14 +89,14 @@ first_unwanted(const struct request_item *asked)
 bool
 condition_wanted(const struct request_item *asked)
 {
-	const struct condition_diff difference = difference_of(asked);
+	const struct condition_diff difference = compute_diff(asked);
 
 	/*
-	 * Of a claimed task it is not known whether its worker gives it back just now, to be held: the transaction
-	 * tells.
+	 * The worker of a claimed task may be returning it with the hold flag at this moment. A release therefore
+	 * always needs a transaction, whose check of the claim detects that.
 	 */
 	return asked->request->past || difference.hold.kind || difference.old_count || difference.new_count ||
-	    first_unwanted(asked) || (asked->task->phase == TASK_CLAIMED && asked->request->wanted.hold == 0);
+	    first_removed_dependency(asked) || (asked->task->phase == TASK_CLAIMED && asked->request->wanted.hold == 0);
 }
 
 static struct txn *
@@ -102,10 +106,10 @@ condition_begin(struct dispatcher *d, txn_done *done)
 }
 
 static void
-condition_make(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
+add_condition_changes(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 {
 	const struct request *request = asked->request;
-	const struct condition_diff difference = difference_of(asked);
+	const struct condition_diff difference = compute_diff(asked);
 	const struct record remark = { .kind = REC_REMARK,
 		.remark = { request->past ? d->by : request->wanted.by,
 		    request->past ? "its worker was lost" : request->wanted.reason,
@@ -123,7 +127,8 @@ condition_make(struct dispatcher *d, struct txn *txn, const struct request_item 
 		txn_delete(txn, difference.old[i], ANY_VERSION);
 	for (int i = 0; i < difference.new_count; i++)
 		txn_create(txn, difference.new[i], &remark);
-	for (struct condition_znode *znode = first_unwanted(asked); znode; znode = next_dependency(znode->next))
+	for (struct condition_znode *znode = first_removed_dependency(asked); znode;
+	     znode = next_dependency(znode->next))
 		txn_delete(txn, condition_node(asked->task->conditions, znode), ANY_VERSION);
 	if (!request->past)
 		return;
@@ -133,9 +138,9 @@ condition_make(struct dispatcher *d, struct txn *txn, const struct request_item 
 }
 
 static void
-on_made(struct dispatcher *d, struct request_item *asked)
+on_conditions_changed(struct dispatcher *d, struct request_item *asked)
 {
-	const struct condition_diff difference = difference_of(asked);
+	const struct condition_diff difference = compute_diff(asked);
 	struct task *task = asked->task;
 	struct segment *segment = task->segment;
 
@@ -148,17 +153,17 @@ on_made(struct dispatcher *d, struct request_item *asked)
 	for (int i = 0; i < difference.old_count; i++)
 		condition_remove(d->tree, segment, &difference.old[i]);
 	condition_task_known(task);
-	for (const struct condition_znode *znode; (znode = first_unwanted(asked));) {
+	for (const struct condition_znode *znode; (znode = first_removed_dependency(asked));) {
 		const struct node node = condition_node(task->conditions, znode);
 
 		condition_remove(d->tree, segment, &node);
 	}
-	if (difference.hold.kind)
+	if (difference.hold.kind) {
+		const char *held = asked->request->past ? "held: its worker was lost" : "held";
+
 		plan_note(d->plan, asked->request->past ? NOTE_WARNING : NOTE_INFO, "task %s: %s",
-		    task_words(d->tree, task),
-		    difference.held            ? "released"
-			: asked->request->past ? "held: its worker was lost"
-					       : "held");
+		    task_words(d->tree, task), difference.held ? "released" : held);
+	}
 	request_queue_over(asked);
 	if (task->phase != TASK_CLAIMED)
 		task_proceed(d->tree, task);
@@ -167,7 +172,7 @@ on_made(struct dispatcher *d, struct request_item *asked)
 static bool
 condition_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
 {
-	const char *why = arena_printf(&d->plan->arena, "it cannot be held, released or moved: %s", rc_word(reply->rc));
+	const char *why = arena_printf(&d->plan->arena, "cannot hold, release or migrate it: %s", rc_word(reply->rc));
 
 	if (asked->task->phase == TASK_CLAIMED)
 		return false;
@@ -175,4 +180,5 @@ condition_refused(struct dispatcher *d, struct request_item *asked, const struct
 	return true;
 }
 
-const struct request_action condition_work = { condition_begin, condition_make, on_made, condition_refused };
+const struct request_action condition_work = { condition_begin, add_condition_changes, on_conditions_changed,
+	condition_refused };

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * create_task.c: creates tasks, jobs and their classes on the leader.
+ */
 #include "core/leader/create_task.h"
 
 #include <assert.h>
@@ -53,8 +56,8 @@ create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const c
 	if (class->creating || class->read->busy || class->read->dirty)
 		return CREATE_LATER;
 	if (class->phase == CLASS_BAD && class->there) {
-		read_want(d->tree, class->read); /* it may have been mended by the next time */
-		*why = "its class cannot be used";
+		read_want(d->tree, class->read); /* the znode may be repaired before the next attempt */
+		*why = "its class znode is invalid";
 		return CREATE_BAD_CLASS;
 	}
 	const long long others = HASH_COUNT(queue->classes) - 1;

@@ -1,39 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * create_task.h: tasks that the leader itself creates: those out of an inbox, those of schedules. As every submitter it
- * checks in the same transaction that the segment is open and that the class is there, at version 0 each.
+ * create_task.h: creates tasks on the leader, for the inbox, schedules and hooks. As with any submitter, the caller's
+ * transaction must check that the segment and the class both have version 0, which means that they are open.
  */
 #pragma once
 
 #include "core/leader/rule.h"
 
 struct create_task_queue {
-	int classes_pending; /* transactions that create a class */
+	int classes_pending; /* the number of pending transactions that create a class */
 };
 
 enum create_class {
-	CREATE_NOW,       /* the class is there */
-	CREATE_LATER,     /* it is being read or created: ask again after the next event */
-	CREATE_BAD_CLASS, /* its znode is no class: tasks of it never start */
+	CREATE_NOW,       /* the class exists */
+	CREATE_LATER,     /* the class is being read or created; call again after the next event */
+	CREATE_BAD_CLASS, /* the class znode is invalid, so its tasks could never start */
 	CREATE_NO_ROOM,   /* the queue has too many classes */
 };
 
 /*
- * Whether a task of that class can be created; a class that is missing is created. text: of the class. The last two say
- * why, for people; it lives as long as the plan.
+ * Returns whether a task of the class with this hash and text can be created now, and starts to create the class if it
+ * is missing. For CREATE_BAD_CLASS and CREATE_NO_ROOM, sets *why to an error message that lives as long as the plan.
  */
 enum create_class create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const char *text,
     const char **why);
 /*
- * Adds the creation of the task in the open segment, with its conditions. Priority, class, key and when are those of
- * its text; the text must live as long as the plan. submitted_ms: by the servers' clock.
+ * Adds operations to txn that create the task and its conditions in the queue's open segment. The priority, class,
+ * affinity key and start rule in *task must match its text, which must live as long as the plan. submitted_ms is the
+ * submission time on the servers' clock, from which relative start times are computed.
  */
 void create_task(struct txn *txn, const struct queue *queue, const char *token, const struct rec_task *task,
     int64_t submitted_ms);
-/* The same for the job of a schedule. entry replaces that of the job, and adds its conditions. */
+/*
+ * Like create_task(), but creates the job for one run of a schedule. entry replaces job->entry, and supplies the
+ * conditions.
+ */
 void create_job(struct txn *txn, const struct queue *queue, const char *token, const struct job_plan *job,
     const struct rec_task *entry, int64_t submitted_ms);
-/* The transaction was applied: opens the next segment when this one is full. */
+/* Call this after a transaction that creates tasks has succeeded. Opens the next segment if the current one is full. */
 void create_done(struct dispatcher *d, struct queue *queue, const struct zk_reply *reply);
-/* No class is being created. */
+/* Returns whether no transaction that creates a class is pending. */
 bool create_idle(const struct queue *queue);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dependency.c: a task has ended that others wait for (core/tree/awaited.h). Conditions that are met now are deleted,
- * many in one transaction, and then their tasks go on. What can never start any more ends as skipped, and so does what
- * waits for that.
+ * dependency.c: resolves dependencies when an awaited task (core/tree/awaited.h) has ended. Conditions that are met are
+ * deleted in batches, after which their tasks can start. A task that can never start ends as skipped, and so do the
+ * tasks that need it to succeed.
  *
  * The after-fail conditions of a task form one group: all named tasks must end, and one must fail. The transaction that
  * deletes the condition of a failed task turns the rest of the group into after-any conditions. So a new leader needs
@@ -22,10 +22,10 @@
 #include "core/tree/segment.h"
 #include "core/tree/task.h"
 
-#define TOGETHER_MAX 250 /* conditions in one transaction, and what else the last task has */
-#define OUT_MAX 8        /* transactions */
+#define TXN_OPS_MAX 250    /* a transaction with more operations than this takes no further task */
+#define PENDING_TXNS_MAX 8 /* the maximum number of pending transactions */
 
-/* ---- what the end means ---- */
+/* ---- evaluating conditions ---- */
 
 enum action {
 	ACTION_KEEP,
@@ -90,11 +90,11 @@ skip_reason(struct dispatcher *d, const struct condition_znode *znode)
 	static const char *const words[STATES] = {
 		[STATE_DONE] = "is done",
 		[STATE_FAILED] = "has failed",
-		[STATE_TIMEOUT] = "ran into its time limit",
+		[STATE_TIMEOUT] = "exceeded its time limit",
 		[STATE_CANCELLED] = "was cancelled",
 		[STATE_LOST] = "was lost with its worker",
 		[STATE_DEAD] = "is a dead letter",
-		[STATE_EXPIRED] = "had not started in time",
+		[STATE_EXPIRED] = "missed its start deadline",
 		[STATE_SKIPPED] = "was skipped",
 		[STATE_DISCARDED] = "was discarded",
 	};
@@ -130,7 +130,7 @@ has_condition(const struct conditions *conditions, const struct condition *condi
 	return false;
 }
 
-/* Those that were to be deleted are gone, or not. */
+/* Applies the outcome of the transaction to the conditions in memory. deleted is whether the transaction succeeded. */
 static void
 finish_resolving(struct dispatcher *d, struct conditions *conditions, bool deleted)
 {
@@ -151,7 +151,10 @@ finish_resolving(struct dispatcher *d, struct conditions *conditions, bool delet
 	conditions->settling = false;
 }
 
-/* refused: because of one of these nothing was deleted. */
+/*
+ * Handles the reply for the conditions of one task. refused is whether an operation for this task made the transaction
+ * fail.
+ */
 static void
 continue_resolving(struct dispatcher *d, struct conditions *conditions, const struct zk_reply *reply, bool refused)
 {
@@ -164,14 +167,15 @@ continue_resolving(struct dispatcher *d, struct conditions *conditions, const st
 		awaited_inspect(d->tree, conditions);
 	if (reply->rc != RC_OK && (refused || reply->refused.item < 0)) {
 		conditions->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
-		read_want(d->tree, segment->list); /* somebody may have deleted it, or an answer was lost */
+		/* the condition was deleted by hand, or by a transaction whose reply was lost */
+		read_want(d->tree, segment->list);
 	}
 	condition_tidy(d->tree, conditions);
 	if (reply->rc == RC_OK && parked)
 		task_proceed(d->tree, task);
 	else if (refused && parked && reply->rc != RC_NONODE)
 		task_quarantine(d->tree, task,
-		    arena_printf(&d->plan->arena, "a condition that is met cannot be deleted: %s", rc_word(reply->rc)));
+		    arena_printf(&d->plan->arena, "cannot delete a condition that is met: %s", rc_word(reply->rc)));
 }
 
 static void
@@ -190,15 +194,18 @@ on_resolved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	}
 }
 
-/* False when enough is under way. */
+/*
+ * Adds the deletion of the task's met conditions to *txn, starting a new transaction if necessary. Returns false if too
+ * many transactions are pending.
+ */
 static bool
 delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions *conditions, struct after_fail group)
 {
 	assert(!conditions->settling);
 	assert(conditions->task && task_is_parked(conditions->task));
-	assert(d->rules.dependency.pending <= OUT_MAX);
-	if (!*txn || (*txn)->multi->op_count > TOGETHER_MAX) {
-		if (d->rules.dependency.pending == OUT_MAX)
+	assert(d->rules.dependency.pending <= PENDING_TXNS_MAX);
+	if (!*txn || (*txn)->multi->op_count > TXN_OPS_MAX) {
+		if (d->rules.dependency.pending == PENDING_TXNS_MAX)
 			return false;
 		*txn = txn_new(d, "settle", on_resolved, NULL);
 		d->rules.dependency.pending++;
@@ -221,7 +228,7 @@ delete_met_conditions(struct dispatcher *d, struct txn **txn, struct conditions 
 	return true;
 }
 
-/* ---- who waits ---- */
+/* ---- dependent tasks ---- */
 
 static const struct condition_znode *
 find_action(const struct conditions *conditions, struct after_fail group, enum action action)
@@ -234,24 +241,25 @@ find_action(const struct conditions *conditions, struct after_fail group, enum a
 }
 
 /*
- * While something else is done about the task it is left alone: it comes back with task_proceed(). False when enough is
- * under way.
+ * Skips the task if it can never start, and otherwise deletes its met conditions. A task that is busy with another
+ * operation is left alone; task_proceed() queues it for this rule again. Returns false if too many transactions are
+ * pending.
  */
 static bool
 resolve_task(struct dispatcher *d, struct txn **txn, struct conditions *conditions)
 {
 	const struct queue *queue = conditions->segment->queue;
 	const struct after_fail group = summarize_after_fail(conditions);
-	const struct condition_znode *hopeless = find_action(conditions, group, ACTION_SKIP);
+	const struct condition_znode *unsatisfiable = find_action(conditions, group, ACTION_SKIP);
 	struct task *task = conditions->task;
 
 	if (!task || !task_is_parked(task) || request_queue_left(task) || conditions->settling || queue->burying ||
 	    queue->delete_force)
 		return true;
-	if (!hopeless)
+	if (!unsatisfiable)
 		return !find_action(conditions, group, ACTION_DELETE) ||
 		    delete_met_conditions(d, txn, conditions, group);
-	const char *why = skip_reason(d, hopeless);
+	const char *why = skip_reason(d, unsatisfiable);
 	task_end(d->tree, task, STATE_SKIPPED, why);
 	awaited_never(d->tree, task, why);
 	return true;
@@ -270,7 +278,8 @@ dependency_run(struct dispatcher *d)
 		}
 		if (!resolve_task(d, &txn, conditions))
 			return;
-		next = conditions->unsettled_next; /* only now: more may have been added */
+		/* read this late, because resolve_task() may have extended the list */
+		next = conditions->unsettled_next;
 		awaited_inspected(d->tree, conditions);
 	}
 }

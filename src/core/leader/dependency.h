@@ -5,7 +5,7 @@
 #include "core/leader/rule.h"
 
 struct dependency_rule {
-	int pending; /* transactions */
+	int pending; /* the number of pending transactions */
 };
 
 void dependency_run(struct dispatcher *d);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* dispatcher.c: events in; what of them is whose. */
+/*
+ * dispatcher.c: the dispatcher's step function, which routes each event to the election, the tree or a transaction.
+ */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,10 +32,10 @@ dispatcher_new(const struct dispatcher_conf *conf)
 	d->former = xstrdup(conf->former);
 	d->http = xstrdup(conf->http);
 	dispatcher_set_keys(d, conf->keys);
-	d->tree->record_due = false; /* its candidate says it */
+	d->tree->record_due = false; /* the candidate znode is created with the key fingerprints */
 	d->no_tree = xstrdup(conf->no_tree);
 	d->by = xasprintf("dispatcher %s", d->name);
-	d->booted = conf->former; /* that one had a tree */
+	d->booted = conf->former; /* the previous process has already seen the tree */
 	d->waits_for_tree = conf->waits_for_tree || conf->former;
 	d->pid = conf->pid;
 	d->start = conf->start;
@@ -89,7 +91,7 @@ handle_reply(struct dispatcher *d, const struct zk_reply *reply)
 }
 
 static void
-dispatcher_leave(struct dispatcher *d)
+plan_exit(struct dispatcher *d)
 {
 	struct effect *effect = plan_effect(d->plan, FX_EXIT);
 
@@ -132,15 +134,15 @@ dispatcher_step(struct dispatcher *d, const struct core_event *event, struct pla
 		predecessor_probed(d, event->probed.arg, event->probed.dead);
 		break;
 	case EV_STOP:
-		plan_note(plan, NOTICE, "dispatcher %s: stops%s", d->name,
-		    d->standing == STAND_LEADING ? "; another one will lead" : "");
+		plan_note(plan, NOTICE, "dispatcher %s: stopping%s", d->name,
+		    d->standing == STAND_LEADING ? "; a standby will take over" : "");
 		d->stopping = true;
 		break;
 	default:
 		break;
 	}
 	if (d->stopping) {
-		dispatcher_leave(d);
+		plan_exit(d);
 		return;
 	}
 	election_tick(d);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * election.c: ephemeral sequential candidates; the lowest numeric suffix leads, everyone else
- * watches the one before itself only.
+ * election.c: leader election with ephemeral sequential znodes. The candidate with the lowest sequence number leads,
+ * and each of the others watches only its immediate predecessor.
  *
  *     NOT -> BOOT -> CREATE -> OWN -> RANK -> BEHIND | LEADING
  *                      |  unknown      ^         |
@@ -18,7 +18,7 @@
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
 
-#define REFUSED_MAX_MS 40000 /* who may not lead tries again, after a longer pause each time */
+#define DENIED_BACKOFF_MAX_MS 40000 /* the cap of the exponential backoff after a permission error */
 
 static uint32_t
 make_tag(const struct dispatcher *d)
@@ -41,15 +41,15 @@ candidate_node(const char *name)
 }
 
 static void
-rename_to(char **where, const char *name)
+replace_string(char **where, const char *name)
 {
 	free(*where);
 	*where = xstrdup(name);
 }
 
 /*
- * The session is over, for us. Servers that never restore one keep it, and its candidate, until it times out: nobody is
- * to wait behind that.
+ * Remembers this dispatcher's candidate for deletion, because its session has ended for the client. The servers may
+ * keep the session and its candidate until the timeout, and other candidates should not have to wait for that.
  */
 static void
 retire_candidate(struct dispatcher *d)
@@ -75,7 +75,10 @@ register_later(struct dispatcher *d)
 	d->stand_at_ms = d->now_ms + RETRY_PAUSE_MS + (int64_t)rng_below(&d->rng, RETRY_PAUSE_MS);
 }
 
-/* Somebody has deleted the election, and may do it again. */
+/*
+ * Recreates the tree after a delay. The candidates znode was deleted, and an immediate retry could loop if that happens
+ * again.
+ */
 static void
 bootstrap_later(struct dispatcher *d)
 {
@@ -84,15 +87,17 @@ bootstrap_later(struct dispatcher *d)
 }
 
 /*
- * The former candidate is that of an earlier session, or of a killed process whose place this one has taken. It goes in
- * the transaction that creates the new one, so there is at most one. What the old session still has under way is
- * refused from then on, as each transaction of a leader checks its own candidate. What can be lost:
+ * Creates this dispatcher's candidate znode.
  *
- * - the answer: find_own_candidate() looks for the new candidate. If it is not there the former one is, and the same is
- *   tried again;
- * - the answer, and the session with it: the new candidate's name was never known. predecessor.c finds it by its
- *   record;
- * - the former candidate was gone, or may not be deleted: it stands without that.
+ * d->former is the candidate of an earlier session, or of a killed process that this one replaces. The same transaction
+ * deletes it, so that at most one of the two exists. Pending transactions of the old session fail from then on, because
+ * every transaction of a leader checks its candidate. The failure cases are:
+ *
+ *     - The reply is lost. find_own_candidate() looks for the new candidate. If that is missing, the former one still
+ *       exists, and the transaction is repeated.
+ *     - The reply and the session are lost, so the new candidate's name is never known. predecessor.c recognizes it by
+ *       its record.
+ *     - The former candidate is already gone, or cannot be deleted. The transaction is repeated without the delete.
  */
 static void
 register_candidate(struct dispatcher *d)
@@ -100,7 +105,7 @@ register_candidate(struct dispatcher *d)
 	struct record record = { .kind = REC_CANDIDATE };
 	char text[UUID_LEN + sizeof "-n_"];
 
-	assert(!d->tree->worker_list); /* it does not lead */
+	assert(!d->tree->worker_list); /* this dispatcher is not the leader */
 	set_phase(d, STAND_CREATE);
 	snprintf(text, sizeof text, "%s-n_", d->uuid);
 	record.candidate = candidate_record_own(d);
@@ -128,12 +133,12 @@ read_own_candidate(struct dispatcher *d)
 }
 
 static void
-own_candidate(struct dispatcher *d, const char *name)
+adopt_candidate(struct dispatcher *d, const char *name)
 {
 	assert(d->standing == STAND_CREATE || d->standing == STAND_FIND);
 	assert(name);
 	forget_former(d);
-	rename_to(&d->mine, name);
+	replace_string(&d->mine, name);
 	struct effect *effect = plan_effect(d->plan, FX_CANDIDATE);
 	effect->candidate = arena_string(&d->plan->arena, name);
 	read_own_candidate(d);
@@ -164,7 +169,7 @@ has_own_uuid(const struct dispatcher *d, const char *name)
 	return len && !strncmp(name, d->uuid, len) && name[len] == '-';
 }
 
-/* The lowest candidate of this session's uuid, or NULL. */
+/* Returns the name of the lowest listed candidate that has this session's UUID, or NULL. */
 static const char *
 lowest_own(const struct dispatcher *d, const struct zk_reply *reply)
 {
@@ -185,7 +190,7 @@ on_created(struct dispatcher *d, const struct zk_reply *reply)
 {
 	assert(d->standing == STAND_CREATE);
 	if (reply->rc == RC_OK && reply->result_count > 0) {
-		own_candidate(d, reply->results[reply->result_count - 1].created.text);
+		adopt_candidate(d, reply->results[reply->result_count - 1].created.text);
 	} else if (multi_outcome(reply) == MULTI_REFUSED && reply->refused.op == OP_DELETE) {
 		forget_former(d);
 		register_candidate(d);
@@ -197,7 +202,7 @@ on_created(struct dispatcher *d, const struct zk_reply *reply)
 		bootstrap_later(d);
 	} else {
 		if (reply->rc != RC_NOTSENT)
-			plan_note(d->plan, NOTE_ERROR, "dispatcher %s: cannot stand for election: %s", d->name,
+			plan_note(d->plan, NOTE_ERROR, "dispatcher %s: cannot join the leader election: %s", d->name,
 			    rc_word(reply->rc));
 		register_later(d);
 	}
@@ -216,7 +221,7 @@ on_found(struct dispatcher *d, const struct zk_reply *reply)
 	} else if (!own) {
 		register_candidate(d);
 	} else {
-		rename_to(&d->find_name, own);
+		replace_string(&d->find_name, own);
 		plan_exists(d->plan, make_tag(d), ASK_OWNER, candidate_node(own), false);
 	}
 }
@@ -226,7 +231,7 @@ on_owner_read(struct dispatcher *d, const struct zk_reply *reply)
 {
 	assert(d->standing == STAND_FIND && d->find_name);
 	if (reply->rc == RC_OK && reply->stat.owner == d->session_id) {
-		own_candidate(d, d->find_name);
+		adopt_candidate(d, d->find_name);
 	} else if (reply->rc == RC_OK || reply->rc == RC_NONODE) {
 		register_candidate(d);
 	} else {
@@ -244,7 +249,7 @@ on_own_read(struct dispatcher *d, const struct zk_reply *reply)
 	} else if (reply->rc == RC_OK) {
 		register_candidate(d);
 	} else {
-		register_later(d); /* removed as soon as it was made: who does that may do it to the next one */
+		register_later(d); /* the new candidate was deleted at once; wait, because that may happen again */
 	}
 }
 
@@ -257,13 +262,12 @@ become_leader(struct dispatcher *d)
 	set_phase(d, STAND_LEADING);
 	d->elections_won_total++;
 	d->tree->claim_base = (uint64_t)suffix(d->mine) * CLAIMS_PER_LEADER;
-	plan_note(d->plan, d->refused_said ? NOTE_DEBUG : NOTICE, "dispatcher %s: leads", d->name);
+	plan_note(d->plan, d->refused_said ? NOTE_DEBUG : NOTICE, "dispatcher %s: elected leader", d->name);
 	leader_start(d);
 }
 
 /*
- * Reads the candidates before the own one: that of before with a watch, the others once, in search of dead ones and of
- * strangers'.
+ * Reads all earlier candidates, to detect dead and invalid ones. Only the immediate predecessor, 'before', is watched.
  */
 static void
 read_predecessors(struct dispatcher *d, const struct zk_reply *reply, const char *before)
@@ -312,40 +316,42 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 	if (!there)
 		register_candidate(d);
 	else if (own && strcmp(own, d->mine))
-		find_own_candidate(d); /* never wait behind oneself */
+		find_own_candidate(d); /* an earlier candidate is ours too; do not wait behind it */
 	else if (!before)
 		become_leader(d);
 	else {
-		bool news = !d->before || strcmp(d->before, before) != 0;
+		bool changed = !d->before || strcmp(d->before, before) != 0;
 
-		rename_to(&d->before, before);
-		rename_to(&d->first, first);
+		replace_string(&d->before, before);
+		replace_string(&d->first, first);
 		d->lower = lower;
 		set_phase(d, STAND_BEHIND);
 		d->look_ms = d->now_ms + RIGHTS_MS;
-		d->before_new = d->before_new || news; /* told when its record has said who it is */
+		d->before_new = d->before_new || changed; /* logged once its record has provided the name */
 		read_predecessors(d, reply, before);
 	}
 }
 
-/* ---- leaving it ---- */
+/* ---- leaving the election ---- */
 
 static void
 election_leave(struct dispatcher *d)
 {
-	const char *led = d->standing == STAND_LEADING ? "no longer leads" : "cannot lead";
+	const char *led = d->standing == STAND_LEADING ? "lost leadership" : "cannot become leader";
 
 	assert(d->tree->over);
 	if (!d->tree->refused)
 		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: %s: %s", d->name, led, d->tree->over);
 	else if (!d->refused_said)
 		plan_note(d->plan, NOTE_DENIED,
-		    "dispatcher %s: %s: it is not allowed to %s; it tries again, at most every %d s", d->name, led,
-		    d->tree->over, REFUSED_MAX_MS / 1000);
-	d->refused_ms = !d->tree->refused        ? 0
-	    : !d->refused_said                   ? RIGHTS_MS
-	    : d->refused_ms * 2 < REFUSED_MAX_MS ? d->refused_ms * 2
-						 : REFUSED_MAX_MS;
+		    "dispatcher %s: %s: not allowed to %s; retrying at intervals of up to %d s", d->name, led,
+		    d->tree->over, DENIED_BACKOFF_MAX_MS / 1000);
+	if (!d->tree->refused)
+		d->refused_ms = 0;
+	else if (!d->refused_said)
+		d->refused_ms = RIGHTS_MS;
+	else
+		d->refused_ms = d->refused_ms * 2 < DENIED_BACKOFF_MAX_MS ? d->refused_ms * 2 : DENIED_BACKOFF_MAX_MS;
 	d->refused_said |= d->tree->refused;
 	if (d->standing == STAND_LEADING) {
 		d->elections_lost_total++;
@@ -363,7 +369,7 @@ void
 election_reply(struct dispatcher *d, const struct zk_reply *reply)
 {
 	bool retry = reply->rc == RC_UNKNOWN || reply->rc == RC_NOTSENT;
-	bool of_another = reply->arg == ASK_BEFORE || reply->arg == ASK_LOWER ||
+	bool about_other_candidate = reply->arg == ASK_BEFORE || reply->arg == ASK_LOWER ||
 	    reply_refused(reply, OP_DELETE, NODE_CANDIDATE, RC_NOAUTH);
 
 	if (reply->arg > 0 && reply->arg < ASK_CREATE) {
@@ -372,8 +378,8 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 		return;
 	}
 	if (reply->kind == REQ_SYNC || (retry && reply->arg != ASK_CREATE && !d->tree->connected))
-		return; /* asked again when the connection is back */
-	if (reply->rc == RC_NOAUTH && !of_another) {
+		return; /* the request is repeated after the reconnection */
+	if (reply->rc == RC_NOAUTH && !about_other_candidate) {
 		read_denied(d->tree, "take part in the election");
 		return;
 	}
@@ -396,7 +402,8 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 	case ASK_BEFORE:
 		if (reply->rc == RC_OK)
 			predecessor_seen(d, reply);
-		else if (reply->rc != RC_NOAUTH) /* else no watch tells of its end: election_tick() looks */
+		/* an unreadable predecessor cannot be watched, so election_tick() polls */
+		else if (reply->rc != RC_NOAUTH)
 			rank_candidates(d);
 		break;
 	case ASK_LOWER:
@@ -407,9 +414,8 @@ election_reply(struct dispatcher *d, const struct zk_reply *reply)
 			rank_candidates(d);
 		else if (reply->rc == RC_NOTEMPTY || reply->rc == RC_NOAUTH)
 			plan_note(d->plan, NOTE_ERROR,
-			    "dispatcher %s: a candidate before it cannot be removed: %s; waiting until somebody "
-			    "removes "
-			    "it",
+			    "dispatcher %s: cannot remove an earlier candidate: %s; waiting for an operator to "
+			    "delete it",
 			    d->name, rc_word(reply->rc));
 		break;
 	}
@@ -419,8 +425,7 @@ static void
 step_down(struct dispatcher *d)
 {
 	assert(d->standing == STAND_LEADING);
-	plan_note(d->plan, NOTE_WARNING, "dispatcher %s: no longer leads: its candidate is gone from the election",
-	    d->name);
+	plan_note(d->plan, NOTE_WARNING, "dispatcher %s: lost leadership: its candidate znode was deleted", d->name);
 	d->elections_lost_total++;
 	d->deposed = false;
 	leader_stop(d);
@@ -473,7 +478,7 @@ void
 election_lost(struct dispatcher *d)
 {
 	if (d->standing == STAND_LEADING) {
-		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: session expired, no longer leads", d->name);
+		plan_note(d->plan, NOTE_WARNING, "dispatcher %s: lost leadership: session expired", d->name);
 		d->elections_lost_total++;
 		leader_stop(d);
 	}
@@ -508,7 +513,7 @@ election_tick(struct dispatcher *d)
 	if (d->now_ms < d->stand_at_ms || !d->tree->connected)
 		plan_wake(d->plan, d->tree->connected ? d->stand_at_ms : NEVER);
 	else if (d->booted)
-		find_own_candidate(d); /* whatever was refused, a candidate of ours may be there */
+		find_own_candidate(d); /* a candidate of this session may exist despite the error */
 	else
 		bootstrap_start(d);
 }

@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* election.h: which dispatcher leads: the one whose candidate has the lowest number. */
+/*
+ * election.h: leader election. The dispatcher whose candidate znode has the lowest sequence number is the leader.
+ */
 #pragma once
 
 #include "core/leader/leader.h"
 
-void election_connected(struct dispatcher *d, bool fresh); /* fresh: it is another session */
-void election_lost(struct dispatcher *d);                  /* the session is over */
+void election_connected(struct dispatcher *d, bool fresh); /* fresh: this is a new session */
+void election_lost(struct dispatcher *d);                  /* the session has expired */
 void election_reply(struct dispatcher *d, const struct zk_reply *reply);
 void election_watch(struct dispatcher *d, const struct node *node);
 /*
- * After each event. When all must be read anew (tree.over) the session ends, and with it the own candidate: nobody
- * waits for a dispatcher that cannot lead, and whoever leads next reads all. When the own candidate is gone it stands
- * again.
+ * Runs after each event. If the tree must be read again from scratch (tree.over), ends the session, which removes this
+ * dispatcher's candidate: other candidates then do not wait for a dispatcher that cannot lead, and the next leader
+ * reads everything. If the candidate znode has been deleted, steps down and registers again. Also runs the election's
+ * timers.
  */
 void election_tick(struct dispatcher *d);
 
-/* What the requests of an election ask for; smaller numbers are those of bootstrap.c. */
+/* The purpose of an election request, passed as its arg. Smaller numbers belong to bootstrap.c. */
 enum asked {
 	ASK_CREATE = 100,
 	ASK_FIND,
@@ -27,11 +30,11 @@ enum asked {
 	ASK_REMOVE
 };
 
-/* bootstrap.c: makes the tree. True when it is there. */
+/* bootstrap.c: creates the tree. bootstrap_reply() returns true once the tree is complete. */
 void bootstrap_start(struct dispatcher *d);
 bool bootstrap_reply(struct dispatcher *d, const struct zk_reply *reply);
 
-/* predecessor.c: candidates before the own one that nobody needs to wait for */
-void predecessor_seen(struct dispatcher *d, const struct zk_reply *reply); /* a candidate before the own one was read */
+/* predecessor.c: removes earlier candidates that are dead, hung or invalid. */
+void predecessor_seen(struct dispatcher *d, const struct zk_reply *reply); /* an earlier candidate has been read */
 void predecessor_probed(struct dispatcher *d, uint64_t arg, bool dead);
 void predecessor_forget(struct dispatcher *d);

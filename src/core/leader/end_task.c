@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* end_task.c: a task that no worker has ends: somebody cancelled it, it can never start, or it is a job. */
+/*
+ * end_task.c: ends a task that no worker has claimed: one that was cancelled, one that can never start, or the entry of
+ * a job.
+ */
 #include <assert.h>
 
 #include "core/leader/request_apply.h"
@@ -15,14 +18,22 @@
 #include "core/tree/read.h"
 
 static uint64_t *
-number_ended(struct queue_counts *counts, enum task_state state)
+counter_for_state(struct queue_counts *counts, enum task_state state)
 {
-	return state == STATE_DONE   ? &counts->done
-	    : state == STATE_FAILED  ? &counts->failed
-	    : state == STATE_LOST    ? &counts->lost
-	    : state == STATE_EXPIRED ? &counts->expired
-	    : state == STATE_SKIPPED ? &counts->skipped
-				     : &counts->cancelled;
+	switch (state) {
+	case STATE_DONE:
+		return &counts->done;
+	case STATE_FAILED:
+		return &counts->failed;
+	case STATE_LOST:
+		return &counts->lost;
+	case STATE_EXPIRED:
+		return &counts->expired;
+	case STATE_SKIPPED:
+		return &counts->skipped;
+	default:
+		return &counts->cancelled;
+	}
 }
 
 static const enum end_reason reason_by_state[STATES] = {
@@ -67,7 +78,10 @@ add_job_end(struct dispatcher *d, struct txn *txn, const struct request_item *as
 		txn_delete(txn, node_job(NODE_JOB_DATA, job->queue->name, job->token), ANY_VERSION);
 }
 
-/* The task goes into the result, so that it can be retried; what cannot be read keeps nobody from ending it. */
+/*
+ * Builds the task's result. The result contains the task's text, so that the task can be retried. An unreadable text
+ * does not prevent the task from ending.
+ */
 static struct rec_result
 build_result(struct dispatcher *d, const struct request_item *asked)
 {
@@ -117,22 +131,22 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 }
 
 static void
-end_made(struct dispatcher *d, struct request_item *asked)
+on_task_ended(struct dispatcher *d, struct request_item *asked)
 {
 	const enum task_state state = asked->request->end;
 	struct task *task = asked->task;
 
 	if (task->is_job)
 		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_words(d->tree, task), task_state_word(state));
-	else if (!task->job) /* a job may have a million members */
-		plan_note(d->plan, NOTE_INFO, "task %s: %s while it waited", task_words(d->tree, task),
+	else if (!task->job) /* members are not logged, because a job may have a million */
+		plan_note(d->plan, NOTE_INFO, "task %s: %s while waiting", task_words(d->tree, task),
 		    task_state_word(state));
-	counters_end(d->tree, number_ended(&task->segment->queue->counts, state));
+	counters_end(d->tree, counter_for_state(&task->segment->queue->counts, state));
 	if (!task->is_job && task_state_is_failure(state) && state != STATE_DISCARDED)
 		counters_failed(task->segment->queue);
 	asked->request->cancelled++;
 	condition_forget(d->tree, task->conditions);
-	task_gone(d->tree, task); /* what else was asked of it is over */
+	task_gone(d->tree, task); /* also completes the other requests for this task */
 }
 
 static bool
@@ -152,12 +166,13 @@ end_refused(struct dispatcher *d, struct request_item *asked, const struct zk_re
 	    reply_refused(reply, OP_CREATE, NODE_RETRY_SEG, RC_NODEEXISTS))
 		return false;
 	if (reply_refused(reply, OP_DELETE, NODE_JOB, RC_NONODE)) {
-		read_want(d->tree, task->job->read); /* somebody has deleted it, or an answer was lost */
+		read_want(d->tree, task->job->read); /* the job record was deleted by hand, or a reply was lost */
 		task_doubt(d->tree, task);
 		return true;
 	}
-	task_quarantine(d->tree, task, arena_printf(&d->plan->arena, "it cannot be ended: %s", rc_word(reply->rc)));
+	task_quarantine(d->tree, task,
+	    arena_printf(&d->plan->arena, "cannot write its result: %s", rc_word(reply->rc)));
 	return true;
 }
 
-const struct request_action end_work = { end_begin, end_add, end_made, end_refused };
+const struct request_action end_work = { end_begin, end_add, on_task_ended, end_refused };

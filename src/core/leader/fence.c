@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fence.c: the number with which the fences of this leader begin: above that of every leader before it, whatever has
- * become of the ensemble since.
+ * fence.c: chooses the leader number, which is the first half of every fencing token. The number must exceed those of
+ * all earlier leaders, even if the ensemble was rebuilt or restored in between.
  *
- * The root keeps the last one, also in an export. A tree that was begun anew, or is older than the last leader, cannot
- * tell it; then time does: that of the own candidate by the servers' clock, in microseconds. Nothing is assigned
- * before the number stands in the root.
+ * The root znode stores the last number, and exports include it. That is not enough if the tree was recreated or
+ * restored from an old backup, so the number is also at least the creation time of this leader's candidate znode, in
+ * microseconds on the servers' clock. No task is assigned until the number has been stored in the root.
  */
 #include <assert.h>
 
@@ -13,7 +13,7 @@
 #include "core/tree/read.h"
 
 static void
-kept_value(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+on_number_stored(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	assert(d->rules.fence.number == 0); /* the number of a leader never changes */
 	(void)txn;
@@ -22,8 +22,8 @@ kept_value(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		d->tree->place_due = true;
 		clock_begin(d->tree, &reply->stat);
 	} else if (reply->rc == RC_NOAUTH) {
-		read_denied(d->tree, "write into the root of the tree");
-	} else { /* somebody else wrote there, or the outcome is unknown: then one more is as good */
+		read_denied(d->tree, "write to the root of the tree");
+	} else { /* a concurrent write or an unknown outcome: retry, since skipping a number is harmless */
 		read_want_at(d->tree, d->rules.fence.root, d->now_ms + RETRY_PAUSE_MS);
 	}
 }
@@ -38,12 +38,12 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	assert(d->rules.fence.root == read);
 	assert(d->rules.fence.number == 0);
 	if (reply->rc != RC_OK || reply->bad) {
-		plan_note(d->plan, NOTE_ERROR, "tree: its root cannot be read: %s; no tasks are assigned",
-		    reply->bad ? "it is not zkq's" : rc_word(reply->rc));
+		plan_note(d->plan, NOTE_ERROR, "tree: cannot read the root znode: %s; no tasks are assigned",
+		    reply->bad ? "it does not belong to zkq" : rc_word(reply->rc));
 		read_want_at(d->tree, read, d->now_ms + CLASS_PAUSE_MS);
 		return;
 	}
-	txn = txn_new(d, "lead", kept_value, NULL);
+	txn = txn_new(d, "lead", on_number_stored, NULL);
 	d->rules.fence.first |= record.root.fence == 0;
 	record.root.fence++;
 	if (record.root.fence < d->stood_ms * 1000)

@@ -136,7 +136,7 @@ weight_of(const struct rec_activity *activity)
 	return activity->submitted + activity->done + activity->failed + activity->waiting;
 }
 
-/* The busiest queue first. */
+/* Sorts the busiest queue first. */
 static int
 compare_activities(const void *a, const void *b)
 {

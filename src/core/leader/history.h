@@ -6,7 +6,7 @@
 
 struct history_rule {
 	/* The step that is being counted: */
-	int64_t start_ms;  /* by the servers' clock; 0 = counting has not begun */
+	int64_t start_ms;  /* the start on the servers' clock; 0 = counting has not begun */
 	bool taken_over;   /* this leader has not seen its beginning */
 	int64_t sample_ms; /* when the slots are sampled next */
 	int64_t samples, slots_sum, taken_sum;
@@ -16,7 +16,7 @@ struct history_rule {
 	struct rec_step totals; /* the data of R/history that goes with it */
 	bool unwritten;
 	bool busy;             /* a read or a transaction is pending */
-	int64_t not_before_ms; /* of the next attempt to write it */
+	int64_t not_before_ms; /* the earliest time of the next attempt to write the step */
 };
 
 void history_run(struct dispatcher *d);

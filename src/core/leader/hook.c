@@ -23,7 +23,7 @@
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
 
-#define PAGE_MIN 250           /* records that are read together */
+#define PAGE_MIN 250           /* the minimum number of records read in one batch */
 #define TXN_BYTES (64 * 1024)  /* a transaction is not extended beyond this size */
 #define DIGEST_MAX (24 * 1024) /* with escapes, HOOK_TARGETS_MAX digests still fit into one request */
 #define DIGEST_REWRITE_MS 100  /* a stored digest is rewritten at most this often, unless records pile up */
@@ -49,7 +49,7 @@ struct entry {
 };
 
 struct digest {
-	char *subject; /* of the first event */
+	char *subject; /* the subject of the first event */
 	char *events;  /* JSON Lines; NULL = the digest is empty */
 	size_t len;
 	int64_t count, omitted; /* all events, and those for which there was no room */
@@ -61,7 +61,7 @@ struct target {
 	UT_hash_handle hh;
 	int64_t next_ms, interval_ms; /* when the next message may be sent, and the interval after that one */
 	struct digest digest;
-	bool changed, sent; /* by the current transaction */
+	bool changed, sent; /* whether the current transaction changes or sends the digest */
 };
 
 struct pending_hooks {
@@ -72,10 +72,10 @@ struct pending_hooks {
 	struct entry *page;    /* list of records that are read, or being read */
 	int reading;
 	struct target *targets; /* hash by address */
-	const char *class_text; /* of hook tasks; static */
+	const char *class_text; /* the class of hook tasks; a static string */
 	uint64_t class_hash;
 	bool sending;
-	int64_t not_before_ms;     /* of the next transaction */
+	int64_t not_before_ms;     /* the earliest time of the next transaction */
 	int64_t quarantine_end_ms; /* NEVER = no record is quarantined */
 };
 
@@ -111,7 +111,7 @@ add_entry(struct dispatcher *d, struct pending_hooks *hooks, const struct node *
 	return entry;
 }
 
-/* list may be NULL. */
+/* Moves the entry to the end of list. If list is NULL, only removes the entry from its current list. */
 static void
 move_entry(struct entry *entry, struct entry **list)
 {
@@ -134,7 +134,7 @@ drop_entry(struct dispatcher *d, struct entry *entry)
 	free(entry);
 }
 
-/* One record that cannot be read or deleted must not block the others. */
+/* A record that cannot be read or deleted must not block the others. */
 static void
 quarantine_entry(struct dispatcher *d, struct entry *entry, enum rc rc)
 {
@@ -156,7 +156,10 @@ clear_digest(struct digest *digest)
 	*digest = (struct digest){ 0 };
 }
 
-/* Only the intervals remain. Stored digests come back with the next listing, as ordinary records. */
+/*
+ * Drops all entries and digests, and lists the records again. Only the targets' rate limits are kept. Stored digests
+ * return with the listing, as ordinary records.
+ */
 static void
 forget_records(struct dispatcher *d, struct pending_hooks *hooks, bool keep_quarantined)
 {
@@ -177,10 +180,14 @@ compare_by_segment(const void *a, const void *b)
 {
 	const struct node *x = a, *y = b;
 
-	return x->seg != y->seg ? (x->seg < y->seg ? -1 : 1) : strcmp(x->task.token, y->task.token);
+	if (x->seg != y->seg)
+		return x->seg < y->seg ? -1 : 1;
+	return strcmp(x->task.token, y->task.token);
 }
 
-/* Only adds entries. The absence of a znode shows when it is read or deleted. */
+/*
+ * Adds entries for new children. Entries are never removed here; a missing znode is noticed when it is read or deleted.
+ */
 static void
 on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -308,7 +315,10 @@ check_targets(struct dispatcher *d, struct pending_hooks *hooks)
 	return due;
 }
 
-/* events are those of the record, or its recovery. */
+/*
+ * Appends events to the target's digest, or counts them as omitted if it is full. events is either record->events or
+ * record->recovered.
+ */
 static void
 extend_digest(struct target *target, const struct rec_hook *record, const char *events)
 {
@@ -363,7 +373,10 @@ track_schedule(struct dispatcher *d, struct txn *txn, const struct rec_hook *rec
 	return record->events;
 }
 
-/* The entry is kept until the reply, which may blame it. */
+/*
+ * Adds the deletion of a hook record to txn, with the tasks for its commands, and extends the digests of its targets.
+ * The entry is kept until the reply, which may identify it as the cause of a failure.
+ */
 static void
 add_record(struct dispatcher *d, struct txn *txn, struct entry *entry)
 {
@@ -402,7 +415,10 @@ send_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 	target->sent = true;
 }
 
-/* The record is named after segment 0, so that a new leader reads it before later events. */
+/*
+ * Stores the digest as a hook record. The name uses segment 0, so that a new leader reads the record before later
+ * events.
+ */
 static void
 store_digest(struct dispatcher *d, struct txn *txn, struct target *target)
 {
@@ -537,7 +553,10 @@ fire_hooks(struct dispatcher *d, struct pending_hooks *hooks)
 	hooks->sending = true;
 }
 
-/* Whether the class of hook tasks exists. It is not known, and not needed, until a valid record has been read. */
+/*
+ * Returns whether the class of hook tasks exists, and creates it if not. The class is neither known nor needed until a
+ * valid record has been read.
+ */
 static bool
 prepare_class(struct dispatcher *d, struct pending_hooks *hooks)
 {
@@ -620,7 +639,7 @@ hook_end(struct dispatcher *d, struct queue *queue)
 	if (!hooks)
 		return;
 	if (queue->to_bury && (hooks->unread || hooks->page))
-		plan_note(d->plan, NOTE_WARNING, "queue %s: is deleted; its pending hooks do not run", queue->name);
+		plan_note(d->plan, NOTE_WARNING, "queue %s: deleted; its pending hooks will not run", queue->name);
 	txn_disown(d, hooks);
 	forget_records(d, hooks, false);
 	while (hooks->targets)

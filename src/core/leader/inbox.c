@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inbox.c: the simple door. Any client creates inbox/<any>; here each is read, checked, named and moved
- * to the open segment. What is no task becomes a dead letter. What cannot be read, moved or deleted
- * is set aside by its name, in memory only; the rest goes on.
+ * inbox.c: accepts tasks from plain ZooKeeper clients. A client creates inbox/<any name>, and the leader reads and
+ * validates the task, gives it an id and moves it to the open segment. An invalid task becomes a dead letter. A znode
+ * that cannot be read, moved or deleted is quarantined, in memory only, so that it does not block the others.
  *
- * Most clients create znodes that everybody may write, even below closed folders. So a task counts only as it was
- * created: it is read at data version 0, and deleted at version 0 in the transaction that moves it. A changed one
- * becomes a dead letter without what it said, so that nobody runs that by a retry.
+ * Most clients create world-writable znodes, even below a protected parent. A task is therefore accepted only with its
+ * original data: it must have data version 0 when it is read and when the move deletes it. A modified task becomes a
+ * dead letter without its text, so that a retry cannot run the injected command.
  *
  * A task with an idempotency key creates the key in the transaction that moves it. If the key exists, the task is a
- * duplicate, whose entry in moved names the earlier task, or it differs from that task and becomes a dead letter.
+ * duplicate, whose entry in moved/ names the earlier task, or it differs from that task and becomes a dead letter.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -27,11 +27,11 @@
 #include "core/tree/size.h"
 #include "core/util/alloc.h"
 
-#define WINDOW_MAX 250 /* read and not moved yet */
+#define WINDOW_MAX 250 /* the maximum number of tasks that have been read but not yet moved */
 #define MOVE_BYTES_MAX (REQUEST_BYTES_MAX / 2)
 #define CLASSES_IN_MOVE_MAX 8
 
-/* moved/<shard>: a folder of inbox names that were moved. */
+/* moved/<shard>: a parent znode for the entries that map inbox names to task ids. */
 struct shard {
 	uint32_t shard;
 	UT_hash_handle hh;
@@ -39,13 +39,14 @@ struct shard {
 
 struct inbox {
 	struct read *list;
-	struct inbox_task *tasks;  /* hash by name */
-	struct inbox_task *fresh;  /* list: not read yet, oldest first */
-	struct inbox_task *window; /* list: being read, or read; in the order in which they will move */
+	struct inbox_task *tasks; /* hash by name */
+	struct inbox_task *fresh; /* list: not read yet, oldest first */
+	/* list: tasks being read or already read, in the order in which they will be moved */
+	struct inbox_task *window;
 	int window_count;
-	struct shard *shards; /* that are known to exist */
-	bool moving, opening; /* a transaction that moves is out; one that creates a shard is */
-	int most;             /* tasks in one transaction; smaller after one that was too large */
+	struct shard *shards; /* hash of the shards that are known to exist */
+	bool moving, opening; /* a transaction that moves tasks, or that creates a shard, is pending */
+	int most;             /* the maximum number of tasks per transaction; halved after one that was too large */
 	int64_t not_before_ms;
 };
 
@@ -64,17 +65,17 @@ struct inbox_task {
 	struct queue *queue;
 	enum inbox_phase phase;
 	bool in_tree;
-	bool quarantine_said; /* that it is set aside */
-	bool moved_there;     /* moved/<shard>/<name> is of an earlier task of that name: to be set */
-	bool changed;         /* since it was created */
-	bool refused;         /* there is no room for it */
+	bool quarantine_said; /* the quarantine has been logged */
+	bool moved_exists;    /* moved/<shard>/<name> exists from an earlier task with this name, so overwrite it */
+	bool changed;         /* the znode was modified after its creation */
+	bool refused;         /* rejected because the queue is full */
 	struct read *fetch;
 	char *text;
 	size_t len;
 	char *invalid;
 	int priority;
 	struct start_rule when;
-	char *ids; /* that when names */
+	char *ids; /* storage for the task ids that 'when' points to */
 	int64_t ctime_ms;
 	uint64_t class_hash, key_hash;
 	char *class_text;
@@ -127,7 +128,7 @@ shard_add(struct queue *queue, uint32_t number)
 	return shard;
 }
 
-/* ---- one of them ---- */
+/* ---- inbox tasks ---- */
 
 static void
 remove_from_list(struct inbox_task *task)
@@ -144,7 +145,7 @@ remove_from_list(struct inbox_task *task)
 }
 
 static void
-forget_text(struct inbox_task *task)
+free_contents(struct inbox_task *task)
 {
 	free(task->text);
 	free(task->invalid);
@@ -164,7 +165,7 @@ inbox_drop(struct dispatcher *d, struct inbox_task *task)
 	remove_from_list(task);
 	read_free(d->tree, task->fetch);
 	HASH_DEL(task->queue->rules->inbox->tasks, task);
-	forget_text(task);
+	free_contents(task);
 	free(task->name);
 	free(task);
 }
@@ -176,7 +177,7 @@ quarantine_task(struct dispatcher *d, struct inbox_task *task, const char *why)
 	if (task->phase == INBOX_QUARANTINED)
 		return;
 	remove_from_list(task);
-	forget_text(task);
+	free_contents(task);
 	task->phase = INBOX_QUARANTINED;
 	d->tree->quarantined++;
 	quarantine_begin(d->tree);
@@ -202,9 +203,12 @@ inbox_again(struct dispatcher *d, struct queue *queue)
 	}
 }
 
-/* Its text is that of the event at hand. */
+/*
+ * Copies the start rule into the task, with its lists of task ids, because the original strings live only as long as
+ * the current event.
+ */
 static void
-keep_ids(struct inbox_task *task, const struct start_rule *when)
+copy_start_rule(struct inbox_task *task, const struct start_rule *when)
 {
 	const char **ids[] = { &task->when.after, &task->when.after_any, &task->when.after_fail };
 	size_t size = 1;
@@ -255,13 +259,13 @@ on_read_done(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (!invalid && task->len > PAYLOAD_DEFAULT_MAX)
 		invalid = "larger than 64 KiB";
 	if (invalid && task->len > PAYLOAD_DEFAULT_MAX)
-		task->len = PAYLOAD_DEFAULT_MAX; /* its beginning is enough to see what it was */
+		task->len = PAYLOAD_DEFAULT_MAX; /* the beginning is enough to identify the task */
 	task->text = xcalloc(1, task->len + 1);
 	task->class_text = xstrdup(record->class_text);
 	task->invalid = xstrdup(invalid);
 	memcpy(task->text, record->text, task->len);
 	task->priority = record->priority;
-	keep_ids(task, &record->when);
+	copy_start_rule(task, &record->when);
 	task->ctime_ms = reply->stat.ctime_ms;
 	task->class_hash = record->class_hash;
 	task->key_hash = record->key_hash;
@@ -324,7 +328,7 @@ add_key(struct txn *txn, const struct inbox_task *task, uint32_t seg)
 	txn_create(txn, key_node(task, NODE_KEY), &record);
 }
 
-/* ---- what a move needs to be there ---- */
+/* ---- prerequisites of a move ---- */
 
 static void
 on_shard_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -352,7 +356,10 @@ create_shard(struct dispatcher *d, struct queue *queue, uint32_t shard)
 	queue->rules->inbox->opening = true;
 }
 
-/* Whether class and shard of this one are there; otherwise asks for them. */
+/*
+ * Returns whether the task's shard and class exist, and starts to create them if not. Marks the task as invalid if the
+ * queue has too many classes, and quarantines it if its class is invalid.
+ */
 static bool
 ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 {
@@ -383,9 +390,9 @@ ensure_prepared(struct dispatcher *d, struct inbox_task *task)
 	return true;
 }
 
-/* ---- the move ---- */
+/* ---- moving ---- */
 
-/* What was refused of one task. */
+/* Handles a failed move in which an operation for this task was the cause. */
 static void
 handle_refused_task(struct dispatcher *d, struct inbox_task *task, const struct zk_reply *reply)
 {
@@ -397,9 +404,9 @@ handle_refused_task(struct dispatcher *d, struct inbox_task *task, const struct 
 	else if (reply_refused(reply, OP_CREATE, NODE_KEY_DIR, RC_NODEEXISTS))
 		task->key_dir_missing = false;
 	else if (reply_refused(reply, OP_CREATE, NODE_MOVED_TASK, RC_NODEEXISTS))
-		task->moved_there = true;
+		task->moved_exists = true;
 	else if (reply_refused(reply, OP_SET, NODE_MOVED_TASK, RC_NONODE))
-		task->moved_there = false;
+		task->moved_exists = false;
 	else if (reply_refused(reply, OP_CREATE, NODE_MOVED_TASK, RC_NONODE)) {
 		shard = shard_find(task->queue, node_shard_of(task->name));
 		if (shard) {
@@ -411,8 +418,8 @@ handle_refused_task(struct dispatcher *d, struct inbox_task *task, const struct 
 	else if (missing)
 		inbox_drop(d, task);
 	else if (reply->rc == RC_BADVERSION) {
-		forget_text(task);
-		inbox_fetch(d, task); /* changed since it was read */
+		free_contents(task);
+		inbox_fetch(d, task); /* the znode was modified after it was read */
 	} else
 		quarantine_task(d, task, arena_printf(&d->plan->arena, "it cannot be deleted: %s", rc_word(reply->rc)));
 }
@@ -433,7 +440,8 @@ handle_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 			counters_end(d->tree, &queue->counts.dead);
 			counters_failed(queue);
 			if (task->refused)
-				retention_ignore_letter(queue); /* it does not contain the task */
+				/* this dead letter is small, because it does not contain the task */
+				retention_ignore_letter(queue);
 		}
 		inbox_drop(d, task);
 	}
@@ -462,7 +470,7 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		assert(task->phase == INBOX_MOVING);
 		task->phase = INBOX_READ;
 		if (unknown)
-			inbox_drop(d, task); /* the listing shows it again if it is still there */
+			inbox_drop(d, task); /* the next listing adds the task again if it still exists */
 		else if (i == reply->refused.item)
 			handle_refused_task(d, task, reply);
 		else if (reply->rc == RC_INVALID && txn->item_count == 1)
@@ -474,9 +482,9 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	if (unknown)
 		read_want(d->tree, inbox->list);
 	else if (reply->refused.node == NODE_SEGMENT)
-		read_want(d->tree, queue->tail); /* somebody rolled */
+		read_want(d->tree, queue->tail); /* the segment has been closed */
 	else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_NONODE)) {
-		/* A class was deleted by hand: they are all read again, who is missing is created. */
+		/* A class has been deleted. Read all classes again, so that the missing one is recreated. */
 		struct class *class, *next;
 		HASH_ITER (hh, queue->classes, class, next)
 			read_want(d->tree, class->read);
@@ -484,7 +492,7 @@ on_moved(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		inbox->most = inbox->most > 1 ? inbox->most / 2 : 1;
 }
 
-/* The task is invalid, or the queue has no room for it. */
+/* Adds the dead letter for a task that is invalid, or that was rejected because the queue is full. */
 static void
 add_dead_letter(struct dispatcher *d, struct txn *txn, const struct inbox_task *task, const struct task_id *id)
 {
@@ -531,7 +539,7 @@ add_task(struct dispatcher *d, struct txn *txn, struct inbox_task *task, uint32_
 			add_key(txn, task, seg);
 		create_task(txn, queue, task->token, &made, task->ctime_ms);
 	}
-	if (task->moved_there)
+	if (task->moved_exists)
 		txn_set(txn, moved_node(task), ANY_VERSION, &where);
 	else
 		txn_create(txn, moved_node(task), &where);
@@ -566,8 +574,8 @@ move_tasks(struct dispatcher *d, struct queue *queue, bool full)
 		if (full && !task->refused)
 			continue;
 		if (task->phase != INBOX_READ || count >= inbox->most || count == WINDOW_MAX)
-			break;                                  /* in order: not past one that is still being read */
-		size_t size = task->len + task->len / 2 + 1024; /* a dead letter's text may be spelled longer */
+			break; /* keep the order: do not overtake a task that is still being read */
+		size_t size = task->len + task->len / 2 + 1024; /* escaping can make the text longer in a dead letter */
 		if ((count && (bytes + size > MOVE_BYTES_MAX || data + task->len > MULTI_DATA_MAX)) ||
 		    !ensure_prepared(d, task))
 			break;
@@ -629,7 +637,10 @@ inbox_notify(struct dispatcher *d, struct queue *queue)
 		read_want(d->tree, queue->rules->inbox->list);
 }
 
-/* What waits here takes memory, too, and nobody can keep clients from adding to it: the last ones are told. */
+/*
+ * Rejects the newest tasks in the inbox of a full queue while the inbox exceeds its share of memory. Clients cannot be
+ * prevented from adding znodes, so rejection is the only way to bound the servers' memory use.
+ */
 static void
 reject_overflow(struct dispatcher *d, struct queue *queue)
 {
@@ -660,7 +671,10 @@ inbox_run(struct dispatcher *d, struct queue *queue)
 	bool full = queue->rules->memory_budget.full || (int64_t)queue->waiting >= queue->waiting_max;
 	if (full && !inbox->moving)
 		reject_overflow(d, queue);
-	/* Nothing is read long before it can be moved: it may be deleted and made anew meanwhile. */
+	/*
+	 * Read tasks only shortly before they can be moved, because a client may delete and recreate a znode in
+	 * between.
+	 */
 	while (!full && inbox->fresh && inbox->window_count < WINDOW_MAX) {
 		task = inbox->fresh;
 		remove_from_list(task);
@@ -684,7 +698,7 @@ compare_by_arrival(const void *a, const void *b)
 	const char *x = (*(const struct node *const *)a)->text, *y = (*(const struct node *const *)b)->text;
 	size_t x_len = strlen(x), y_len = strlen(y);
 	const char *x_tail = x_len > 10 ? x + x_len - 10 : x, *y_tail = y_len > 10 ? y + y_len - 10 : y;
-	int order = strcmp(x_tail, y_tail); /* the ten digits of a sequence, if there are */
+	int order = strcmp(x_tail, y_tail); /* compares the sequence numbers of sequential znodes */
 
 	return order ? order : strcmp(x, y);
 }

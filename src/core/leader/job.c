@@ -13,10 +13,10 @@
 #include "core/tree/read.h"
 #include "core/tree/worker.h"
 
-#define LOOK_EVERY_MS 500 /* often enough for a progress bar */
-#define RECORDS_MAX 250   /* in one transaction */
+#define CHECK_INTERVAL_MS 500 /* often enough for a progress bar */
+#define RECORDS_MAX 250       /* in one transaction */
 
-/* ---- members that workers have ---- */
+/* ---- claimed members ---- */
 
 static void
 order_member(struct dispatcher *d, struct claim *claim)
@@ -34,9 +34,9 @@ order_member(struct dispatcher *d, struct claim *claim)
 		order_claim(d, claim, verb, "job");
 }
 
-/* Also counts the members that run. */
+/* Sends the orders that the claimed members need, and counts the running members of each job. */
 static void
-look_at_claims(struct dispatcher *d)
+check_claims(struct dispatcher *d)
 {
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		for (struct job *job = queue->jobs; job; job = job->hh.next)
@@ -82,7 +82,7 @@ write_progress(struct dispatcher *d, struct job *job, struct txn **txn)
 }
 
 static void
-look_at_jobs(struct dispatcher *d)
+publish_progress(struct dispatcher *d)
 {
 	struct txn *txn = NULL;
 
@@ -105,11 +105,11 @@ job_run(struct dispatcher *d)
 		return;
 	job_gate_run(tree);
 	if (tree->job_recall_due || d->now_ms >= d->rules.job.look_ms)
-		look_at_claims(d);
+		check_claims(d);
 	tree->job_recall_due = false;
 	if (d->now_ms >= d->rules.job.look_ms) {
-		look_at_jobs(d);
-		d->rules.job.look_ms = d->now_ms + LOOK_EVERY_MS;
+		publish_progress(d);
+		d->rules.job.look_ms = d->now_ms + CHECK_INTERVAL_MS;
 	}
 	plan_wake(d->plan, d->rules.job.look_ms);
 }

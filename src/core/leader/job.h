@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* job.h: what the leader writes about running jobs: orders for members that workers have, and the progress. */
+/*
+ * job.h: the leader's writes for running jobs: orders for claimed members, and the progress record.
+ */
 #pragma once
 
 #include "core/leader/rule.h"
 
 struct job_rule {
-	int64_t look_ms; /* when the claims and the progress of all jobs are looked at next */
+	int64_t look_ms; /* the time of the next check of the claims and the progress of all jobs */
 	bool unwritten;  /* the last progress may not have been written */
 };
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * leader.c: starts and stops leadership, and runs the rules in order.
+ */
 #include "core/leader/leader.h"
 
 #include <assert.h>
@@ -23,9 +26,9 @@ leader_start(struct dispatcher *d)
 	repair_tree_start(d);
 }
 
-/* It is ready: what is done about a queue begins. */
+/* Starts the per-queue rules, once the queue has been read completely. */
 static void
-lead_queue(struct dispatcher *d, struct queue *queue)
+start_queue_rules(struct dispatcher *d, struct queue *queue)
 {
 	assert(queue->ready && !queue->deleted);
 	inbox_start(d, queue);
@@ -89,7 +92,8 @@ log_ready(struct dispatcher *d)
 }
 
 /*
- * What could not be read is tried again now and then: what stood in its way may have passed, or a person has mended it.
+ * Retries the quarantined items periodically, because the error may have been temporary, or an operator may have
+ * repaired the znode.
  */
 static void
 retry_unreadable(struct dispatcher *d)
@@ -113,7 +117,7 @@ run_queue(struct dispatcher *d, struct queue *queue)
 	if (!queue->ready || queue->deleted || queue->burying || queue->delete_force)
 		return;
 	if (!queue->rules->inbox)
-		lead_queue(d, queue);
+		start_queue_rules(d, queue);
 	inbox_run(d, queue);
 	request_apply_run(d, queue);
 	if (queue->deleting)

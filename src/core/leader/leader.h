@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * leader.h: a dispatcher: a candidate, and when it leads, what it does about the tree (core/tree).
+ * leader.h: the state of a dispatcher, both as an election candidate and as the leader, which acts on the tree
+ * (core/tree).
  *
- * Each rule is one file. After every event leader_run() lets all of them look at the tree and do what is due; so a lost
- * reply costs a repetition and nothing else. All that they write are transactions (txn.h). Nothing is remembered beyond
- * the session but the counts.
+ * Each rule is one file. After every event, leader_run() lets each rule inspect the tree and do what is due, so a lost
+ * reply only causes a repetition. All writes are transactions (txn.h). Only the counters survive the end of a session.
  */
 #pragma once
 
@@ -30,7 +30,7 @@
 #include "core/leader/segment_roll.h"
 #include "core/util/rng.h"
 
-#define STRANGER_PAUSE_MS 60000 /* a folder that something strange keeps in the tree is looked at this often */
+#define STRANGER_PAUSE_MS 60000 /* retry interval for a znode that cannot be deleted, e.g. because of a foreign child */
 
 /* The state of the rules, each member named after the only file that writes it: see rule.h. */
 struct rules {
@@ -58,7 +58,7 @@ struct queue_rules {
 	struct memory_budget_queue memory_budget;
 	struct retention_queue retention;
 	struct segment_roll_tail segment_roll;
-	/* These are private to their files, and NULL while the rule is not active. */
+	/* The following members are private to their files, and NULL while the rule is not active. */
 	struct class_cleanup *class_cleanup;
 	struct pending_hooks *hook;
 	struct inbox *inbox;
@@ -78,17 +78,17 @@ struct worker_rules {
 
 enum candidacy {
 	STAND_NOT,    /* no session */
-	STAND_BOOT,   /* making the tree */
+	STAND_BOOT,   /* creating the tree */
 	STAND_CREATE, /* the candidate is being created */
-	STAND_FIND,   /* its creation has an unknown outcome: looking for it */
-	STAND_OWN,    /* reading the own candidate */
+	STAND_FIND,   /* the outcome of the creation is unknown; searching for the candidate */
+	STAND_OWN,    /* reading this dispatcher's candidate */
 	STAND_RANK,   /* listing the candidates */
-	STAND_BEHIND, /* not the lowest */
+	STAND_BEHIND, /* on standby: another candidate has a lower number */
 	STAND_LEADING,
-	STAND_LATER, /* something was refused: again at stand_at_ms */
+	STAND_LATER, /* a request failed; retrying at stand_at_ms */
 };
 
-#define SUSPECTS_MAX 8 /* more dead candidates of one host are found in the next round */
+#define SUSPECTS_MAX 8 /* candidates probed at a time; further ones are found in the next pass */
 
 struct dispatcher {
 	char *name, *host, *boot, *http, *by, *no_tree;
@@ -99,61 +99,68 @@ struct dispatcher {
 	int64_t tree_bytes; /* memory that the tree may take on each server */
 	struct rng rng;
 	bool stopping;
-	int exit_code; /* when stopping */
-	/* the step at hand */
+	int exit_code; /* valid if stopping is set */
+	/* The current step: */
 	struct plan *plan;
 	int64_t now_ms, wall_ms;
 	struct tree *tree;
 	/* Test hook, normally NULL: called after each placement round, while its reservations can be inspected. */
 	void (*on_round)(struct dispatcher *d);
-	/* the session */
+	/* The session: */
 	int64_t session_id;
 	int32_t timeout_ms;
 	char uuid[UUID_LEN + 1];
-	/* the election: election.c, bootstrap.c, predecessor.c */
+	/* The election (election.c, bootstrap.c, predecessor.c): */
 	enum candidacy standing;
-	uint32_t election_turn; /* in the tags of what a candidate asks */
+	uint32_t election_turn; /* included in request tags, so that replies from an earlier phase are ignored */
 	bool booted;
 	bool waits_for_tree;
 	bool boot_again;
-	int boot_out;        /* creates without an answer */
-	enum rc boot_said;   /* what was last said to be wrong with the tree: not said again */
-	char *mine, *before; /* candidates: the own one, the one to watch */
-	/* the own one of a session that is over, or of a dead process: it goes when the next one is created */
+	int boot_out;        /* the number of pending creates */
+	enum rc boot_said;   /* the last bootstrap error logged, to avoid repeating it */
+	char *mine, *before; /* names of this dispatcher's candidate and of the predecessor that it watches */
+	/*
+	 * The candidate of an earlier session or of a dead process, or NULL. It is deleted when the next one is
+	 * created.
+	 */
 	char *former;
-	bool before_new; /* the log has not yet said who stands before it */
+	bool before_new; /* the current predecessor has not been logged yet */
 	int64_t stand_at_ms;
-	int64_t look_ms;                   /* when the own right to stand is looked at again */
-	bool refused_said;                 /* that it is not allowed to do its work */
-	int64_t refused_ms;                /* so long it did not try again */
-	int64_t stood_ms;                  /* when the own candidate was made, on the servers' clock */
-	char *find_name;                   /* candidate whose owner is being looked at */
-	char *first;                       /* the leader's candidate */
-	int lower;                         /* candidates before the own one */
-	int64_t sign_mzxid;                /* the last sign of life that it gave */
-	int64_t sign_looked_ms, silent_ms; /* when it was looked for last; how long there has been no other one */
-	/* the leader's candidate that says that it cannot begin, 0 = none; and since when */
+	int64_t look_ms;    /* when a standby next lists the candidates, which also verifies its permissions */
+	bool refused_said;  /* a permission error has been logged */
+	int64_t refused_ms; /* the current backoff after permission errors */
+	int64_t stood_ms;   /* the creation time of this dispatcher's candidate, on the servers' clock */
+	char *find_name;    /* the candidate whose ephemeral owner is being checked */
+	char *first;        /* the leader's candidate */
+	int lower;          /* the number of earlier candidates */
+	int64_t sign_mzxid; /* the zxid of the leader's last heartbeat */
+	/* when the heartbeat was last checked, and for how long it has not changed */
+	int64_t sign_looked_ms, silent_ms;
+	/*
+	 * The czxid of a leader's candidate that has not completed its takeover (0 = none), and when that was first
+	 * seen.
+	 */
 	int64_t stuck_czxid, stuck_ms;
 	char *suspects[SUSPECTS_MAX]; /* candidates whose processes are being probed */
 	int suspect_count;
-	/* leading */
+	/* Leadership: */
 	struct txn *txns; /* hash by id */
-	bool deposed;     /* the own candidate is gone */
+	bool deposed;     /* this dispatcher's candidate znode has been deleted */
 	uint64_t next_txn;
 	bool ready_said;
 	struct rules rules;
 
-	/* counts for the view */
+	/* Counters for dispatcher_view(): */
 	uint64_t revoked_total, refused_total, fenced_total, elections_won_total, elections_lost_total;
 };
 
-/* ---- leading ---- */
+/* ---- leadership ---- */
 
-/* Takes over: everything is read. */
+/* Begins the takeover by reading the whole tree. */
 void leader_start(struct dispatcher *d);
 void leader_stop(struct dispatcher *d);
 void leader_notify(struct dispatcher *d, const struct node *node);
-/* After each event: all rules. */
+/* Runs all rules. Called after each event. */
 void leader_run(struct dispatcher *d);
 
 /* ---- the rules without a header; a function named _run does whatever is due ---- */
@@ -163,25 +170,25 @@ void leader_run(struct dispatcher *d);
  * one-word reason that is shown to users.
  */
 void order_claim(struct dispatcher *d, struct claim *claim, enum verb verb, const char *why);
-/* The same on behalf of a user. by and why may be NULL; the worker copies those of a kill order into the result. */
+/* Like order_claim(), on behalf of a user. by and why may be NULL; for a kill, they appear in the result. */
 void order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const char *by, const char *why);
 
-/* request_apply.c: requests about tasks, in turn */
+/* request_apply.c: applies requests about tasks, in order */
 void request_apply_run(struct dispatcher *d, struct queue *queue);
-bool request_apply_idle(const struct queue *queue); /* no transaction of it is out */
+bool request_apply_idle(const struct queue *queue); /* true if none of its transactions is pending */
 
-/* repair_queue.c: parts of a queue that somebody has deleted */
+/* repair_queue.c: recreates parts of a queue that were deleted by hand */
 void repair_queue_run(struct dispatcher *d, struct queue *queue);
 void repair_queue_end(struct dispatcher *d, struct queue *queue);
 
-/* inbox.c: tasks that any client has put there */
+/* inbox.c: accepts tasks from plain ZooKeeper clients */
 void inbox_start(struct dispatcher *d, struct queue *queue);
 void inbox_end(struct dispatcher *d, struct queue *queue);
 void inbox_notify(struct dispatcher *d, struct queue *queue);
 void inbox_run(struct dispatcher *d, struct queue *queue);
 int64_t inbox_bytes(const struct queue *queue);              /* estimated memory of the tasks not moved yet */
-bool inbox_idle(const struct queue *queue);                  /* no transaction of it is out */
-void inbox_again(struct dispatcher *d, struct queue *queue); /* what was quarantined is read again */
+bool inbox_idle(const struct queue *queue);                  /* true if none of its transactions is pending */
+void inbox_again(struct dispatcher *d, struct queue *queue); /* retries the quarantined tasks */
 
 /* hook.c: turns hook records into tasks */
 void hook_start(struct dispatcher *d, struct queue *queue);
@@ -191,26 +198,26 @@ void hook_run(struct dispatcher *d, struct queue *queue);
 /* If the schedule is marked as failed, adds the deletion of the marker to txn and returns true. */
 bool hook_clear_failure(struct dispatcher *d, struct txn *txn, struct queue *queue, const char *schedule);
 
-/* schedule.c: tasks that are made again and again */
+/* schedule.c: creates the tasks of schedules */
 void schedule_start(struct dispatcher *d, struct queue *queue);
 void schedule_end(struct dispatcher *d, struct queue *queue);
 void schedule_notify(struct dispatcher *d, struct queue *queue);
 void schedule_run(struct dispatcher *d, struct queue *queue);
-bool schedule_idle(const struct queue *queue); /* no transaction of it is out */
-/* How many are overdue at this time of the servers' clock. */
+bool schedule_idle(const struct queue *queue); /* true if none of its transactions is pending */
+/* Returns the number of the queue's schedules that are overdue at wall_ms, a time on the servers' clock. */
 uint64_t schedule_count_overdue(const struct queue *queue, int64_t wall_ms);
-/* For dispatcher_each_schedule(). */
+/* Calls each() for every schedule of the queue, on behalf of dispatcher_each_schedule(). */
 void schedule_each(const struct queue *queue, void (*each)(void *context, const struct schedule_view *view),
     void *context);
 
-/* class_cleanup.c: classes that no task names */
+/* class_cleanup.c: deletes unused classes */
 void class_cleanup_start(struct dispatcher *d, struct queue *queue);
 void class_cleanup_end(struct dispatcher *d, struct queue *queue);
 void class_cleanup_run(struct dispatcher *d, struct queue *queue);
-void class_cleanup_notify(struct dispatcher *d, struct queue *queue); /* its classes have changed */
+void class_cleanup_notify(struct dispatcher *d, struct queue *queue); /* the children of classes/ have changed */
 
-/* queue_delete.c: the end of a queue */
+/* queue_delete.c: deletes a queue */
 void queue_delete_run(struct dispatcher *d, struct queue *queue);
 void queue_delete_end(struct dispatcher *d, struct queue *queue);
-/* Nothing else is done about the queue any more. */
+/* Stops the queue's other rules and frees their state. */
 void queue_delete_leave(struct dispatcher *d, struct queue *queue);

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * memory_budget.c: what the tree takes of each ZooKeeper server's memory, and who may add nothing to it for now.
+ * memory_budget.c: estimates the memory that the tree uses on each ZooKeeper server, and stops submissions before it
+ * exceeds the budget.
  *
- * How large tasks are is known from a few of them (core/tree/size.h); retention.c looks at a few dead letters of each
- * folder. A queue that may take no more is called full in the record of its tail, which submitters read.
+ * Task sizes are extrapolated from samples (core/tree/size.h), and retention.c samples the dead letters of each
+ * segment. A queue is full when it uses 70 % of the budget, or when all queues together use 80 %. The leader then sets
+ * a flag in the queue's tail record, which submitters read.
  */
 #include <assert.h>
 
@@ -12,11 +14,11 @@
 #include "core/tree/read.h"
 #include "core/tree/segment.h"
 
-#define SCALE_MS 50                                   /* between two times that it is added up */
-#define CONDITION_BYTES 60                            /* its name is longer than that of others */
-#define LETTER_BYTES (ZNODE_BYTES + TAIL_OTHER_BYTES) /* what an end adds to a task that did not end well */
+#define ESTIMATE_INTERVAL_MS 50                       /* the minimum interval between two estimates */
+#define CONDITION_BYTES 60                            /* allows for the long name of a condition znode */
+#define LETTER_BYTES (ZNODE_BYTES + TAIL_OTHER_BYTES) /* the size of a failure result without its task */
 
-/* ---- what they take ---- */
+/* ---- estimates ---- */
 
 static int64_t
 mean(int64_t bytes, uint32_t count)
@@ -40,7 +42,10 @@ segment_bytes(const struct segment *segment)
 	    (segment->task_count - shared) * mean(segment->looked_bytes, segment->looked);
 }
 
-/* Tasks, dead letters, and what has failed since these were looked at. */
+/*
+ * Returns the estimated size of the queue's tasks, inbox and dead letters, including the failures since the dead
+ * letters were last sampled.
+ */
 static int64_t
 queue_bytes(const struct dispatcher *d, struct queue *queue)
 {
@@ -53,20 +58,23 @@ queue_bytes(const struct dispatcher *d, struct queue *queue)
 	}
 	if (tasks)
 		queue->rules->memory_budget.task_bytes = bytes / tasks;
-	int64_t news = (int64_t)failed * (queue->rules->memory_budget.task_bytes + LETTER_BYTES);
-	if (news > d->tree_bytes / 16)
+	int64_t new_failure_bytes = (int64_t)failed * (queue->rules->memory_budget.task_bytes + LETTER_BYTES);
+	if (new_failure_bytes > d->tree_bytes / 16)
 		retention_letters_grew(queue);
-	return bytes + news + queue->rules->retention.letters_bytes + inbox_bytes(queue);
+	return bytes + new_failure_bytes + queue->rules->retention.letters_bytes + inbox_bytes(queue);
 }
 
-/* Who is full stays so until there is room for more than a moment. */
+/*
+ * Returns whether bytes has reached the limit. For hysteresis, a queue that is already full stays full until it is 1/16
+ * below the limit.
+ */
 static bool
-is_full(int64_t bytes, int64_t most, bool full)
+is_full(int64_t bytes, int64_t limit, bool full)
 {
-	return bytes >= (full ? most - most / 16 : most);
+	return bytes >= (full ? limit - limit / 16 : limit);
 }
 
-/* ---- telling submitters ---- */
+/* ---- publishing the full flag ---- */
 
 static void
 on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -79,16 +87,19 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 	if (reply->rc == RC_OK) {
 		queue->told_full = txn->flag;
 		plan_note(d->plan, NOTICE,
-		    txn->flag
-			? "queue %s: full: tasks take %lld MB of each ZooKeeper server's memory; no more are accepted"
-			: "queue %s: accepts tasks again: they take %lld MB",
+		    txn->flag ? "queue %s: full: tasks use %lld MB of each ZooKeeper server's memory; rejecting new "
+				"tasks"
+			      : "queue %s: accepting tasks again: they use %lld MB",
 		    queue->name, (long long)d->rules.memory_budget.tasks_bytes / 1000000);
 	} else if (reply->refused.node == NODE_SEGMENT) {
-		read_want(d->tree, queue->tail); /* somebody has rolled */
+		read_want(d->tree, queue->tail); /* the segment has been closed */
 	}
 }
 
-/* Who rolls does so at the version that it knows, so this is not written over. */
+/*
+ * Writes the full flag to the queue's tail record. A concurrent segment roll cannot overwrite the flag, because a roll
+ * writes the record only at the version that it has read.
+ */
 static void
 publish_state(struct dispatcher *d, struct queue *queue)
 {
@@ -107,7 +118,7 @@ publish_state(struct dispatcher *d, struct queue *queue)
 void
 memory_budget_run(struct dispatcher *d)
 {
-	int64_t most = d->tree_bytes * 8 / 10, of_one = d->tree_bytes * 7 / 10, all = 0;
+	int64_t limit = d->tree_bytes * 8 / 10, queue_limit = d->tree_bytes * 7 / 10, all = 0;
 
 	if (!d->tree->size_changed || !d->tree->ready)
 		return;
@@ -116,14 +127,14 @@ memory_budget_run(struct dispatcher *d)
 		return;
 	}
 	d->tree->size_changed = false;
-	d->rules.memory_budget.next_ms = d->now_ms + SCALE_MS;
+	d->rules.memory_budget.next_ms = d->now_ms + ESTIMATE_INTERVAL_MS;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		all += queue->rules->memory_budget.bytes = queue_bytes(d, queue);
 	d->rules.memory_budget.tasks_bytes = all;
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next) {
 		queue->rules->memory_budget.full =
-		    is_full(queue->rules->memory_budget.bytes, of_one, queue->rules->memory_budget.full) ||
-		    is_full(all, most, queue->rules->memory_budget.full);
+		    is_full(queue->rules->memory_budget.bytes, queue_limit, queue->rules->memory_budget.full) ||
+		    is_full(all, limit, queue->rules->memory_budget.full);
 		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted &&
 		    !queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
 		    queue->rules->memory_budget.full != queue->told_full)

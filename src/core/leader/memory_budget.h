@@ -5,15 +5,15 @@
 #include "core/leader/rule.h"
 
 struct memory_budget_rule {
-	int64_t tasks_bytes; /* of the tasks and dead letters of all queues */
+	int64_t tasks_bytes; /* the estimate for the tasks and dead letters of all queues */
 	int64_t next_ms;     /* the estimate is not updated before this time */
 };
 
 struct memory_budget_queue {
 	bool full;          /* the queue accepts no more tasks */
 	bool publishing;    /* the transaction that writes full is pending */
-	int64_t bytes;      /* of its tasks and dead letters */
-	int64_t task_bytes; /* of one task, on average */
+	int64_t bytes;      /* the estimate for the queue's tasks and dead letters */
+	int64_t task_bytes; /* the average size of one task */
 };
 
 void memory_budget_run(struct dispatcher *d);

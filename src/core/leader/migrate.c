@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * migrate.c: tasks that are to run on one worker, because a condition says so (core/tree/condition.h). It stands until
- * that worker has the task, or has been gone for long.
+ * migrate.c: moves a task to the worker that its "to" condition names (core/tree/condition.h). The condition is deleted
+ * when that worker has the task, cannot run it, or has been gone for LOST_AFTER_MS.
  *
- * Such a task is given to that worker alone, before all others. One that another worker has goes on there until there
- * is room for it: then its worker is told to stop it and give it back, which uses no attempt, and the room is kept
- * meanwhile. So a task never stops for a worker that cannot take it. What may run only once is given back only if it
- * has not started.
+ * Such a task is assigned only to the target worker, and before all other tasks. If it is running elsewhere, it
+ * continues until the target has room. Its worker is then ordered to stop and return it, which does not use up an
+ * attempt, and the room is reserved in the meantime. A task is therefore never stopped for a worker that cannot take
+ * it. An at-most-once task is returned only if it has not started.
  *
- * A new leader finds the condition and goes on, and an order that is there already is not given a second time.
+ * A new leader continues from the condition, and does not repeat an order that already exists.
  */
 #include <assert.h>
 #include <string.h>
@@ -25,7 +25,7 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-/* ---- the end of a condition ---- */
+/* ---- deleting the condition ---- */
 
 static struct node
 move_node(const struct conditions *conditions)
@@ -51,9 +51,9 @@ on_ended(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		if (reply->rc != RC_OK) {
 			conditions->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 			d->rules.migrate.check_ms = 0;
-			read_want(d->tree, segment->list); /* it may be gone, or another one is there */
+			read_want(d->tree, segment->list); /* the condition may have been deleted or replaced */
 			condition_tidy(d->tree, conditions);
-		} else if (conditions->moves) { /* else a listing has told it before */
+		} else if (conditions->moves) { /* otherwise a listing has already removed the condition */
 			const struct node to = move_node(conditions);
 
 			condition_remove(d->tree, segment, &to);
@@ -80,7 +80,7 @@ migrate_end(struct dispatcher *d, struct conditions *conditions)
 	segment->refs++;
 }
 
-/* The moves are looked at again then, or earlier, when something has changed. */
+/* Makes sure that the moves are checked again no later than ms. */
 static void
 schedule_check(struct dispatcher *d, int64_t ms)
 {
@@ -88,9 +88,9 @@ schedule_check(struct dispatcher *d, int64_t ms)
 		d->rules.migrate.check_ms = ms;
 }
 
-/* Why the task is not for that worker any more, or NULL. */
+/* Returns why the move is finished or impossible, as text for the log, or NULL if it is still in progress. */
 static const char *
-abort_reason(struct dispatcher *d, struct conditions *conditions)
+move_end_reason(struct dispatcher *d, struct conditions *conditions)
 {
 	const struct task *task = conditions->task;
 	const char *name = condition_to(task);
@@ -100,7 +100,7 @@ abort_reason(struct dispatcher *d, struct conditions *conditions)
 
 	assert(conditions->moves && conditions->task);
 	if (claim && claim->phase == CLAIM_HELD && !strcmp(claim->worker->name, name))
-		return "has moved there";
+		return "complete";
 	if (to) {
 		enum refusal refusal =
 		    task->class->round.known ? place_match(&task->class->round.place, &to->place, &what) : REFUSAL_NONE;
@@ -108,13 +108,15 @@ abort_reason(struct dispatcher *d, struct conditions *conditions)
 		conditions->gone_ms = 0;
 		return refusal == REFUSAL_NONE
 		    ? NULL
-		    : arena_printf(&d->plan->arena, "does not move there: that worker cannot run it: %s %s",
+		    : arena_printf(&d->plan->arena, "abandoned: the worker cannot run the task: %s %s",
 			  refusal_word(refusal), what ? what : "");
 	}
 	if (!conditions->gone_ms)
 		conditions->gone_ms = d->now_ms;
 	schedule_check(d, conditions->gone_ms + LOST_AFTER_MS);
-	return d->now_ms - conditions->gone_ms >= LOST_AFTER_MS ? "may run anywhere again: that worker is gone" : NULL;
+	return d->now_ms - conditions->gone_ms >= LOST_AFTER_MS
+	    ? "abandoned: the worker is gone; the task may run anywhere"
+	    : NULL;
 }
 
 void
@@ -134,11 +136,11 @@ migrate_run(struct dispatcher *d)
 			schedule_check(d, conditions->not_before_ms);
 		const bool now = !conditions->out && conditions->not_before_ms <= d->now_ms &&
 		    conditions->segment->queue->ready && conditions->task && conditions->task->phase != TASK_ENDING;
-		const char *why = now ? abort_reason(d, conditions) : NULL;
+		const char *why = now ? move_end_reason(d, conditions) : NULL;
 		if (!why)
 			continue;
-		plan_note(d->plan, NOTE_INFO, "task %s: was for worker %s: %s", task_words(d->tree, conditions->task),
-		    condition_to(conditions->task), why);
+		plan_note(d->plan, NOTE_INFO, "task %s: migration to worker %s %s",
+		    task_words(d->tree, conditions->task), condition_to(conditions->task), why);
 		migrate_end(d, conditions);
 	}
 	plan_wake(d->plan, d->rules.migrate.check_ms);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * order.c: orders to a worker about one of its claims: a znode beside it. The order asks; only the worker knows what it
- * has started, and only it ends or returns a claim.
+ * order.c: sends a worker an order about one of its claims, by creating a znode next to the claim. An order is only a
+ * request: the worker alone knows which tasks it has started, so the worker ends or returns the claim.
  */
 #include <assert.h>
 
@@ -13,15 +13,15 @@
 #include "core/tree/worker.h"
 
 static const char *const verb_words[VERBS] = { [VERB_KILL] = "kill it",
-	[VERB_REQUEUE] = "stop it and give it back",
-	[VERB_RELEASE] = "give it back if it has not started" };
+	[VERB_REQUEUE] = "stop and return it",
+	[VERB_RELEASE] = "return it if it has not started" };
 
 static void
 handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const struct zk_reply *reply)
 {
 	struct worker *worker = claim->worker;
 	bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
-	bool moved = gone && claim->together > 1; /* it may have another znode */
+	bool moved = gone && claim->together > 1; /* a split of the range may have moved the claim to another znode */
 
 	claim_ordered(claim, verb, false);
 	if (moved)
@@ -31,7 +31,7 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 	else if (gone)
 		read_want(d->tree, worker->report);
 	else
-		plan_note(d->plan, NOTE_WARNING, "task %s: worker %s cannot be told to %s: %s",
+		plan_note(d->plan, NOTE_WARNING, "task %s: cannot order worker %s to %s: %s",
 		    task_words(d->tree, claim->task), worker->name, verb_words[verb], rc_word(reply->rc));
 }
 
@@ -44,7 +44,7 @@ on_order_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 
 	assert(txn->item_count == 2);
 	if (claim && reply->rc == RC_OK)
-		plan_note(d->plan, NOTE_INFO, "task %s: worker %s is told to %s", task_words(d->tree, claim->task),
+		plan_note(d->plan, NOTE_INFO, "task %s: ordered worker %s to %s", task_words(d->tree, claim->task),
 		    worker->name, verb_words[verb]);
 	else if (claim && !reply_refused(reply, OP_CREATE, NODE_ORDER, RC_NODEEXISTS))
 		handle_refused(d, claim, verb, reply);
@@ -73,7 +73,7 @@ order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const
 		    .by = arena_string(arena, by), .reason = arena_string(arena, why), .at_wall_ms = d->wall_ms } };
 	struct txn *txn = txn_new(d, "order", on_order_reply, worker);
 
-	/* Its number, not itself: the claim may be resolved before the answer is here. */
+	/* Store the claim's number instead of a pointer, because the claim may be freed before the reply arrives. */
 	txn_item(txn, (void *)(uintptr_t)verb);
 	txn_item(txn, (void *)(uintptr_t)claim->n);
 	txn_check(txn, claim_node(claim), ANY_VERSION);

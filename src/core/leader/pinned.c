@@ -40,7 +40,7 @@ on_drain_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	} else if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
 		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
 	}
-	read_free(tree, worker->drain_result); /* it may be that of another task */
+	read_free(tree, worker->drain_result); /* the result being read may belong to a previous drain's task */
 	worker->drain_result = NULL;
 	tree->place_due = true;
 }
@@ -108,18 +108,21 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 		return;
 	}
+	const char *ending = done ? "is done; ending the drain" : "never started; ending the drain";
+
 	plan_note(tree->plan, returns ? NOTICE : NOTE_WARNING, "worker %s: task %s.%u.%s %s", worker->name,
 	    read->node.queue, read->node.seg, read->node.task.token,
-	    done          ? "is done; ending the drain"
-		: returns ? "never started; ending the drain"
-			  : "did not succeed; the worker stays drained");
+	    returns ? ending : "did not succeed; the worker stays drained");
 	worker->rules->pinned.failed = !returns;
 	tree->place_due = true;
 	if (returns)
 		begin_drain_txn(tree->leader, worker);
 }
 
-/* A task is in the tree before its drain is, so it has ended if its queue has been read without it. */
+/*
+ * Returns whether the task has ended. A task is always created before its drain, so it has ended if its queue has been
+ * read completely and does not contain it.
+ */
 static bool
 has_ended(const struct tree *tree, const struct task_id *id)
 {
@@ -131,7 +134,10 @@ has_ended(const struct tree *tree, const struct task_id *id)
 	return !segment || !segment_by_token(segment, id->token);
 }
 
-/* Returns whether the worker may be about to return to service. */
+/*
+ * Reads the result of the task for which the worker is drained, once that task has ended. Returns whether the worker
+ * may be about to return to service.
+ */
 static bool
 follow_drain(struct dispatcher *d, struct worker *worker)
 {
@@ -149,7 +155,7 @@ follow_drain(struct dispatcher *d, struct worker *worker)
 	return true;
 }
 
-/* ---- tasks whose turn has come ---- */
+/* ---- tasks that are ready to start ---- */
 
 static void
 create_drain(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag)
@@ -169,7 +175,10 @@ create_drain(struct dispatcher *d, struct worker *worker, const struct task *tas
 	txn_create(txn, worker->drain->node, &record);
 }
 
-/* Returns whether the worker is drained for the task. If not, and with may_begin, drains it as soon as possible. */
+/*
+ * Returns whether the worker is drained for the task. If it is not and may_begin is set, starts the drain as soon as
+ * possible.
+ */
 static bool
 drain_for_task(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag, bool may_begin)
 {

@@ -8,13 +8,13 @@ struct pinned_rule {
 	int64_t check_ms; /* the tasks are checked again at this time at the latest */
 };
 
-/* What R/drain/<worker> says. It is read only when the worker drains, or when a task wants it drained. */
+/* The contents of R/drain/<worker>. The znode is read only if the worker is draining, or if a task needs it drained. */
 struct pinned_worker {
 	bool known, drained;
-	struct task_id task; /* for which the leader has drained the worker; token "" = none */
+	struct task_id task; /* the task for which the leader has drained the worker; token "" = none */
 	char tag[WORKER_NAME_MAX + 1];
 	bool after_failure; /* as in struct rec_drain */
-	bool failed;        /* that task has ended, and the drain stays */
+	bool failed;        /* the task has ended, and the drain stays */
 	bool writing;
 };
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * predecessor.c: candidates of this host whose processes are provably dead. Their sessions live on until they time
- * out; a dispatcher that is started again takes their znodes away instead of waiting behind them. What such a process
- * still had under way is refused from then on, like the writes of any deposed leader.
+ * predecessor.c: removes earlier candidates for which a standby need not wait: those of dead processes on this host,
+ * persistent znodes that no dispatcher created, and a leader that hangs or cannot read the tree.
+ *
+ * The session of a dead process lasts until its timeout, so a restarted dispatcher deletes the candidate znode instead
+ * of waiting. Pending transactions of the removed dispatcher fail from then on, like those of any deposed leader.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -12,8 +14,10 @@
 #include "core/util/alloc.h"
 
 #define INDEX_BITS 4
-#define SIGNS_MISSED 4
-/* a leader that cannot begin may mend that itself: it deletes an empty folder that it may not read */
+#define HEARTBEATS_MISSED 4
+/*
+ * Grace period for a leader that cannot complete its takeover. It may recover by deleting an empty, unreadable znode.
+ */
 #define STUCK_MS 5000
 _Static_assert(SUSPECTS_MAX <= 1 << INDEX_BITS, "the index of a suspect must fit into the argument of its probe");
 
@@ -38,9 +42,11 @@ remove_candidate(struct dispatcher *d, const char *name, int32_t version)
 }
 
 /*
- * The leader, whose session lives. Its record is read at least every ten seconds. Time in which it was not read does
- * not count: then there were no servers, and the leader could not write, or this machine was suspended. An import gives
- * no signs. Who stands further back waits longer: those before it may hang, too.
+ * Returns whether the leader has missed too many heartbeats, although its session is alive. reply is a read of the
+ * leader's candidate, which happens at least every RIGHTS_MS. Longer gaps between reads are not counted: either the
+ * servers were down, so that the leader could not write, or this machine was suspended. An import, which holds the
+ * leadership without heartbeats, is exempt. The timeout grows with this dispatcher's position in the election, because
+ * the candidates before it may hang too.
  */
 static bool
 leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
@@ -56,12 +62,13 @@ leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 	} else {
 		d->silent_ms += since_ms < 2 * RIGHTS_MS ? since_ms : 0;
 	}
-	return d->silent_ms >= (int64_t)d->lower * SIGNS_MISSED * SIGN_OF_LIFE_MS;
+	return d->silent_ms >= (int64_t)d->lower * HEARTBEATS_MISSED * SIGN_OF_LIFE_MS;
 }
 
 /*
- * What the leader may not read, if that has kept it from assigning anything for a while: we may have other keys. If
- * nobody has, the dispatchers take turns, which does no harm.
+ * Returns the name of the znode that has kept the leader from assigning any task for the grace period, because it is
+ * unreadable; otherwise NULL. This dispatcher may have access keys that work. If no dispatcher does, they take turns as
+ * leader, which is harmless.
  */
 static const char *
 leader_stuck_reason(struct dispatcher *d, const struct zk_reply *reply)
@@ -91,7 +98,7 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 		const bool known = !reply->bad && other->name && other->host;
 
 		d->before_new = false;
-		plan_note(d->plan, NOTE_INFO, "dispatcher %s: stands by behind %s%s%s", d->name,
+		plan_note(d->plan, NOTE_INFO, "dispatcher %s: on standby behind %s%s%s", d->name,
 		    known ? other->name : d->before, known ? " on " : "", known ? other->host : "");
 	}
 	const bool leads = reply->rc == RC_OK && d->standing == STAND_BEHIND && reply->node.text &&
@@ -99,24 +106,30 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 	const char *unreadable = leads ? leader_stuck_reason(d, reply) : NULL;
 	if (unreadable) {
 		plan_note(d->plan, NOTE_ERROR,
-		    "dispatcher %s: removes the leader %s, which assigns nothing as it may not read %s", d->name,
-		    other->name ? other->name : d->first, unreadable);
+		    "dispatcher %s: removing the leader %s, which assigns no tasks because it is not allowed to "
+		    "read %s",
+		    d->name, other->name ? other->name : d->first, unreadable);
 		remove_candidate(d, reply->node.text, reply->stat.version);
 		return;
 	}
 	if (leads && leader_hangs(d, reply)) {
 		plan_note(d->plan, NOTE_ERROR,
-		    "dispatcher %s: removes the leader %s, which has given no sign of life for %d s though its "
-		    "session lives",
+		    "dispatcher %s: removing the leader %s, which has sent no heartbeat for %d s although its "
+		    "session is alive",
 		    d->name, other->name ? other->name : d->first, (int)(d->silent_ms / 1000));
-		remove_candidate(d, reply->node.text, reply->stat.version); /* not if it has written since */
+		/* the delete fails if a heartbeat has arrived since */
+		remove_candidate(d, reply->node.text, reply->stat.version);
 		return;
 	}
-	/* No session's end would ever remove it (INT64_MIN: a container), so nobody behind it could lead. */
+	/*
+	 * A persistent znode (owner 0) or a container (INT64_MIN) never expires, so it would block the election
+	 * forever.
+	 */
 	if (reply->rc == RC_OK && (reply->stat.owner == 0 || reply->stat.owner == INT64_MIN) &&
 	    d->standing == STAND_BEHIND && reply->node.text) {
 		plan_note(d->plan, NOTE_WARNING,
-		    "dispatcher %s: candidate %s belongs to no session, so it is not a dispatcher's; it is removed",
+		    "dispatcher %s: removing candidate %s, which is not ephemeral and so does not belong to a "
+		    "dispatcher",
 		    d->name, reply->node.text);
 		remove_candidate(d, reply->node.text, ANY_VERSION);
 		return;
@@ -126,7 +139,7 @@ predecessor_seen(struct dispatcher *d, const struct zk_reply *reply)
 	    other->pid <= 0 || d->suspect_count == SUSPECTS_MAX)
 		return;
 	if (other->pid == d->pid && other->start == d->start) {
-		/* our own, of a session that ended before we heard its name */
+		/* This process created the candidate in a session that ended before the reply arrived. */
 		remove_candidate(d, reply->node.text, ANY_VERSION);
 		return;
 	}
@@ -145,6 +158,7 @@ predecessor_probed(struct dispatcher *d, uint64_t arg, bool dead)
 	if (!dead || d->standing != STAND_BEHIND || arg >> INDEX_BITS != d->election_turn ||
 	    index >= (uint64_t)d->suspect_count)
 		return;
-	plan_note(d->plan, NOTE_INFO, "dispatcher %s: removes %s, whose process is gone", d->name, d->suspects[index]);
+	plan_note(d->plan, NOTE_INFO, "dispatcher %s: removing candidate %s, whose process has exited", d->name,
+	    d->suspects[index]);
 	remove_candidate(d, d->suspects[index], ANY_VERSION);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * preempt.c: running tasks that give way. A task that has waited for long, and fits nowhere, gets a worker on which
- * tasks of lower priorities run whose class says that they may be stopped for others: they are told so, save their
- * work, and are given back, which uses no attempt. One worker at a time, as few tasks as will do, the lowest priority
- * first, of these the latest.
+ * preempt.c: preempts running tasks. If a task has waited for PREEMPT_AFTER_MS and fits on no worker, the leader looks
+ * for a worker that runs preemptible tasks of lower priority. These are ordered to stop; they can save their work, and
+ * are requeued without using up an attempt. The leader clears one worker at a time and stops as few tasks as possible,
+ * beginning with the lowest priority and, within that, the most recently assigned.
  *
- * Nothing of it is remembered: the orders stand in the worker's folder, and as long as one does no other worker is
- * looked at.
+ * The rule keeps no state about a preemption. The orders are znodes, and no other worker is considered while one
+ * exists.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-#define LOOK_MS 5000 /* between two looks while somebody could give way */
+#define CHECK_INTERVAL_MS 5000 /* the interval between checks while preemptible tasks are running */
 
 static bool
 is_preemptible(const struct claim *claim)
@@ -39,7 +39,7 @@ any_preemptible(const struct dispatcher *d)
 	return false;
 }
 
-/* Somebody is on the way out. */
+/* Returns whether a preemptible task has been ordered to stop and is still running. */
 static bool
 is_in_progress(const struct dispatcher *d)
 {
@@ -58,16 +58,16 @@ fits(const struct place_kind *kind, const struct place_worker *worker)
 }
 
 /*
- * Which claims of the folder must go so that a task of this kind fits: their number, 0 = none would help. claims has
- * room for all.
+ * Stores in claims the worker's claims that must be preempted for a task of this kind to fit. Returns their number, or
+ * 0 if preemption would not help. claims must have room for all of the worker's claims.
  */
 static int
 choose_victims(const struct worker *worker, const struct place_kind *kind, struct claim **claims)
 {
-	struct place_worker then = worker->place;
+	struct place_worker simulated = worker->place;
 	int count = 0, chosen = 0, left = 0;
 
-	then.closed = then.reserved = false;
+	simulated.closed = simulated.reserved = false;
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		if (is_preemptible(claim) && claim->task->priority < kind->priority &&
 		    !(claim->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)))
@@ -76,22 +76,22 @@ choose_victims(const struct worker *worker, const struct place_kind *kind, struc
 		return 0;
 	assert(count <= (int)worker->unresolved);
 	qsort(claims, (size_t)count, sizeof *claims, claim_compare_urgency);
-	while (chosen < count && !fits(kind, &then)) {
-		place_release(&then, &claims[chosen]->task->class->round.place, claims[chosen]->task->priority);
+	while (chosen < count && !fits(kind, &simulated)) {
+		place_release(&simulated, &claims[chosen]->task->class->round.place, claims[chosen]->task->priority);
 		chosen++;
 	}
-	if (!fits(kind, &then))
+	if (!fits(kind, &simulated))
 		return 0;
-	/* Those that turn out not to help stay, the more urgent ones first. */
+	/* Spare the victims that turn out to be unnecessary, beginning with the most urgent. */
 	for (int i = chosen; i-- > 0;) {
 		const struct place_class *place = &claims[i]->task->class->round.place;
 
-		place_take(&then, place, claims[i]->task->priority);
-		if (fits(kind, &then)) {
+		place_take(&simulated, place, claims[i]->task->priority);
+		if (fits(kind, &simulated)) {
 			claims[i] = NULL;
 			continue;
 		}
-		place_release(&then, place, claims[i]->task->priority);
+		place_release(&simulated, place, claims[i]->task->priority);
 	}
 	for (int i = 0; i < chosen; i++)
 		if (claims[i])
@@ -106,15 +106,17 @@ make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, in
 	assert(count > 0);
 	assert(worker->live == LIVE_THERE);
 	assert(is_preemptible(claims[0]) && claims[0]->task->priority < priority);
-	plan_note(d->plan, NOTICE,
-	    "worker %s: %d tasks are stopped for one of priority %d in queue %s that has waited long", worker->name,
-	    count, priority, class->queue->name);
+	plan_note(d->plan, NOTICE, "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s",
+	    worker->name, count, priority, class->queue->name);
 	for (int i = 0; i < count; i++)
 		order_claim(d, claims[i], VERB_REQUEUE, "stopped for a higher priority");
 	round_reserve(&d->tree->round, class, priority, &worker->place);
 }
 
-/* Finds the worker that loses the fewest tasks. False when there is none, or no need. */
+/*
+ * Preempts tasks on the worker that would lose the fewest. Returns false if no worker qualifies, or if the task already
+ * fits somewhere.
+ */
 static bool
 find_room(struct dispatcher *d, struct round_class *class, int priority)
 {
@@ -126,15 +128,15 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 	assert(class->known && class->waiting[priority] > 0);
 	round_survey(&d->tree->round, class);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		struct claim **these = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *these);
+		struct claim **victims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *victims);
 
 		if (fits(&kind, &worker->place))
 			return false;
 		int needed =
-		    worker->live == LIVE_THERE && !worker->unsettled ? choose_victims(worker, &kind, these) : 0;
+		    worker->live == LIVE_THERE && !worker->unsettled ? choose_victims(worker, &kind, victims) : 0;
 		if (needed && (!best || needed < count)) {
 			best = worker;
-			claims = these;
+			claims = victims;
 			count = needed;
 		}
 	}
@@ -143,7 +145,10 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 	return best != NULL;
 }
 
-/* The first task of the class has waited for long, and nothing but room keeps it waiting. */
+/*
+ * Returns whether the first task of the class at this priority has waited for PREEMPT_AFTER_MS, and is blocked only by
+ * a lack of capacity.
+ */
 static bool
 is_starving(struct dispatcher *d, struct round_class *class, int priority)
 {
@@ -160,7 +165,7 @@ preempt_run(struct dispatcher *d)
 	if (d->now_ms < d->rules.preempt.check_ms && !d->tree->aged)
 		return;
 	d->tree->aged = false;
-	d->rules.preempt.check_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + LOOK_MS : 0;
+	d->rules.preempt.check_ms = d->tree->waiting && any_preemptible(d) ? d->now_ms + CHECK_INTERVAL_MS : 0;
 	if (!d->rules.preempt.check_ms || is_in_progress(d))
 		return;
 	for (int priority = PRIORITY_MAX; priority > PRIORITY_MIN; priority--)

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * prefetch.c: when the leader's machine vanishes, the next dispatcher leads only after the session time-out. Where
- * tasks are short, workers are given so many of them that they can work until then.
+ * prefetch.c: keeps workers busy during a failover. If the leader's machine disappears, the next dispatcher takes over
+ * only after the session timeout. When tasks are short, each worker is therefore assigned enough of them to last that
+ * long.
  *
- * Nobody is to wait for that, neither these tasks nor others. So:
+ * Prefetching must delay neither the prefetched tasks nor others, so these rules apply:
  *
- *	Only one class of tasks waits. When others come, the workers are told to give back what they do not need
- *	  themselves.
- *	Its line is long. Should a worker be lost, the tasks that it was given are run elsewhere before a new one at the
- *	  end of the line.
- *	When the line gets shorter, workers first do what they have.
- *	Workers are given a second's work at a time, so that tasks start nearly in the order of the line.
- *	When a worker falls behind because a long task is among the short ones, it gives the others back.
- *	When workers are added, all give back: the new ones must not start the end of the line first.
+ *     - Only one class of tasks may be waiting. When others arrive, the workers are ordered to return their surplus.
+ *     - The backlog must be long, so that the tasks of a lost worker are rerun before the end of the backlog is
+ *       reached.
+ *     - When the backlog becomes shorter, the workers first finish what they have.
+ *     - Workers get one second of work at a time, so that tasks start nearly in queue order.
+ *     - A worker that falls behind, because a long task is among the short ones, returns its surplus.
+ *     - When workers are added, all return their surplus, so that the new ones do not start later tasks first.
  *
- * A new leader remembers nothing of it. It finds workers that have enough, and lets them work.
+ * A new leader knows nothing of earlier prefetching. It finds workers that have enough tasks, and lets them continue.
  */
 #include <assert.h>
 
@@ -24,16 +24,16 @@
 #include "core/tree/queue.h"
 #include "core/tree/worker.h"
 
-#define TAKE_OVER_MS 2000 /* a new leader needs no longer, once the session of the old one is over */
-#define AGAIN_MS 60000    /* tasks that are given back cost twice as much, so this does not happen again before */
-#ifndef LONG_LINE_MS      /* tests/sim has shorter lines */
-/* work that waits, a session time-out, and lost_after */
-#define LONG_LINE_MS(bridge_ms, lost_after_ms) (2 * (bridge_ms) + (lost_after_ms))
+#define TAKE_OVER_MS 2000 /* the time that a new leader needs to take over after the old leader's session has expired */
+#define COOLDOWN_MS 60000 /* pause in prefetching after a recall, because a returned task costs twice as many writes */
+#ifndef LONG_LINE_MS      /* the simulator overrides this, because its backlogs are shorter */
+/* The minimum backlog, in milliseconds of work: the prefetched tasks, plus a session timeout, plus lost_after. */
+#define LONG_LINE_MS(failover_ms, lost_after_ms) (2 * (failover_ms) + (lost_after_ms))
 #endif
 
 /*
- * The class of all tasks that come next, if these may wait at workers; NULL = there are several, or none. *at: their
- * priority.
+ * Returns the class of the waiting tasks with the highest priority, and stores that priority in *at. Returns NULL if
+ * there is no such class or more than one, or if its tasks must not be prefetched.
  */
 static const struct class *
 next_class(const struct dispatcher *d, int *at)
@@ -62,7 +62,7 @@ has_short_tasks(const struct worker *worker)
 	return worker->live == LIVE_THERE && worker->run_seconds > 0 && worker->run_seconds * 1000 < AHEAD_WORK_MS;
 }
 
-/* What it does in that time, in slots' worth of tasks. */
+/* Returns how much work the worker completes in ms, as the sum of the tasks' slots in thousandths (UNIT). */
 static double
 work_in(const struct worker *worker, int64_t ms)
 {
@@ -71,27 +71,27 @@ work_in(const struct worker *worker, int64_t ms)
 }
 
 static bool
-is_long(const struct dispatcher *d, const struct class *class, int64_t bridge_ms)
+is_backlog_long(const struct dispatcher *d, const struct class *class, int64_t failover_ms)
 {
-	double line = 0, enough = 0;
+	double backlog = 0, enough = 0;
 
 	for (int priority = PRIORITY_MIN; priority <= PRIORITY_MAX; priority++)
-		line += (double)class->round.waiting[priority] * (double)class->round.place.placing.need.slots;
+		backlog += (double)class->round.waiting[priority] * (double)class->round.place.placing.need.slots;
 	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		if (has_short_tasks(worker))
-			enough += work_in(worker, LONG_LINE_MS(bridge_ms, worker->lost_after_ms));
-	return line > enough;
+			enough += work_in(worker, LONG_LINE_MS(failover_ms, worker->lost_after_ms));
+	return backlog > enough;
 }
 
-/* The task that starts next there has waited for longer than all of them together should take. */
+/* Returns whether the worker's next unstarted task has waited 1.5 times as long as the whole prefetch should take. */
 static bool
-falls_behind(const struct dispatcher *d, const struct worker *worker, int64_t bridge_ms)
+falls_behind(const struct dispatcher *d, const struct worker *worker, int64_t failover_ms)
 {
 	const struct claim *claim = worker->claims;
 
 	for (int i = 0; claim && i < worker->slots; i++)
 		claim = claim->hh.next;
-	return claim && d->now_ms - claim->given_ms > bridge_ms + bridge_ms / 2;
+	return claim && d->now_ms - claim->given_ms > failover_ms + failover_ms / 2;
 }
 
 static int
@@ -105,7 +105,7 @@ slots_at_work(const struct dispatcher *d)
 	return slots;
 }
 
-/* Slots' worth of tasks that it has and does not need itself. */
+/* Returns the slots, in thousandths, of the tasks that the worker holds beyond what it has asked for. */
 static int64_t
 surplus(const struct worker *worker)
 {
@@ -120,12 +120,13 @@ prefetch_limit(double value, int64_t most)
 	return value < (double)most ? (int64_t)value : most;
 }
 
-/* It may get more in the next round, if a second's work has room; else it works off that much first. */
+/* Allows the worker another second of work in the next round, unless that would exceed its prefetch limit. */
 static void
-extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class *class, int priority, int64_t bridge_ms)
+extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class *class, int priority,
+    int64_t failover_ms)
 {
 	struct place_worker *place = &worker->place;
-	const int64_t all = prefetch_limit(work_in(worker, bridge_ms), AHEAD_MAX * UNIT - place->ahead);
+	const int64_t all = prefetch_limit(work_in(worker, failover_ms), AHEAD_MAX * UNIT - place->ahead);
 	const int64_t step = prefetch_limit(work_in(worker, AHEAD_WORK_MS), all), has = surplus(worker);
 	const int64_t before = place->bridge_priority == priority ? place->bridge : 0;
 	const bool has_room = has + step <= all;
@@ -134,13 +135,13 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
 	assert(class->round.known && place_may_wait(&class->round.place));
 	place->bridge = has_room ? has + step : 0;
 	place->bridge_of = &class->round.place;
-	place->bridge_priority = priority; /* tasks of other classes come before its lower ones */
+	place->bridge_priority = priority; /* lower priorities of this class must not overtake other classes */
 	place->keeps = has_room ? has + step : has;
 	worker->rules->prefetch.active = true;
 	d->tree->place_due |= place->bridge > before;
 }
 
-/* It gets no more. It keeps what it was given until that is done. */
+/* Stops prefetching for the worker, which keeps the tasks that it already has. */
 static void
 stop_prefetch(struct worker *worker)
 {
@@ -156,23 +157,23 @@ prefetch_run(struct dispatcher *d)
 {
 	int priority = 0;
 	const struct class *next = next_class(d, &priority);
-	const int64_t bridge_ms = d->timeout_ms + TAKE_OVER_MS;
+	const int64_t failover_ms = d->timeout_ms + TAKE_OVER_MS;
 	const int slots = slots_at_work(d);
 	const bool same = next && next == d->rules.prefetch.class && slots <= d->rules.prefetch.slots,
-		   more = same && is_long(d, next, bridge_ms);
+		   more = same && is_backlog_long(d, next, failover_ms);
 
 	d->rules.prefetch.class = next;
 	d->rules.prefetch.slots = slots;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		if (worker->rules->prefetch.active && (!same || falls_behind(d, worker, bridge_ms))) {
+		if (worker->rules->prefetch.active && (!same || falls_behind(d, worker, failover_ms))) {
 			worker->rules->prefetch.active = false;
 			recall_surplus(worker);
-			worker->rules->prefetch.not_before_ms = d->now_ms + AGAIN_MS;
+			worker->rules->prefetch.not_before_ms = d->now_ms + COOLDOWN_MS;
 		}
 		worker->rules->prefetch.active = worker->rules->prefetch.active && surplus(worker);
 		if (more && !worker->rules->recall.surplus && has_short_tasks(worker) &&
 		    d->now_ms >= worker->rules->prefetch.not_before_ms)
-			extend_prefetch(d, worker, next, priority, bridge_ms);
+			extend_prefetch(d, worker, next, priority, failover_ms);
 		else
 			stop_prefetch(worker);
 	}

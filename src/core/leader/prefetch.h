@@ -6,12 +6,12 @@
 
 struct prefetch_rule {
 	const struct class *class; /* the only class that waited after the last round, or NULL; never dereferenced */
-	int slots;                 /* of all workers at that time */
+	int slots;                 /* the total slots of all workers at that time */
 };
 
 struct prefetch_worker {
 	bool active;           /* the worker has more tasks than it asked for */
-	int64_t not_before_ms; /* it does not prefetch again before this time */
+	int64_t not_before_ms; /* the worker does not prefetch again before this time */
 };
 
 /* Call this after a placement round. Sets how much each worker may prefetch in the next one. */

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queue_delete.c: the end of a queue, as its record asks for it ("deleting").
+ * queue_delete.c: deletes a queue whose record is marked as "deleting".
  *
  *     deleting ──▶ sealed ──▶ no task left (with force: no claim) ──▶ deleted ──▶ its znodes removed ──▶ gone
  *
- * Sealed: the tail is closed and no segment opened, so that no submit is accepted any more; without force in one
- * transaction with the delete of the empty inbox, so that what came in by either door still runs to its end. With force
- * the claims are killed, and what waits is removed with the rest. No claim of the queue is left when the record is
- * changed to "deleted": no worker has anything to do in it from then on. Each step can be taken up by the next leader.
+ * Sealing closes the last segment without opening a new one, so that every submit fails. Without force, the same
+ * transaction deletes the empty inbox, so every task that was accepted, by a submit or through the inbox, still runs to
+ * completion. With force, claimed tasks are killed, and waiting tasks are removed with the other znodes. The record is
+ * changed to "deleted" only when the queue has no claims, so no worker writes to the queue after that. A new leader can
+ * resume at any step.
  *
- * done/ is removed first, each folder of it marked: who looks for the outcome of a submit must not take a task that was
- * removed for one that was never accepted. A later queue of this name begins with the segment that retired/<queue>
- * tells: no id is used twice.
+ * done/ is removed first, and each of its children is marked before it is emptied. Otherwise, a submitter resolving an
+ * unknown outcome could mistake a removed task for one that was never accepted. retired/<queue> stores the first
+ * segment number for a later queue with the same name, so that task ids are never reused.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -27,24 +28,25 @@
 #include "core/tree/worker.h"
 #include "core/util/alloc.h"
 
-#define LOOK_AGAIN_MS 200
-#define KILLS_MAX 64 /* orders sent in one round, each second */
+#define RECHECK_MS 200
+#define KILLS_MAX 64 /* kill orders sent per KILL_ROUND_MS */
 #define KILL_ROUND_MS 1000
 
 struct deletion {
 	struct queue *queue;
-	bool acting; /* a transaction of its is out */
-	bool sealed, inbox_gone, tried, said;
-	bool retired_there;
-	bool looking; /* whether a transaction was applied is unknown: the record tells, before anything else is done */
-	uint32_t records_read; /* ... one that is read after so many */
+	bool acting; /* a transaction, listing or sweep is pending */
+	bool sealed, inbox_gone, tried, logged;
+	bool retired_exists;
+	/* a transaction may or may not have been applied; do nothing until the queue's record has been reread */
+	bool rereading;
+	uint32_t records_read; /* queue->records_read when the reread was requested */
 	uint32_t tried_tail;
 	int64_t at_ms;
-	/* what is left of a deleted one */
+	/* For removing the znodes of a deleted queue: */
 	struct read *top, *list;
 	struct sweep *sweep;
-	struct node folder; /* right below the queue: being emptied */
-	struct node *parts; /* its children */
+	struct node folder; /* the child of the queue's znode that is being emptied */
+	struct node *parts; /* the children of 'folder' that have children themselves */
 	int part_count, part_at;
 };
 
@@ -81,7 +83,7 @@ retry_later(struct dispatcher *d, struct deletion *deletion, int64_t pause_ms)
 	plan_wake(d->plan, deletion->at_ms);
 }
 
-/* ---- the seal ---- */
+/* ---- sealing ---- */
 
 static void
 seal_refused(struct dispatcher *d, struct deletion *deletion, const struct zk_reply *reply)
@@ -93,18 +95,21 @@ seal_refused(struct dispatcher *d, struct deletion *deletion, const struct zk_re
 	if (inbox && reply->rc == RC_NONODE) {
 		deletion->inbox_gone = true;
 	} else if (inbox && reply->rc == RC_NOTEMPTY) {
-		if (!deletion->said)
+		if (!deletion->logged)
 			plan_note(d->plan, NOTICE, "queue %s: will be deleted when its inbox is empty", queue->name);
-		deletion->said = true;
+		deletion->logged = true;
 		retry_later(d, deletion, RETRY_PAUSE_MS);
 	} else {
-		/* Closed already, rolled, or unknown: the listings tell, then it is tried again. */
+		/*
+		 * The segment was already sealed or rolled, or the outcome is unknown. New listings show which, before
+		 * the next attempt.
+		 */
 		deletion->tried = true;
 		deletion->tried_tail = queue->tail_seg;
 		read_want(d->tree, queue->tail);
 		if (segment)
 			read_want(d->tree, segment->list);
-		retry_later(d, deletion, LOOK_AGAIN_MS);
+		retry_later(d, deletion, RECHECK_MS);
 	}
 }
 
@@ -123,13 +128,13 @@ on_sealed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	}
 	deletion->sealed = true;
 	if (segment)
-		read_want(d->tree, segment->list); /* for good */
-	plan_note(d->plan, NOTICE, "queue %s: is being deleted; it accepts no more tasks", queue->name);
+		read_want(d->tree, segment->list); /* obtain the final listing */
+	plan_note(d->plan, NOTICE, "queue %s: being deleted; no longer accepting tasks", queue->name);
 }
 
 /*
- * Whether the listings that are to tell why it was refused have not come yet: on slow servers trying again would only
- * want them once more, for ever.
+ * Returns whether the listings requested after a failed seal are still pending. Retrying before they arrive would
+ * request them again, which on slow servers could go on forever.
  */
 static bool
 awaits_listings(const struct deletion *deletion, const struct segment *tail)
@@ -140,8 +145,10 @@ awaits_listings(const struct deletion *deletion, const struct segment *tail)
 	    (queue->tail->busy || queue->tail->dirty || tail->list->busy || tail->list->dirty);
 }
 
-/* Whether what was tried had been done before: the tail is closed, by a listing made since, and is still the tail, for
- * all that the queue's folder says. */
+/*
+ * Returns whether a failed or unknown seal has taken effect after all: new listings show that the segment is closed and
+ * is still the queue's last one.
+ */
 static bool
 was_sealed(const struct deletion *deletion, const struct segment *tail)
 {
@@ -175,7 +182,7 @@ seal_queue(struct dispatcher *d, struct deletion *deletion)
 	deletion->acting = true;
 }
 
-/* ---- the tasks ---- */
+/* ---- remaining tasks ---- */
 
 static void
 kill_claims(struct dispatcher *d, struct queue *queue)
@@ -193,7 +200,7 @@ kill_claims(struct dispatcher *d, struct queue *queue)
 			}
 }
 
-/* Also as long as that is not known for certain: only a listing of a closed segment is final. */
+/* Returns whether the queue has tasks, or may have some. Only a listing of a closed segment proves that it is empty. */
 static bool
 has_tasks(const struct queue *queue)
 {
@@ -203,7 +210,7 @@ has_tasks(const struct queue *queue)
 	return false;
 }
 
-/* Whether no transaction is out that points to anything in the queue. */
+/* Returns whether no pending transaction refers to the queue's state in memory. */
 static bool
 is_idle(struct queue *queue)
 {
@@ -214,7 +221,7 @@ is_idle(struct queue *queue)
 	    request_apply_idle(queue) && retention_idle(queue) && schedule_idle(queue);
 }
 
-/* ---- the end of all that is known of it ---- */
+/* ---- freeing the queue's state ---- */
 
 void
 queue_delete_leave(struct dispatcher *d, struct queue *queue)
@@ -226,7 +233,10 @@ queue_delete_leave(struct dispatcher *d, struct queue *queue)
 	class_cleanup_end(d, queue);
 }
 
-/* Its record says that it is deleted. Not while something points to it: then somebody wrote that by hand. */
+/*
+ * Frees the state of a queue whose record is marked as deleted. If claims or transactions still refer to the queue,
+ * which means that the record was edited by hand, waits for them first.
+ */
 static void
 mark_deleted(struct dispatcher *d, struct queue *queue)
 {
@@ -239,14 +249,14 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
 	queue->to_bury = queue->burying = false;
-	plan_note(d->plan, NOTICE, "queue %s: is deleted; its znodes are being removed", queue->name);
+	plan_note(d->plan, NOTICE, "queue %s: deleted; removing its znodes", queue->name);
 }
 
-/* The record is read again, and tells. */
+/* Reads the queue's record again, to find out whether a transaction was applied. */
 static void
 reread_record(struct dispatcher *d, struct deletion *deletion)
 {
-	deletion->looking = true;
+	deletion->rereading = true;
 	deletion->records_read = deletion->queue->records_read;
 	read_want(d->tree, deletion->queue->config);
 }
@@ -267,7 +277,7 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	}
 	reread_record(d, deletion);
 	queue->burying = multi_outcome(reply) == MULTI_UNKNOWN;
-	retry_later(d, deletion, reply->rc == RC_BADVERSION ? LOOK_AGAIN_MS : RETRY_PAUSE_MS);
+	retry_later(d, deletion, reply->rc == RC_BADVERSION ? RECHECK_MS : RETRY_PAUSE_MS);
 }
 
 static void
@@ -300,22 +310,21 @@ prepare_deletion(struct dispatcher *d, struct deletion *deletion)
 	} else if (!queue->delete_force && has_tasks(queue)) {
 		retry_later(d, deletion, KILL_ROUND_MS);
 	} else if (!is_idle(queue) || awaited_needs(d->tree, queue, -1)) {
-		retry_later(d, deletion, LOOK_AGAIN_MS);
+		retry_later(d, deletion, RECHECK_MS);
 	} else {
 		send_mark_deleted(d, deletion);
 	}
 }
 
-/* ---- what is left in the tree ---- */
+/* ---- removing the znodes ---- */
 
 static void
 report_stuck(struct dispatcher *d, struct deletion *deletion, const char *what)
 {
-	if (!deletion->said)
-		plan_note(d->plan, NOTE_WARNING,
-		    "queue %s: is deleted, but %s cannot be removed; trying again every %d s", deletion->queue->name,
-		    what, STRANGER_PAUSE_MS / 1000);
-	deletion->said = true;
+	if (!deletion->logged)
+		plan_note(d->plan, NOTE_WARNING, "queue %s: deleted, but %s cannot be removed; retrying every %d s",
+		    deletion->queue->name, what, STRANGER_PAUSE_MS / 1000);
+	deletion->logged = true;
 	deletion->acting = false;
 	retry_later(d, deletion, STRANGER_PAUSE_MS);
 }
@@ -329,7 +338,7 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	assert(deletion->acting);
 	deletion->acting = false;
 	if (reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_QUEUE, RC_NONODE)) {
-		plan_note(d->plan, NOTICE, "queue %s: is gone", queue->name);
+		plan_note(d->plan, NOTICE, "queue %s: all znodes removed", queue->name);
 		queue->gone = true;
 		queue_delete_end(d, queue);
 		read_want(d->tree, d->tree->queue_list);
@@ -337,14 +346,14 @@ on_gone(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	}
 	bool retired = reply->refused.node == NODE_RETIRED;
 	if (retired)
-		deletion->retired_there = reply->rc == RC_NODEEXISTS;
+		deletion->retired_exists = reply->rc == RC_NODEEXISTS;
 	if (multi_outcome(reply) == MULTI_UNKNOWN)
-		reread_record(d, deletion); /* if it is gone, there may be another one of its name by now */
+		reread_record(d, deletion); /* if the delete succeeded, a new queue may already have this name */
 	retry_later(d, deletion, retired ? 0 : RETRY_PAUSE_MS);
 }
 
 static void
-send_end(struct dispatcher *d, struct deletion *deletion)
+delete_queue_znode(struct dispatcher *d, struct deletion *deletion)
 {
 	assert(!deletion->acting);
 
@@ -353,7 +362,7 @@ send_end(struct dispatcher *d, struct deletion *deletion)
 	struct node retired = node_of_queue(NODE_RETIRED, queue->name);
 	struct txn *txn = txn_new(d, "delete-queue", on_gone, deletion);
 
-	if (deletion->retired_there)
+	if (deletion->retired_exists)
 		txn_set(txn, retired, ANY_VERSION, &next);
 	else
 		txn_create(txn, retired, &next);
@@ -373,9 +382,9 @@ on_swept(struct dispatcher *d, void *owner, bool is_gone)
 	sweep_free(d, deletion->sweep);
 	deletion->sweep = NULL;
 	if (!is_gone)
-		report_stuck(d, deletion, "something that is not zkq's");
+		report_stuck(d, deletion, "a znode that does not belong to zkq");
 	else if (folder)
-		deletion->acting = false; /* the next one */
+		deletion->acting = false; /* continue with the next child of the queue */
 	else
 		next_part(d, deletion);
 }
@@ -418,14 +427,14 @@ next_part(struct dispatcher *d, struct deletion *deletion)
 		return;
 	}
 	struct txn *txn = txn_new(d, "mark-results", on_part_marked, deletion);
-	/* Twice: its data version is 2 or more then, whatever it was. */
+	/* Two writes guarantee a data version of at least 2, which is the removal mark. */
 	txn_set(txn, deletion->parts[at], ANY_VERSION, &stamp);
 	txn_set(txn, deletion->parts[at], ANY_VERSION, &stamp);
 }
 
-/* Folders that hold folders: these are emptied first. */
+/* Returns whether znodes of this kind have children, and so must be emptied before their parent. */
 static bool
-is_part(enum node_kind kind)
+has_children(enum node_kind kind)
 {
 	return kind == NODE_DONE_SEG || kind == NODE_DEAD_SEG || kind == NODE_RETRY_SEG || kind == NODE_SEGMENT ||
 	    kind == NODE_SHARD || kind == NODE_KEY_DIR;
@@ -449,14 +458,17 @@ on_parts_listed(struct tree *tree, struct read *read, const struct zk_reply *rep
 	free(deletion->parts);
 	deletion->parts = xcalloc(((size_t)reply->child_count + 1), sizeof *deletion->parts);
 	for (int i = 0; i < reply->child_count; i++)
-		if (is_part(reply->children[i].kind))
+		if (has_children(reply->children[i].kind))
 			deletion->parts[count++] = reply->children[i];
 	deletion->part_count = count;
 	deletion->part_at = 0;
 	next_part(d, deletion);
 }
 
-/* In this order: see the head of the file. */
+/*
+ * Starts to remove the next child of the queue's znode, or deletes the queue if none is left. The file header explains
+ * why done/ comes first.
+ */
 static void
 on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -482,9 +494,9 @@ on_top_listed(struct tree *tree, struct read *read, const struct zk_reply *reply
 				return;
 			}
 	if (reply->child_count)
-		report_stuck(d, deletion, "something in its folder that is not zkq's");
+		report_stuck(d, deletion, "a child znode that does not belong to zkq");
 	else
-		send_end(d, deletion);
+		delete_queue_znode(d, deletion);
 }
 
 static void
@@ -498,14 +510,14 @@ remove_rest(struct dispatcher *d, struct deletion *deletion)
 	deletion->acting = true;
 }
 
-/* ---- */
+/* ---- the rule ---- */
 
-/* Whether the record that is to tell has not been read yet. */
+/* Returns whether the read that reread_record() requested is still pending. */
 static bool
 is_reading_record(struct deletion *deletion)
 {
-	deletion->looking = deletion->looking && deletion->records_read == deletion->queue->records_read;
-	return deletion->looking;
+	deletion->rereading = deletion->rereading && deletion->records_read == deletion->queue->records_read;
+	return deletion->rereading;
 }
 
 void
@@ -513,7 +525,7 @@ queue_delete_run(struct dispatcher *d, struct queue *queue)
 {
 	struct deletion *deletion = queue->rules->queue_delete;
 
-	/* else somebody wrote that by hand while it was being removed */
+	/* The record is no longer marked as deleted. A removal can be pending here only if it was edited by hand. */
 	if (queue->to_revive && !(deletion && deletion->acting)) {
 		queue_delete_end(d, queue);
 		queue_revive(d->tree, queue);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * recall.c: orders unstarted claims back: from a worker that was given more urgent ones, and from one that has fallen
- * behind while another has nothing to do or other tasks wait.
+ * recall.c: orders workers to return claims that have not started. This happens when a worker has received more urgent
+ * tasks, and when it has fallen behind while another worker is idle or other tasks are waiting.
  *
- * The order asks; only the worker knows what it has started, and only it returns a claim.
+ * An order is only a request: the worker alone knows which tasks it has started, so the worker returns the claim.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -18,8 +18,9 @@
 #include "core/tree/worker.h"
 
 #define RELEASES_MAX 100        /* orders in one transaction */
-#define BEHIND_MS AHEAD_WORK_MS /* a claim that waits ahead for longer is later than its worker thought */
-#define LOOK_MS 100             /* between two looks at who falls behind: each costs by claim */
+#define BEHIND_MS AHEAD_WORK_MS /* a prefetched claim that waits longer than this is considered late */
+#define CHECK_INTERVAL_MS \
+	100 /* the minimum interval between searches for late claims, each of which visits every claim */
 
 static void
 on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -27,7 +28,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct worker *worker = txn->owner;
 	const bool there = reply_refused(reply, OP_CREATE, NODE_ORDER, RC_NODEEXISTS);
 	const bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
-	bool moved = false; /* one may have got another znode */
+	bool moved = false; /* a split of a range may have moved a claim to another znode */
 
 	assert(worker->rules->recall.pending);
 	worker->rules->recall.pending = false;
@@ -46,9 +47,9 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	worker_release(d->tree, worker);
 }
 
-/* Stores the claims that may be recalled in *claims, least urgent first. Returns their number, but at most most. */
+/* Stores the claims that may be recalled in *claims, least urgent first. Returns their number, capped at 'most'. */
 static int
-last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct claim ***claims)
+recallable_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct claim ***claims)
 {
 	int count = 0;
 
@@ -64,7 +65,7 @@ last_claims(struct dispatcher *d, struct worker *worker, int64_t most, struct cl
 }
 
 static void
-recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, const char *why)
+recall_claims(struct dispatcher *d, struct worker *worker, struct claim **claims, int count, const char *why)
 {
 	assert(!worker->rules->recall.pending);
 
@@ -76,7 +77,10 @@ recall_claim(struct dispatcher *d, struct worker *worker, struct claim **claims,
 	for (int i = 0; i < count && i < RELEASES_MAX; i++) {
 		uint64_t n = claims[i]->n;
 
-		/* Its number, not itself: the claim may be resolved before the answer is here. */
+		/*
+		 * Store the claim's number instead of a pointer, because the claim may be freed before the reply
+		 * arrives.
+		 */
 		txn_item(txn, (void *)(uintptr_t)n);
 		assert(claims[i]->worker == worker && claims[i]->phase == CLAIM_HELD);
 		assert(!(claims[i]->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)));
@@ -104,17 +108,20 @@ recall_urgent(struct dispatcher *d, struct worker *worker)
 
 	if (!may_recall(worker))
 		return;
-	int count = last_claims(d, worker, over, &claims);
+	int count = recallable_claims(d, worker, over, &claims);
 	while (highest > PRIORITY_MIN && !worker->place.held[highest])
 		highest--;
 	while (count && claims[count - 1]->task->priority == highest)
 		count--;
-	recall_claim(d, worker, claims, count, "a higher priority waits");
+	recall_claims(d, worker, claims, count, "a task of higher priority is waiting");
 }
 
-/* ---- who falls behind ---- */
+/* ---- workers that fall behind ---- */
 
-/* Whether another worker could start it at once; it counts as taken then. */
+/*
+ * Returns whether another worker could start the claimed task at once. If so, sets one of that worker's free slots
+ * aside.
+ */
 static bool
 fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 {
@@ -134,17 +141,18 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 	return false;
 }
 
-/* What was given to it beyond what it wants. */
+/* Recalls the claims that the worker holds beyond what it has asked for. */
 static void
 recall_prefetched(struct dispatcher *d, struct worker *worker)
 {
 	int64_t over = -(worker->place.load.free + worker->place.ahead) / UNIT - worker->release_ordered;
 	struct claim **claims;
-	int count = last_claims(d, worker, over, &claims);
+	int count = recallable_claims(d, worker, over, &claims);
 
-	recall_claim(d, worker, claims, count, "others wait");
+	recall_claims(d, worker, claims, count, "other tasks are waiting");
 	worker->rules->recall.surplus =
-	    worker->assigning || count > RELEASES_MAX; /* what is on its way goes back, too */
+	    /* repeat for pending assignments and for claims that did not fit */
+	    worker->assigning || count > RELEASES_MAX;
 }
 
 /*
@@ -155,7 +163,7 @@ static int
 unstarted_claims(struct dispatcher *d, struct worker *worker, struct claim ***claims)
 {
 	const int64_t over = -worker->place.load.free / UNIT - worker->release_ordered;
-	int held = over > 0 || worker->unstarted_count ? last_claims(d, worker, worker->unresolved, claims) : 0,
+	int held = over > 0 || worker->unstarted_count ? recallable_claims(d, worker, worker->unresolved, claims) : 0,
 	    count = 0;
 
 	for (int i = 0; i < held; i++)
@@ -184,12 +192,12 @@ recall_late(struct dispatcher *d, struct worker *worker)
 			    (priority > lowest || d->now_ms >= claims[i]->given_ms + BEHIND_MS) &&
 			    fits_elsewhere(d, claims[i]))
 				late[late_count++] = claims[i];
-	recall_claim(d, worker, late, late_count, "another worker has nothing to do");
+	recall_claims(d, worker, late, late_count, "another worker is idle");
 }
 
 /*
- * Whether long tasks occupy the worker while tasks wait both there and in the queues. No worker becomes idle then, and
- * the two groups would start without regard to each other's priorities.
+ * Returns whether long tasks occupy the worker while tasks are waiting both on it and in the queues. No worker becomes
+ * idle in that situation, so the two groups would start without regard to each other's priorities.
  */
 static bool
 is_stalled(const struct dispatcher *d, const struct worker *worker)
@@ -204,7 +212,7 @@ recall_stalled(struct dispatcher *d, struct worker *worker)
 	struct claim **claims = NULL;
 	const int count = unstarted_claims(d, worker, &claims);
 
-	recall_claim(d, worker, claims, count, "its slots are taken by long tasks");
+	recall_claims(d, worker, claims, count, "its slots are taken by long tasks");
 }
 
 /* Counts the free slots that are needed for tasks which are moving to a worker. */
@@ -242,12 +250,12 @@ recall_run(struct dispatcher *d)
 		behind |= worker->place.load.free < 0;
 	}
 	if (!idle || !behind || (d->tree->waiting && d->tree->place_due))
-		return; /* who has nothing to do gets what waits first, as far as it fits */
+		return; /* idle workers first get the waiting tasks that fit */
 	if (d->now_ms < d->rules.recall.check_ms) {
 		plan_wake(d->plan, d->rules.recall.check_ms);
 		return;
 	}
-	d->rules.recall.check_ms = d->now_ms + LOOK_MS;
+	d->rules.recall.check_ms = d->now_ms + CHECK_INTERVAL_MS;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
 		match_inspect(d->tree, worker);
 	promise_to_moves(d);

@@ -5,13 +5,13 @@
 #include "core/leader/rule.h"
 
 struct recall_rule {
-	int64_t check_ms; /* late claims are not looked for before this time */
+	int64_t check_ms; /* the earliest time of the next search for late claims */
 };
 
 struct recall_worker {
 	bool pending; /* a transaction with orders is pending */
-	bool surplus; /* the worker is to return what it has prefetched */
-	int promised; /* during recall_run(): its free slots that are needed for tasks of other workers */
+	bool surplus; /* the worker must return the tasks that it has prefetched */
+	int promised; /* during recall_run(): how many of its free slots are set aside for tasks of other workers */
 };
 
 /* Call this after an assignment. If the worker has too many claims now, recalls those of lower priorities. */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * repair_queue.c: parts of a queue that somebody has deleted. Without them nobody can submit, nor record how a task
- * ended, so they are made again. Not at once: who deletes a whole queue, one znode after the other, would never come to
- * its end.
+ * repair_queue.c: recreates parts of a queue that were deleted by hand, without which tasks can be neither submitted
+ * nor finished. The repair is delayed, because otherwise an operator who deletes a whole queue znode by znode could
+ * never finish.
  *
- * The new open segment has a number above all that ever were, as far as anything tells: the leader, the data of tasks/,
- * the results.
+ * A new open segment gets a number above all earlier ones that are known from the leader's memory, the data of tasks/
+ * or the results.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -15,27 +15,26 @@
 #include "core/tree/read.h"
 #include "core/util/alloc.h"
 
-#define MEND_PAUSE_MS 2000
+#define REPAIR_DELAY_MS 2000
 
 struct queue_repair {
-	int64_t at_ms; /* parts are missing, and are made then; 0 = that is done */
-	bool said;
-	uint32_t seg;    /* the next one, as far as the results tell */
-	int32_t version; /* of tasks/ */
+	int64_t at_ms; /* when the missing parts will be recreated; 0 = no repair is scheduled */
+	bool logged;
+	uint32_t seg;    /* the number for the new open segment */
+	int32_t version; /* the data version of tasks/ */
 	struct read *done, *tail, *last;
 };
 
-/* Those that are there refuse it. */
+/* Logs the repair once. Errors are ignored, because the creation of parts that still exist is expected to fail. */
 static void
 on_created(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct queue *queue = txn->owner;
 
 	assert(queue->rules->repair_queue);
-	if (reply->rc == RC_OK && !queue->rules->repair_queue->said)
-		plan_note(d->plan, NOTE_WARNING, "queue %s: parts of it were missing; they are created again",
-		    queue->name);
-	queue->rules->repair_queue->said |= reply->rc == RC_OK;
+	if (reply->rc == RC_OK && !queue->rules->repair_queue->logged)
+		plan_note(d->plan, NOTE_WARNING, "queue %s: recreating missing znodes", queue->name);
+	queue->rules->repair_queue->logged |= reply->rc == RC_OK;
 }
 
 static void
@@ -44,10 +43,10 @@ on_opened(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	struct queue *queue = txn->owner;
 
 	on_created(d, txn, reply);
-	read_want(d->tree, queue->tail); /* tells whether it is there now */
+	read_want(d->tree, queue->tail); /* the listing shows whether the segment now exists */
 }
 
-/* version: of tasks/; -1 = it is not there. */
+/* Creates a new open segment. version is the data version of tasks/, or -1 if that znode is missing too. */
 static void
 open_next(struct dispatcher *d, struct queue *queue, int32_t version)
 {
@@ -63,7 +62,8 @@ open_next(struct dispatcher *d, struct queue *queue, int32_t version)
 }
 
 /*
- * Who rolls writes tasks/, too: so when its version is still the same the open segment is lost, and not a listing old.
+ * Opens a new segment if the one that tasks/ names is missing. A roll also writes tasks/, so the version check in
+ * open_next() distinguishes a deleted segment from an outdated read.
  */
 static void
 on_last_segment_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -121,7 +121,7 @@ on_done_listed(struct tree *tree, struct read *read, const struct zk_reply *repl
 	read_want(tree, queue->rules->repair_queue->tail);
 }
 
-/* False when there is nothing to do now. */
+/* Schedules a repair if the queue has been found incomplete, and returns whether one is due now. */
 static bool
 is_due(struct dispatcher *d, struct queue *queue)
 {
@@ -129,7 +129,7 @@ is_due(struct dispatcher *d, struct queue *queue)
 		if (!queue->rules->repair_queue)
 			queue->rules->repair_queue = xcalloc(1, sizeof *queue->rules->repair_queue);
 		if (!queue->rules->repair_queue->at_ms)
-			queue->rules->repair_queue->at_ms = d->now_ms + MEND_PAUSE_MS;
+			queue->rules->repair_queue->at_ms = d->now_ms + REPAIR_DELAY_MS;
 	}
 	queue->incomplete = false;
 	if (!queue->rules->repair_queue || !queue->rules->repair_queue->at_ms || queue->deleting || queue->deleted)
@@ -145,7 +145,7 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 	if (!is_due(d, queue))
 		return;
 	queue->rules->repair_queue->at_ms = 0;
-	queue->rules->repair_queue->said = false;
+	queue->rules->repair_queue->logged = false;
 	for (int i = 0; i < QUEUE_PARTS; i++) {
 		struct txn *txn = txn_new(d, "repair", on_created, queue);
 
@@ -163,13 +163,13 @@ repair_queue_run(struct dispatcher *d, struct queue *queue)
 void
 repair_queue_end(struct dispatcher *d, struct queue *queue)
 {
-	struct queue_repair *mending = queue->rules->repair_queue;
+	struct queue_repair *repair = queue->rules->repair_queue;
 
-	if (!mending)
+	if (!repair)
 		return;
-	read_free(d->tree, mending->done);
-	read_free(d->tree, mending->tail);
-	read_free(d->tree, mending->last);
-	free(mending);
+	read_free(d->tree, repair->done);
+	read_free(d->tree, repair->tail);
+	read_free(d->tree, repair->last);
+	free(repair);
 	queue->rules->repair_queue = NULL;
 }

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* repair_tree.c: folders of the tree that somebody has deleted while this dispatcher leads are made again. */
+/*
+ * repair_tree.c: recreates top-level znodes that are deleted while this dispatcher is the leader.
+ */
 #include <assert.h>
 
 #include "core/leader/txn.h"
 #include "core/tree/read.h"
 
-#define PARTS_LOOK_MS 10000 /* a new leader has more urgent things to read; from then on they are watched */
+#define WATCH_DELAY_MS 10000 /* delay before the watches are set, because a new leader has more urgent reads */
 
 static void
 on_part_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	if (reply->rc != RC_NONODE)
 		return;
-	plan_note(tree->plan, NOTE_WARNING, "tree: somebody has deleted a part of it; it is created again");
+	plan_note(tree->plan, NOTE_WARNING, "tree: a top-level znode was deleted; recreating it");
 	txn_create(txn_new(tree->leader, "repair", NULL, NULL), read->node, NULL);
 	read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 }
@@ -24,10 +26,10 @@ repair_tree_start(struct dispatcher *d)
 		const struct node part = tree_part(i);
 
 		if (part.kind == NODE_ROOT || part.kind == NODE_CANDIDATES)
-			continue; /* without these nobody leads */
+			continue; /* without these there is no leader; bootstrap.c recreates them */
 		assert(!d->rules.repair_tree.parts[i]);
 		d->rules.repair_tree.parts[i] = read_new(d->tree, REQ_EXISTS, part, REC_NONE, true, on_part_seen, NULL);
-		read_want_at(d->tree, d->rules.repair_tree.parts[i], d->now_ms + PARTS_LOOK_MS);
+		read_want_at(d->tree, d->rules.repair_tree.parts[i], d->now_ms + WATCH_DELAY_MS);
 	}
 }
 

@@ -5,7 +5,7 @@
 #include "core/leader/rule.h"
 
 struct repair_tree_rule {
-	struct read *parts[TREE_PARTS]; /* watches their existence; NULL for the root and the election */
+	struct read *parts[TREE_PARTS]; /* existence watches; NULL for the root and the candidates znode */
 };
 
 void repair_tree_start(struct dispatcher *d);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * request_apply.c: what people ask of tasks (core/tree/request.h), in turn.
+ * request_apply.c: applies user requests about tasks (core/tree/request.h), in order.
  *
- * A task that no worker has is taken out of the lists, what must be known of it is read, and then many such tasks are
- * ended, changed or held in one transaction. To a worker that has the task an order goes, and the request waits until
- * the task comes back or ends.
+ * An unclaimed task is removed from the waiting lists, its payload is read if necessary, and then many such tasks are
+ * ended, updated or held in one transaction. For a claimed task, an order is sent to its worker, and the request waits
+ * until the task is returned or ends.
  *
- * A request is deleted after all of this, in a transaction of its own. So whoever waits for it to go finds everything
- * done; and a leader that takes over in between does it once more, which changes nothing. The next request about the
- * same task waits for that.
+ * A request is deleted last, in a separate transaction. A client that waits for the deletion therefore finds all the
+ * work done. A leader that takes over before the deletion applies the request again, which has no further effect. The
+ * next request about the same task waits for the deletion.
  */
 #include "core/leader/request_apply.h"
 
@@ -27,14 +27,14 @@
 #include "core/tree/worker.h"
 #include "core/util/alloc.h"
 
-#define TOGETHER_MAX 100                  /* tasks, or requests, in one transaction */
-#define BYTES_MAX (REQUEST_BYTES_MAX / 2) /* texts in one transaction */
-#define CONDITION_BYTES 400               /* at most, of deleting one: it may have 100 */
-#define OUT_MAX 5000                      /* tasks of a queue that are under way, so that memory stays bounded */
+#define BATCH_MAX 100                     /* tasks, or requests, in one transaction */
+#define BYTES_MAX (REQUEST_BYTES_MAX / 2) /* the payload bytes in one transaction */
+#define CONDITION_BYTES 400               /* upper bound for the deletion of one condition; a task may have 100 */
+#define IN_FLIGHT_MAX 5000                /* tasks in flight per queue; bounds the leader's memory */
 
-/* ---- what is ready ---- */
+/* ---- batching ---- */
 
-/* It is not under way any more. */
+/* Marks the item as no longer in flight, and frees its payload. */
 static void
 clear_in_flight(struct dispatcher *d, struct request_item *asked)
 {
@@ -48,8 +48,8 @@ clear_in_flight(struct dispatcher *d, struct request_item *asked)
 }
 
 /*
- * Whether the tree is not what we took it for: somebody has changed it by hand, or an earlier answer was lost. A
- * listing tells.
+ * Returns whether the failure shows that the leader's copy of the tree is out of date, because of a manual change or a
+ * lost reply. A new listing corrects that.
  */
 static bool
 is_unexpected(const struct zk_reply *reply)
@@ -64,7 +64,7 @@ static void
 handle_task_reply(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply, bool refused)
 {
 	struct task *task = asked->task;
-	const bool claimed = task->phase == TASK_CLAIMED, surprise = refused && is_unexpected(reply);
+	const bool claimed = task->phase == TASK_CLAIMED, stale = refused && is_unexpected(reply);
 
 	if (!claimed)
 		task_move(d->tree, task, TASK_UNREAD);
@@ -72,19 +72,20 @@ handle_task_reply(struct dispatcher *d, struct request_item *asked, const struct
 		asked->work->applied(d, asked);
 		return;
 	}
-	if (refused && !surprise && asked->work->refused(d, asked, reply))
+	if (refused && !stale && asked->work->refused(d, asked, reply))
 		return;
-	if (surprise && asked->request->past && asked->stage != ASKED_OVER)
+	if (stale && asked->request->past && asked->stage != ASKED_OVER)
 		request_queue_over(asked); /* the retry record is read again */
 	if (claimed || multi_outcome(reply) == MULTI_NOT_APPLIED)
 		asked->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (claimed && refused && reply->refused.node == NODE_CLAIM)
-		worker_settle(d->tree, task->aux.claim->worker); /* it is over, or has another znode */
+		/* the claim has ended, or has moved to another znode */
+		worker_settle(d->tree, task->aux.claim->worker);
 	else if (claimed)
 		read_want(d->tree, task->segment->list);
 	if (claimed)
 		task_check_requests(d->tree, task);
-	else if (surprise || multi_outcome(reply) == MULTI_UNKNOWN)
+	else if (stale || multi_outcome(reply) == MULTI_UNKNOWN)
 		task_doubt(d->tree, task);
 	else
 		task_proceed(d->tree, task);
@@ -98,12 +99,12 @@ on_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 
 		segment_find(asked->request->queue, asked->request->key.seg)->refs--;
 		clear_in_flight(d, asked);
-		if (asked->task) /* else a worker had it, and it has ended */
+		if (asked->task) /* otherwise the task was claimed and has ended meanwhile */
 			handle_task_reply(d, asked, reply, reply->rc != RC_OK && i == reply->refused.item);
 	}
 }
 
-/* What the task adds to a transaction that ends or changes it. */
+/* Estimates the bytes that the task adds to a transaction that ends or updates it. */
 static size_t
 bytes_of(const struct request_item *asked)
 {
@@ -115,14 +116,17 @@ bytes_of(const struct request_item *asked)
 	return bytes;
 }
 
-/* Those that are done in the same way go together. What is still being read is waited for, unless enough are ready. */
+/*
+ * Sends the ready items, grouped by action. To fill the transactions, waits for the items whose payloads are still
+ * being read, unless a full batch is ready.
+ */
 static void
 send_ready(struct dispatcher *d, struct queue *queue)
 {
 	struct requests *requests = &queue->requests;
 	struct request_item *other, *after;
 
-	/* A worker had the task, and it has ended or come back since. */
+	/* First drop the items whose claimed task has ended or been returned in the meantime. */
 	DL_FOREACH_SAFE (requests->ready, other, after) {
 		if (other->task && (other->task->phase == TASK_ENDING || other->task->phase == TASK_CLAIMED))
 			continue;
@@ -134,7 +138,7 @@ send_ready(struct dispatcher *d, struct queue *queue)
 			request_queue_add(other);
 	}
 	while (requests->ready &&
-	    (requests->ready_count >= TOGETHER_MAX || requests->ready_count == requests->preparing)) {
+	    (requests->ready_count >= BATCH_MAX || requests->ready_count == requests->preparing)) {
 		const struct request_action *work = requests->ready->work;
 		struct txn *txn = work->begin(d, on_reply);
 		struct request_item *asked, *next;
@@ -144,7 +148,7 @@ send_ready(struct dispatcher *d, struct queue *queue)
 			if (asked->work != work)
 				continue;
 			bytes += bytes_of(asked);
-			if (txn->item_count && (txn->item_count == TOGETHER_MAX || bytes > BYTES_MAX))
+			if (txn->item_count && (txn->item_count == BATCH_MAX || bytes > BYTES_MAX))
 				break;
 			txn_item(txn, asked);
 			work->add(d, txn, asked);
@@ -177,11 +181,11 @@ on_text_read(struct tree *tree, struct task_payload *text)
 	if (obstacle) {
 		struct task *task = asked->task;
 
-		plan_note(d->plan, NOTE_WARNING, "task %s: cannot be changed: %s", task_words(tree, task), obstacle);
+		plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_words(tree, task), obstacle);
 		asked->request->queue->requests.preparing--;
 		clear_in_flight(d, asked);
 		task_move(tree, task, TASK_UNREAD);
-		asked->changed = true; /* as far as it can be */
+		asked->changed = true; /* give up on this part of the request */
 		task_proceed(tree, task);
 		return;
 	}
@@ -220,8 +224,8 @@ wants_change(const struct request_item *asked)
 }
 
 /*
- * Whether nothing but this request decides about the task now: no worker has it, and its retry record is known. Else
- * what comes next brings the request back.
+ * Takes an unclaimed task out of the waiting lists, so that only this request can affect it. Returns false if the task
+ * is busy or its retry record is not known yet; the request is then queued again when that changes.
  */
 static bool
 acquire_task(struct dispatcher *d, struct task *task)
@@ -243,15 +247,19 @@ order_worker(struct dispatcher *d, struct claim *claim, enum verb verb, const st
 		order_claim_for(d, claim, verb, wanted->by, wanted->reason);
 }
 
-/* A worker has the task. False when it must be looked at again although nothing else happens before. */
+/*
+ * Applies the request to a claimed task. Returns false if the caller must queue the item again, because no later event
+ * would.
+ */
 static bool
 apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim *claim)
 {
 	const struct rec_request *wanted = &asked->request->wanted;
 
 	if (claim->phase != CLAIM_HELD || claim->worker->unsettled)
-		return claim->phase == CLAIM_SENDING || claim->phase == CLAIM_FROZEN; /* its answer brings us back */
-	if (wanted->cancel && asked->request->own) { /* it has started after all, or its worker gives it back */
+		/* the pending reply queues the item again */
+		return claim->phase == CLAIM_SENDING || claim->phase == CLAIM_FROZEN;
+	if (wanted->cancel && asked->request->own) { /* the task has started after all, or its worker is returning it */
 		request_queue_over(asked);
 		task_check_requests(d->tree, claim->task);
 		return true;
@@ -259,13 +267,13 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 	if (wanted->cancel) {
 		order_worker(d, claim, VERB_KILL, wanted);
 	} else if (wants_change(asked) && request_is_time_limit(wanted)) {
-		/* The request stands after the order, so that the task is changed, too, if it waits again. */
+		/* The request remains after the order, so that the task itself is updated if it is ever requeued. */
 		if (!asked->ordered) {
 			start_task_change(d, asked, &order_work);
 			return true;
 		}
 	} else if (wants_change(asked)) {
-		plan_note(d->plan, NOTE_INFO, "task %s: is not changed: worker %s has it already",
+		plan_note(d->plan, NOTE_INFO, "task %s: not updated: already assigned to worker %s",
 		    task_words(d->tree, claim->task), claim->worker->name);
 		asked->changed = true;
 		return apply_to_claimed(d, asked, claim);
@@ -283,7 +291,7 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 		return true;
 	}
 	request_queue_stand(asked);
-	if (request_queue_first(claim->task) != asked) /* it stood behind this one */
+	if (request_queue_first(claim->task) != asked) /* the next request was waiting for this one */
 		request_queue_add_first(claim->task);
 	return true;
 }
@@ -296,7 +304,7 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 	if (!acquire_task(d, task))
 		return;
 	if (wanted->wrong || (wanted->cancel && task->is_job && task->job && !job_is_drained(task->job))) {
-		request_queue_stand(asked); /* the members of a job end before it */
+		request_queue_stand(asked); /* a job ends only after all its members */
 	} else if (wanted->cancel) {
 		start_task_change(d, asked, &end_work);
 	} else if (wants_change(asked)) {
@@ -309,14 +317,16 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 	}
 }
 
-/* False when it must be looked at again although nothing else happens before. */
+/*
+ * Applies a request to one task. Returns false if the caller must queue the item again, because no later event would.
+ */
 static bool
 apply_request(struct dispatcher *d, struct request_item *asked)
 {
 	struct task *task = asked->task;
 
 	if (request_queue_first(task) != asked)
-		request_queue_stand(asked); /* until that one is over */
+		request_queue_stand(asked); /* wait until the earlier request is complete */
 	else if (task->phase == TASK_CLAIMED)
 		return apply_to_claimed(d, asked, task->aux.claim);
 	else
@@ -324,9 +334,12 @@ apply_request(struct dispatcher *d, struct request_item *asked)
 	return true;
 }
 
-/* ---- the request ---- */
+/* ---- completing requests ---- */
 
-/* It does not name those any more that are over. */
+/*
+ * Detaches the completed tasks, which the rewritten request no longer names, so that later requests about them can
+ * proceed.
+ */
 static void
 drop_finished_tasks(struct dispatcher *d, struct request *request)
 {
@@ -374,9 +387,9 @@ on_dropped(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	}
 }
 
-/* What it still asks for: the tasks that are not over. */
+/* Adds a write that reduces the request to the tasks that are not yet complete. */
 static void
-add_rest(struct dispatcher *d, struct txn *txn, const struct request *request)
+add_remaining_tasks(struct dispatcher *d, struct txn *txn, const struct request *request)
 {
 	struct record record = { .kind = REC_REQUEST, .request = request->wanted };
 	const char **tokens = arena_alloc(&d->plan->arena, ((size_t)request->left + 1) * sizeof *tokens);
@@ -389,9 +402,10 @@ add_rest(struct dispatcher *d, struct txn *txn, const struct request *request)
 }
 
 /*
- * Whoever asked for an end need not read the results if the request goes without having been set: then its tasks were
- * cancelled, all of them, before they could start. Else it is set once before. For one task, after which it is named,
- * that is not worth a write.
+ * Returns whether the request must be rewritten instead of deleted. That is the case if some of its tasks remain. A
+ * cancel request is also rewritten once if any task was not cancelled before it started: a client that sees the request
+ * deleted at version 0 then knows the outcome without reading the results. This extra write is skipped for a request
+ * that is named after its only task.
  */
 static bool
 needs_update(const struct request *request)
@@ -402,9 +416,10 @@ needs_update(const struct request *request)
 }
 
 /*
- * Whether something is to be written about it: nothing is left to do, or only what has to wait. One that is not valid
- * is left as it is. It must not go on naming a task that is done with: the next request about that one would wait, and
- * observers take it for undone. Only tasks that a cancel is done with are gone, so that is set once.
+ * Returns whether the request should be deleted or rewritten now, because all of its tasks are either complete or
+ * blocked. An invalid request is left unchanged. A request must not keep naming a completed task, because the next
+ * request about that task would wait, and observers would show it as pending. A cancel request is rewritten only once,
+ * since the tasks that it completes no longer exist.
  */
 static bool
 is_complete(const struct request *request)
@@ -428,7 +443,7 @@ complete_requests(struct dispatcher *d, struct queue *queue)
 		}
 		DL_DELETE(queue->requests.touched, request);
 		request->touched = false;
-		/* it may stand for long, and be changed meanwhile */
+		/* A blocked request may exist for a long time, so watch it for changes. */
 		if (request->standing && request->get && !request->get->watch) {
 			request->get->watch = true;
 			request_read(d->tree, request);
@@ -439,14 +454,14 @@ complete_requests(struct dispatcher *d, struct queue *queue)
 		}
 		if (!is_complete(request) || request->own)
 			continue;
-		if (!txn || txn->item_count == TOGETHER_MAX)
+		if (!txn || txn->item_count == BATCH_MAX)
 			txn = txn_new(d, "drop", on_dropped, NULL);
 		txn_item(txn, request);
 		request->setting = needs_update(request);
 		if (!request->setting)
 			txn_delete(txn, request_node(request), request->version);
 		else
-			add_rest(d, txn, request);
+			add_remaining_tasks(d, txn, request);
 		request->busy = true;
 	}
 }
@@ -459,12 +474,13 @@ request_apply_run(struct dispatcher *d, struct queue *queue)
 	bool end = false;
 
 	if (requests->unread) {
-		send_ready(d, queue); /* what was begun goes on: its request may be read only after that */
+		/* items in flight must finish, because their request may be reread only afterwards */
+		send_ready(d, queue);
 		return;
 	}
-	/* What is put back goes behind the last one: it is not for this round. */
+	/* Stop at the item that was last on entry, so that items queued again wait for the next run. */
 	DL_FOREACH_SAFE (requests->due, asked, next) {
-		if (end || requests->out >= OUT_MAX)
+		if (end || requests->out >= IN_FLIGHT_MAX)
 			break;
 		end = asked == last;
 		if (asked->not_before_ms > d->now_ms) {

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * retention.c: removes results by age, number and bytes, oldest first; what moved/ says of them; dead letters;
- * idempotency keys.
+ * retention.c: removes results that exceed the queue's limits on age, number and size, oldest first. Also removes old
+ * dead letters, idempotency keys and entries of moved/.
  *
- * Most results are of deleted segments: their folders go as a whole. But a single task that is held, or to start next
- * week, keeps its segment for as long, and the results of its neighbours must not stay for that. So a closed segment
- * whose tasks have mostly ended counts, too. Its folder stays.
+ * Most results belong to deleted segments, whose done/<seg> is removed as a whole. However, a single task that is held,
+ * or that starts next week, keeps its segment alive, and must not keep the other results with it. Results are therefore
+ * also removed from a closed segment in which most tasks have ended, but its done/<seg> stays.
  *
- * When a limit on number or bytes is reached, the results of a burst go before the older ones of quiet times. Otherwise
- * one large batch would replace the history of a whole week. The times of done/<seg> show this without another read.
+ * When a limit on number or size is reached, the results of a burst are removed before older ones from quiet periods.
+ * Otherwise one large batch would replace the history of a whole week. The timestamps of done/<seg> identify a burst
+ * without further reads.
  *
- * done/<seg> is marked (data version 2 or more) before anything of it or of dead/<seg> is deleted: who looks for the
- * outcome of a submit must be able to tell "never accepted" from "no longer there". A mark made for dead letters says
- * so ("thinned"), and the results stay; their age then begins anew. For ages, see core/tree/clock.h.
+ * done/<seg> is marked (data version 2 or more) before any child of it or of dead/<seg> is deleted, so that a submitter
+ * resolving an unknown outcome can distinguish "never accepted" from "already removed". A mark written only for dead
+ * letters has the "thinned" flag; the results then stay, and their age restarts. For how ages are measured, see
+ * core/tree/clock.h.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -26,17 +28,18 @@
 #include "core/tree/segment.h"
 #include "core/util/alloc.h"
 
-#define PASS_MS 5000                  /* between two looks at the results */
-#define SIDE_PASS_MS (10 * 60 * 1000) /* between two looks at moved, dead letters or keys */
-#define RESULT_BYTES 500              /* of one, while none have been looked at */
-#define LETTERS_LOOKED 4              /* of each folder, to estimate its bytes */
-#define STUCK_MS (10 * 60 * 1000)     /* a folder that could not be removed is tried again after that */
-#define FRESH_MS 10000 /* a result of a live segment stays for so long: others may wait for what it says */
+#define PASS_MS 5000 /* the interval between checks of the results */
+/* the interval between checks of moved/, dead letters and keys, which take turns */
+#define SIDE_PASS_MS (10 * 60 * 1000)
+#define RESULT_BYTES 500          /* the assumed size of a result when no sample is available */
+#define LETTER_SAMPLES 4          /* dead letters sampled per segment to estimate their size */
+#define STUCK_MS (10 * 60 * 1000) /* the retry delay after a failed removal */
+#define FRESH_MS 10000 /* the minimum lifetime of a result in a live segment, so that waiting clients can read it */
 /* A segment that is in use for this long is not part of a burst. A week of them fits into the default limits. */
 #define QUIET_SPAN_MS (3600 * 1000)
-#define EARLY_WARNING_MS (3600 * 1000) /* between two warnings that results are removed before their time */
+#define EARLY_WARNING_MS (3600 * 1000) /* the minimum interval between warnings that results are removed early */
 
-/* done/<seg> of a deleted segment, or of one that only a few tasks keep. */
+/* The results in done/<seg>, for a segment that has been deleted or that only a few tasks keep alive. */
 struct old_results {
 	uint32_t seg;
 	UT_hash_handle hh;
@@ -46,24 +49,24 @@ struct old_results {
 	bool removing;
 	int32_t version; /* 0 = not stamped, 2 or more = marked */
 	int64_t count, bytes;
-	int64_t zxid, time_ms; /* of the last write to the folder's data */
+	int64_t zxid, time_ms; /* the last write to the data of done/<seg> */
 	int64_t not_before_ms;
-	bool quiet;     /* its segment was in use for QUIET_SPAN_MS or longer */
-	bool by_age;    /* of a live one: only its old results go */
-	bool live;      /* the segment is still there; then */
-	uint32_t tasks; /* it had so many when count was read */
+	bool quiet;     /* the segment was in use for QUIET_SPAN_MS or longer */
+	bool by_age;    /* for a live segment: remove only the results that exceed the age limit */
+	bool live;      /* the segment still exists */
+	uint32_t tasks; /* if live: the segment's number of tasks when count was read */
 };
 
-/* dead/<seg> */
+/* The dead letters in dead/<seg>. */
 struct dead_letters {
 	uint32_t seg;
 	UT_hash_handle hh;
 	struct queue *queue;
-	struct read *look, *looks[LETTERS_LOOKED];
-	bool live; /* its segment is there: they stay */
+	struct read *look, *looks[LETTER_SAMPLES];
+	bool live; /* the segment still exists, so its dead letters are kept */
 	int64_t count;
-	int64_t zxid, time_ms; /* of the folder's creation */
-	int64_t bytes, looked; /* of so many of them */
+	int64_t zxid, time_ms; /* the creation of dead/<seg> */
+	int64_t bytes, looked; /* the total size and the number of the sampled dead letters */
 };
 
 enum side {
@@ -80,16 +83,16 @@ struct retention {
 	struct old_results *past;
 	struct dead_letters *letters;
 	struct sweep *sweep;
-	struct old_results *removing; /* what the sweep or the mark is about */
-	uint32_t reading;             /* stamps not yet read */
+	struct old_results *removing; /* the results that are being marked or swept */
+	uint32_t reading;             /* the number of pending reads of stamps */
 	bool marking, passing;
 	int64_t pass_at_ms, side_at_ms, letters_at_ms, warn_at_ms;
 	enum side side;
-	uint32_t lowest; /* segment that still has tasks or results, for moved */
+	uint32_t lowest; /* the lowest segment with tasks or results; entries of moved/ for lower ones are removed */
 	enum side sweeping;
-	uint32_t turns[SIDES]; /* next shard, next directory of keys */
+	uint32_t turns[SIDES]; /* the next shard of moved/, and the next parent znode of keys, to sweep */
 	int letters_left;
-	uint32_t thinned; /* segment whose dead letters must go */
+	uint32_t thinned; /* the segment whose dead letters are being removed */
 	struct read *thinned_stamp;
 };
 
@@ -100,9 +103,12 @@ retention_busy(const struct retention *retention)
 	    retention->thinned_stamp;
 }
 
-/* ---- the share of ZooKeeper's memory ---- */
+/* ---- memory budget ---- */
 
-/* Results get the memory that tasks leave, but at least a fifth. The queue with the most gives up its results first. */
+/*
+ * Returns whether this queue must remove results to save memory. Results may use the part of the budget that tasks
+ * leave, but at least a fifth. Only the queue with the largest share removes any.
+ */
 static bool
 results_over_budget(const struct dispatcher *d, const struct queue *queue)
 {
@@ -112,12 +118,15 @@ results_over_budget(const struct dispatcher *d, const struct queue *queue)
 		assert(other->rules->retention.state || !other->rules->retention.results_bytes);
 		results += other->rules->retention.results_bytes;
 		if (other->rules->retention.results_bytes > queue->rules->retention.results_bytes)
-			return false; /* that one first */
+			return false;
 	}
 	return results > (left > d->tree_bytes / 5 ? left : d->tree_bytes / 5);
 }
 
-/* Dead letters get a quarter of the memory. The queue with the most gives up its dead letters first. */
+/*
+ * Returns whether this queue must remove dead letters to save memory. Dead letters may use a quarter of the budget.
+ * Only the queue with the largest share removes any.
+ */
 static bool
 letters_over_budget(const struct dispatcher *d, const struct queue *queue)
 {
@@ -135,7 +144,7 @@ letters_over_budget(const struct dispatcher *d, const struct queue *queue)
 
 /* ---- results ---- */
 
-/* The segment whose results these are, when a few tasks keep it; else NULL. */
+/* Returns the segment if it is closed and more than half of its capacity is empty; otherwise NULL. */
 static const struct segment *
 lingering_segment(const struct queue *queue, uint32_t seg)
 {
@@ -144,7 +153,7 @@ lingering_segment(const struct queue *queue, uint32_t seg)
 	return segment && segment->final && !segment->gone && segment->task_count < SEGMENT_SIZE / 2 ? segment : NULL;
 }
 
-/* Those of a live segment become more with each task that ends. */
+/* Returns the number of results, including those of tasks that have ended in a live segment since it was read. */
 static int64_t
 count_results(const struct old_results *past)
 {
@@ -153,7 +162,7 @@ count_results(const struct old_results *past)
 	return past->count + (segment && segment->task_count < past->tasks ? past->tasks - segment->task_count : 0);
 }
 
-/* The folder is read once more: with the next pass. */
+/* Makes the next pass read done/<seg> again. */
 static void
 reread_results(struct dispatcher *d, struct old_results *past)
 {
@@ -188,7 +197,8 @@ on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 	retention->sweep = NULL;
 	retention->removing = NULL;
 	if (past && past->live && !gone) {
-		past->not_before_ms = d->now_ms + (past->by_age ? STUCK_MS : 2 * FRESH_MS); /* some had to stay */
+		/* some results were too new to remove */
+		past->not_before_ms = d->now_ms + (past->by_age ? STUCK_MS : 2 * FRESH_MS);
 		reread_results(d, past);
 	} else if (past && gone) {
 		plan_note(d->plan, NOTE_INFO, "queue %s: %lld results of segment %u removed", retention->queue->name,
@@ -196,13 +206,16 @@ on_result_dir_gone(struct dispatcher *d, void *owner, bool gone)
 		free_results(d, retention, past);
 	} else if (past) {
 		past->not_before_ms = d->now_ms + STUCK_MS;
-		plan_note(d->plan, NOTE_WARNING, "queue %s: results of segment %u cannot be removed for now",
+		plan_note(d->plan, NOTE_WARNING, "queue %s: cannot remove the results of segment %u; retrying later",
 		    retention->queue->name, past->seg);
 	}
 	expire_results(d, retention);
 }
 
-/* The folder is old, but not everything in it needs to be. */
+/*
+ * Sweep test: returns whether a result exceeds the age limit. In a live segment, results can be much newer than their
+ * parent.
+ */
 static bool
 result_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 {
@@ -211,7 +224,10 @@ result_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 	return clock_is_old(d->tree, reply->stat.mzxid, reply->stat.mtime_ms, retention->queue->retain_age_ms);
 }
 
-/* Tasks go on ending while those of a live segment are removed, and others may wait for what the newest results say. */
+/*
+ * Sweep test: returns whether a result is at least FRESH_MS old. Tasks of a live segment keep ending during the sweep,
+ * and clients may be waiting to read the newest results.
+ */
 static bool
 result_is_settled(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 {
@@ -225,12 +241,13 @@ remove_results(struct dispatcher *d, struct retention *retention, struct old_res
 	struct sweep_conf conf = { .folder = node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
 		.end = on_result_dir_gone,
 		.owner = retention,
-		.keep_folder = past->live,
-		.test = past->by_age ? result_is_old
-		    : past->live     ? result_is_settled
-				     : NULL };
+		.keep_folder = past->live };
 
 	assert(!retention->sweep && !retention->marking);
+	if (past->by_age)
+		conf.test = result_is_old;
+	else if (past->live)
+		conf.test = result_is_settled;
 	retention->removing = past;
 	retention->sweep = sweep_new(d, &conf);
 }
@@ -273,7 +290,7 @@ retention_mark(struct dispatcher *d, struct retention *retention, struct old_res
 
 	txn_set(txn, folder, past->version, &record);
 	if (!past->version)
-		txn_set(txn, folder, 1, &record); /* only version 2 is a mark */
+		txn_set(txn, folder, 1, &record); /* the mark needs version 2 */
 	retention->marking = true;
 	retention->removing = past;
 }
@@ -297,12 +314,15 @@ warn_of_early_removal(struct dispatcher *d, struct retention *retention, const s
 	    (double)retention->queue->retain_age_ms / 3600000);
 }
 
-/* All stamps are read: removes the first that must go, if any; comes by again when that is done. */
+/*
+ * Starts to remove the results of one segment, if any must go. Runs when all stamps have been read, and again after
+ * each removal.
+ */
 static void
 expire_results(struct dispatcher *d, struct retention *retention)
 {
 	const struct queue *queue = retention->queue;
-	struct old_results *oldest = NULL, *oldest_burst = NULL, *doomed = NULL;
+	struct old_results *oldest = NULL, *oldest_burst = NULL, *victim = NULL;
 	int64_t count = 0, bytes = 0, live = 0, quiet = 0;
 
 	if (retention_busy(retention))
@@ -319,31 +339,31 @@ expire_results(struct dispatcher *d, struct retention *retention)
 		quiet += past->quiet && !past->removing ? count_results(past) : 0;
 		const bool older = !past->removing && (!oldest || past->seg < oldest->seg),
 			   burst = !past->removing && !past->quiet && (!oldest_burst || past->seg < oldest_burst->seg),
-			   first = (past->removing || too_old(d, queue, past)) && (!doomed || past->seg < doomed->seg);
+			   first = (past->removing || too_old(d, queue, past)) && (!victim || past->seg < victim->seg);
 		if (past->not_before_ms > d->now_ms || (!older && !burst && !first) ||
 		    awaited_needs(d->tree, queue, past->seg))
 			continue;
 		oldest = older ? past : oldest;
 		oldest_burst = burst ? past : oldest_burst;
-		doomed = first ? past : doomed;
+		victim = first ? past : victim;
 	}
 	bytes += live * (count ? bytes / count : RESULT_BYTES);
 	count += live;
 	retention->queue->rules->retention.results_bytes = bytes + count * ZNODE_BYTES;
-	const bool by_age = doomed && !doomed->removing;
-	if (!doomed && oldest &&
+	const bool by_age = victim && !victim->removing;
+	if (!victim && oldest &&
 	    (count > queue->retain_count || bytes > queue->retain_bytes || results_over_budget(d, queue))) {
-		/* A burst may use at least half of the room, because its results are still being waited for. */
-		doomed = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
-		warn_of_early_removal(d, retention, doomed, count);
+		/* A burst may use at least half of the space, because clients are still waiting for its results. */
+		victim = oldest_burst && quiet <= count / 2 ? oldest_burst : oldest;
+		warn_of_early_removal(d, retention, victim, count);
 	}
-	if (!doomed)
+	if (!victim)
 		return;
-	doomed->by_age = by_age && doomed->live;
-	if (doomed->removing)
-		remove_results(d, retention, doomed);
+	victim->by_age = by_age && victim->live;
+	if (victim->removing)
+		remove_results(d, retention, victim);
 	else
-		retention_mark(d, retention, doomed);
+		retention_mark(d, retention, victim);
 }
 
 static void
@@ -383,16 +403,16 @@ static void
 want_stamp(struct dispatcher *d, struct retention *retention, struct old_results *past)
 {
 	if (past->stamp && !past->read)
-		return; /* on its way */
+		return; /* a read is pending */
 	if (past->read && (past->live ? lingering_segment(past->queue, past->seg) != NULL : past->version > 0))
-		return; /* known */
+		return; /* the stamp is already known */
 	if (!past->stamp)
 		past->stamp =
 		    read_new(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, retention->queue->name, past->seg),
 			REC_STAMP, false, on_stamp_read, past);
 	if (!past->stamp)
 		return;
-	past->stamp->late = true; /* there may be many, and a new leader has more urgent things to read */
+	past->stamp->late = true; /* there may be many stamps, and a new leader has more urgent reads */
 	past->read = false;
 	retention->reading++;
 	read_want(d->tree, past->stamp);
@@ -444,7 +464,7 @@ on_side_swept(struct dispatcher *d, void *owner, bool gone)
 	assert(((const struct retention *)owner)->sweep);
 	sweep_free(d, retention->sweep);
 	retention->sweep = NULL;
-	if (more) { /* the next of its kind may be due, too */
+	if (more) { /* the next znode of this kind may need a sweep too */
 		retention->side = retention->sweeping;
 		retention->side_at_ms = d->now_ms + (gone ? 0 : RETRY_PAUSE_MS);
 	}
@@ -466,7 +486,7 @@ start_sweep(struct dispatcher *d, struct retention *retention, struct node folde
 	retention->sweep = sweep_new(d, &conf);
 }
 
-/* The lowest segment of which tasks or results are there. */
+/* Returns the lowest segment that still has tasks or results. */
 static uint32_t
 lowest_segment(const struct retention *retention)
 {
@@ -499,7 +519,10 @@ key_is_old(struct dispatcher *d, void *owner, const struct zk_reply *reply)
 	return clock_is_old(d->tree, reply->stat.mzxid, reply->stat.mtime_ms, ttl);
 }
 
-/* The next shard or directory in turn: the lowest not below turn, else the lowest. */
+/*
+ * Chooses the shard or key parent to sweep, round-robin: the lowest whose number is at least turn, or else the lowest
+ * of all.
+ */
 static const struct node *
 next_child(const struct zk_reply *reply, enum node_kind kind, uint32_t turn)
 {
@@ -558,7 +581,7 @@ free_dead_letters(struct dispatcher *d, struct retention *retention)
 
 	HASH_ITER (hh, retention->letters, letters, next) {
 		read_free(d->tree, letters->look);
-		for (int i = 0; i < LETTERS_LOOKED; i++)
+		for (int i = 0; i < LETTER_SAMPLES; i++)
 			read_free(d->tree, letters->looks[i]);
 		HASH_DEL(retention->letters, letters);
 		free(letters);
@@ -583,14 +606,17 @@ on_letters_marked(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	assert(retention->marking);
 	retention->marking = false;
 	if (reply->rc != RC_OK)
-		return; /* the next look begins anew */
+		return; /* the next check starts over */
 	HASH_FIND(hh, retention->past, &retention->thinned, sizeof retention->thinned, past);
 	if (past)
 		past->version = 2;
 	remove_dead_letters(d, retention);
 }
 
-/* What done/<seg> says decides whether these letters may go yet. */
+/*
+ * Removes the segment's dead letters if done/<seg> is marked or gone. If it is only stamped, marks it first; if it is
+ * not even stamped, does nothing.
+ */
 static void
 on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -617,8 +643,11 @@ on_letters_stamp_read(struct tree *tree, struct read *read, const struct zk_repl
 	retention->marking = true;
 }
 
-/* Removes the oldest letters when they are too old or there are too many. The folder's age is that of its segment's
- * opening: what is older than the limit by that and by thirty days more is old by its letters, too. */
+/*
+ * Removes the dead letters of the oldest segment if they are too old or too many. The age of dead/<seg> counts from the
+ * opening of the segment, so RETAIN_DEAD_AGE_MS is added to the limit to allow for dead letters that were written
+ * later.
+ */
 static void
 expire_dead_letters(struct dispatcher *d, struct retention *retention)
 {
@@ -639,22 +668,23 @@ expire_dead_letters(struct dispatcher *d, struct retention *retention)
 	}
 	retention->queue->rules->retention.letters_bytes = bytes;
 	d->tree->size_changed = true;
-	int64_t here = oldest ? oldest->count : 0;
-	bool doomed = oldest &&
-	    (count > RETAIN_DEAD_COUNT || here == 0 || letters_over_budget(d, retention->queue) ||
+	int64_t oldest_count = oldest ? oldest->count : 0;
+	bool victim = oldest &&
+	    (count > RETAIN_DEAD_COUNT || oldest_count == 0 || letters_over_budget(d, retention->queue) ||
 		clock_is_old(d->tree, oldest->zxid, oldest->time_ms, RETAIN_DEAD_AGE_MS + longest));
-	if (doomed)
+	if (victim)
 		retention->thinned = oldest->seg;
 	free_dead_letters(d, retention);
 	if (!oldest && letters_over_budget(d, retention->queue))
-		segment_roll_queue(d, retention->queue); /* they lie in the open segment: only then they can go */
-	if (!doomed)
+		/* dead letters can be removed only after their segment is closed */
+		segment_roll_queue(d, retention->queue);
+	if (!victim)
 		return;
-	if (here == 0) {
+	if (oldest_count == 0) {
 		remove_dead_letters(d, retention);
 		return;
 	}
-	plan_note(d->plan, NOTICE, "queue %s: %lld dead letters of segment %u are removed", name, (long long)here,
+	plan_note(d->plan, NOTICE, "queue %s: removing %lld dead letters of segment %u", name, (long long)oldest_count,
 	    retention->thinned);
 	retention->thinned_stamp =
 	    read_start(d->tree, REQ_GET, node_of_segment(NODE_DONE_SEG, name, retention->thinned), REC_STAMP, false,
@@ -690,8 +720,8 @@ on_letters_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 	letters->count = count;
 	letters->zxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	letters->time_ms = reply->rc == RC_OK ? reply->stat.ctime_ms : 0;
-	for (int i = 0; i < LETTERS_LOOKED && i < count; i++) {
-		letters->looks[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTERS_LOOKED],
+	for (int i = 0; i < LETTER_SAMPLES && i < count; i++) {
+		letters->looks[i] = read_start(d->tree, REQ_EXISTS, reply->children[i * count / LETTER_SAMPLES],
 		    REC_NONE, false, on_letter_seen, letters);
 		retention->letters_left++;
 	}
@@ -733,7 +763,7 @@ retention_run(struct dispatcher *d, struct queue *queue)
 	struct retention *retention = queue->rules->retention.state;
 
 	assert(retention);
-	/* until enough have gone */
+	/* Keep checking the dead letters until they fit the budget. */
 	if (queue->rules->retention.letters_due ||
 	    (d->now_ms >= retention->letters_at_ms && letters_over_budget(d, queue))) {
 		retention->side = SIDE_DEAD;
@@ -751,7 +781,7 @@ retention_run(struct dispatcher *d, struct queue *queue)
 		read_want(d->tree, retention->side_lists[retention->side]);
 		retention->side = (retention->side + 1) % SIDES;
 	}
-	/* While it is busy an answer comes by here anyway. */
+	/* No timer is needed while a reply is pending, because the reply runs this rule again. */
 	if (!retention_busy(retention) && !retention->passing)
 		plan_wake(d->plan,
 		    retention->pass_at_ms < retention->side_at_ms ? retention->pass_at_ms : retention->side_at_ms);
@@ -785,7 +815,7 @@ void
 retention_start(struct dispatcher *d, struct queue *queue)
 {
 	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_DEAD_ALL, NODE_KEYS };
-	static read_got *const got[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
+	static read_got *const callbacks[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
 	struct retention *retention = xcalloc(1, sizeof *retention);
 
 	assert(!queue->rules->retention.state);
@@ -795,7 +825,7 @@ retention_start(struct dispatcher *d, struct queue *queue)
 	    on_done_listed, retention);
 	for (int i = 0; i < SIDES; i++)
 		retention->side_lists[i] = read_new(d->tree, REQ_LIST, node_of_queue(kinds[i], queue->name), REC_NONE,
-		    false, got[i], retention);
+		    false, callbacks[i], retention);
 	retention->pass_at_ms = d->now_ms;
 	retention->side_at_ms = d->now_ms + PASS_MS;
 }

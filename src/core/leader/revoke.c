@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * revoke.c: takes claims away from an incarnation whose session is gone, and removes its folder.
+ * revoke.c: revokes the claims of a worker incarnation whose session has ended, and then deletes its assignment znode.
  *
- * Exclusive claims no earlier than lost_after after the session was seen missing here, in transactions with a check
- * of the folder at the version of that sight: who came back has moved it. What becomes of a task:
- * it waits again, perhaps as a suspect, perhaps held; or, when it was marked as started in too many such losses, it
- * becomes a dead letter; or it ends as lost, when it must not run twice or its class wants it so.
+ * Exclusive claims are revoked no earlier than lost_after after this leader saw the session missing. Each transaction
+ * checks that the assignment znode still has the version seen then; a worker that registers again changes that version.
+ *
+ * A revoked task is normally requeued, possibly as a suspect or held. It becomes a dead letter if it was marked as
+ * started in too many worker losses. It ends as lost if it must not run twice, or if its on_lost setting asks for that.
  */
 #include "core/leader/txn.h"
 #include "core/model/task_end.h"
@@ -21,13 +22,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* claims in one transaction, and what else has one znode with the last: up to six operations each, and */
+/* Claims per transaction, each with up to six operations. A range is never split, so it may exceed this. */
 #define REVOKES_MAX 100
-#define REVOKE_BYTES 2048 /* ... so many bytes, texts and attempts not counted */
-#define ATTEMPT_BYTES 256 /* one in a record */
-#define STRAYS_MAX 250    /* orders without a claim that are deleted at once */
+#define REVOKE_BYTES 2048 /* the estimated size of one claim's operations, excluding payloads and attempts */
+#define ATTEMPT_BYTES 256 /* the estimated size of one attempt in a retry record */
+#define STRAYS_MAX 250    /* orphaned orders deleted in one transaction */
 
-/* ---- what must be known before ---- */
+/* ---- deciding the outcome ---- */
 
 static void
 on_claim_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -62,7 +63,7 @@ crashes_after(const struct claim *claim)
 	return loss_crashes(history_of(claim->past), claim->started == STARTED_YES);
 }
 
-/* One that is known not to have begun has lost nothing. */
+/* Returns the task's number of losses including this one. A claim that is known not to have started does not count. */
 static uint32_t
 losses_after(const struct claim *claim)
 {
@@ -72,13 +73,13 @@ losses_after(const struct claim *claim)
 static bool
 suspect_after(const struct claim *claim)
 {
-	/* A service lives long enough to lose many workers, and as a suspect it would occupy a whole one for ever. */
+	/* A service lives long enough to lose many workers, and as a suspect it would occupy a whole worker forever. */
 	if (claim->task->class->service)
 		return false;
 	return history_of(claim->past)->suspect || lost_is_suspect(losses_after(claim));
 }
 
-/* Whether its mark decides. */
+/* Returns whether the outcome for tasks of this class depends on the claim's start mark. */
 static bool
 wants_mark(const struct class *class)
 {
@@ -89,17 +90,17 @@ static enum loss_action
 outcome_of(const struct claim *claim)
 {
 	const struct class *class = claim->task->class;
-	const struct rec_class said = { .mode = class->mode,
+	const struct rec_class class_record = { .mode = class->mode,
 		.on_lost = class->on_lost,
 		.crash_limit = class->crash_limit,
 		.service = class->service };
 
 	return claim->task_missing ? FATE_CLAIM_ONLY
-				   : loss_outcome(class->phase == CLASS_KNOWN ? &said : NULL, history_of(claim->past),
-					 claim->started == STARTED_YES);
+				   : loss_outcome(class->phase == CLASS_KNOWN ? &class_record : NULL,
+					 history_of(claim->past), claim->started == STARTED_YES);
 }
 
-/* What becomes of it; false while something must be read first. */
+/* Sets claim->fate to what happens to the task. Returns false if something must be read first. */
 static bool
 decide_outcome(struct dispatcher *d, struct claim *claim)
 {
@@ -108,7 +109,7 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 
 	assert(claim->phase == CLAIM_HELD);
 	assert(claim->worker->live == LIVE_MISSING);
-	/* The class alone tells what must not start again: while it cannot be read, its claims stay. */
+	/* Only the class shows whether a task may start again, so keep the claim while the class is unreadable. */
 	if (claim->fetch || task_payload_busy(&claim->text) || class->phase == CLASS_READING ||
 	    (class->phase == CLASS_BAD && class->there))
 		return false;
@@ -197,15 +198,18 @@ add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 		.queue_hooks = task->segment->queue->hooks });
 }
 
-/* beside: it has one znode with the claim before. */
+/*
+ * Adds the operations that revoke one claim. same_znode means that the claim shares a range znode with the previous
+ * one, which has already deleted it.
+ */
 static void
-add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool beside)
+add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool same_znode)
 {
 	const struct worker *worker = claim->worker;
 	bool unmarked = claim->started == STARTED_NO && wants_mark(claim->task->class);
 
 	assert(claim->phase == CLAIM_REVOKING);
-	if (!beside)
+	if (!same_znode)
 		txn_delete(txn, claim_node(claim), unmarked ? 0 : ANY_VERSION);
 	if (claim->retry_folder)
 		txn_create(txn, segment_dir(claim->task->segment, NODE_RETRY_SEG), NULL);
@@ -220,7 +224,7 @@ add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool besid
 			txn_delete(txn, node_order(worker->name, worker->inc, claim->n, verb), ANY_VERSION);
 }
 
-/* ---- its answer ---- */
+/* ---- replies ---- */
 
 static void
 handle_revoked(struct dispatcher *d, struct claim *claim)
@@ -247,14 +251,15 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 		counters_end(d->tree, &counts->dead);
 		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING,
-		    "task %s: becomes a dead letter: its worker was lost %u times while it ran there alone",
+		    "task %s: is now a dead letter: its worker was lost %u times while the task ran there alone",
 		    task_words(d->tree, task), crashes_after(claim));
 	} else if (fate == FATE_LOST) {
 		counters_end(d->tree, &counts->lost);
 		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it %s", task_words(d->tree, task),
 		    claim->worker->name,
-		    task->class->mode == MODE_AT_MOST_ONCE ? "may start only once" : "ends then, as its on_lost says");
+		    task->class->mode == MODE_AT_MOST_ONCE ? "may start only once"
+							   : "is not retried, because of its on_lost setting");
 	}
 	claim_free(d->tree, claim);
 	if (fate == FATE_REQUEUE || fate == FATE_HOLD)
@@ -271,7 +276,7 @@ revoke_later(struct dispatcher *d, struct worker *worker, const struct zk_reply 
 	    rc_word(reply->rc));
 }
 
-/* One claim is the reason of a refusal: learn from it. */
+/* Handles a failure caused by an operation for this claim, by correcting the assumption that was wrong. */
 static void
 handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_reply *reply)
 {
@@ -294,7 +299,8 @@ handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_
 	} else if (reply_refused(reply, OP_CREATE, NODE_RETRY_SEG, RC_NODEEXISTS))
 		claim->retry_folder = false;
 	else if (reply_refused(reply, OP_CREATE, NODE_CONDITION, RC_NODEEXISTS))
-		read_want(d->tree, claim->task->segment->list); /* made by hand: the listing tells */
+		/* the hold was created by hand; the listing will show it */
+		read_want(d->tree, claim->task->segment->list);
 	else if (reply_refused(reply, OP_DELETE, NODE_TASK, RC_NONODE))
 		claim->task_missing = true;
 	else if (reply_refused(reply, OP_DELETE, NODE_ORDER, RC_NONODE))
@@ -339,8 +345,9 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 /*
- * Adds the claims of its znode that are left: all go at once, as all are of one class, and none has a mark or has run
- * before.
+ * Stores the claim in picked, with the other remaining claims of its range, and returns their number, or 0 if they are
+ * not ready. A range can be revoked as a whole, because its tasks are of one class, and none has a start mark or an
+ * earlier attempt.
  */
 static int
 pick_claims(struct dispatcher *d, struct claim *claim, struct claim **picked)
@@ -388,9 +395,9 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	struct node before = { .together = 0 };
 	for (int i = 0; i < count; i++) {
 		const struct node node = claim_node(picked[i]);
-		const bool beside = claim_same_znode(&before, &node);
+		const bool same_znode = claim_same_znode(&before, &node);
 
-		if (bytes >= REQUEST_BYTES_MAX / 4 && !beside) {
+		if (bytes >= REQUEST_BYTES_MAX / 4 && !same_znode) {
 			for (; i < count; i++)
 				claim_set_phase(d->tree, picked[i], CLAIM_HELD);
 			break;
@@ -398,34 +405,33 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 		txn_item(txn, picked[i]);
 		bytes += REVOKE_BYTES + picked[i]->text.len * 3 +
 		    (size_t)history_of(picked[i]->past)->attempt_count * ATTEMPT_BYTES;
-		add_claim(d, txn, picked[i], beside);
+		add_claim(d, txn, picked[i], same_znode);
 		before = node;
 	}
 }
 
-/* ---- the empty folder ---- */
+/* ---- deleting the assignment znode ---- */
 
 static void
 on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
-	bool on_folder = reply->refused.node == NODE_FOLDER;
+	bool on_assignment = reply->refused.node == NODE_FOLDER;
 
 	assert(worker->rules->revoke.deleting);
 	worker->rules->revoke.deleting = worker->rules->revoke.listing = false;
 	if (reply->rc == RC_OK) {
-		plan_note(d->plan, NOTE_INFO, "worker %s: incarnation %s is over, its folder is deleted", worker->name,
-		    worker->inc);
+		plan_note(d->plan, NOTE_INFO, "worker %s: incarnation %s has ended; deleted its assignment znode",
+		    worker->name, worker->inc);
 		worker->gone = true;
-	} else if (on_folder && reply->rc == RC_BADVERSION) {
+	} else if (on_assignment && reply->rc == RC_BADVERSION) {
 		worker_reread(d->tree, worker);
-	} else if (on_folder && reply->rc == RC_NOTEMPTY) {
+	} else if (on_assignment && reply->rc == RC_NOTEMPTY) {
 		worker->rules->revoke.retry_ms = d->now_ms + STRANGER_PAUSE_MS;
 		if (!worker->rules->revoke.warned)
 			plan_note(d->plan, NOTE_WARNING,
-			    "worker %s: the folder of its incarnation %s is not deleted, because it has something that "
-			    "is not "
-			    "zkq's",
+			    "worker %s: cannot delete the assignment znode of incarnation %s: it has a child that "
+			    "does not belong to zkq",
 			    worker->name, worker->inc);
 		worker->rules->revoke.warned = true;
 		read_want(d->tree, worker->report);
@@ -437,7 +443,7 @@ on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 }
 
 static void
-delete_dir(struct dispatcher *d, struct worker *worker)
+delete_assignment(struct dispatcher *d, struct worker *worker)
 {
 	const struct read *list = worker->list;
 
@@ -459,10 +465,10 @@ delete_dir(struct dispatcher *d, struct worker *worker)
 	worker->refs++;
 }
 
-/* ---- a folder that nobody may list ---- */
+/* ---- assignment znodes that cannot be listed ---- */
 
 static void
-on_closed_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+on_unlistable_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
 	const bool gone = reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_FOLDER, RC_NONODE);
@@ -471,26 +477,28 @@ on_closed_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	worker->rules->revoke.deleting = worker->closed = false;
 	if ((gone || reply->refused.node == NODE_FOLDER) && !worker->bad_said) {
 		worker->bad_said = true;
-		plan_note(d->plan, NOTE_ERROR, "worker %s: not allowed to list the folder of its incarnation %s: %s",
-		    worker->name, worker->inc,
-		    gone ? "it was empty, and is deleted"
-			 : "it may have claims, so no tasks are assigned before it can be listed or is removed");
+		plan_note(d->plan, NOTE_ERROR,
+		    "worker %s: not allowed to list the assignment znode of incarnation %s: %s", worker->name,
+		    worker->inc,
+		    gone ? "it was empty and has been deleted"
+			 : "it may contain claims, so no tasks are assigned until it is readable or deleted");
 	}
 	worker->gone = gone;
 	worker_release(d->tree, worker);
 }
 
 /*
- * It is not a worker's, as those can be read by everybody; but it could hold claims, and all must be known before a
- * task is assigned. ZooKeeper deletes only what is empty, and tells nothing else about it: from 3.9 on, not even how
- * many children it has.
+ * Tries to delete an assignment znode that the leader may not list. No worker created it, because theirs are
+ * world-readable, but it could contain claims, and all claims must be known before any task is assigned. The delete
+ * succeeds only if the znode is empty, and there is no other way to find that out: since 3.9, ZooKeeper does not even
+ * reveal the number of children.
  */
 static void
-delete_closed(struct dispatcher *d, struct worker *worker)
+delete_unlistable(struct dispatcher *d, struct worker *worker)
 {
 	assert(worker->closed && !worker->listed);
 
-	struct txn *txn = txn_new(d, "delete-worker", on_closed_deleted, worker);
+	struct txn *txn = txn_new(d, "delete-worker", on_unlistable_deleted, worker);
 
 	txn_delete(txn, node_dir(worker->name, worker->inc), ANY_VERSION);
 	worker->rules->revoke.deleting = true;
@@ -516,7 +524,7 @@ process_lost_worker(struct dispatcher *d, struct worker *worker)
 	if (worker->claims)
 		revoke_claims(d, worker, due);
 	else if (due || worker->draining)
-		delete_dir(d, worker);
+		delete_assignment(d, worker);
 }
 
 void
@@ -526,7 +534,7 @@ revoke_run(struct dispatcher *d)
 
 	HASH_ITER (hh, d->tree->workers, worker, next)
 		if (worker->closed && !worker->rules->revoke.deleting)
-			delete_closed(d, worker);
+			delete_unlistable(d, worker);
 	if (!d->tree->workers_ready)
 		return;
 	HASH_ITER (hh, d->tree->workers, worker, next)

@@ -9,11 +9,11 @@ struct roster_name;
 struct roster_rule {
 	struct roster_name *due; /* list of the names to check; the first one is being checked if busy */
 	bool busy;
-	char *record; /* of the worker that is being checked; NULL = it is not registered */
+	char *record; /* the record of the worker being checked; NULL = it is not registered */
 	size_t record_len;
 	struct read *list;
 	int64_t list_ms;       /* when the roster is next searched for expired entries */
-	int64_t not_before_ms; /* after a failure */
+	int64_t not_before_ms; /* after a failure, no check starts before this time */
 };
 
 struct roster_worker {

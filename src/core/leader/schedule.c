@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedule.c: schedules: tasks that are made again and again.
+ * schedule.c: creates the tasks of schedules.
  *
- * Each is looked at when its next instant is due: its cursor is read, then its record; core/time/schedule_run.c says
- * what becomes of the instant, and one transaction writes the cursor and creates the task, or the whole job. It checks
- * that both are as they were read. So no instant is settled twice, whoever else leads or led; and after an answer that
- * was lost it is enough to look again.
+ * A schedule is checked when its next run is due: the leader reads its cursor and then its record, and
+ * core/time/schedule_run.c decides what happens to the run. One transaction writes the cursor and creates the task or
+ * the whole job, provided that the cursor and the record are unchanged. No run is therefore processed twice, whichever
+ * dispatchers lead, and after a lost reply it is enough to check again.
  *
- * No schedule is watched, or 10,000 of them would have to be watched again after each broken connection. Who changes
- * one sets the folder, too. Then, and every minute, the records are read again, and those that have changed are looked
- * at.
+ * Individual schedules are not watched, because 10,000 watches would have to be restored after each reconnection.
+ * Instead, a client that changes a schedule also writes to schedules/. After such a write, and once a minute, the
+ * leader rereads all records and checks those that have changed.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -28,17 +28,18 @@
 #include "core/tree/task.h"
 #include "core/util/alloc.h"
 
-#define LOOKS_MAX 16 /* schedules of a queue that are looked at together: new leaders have more urgent things to read */
-#define ROUND_MS 60000                  /* what a hand has changed without setting the folder counts after this time */
-#define CHANGES_MS 1000                 /* changes that come quickly one after the other are read together */
-#define CLOCK_MOVED_MS 1000             /* when the clock has moved by more, all are looked at */
-#define TELL_MS (SCHEDULE_GRACE_MS / 2) /* that a task is done is written with the next instant, unless that is later */
+#define CHECKS_MAX 16            /* concurrent checks per queue; a new leader has more urgent reads */
+#define REREAD_INTERVAL_MS 60000 /* a manual change that does not write to schedules/ takes effect within this time */
+#define CHANGES_MS 1000          /* changes in quick succession are read together */
+#define CLOCK_MOVED_MS 1000      /* a larger jump of the clock makes all schedules due for a check */
+/* A success is recorded in the cursor together with the next run, unless that is further away than this. */
+#define SUCCESS_DELAY_MAX_MS (SCHEDULE_GRACE_MS / 2)
 
-enum schedule_read_kind {
-	LOOK_WAITS,
-	LOOK_CURSOR,
-	LOOK_RECORD,
-	LOOK_SENT
+enum check_phase {
+	CHECK_IDLE,
+	CHECK_CURSOR,
+	CHECK_RECORD,
+	CHECK_SENT
 };
 
 struct schedule {
@@ -46,95 +47,96 @@ struct schedule {
 	UT_hash_handle hh;
 	struct schedule *prev, *next; /* schedules.due */
 	struct queue *queue;
-	bool listed, paused;  /* in the last listing */
-	bool said;            /* what is wrong with it */
-	struct task_id waits; /* a late instant waits for its end: nothing need be read before that; token "" = none */
-	int64_t waits_until_ms; /* or before the next instant, on the servers' clock */
-	bool asked;             /* another request is already named after the task that is to be replaced */
+	bool listed, paused;    /* whether the last listing showed the schedule, and its pause znode */
+	bool logged;            /* the current problem has been logged */
+	struct task_id waits;   /* the task whose end a late run waits for, without further reads; token "" = none */
+	int64_t waits_until_ms; /* the end of that wait: the next scheduled time, on the servers' clock */
+	bool asked; /* a request named after the task to be replaced already exists, so another name is needed */
 	struct read *record, *cursor;
-	struct read *pause; /* NULL = it was never paused */
-	int64_t paused_ms;  /* when it was paused; 0 = that is not known yet */
+	struct read *pause; /* NULL = the schedule was never paused */
+	int64_t paused_ms;  /* when the schedule was paused; 0 = not known yet */
 	int64_t pause_czxid;
-	int64_t mzxid;    /* of the record when it was looked at; 0 = never */
-	int64_t look_ms;  /* when it is looked at next; NEVER = when it has changed */
-	int64_t ahead_ms; /* since when the cursor is in the future; 0 = it is not */
-	/* while it is looked at */
-	enum schedule_read_kind look;
-	struct arena arena; /* of: */
+	int64_t mzxid;    /* the record's mzxid at the last check; 0 = never checked */
+	int64_t check_ms; /* the time of the next check; NEVER = only after a change */
+	int64_t ahead_ms; /* since when the cursor has been in the future; 0 = it is not */
+	/* During a check: */
+	enum check_phase check;
+	struct arena arena; /* holds the strings of 'settled', the cursor as it was read */
 	struct rec_cursor settled;
-	int32_t cursor_version; /* -1 = there is none */
-	int64_t cursor_czxid;   /* 0 = there is none */
-	int64_t broken_ms;      /* when somebody wrote one that cannot be read; 0 = it can */
-	/* SENT: */
-	struct task_id sent; /* the last task, once that is applied */
-	int64_t next_ms;     /* on the servers' clock */
-	struct task_id made; /* the last task; token "" = none */
-	uint32_t mark;       /* a listing of its segment that is sent later tells whether it is there */
-	/* when a task was last done: each round goes on with one of them */
-	struct task_id followed;     /* token "" = what became of the last one is known */
-	struct read *result;         /* of that one */
-	int64_t created_ms, done_ms; /* on the servers' clock; done_ms 0 = none yet, as far as is known */
-	int64_t overdue_ms;          /* schedule_overdue_ms(); 0 = its record cannot be used */
+	int32_t cursor_version; /* -1 = there is no cursor */
+	int64_t cursor_czxid;   /* 0 = there is no cursor */
+	int64_t broken_ms;      /* the mtime of an invalid cursor; 0 = the cursor is valid */
+	/* While the transaction is pending: */
+	struct task_id sent; /* the schedule's last task, if the transaction succeeds */
+	int64_t next_ms;     /* the time of the next check, on the servers' clock */
+	struct task_id made; /* the last task created; token "" = none */
+	uint32_t mark;       /* only a listing of that task's segment with a higher read.sent is sure to include it */
+	/* To find the time of the last success, one task at a time is tracked until it ends: */
+	struct task_id followed;     /* the tracked task; token "" = the outcome of the last task is known */
+	struct read *result;         /* reads the tracked task's result */
+	int64_t created_ms, done_ms; /* on the servers' clock; done_ms is 0 if no success is known */
+	int64_t overdue_ms;          /* the result of schedule_overdue_ms(); 0 = the record is invalid */
 };
 
 struct schedules {
-	struct read *list, *folder; /* the names; the data, which is set with each change */
-	struct schedule *all;       /* hash by name */
-	struct schedule *due;       /* list: those that wait, in order of look_ms */
-	int looks;                  /* how many are being looked at */
-	int64_t round_ms;           /* when all records are read again */
+	/* the children of schedules/, and its stat, which changes with every update of a schedule */
+	struct read *list, *folder;
+	struct schedule *all; /* hash by name */
+	struct schedule *due; /* list: the schedules not being checked, in order of check_ms */
+	int checks;           /* the number of checks in progress */
+	int64_t round_ms;     /* when all records are read again */
 	int64_t folder_mzxid;
-	int64_t ahead_ms; /* servers' clock - now_ms, by which look_ms was reckoned */
+	int64_t ahead_ms; /* the offset of the servers' clock from now_ms with which the check times were computed */
 };
 
-/* ---- the order in which they are due ---- */
+/* ---- check times ---- */
 
 static int
 compare_by_time(const struct schedule *a, const struct schedule *b)
 {
-	return a->look_ms < b->look_ms ? -1 : a->look_ms > b->look_ms;
+	return a->check_ms < b->check_ms ? -1 : a->check_ms > b->check_ms;
 }
 
-/* It is not looked at any more, or not yet, and will be then. */
+/* Ends the current check of the schedule, if any, and sets the time of the next one. */
 static void
-set_next_check(struct schedule *schedule, int64_t look_ms)
+set_next_check(struct schedule *schedule, int64_t check_ms)
 {
 	struct schedules *schedules = schedule->queue->rules->schedule;
 
-	assert(schedule->look == LOOK_WAITS || schedules->looks > 0);
-	if (schedule->look == LOOK_WAITS)
+	assert(schedule->check == CHECK_IDLE || schedules->checks > 0);
+	if (schedule->check == CHECK_IDLE)
 		DL_DELETE(schedules->due, schedule);
 	else
-		schedules->looks--;
+		schedules->checks--;
 	arena_free(&schedule->arena);
-	schedule->look = LOOK_WAITS;
+	schedule->check = CHECK_IDLE;
 	schedule->waits.token[0] = '\0';
-	schedule->look_ms = look_ms;
+	schedule->check_ms = check_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, compare_by_time);
 }
 
-/* at_ms: on the servers' clock. */
+/* Like set_next_check(), but at_ms is on the servers' clock. */
 static void
 set_next_check_at(struct dispatcher *d, struct schedule *schedule, int64_t at_ms)
 {
 	set_next_check(schedule, at_ms == NEVER ? NEVER : at_ms - clock_for_deadlines(d->tree) + d->now_ms);
 }
 
-/* Something is wrong with it. look_ms: NEVER = only a change of its record can mend that. */
+/* Logs why the schedule cannot create tasks, and retries at check_ms. NEVER means only after its record has changed. */
 static void
-suspend_schedule(struct dispatcher *d, struct schedule *schedule, int64_t look_ms, const char *why)
+suspend_schedule(struct dispatcher *d, struct schedule *schedule, int64_t check_ms, const char *why)
 {
-	if (!schedule->said)
-		plan_note(d->plan, NOTE_WARNING, "queue %s: schedule %s makes no tasks: %s", schedule->queue->name,
+	if (!schedule->logged)
+		plan_note(d->plan, NOTE_WARNING, "queue %s: schedule %s cannot create tasks: %s", schedule->queue->name,
 		    schedule->name, why);
-	schedule->said = true;
+	schedule->logged = true;
 	schedule->overdue_ms = 0;
-	set_next_check(schedule, look_ms);
+	set_next_check(schedule, check_ms);
 }
 
 /* ---- the transaction ---- */
 
-/* Whatever came of it, another look tells. */
+/* Handles a failed or unknown transaction by scheduling another check, which finds the actual state. */
 static void
 handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_hash, const struct zk_reply *reply)
 {
@@ -149,9 +151,9 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 		return;
 	}
 	if (reply->refused.node == NODE_SEGMENT)
-		read_want(d->tree, queue->tail); /* somebody rolled */
+		read_want(d->tree, queue->tail); /* the segment has been closed */
 	if (reply->refused.node == NODE_CLASS && class)
-		read_want(d->tree, class->read); /* deleted or changed by hand */
+		read_want(d->tree, class->read); /* the class was deleted or changed */
 	schedule->asked |= reply->refused.node == NODE_REQUEST;
 	set_next_check(schedule, d->now_ms + (reply->refused.node == NODE_CLASS ? RETRY_PAUSE_MS : ASK_AGAIN_PAUSE_MS));
 }
@@ -170,25 +172,28 @@ handle_created(struct schedule *schedule, const struct task_id *id)
 }
 
 static void
-on_settled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
+on_run_written(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct schedule *schedule = txn->owner;
 	struct queue *queue = schedule->queue;
 
-	assert(schedule->look == LOOK_SENT);
+	assert(schedule->check == CHECK_SENT);
 	if (reply->rc != RC_OK) {
 		const bool by_class = reply->refused.node == NODE_CLASS;
 
 		handle_refused(d, schedule, by_class ? (uint64_t)(uintptr_t)txn->items[reply->refused.item] : 0, reply);
 		return;
 	}
-	schedule->asked = schedule->said = false;
+	schedule->asked = schedule->logged = false;
 	handle_created(schedule, &schedule->sent);
 	create_done(d, queue, reply);
 	set_next_check_at(d, schedule, schedule->next_ms);
 }
 
-/* The new task waits until the one before has ended; that one is cancelled, if it is to be replaced. */
+/*
+ * Makes the new task wait until the previous one has ended. With overlap=replace, also adds a request that cancels the
+ * previous one.
+ */
 static void
 add_overlap_condition(struct dispatcher *d, struct txn *txn, const struct schedule *schedule,
     const struct rec_schedule *record, const struct task_id *before, struct rec_task *task)
@@ -244,7 +249,7 @@ list_classes(struct arena *arena, const struct rec_schedule *record, struct need
 }
 
 static void
-add_instant(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, const struct rec_schedule *record,
+add_run(struct dispatcher *d, struct txn *txn, const struct schedule *schedule, const struct rec_schedule *record,
     const struct schedule_run_decision *decided)
 {
 	const struct queue *queue = schedule->queue;
@@ -304,9 +309,9 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	const char *queue = schedule->queue->name;
 	const struct node node = node_schedule(NODE_CURSOR, queue, schedule->name);
 	struct record cursor = { .kind = REC_CURSOR, .cursor = decided->cursor };
-	struct txn *txn = txn_new(d, "schedule", on_settled, schedule);
+	struct txn *txn = txn_new(d, "schedule", on_run_written, schedule);
 
-	assert(schedule->look == LOOK_RECORD);
+	assert(schedule->check == CHECK_RECORD);
 	assert(decided->changed);
 	cursor.cursor.times = arena_string(&d->plan->arena, cursor.cursor.times);
 	cursor.cursor.zone = arena_string(&d->plan->arena, cursor.cursor.zone);
@@ -318,15 +323,18 @@ send_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply
 	if (decided->newly_missed)
 		add_missed(d, txn, schedule, record, decided);
 	if (decided->made_ms)
-		add_instant(d, txn, schedule, record, decided);
+		add_run(d, txn, schedule, record, decided);
 	schedule->sent = decided->cursor.id;
 	schedule->next_ms = decided->next_ms;
-	schedule->look = LOOK_SENT;
+	schedule->check = CHECK_SENT;
 }
 
-/* ---- a look at one ---- */
+/* ---- checking a schedule ---- */
 
-/* The last task, if it has not ended; false in *sure when a listing must tell first. */
+/*
+ * Returns the schedule's last task if it has not ended, or else NULL. Sets *sure to false if a new listing is needed to
+ * decide that.
+ */
 static const struct task *
 last_task(struct dispatcher *d, struct schedule *schedule, bool *sure)
 {
@@ -354,8 +362,10 @@ last_task(struct dispatcher *d, struct schedule *schedule, bool *sure)
 }
 
 /*
- * The last task can end while it still waits for the one before: cancelled, or expired. A leader had seen that one
- * when it named it, so any listing of its segment tells.
+ * Returns the task before the last one if it has not ended, or else NULL. This matters because the last task can be
+ * cancelled or expire while it still waits for its predecessor. A leader had already seen the predecessor when it
+ * recorded it in the cursor, so any listing of its segment is recent enough; *sure is set to false if there is none
+ * yet.
  */
 static const struct task *
 previous_task(struct dispatcher *d, const struct schedule *schedule, bool *sure)
@@ -385,45 +395,48 @@ prepare_classes(struct dispatcher *d, struct queue *queue, const struct rec_sche
 	return ready;
 }
 
-/* Whether it is known what a new task depends on. */
+/*
+ * Completes the input for schedule_run_decide() with the state of the earlier tasks, the queue and the classes. Returns
+ * false if any of that is not known yet.
+ */
 static bool
-resolve_dependency(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *instants)
+complete_input(struct dispatcher *d, struct schedule *schedule, struct schedule_run_input *input)
 {
-	const int size = instants->schedule->job ? instants->schedule->job->size : 1;
+	const int size = input->schedule->job ? input->schedule->job->size : 1;
 	struct queue *queue = schedule->queue;
 	bool sure;
 
 	const struct task *last = last_task(d, schedule, &sure);
-	const struct task *previous = sure && instants->cursor ? previous_task(d, schedule, &sure) : NULL;
+	const struct task *previous = sure && input->cursor ? previous_task(d, schedule, &sure) : NULL;
 	const struct task *unfinished = last ? last : previous;
 
 	if (unfinished) {
-		instants->lives = last ? &schedule->settled.id : &schedule->settled.before;
-		instants->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
+		input->lives = last ? &schedule->settled.id : &schedule->settled.before;
+		input->started = unfinished->phase == TASK_CLAIMED || unfinished->runs > 0 ||
 		    (unfinished->job && unfinished->job->started_ms);
-		instants->blocked = last && previous;
+		input->blocked = last && previous;
 		sure &= unfinished->phase != TASK_READING; /* runs is not known yet */
 	}
-	instants->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
-	if (instants->queue_full)
-		instants->wrong = "the queue was full";
-	else if (!prepare_classes(d, queue, instants->schedule, &instants->wrong))
+	input->queue_full = queue->rules->memory_budget.full || (int64_t)queue->waiting + size > queue->waiting_max;
+	if (input->queue_full)
+		input->wrong = "the queue was full";
+	else if (!prepare_classes(d, queue, input->schedule, &input->wrong))
 		return false;
 	return sure;
 }
 
-/* How long the cursor has been in the future. */
+/* Returns whether the cursor has been in the future for so long that the clock must have been set back. */
 static bool
 is_set_back(const struct dispatcher *d, const struct schedule *schedule)
 {
-	return schedule->ahead_ms && d->now_ms >= schedule->ahead_ms + ROUND_MS;
+	return schedule->ahead_ms && d->now_ms >= schedule->ahead_ms + REREAD_INTERVAL_MS;
 }
 
 static void
 decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_reply *reply)
 {
 	const struct rec_schedule *record = &reply->record.schedule;
-	struct schedule_run_input instants = { .schedule = record,
+	struct schedule_run_input input = { .schedule = record,
 		.created_ms = reply->stat.ctime_ms,
 		.changed_ms = reply->stat.mtime_ms,
 		.cursor = schedule->cursor_version < 0 || schedule->broken_ms ? NULL : &schedule->settled,
@@ -435,7 +448,7 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 	struct cron_expr times;
 	struct zone zone;
 
-	assert(schedule->look == LOOK_RECORD);
+	assert(schedule->check == CHECK_RECORD);
 	assert(reply->rc == RC_OK && !reply->bad);
 	if (schedule->paused && !schedule->paused_ms) {
 		set_next_check(schedule, d->now_ms + ASK_AGAIN_PAUSE_MS);
@@ -446,22 +459,22 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 		return;
 	}
 	/*
-	 * An import makes all three anew, the cursor last: then their ctime tells nothing of the instants since the
-	 * export.
+	 * An import recreates the record, the pause znode and the cursor, in that order. Their ctimes must then be
+	 * ignored, or the runs since the export would not be accounted for.
 	 */
 	if (schedule->cursor_czxid > reply->stat.czxid)
-		instants.created_ms = 0;
+		input.created_ms = 0;
 	if (schedule->paused && schedule->cursor_czxid > schedule->pause_czxid)
-		instants.paused_ms = 1;
-	instants.times = &times;
-	instants.zone = &zone;
-	if (schedule->broken_ms > instants.changed_ms)
-		instants.changed_ms = schedule->broken_ms;
-	instants.next = task_id_of(schedule->queue->name, schedule->queue->tail_seg, "");
-	rng_token(&d->rng, instants.next.token, TOKEN_LEN);
-	schedule_run_decide(&d->plan->arena, &instants, &decided);
+		input.paused_ms = 1;
+	input.times = &times;
+	input.zone = &zone;
+	if (schedule->broken_ms > input.changed_ms)
+		input.changed_ms = schedule->broken_ms;
+	input.next = task_id_of(schedule->queue->name, schedule->queue->tail_seg, "");
+	rng_token(&d->rng, input.next.token, TOKEN_LEN);
+	schedule_run_decide(&d->plan->arena, &input, &decided);
 	if (decided.made_ms) {
-		if (!resolve_dependency(d, schedule, &instants)) {
+		if (!complete_input(d, schedule, &input)) {
 			const struct class *class = class_find(schedule->queue, record->task.class_hash);
 			const int64_t pause_ms =
 			    class && class->read->not_before_ms > d->now_ms ? RETRY_PAUSE_MS : ASK_AGAIN_PAUSE_MS;
@@ -469,36 +482,39 @@ decide_runs(struct dispatcher *d, struct schedule *schedule, const struct zk_rep
 			set_next_check(schedule, d->now_ms + pause_ms);
 			return;
 		}
-		if (instants.wrong || instants.lives)
-			schedule_run_decide(&d->plan->arena, &instants, &decided);
+		if (input.wrong || input.lives)
+			schedule_run_decide(&d->plan->arena, &input, &decided);
 	}
 	decided.changed |= decided.cursor.done_ms != schedule->done_ms;
 	decided.cursor.done_ms = schedule->done_ms;
 	schedule->overdue_ms = schedule_overdue_ms(&times, &zone, &decided.cursor, reply->stat.mtime_ms);
-	schedule->ahead_ms = !decided.ahead ? 0 : schedule->ahead_ms ? schedule->ahead_ms : d->now_ms;
+	if (!decided.ahead)
+		schedule->ahead_ms = 0;
+	else if (!schedule->ahead_ms)
+		schedule->ahead_ms = d->now_ms;
 	if (decided.changed) {
 		send_runs(d, schedule, reply, &decided);
 		return;
 	}
-	const struct task_id waits = decided.waits_until_ms ? *instants.lives : (struct task_id){ 0 };
+	const struct task_id waits = decided.waits_until_ms ? *input.lives : (struct task_id){ 0 };
 	set_next_check_at(d, schedule, decided.next_ms);
 	schedule->waits = waits;
 	schedule->waits_until_ms = decided.waits_until_ms;
 }
 
-/* ---- one that somebody has removed ---- */
+/* ---- removed schedules ---- */
 
 static void
 on_removed(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct schedule *schedule = txn->owner;
 
-	assert(schedule->look == LOOK_SENT);
+	assert(schedule->check == CHECK_SENT);
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_INFO, "queue %s: schedule %s was removed", schedule->queue->name,
 		    schedule->name);
 	read_want(d->tree, schedule->queue->rules->schedule->list);
-	set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS); /* unless the listing shows it no more */
+	set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS); /* the listing normally frees the schedule before then */
 }
 
 static void
@@ -507,14 +523,14 @@ remove_schedule(struct dispatcher *d, struct schedule *schedule, int32_t version
 	const char *queue = schedule->queue->name;
 	struct txn *txn = txn_new(d, "delete-schedule", on_removed, schedule);
 
-	assert(schedule->look == LOOK_RECORD);
+	assert(schedule->check == CHECK_RECORD);
 	txn_delete(txn, node_schedule(NODE_SCHEDULE, queue, schedule->name), version);
 	if (schedule->cursor_version >= 0)
 		txn_delete(txn, node_schedule(NODE_CURSOR, queue, schedule->name), ANY_VERSION);
 	if (schedule->paused)
 		txn_delete(txn, node_schedule(NODE_SCHEDULE_PAUSE, queue, schedule->name), ANY_VERSION);
 	hook_clear_failure(d, txn, schedule->queue, schedule->name);
-	schedule->look = LOOK_SENT;
+	schedule->check = CHECK_SENT;
 }
 
 /* ---- reading ---- */
@@ -534,16 +550,16 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct schedule *schedule = read->owner;
 	const struct queue *queue = schedule->queue;
 	const bool changed =
-	    reply->rc == RC_OK ? schedule->mzxid != reply->stat.mzxid : reply->rc == RC_UNTRUSTED && !schedule->said;
+	    reply->rc == RC_OK ? schedule->mzxid != reply->stat.mzxid : reply->rc == RC_UNTRUSTED && !schedule->logged;
 
 	assert(schedule->record == read);
-	if (schedule->look == LOOK_WAITS && changed)
+	if (schedule->check == CHECK_IDLE && changed)
 		set_next_check(schedule, d->now_ms);
-	if (schedule->look == LOOK_SENT && changed)
-		schedule->next_ms = 0; /* to be looked at again at once */
-	if (schedule->look != LOOK_RECORD)
+	if (schedule->check == CHECK_SENT && changed)
+		schedule->next_ms = 0; /* check again as soon as the reply arrives */
+	if (schedule->check != CHECK_RECORD)
 		return;
-	schedule->said &= !changed;
+	schedule->logged &= !changed;
 	if (reply->rc == RC_OK) {
 		schedule->mzxid = reply->stat.mzxid;
 		schedule->created_ms = reply->stat.ctime_ms;
@@ -554,9 +570,9 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		read_want(d->tree, queue->rules->schedule->list);
 		set_next_check(schedule, d->now_ms + RETRY_PAUSE_MS);
 	} else if (reply->rc != RC_OK) {
-		suspend_schedule(d, schedule, d->now_ms + ROUND_MS, rc_word(reply->rc));
+		suspend_schedule(d, schedule, d->now_ms + REREAD_INTERVAL_MS, rc_word(reply->rc));
 	} else if (reply->bad) {
-		suspend_schedule(d, schedule, NEVER, "its znode is no schedule");
+		suspend_schedule(d, schedule, NEVER, "its znode is not a valid schedule");
 	} else if (reply->record.schedule.removed) {
 		remove_schedule(d, schedule, reply->stat.version);
 	} else {
@@ -571,13 +587,13 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct schedule *schedule = read->owner;
 
 	assert(schedule->cursor == read);
-	if (schedule->look != LOOK_CURSOR)
+	if (schedule->check != CHECK_CURSOR)
 		return;
 	schedule->cursor_version = reply->rc == RC_OK ? reply->stat.version : -1;
 	schedule->cursor_czxid = reply->rc == RC_OK ? reply->stat.czxid : 0;
 	schedule->broken_ms = 0;
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
-		suspend_schedule(d, schedule, d->now_ms + ROUND_MS, rc_word(reply->rc));
+		suspend_schedule(d, schedule, d->now_ms + REREAD_INTERVAL_MS, rc_word(reply->rc));
 		return;
 	}
 	if (reply->rc == RC_OK && !reply->bad) {
@@ -588,10 +604,10 @@ on_cursor_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else if (reply->rc == RC_OK) {
 		schedule->broken_ms = reply->stat.mtime_ms;
 		plan_note(d->plan, NOTE_WARNING,
-		    "queue %s: somebody has changed how far schedule %s has come: it counts from then on",
+		    "queue %s: the cursor of schedule %s is invalid; resuming from the time it was modified",
 		    schedule->queue->name, schedule->name);
 	}
-	schedule->look = LOOK_RECORD;
+	schedule->check = CHECK_RECORD;
 	start_read(d, schedule->record, false);
 }
 
@@ -606,7 +622,10 @@ on_pause_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	schedule->pause_czxid = reply->stat.czxid;
 }
 
-/* Nobody may have led when it was paused: so what was due before that must be told from what was due later. */
+/*
+ * Reads when the schedule was paused. There may have been no leader at that time, so runs that were due before the
+ * pause must be distinguished from later ones.
+ */
 static void
 inspect_pause(struct dispatcher *d, struct schedule *schedule)
 {
@@ -624,8 +643,8 @@ read_schedule(struct dispatcher *d, struct schedule *schedule)
 	const struct segment *segment = waits.token[0] ? segment_find(schedule->queue, waits.seg) : NULL;
 	const bool just_paused = schedule->paused && !schedule->paused_ms;
 
-	assert(schedule->look == LOOK_WAITS);
-	assert(schedule->queue->rules->schedule->looks < LOOKS_MAX);
+	assert(schedule->check == CHECK_IDLE);
+	assert(schedule->queue->rules->schedule->checks < CHECKS_MAX);
 	if (segment && segment_by_token(segment, waits.token) && !just_paused &&
 	    clock_for_deadlines(d->tree) < schedule->waits_until_ms) {
 		set_next_check(schedule, d->now_ms + SCHEDULE_RUN_TURN_MS);
@@ -635,12 +654,12 @@ read_schedule(struct dispatcher *d, struct schedule *schedule)
 	if (schedule->paused)
 		inspect_pause(d, schedule);
 	DL_DELETE(schedule->queue->rules->schedule->due, schedule);
-	schedule->queue->rules->schedule->looks++;
-	schedule->look = LOOK_CURSOR;
+	schedule->queue->rules->schedule->checks++;
+	schedule->check = CHECK_CURSOR;
 	read_want(d->tree, schedule->cursor);
 }
 
-/* ---- what became of its tasks ---- */
+/* ---- tracking the last success ---- */
 
 static void
 on_result_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
@@ -655,14 +674,17 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	else
 		schedule->followed = schedule->made;
 	if (reply->rc != RC_OK || reply->bad || reply->record.result.outcome.state != STATE_DONE)
-		return; /* it may be a dead letter */
+		return; /* the task did not succeed; a dead letter has no result here */
 	schedule->done_ms = reply->stat.ctime_ms;
-	if (schedule->look != LOOK_WAITS || schedule->look_ms < tree->now_ms + TELL_MS)
+	if (schedule->check != CHECK_IDLE || schedule->check_ms < tree->now_ms + SUCCESS_DELAY_MAX_MS)
 		return;
 	set_next_check(schedule, tree->now_ms);
 }
 
-/* Tasks may be made faster than they end: so one of them is followed to its end. */
+/*
+ * Reads the result of the tracked task once it has ended. Tasks may be created faster than they end, so one task is
+ * tracked to its end instead of always the newest.
+ */
 static void
 track_task(struct dispatcher *d, struct schedule *schedule)
 {
@@ -673,7 +695,7 @@ track_task(struct dispatcher *d, struct schedule *schedule)
 		return;
 	if (segment && segment->list && !segment->final && segment->list->answered <= schedule->mark &&
 	    id->seg == schedule->made.seg) {
-		read_want(d->tree, segment->list); /* it may be too new to be in the picture */
+		read_want(d->tree, segment->list); /* the task may be newer than the last listing */
 		return;
 	}
 	schedule->result =
@@ -682,18 +704,18 @@ track_task(struct dispatcher *d, struct schedule *schedule)
 	start_read(d, schedule->result, true);
 }
 
-/* ---- all of a queue ---- */
+/* ---- the schedules of a queue ---- */
 
 static void
 schedule_free(struct dispatcher *d, struct schedule *schedule)
 {
 	struct schedules *schedules = schedule->queue->rules->schedule;
 
-	assert(schedule->look == LOOK_WAITS || schedules->looks > 0);
-	if (schedule->look == LOOK_WAITS)
+	assert(schedule->check == CHECK_IDLE || schedules->checks > 0);
+	if (schedule->check == CHECK_IDLE)
 		DL_DELETE(schedules->due, schedule);
 	else
-		schedules->looks--;
+		schedules->checks--;
 	txn_disown(d, schedule);
 	arena_free(&schedule->arena);
 	read_free(d->tree, schedule->record);
@@ -719,7 +741,7 @@ schedule_new(struct dispatcher *d, struct queue *queue, const char *name)
 	schedule->cursor = read_new(tree, REQ_GET, node_schedule(NODE_CURSOR, queue->name, name), REC_CURSOR, false,
 	    on_cursor_read, schedule);
 	schedule->overdue_ms = NEVER;
-	schedule->look_ms = d->now_ms;
+	schedule->check_ms = d->now_ms;
 	DL_INSERT_INORDER(schedules->due, schedule, compare_by_time);
 	return schedule;
 }
@@ -766,7 +788,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 	}
 }
 
-/* Somebody has changed some of them. */
+/* Handles the stat of schedules/. A new mzxid means that a schedule has changed, so all records are reread. */
 static void
 on_dir_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -787,7 +809,7 @@ schedule_notify(struct dispatcher *d, struct queue *queue)
 	read_want(d->tree, queue->rules->schedule->folder);
 }
 
-/* When the clock was set, each must be looked at: what is due now was not to be for a while, or the other way round. */
+/* Makes all schedules due for a check if the servers' clock has jumped, because their check times are then wrong. */
 static void
 follow_clock(struct dispatcher *d, struct schedules *schedules)
 {
@@ -798,7 +820,7 @@ follow_clock(struct dispatcher *d, struct schedules *schedules)
 		return;
 	schedules->ahead_ms = ahead_ms;
 	DL_FOREACH (schedules->due, schedule)
-		schedule->look_ms = schedule->look_ms == NEVER ? NEVER : d->now_ms;
+		schedule->check_ms = schedule->check_ms == NEVER ? NEVER : d->now_ms;
 }
 
 void
@@ -810,17 +832,17 @@ schedule_run(struct dispatcher *d, struct queue *queue)
 		return;
 	follow_clock(d, schedules);
 	if (d->now_ms >= schedules->round_ms) {
-		schedules->round_ms = d->now_ms + ROUND_MS;
+		schedules->round_ms = d->now_ms + REREAD_INTERVAL_MS;
 		for (struct schedule *schedule = schedules->all; schedule; schedule = schedule->hh.next) {
 			track_task(d, schedule);
-			if (schedule->look == LOOK_WAITS && schedule->look_ms > d->now_ms)
+			if (schedule->check == CHECK_IDLE && schedule->check_ms > d->now_ms)
 				start_read(d, schedule->record, true);
 		}
 	}
-	while (schedules->due && schedules->due->look_ms <= d->now_ms && schedules->looks < LOOKS_MAX)
+	while (schedules->due && schedules->due->check_ms <= d->now_ms && schedules->checks < CHECKS_MAX)
 		read_schedule(d, schedules->due);
-	if (schedules->due && schedules->looks < LOOKS_MAX)
-		plan_wake(d->plan, schedules->due->look_ms);
+	if (schedules->due && schedules->checks < CHECKS_MAX)
+		plan_wake(d->plan, schedules->due->check_ms);
 	plan_wake(d->plan, schedules->round_ms);
 }
 
@@ -852,7 +874,7 @@ schedule_count_overdue(const struct queue *queue, int64_t wall_ms)
 bool
 schedule_idle(const struct queue *queue)
 {
-	return !queue->rules->schedule || !queue->rules->schedule->looks;
+	return !queue->rules->schedule || !queue->rules->schedule->checks;
 }
 
 void
@@ -876,7 +898,7 @@ schedule_end(struct dispatcher *d, struct queue *queue)
 		return;
 	HASH_ITER (hh, queue->rules->schedule->all, schedule, next)
 		schedule_free(d, schedule);
-	assert(!queue->rules->schedule->due && !queue->rules->schedule->looks);
+	assert(!queue->rules->schedule->due && !queue->rules->schedule->checks);
 	read_free(d->tree, queue->rules->schedule->list);
 	read_free(d->tree, queue->rules->schedule->folder);
 	free(queue->rules->schedule);

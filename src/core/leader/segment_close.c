@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * segment_close.c: the end of a segment. When it is closed and its last task has ended, it is deleted in one
- * transaction, with the folders that belong to its tasks; the same transaction stamps done/<seg> with the number and
- * size of its results.
+ * segment_close.c: deletes a segment when it is closed and its last task has ended. One transaction deletes the segment
+ * and the parent znodes that belong to it, and stamps done/<seg> with the number and size of its results.
  *
- * Payloads that no task needs any more (batches) are deleted before, and conditions whose tasks have ended.
+ * Before that, this rule deletes batches (shared payloads) that no task needs any more, and the conditions of tasks
+ * that have ended.
  */
 #include <assert.h>
 
@@ -16,12 +16,12 @@
 #include "core/tree/segment.h"
 
 #define DELETES_MAX 250 /* znodes removed by one transaction */
-/* payloads that no task needs any more go together with those of the same segment that end by then */
+/* Unused batches are collected for this long, so that one transaction can delete several of a segment. */
 #define BATCHES_KEPT_MS 1000
 
 /* ---- batches ---- */
 
-/* Forgets those that are gone. */
+/* Drops the deleted batches from the segment's list, and counts those that can be deleted. */
 static void
 count_batches(struct segment *segment)
 {
@@ -78,7 +78,8 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 		}
 		if (why)
 			segment->closing.at_ms = d->now_ms + STRANGER_PAUSE_MS;
-		condition_tidy(d->tree, conditions); /* a listing may have shown meanwhile that they are gone */
+		/* a listing may have shown meanwhile that the conditions are gone */
+		condition_tidy(d->tree, conditions);
 	}
 	if (reply->rc != RC_OK && reply->refused.item < 0)
 		segment->closing.at_ms = d->now_ms + RETRY_PAUSE_MS;
@@ -115,7 +116,10 @@ delete_batches(struct dispatcher *d, struct segment *segment)
 	segment->refs++;
 }
 
-/* Each transaction costs the ensemble more than what is in it: they wait for others while the segment lives. */
+/*
+ * Deletes the segment's unused batches and conditions. While the segment has tasks, the deletion is delayed to combine
+ * several, because a transaction costs the ensemble more than the operations in it.
+ */
 static void
 clean_batches(struct dispatcher *d, struct segment *segment)
 {
@@ -131,7 +135,7 @@ clean_batches(struct dispatcher *d, struct segment *segment)
 	}
 }
 
-/* Looks again at segments whose payloads were kept for long enough. */
+/* Marks the segments whose delay for deleting batches has expired as changed, so that they are processed again. */
 static void
 run_batches(struct dispatcher *d)
 {
@@ -155,17 +159,17 @@ run_batches(struct dispatcher *d)
 		plan_wake(d->plan, d->rules.segment_close.batches_at_ms);
 }
 
-/* ---- later ---- */
+/* ---- retries ---- */
 
 static void
 retry_after(struct dispatcher *d, struct segment *segment, int64_t pause_ms)
 {
 	segment->closing.under_way = false;
 	segment->closing.at_ms = d->now_ms + pause_ms;
-	read_want_at(d->tree, segment->list, segment->closing.at_ms); /* its answer says that the segment has changed */
+	read_want_at(d->tree, segment->list, segment->closing.at_ms); /* the reply marks the segment as changed */
 }
 
-/* Something keeps it in the tree that only people can take away. */
+/* Logs, once, that the segment cannot be deleted without an operator's help, and retries later. */
 static void
 report_stuck(struct dispatcher *d, struct segment *segment, const char *why)
 {
@@ -179,7 +183,7 @@ report_stuck(struct dispatcher *d, struct segment *segment, const char *why)
 	retry_after(d, segment, STRANGER_PAUSE_MS);
 }
 
-/* ---- retry records whose tasks are gone, and marks whose jobs are ---- */
+/* ---- orphaned retry records and job marks ---- */
 
 static void
 on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
@@ -194,7 +198,10 @@ on_orphans_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 	retry_after(d, segment, RETRY_PAUSE_MS);
 }
 
-/* A segment is closed only when no job needs its marks any more. */
+/*
+ * Returns whether a child of retry/<seg> may be deleted. That includes marks, because a segment is deleted only when no
+ * job needs them any more.
+ */
 static bool
 is_orphan(const struct node *node)
 {
@@ -219,7 +226,7 @@ on_orphans_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	for (int i = 0; i < reply->child_count; i++)
 		count += is_orphan(&reply->children[i]);
 	if (!count) {
-		report_stuck(d, segment, "znodes among its retry records that are not zkq's");
+		report_stuck(d, segment, "its retry records include znodes that do not belong to zkq");
 		return;
 	}
 	struct txn *txn = txn_new(d, "delete-retries", on_orphans_deleted, segment);
@@ -229,7 +236,7 @@ on_orphans_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	segment->refs += txn != NULL;
 }
 
-/* ---- the end ---- */
+/* ---- deleting the segment ---- */
 
 static void
 handle_refused(struct dispatcher *d, struct segment *segment, const struct zk_reply *reply)
@@ -252,7 +259,7 @@ handle_refused(struct dispatcher *d, struct segment *segment, const struct zk_re
 	else if (node == NODE_DONE_SEG && missing)
 		closing->done_missing = true;
 	else if (node == NODE_DONE_SEG && reply->rc == RC_BADVERSION)
-		; /* retention has marked it meanwhile: its results are listed again */
+		; /* retention has marked it meanwhile; the retry lists the results again */
 	else if (multi_outcome(reply) == MULTI_REFUSED) {
 		report_stuck(d, segment, rc_word(reply->rc));
 		return;
@@ -290,7 +297,7 @@ close_segment(struct dispatcher *d, struct segment *segment)
 
 	assert(closing->under_way && !closing->samples_left);
 	assert(segment->seg < segment->queue->tail_seg); /* the open segment is never deleted */
-	/* a second stamp is no mark of retention */
+	/* A second stamp raises the version to 2. The flag keeps it from being taken for retention's removal mark. */
 	stamp.stamp.thinned = closing->done_version > 0;
 	if (closing->samples_ok)
 		stamp.stamp.bytes = closing->sample_bytes * closing->result_count / closing->samples_ok;
@@ -298,7 +305,7 @@ close_segment(struct dispatcher *d, struct segment *segment)
 		txn_delete(txn, segment_dir(segment, NODE_RETRY_SEG), ANY_VERSION);
 	if (!closing->dead_missing && !closing->keep_dead)
 		txn_delete(txn, segment_dir(segment, NODE_DEAD_SEG), ANY_VERSION);
-	/* Its version is not always 0: an import may have brought tasks back to a segment that had been deleted. */
+	/* The version is not always 0, because an import may have restored tasks to a segment that had been deleted. */
 	if (!closing->done_missing)
 		txn_set(txn, segment_dir(segment, NODE_DONE_SEG), closing->done_version, &stamp);
 	txn_delete(txn, segment_dir(segment, NODE_SEGMENT), ANY_VERSION);
@@ -321,7 +328,7 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		close_segment(tree->leader, segment);
 }
 
-/* Its results: how many, and how large a few of them are. */
+/* Counts the segment's results, and samples the sizes of a few. */
 static void
 on_results_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -365,7 +372,7 @@ batches_left(const struct segment *segment)
 	return false;
 }
 
-/* Something of it has changed. */
+/* Deletes whatever is no longer needed in a segment that has changed, and finally the segment itself. */
 static void
 process_segment(struct dispatcher *d, struct segment *segment)
 {
@@ -377,7 +384,8 @@ process_segment(struct dispatcher *d, struct segment *segment)
 		return;
 	if (d->now_ms < closing->at_ms) {
 		if ((segment->final && !segment->task_count) || segment->batches_free || condition_orphans(segment))
-			read_want_at(d->tree, segment->list, closing->at_ms); /* its answer comes by here again */
+			/* the reply brings the segment here again */
+			read_want_at(d->tree, segment->list, closing->at_ms);
 		return;
 	}
 	if (segment->batches_free || condition_orphans(segment)) {

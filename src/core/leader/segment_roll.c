@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * segment_roll.c: new segments and new queues. Whoever sees that the open segment is full closes it and opens the next
- * one, in one transaction.
+ * segment_roll.c: rolls queues to a new segment, and creates the default queue. Any client that finds the open segment
+ * full closes it and opens the next one, in one transaction.
  */
 #include <assert.h>
 
@@ -18,16 +18,16 @@ on_rolled(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 	queue->rules->segment_roll.pending = false;
 	if (reply->rc == RC_OK)
 		plan_note(d->plan, NOTE_DEBUG, "queue %s: opened segment %u", queue->name, queue->tail_seg + 1);
-	read_want(d->tree, queue->tail); /* whoever rolled: read what is there now */
+	read_want(d->tree, queue->tail); /* even after a failure, because a submitter may have rolled first */
 }
 
 void
 segment_roll_open(struct txn *txn, const char *queue, uint32_t seg)
 {
-	static const enum node_kind firsts[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
+	static const enum node_kind kinds[] = { NODE_SEGMENT, NODE_RETRY_SEG, NODE_DONE_SEG, NODE_DEAD_SEG };
 
-	for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++)
-		txn_create(txn, node_of_segment(firsts[i], queue, seg), NULL);
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
+		txn_create(txn, node_of_segment(kinds[i], queue, seg), NULL);
 }
 
 void
@@ -75,7 +75,7 @@ create_default(struct dispatcher *d)
 	segment_roll_open(txn, name, 0);
 }
 
-/* retired/default was looked at: the queue is made without being asked for; one that was deleted is not. */
+/* Creates the default queue, unless retired/default shows that an operator has deleted it. */
 static void
 on_default_seen(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
@@ -83,7 +83,7 @@ on_default_seen(struct tree *tree, struct read *read, const struct zk_reply *rep
 	if (reply->rc == RC_NONODE)
 		create_default(tree->leader);
 	else if (reply->rc == RC_OK)
-		plan_note(tree->plan, NOTICE, "tree: there is no queue; create one with zkq queue create");
+		plan_note(tree->plan, NOTICE, "tree: no queue exists; create one with 'zkq queue create'");
 	else
 		read_want_at(tree, read, tree->now_ms + RETRY_PAUSE_MS);
 }

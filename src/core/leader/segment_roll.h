@@ -5,7 +5,7 @@
 #include "core/leader/rule.h"
 
 struct segment_roll_rule {
-	struct read *default_lookup; /* of retired/default */
+	struct read *default_lookup; /* checks whether retired/default exists */
 };
 
 struct segment_roll_tail {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* status.c: what metrics and status lines tell of a dispatcher. */
+/*
+ * status.c: the dispatcher's data for metrics and status lines.
+ */
 #include <string.h>
 
 #include "core/leader/leader.h"
@@ -61,7 +63,10 @@ dispatcher_view(const struct dispatcher *d, struct dispatcher_view *view)
 	view_workers(d, view);
 }
 
-/* The first of each list has waited longest there, or nearly so: a task that came back keeps its place. */
+/*
+ * Returns for how long the queue's oldest waiting task has waited, or -1 if there is none. Only the head of each heap
+ * is examined. That is slightly inexact, because a requeued task returns to its original position.
+ */
 static int64_t
 oldest_ms(const struct queue *queue, int64_t now_ms)
 {

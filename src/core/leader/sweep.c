@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One sweep of a queue at a time; when the outcome of a batch is lost, the folder is listed again. */
+/*
+ * sweep.c: deletes the children of a znode in batches. If a batch fails or its outcome is unknown, the znode is listed
+ * again.
+ */
 #include "core/leader/sweep.h"
 
 #include <assert.h>
@@ -11,10 +14,10 @@
 
 #define DELETES_MAX 250 /* znodes removed by one transaction */
 
-#define BATCHES_MAX 8        /* transactions of one sweep that are out */
-#define READS_MAX SHARD_SIZE /* children looked at in one sweep */
+#define BATCHES_MAX 8        /* pending transactions per sweep */
+#define READS_MAX SHARD_SIZE /* children tested in one sweep */
 #define TRIES_MAX 5
-#define PAYING_SHARE 4 /* one of so many removed: there is more to be found */
+#define WORTHWHILE_RATIO 4 /* another sweep is worthwhile if more than one in this many children was deleted */
 
 struct sweep {
 	struct node folder;
@@ -24,13 +27,13 @@ struct sweep {
 	void *owner;
 	enum zk_request_kind read_kind;
 	enum record_kind record_kind;
-	struct read **reads; /* of the children, when there is a test */
-	bool *doomed;
-	int read_count, left, doomed_count;
-	int total, strangers;
-	int out; /* transactions */
+	struct read **reads; /* the reads of the children, if there is a test */
+	bool *selected;
+	int read_count, left, selected_count;
+	int total, foreign;
+	int out; /* the number of pending transactions */
 	int tries;
-	uint32_t turn; /* which children of a long folder are looked at */
+	uint32_t turn; /* as in struct sweep_conf */
 	bool failed, keep_folder, all;
 };
 
@@ -40,10 +43,10 @@ forget_reads(struct dispatcher *d, struct sweep *sweep)
 	for (int i = 0; i < sweep->read_count; i++)
 		read_free(d->tree, sweep->reads[i]);
 	free(sweep->reads);
-	free(sweep->doomed);
+	free(sweep->selected);
 	sweep->reads = NULL;
-	sweep->doomed = NULL;
-	sweep->read_count = sweep->left = sweep->doomed_count = 0;
+	sweep->selected = NULL;
+	sweep->read_count = sweep->left = sweep->selected_count = 0;
 }
 
 void
@@ -60,13 +63,13 @@ sweep_free(struct dispatcher *d, struct sweep *sweep)
 bool
 sweep_is_worthwhile(const struct sweep *sweep)
 {
-	return sweep->doomed_count > sweep->read_count / PAYING_SHARE;
+	return sweep->selected_count > sweep->read_count / WORTHWHILE_RATIO;
 }
 
 static void
 sweep_finish(struct dispatcher *d, struct sweep *sweep, bool gone)
 {
-	sweep->end(d, sweep->owner, gone); /* frees it */
+	sweep->end(d, sweep->owner, gone); /* the callback frees the sweep */
 }
 
 static void
@@ -95,7 +98,7 @@ on_dir_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 static void
 delete_dir(struct dispatcher *d, struct sweep *sweep)
 {
-	assert(!sweep->out && !sweep->strangers);
+	assert(!sweep->out && !sweep->foreign);
 	if (sweep->keep_folder)
 		sweep_finish(d, sweep, false);
 	else
@@ -114,17 +117,17 @@ on_batch_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *r
 		return;
 	if (sweep->failed)
 		restart_sweep(d, sweep);
-	else if (sweep->all && !sweep->strangers)
+	else if (sweep->all && !sweep->foreign)
 		delete_dir(d, sweep);
 	else if (sweep->all || sweep->test)
 		sweep_finish(d, sweep, false);
 	else {
-		sweep->tries = 0; /* it goes on: more than could be out at once */
+		sweep->tries = 0; /* continue, because there were more children than the batches could hold */
 		read_want(d->tree, sweep->list);
 	}
 }
 
-/* Sends the deletes of nodes; all: nothing else is left in the folder. */
+/* Sends transactions that delete the nodes. all means that the parent has no other children of zkq's. */
 static void
 delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, int count, bool all)
 {
@@ -133,7 +136,7 @@ delete_all(struct dispatcher *d, struct sweep *sweep, const struct node *nodes, 
 	sweep->failed = false;
 	sweep->all = all;
 	if (!count) {
-		if (all && !sweep->strangers)
+		if (all && !sweep->foreign)
 			delete_dir(d, sweep);
 		else
 			sweep_finish(d, sweep, false);
@@ -155,20 +158,20 @@ on_child_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 {
 	struct dispatcher *d = tree->leader;
 	struct sweep *sweep = read->owner;
-	int doomed = 0;
+	int selected = 0;
 
 	assert(sweep->test && sweep->left > 0);
 	for (int i = 0; i < sweep->read_count; i++)
 		if (sweep->reads[i] == read)
-			sweep->doomed[i] = reply->rc == RC_OK && sweep->test(d, sweep->owner, reply);
+			sweep->selected[i] = reply->rc == RC_OK && sweep->test(d, sweep->owner, reply);
 	if (--sweep->left)
 		return;
 	struct node *nodes = arena_alloc(&d->plan->arena, (size_t)sweep->read_count * sizeof *nodes);
 	for (int i = 0; i < sweep->read_count; i++)
-		if (sweep->doomed[i])
-			nodes[doomed++] = sweep->reads[i]->node;
-	sweep->doomed_count = doomed;
-	delete_all(d, sweep, nodes, doomed, doomed == sweep->total);
+		if (sweep->selected[i])
+			nodes[selected++] = sweep->reads[i]->node;
+	sweep->selected_count = selected;
+	delete_all(d, sweep, nodes, selected, selected == sweep->total);
 }
 
 static void
@@ -179,7 +182,7 @@ read_children(struct dispatcher *d, struct sweep *sweep, const struct node *node
 	assert(sweep->test && count > 0);
 	assert(!sweep->reads && !sweep->read_count);
 	sweep->reads = xcalloc((size_t)most, sizeof *sweep->reads);
-	sweep->doomed = xcalloc((size_t)most, sizeof *sweep->doomed);
+	sweep->selected = xcalloc((size_t)most, sizeof *sweep->selected);
 	for (int i = 0; i < most; i++) {
 		const struct node *node = &nodes[(sweep->turn + (uint32_t)i) % (uint32_t)count];
 		struct read *read =
@@ -208,7 +211,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		if (reply->children[i].kind != NODE_STRANGER)
 			nodes[count++] = reply->children[i];
 	sweep->total = count;
-	sweep->strangers = reply->child_count - count;
+	sweep->foreign = reply->child_count - count;
 	if (sweep->test && count)
 		read_children(d, sweep, nodes, count);
 	else

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sweep.h: removing a folder's children in batches, all of them or those that a test dooms, and then the folder. */
+/*
+ * sweep.h: deletes the children of a znode in batches, either all of them or those that a test selects, and then the
+ * znode itself if it is empty.
+ */
 #pragma once
 
 #include "core/leader/leader.h"
 
 struct sweep;
 
-/* Whether the child that was read is to be removed. */
+/* Returns whether the child that was read should be deleted. */
 typedef bool sweep_test(struct dispatcher *d, void *owner, const struct zk_reply *reply);
-/* It is over: gone tells whether the folder is no longer there. Must free the sweep. */
+/* Called when the sweep has finished; gone is whether the parent znode was deleted. Must free the sweep. */
 typedef void sweep_end(struct dispatcher *d, void *owner, bool gone);
 
 struct sweep_conf {
@@ -17,12 +20,12 @@ struct sweep_conf {
 	enum record_kind record_kind; /* for the test; REC_NONE: the stat is enough */
 	sweep_end *end;
 	void *owner;
-	uint32_t turn; /* a longer folder is looked at from here on */
+	uint32_t turn; /* if there are too many children to test in one sweep, the index at which to start */
 	bool keep_folder;
 };
 
-/* Starts at once. The sweep is freed when it ends, or earlier by its owner. */
+/* Starts a sweep. The owner must free it in conf->end, and may do so earlier to abort it. */
 struct sweep *sweep_new(struct dispatcher *d, const struct sweep_conf *conf);
-/* Whether a good part of what it looked at was to be removed, so that another one soon pays. */
+/* Returns whether so many of the tested children were deleted that another sweep is likely to find more. */
 bool sweep_is_worthwhile(const struct sweep *sweep);
 void sweep_free(struct dispatcher *d, struct sweep *sweep);

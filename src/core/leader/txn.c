@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * txn.c: builds the leader's transactions, and routes their replies.
+ */
 #include "core/leader/txn.h"
 
 #include <assert.h>
@@ -15,7 +18,7 @@ txn_own_node(const struct dispatcher *d)
 	return node_of_text(NODE_CANDIDATE, "", 0, d->mine);
 }
 
-/* Whether operations may still be added: the plan moves its effects in memory when it grows. */
+/* Returns whether operations may still be added. txn->multi becomes invalid when the plan reallocates its effects. */
 static inline bool
 is_open(const struct txn *txn)
 {
@@ -130,7 +133,8 @@ txn_reply(struct dispatcher *d, const struct zk_reply *reply)
 		return;
 	}
 	if (reply->rc == RC_NOAUTH)
-		d->tree->record_due = true; /* writing there tells whether it may still write at all */
+		/* a write to the candidate shows whether the leader has lost all permissions */
+		d->tree->record_due = true;
 	if (txn->done)
 		txn->done(d, txn, reply);
 	txn_free(d, txn);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * update.c: changes the priority or the time limit of a task that no worker has.
+ * update.c: changes the priority or the time limit of an unclaimed task.
  *
- * The priority stands in the name of the task's znode: it is deleted and made anew in one transaction, with the same
- * sequence, so it keeps its place. That is the one create that a closed segment may see, and only the leader does it,
- * so the listing of a closed segment stays final in what tasks it holds.
+ * The priority is part of the name of the task's znode. One transaction deletes the znode and recreates it with the
+ * same sequence number, so that the task keeps its position. This is the only create that can happen in a closed
+ * segment, and only the leader does it, so the set of tasks in a closed segment's listing is still final.
  *
- * A time limit is part of the payload. That of a task of a batch becomes the task's own data, which its name says
- * (whole): workers keep batches that they have read.
+ * The time limit is part of the payload. A batch cannot be modified, because workers cache it, so a task from a batch
+ * gets its own copy of the payload, and the "whole" flag in its name.
  */
 #include <assert.h>
 
@@ -20,7 +20,7 @@ update_begin(struct dispatcher *d, txn_done *done)
 	return txn_new(d, "update", done, NULL);
 }
 
-/* The data of a task of a batch are empty, and stay so when only its name changes. */
+/* A task from a batch has no data of its own, so a change of its name alone needs no read. */
 bool
 update_wants_text(const struct request_item *asked)
 {
@@ -35,7 +35,8 @@ update_obstacle(struct dispatcher *d, const struct request_item *asked)
 
 	assert(text->known);
 	if (text->rc != RC_OK)
-		return text->rc == RC_NONODE ? NULL : rc_word(text->rc); /* NONODE: the transaction will tell */
+		/* for NONODE, the transaction fails and reveals the cause */
+		return text->rc == RC_NONODE ? NULL : rc_word(text->rc);
 	if (asked->request->wanted.time_limit_ms >= 0 && (!text->text || text->invalid))
 		return text->invalid ? arena_string(&d->plan->arena, text->invalid) : "its data cannot be read";
 	return NULL;
@@ -85,17 +86,17 @@ on_changed(struct dispatcher *d, struct request_item *asked)
 	task->priority = name.priority;
 	task->whole = name.whole;
 	asked->changed = true;
-	plan_note(d->plan, NOTE_INFO, "task %s: changed: priority %d%s", task_words(d->tree, task), task->priority,
-	    asked->request->wanted.time_limit_ms >= 0 ? ", another time limit" : "");
-	task_proceed(d->tree, task); /* comes back here for the rest of the request */
+	plan_note(d->plan, NOTE_INFO, "task %s: updated: priority %d%s", task_words(d->tree, task), task->priority,
+	    asked->request->wanted.time_limit_ms >= 0 ? ", new time limit" : "");
+	task_proceed(d->tree, task); /* the rest of the request is applied next */
 }
 
 static bool
 update_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
 {
-	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be changed: %s", task_words(d->tree, asked->task),
+	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_words(d->tree, asked->task),
 	    rc_word(reply->rc));
-	asked->changed = true; /* as far as it can be */
+	asked->changed = true; /* give up on this part of the request */
 	return false;
 }
 
