@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "base/credential.h"
@@ -25,6 +26,7 @@
 #define COOKIE_SECONDS 2592000
 /* A submitter has at most 256 bytes. */
 #define BY_SIZE 257
+#define KEY_NAME_MAX 64
 
 /* An access key that has no session and must be compared with the keys of the tree first. */
 struct key_check {
@@ -164,32 +166,17 @@ open_session(struct exchange *exchange, const struct identity *identity)
 }
 
 static bool
-open_keyless_session(struct exchange *exchange)
+open_console_session(struct exchange *exchange, const char *client)
 {
-	char by[BY_SIZE];
-
-	snprintf(by, sizeof by, "%.64s@%.64s (HTTP API)", settings.user, settings.host);
-	return open_session(exchange, &(struct identity){ .keys = "", .by = by, .reserved = true });
-}
-
-static bool
-open_console_session(struct exchange *exchange)
-{
-	const char *type = http_request_header(exchange->http, "Content-Type");
 	const char *user = http_request_header(exchange->http, "X-Forwarded-User");
-	const bool is_post = strcmp(http_method(exchange->http), "POST") == 0;
 	char by[BY_SIZE];
 
-	/* A form on another site can send a POST, but not with this type. */
-	if (is_post && (!type || strncasecmp(type, "application/json", 16) != 0))
-		return exchange_fail(exchange, "Forbidden",
-		    "a POST with the cookie needs Content-Type: application/json");
 	/* All viewers share one session. Only a request that may be an action needs one in the name of its user. */
 	if (!settings.behind_proxy || !settings.allow_actions || strcmp(http_method(exchange->http), "GET") == 0)
 		user = NULL;
-	snprintf(by, sizeof by, "%.64s@%.64s (HTTP console%s%.64s)", settings.user, settings.host, user ? ", for " : "",
-	    user ? user : "");
-	exchange->by_cookie = true;
+	snprintf(by, sizeof by, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host, client,
+	    user ? ", for " : "", user ? user : "");
+	exchange->by_link = true;
 	return open_session(exchange,
 	    &(struct identity){
 		.by = by, .flags = ZKQ_PACE_READS | (settings.allow_actions ? 0 : ZKQ_READ_ONLY), .reserved = !user });
@@ -211,8 +198,8 @@ parse_keys(const char *token, struct key_check *check)
 
 	if (strncmp(token, scheme, scheme_len) != 0 || strlen(token) >= sizeof check->keys)
 		return false;
-	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)", (int)strcspn(token + scheme_len, ":") % 64,
-	    token + scheme_len, settings.host);
+	snprintf(check->by, sizeof check->by, "%.*s@%.64s (HTTP API)",
+	    (int)MIN(strcspn(token + scheme_len, ":"), KEY_NAME_MAX), token + scheme_len, settings.host);
 	for (const char *at = token; *at;) {
 		const size_t gap = strspn(at, " ,");
 
@@ -273,6 +260,9 @@ dequeue_check(struct exchange *exchange)
 static void
 on_check_due(void *context)
 {
+	static const struct identity keyless = {
+		.keys = "", .by = "zkq-web", .flags = ZKQ_READ_ONLY, .reserved = true
+	};
 	struct key_check *check = waiting_checks;
 
 	(void)context;
@@ -283,7 +273,7 @@ on_check_due(void *context)
 	}
 	timer_set(check_timer, CHECK_INTERVAL_MS);
 	dequeue_check(check->exchange);
-	if (open_keyless_session(check->exchange))
+	if (open_session(check->exchange, &keyless))
 		exchange_call(check->exchange, "admin.keys",
 		    json_pack("{ss si}", "keys", check->keys, "timeout_seconds", CHECK_TIMEOUT_S), on_tree_keys);
 }
@@ -314,6 +304,17 @@ authenticate_key(struct exchange *exchange, const char *token, void (*on_granted
 	}
 }
 
+/* A form on another site can send a POST, but not with the type of JSON. */
+static bool
+may_come_from_form(const struct exchange *exchange)
+{
+	static const char json[] = "application/json";
+	const char *type = http_request_header(exchange->http, "Content-Type");
+
+	return strcmp(http_method(exchange->http), "POST") == 0 &&
+	    (!type || strncasecmp(type, json, strlen(json)) != 0);
+}
+
 void
 access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchange *exchange))
 {
@@ -328,8 +329,10 @@ access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchang
 		exchange_fail(exchange, "Unauthorized",
 		    "no credentials; send the header 'Authorization: Bearer KEY', or open the link that zkq web "
 		    "has printed");
+	else if (!token && may_come_from_form(exchange))
+		exchange_fail(exchange, "Forbidden", "a POST with the cookie needs Content-Type: application/json");
 	else if (token && !link_key_matches(token))
 		authenticate_key(exchange, token, on_granted);
-	else if (token ? open_keyless_session(exchange) : open_console_session(exchange))
+	else if (open_console_session(exchange, token ? "API" : "console"))
 		on_granted(exchange);
 }

@@ -3,8 +3,8 @@
  * access.h: decides who may use the server. There are three credentials; see SECURITY in zkq-web(1).
  *
  *   an access key, as bearer token   acts in a session with exactly that key
- *   the link key, as bearer token    acts in a session without any key, which is useful only in an open tree
- *   the cookie                       acts with the server's own access keys; given in exchange for the link key
+ *   the link key, as bearer token    acts with the server's own access keys, and only reads without --allow-actions
+ *   the cookie                       the same; a browser gets it in exchange for the link key
  */
 #pragma once
 

@@ -104,7 +104,7 @@ static void
 send_status(struct viewer *viewer, int64_t as_of_ms)
 {
 	json_t *status = json_pack("{sb sn sb ss}", "connected", viewer->connected, "as_of", "allow_actions",
-	    settings.allow_actions || !viewer->exchange->by_cookie, "version", zkq_version());
+	    settings.allow_actions || !viewer->exchange->by_link, "version", zkq_version());
 
 	put_time(status, "time", clock_wall_ms());
 	put_time(status, "as_of", as_of_ms);

@@ -66,13 +66,16 @@ make_error(const char *code, const char *message)
 char *
 format_http_error(int status, const char *why)
 {
-	json_t *reply = make_error(status == 413 ? "TooLarge" : status == 405 ? "MethodNotAllowed" : "Usage", why);
+	json_t *reply = make_error(status == 405 ? "MethodNotAllowed" : "Usage", why);
+	json_t *error = json_object_get(reply, "error");
 	char size[SIZE_TEXT];
 
-	if (status == 413)
-		put_format(json_object_get(reply, "error"), "message",
+	if (status == 413) {
+		put_string(error, "code", "TooLarge");
+		put_format(error, "message",
 		    "the request body is larger than %s (--max-body), or its chunks are malformed",
 		    size_short(settings.max_body, size));
+	}
 	char *text = format_json(reply);
 	json_decref(reply);
 	return text;
@@ -206,7 +209,7 @@ exchange_pass_error(struct exchange *exchange, const json_t *object)
 	json_t *reply = json_pack("{ss sO sO*}", "schema", "zkq.error/1", "error", error, "items",
 	    json_object_get(object, "items"));
 	if (has_string(error, "code", "ReadOnly"))
-		put_string(error, "hint", "restart zkq web with --allow-actions, or run the command in a terminal");
+		put_string(error, "hint", "restart zkq web with --allow-actions, or use an access key");
 	exchange_reply(exchange, reply_status(reply), reply);
 	json_decref(reply);
 	return true;

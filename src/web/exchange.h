@@ -21,7 +21,7 @@ struct exchange {
 	const struct route *route;
 	json_t *parameters;      /* of the path and the query, by the member names of the method */
 	struct session *session; /* set by authentication */
-	bool by_cookie;
+	bool by_link;            /* the credential is the link key or the cookie */
 	bool streaming;
 
 	/* For handlers: */

@@ -29,6 +29,7 @@ void await_task(struct exchange *exchange, const char *id, int64_t wait_ms, exch
 /* submit.c */
 
 void serve_submit(struct exchange *exchange);
+void serve_run(struct exchange *exchange);
 
 /* output.c */
 

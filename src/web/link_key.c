@@ -88,16 +88,25 @@ read_key_file(const char *path)
 	return !problem;
 }
 
-static bool
-read_default_key_file(void)
+/* Returns a new string. */
+static char *
+find_default_key_file(void)
 {
 	const char *service = getenv("STATE_DIRECTORY"), *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
 
-	if (settings.print_link && !service && access(SERVICE_KEY_FILE, R_OK) == 0)
-		return read_key_file(SERVICE_KEY_FILE);
-	char *path = service  ? xasprintf("%s/web-key", service)
-	    : state && *state ? xasprintf("%s/zkq/web-key", state)
-			      : xasprintf("%s/.local/state/zkq/web-key", home ? home : "");
+	if (service)
+		return xasprintf("%s/web-key", service);
+	if (settings.print_link && access(SERVICE_KEY_FILE, R_OK) == 0)
+		return xstrdup(SERVICE_KEY_FILE);
+	if (state && *state)
+		return xasprintf("%s/zkq/web-key", state);
+	return xasprintf("%s/.local/state/zkq/web-key", home ? home : "");
+}
+
+static bool
+load_key_file(void)
+{
+	char *path = settings.link_key_file ? xstrdup(settings.link_key_file) : find_default_key_file();
 	const bool ok = read_key_file(path);
 
 	free(path);
@@ -122,7 +131,7 @@ link_key_load(void)
 	if (credential.count && !settings.link_key_file)
 		derive_secret(credential.keys, strcspn(credential.keys, "\n"),
 		    settings.allow_actions ? "web link with actions" : "web link", key);
-	else if (!(settings.link_key_file ? read_key_file(settings.link_key_file) : read_default_key_file()))
+	else if (!load_key_file())
 		return NULL;
 	derive_secret(key, strlen(key), "web cookie", cookie);
 	return key;

@@ -224,7 +224,8 @@ find_port(const char *address)
 {
 	const char *colon = strrchr(address, ':');
 
-	return colon && (address[0] == '[' ? colon[-1] == ']' : colon == strchr(address, ':')) ? colon + 1 : NULL;
+	/* Several colons without brackets are an IPv6 address. */
+	return colon && (colon == strchr(address, ':') || colon[-1] == ']') ? colon + 1 : NULL;
 }
 
 /* Completes the address and the allowed hosts. The first of them is the one in the link. Returns an exit code. */
@@ -232,9 +233,9 @@ static int
 complete_address(void)
 {
 	const char *port = find_port(settings.address);
-	char *host = port
-	    ? xstrndup(settings.address, (size_t)(port - 1 - settings.address))
-	    : xasprintf(settings.address[0] != '[' && strchr(settings.address, ':') ? "[%s]" : "%s", settings.address);
+	const bool bare_ipv6 = !port && settings.address[0] != '[' && strchr(settings.address, ':');
+	const size_t host_len = port ? (size_t)(port - 1 - settings.address) : strlen(settings.address);
+	char *host = xasprintf(bare_ipv6 ? "[%.*s]" : "%.*s", (int)host_len, settings.address);
 	const bool wildcard = !*host || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "[::]") == 0;
 	const bool loopback = (strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
 	    (host[0] != '[' && listener_is_local_only(host)));
@@ -385,8 +386,10 @@ main(int argc, char **argv)
 
 	if (operand >= 0 && operand < argc)
 		options_error(&options, "%s: this command takes no arguments", argv[operand]);
+	if (operand == OPTIONS_DONE)
+		return EXIT_OK;
 	if (operand != argc)
-		return operand == OPTIONS_DONE ? EXIT_OK : operand == OPTIONS_WRONG_FILE ? EXIT_CONFIG : EXIT_USAGE;
+		return operand == OPTIONS_WRONG_FILE ? EXIT_CONFIG : EXIT_USAGE;
 	if (check_config)
 		options_print_effective(&options, stdout);
 	if (complete_address() != EXIT_OK)

@@ -85,7 +85,8 @@ refuse_idempotency_header(struct exchange *exchange, const char *method)
 	    !http_request_header(exchange->http, "Idempotency-Key"))
 		return true;
 	return exchange_fail(exchange, "Usage",
-	    "only POST /v1/queues/QUEUE/tasks supports Idempotency-Key; a task or job can also have idempotency_key");
+	    "only /v1/queues/QUEUE/tasks and /run support Idempotency-Key; a task or job can also have "
+	    "idempotency_key");
 }
 
 void

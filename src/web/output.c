@@ -9,7 +9,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/exit_codes.h"
 #include "core/util/alloc.h"
@@ -19,7 +18,6 @@
 
 struct download {
 	const char *type;
-	size_t skip;   /* bytes that the client has already */
 	bool mid_line; /* the last byte sent was not a newline */
 	char id[ZKQ_ID_SIZE];
 };
@@ -38,11 +36,9 @@ on_data(struct exchange *exchange, json_t *item)
 	struct download *download = exchange->state;
 	size_t len;
 	char *data = get_bytes(item, "data", &len);
-	const size_t skipped = MIN(download->skip, len);
 
-	download->skip -= skipped;
-	if (len > skipped && exchange_stream(exchange, download->type)) {
-		http_stream_send(exchange->http, data + skipped, len - skipped);
+	if (len && exchange_stream(exchange, download->type)) {
+		http_stream_send(exchange->http, data, len);
 		download->mid_line = data[len - 1] != '\n';
 	}
 	free(data);
@@ -77,22 +73,15 @@ on_download_end(struct exchange *exchange, json_t *reply)
 void
 serve_output(struct exchange *exchange)
 {
-	const json_t *parameters = exchange->parameters;
-	const int64_t from = get_int(parameters, "from", 0);
-
 	if (!require_chunks(exchange))
 		return;
-	/* The two streams are not interleaved in the same way every time. */
-	if ((from || get_string(parameters, "stream")) && !has_string(parameters, "stream", "stdout") &&
-	    !has_string(parameters, "stream", "stderr")) {
-		exchange_fail(exchange, "Usage", "stream: expected stdout or stderr%s",
-		    from ? ", which from requires" : "");
+	if (has_string(exchange->parameters, "stream", "files")) {
+		exchange_fail(exchange, "Usage", "stream: expected stdout or stderr");
 		return;
 	}
 	json_t *request = json_copy(exchange->parameters);
-	json_object_del(request, "from");
 	put_bool(request, "raw", true);
-	begin_download(exchange, TEXT)->skip = (size_t)from;
+	begin_download(exchange, TEXT);
 	exchange_call(exchange, "task.output", request, on_download_end);
 }
 

@@ -150,11 +150,10 @@ on_overview(struct exchange *exchange, json_t *reply)
 	if (exchange_pass_error(exchange, reply))
 		return;
 	FILE *out = xcheck(open_memstream(&text, &len));
-	print_template(out,
-	    count == 0       ? "No problems.\n"
-		: count == 1 ? "1 problem needs attention.\n"
-			     : "{problems} problems need attention.\n",
-	    summary);
+	if (count == 0)
+		fputs("No problems.\n", out);
+	else
+		fprintf(out, "%lld %s attention.\n", (long long)count, count == 1 ? "problem needs" : "problems need");
 	print_template(out,
 	    "Leader: {leader}. Workers: {workers}. Slots in use: {slots_used} of {slots}.\n"
 	    "Tasks: {running} running, {waiting} waiting, {held} held, {failed} failed in the last 24 hours.\n",

@@ -25,8 +25,13 @@ join_path(const char *path, const char *key)
 {
 	char *joined = xmalloc(strlen(path) + 2 * strlen(key) + 2), *end = stpcpy(stpcpy(joined, path), "/");
 
-	for (; *key; key++)
-		end = stpcpy(end, *key == '~' ? "~0" : *key == '/' ? "~1" : (char[]){ *key, '\0' });
+	for (; *key; key++) {
+		if (*key == '~' || *key == '/')
+			end = stpcpy(end, *key == '~' ? "~0" : "~1");
+		else
+			*end++ = *key;
+	}
+	*end = '\0';
 	return joined;
 }
 
@@ -58,9 +63,12 @@ diff_objects(json_t *patch, const char *path, json_t *from, json_t *to)
 static const json_t *
 identify_row(const json_t *row)
 {
-	if (json_is_array(row))
-		return json_array_get(row, 0);
-	return json_object_get(row, json_object_get(row, "id") ? "id" : json_object_get(row, "name") ? "name" : "time");
+	static const char *const keys[] = { "id", "name", "start" };
+
+	for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
+		if (json_object_get(row, keys[i]))
+			return json_object_get(row, keys[i]);
+	return json_array_get(row, 0);
 }
 
 static bool

@@ -61,8 +61,17 @@ add_script(struct tarball_writer *writer, json_t *task)
 	return problem;
 }
 
+static bool
+is_below_file(const json_t *files, const char *path)
+{
+	for (const char *slash = path; (slash = strchr(slash, '/')); slash++)
+		if (json_object_getn(files, path, (size_t)(slash - path)))
+			return true;
+	return false;
+}
+
 static const char *
-add_file(struct tarball_writer *writer, const char *path, json_t *file)
+add_file(struct tarball_writer *writer, const json_t *files, const char *path, json_t *file)
 {
 	json_t *object = json_is_string(file) ? json_pack("{sO}", "data", file) : json_incref(file);
 	char *name = tarball_name_of(path);
@@ -70,8 +79,10 @@ add_file(struct tarball_writer *writer, const char *path, json_t *file)
 	size_t len;
 	char *data = json_object_size(object) == 1 ? get_bytes(object, "data", &len) : NULL;
 
-	if (!tarball_path_is_below(path) || !*name)
-		problem = "files: each name must be a relative path without '..'";
+	if (!tarball_path_is_below(path) || !*name || strcmp(name, path) != 0)
+		problem = "files: each name must be a relative path without '.' and '..'";
+	else if (is_below_file(files, path))
+		problem = "files: a name is used for both a file and a directory";
 	else if (!data)
 		problem = "files: each file must be a string, or an object with data_base64";
 	else
@@ -86,6 +97,11 @@ add_file(struct tarball_writer *writer, const char *path, json_t *file)
 static bool
 pack_task(struct exchange *exchange, json_t *task)
 {
+	static const char *const codes[] = { [TARBALL_OK] = "System",
+		[TARBALL_INVALID] = "Invalid",
+		[TARBALL_EXISTS] = "Invalid",
+		[TARBALL_TOO_LARGE] = "TooLarge",
+		[TARBALL_FAILED] = "System" };
 	static char archive[TARBALL_SENT_MAX];
 	const bool has_script = get_string(task, "script") || get_string(task, "script_base64");
 	json_t *files = json_object_get(task, "files"), *file;
@@ -101,17 +117,14 @@ pack_task(struct exchange *exchange, json_t *task)
 	struct tarball_writer *writer = tarball_create(fd, true, &report);
 	const char *problem = has_script ? add_script(writer, task) : NULL;
 	json_object_foreach (files, path, file)
-		problem = problem ? problem : add_file(writer, path, file);
+		problem = problem ? problem : add_file(writer, files, path, file);
 	const bool packed = tarball_finish(writer) && pread(fd, archive, report.bytes, 0) == (ssize_t)report.bytes;
 	close(fd);
 	if (problem)
 		return exchange_fail(exchange, "Invalid", "%s", problem);
 	if (!packed)
-		return exchange_fail(exchange,
-		    report.status == TARBALL_TOO_LARGE     ? "TooLarge"
-			: report.status == TARBALL_INVALID ? "Invalid"
-							   : "System",
-		    "cannot send the script and files: %s", report.message);
+		return exchange_fail(exchange, codes[report.status], "cannot send the script and files: %s",
+		    report.message);
 	json_object_del(task, "files");
 	put_bytes(task, "files", archive, report.bytes); /* gzip data is never UTF-8, so this sets files_base64 */
 	return true;
@@ -124,8 +137,8 @@ pack_tasks(struct exchange *exchange, json_t *tasks)
 	size_t i;
 
 	json_array_foreach (tasks, i, task) {
-		/* libzkq stores a string as it is, so it could name another submitter. */
-		if (json_is_string(task))
+		/* libzkq would store a string as it is, so it could name another submitter. */
+		if (!json_is_object(task))
 			return exchange_fail(exchange, "Usage", "tasks: over HTTP, each task must be an object");
 		if (!pack_task(exchange, task))
 			return false;
@@ -138,7 +151,7 @@ request_prepare(struct exchange *exchange, const char *method, json_t *request)
 {
 	const json_t *job = json_object_get(request, "job");
 
-	if (exchange->by_cookie && strcmp(method, "cluster.doctor") == 0)
+	if (exchange->by_link && strcmp(method, "cluster.doctor") == 0)
 		put_bool(request, "no_write", true);
 	if (pack_task(exchange, json_object_get(request, "task")) &&
 	    pack_tasks(exchange, json_object_get(request, "tasks")) &&

@@ -53,6 +53,7 @@ static const struct route routes[] = {
 	{ "POST", API "/queues/{queue}/pause", serve_call, .method = "queue.pause" },
 	{ "POST", API "/queues/{queue}/resume", serve_call, .method = "queue.resume" },
 	{ "POST", API "/queues/{queue}/tasks", serve_submit, .method = "task.submit" },
+	{ "POST", API "/queues/{queue}/run", serve_run, .method = "task.submit" },
 	{ "GET", API "/queues/{queue}/schedules", serve_call, .method = "schedule.list" },
 	{ "GET", API "/queues/{queue}/schedules/{name}", serve_item, .method = "schedule.list" },
 	{ "PUT", API "/queues/{queue}/schedules/{name}", serve_call, .method = "schedule.set" },

@@ -36,15 +36,23 @@ spec_load(void)
 	return spec != NULL;
 }
 
-/* Returns the value at a path of member names that are separated by '|', or NULL. */
+/* Returns the value at a JSON pointer without escapes, or NULL. separator takes the place of the slash. */
 static const json_t *
-descend(const json_t *value, const char *path)
+descend(const json_t *value, const char *path, const char *separator)
 {
-	for (size_t len; value && *path; path += len + (path[len] == '|')) {
-		len = strcspn(path, "|");
-		value = json_object_getn(value, path, len);
+	for (size_t len; value && *path; path += 1 + len) {
+		len = strcspn(path + 1, separator);
+		value = json_object_getn(value, path + 1, len);
 	}
 	return value;
+}
+
+static const json_t *
+dereference(const json_t *value)
+{
+	const char *reference = get_string(value, "$ref");
+
+	return reference ? descend(spec, reference + strlen("#"), "/") : value;
 }
 
 static const json_t *
@@ -73,7 +81,9 @@ spec_method(const char *name)
 bool
 spec_has_items(const json_t *method)
 {
-	return descend(method, "responses|200|content|application/json|schema|properties|items") != NULL;
+	const json_t *reply = dereference(descend(method, "|responses|200|content|application/json|schema", "|"));
+
+	return descend(reply, "/properties/items", "/") != NULL;
 }
 
 /* ---- query parameters ---- */
@@ -84,12 +94,8 @@ find_parameter(const json_t *operation, const char *name)
 	const json_t *parameters = json_object_get(operation, "parameters");
 
 	for (size_t i = 0; i < json_array_size(parameters); i++) {
-		const json_t *parameter = json_array_get(parameters, i);
-		const char *reference = get_string(parameter, "$ref");
+		const json_t *parameter = dereference(json_array_get(parameters, i));
 
-		if (reference)
-			parameter =
-			    json_object_get(descend(spec, "components|parameters"), strrchr(reference, '/') + 1);
 		if (has_string(parameter, "in", "query") && has_string(parameter, "name", name))
 			return parameter;
 	}
@@ -124,9 +130,9 @@ convert_value(const json_t *schema, const char *text, const char **expected)
 		return convert_number(schema, text, expected);
 	if (has_string(schema, "type", "boolean")) {
 		*expected = "1, true, 0 or false";
-		return !*text || has_word("1 true", text) ? json_true()
-		    : has_word("0 false", text)           ? json_false()
-							  : NULL;
+		const bool yes = !*text || has_word("1 true", text);
+
+		return yes || has_word("0 false", text) ? json_boolean(yes) : NULL;
 	}
 	if (has_string(schema, "format", "zkq-duration")) {
 		*expected = "a duration such as 90, 30s or 1h30m";
@@ -159,7 +165,8 @@ add_parameter(json_t *request, const json_t *parameter, const char *text)
 		return "NAME=VALUE";
 	if (!items && json_object_get(request, member))
 		return "the parameter only once";
-	json_t *value = convert_value(pairs ? pairs : items ? items : schema, pairs ? equals + 1 : text, &expected);
+	json_t *value = pairs ? convert_value(pairs, equals + 1, &expected)
+			      : convert_value(items ? items : schema, text, &expected);
 	if (!value)
 		return expected;
 	if (pairs &&

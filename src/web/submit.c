@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submit.c: POST /v1/queues/QUEUE/tasks. The body is a script, a task, a job, or one task per line.
+ * submit.c: POST /v1/queues/QUEUE/tasks and /run. The body is a script, a task, a job, or one task per line.
  */
 #include "config.h"
 
@@ -58,10 +58,10 @@ complete_definitions(const struct exchange *exchange, json_t *definitions)
 	json_t *definition, *value;
 	size_t i;
 
-	if (waits + follows + get_bool(parameters, "dry_run") > 1)
-		return "only one of wait, follow and dry_run can be used";
+	if (waits && get_bool(parameters, "dry_run"))
+		return "wait cannot be combined with dry_run";
 	if ((waits || follows) && json_array_size(definitions) > 1)
-		return "wait and follow need a single task; submit several tasks as a job";
+		return "only one task can be awaited; submit several tasks as a job";
 	json_array_foreach (definitions, i, definition) {
 		json_object_foreach (exchange->parameters, name, value) {
 			if (json_is_object(value) && json_is_object(json_object_get(definition, name)))
@@ -151,9 +151,8 @@ on_submitted(struct exchange *exchange, json_t *reply)
 void
 serve_submit(struct exchange *exchange)
 {
-	if (get_bool(exchange->parameters, "follow") && !require_chunks(exchange))
-		return;
 	json_t *definitions = read_definitions(exchange);
+
 	if (!definitions)
 		return;
 	json_t *first = json_array_get(definitions, 0);
@@ -171,4 +170,12 @@ serve_submit(struct exchange *exchange)
 	} else if (request_prepare(exchange, method, request)) {
 		exchange_call(exchange, method, request, on_submitted);
 	}
+}
+
+void
+serve_run(struct exchange *exchange)
+{
+	put_bool(exchange->parameters, "follow", true);
+	if (require_chunks(exchange))
+		serve_submit(exchange);
 }

@@ -18,6 +18,13 @@ ERROR = {"$ref": "#/components/schemas/ErrorReply"}
 COMMAND_SCHEMAS = ("zkq.audit/1", "zkq.config/1", "zkq.cron.import/1")
 
 
+def resolve(value):
+    """Returns what value refers to, or value itself."""
+    while "$ref" in value:
+        value = functools.reduce(dict.get, value["$ref"].split("/")[1:], SPEC)
+    return value
+
+
 def schema_of(method, part):
     """part is "request", "reply", "item" or "error"."""
     if part == "error":
@@ -25,6 +32,7 @@ def schema_of(method, part):
     operation = OPERATIONS[method]
     holder = operation["requestBody"] if part == "request" else operation["responses"]["200"]
     schema = holder["content"]["application/json"]["schema"]
+    schema = resolve(schema)
     return schema["properties"]["items"]["items"] if part == "item" else schema
 
 

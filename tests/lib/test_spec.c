@@ -88,9 +88,9 @@ compare_method(const struct method *method, json_t *operation)
 		    param->name);
 	}
 	ck_assert_msg(json_object_size(members) == count, "%s: openapi.json has other parameters", method->name);
-	ck_assert_msg(!descend(operation, "responses 200 content application/json schema properties items", " ") ==
-		!method->items,
-	    "%s: does it have items?", method->name);
+	json_t *reply = dereference(descend(operation, "responses 200 content application/json schema", " "));
+	ck_assert_msg(!descend(reply, "properties items", " ") == !method->items, "%s: does it have items?",
+	    method->name);
 }
 
 START_TEST(every_method_is_described)
