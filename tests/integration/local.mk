@@ -47,6 +47,10 @@ EXTRA_DIST += \
 	%D%/history.py \
 	%D%/holds.py \
 	%D%/hooks.py \
+	%D%/httpaccess.py \
+	%D%/httpapi.py \
+	%D%/httpclient.py \
+	%D%/httpspec.py \
 	%D%/jobids.py \
 	%D%/keys.py \
 	%D%/kills.py \

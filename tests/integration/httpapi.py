@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The routes of zkq-http(7) on a real cluster. httpclient.py validates every response against openapi.json."""
+import hashlib
+import io
+import json
+import tarfile
+import unittest
+
+import stories
+from httpclient import Events, Response, events_path, serve
+
+TRUE = {"argv": ["true"]}
+HELD = {"argv": ["true"], "hold": True}
+
+
+def gated(cluster, before, after):
+    """Returns a script that continues when open_gate() is called."""
+    return "#!/bin/sh\n%s\nuntil [ -e %s/gate ]; do sleep 0.05; done\n%s\n" % (before, cluster.folder, after)
+
+
+def open_gate(cluster):
+    open(cluster.folder + "/gate", "wb").close()
+
+
+@stories.sanitized
+class Tasks(unittest.TestCase):
+    def test_script_with_one_curl_command(self):
+        with serve() as (cluster, web):
+            def run(script, query="", *options):
+                return web.curl("/v1/queues/default/run" + query, "--data-binary", "@-", *options, text=script)
+
+            done = run('#!/bin/sh\necho "$1 $BRANCH"\n', "?arg=a+b&env=BRANCH=main&name=build")
+            self.assertEqual(done.returncode, 0, done)
+            self.assertRegex(done.stdout, r"^zkq: task (\S+): submitted\na b main\nzkq: task \1: done, exit code 0\n$")
+            task = web("GET", "/v1/tasks/" + done.stdout.split()[2][:-1])
+            self.assertEqual(task["name"], "build")
+            self.assertRegex(task["submitter"], r"^ci@\S+ \(HTTP API\)$")
+            # A failure is reported after all of the output, and a repeated command follows the same task.
+            failing = "#!/bin/sh\nseq 100000\nprintf end\nexit 3\n"
+            first, second = (run(failing, "", "-H", "Idempotency-Key: build-7") for _ in range(2))
+            for done in first, second:
+                self.assertEqual(done.returncode, 18)
+                self.assertEqual(done.stdout.split("\n")[1:-3], [str(n) for n in range(1, 100001)])
+                self.assertRegex(done.stdout[-100:], r"\nend\nzkq: task \S+: failed, exit code 3\n$")
+            self.assertEqual(first.stdout.split()[2], second.stdout.split()[2])
+            self.assertRegex(run("#!/bin/sh\nkill -9 $$\n").stdout, r"exit code 137\n$")
+            self.assertRegex(run(json.dumps({"tasks": [TRUE, {"argv": ["false"]}]})).stdout, r"failed, exit code 1\n$")
+            for script, reason in (("echo hi\n", "begins with #!"), ("#!/bin/shecho hi", "--data-binary"),
+                                   ("#!/bin/sh\r\n", "carriage return"), ("#!/bin/sh\n#ZKQ --cpus=2\n", "#ZKQ")):
+                done = run(script)
+                self.assertEqual(done.returncode, 22)
+                self.assertIn(reason, done.stdout)
+            # Output arrives while the task runs, and the task survives its client.
+            connection = web.send("POST", "/v1/queues/default/run", gated(cluster, "echo early", "echo late"))
+            response = connection.getresponse()
+            self.assertEqual((response.readline()[:4], response.readline()), (b"zkq:", b"early\n"))
+            response.close()
+            connection.close()
+            open_gate(cluster)
+            output = web("GET", response.headers["Location"] + "/output?follow=1&stream=stdout&from=3")
+            self.assertEqual((output.body, output.complete), (b"ly\nlate\n", True))
+
+    def test_submit(self):
+        with serve() as (cluster, web):
+            first = web.submit(TRUE, Idempotency_Key="a")
+            self.assertEqual(first.headers["Location"], "/v1/tasks/" + first["id"])
+            again = web.submit(TRUE, "?wait=1m", 200, Idempotency_Key="a")
+            self.assertEqual((again["id"], again["existed"], again["task"]["state"]), (first["id"], True, "done"))
+            self.assertEqual(web.submit({"argv": ["false"]}, status=422, Idempotency_Key="a").code, "KeyReused")
+            self.assertEqual(web.submit({"argv": ["false"]}, "?wait=1m")["task"]["exit"], 1)
+            self.assertEqual(web.submit(HELD, "?wait=50ms")["task"]["state"], "held")
+            self.assertEqual(web("POST", "/v1/queues/defualt/tasks", TRUE, 404).code, "NoQueue")
+            web("POST", "/v1/task.submit", {"tasks": [TRUE]}, 400, Idempotency_Key="would be ignored")
+            web("POST", "/v1/task.submit", {"tasks": [json.dumps(dict(TRUE, by="someone@else"))]}, 400)
+            web.submit(dict(TRUE, env={"A": "x" * 70000}), status=413)
+            dry = web.submit(dict(HELD, env={"A": "1"}), "?dry_run=1&time_limit=10m&env=B=2&limit=db=3", 200)["items"][0]["task"]
+            self.assertEqual((dry["time_limit"], dry["env"], dry["limits"]), (600, {"A": "1", "B": "2"}, {"db": 3}))
+            self.assertEqual(web.submit(json.dumps(HELD) + '\n{"argv":[]}\n', status=400)["error"]["index"], 1)
+            self.assertEqual(len(cluster.live()), 1)
+
+            lines = (json.dumps(TRUE) + "\n") * 3
+            ids = [[item["id"] for item in web.submit(lines, status=status, Idempotency_Key="b")["items"]]
+                   for status in (201, 200)]
+            self.assertEqual((len(set(ids[0])), ids[0]), (3, ids[1]))
+            partial = web.submit(json.dumps(TRUE) + json.dumps({"argv": ["false"], "idempotency_key": "a"}), status=422)
+            self.assertEqual(("id" in partial["items"][0], partial["error"]["index"]), (True, 1))
+
+            job = web.submit({"defaults": {"script": "#!/bin/sh\necho $ZKQ_INDEX\n"}, "tasks": [{"array": "1-3"}]}, "?wait=1m")
+            self.assertEqual((job["size"], job["task"]["state"]), (3, "done"))
+            self.assertEqual(web("GET", "/v1/tasks/%s[2]/output" % job["id"]).body, b"2\n")
+            web("GET", "/v1/tasks/%s[*]" % job["id"], status=400)
+
+            files = {"in/a.txt": "b\na\n", "raw": {"data_base64": "/wA="}}
+            task = web.submit({"script": "#!/bin/sh\n(sort $1; cat raw) >out\n", "args": ["in/a.txt"], "files": files,
+                               "return": ["out"]}, "?wait=1m")
+            with tarfile.open(fileobj=io.BytesIO(web("GET", "/v1/tasks/%s/files" % task["id"]).body)) as archive:
+                self.assertEqual(archive.extractfile("out").read(), b"a\nb\n\xff\0")
+            web("GET", "/v1/tasks/%s/files" % first["id"], status=404)
+            for name in "../a", "/etc/passwd", "":
+                web.submit(dict(TRUE, files={name: "x"}), status=400)
+            web.submit(dict(TRUE, files={"a": "x", "a/b": "y"}), status=400)
+
+    def test_resources(self):
+        with serve() as (_, web):
+            ids = [item["id"] for item in web.submit(json.dumps(HELD) * 7)["items"]]
+            listed, cursor = [], ""
+            while cursor is not None:
+                page = web("GET", "/v1/tasks?queue=default&state=held&limit=3" + (cursor and "&cursor=" + cursor))
+                listed += [item["id"] for item in page["items"]]
+                cursor = page.json.get("next_cursor")
+                if len(listed) == 3:    # the cursor outlives its task, and the later pages do not shift
+                    web("POST", "/v1/tasks/%s/cancel" % cursor, {"reason": "test"})
+                    self.assertEqual(web("POST", "/v1/tasks/%s/cancel" % cursor, status=409).code, "Ended")
+            self.assertEqual(listed, sorted(ids))
+            self.assertEqual(web("GET", "/v1/tasks?name=other")["items"], [])
+            task = "/v1/tasks/" + listed[0]
+            self.assertEqual(web("GET", task + "/explain")["reason_code"], "Held")
+            self.assertEqual(web("GET", task + "/output", status=409).code, "NotStarted")
+            web("POST", task + "/update", {"priority": 9})
+            self.assertEqual(web("GET", task)["priority"], 9)
+            web("POST", task + "/cancel", {"ids": listed}, 400)
+            web("POST", task + "/hold")
+            poll = web.send("GET", task + "?wait=1m")
+            web("POST", task + "/release")
+            ended = Response(poll.getresponse())
+            poll.close()
+            self.assertEqual(ended["state"], "done")
+            failed = web.submit({"argv": ["false"]}, "?wait=1m")["id"]
+            self.assertIn("retried_as", web("POST", "/v1/tasks/%s/retry" % failed)["items"][0])
+            for path in "", "?wait=1s", "/explain", "/output", "/output?follow=1", "/files":
+                web("GET", "/v1/tasks/default.0.aaaaaaaaaaaa" + path, status=404)
+
+            web("POST", "/v1/queues/default/pause", {"reason": "test"})
+            self.assertTrue(web("GET", "/v1/queues/default")["paused"])
+            web("POST", "/v1/queues/default/resume")
+            self.assertFalse(web("GET", "/v1/queues")["items"][0]["paused"])
+            web("POST", "/v1/workers/w1/drain")
+            self.assertEqual(web("GET", "/v1/workers/w1")["state"], "draining")
+            web("POST", "/v1/workers/w1/resume")
+            web("POST", "/v1/workers/w1/resume", status=409)
+            self.assertEqual([worker["name"] for worker in web("GET", "/v1/workers?all=1")["items"]], ["w1"])
+
+            schedule = "/v1/queues/default/schedules/nightly"
+            body = {"times": "0 3 1 1 *", "zone": "UTC", "task": {"script": "#!/bin/sh\ntrue\n"}}
+            web("PUT", schedule + "?dry_run=1", body)
+            web("PUT", schedule, body, 201)
+            web("PUT", schedule, body)
+            self.assertEqual(web("GET", schedule + "?upcoming=2")["times"], body["times"])
+            self.assertEqual(len(web("GET", "/v1/queues/default/schedules")["items"]), 1)
+            web("DELETE", schedule)
+            for path in schedule, "/v1/queues/none", "/v1/workers/none":
+                web("GET", path, status=404)
+            self.assertEqual(web("POST", "/v1/limit.list")["items"], [])
+            self.assertEqual(len(web("POST", "/v1/task.list", {"states": ["held"]})["items"]), 5)
+            self.assertRegex(web("GET", "/plain").body.decode(), r"Leader: d1\..*\n.* 5 held")
+
+    def test_events(self):
+        with serve("--max-viewers=2") as (cluster, web):
+            task = web.submit(gated(cluster, "echo early", "echo late"))["id"]
+            request = {"states": ["held"], "brief": True}
+            first = Events(web, ("task.list", request), ("task.output", {"id": task, "follow": True}), ("task.cancel", {"ids": [task]}))
+            first.until(lambda: first.output == "early\n" and 0 in first.replies and 2 in first.ends)
+            self.assertEqual((first.names[0], first.ends[2]["error"]["code"]), ("status", "Usage"))
+            second = Events(web, ("task.list", request))
+            self.assertEqual(web("GET", "/v1/events", status=503).code, "Overloaded")
+            web("GET", events_path(("admin.export", {})), status=400)
+            open_gate(cluster)
+            first.until(lambda: 1 in first.ends)
+            self.assertEqual((first.output, first.ends[1]["task"]["state"]), ("early\nlate\n", "done"))
+
+            def compare():
+                expected = web("POST", "/v1/task.list", request)["items"]
+                for events in first, second:
+                    events.until(lambda events=events: events.replies.get(0, {}).get("items") == expected)
+
+            ids = [item["id"] for item in web.submit(json.dumps(HELD) * 6)["items"]]
+            compare()
+            web("POST", "/v1/task.cancel", {"ids": ids[0:3:2]})
+            web("POST", "/v1/tasks/%s/update" % ids[4], {"priority": 9})
+            web.submit(HELD)
+            compare()
+            self.assertEqual(first.names.count("reply"), 1)
+            first.until(lambda: first.status["as_of"] and first.status["connected"])
+            first.close()
+            second.close()
+
+    def test_slow_reader_and_truncated_output(self):
+        size = 48 << 20
+        with serve() as (cluster, web):
+            task = web.submit({"argv": ["head", "-c", str(size), "/dev/zero"]}, "?wait=2m")["id"]
+            path = "/v1/tasks/%s/output" % task
+            before_kb = web.peak_memory_kb()
+            stalled, cut = (web.send("GET", path).getresponse() for _ in range(2))
+            # In the time of a whole download, a server without flow control would have buffered the other two.
+            self.assertEqual(hashlib.sha1(web("GET", path).body).digest(), hashlib.sha1(bytes(size)).digest())
+            if not web.is_sanitized():
+                self.assertLess(web.peak_memory_kb() - before_kb, size // 2048)
+            self.assertEqual(len(stalled.read()), size)
+            self.assertEqual(web("POST", "/v1/task.output", {"id": task}, 413).code, "TooLarge")
+            worker = next(daemon for daemon in cluster.daemons if daemon.name == "w1")
+            worker.terminate()
+            cut = Response(cut)
+            self.assertEqual((cut.status, cut.complete, len(cut.body) < size), (200, False, True))
+            self.assertFalse(web("GET", path).complete)     # only the tail in the result is left
+            self.assertEqual(web.curl(path, "--http1.0").returncode, 22)

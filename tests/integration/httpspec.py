@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Uses openapi.json as a client would: to derive invalid requests, and to generate a client."""
+import functools
+import json
+import os
+import re
+import shutil
+import subprocess
+import unittest
+import urllib.parse
+
+import stories
+from httpclient import serve, validator
+from stories import schema
+
+resolve = schema.resolve
+NOT_SERVED = re.compile(r"admin\.|cluster\.(bench|simulate|watch)")
+SELECTOR = {"$ref": "#/components/schemas/Selector"}
+TASK = {"argv": ["true"], "hold": True}
+# Valid values of the members that some operations need. A request is a valid one with exactly one mistake.
+VALID = {"queue": "default", "name": "nightly", "workers": ["w1"], "tasks": [TASK], "task": TASK, "job": {"tasks": [TASK]},
+         "times": "0 3 * * *", "max": 1, "signal": "USR1", "key": "x", "argv": ["true"]}
+OF_EVERY_TYPE = ("text", 7.5, True, ["text"], {"member": "text"})
+
+CLIENT = """
+import createClient from "openapi-fetch";
+import type { paths } from "./zkq.js";
+
+declare const process: { argv: string[] };
+const client = createClient<paths>({ baseUrl: process.argv[2], headers: { Authorization: `Bearer ${process.argv[3]}` } });
+
+const submitted = await client.POST("/queues/{queue}/tasks", {
+    params: { path: { queue: "default" }, query: { wait: "1m", env: ["A=1", "B=2"] }, header: { "Idempotency-Key": "k" } },
+    body: { script: "#!/bin/sh\\ncat in; echo $A$B; exit 3\\n", files: { in: "hello\\n" } },
+});
+const path = { id: submitted.data!.id! };
+const task = await client.GET("/tasks/{id}", { params: { path } });
+const output = await client.GET("/tasks/{id}/output", { params: { path }, parseAs: "text" });
+const page = await client.GET("/tasks", { params: { query: { state: ["failed", "done"], limit: 10 } } });
+const cancel = await client.POST("/tasks/{id}/cancel", { params: { path }, body: { reason: "late" } });
+const queues = await client.POST("/queue.list", { body: {} });
+// @ts-expect-error: the generated types are precise enough to reject this
+const invalid = await client.POST("/limit.set", { body: { name: "db", max: "three" } });
+console.log(submitted.response.status, task.data?.exit, JSON.stringify(output.data), page.data?.items.length,
+    cancel.error?.error.code, queues.data?.items?.[0].name, invalid.response.status);
+"""
+
+
+def served_operations():
+    for path, operations in schema.SPEC["paths"].items():
+        for verb, operation in operations.items():
+            if not NOT_SERVED.match(operation["operationId"]):
+                yield verb.upper(), path, operation
+
+
+@functools.cache
+def invalid_values(text):
+    """Returns values that violate the schema in text: of other types, out of range, and with invalid elements."""
+    one = resolve(json.loads(text))
+    candidates = [*OF_EVERY_TYPE, "?", [], [[]], {"member": []}]
+    candidates += [one[bound] + step for bound, step in (("minimum", -2), ("maximum", 1), ("exclusiveMinimum", 0)) if bound in one]
+    candidates += ["x" * (one["maxLength"] + 1)] if "maxLength" in one else []
+    check = validator(one)
+    invalid = [value for value in candidates if not check.is_valid(value)]
+    return invalid if stories.OPTIONS.all else invalid[:1] + invalid[1:][-1:]
+
+
+def invalid_bodies(one, task_id):
+    """Yields each invalid body with the member that its error should name."""
+    one = resolve(resolve(one).get("anyOf", [one])[0])
+    values = dict(VALID, id=task_id, ids=[task_id])
+    valid = {name: values[name] for name in {*one.get("required", ()), "ids", "argv"} if name in one["properties"]}
+    yield from ((value, "") for value in ("[]", "7", "{"))
+    if one.get("additionalProperties") is False:
+        yield dict(valid, unknown_member=1), "unknown_member"
+    for name in one.get("required", ()):
+        yield {key: value for key, value in valid.items() if key != name}, name
+    for name, member in one["properties"].items():
+        yield from ((dict(valid, **{name: value}), name) for value in invalid_values(json.dumps(member)))
+
+
+def invalid_queries(operation):
+    yield "unknown_parameter=1", "unknown_parameter"
+    for parameter in map(resolve, operation.get("parameters", ())):
+        one = parameter["schema"]
+        values = ["%ff"] + ["nonsense"] * bool(one["type"] not in ("string", "array") or {"format", "enum"} & set(one) or "x-pairs" in parameter)
+        values += [one[bound] + step for bound, step in (("minimum", -1), ("maximum", 1)) if bound in one]
+        if parameter["in"] == "query":
+            yield from (("%s=%s" % (parameter["name"], value), parameter["name"]) for value in values)
+
+
+def references_in(value):
+    if isinstance(value, dict) and "$ref" in value:
+        yield value
+    for member in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        yield from references_in(member)
+
+
+class Spec(unittest.TestCase):
+    maxDiff = None
+
+    def test_document(self):
+        for reference in references_in(schema.SPEC):
+            self.assertTrue(resolve(reference))
+            self.assertRegex(reference["$ref"], "^#/components/")      # generators mistranslate other references
+        names = [operation["operationId"] for _, _, operation in served_operations()]
+        self.assertEqual(len(names), len(set(names)))
+        with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
+            routes = set(re.findall(r'{ "([A-Z]+)", API "(/[^{][^"]*)"', file.read()))
+        with open(schema.SOURCE + "/man/zkq-http.7", encoding="utf-8") as file:
+            manual = set(re.findall(r"\w+", file.read()))
+        for verb, path, operation in served_operations():
+            parameters = list(map(resolve, operation.get("parameters", ())))
+            self.assertEqual(re.findall(r"{(\w+)}", path), [one["name"] for one in parameters if one["in"] == "path"])
+            self.assertLessEqual({one["name"] for one in parameters if one["in"] == "query"}, manual)
+            if "." not in operation["operationId"]:
+                routes.remove((verb, path))
+        self.assertEqual(routes, set())
+
+    def test_resources_take_the_members_of_their_methods(self):
+        with open(schema.SOURCE + "/src/web/routes.c", encoding="utf-8") as file:
+            routes = re.findall(r'{ "(POST|PUT)", API "(.*)", serve_(?:call|action), .method = "(.*)"', file.read())
+        self.assertTrue(routes)
+        for verb, path, method in routes:
+            own = schema.SPEC["paths"][path][verb.lower()]["requestBody"]["content"]["application/json"]["schema"]["properties"]
+            members = schema.schema_of(method, "request")["properties"]
+            self.assertEqual(own, {name: members[name] for name in own}, path)
+            self.assertLessEqual(set(members) - set(own), {"dry_run", "workers", *resolve(SELECTOR)["properties"]}, path)
+
+    @stories.sanitized
+    def test_invalid_requests(self):
+        with serve(workers=0) as (cluster, web):
+            task_id, problems, count = web.submit(TASK)["id"], [], 0
+            for verb, template, operation in served_operations():
+                if "security" in operation:     # these need no key, and httpaccess.py tests them
+                    continue
+                path = "/v1" + template.format(id=task_id, queue="default", name="nightly", worker="w1")
+                body = resolve(operation.get("requestBody", {})).get("content", {}).get("application/json")
+                requests = [(path + "?" + query, TASK if path.endswith(("default/tasks", "/run")) else None, name)
+                            for query, name in invalid_queries(operation)]
+                requests += [(path, *one) for one in (invalid_bodies(body["schema"], task_id) if body else ())]
+                web(verb, path, status=401, token=None)
+                for url, content, name in requests:
+                    response = web(verb, url, content, None)
+                    # Messages name an element of a list, or a field of a task, by a shorter word.
+                    if response.status != 400 or name[:4].rstrip("s") not in response["error"]["message"]:
+                        problems.append((verb, urllib.parse.unquote(url), content, response.status, response.body[-200:]))
+                count += len(requests)
+            print("  %d invalid requests" % count)
+            self.assertEqual(problems, [])
+            self.assertEqual(len(cluster.live()), 1)
+
+    @stories.slow
+    def test_generated_client(self):
+        if not shutil.which("npm"):
+            self.skipTest("npm is missing")
+        with serve() as (cluster, web):
+            folder = cluster.folder + "/client"
+            os.mkdir(folder)
+
+            def run(*command):
+                done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=900, check=False)
+                if done.returncode != 0 and command[0] == "npm":
+                    self.skipTest("npm cannot install the generator: " + done.stderr[-200:])
+                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+                return done.stdout
+
+            for name, text in (("package.json", '{"type": "module"}'), ("client.ts", CLIENT),
+                               ("openapi.json", web("GET", "/v1/openapi.json").body.decode())):
+                with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
+                    file.write(text)
+            run("npm", "install", "--no-audit", "--ignore-scripts", "openapi-typescript@7", "openapi-fetch@0.14", "typescript@5")
+            run("node_modules/.bin/openapi-typescript", "openapi.json", "--output", "zkq.ts")
+            run("node_modules/.bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext", "client.ts")
+            self.assertEqual(run("node", "client.js", web.url + "/v1", web.token), '201 3 "hello\\n12\\n" 1 Ended default 400\n')
