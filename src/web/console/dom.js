@@ -40,11 +40,11 @@ function setAttributes(element, attributes) {
 	}
 }
 
-/** Whether the pointer or a text selection is in a list, whose rows must then stay in place. */
+/** Whether the pointer or a text selection is in a list, whose rows must then stay. A finger does not hover. */
 function isInUse(list) {
 	const selection = getSelection();
 	return (
-		(list.matches(':hover') && matchMedia('(hover: hover)').matches) ||
+		(list.matches(':hover') && !matchMedia('(pointer: coarse)').matches) ||
 		(!selection.isCollapsed && selection.containsNode(list, true))
 	);
 }

@@ -23,3 +23,4 @@ dist_console_DATA = \
 	%D%/task.js \
 	%D%/widgets.js \
 	%D%/workers.js
+EXTRA_DIST += %D%/README

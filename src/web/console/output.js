@@ -47,6 +47,10 @@ async function load(first_line, lines) {
 	Object.assign(log, { loading: true, requested: first_line + ' ' + lines });
 	const reply = await call('task.output', { id, attempt, numbered: true, first_line, lines });
 	current.loading = false;
+	if (reply.error) {
+		current.requested = null; // the next redraw tries again
+		return;
+	}
 	if (current === log) reply.items?.forEach(store);
 	page.redraw();
 }

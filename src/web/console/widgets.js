@@ -115,7 +115,7 @@ async function run(line, { method, request, count }) {
 	toast(error ? T.failed(line, error) : T.succeeded(line, reply.id ?? reply.items?.[0]?.retried_as));
 }
 
-/** The box for { command, action }, as the API delivers them. A click copies the command. */
+/** The box for { command, action } from the API. A click copies it. A double click on Run counts as one. */
 export function command({ command: argv, action }) {
 	if (!argv) return null;
 	const line = shellLine(argv);
@@ -130,7 +130,14 @@ export function command({ command: argv, action }) {
 		),
 		action &&
 			page.status.allow_actions &&
-			h('button.run', { 'aria-label': `${T.run} ${line}`, onclick: () => run(line, action) }, T.run),
+			h(
+				'button.run',
+				{
+					'aria-label': `${T.run} ${line}`,
+					onclick: event => event.detail < 2 && run(line, action),
+				},
+				T.run,
+			),
 	);
 }
 
