@@ -79,12 +79,13 @@ function reconnectLater() {
 }
 
 async function onBroken() {
+	const { status } = page;
 	source.close();
 	clearTimeout(silenceTimer);
 	reconnectLater();
 	// EventSource does not report the HTTP status.
-	const response = await fetch('/v1/session', { signal: AbortSignal.timeout(2 * SECOND) }).catch(() => null);
-	if (source.readyState !== EventSource.CLOSED) return;
+	const response = await fetch('/v1/session', { signal: AbortSignal.timeout(SECOND) }).catch(() => null);
+	if (page.status !== status) return; // reconnected meanwhile
 	connection.unauthorized = response?.status === 401;
 	connection.serverLost ??= now();
 	page.redraw();

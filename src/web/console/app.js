@@ -15,12 +15,11 @@ const VIEWS = ['overview', 'jobs', 'job', 'task', 'schedules', 'workers', 'failu
 const TABS = { overview: '/', jobs: '/jobs', schedules: '/schedules', workers: '/workers', failures: '/failures' };
 const OLD = 10 * SECOND;
 const STALE = 30 * SECOND; // the header shows the age of old data, and stale data loses its colors
-const CONNECT_TIME = 2 * SECOND; // a shorter time without ZooKeeper is not reported
+const CONNECT_TIME = SECOND; // a new ZooKeeper session may take this long without being reported
 const narrowScreen = matchMedia('(max-width: 999px)'); // as in style.css
 
 const $ = selector => document.querySelector(selector);
-const isZookeeperLost = () =>
-	connection.zookeeperLost && age(connection.asOf ?? connection.zookeeperLost) > CONNECT_TIME;
+const isZookeeperLost = () => connection.zookeeperLost && age(connection.zookeeperLost) >= CONNECT_TIME;
 let scrollTarget = history.state?.scrollY;
 let lastKey;
 let leaderLost;
