@@ -88,8 +88,8 @@ compare_method(const struct method *method, json_t *operation)
 		    param->name);
 	}
 	ck_assert_msg(json_object_size(members) == count, "%s: openapi.json has other parameters", method->name);
-	json_t *reply = dereference(descend(operation, "responses 200 content application/json schema", " "));
-	ck_assert_msg(!descend(reply, "properties items", " ") == !method->items, "%s: does it have items?",
+	json_t *response = dereference(descend(operation, "responses 200 content application/json schema", " "));
+	ck_assert_msg(!descend(response, "properties items", " ") == !method->items, "%s: does it have items?",
 	    method->name);
 }
 
