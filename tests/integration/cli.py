@@ -930,7 +930,7 @@ def explaining():
             "/zkq/drain/w2": {"mode": "finish", "by": "anna", "reason": "disk swap"}}
     busy = {"tasks": tasks, "needs": needs, "more": more, "leaders": 1, "queue": {"weight": 3, "limit": 8,
         "policy": "pack"}}
-    expect("explain: waits", run(["explain", "default.1.iiiiiiiiiiii"], **busy), 0, err="", out_has=[
+    expect("explain: waits", run(["explain", "-v", "default.1.iiiiiiiiiiii"], **busy), 0, err="", out_has=[
         "default.1.iiiiiiiiiiii  wait  WAITING  (NoResource)  since ",
         "\nIn line   0 of a higher priority and 2 of its own group come first, 14 come after it\n"
         "Limits    its queue  1 of 8 run\n          db  1 of 4 run\n"
@@ -939,7 +939,7 @@ def explaining():
         "          w2  Draining  disk swap, by anna, since ",
         "  (4 slots, 0 claims)\n          w3  NoMatch  gpu: has 1, needs 2  (4 slots, 0 claims)\n",
         "\nTo run    a task that uses the same resources must end\n",
-        "\nIn tree   /zkq/queues/default/tasks/1/5.", "\n          /zkq/queues/default/classes/"])
+        "\nZnodes    /zkq/queues/default/tasks/1/5.", "\n          /zkq/queues/default/classes/"])
     expect("explain: waits for a limit", run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, needs=dict(needs,
         limits={"db": 1}))),
            0, err="", out_has=["WAITING  (Limit)", "\nWorkers   w1  has room  (4 slots, 1 claim)\n"])
@@ -983,8 +983,14 @@ def explaining():
            out_has='"lost_after_seconds":30,"if_lost":"waiting","lost_at_once":true')
     expect("explain: ended", run(["explain", "default.1.bbbbbbbbbbbb"]), 0, err="",
            out='default.1.bbbbbbbbbbbb  frame.sh  FAILED  exit 2  1.500 s on w1    "no such table: users"\n'
-           "More      zkq show default.1.bbbbbbbbbbbb; zkq logs default.1.bbbbbbbbbbbb\n"
-           "In tree   /zkq/queues/default/done/1/bbbbbbbbbbbb\n")
+           "More      zkq show default.1.bbbbbbbbbbbb; zkq logs default.1.bbbbbbbbbbbb\n")
+    expect("explain -v: ended", run(["explain", "-v", "default.1.bbbbbbbbbbbb"]), 0, err="",
+           out_has="\nZnodes    /zkq/queues/default/done/1/bbbbbbbbbbbb\n")
+    for command in ("explain", "show"):
+        expect(command + ": no fencing token by default", run([command, "default.1.hhhhhhhhhhhh"]), 0,
+               out_has="  attempt 1\n")
+        expect(command + " -v: fencing token", run([command, "-v", "default.1.hhhhhhhhhhhh"]), 0,
+               out_has="  attempt 1  fence ")
     expect("explain: unknown", run(["explain", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     expect("explain: no answer", run(["explain", "default.1.iiiiiiiiiiii"], "task.explain=ETIMEOUT"), 69)
     done = run(["explain", "--json", "default.1.iiiiiiiiiiii", "default.1.zzzzzzzzzzzz"], **busy)

@@ -204,7 +204,9 @@ print_heading(const json_t *task)
 	if (get_string(task, "worker")) {
 		print_optional("  on ", get_string(task, "worker"));
 		print_age(" since ", task, "claimed");
-		printf("  attempt %lld  fence %s", count_of(task, "attempt"), get_string(task, "fence"));
+		printf("  attempt %lld", count_of(task, "attempt"));
+		if (settings.verbose)
+			print_optional("  fence ", get_string(task, "fence"));
 	} else {
 		print_age("  since ", task, "submitted");
 	}
@@ -253,11 +255,21 @@ print_live(const json_t *task)
 }
 
 static void
+print_znode_paths(const json_t *paths)
+{
+	const json_t *path;
+	size_t index;
+
+	json_array_foreach (paths, index, path) {
+		print_labelled(index ? "" : "Znodes", "%s", json_string_value(path));
+		putchar('\n');
+	}
+}
+
+static void
 print_explanation(const json_t *task, bool first)
 {
 	const char *id = TASK_ID(task);
-	const json_t *path;
-	size_t index;
 
 	if (!first)
 		putchar('\n');
@@ -269,10 +281,8 @@ print_explanation(const json_t *task, bool first)
 	} else {
 		print_live(task);
 	}
-	json_array_foreach (json_object_get(task, "paths"), index, path) {
-		print_labelled(index ? "" : "In tree", "%s", json_string_value(path));
-		putchar('\n');
-	}
+	if (settings.verbose)
+		print_znode_paths(json_object_get(task, "paths"));
 	if (json_object_get(task, "next_member")) {
 		puts("\nThe member that is next:");
 		print_explanation(json_object_get(task, "next_member"), true);

@@ -93,7 +93,8 @@ print_state(const json_t *task)
 		printf("  after %.3f s", get_real(task, "run_seconds"));
 	print_optional("  on ", get_string(task, "worker"));
 	print_number("  attempt ", task, "attempt");
-	print_optional("  fence ", get_string(task, "fence"));
+	if (settings.verbose)
+		print_optional("  fence ", get_string(task, "fence"));
 	putchar('\n');
 }
 
