@@ -36,6 +36,7 @@ dist_man_MANS = \
 	%D%/zkq-guarantees.7 \
 	%D%/zkq-hooks.7 \
 	%D%/zkq-http.7 \
+	%D%/zkq-install.7 \
 	%D%/zkq-jobs.7 \
 	%D%/zkq-znodes.7 \
 	%D%/zkq.1 \
