@@ -1,7 +1,7 @@
 # bash completion for zkq(1), its links (zkq-submit ...), zkq-dispatcher(8) and zkq-worker(8).
-# The options stand here by hand; tests/lint/completion holds them and --help together.
+# The options are listed by hand; tests/lint/completion checks that they match --help-all.
 
-# Options of a command, without those that all have.
+# The options of one command, without the common options.
 _zkq_own()
 {
 	local task='--name= --queue= --priority= --time-limit= --kill-grace= --warn-signal= --restart= --retries= --retry-delay= --retry-max-delay= --retry-on= --no-retry-on= --snooze-on= --on-fail= --on-done= --on-end= --notify= --on-lost= --pause-limit= --non-exclusive --at-most-once --cpus= --mem= --res= --gpus= --secret= --image= --where= --not-on= --spread= --group= --limit= --mutex= --policy= --near= --affinity= --preemptible --nice= --umask= --chdir= --env= --env-file= --stdin= --idempotency-key= --script= --send= --return= --here --stdout= --stderr= --shell='
@@ -60,7 +60,7 @@ _zkq_own()
 	esac
 }
 
-# Options that all commands have; zkq dev connects to nothing of yours, daemons have their own.
+# The options common to all commands. zkq dev has no connection options, and the daemons have their own set.
 _zkq_common()
 {
 	case $1 in
@@ -76,7 +76,7 @@ _zkq_common()
 	echo '--quiet --verbose --help --help-all --version'
 }
 
-# Names that the cluster knows: a column of a list, asked for with the servers and the credential of the command line.
+# Completes names by running a zkq list command, with the connection options of the command line being completed.
 _zkq_ask()
 {
 	local cur=$1 program=${COMP_WORDS[0]} i
@@ -95,7 +95,7 @@ _zkq_ask()
 	COMPREPLY=($(compgen -W "$("$program" "${@:2}" "${to[@]}" --timeout=1s --no-header --quiet 2>/dev/null)" -- "$cur"))
 }
 
-# What the operands of a command are; false when they are files, or nothing.
+# Completes the operands of a command. Returns false if the command takes files or no operands.
 _zkq_operand()
 {
 	case $1 in
@@ -111,7 +111,7 @@ _zkq_operand()
 	esac
 }
 
-# What may follow an option.
+# Completes the argument of an option.
 _zkq_value()
 {
 	case $1 in
@@ -143,7 +143,7 @@ _zkq()
 	local commands='submit run status show explain wait logs get cancel update hold release migrate cron retry discard results notify worker queue limit web ping bench doctor simulate audit admin dev help'
 	local cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD - 1]} program=${COMP_WORDS[0]##*/} at=1 command= own i
 
-	# "=" is a word of its own here: --color=al is "--color" "=" "al".
+	# Bash treats "=" as a separate word: --color=al becomes "--color" "=" "al".
 	if [[ $cur == = ]]; then
 		cur=
 	elif [[ $prev == = ]]; then
@@ -181,7 +181,7 @@ _zkq()
 		fi
 		;;
 	esac
-	# After "--", or after the first word of a command to be run, nothing is ours.
+	# Words after "--", or after the name of the command to be run, are not options of zkq.
 	for ((i = 1; i < COMP_CWORD; i++)); do
 		if [[ ${COMP_WORDS[i]} == -- ]]; then
 			compopt -o bashdefault -o default 2>/dev/null

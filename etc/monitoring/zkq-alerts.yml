@@ -1,6 +1,6 @@
 # zkq-alerts.yml: alerting rules for Prometheus; see METRICS in zkq-dispatcher(8) and zkq-worker(8).
 #
-# They want the metrics of every dispatcher and every worker. What only the leader has carries its instance.
+# The rules require scraping every dispatcher and worker. Cluster-wide metrics come from the leader, with its instance label.
 groups:
   - name: zkq
     rules:
@@ -9,7 +9,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No dispatcher leads, so nothing is given to workers.
+          summary: No dispatcher is the leader, so no tasks are being assigned.
 
       - alert: ZkqNothingDispatched
         expr: |
@@ -19,7 +19,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Tasks wait and slots are free, but nothing has been given to a worker for 5 minutes.
+          summary: Tasks are waiting and slots are free, but no task has been assigned for 5 minutes.
 
       - alert: ZkqZooKeeperLost
         expr: zkq_zookeeper_connected == 0
@@ -40,34 +40,34 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} workers have lost their sessions; their tasks are given to others."
+          summary: "{{ $value }} workers have lost their ZooKeeper sessions; their tasks will be reassigned."
 
       - alert: ZkqWorkerFenced
         expr: increase(zkq_worker_self_fenced_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has killed tasks because it had no sign of ZooKeeper."
+          summary: "{{ $labels.instance }} has killed tasks because it lost contact with ZooKeeper."
 
       - alert: ZkqDeadLetters
         expr: increase(zkq_tasks_finished_total{result="dead"}[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Queue {{ $labels.queue }} has new dead letters: a person must look at them."
+          summary: "Queue {{ $labels.queue }} has new dead letters. List them with: zkq status -s dead"
 
-      # zkq-cron(1) tells when a schedule is overdue. To hear of one sooner, add a rule such as
+      # zkq-cron(1) defines when a schedule is overdue. For an earlier alert, add a rule such as
       # time() - zkq_schedule_last_done_timestamp_seconds{schedule="nightly"} > 26 * 3600
       - alert: ZkqScheduleOverdue
         expr: zkq_schedules_overdue > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} schedules of queue {{ $labels.queue }} have had no task done in time. zkq cron list names them."
+          summary: "{{ $value }} schedules of queue {{ $labels.queue }} are overdue. List them with: zkq cron list"
 
       - alert: ZkqQuarantined
         expr: zkq_quarantined_znodes > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} tasks can be neither read nor moved nor deleted."
+          summary: "{{ $value }} tasks cannot be read, moved or deleted."
 
       - alert: ZkqLeaderChanges
         expr: sum(increase(zkq_dispatcher_elections_total{result="won"}[1h])) > 5
@@ -80,4 +80,4 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has less than 1 GB left for the output of tasks."
+          summary: "{{ $labels.instance }} has less than 1 GB of disk space left for task output."
