@@ -23,6 +23,7 @@ import sys
 import time
 
 import clitree
+import conditions
 import stories
 from stories import OPTIONS, ROOT, Cluster
 
@@ -69,16 +70,14 @@ def json_lines(tasks):
 
 def create_znodes(cluster, znodes):
     """Creates the znodes of a dictionary of paths and records, in its order and in few transactions."""
-    items, replies = list(znodes.items()), []
+    items = list(znodes.items())
     for start in range(0, len(items), 500):
         transaction = cluster.client.transaction()
         for path, record in items[start:start + 500]:
             ephemeral = path.endswith("/live-1") or path.startswith((ROOT + "/workers/", ROOT + "/candidates/"))
             transaction.create(path, clitree.encode(record), ephemeral=ephemeral)
-        replies.append(transaction.commit_async())
-    errors = [result for reply in replies for result in reply.get(300) if isinstance(result, Exception)]
-    if errors:
-        raise AssertionError("cannot create the znodes: %r" % {type(error) for error in errors})
+        if errors := {type(result) for result in transaction.commit() if isinstance(result, Exception)}:
+            raise AssertionError("cannot create the znodes: %r" % errors)
 
 
 def start_web(cluster, *options, port=0):
@@ -259,6 +258,9 @@ class Large:
 
     def __init__(self, cluster, tasks=100000, workers=1000, job_size=10000):
         self.cluster, self.ids = cluster, {}
+        cluster.client.stop()
+        cluster.client.close()
+        cluster.client = cluster.connect(conditions.LONG_SESSION_S)
         self.workers = [self.long_name("worker-%04d-" % number) for number in range(workers)]
         self.claims = [0] * workers
         self.znodes = {ROOT: {"format": 2, "cluster": "aaaaaaaaaaaa", "fence": 1}}

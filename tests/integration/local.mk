@@ -11,6 +11,7 @@ EXTRA_DIST += \
 	%D%/arrays.py \
 	%D%/bad.py \
 	%D%/blocked.py \
+	%D%/browser.py \
 	%D%/cancel.py \
 	%D%/check-guarantees \
 	%D%/claims.py \
@@ -20,6 +21,8 @@ EXTRA_DIST += \
 	%D%/commands.py \
 	%D%/conditions.py \
 	%D%/config.py \
+	%D%/console.py \
+	%D%/consolelimits.py \
 	%D%/containers.py \
 	%D%/cron.py \
 	%D%/croncli.py \

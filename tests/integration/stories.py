@@ -228,8 +228,8 @@ class Cluster:
             self.client.ensure_path("/")
         return self
 
-    def connect(self):
-        client = KazooClient(hosts=self.ensemble.connect_string, timeout=10, connection_retry=KazooRetry(
+    def connect(self, session_s=10):
+        client = KazooClient(hosts=self.ensemble.connect_string, timeout=session_s, connection_retry=KazooRetry(
             max_tries=-1, delay=0.05, max_delay=0.3))
         client.add_listener(lambda _: client.client_id and self.people.add(client.client_id[0]))
         client.start(20)

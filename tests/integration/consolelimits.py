@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The budgets of the web console, on a cluster with 100,000 tasks and 1,000 workers."""
+import itertools
+import statistics
+import time
+import unittest
+
+import stories
+from console import WIDTHS, open_console
+from democlusters import Large, start_web
+from stories import OPTIONS
+
+PAGE_BYTES = 100000     # the files that one view loads, uncompressed
+VIEW_BYTES = 100000
+STREAM_BYTES_PER_S = 5000
+ELEMENTS = 3000
+READS_PER_S = 500
+SERVER_BYTES = 150 * 10 ** 6
+FIRST_TEXT_MS, FIRST_TEXT_AFTER_START_MS, UPDATE_MS = 100, 1000, 50
+IDLE_S = 60     # zkq web closes its ZooKeeper session this long after the last viewer has left
+
+RECORD_FIRST_TEXT = """new MutationObserver(() => {
+    if (document.querySelector('h1')) window.firstTextMs ??= performance.now();
+}).observe(document, { childList: true, subtree: true });"""
+
+MEASURE_FILES = """return performance.getEntries().filter(entry => entry.decodedBodySize && !entry.name.includes('/v1/'))
+    .reduce((total, entry) => total + entry.decodedBodySize, 0);"""
+
+MEASURE_UPDATES = """return import('/console/page.js').then(({ page }) => Array.from({ length: 9 }, () => {
+    const start = performance.now();
+    page.redraw();
+    document.body.getBoundingClientRect();
+    return performance.now() - start;
+}));"""
+
+
+def large_views(large):
+    """Returns the address of each view, and texts that it shows once its data has arrived."""
+    return {"/": ["92,800 waiting"], "/workers": ["1,000 workers accept"], "/jobs": ["task-", "100 of"],
+            "/job/" + large.ids["job"]: ["of 10,000 tasks done"], "/task/" + large.ids["running"]: ["Running"],
+            "/schedules": ["schedule-00"], "/failures": ["cannot open"]}
+
+
+def peak_memory(daemon):
+    with open("/proc/%d/status" % daemon.pid, encoding="ascii") as file:
+        return next(int(line.split()[1]) * 1024 for line in file if line.startswith("VmHWM:"))
+
+
+def stream_events(page, *names):
+    """Returns the events of these names that the page's latest event stream has received."""
+    events = page.network_events("Network.eventSourceMessageReceived")
+    return [event for event in events if event["requestId"] == events[-1]["requestId"] and event["eventName"] in names]
+
+
+def size(events):
+    return sum(len(event["data"].encode()) for event in events)
+
+
+class Budgets(unittest.TestCase):
+    maxDiff = None
+
+    def test_large_cluster(self):
+        """Every view keeps its budgets of files, data and elements, and long names do not break the layout."""
+        with open_console(Large, own_server=True, record_network=True) as (cluster, large, page):
+            problems = []
+            for path, texts in large_views(large).items():
+                large.report(())
+                page.open(path, *texts)
+                first_replies = {event["data"][:12]: event for event in reversed(stream_events(page, "reply"))}
+                data, elements = size(first_replies.values()), page.run("return document.querySelectorAll('*').length")
+                files = page.run(MEASURE_FILES)
+                print("%s: %d bytes of files, %d bytes of data, %d elements" % (path, files, data, elements))
+                self.assertTrue(10000 < files <= PAGE_BYTES, "%s: %d bytes of files" % (path, files))
+                self.assertTrue(0 < data <= VIEW_BYTES, "%s: %d bytes" % (path, data))
+                self.assertLessEqual(elements, ELEMENTS, path)
+                problems += page.layout_problems(WIDTHS)
+            self.assertEqual(problems, [])
+            page.visit("/workers", "1,000 workers accept")
+            self.check_rates(cluster, large, page, 60 if OPTIONS.all else 4)
+            print("zkq-web: %d MB" % (peak_memory(cluster.web) / 10 ** 6))
+            if not OPTIONS.wrap:
+                self.assertLessEqual(peak_memory(cluster.web), SERVER_BYTES)
+
+    def check_rates(self, cluster, large, page, seconds):
+        """Workers report faster than the console may read. A busy machine can only lower the measured rates."""
+        def packets():
+            return int(cluster.ensemble.servers[0].counters()["zk_packets_received"])
+        bytes_before = size(stream_events(page, "reply", "patch", "status"))
+        started, packets_before, rounds = time.monotonic(), packets(), itertools.count()
+        while time.monotonic() < started + seconds or not stream_events(page, "patch"):
+            large.report(range(len(large.workers)), load=next(rounds) % 2)
+            self.assertLess(time.monotonic(), started + seconds + 120, "the page gets no updates")
+            time.sleep(0.25)
+        reads = packets() - packets_before - next(rounds)
+        streamed = size(stream_events(page, "reply", "patch", "status")) - bytes_before
+        elapsed = time.monotonic() - started
+        print("%d reads and %d bytes in %.1f s" % (reads, streamed, elapsed))
+        # A rate limit permits a burst: one second of reads, or one update.
+        self.assertLessEqual(reads, READS_PER_S * (elapsed + 1))
+        largest = max(size([event]) for event in stream_events(page, "patch"))
+        self.assertLessEqual(streamed - largest, STREAM_BYTES_PER_S * elapsed)
+
+    @stories.slow
+    @stories.alone
+    def test_speed(self):
+        with open_console(Large, own_server=True) as (cluster, large, page):
+            page.inject(RECORD_FIRST_TEXT)
+            page.driver.get("about:blank")
+            cluster.web.terminate()
+            start_web(cluster, port=cluster.web.port)
+            times = []
+            for _ in range(6):
+                page.open("/", *large_views(large)["/"])
+                times.append(page.run("return firstTextMs"))
+            figures = {"first text after a start": (times[0], FIRST_TEXT_AFTER_START_MS),
+                       "first text": (statistics.median(times[1:]), FIRST_TEXT_MS)}
+            for path, texts in large_views(large).items():
+                large.report(())
+                page.open(path, *texts)
+                figures["update of " + path] = statistics.median(page.run(MEASURE_UPDATES)), UPDATE_MS
+            print("\n".join("%s: %.0f ms (budget %d)" % (name, *pair) for name, pair in figures.items()))
+            self.assertEqual({name: pair for name, pair in figures.items() if pair[0] > pair[1]}, {})
+
+    @stories.slow
+    def test_no_viewers(self):
+        """Without viewers, zkq web closes its ZooKeeper session, and opens a new one for the next viewer."""
+        def connections():
+            return int(cluster.ensemble.servers[0].counters()["zk_num_alive_connections"])
+        with open_console(lambda cluster: Large(cluster, 4000, 10, 100), own_server=True) as (cluster, large, page):
+            page.open("/workers", "10 workers accept")
+            before = connections()
+            page.driver.get("about:blank")
+            cluster.wait(lambda: connections() < before, IDLE_S + 30, "zkq web disconnects")
+            large.report(())
+            page.open("/workers", "10 workers accept")
+
+    @stories.slow
+    def test_tab_memory(self):
+        """A tab that follows endless output keeps a bounded number of lines and elements."""
+        def fill(cluster):
+            cluster.dispatcher("d1")
+            cluster.worker("w1")
+            cluster.ready(1)
+            return cluster.submit("--shell", "while :; do seq -f '%0100g' 200; sleep 0.1; done")[0]
+
+        def heap_after(lines):
+            page.wait(lambda: int(page.texts(".lines > div > a")[-1]) > lines, "%d lines have arrived" % lines, 600)
+            self.assertLessEqual(page.run("return document.querySelectorAll('*').length"), ELEMENTS)
+            page.devtools("HeapProfiler.collectGarbage")
+            return page.devtools("Runtime.getHeapUsage")["usedSize"]
+        with open_console(fill) as (_, task, page):
+            page.open("/task/" + task, "0200")
+            early, late = heap_after(15000), heap_after(75000)
+            print("heap: %d kB, then %d kB" % (early / 1000, late / 1000))
+            self.assertLess(late, early + 2 * 10 ** 6)      # the additional lines have 6 MB of text
