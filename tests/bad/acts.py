@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """acts: what strangers do to the tree, and odd surroundings of daemons: the longer deeds of rows of table.py. Each takes the
-Place of tests/integration/bad.py; what it returns is a check that must become true, or None."""
+Place of tests/integration/badinput.py; what it returns is a check that must become true, or None."""
 import glob
 import json
 import os

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """table: bad input of every kind, and what becomes of it. One row each; rows.py says what the kinds of rows mean.
 
-The rows that need no ZooKeeper are run by make check (tests/bad/offline), the others by tests/integration/bad.py on a real server
+The rows that need no ZooKeeper are run by make check (tests/bad/offline), the others by tests/integration/badinput.py on a real server
 with real daemons. Nothing here may crash or hang a program, touch another task, or be lost without a word.
 """
 import os
@@ -800,7 +800,7 @@ Situation("what is left of earlier lives is torn", acts.torn_lives)
 Situation("a job that kills its supervisor", acts.kills_its_supervisor, quick=False)
 NotApplicable("reload while the file is invalid", "tests/integration/config.py: the daemon keeps what it had and says what is wrong")
 NotApplicable("pid files", "there are none: a lock that ends with the process, and a pid with its start time")
-NotApplicable("PID reuse", "a process is known by pid, start time and boot id; tests/unit and tests/integration/leaving.py")
+NotApplicable("PID reuse", "a process is known by pid, start time and boot id; tests/unit and tests/integration/shutdown.py")
 NotApplicable("log file is a link, a FIFO, a directory", "daemons log to standard error; output files are made below a directory held open")
 NotApplicable("a spool with 1,000,000 files", "there is none: output files are removed with their life, tests/unit/test_log_cleanup")
 NotApplicable("fork bombs, out of memory", "the operator's limits (cgroup, ulimit) apply to the worker; see zkq-worker(8)")

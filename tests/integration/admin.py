@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq admin: an export made while the cluster works becomes a cluster in which every task ends once; fsck finds planted
-damages, and nothing else, and mends what it says it can."""
+"""Tests zkq admin. After the export of a busy cluster is imported, every task ends exactly once. fsck reports injected
+damage without false positives, and repairs what it claims to repair.
+"""
 import json
 import os
 import shlex
@@ -62,8 +63,8 @@ class Transfer(unittest.TestCase):
         waits.terminate()
 
     @stories.sanitized
-    def test_round_trip(self):
-        """Tasks in every state; exported at work; imported elsewhere; every one has one result there."""
+    def test_export_import_round_trip(self):
+        """Tasks in every state are exported from a busy cluster; after the import each has exactly one result."""
         with Cluster() as old, Cluster() as new:
             ledger = Ledger(new.folder)
             again = {"argv": ["sh", "-c", 'echo "$ZKQ_ID" "$ZKQ_ATTEMPT" >> "$0"; [ -e "$0.go" ] || sleep 1000', ledger.path]}
@@ -154,8 +155,8 @@ class Transfer(unittest.TestCase):
             cluster.wait(lambda: "0" not in cluster.children(QUEUE + "/tasks"), 40, "the first segment is removed")
 
     @stories.slow
-    def test_at_work(self):
-        """Exports while tasks come in by both doors and end: each task that was there is in each, in one place."""
+    def test_export_under_load_is_consistent(self):
+        """Exports run during direct and inbox submissions. Every export contains each earlier task exactly once."""
         with Cluster() as old:
             old.dispatcher("d1")
             old.worker("w1", 4)
@@ -182,8 +183,8 @@ class Transfer(unittest.TestCase):
                 self.assertEqual(fsck(old), (0, []))
             print("| %d checks at work" % rounds)
 
-    def test_must_not_run_twice(self):
-        """An at-most-once task that had been started is lost, one that had not waits."""
+    def test_import_does_not_rerun_at_most_once_tasks(self):
+        """After an import, a started at-most-once task is lost, and one that had not started is waiting."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             cluster.dispatcher("d1")
             cluster.wait(lambda: cluster.children(QUEUE), 20, "the first queue")
@@ -252,7 +253,7 @@ class Damage(unittest.TestCase):
             self.assertEqual([item for item in items if item["level"] == "repaired"], [])
             self.assertEqual(code, 1 if error else 0, items)
 
-    def test_table(self):
+    def test_fsck_finds_and_repairs_damage(self):
         with Cluster() as cluster:
             first = cluster.dispatcher("d1")
             worker = cluster.worker("w1")

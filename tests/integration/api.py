@@ -89,7 +89,7 @@ class Api(unittest.TestCase):
         self.assertEqual(schema.output_problems('{"schema":"zkq.result/1"}'), ["unknown schema zkq.result/1"])
         self.assertTrue(schema.output_problems('{"schema":"zkq.task.output.item/1","stream":"stdin"}'))
 
-    def test_every_method(self):
+    def test_every_method_matches_its_schema(self):
         require_library(self)
         self.called, self.problems = set(), []
         with Cluster() as cluster:

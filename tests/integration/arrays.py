@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Jobs as a user sees them: arrays, items and graphs, their output, progress and failures."""
+"""Tests jobs through the command line: arrays, items and graphs, with their output, progress and failures."""
 import gzip
 import json
 import os
@@ -68,8 +68,8 @@ class User:
 
 
 class Arrays(unittest.TestCase):
-    def test_awkward_files(self):
-        """2,000 files with awkward names are compressed while the leader dies; ten fail and are retried."""
+    def test_unusual_file_names_and_failover(self):
+        """2,000 files with unusual names are compressed during a failover; ten tasks fail and are retried."""
         with Cluster() as cluster:
             user = User(cluster, workers=2, dispatchers=2)
             names = [NAMES[i % len(NAMES)] % i for i in range(2000)]
@@ -126,7 +126,7 @@ class Arrays(unittest.TestCase):
             self.assertEqual(list(map(int, user.read("merged").split())), list(range(1, 240, 2)))
             cluster.audit()
 
-    def test_output(self):
+    def test_output_is_in_member_order(self):
         with Cluster() as cluster:
             user = User(cluster)
             # The first member ends last, and the outputs are too long for a result.
@@ -172,7 +172,7 @@ class Arrays(unittest.TestCase):
             self.assertRegex(user.zkq("run", "--array=1-5%1", "--max-fails=20%", "--shell=exit $((6 + {}))", code=1)[1],
                              r"0 done, 2 failed, 3 skipped in \w+; it was stopped after too many failures\n")
 
-    def test_interrupt(self):
+    def test_interrupt_cancels_the_job(self):
         with Cluster() as cluster:
             user = User(cluster)
             run = user.start("run", "-C.", "--array=1-50%1", "--shell=touch started; exec sleep 600")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Cancel and update in each state, with dispatchers and without."""
+"""Tests zkq cancel and zkq update on tasks in each state, with and without a dispatcher."""
 import threading
 import unittest
 
@@ -9,7 +9,7 @@ from stories import Cluster, Ledger, running
 
 class Cancel(unittest.TestCase):
     @stories.sanitized
-    def test_each_state(self):
+    def test_cancel_in_each_state(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -45,7 +45,7 @@ class Cancel(unittest.TestCase):
             self.assertEqual(len(ledger.lines()), 3)
             cluster.judge([waiting, busy, *behind])
 
-    def test_signal(self):
+    def test_signal_reaches_running_task(self):
         """Each signal arrives, and the task continues as the same attempt. A task that waits is left alone."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
@@ -72,8 +72,9 @@ class Cancel(unittest.TestCase):
             cluster.judge([task, held])
 
     @stories.sanitized
-    def test_update(self):
-        """The order of starts is the changed one; a new time limit ends the task; ids, batches and results are as ever."""
+    def test_update_changes_order_and_time_limit(self):
+        """Tasks start in the updated order, and a new time limit stops a task. Ids, batches and results are
+        unaffected."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             first = cluster.dispatcher("d1")
@@ -116,7 +117,7 @@ class Cancel(unittest.TestCase):
             self.assertEqual(cluster.zkq("update", "-p", "8", many[1]).returncode, 1)
             cluster.judge([busy, *many, *endless], {"done", "timeout"})
 
-    def test_stubborn_task(self):
+    def test_task_that_ignores_sigterm_is_killed(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -131,8 +132,9 @@ class Cancel(unittest.TestCase):
             cluster.judge([one])
 
     @stories.alone
-    def test_many(self):
-        """Behind one that is slow to die all are asked for, and what is said of each is true; so, too, when nobody answers."""
+    def test_cancel_several_tasks(self):
+        """A task that is slow to exit does not delay the other cancellations. Each outcome is reported correctly, even
+        if no dispatcher responds."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             go_on = cluster.folder + "/go-on"
@@ -170,9 +172,9 @@ class Cancel(unittest.TestCase):
             cluster.wait_ended(601, 60)
             self.assertEqual(ledger.lines(), [["slow"]])
 
-    def test_at_once(self):
-        """10,000 waiting tasks are held, released, changed and cancelled by their name. Each time the leader is killed while it is at
-        it. What is reported is so, nothing starts that was cancelled, and it takes few requests."""
+    def test_bulk_requests_survive_failover(self):
+        """10,000 waiting tasks are held, released, updated and cancelled by name, and the leader is killed during each
+        operation. The reports are accurate, no cancelled task starts, and few ZooKeeper requests are needed."""
         count = 10000
         with Cluster(session_s=stories.SESSION_S, own_server=True) as cluster:
             ledger, go_on = Ledger(cluster.folder), cluster.folder + "/go-on"

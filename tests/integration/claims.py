@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""claims: names of claims, and the znodes that claim many tasks (zkq-znodes(7)) seen as one claim of each.
+"""Parses claim names, and expands a znode that claims a range of tasks (zkq-znodes(7)) into one claim per task.
 
-All that judges the log or counts claims goes through here, and knows of claims of one task only. A znode of many claims those of its
-tasks that are live: so a claim ends with its task, in a transaction that checks or deletes the znode, and goes on when its znode
-is deleted and the same transaction makes another one that has it, unchanged.
+All code that checks the log or counts claims uses this module, and so handles only single-task claims. A range znode
+claims those of its tasks that are unfinished. A claim therefore ends with its task, in a transaction that checks or
+deletes the znode. A claim continues if one transaction deletes its znode and creates another that contains it
+unchanged.
 """
 import re
 

@@ -1942,7 +1942,7 @@ class Cli(unittest.TestCase):
         if failures:
             self.fail("\n".join(failures))
 
-    def test_ids(self):
+    def test_id_abbreviation_and_completion(self):
         self.check(abbreviated_ids, last_task, completion)
 
     @stories.sanitized
@@ -1959,18 +1959,18 @@ class Cli(unittest.TestCase):
         self.check(bad_input)
 
     @stories.sanitized
-    def test_requests(self):
+    def test_cancel_update_and_retry(self):
         self.check(cancelling, changing, retrying)
 
     @stories.sanitized
-    def test_tasks(self):
+    def test_list_show_and_explain(self):
         self.check(listing, watched, showing, explaining, on_a_terminal)
 
     @stories.sanitized
-    def test_output(self):
+    def test_task_output(self):
         self.check(with_worker, incomplete_logs)
 
-    def test_cluster(self):
+    def test_cluster_commands(self):
         self.check(workers_and_queues, health, access_table, benching)
 
     @unittest.skipUnless(FAKETIME, "faketime is missing")

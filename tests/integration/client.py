@@ -20,13 +20,13 @@ class Client(unittest.TestCase):
             self.skipTest("the system's ZooKeeper package is missing")
         self.assertEqual(done.returncode, 0, "%s\n%s" % (" ".join(command), done.stderr[-6000:]))
 
-    def test_compare(self):
+    def test_simulated_zookeeper_matches_real_server(self):
         """The simulator's ZooKeeper model gives the same answers as a real server."""
         for seed in COMPARE_SEEDS:
             self.run_program("compare", "-s", str(seed))
 
     @stories.slow
-    def test_compare_with_fresh_seed(self):
+    def test_simulated_zookeeper_with_fresh_seed(self):
         self.run_program("compare")
 
     @stories.sanitized

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Commands on a real cluster, which is one of zkq dev, and zkq dev itself: what it leaves behind is nothing."""
+"""Tests commands on a real cluster started by zkq dev, and checks that zkq dev leaves no files or processes behind."""
 import datetime
 import json
 import os
@@ -119,8 +119,9 @@ class Commands(unittest.TestCase):
             self.assertEqual(big.stderr.partition("\n")[2], wanted)
 
     @stories.alone
-    def test_words_for_strangers(self):
-        """Who comes from other tools is told what, where, and what to do; what was begun goes on when nobody reads it."""
+    def test_messages_for_new_users(self):
+        """Errors typical for users of other tools name the problem, its place and the next step. A command completes
+        its work even if its output is closed."""
         with Dev() as dev:
             self.assertRegex(dev.run("submit", "-w", "--", "./frame.sh", "17", code=127).stderr,
                              r"FAILED: exit 127, \./frame\.sh: No such file in /\S+ on w\d; use -C to set the working directory\n$")
@@ -170,7 +171,7 @@ class Commands(unittest.TestCase):
                 finally:
                     other.terminate()
 
-    def test_many(self):
+    def test_bulk_submit_with_progress(self):
         with Dev() as dev:
             lines = "".join(json.dumps({"argv": ["sh", "-c", "echo %d; exit %d" % (i, i % 100 == 7)]}) + "\n"
                             for i in range(TASKS))
@@ -277,8 +278,8 @@ class Commands(unittest.TestCase):
             self.assertEqual(done.stdout, b"y\n")
             wait_until(lambda: not json.loads(dev.run("status", "--json", "-s", "running,stopping").stdout)["items"], 20, "nothing runs")
 
-    def test_started_again(self):
-        """Who follows a task whose worker is lost gets the output of both attempts, and is told which is which."""
+    def test_follow_output_across_attempts(self):
+        """If the worker of a followed task is lost, the output of both attempts is printed and labelled."""
         with Dev("--workers=2") as dev:
             run = subprocess.Popen(["zkq", "run", "--", "sh", "-c",
                                     'echo $ZKQ_ATTEMPT $ZKQ_WORKER; test $ZKQ_ATTEMPT = 2 || exec sleep 1000'],
@@ -326,7 +327,8 @@ class Commands(unittest.TestCase):
                 dispatcher.wait(120)
 
     def test_queue_delete(self):
-        """A queue goes with what is in it only when that is asked for; one of its name made later has other ids."""
+        """A queue that contains tasks is deleted only on explicit request. A new queue of the same name uses different
+        ids."""
         with Dev() as dev:
             dev.run("queue", "create", "render")
             dev.run("queue", "delete", "render")
@@ -358,7 +360,7 @@ class Commands(unittest.TestCase):
             self.assertIn("deleting", dev.run("submit", "-Q", "render", "true", code=65).stderr
                           + dev.run("queue", "list").stdout)
 
-    def test_password(self):
+    def test_authentication_errors(self):
         with Dev() as dev:
             one = dev.run("submit", "true").stdout.strip()
             password = dev.environment.pop("ZKQ_AUTH")
@@ -383,7 +385,7 @@ class Commands(unittest.TestCase):
             os.chmod(file.name, 0o600)
             dev.run("status", "--auth-file", file.name)
 
-    def test_unreachable(self):
+    def test_unreachable_server(self):
         with Dev() as dev:
             dev.run("submit", "true")
             os.kill(dev.pids["zookeeper"], signal.SIGSTOP)
@@ -401,7 +403,7 @@ class Development(unittest.TestCase):
         wait_until(lambda: not [name for name, pid in dev.pids.items() if running(pid)], 10,
                    "every part has ended")
 
-    def test_command(self):
+    def test_runs_a_command(self):
         dev = Dev("--workers=2", "--slots=3", "--", "sh", "-c",
                   'zkq run -- sh -c "exit 4"; c=$?; cat "$0"; zkq worker list --json; exit $((c + 1))')
         dev.arguments.append(dev.pids_file)
@@ -438,8 +440,9 @@ class Development(unittest.TestCase):
             self.assertEqual(done.stderr, "")
         shutil.rmtree(dev.folder)
 
-    def test_ends(self):
-        """Ctrl-C and SIGTERM end and remove everything, also what tasks have left; so does the death of ZooKeeper."""
+    def test_cleans_up_on_exit(self):
+        """After Ctrl-C, SIGTERM or the death of ZooKeeper, all files and processes are removed, including orphans of
+        tasks."""
         for how, code in ((signal.SIGINT, 0), (signal.SIGTERM, 0), ("zookeeper", 69), ("parts", 0)):
             with self.subTest(how=how), Dev("--workers=2") as dev:
                 mark = dev.folder + "/mark"
@@ -460,8 +463,8 @@ class Development(unittest.TestCase):
                 self.assertEqual(dev.rest(), [])
                 self.assertFalse(running(task))
 
-    def test_killed(self):
-        """kill -9 of zkq dev leaves nothing running, and the next one removes its folder."""
+    def test_kill_leaves_no_processes(self):
+        """kill -9 of zkq dev leaves nothing running, and the next zkq dev removes the old directory."""
         with Dev() as dev:
             dev.process.kill()
             self.finish(dev, -signal.SIGKILL)

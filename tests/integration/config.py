@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Configuration files of running daemons: --check-config, SIGHUP, and what the service manager is told."""
+"""Tests the configuration of running daemons: --check-config, SIGHUP, and notifications to the service manager."""
 import json
 import os
 import signal
@@ -27,7 +27,7 @@ def configure(cluster, text):
 
 class Reload(unittest.TestCase):
     @stories.sanitized
-    def test_hangup(self):
+    def test_sighup_reloads_configuration(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             configure(cluster, "[worker]\ndrain-deadline = 1h\n")
@@ -68,7 +68,7 @@ class Reload(unittest.TestCase):
             # The coordinator said so, too, in the new form.
             self.assertIn('"message":"worker w1: draining', worker.log())
 
-    def test_check(self):
+    def test_check_config(self):
         with Cluster() as cluster:
             path = configure(cluster, "[zookeeper]\nzk = a:1,\n  b:2\n[worker]\nslots = 3\n[client]\ntimeout = 5s\n")
             for program, line in (("zkq", "timeout = 5s ; %s:7" % path), ("zkq-worker", "slots = 3 ; %s:5" % path),
@@ -130,7 +130,7 @@ class Notify(unittest.TestCase):
             del cluster.environment[variable]
         return with_manager, daemon
 
-    def test_ready(self):
+    def test_readiness_notification(self):
         with Cluster() as cluster:
             for which in ("dispatcher", "worker"):
                 manager, daemon = self.start(cluster, which, "early-" + which, hosts="127.0.0.1:1")

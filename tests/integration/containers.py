@@ -176,7 +176,7 @@ class Runtime:
     def check_cleanup(self):
         pass
 
-    def test_container(self):
+    def test_container_lifecycle(self):
         self.check_task()
         self.check_many()
         self.check_stops()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Schedules, when the leader dies."""
+"""Tests schedules across leader failures, and across an export and import."""
 import os
 import signal
 import time
@@ -11,7 +11,8 @@ from stories import Cluster, Ledger
 
 class Cron(unittest.TestCase):
     def test_leader_killed(self):
-        """Two leaders are killed while a schedule is due every two seconds: each instant has one task, or counts as missed."""
+        """Two leaders are killed while a schedule is due every two seconds. Each run has one task or is counted as
+        missed."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -39,8 +40,8 @@ class Cron(unittest.TestCase):
             self.assertEqual([(one["name"], one["made"], one["skipped"]) for one in told], [("default/often", len(lines), 0)])
             self.assertEqual(told[0]["missed"], sum(int(missed) for _, _, missed in lines))
 
-    def test_moved_to_another_tree(self):
-        """Instants that pass between export and import are made up for, unless the schedule is paused."""
+    def test_missed_runs_after_import(self):
+        """Runs that were due between export and import are caught up, unless the schedule is paused."""
         with Cluster() as cluster:
             def cursor(name):
                 return cluster.record("%s/queues/default/schedules/%s.cursor" % (cluster.root, name)) or {}

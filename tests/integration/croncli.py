@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Schedules as people meet them: zkq cron with a real ensemble, with and without a dispatcher."""
+"""Tests the zkq cron commands on a real ensemble, with and without a dispatcher."""
 import json
 import unittest
 
@@ -9,8 +9,9 @@ from stories import Cluster
 
 class Cron(unittest.TestCase):
     @stories.sanitized
-    def test_round_trip(self):
-        """Made without a dispatcher, changed, paused, run by hand, imported, and removed when one leads."""
+    def test_schedule_lifecycle(self):
+        """A schedule is created without a dispatcher, changed, paused, run manually and imported. It is removed once
+        there is a leader."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             def zkq(*words, code=0, **more):
                 done = cluster.zkq("cron", *words, **more)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq doctor, ping and bench on real servers: what is wrong is found, nothing is left behind, and what is well is said to be."""
+"""Tests zkq doctor, ping and bench on real servers: they find problems, pass a healthy cluster, and clean up."""
 import json
 import os
 import re
@@ -47,8 +47,8 @@ class Doctor(unittest.TestCase):
     def one(self, items, level, check, text):
         self.assertEqual(len(found(items, level, check, text)), 1, items)
 
-    def test_leader_that_stands_still(self):
-        """It keeps its session for so long, and nobody else leads: only what does not happen tells."""
+    def test_detects_stopped_leader(self):
+        """A stopped leader keeps its session and prevents a failover, so only the lack of progress reveals it."""
         with Cluster(session_s=40, tick_ms=2000) as cluster:
             leader = cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -65,7 +65,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual(found(examine(cluster)[1], "error", "leader"), [])
 
     @stories.alone
-    def test_from_nothing_to_well(self):
+    def test_guides_initial_setup(self):
         with Cluster(own_server=True) as cluster:
             code, items = examine(cluster)
             self.assertEqual(code, 1)
@@ -99,7 +99,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual((code, cluster.client.exists(ROOT).cversion), (0, log))
             self.one(items, "note", "permissions", "not checked")
 
-    def test_what_is_wrong(self):
+    def test_reports_problems(self):
         with Cluster(session_s=stories.SESSION_S) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -121,8 +121,9 @@ class Doctor(unittest.TestCase):
             self.one(items, "note", "strangers", ROOT + "/junk")
             self.one(items, "warning", "open", "everybody")
 
-    def test_servers_that_refuse(self):
-        """Four-letter words off (the default), a small jute.maxbuffer, short sessions."""
+    def test_restrictive_server_settings(self):
+        """The server has four-letter words disabled (the default), a small jute.maxbuffer and short session
+        timeouts."""
         with Cluster(own_server=True) as cluster:
             cluster.ensemble.halt()
             server = cluster.ensemble.servers[0]
@@ -145,8 +146,9 @@ class Doctor(unittest.TestCase):
             server_alive = server.mode()
             self.assertEqual(server_alive, "standalone")
 
-    def test_who_may_do_what(self):
-        """A closed tree: users of tasks, and a key that daemons lack."""
+    def test_access_checks(self):
+        """On a closed tree, doctor checks the users that tasks run as, and reports an access key that the daemons
+        lack."""
         root = os.geteuid() == 0
         with Cluster() as cluster:
             os.mkdir(cluster.folder + "/conf")
@@ -182,7 +184,7 @@ class Doctor(unittest.TestCase):
 
     @stories.alone
     def test_bench(self):
-        """Beside an idle cluster; stopped, killed, and two at once."""
+        """zkq bench runs beside an idle cluster, is stopped, is killed, and runs twice concurrently."""
         with Cluster(own_server=True, session_s=stories.SESSION_S) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -222,7 +224,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual(set(tree(cluster)), before)
 
     @unittest.skipUnless(shutil.which("faketime"), "faketime is missing")
-    def test_wrong_clock(self):
+    def test_detects_clock_skew(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             self.assertEqual(cluster.zkq("ping", "--wait=100s").returncode, 0)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Workers that somebody drains: it is written in the tree, and holds whatever is restarted."""
+"""Tests drained and unhealthy workers. A drain is stored in the tree, so it survives the restart of any daemon."""
 import os
 import shutil
 import unittest
@@ -22,7 +22,8 @@ class Drain(unittest.TestCase):
 
     @stories.sanitized
     def test_requeue_and_resume(self):
-        """The task saves its work and goes on elsewhere; a restart changes nothing; resumed, the worker takes tasks."""
+        """The task saves its work and continues on another worker. The drain survives a restart; a resumed worker
+        accepts tasks."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -50,7 +51,8 @@ class Drain(unittest.TestCase):
             cluster.judge([one, two], {"done"})
 
     def test_kill_and_exit(self):
-        """Its task dies and runs elsewhere; it ends with code 0, and the next worker of its name takes tasks."""
+        """The task is killed and runs elsewhere. The worker exits with 0, and the next worker of that name accepts
+        tasks."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -73,7 +75,7 @@ class Drain(unittest.TestCase):
 
 class Health(unittest.TestCase):
     def test_health_command(self):
-        """While it fails nothing is taken, and everybody is told why."""
+        """While the health command fails, the worker accepts no tasks and the reason is reported."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 1, extra=["--health-command=echo looked; echo the fan stands still >&2; exit 3"])
@@ -86,9 +88,9 @@ class Health(unittest.TestCase):
             self.assertEqual(cluster.result(one)["worker"], "w2")
             cluster.judge([one], {"done"})
 
-    def test_fault_of_a_machine(self):
-        """A worker's directories that vanish are made anew. While one cannot be used it takes nothing, no task fails, and everybody is
-        told why. What is missing for the tasks themselves costs few of them."""
+    def test_unusable_directories(self):
+        """A worker recreates deleted directories. While one is unusable, the worker accepts no tasks, fails none and
+        reports the reason. If something that the tasks themselves need is missing, only a few of them fail."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             one = cluster.worker("w1")
@@ -118,8 +120,8 @@ class Health(unittest.TestCase):
             cluster.judge(ids, {"done"})
 
     def test_small_disk(self):
-        """Neither the output of earlier tasks nor one that prints much keeps a worker from taking others, however small its disk is,
-        or the files that it may write."""
+        """Task output, old or current, does not stop a worker from accepting tasks, even with a small disk or file size
+        limit."""
         with Cluster() as cluster:
             script = cluster.folder + "/small"
             # The user namespace makes a plain user root. The worker must not believe that, so it gets the real ids.

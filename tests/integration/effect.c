@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * effect: what the tasks of fault runs run: it tells a ledger that it starts, lives and ends. See README, LEDGER.
+ * The command that tasks execute in fault runs. It records its start, heartbeats and end in a ledger; see LEDGER in the
+ * README.
  *
- *	effect LEDGER [SECONDS [EXIT[,EXIT...]]]
+ * 	effect LEDGER [SECONDS [EXIT[,EXIT...]]]
  *
- * The exit codes are those of attempt 1, 2 ...; the last goes on.
- * Clocks are read by system calls, so that a preloaded library cannot bend them. Exits with 70 when it cannot tell.
+ * The exit codes apply to attempts 1, 2 and so on; the last code repeats. Clocks are read with raw system calls, so
+ * that a preloaded library cannot alter them. The exit code is 70 if the ledger cannot be written.
  */
 #include <fcntl.h>
 #include <stdio.h>

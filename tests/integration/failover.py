@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""How long nothing happens when a leader dies, its machine vanishes, or its session is not restored. These are promises in parts of a
-second: nothing else runs beside them."""
+"""Measures the interruption when a leader dies, its machine disappears, or its session is not restored.
+
+The limits are fractions of a second, so these tests run alone.
+"""
 import json
 import os
 import signal
@@ -54,8 +56,8 @@ class Failover(unittest.TestCase):
 
     @stories.slow
     @stories.alone
-    def test_nobody_misses_the_leader(self):
-        """Whether another dispatcher stands by or not."""
+    def test_leader_crash_does_not_stall_workers(self):
+        """This holds with and without a standby dispatcher."""
         for dispatchers in (1, 2):
             pauses = self.stream_with_kills(dispatchers)
             self.assertLess(sorted(pauses)[len(pauses) * 9 // 10 - 1], 0.5)
@@ -86,13 +88,13 @@ class Failover(unittest.TestCase):
 
     @stories.slow
     @stories.alone
-    def test_workers_bridge_the_loss_of_a_machine(self):
+    def test_prefetch_covers_loss_of_leader_machine(self):
         self.assertLess(self.pause_without_a_leader(4, 5, 1000), 1)
 
     @stories.alone
     def test_sessions_not_restored(self):
-        """Servers as ClickHouse Keeper never go on with a session: after each cut all of ours are new, while the old ones live on.
-        A new task runs before the old sessions can have expired; with --all, within a second."""
+        """Servers such as ClickHouse Keeper never resume a session, so each disconnection creates new sessions while
+        the old ones persist. A new task runs before the old sessions can expire; with --all, within a second."""
         cluster = Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120, own_server=True)
         server, = cluster.ensemble.servers
         with cluster, Forwarder((server.address, server.port), restores=False) as forwarder:

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""faultarena: where fault runs take place: servers, daemons and clients all of whose connections go through forwarders, and
-what is told of a run (README, HISTORY)."""
+"""The environment of a fault run: servers, daemons and clients that connect only through forwarders.
+
+This module also writes the history of a run; see HISTORY in the README.
+"""
 import glob
 import json
 import os

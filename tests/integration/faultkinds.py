@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""faultkinds: the faults of fault runs. Each is a generator: what it does before its yield begins the fault, what it does
-after ends it; it yields what the history says of it: "target", and "stops", the workers that stand still as a whole. One that
-ends without a yield found nothing to do. KINDS tells for each how long it lasts and what it needs."""
+"""The faults that fault runs inject.
+
+Each fault is a generator. The code before its yield starts the fault, and the code after it ends the fault. It yields
+the fields for the history: "target", and "stops", the workers that are completely stopped. A generator that returns
+without yielding found no target. KINDS gives the duration and the requirements of each fault.
+"""
 import os
 import signal
 import socket

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""faultresults: RESULTS.md from the outcomes of fault runs: faultresults.py OUTCOMES "2 cores, idle but for the runs" > RESULTS.md"""
+"""Generates RESULTS.md from the outcomes of fault runs.
+
+    faultresults.py OUTCOMES "2 cores, otherwise idle" > RESULTS.md
+"""
 import collections
 import json
 import statistics
@@ -10,11 +13,11 @@ from faultkinds import KINDS
 
 HEAD = """# Fault runs on real servers
 
-Written by `tests/integration/faultresults.py` from the outcomes (one line of JSON a run) that
+`tests/integration/faultresults.py` generated this file from the outcomes (one JSON line per run) of
 
 %s
 
-wrote. A seed draws the same faults only with the faultkinds.py of its commit. A run is traffic, faults, heal, drain to empty, verdict; what it is made of, and what each fault is: `README`. Machine: %s.
+A seed produces the same faults only with the faultkinds.py of the same commit. `README` describes the phases of a run and each fault. Machine: %s.
 """
 
 
@@ -47,7 +50,7 @@ def sums(outcomes, field):
 
 def show_runs(outcomes):
     print("## Runs\n")
-    print("| programs of commit | runs | seeds | valid | invalid | server | unknown |\n| --- | ---: | --- | ---: | ---: | ---: | ---: |")
+    print("| commit | runs | seeds | valid | invalid | server | unknown |\n| --- | ---: | --- | ---: | ---: | ---: | ---: |")
     commits = collections.OrderedDict()
     for outcome in outcomes:
         commits.setdefault(outcome["commit"], []).append(outcome)
@@ -58,37 +61,37 @@ def show_runs(outcomes):
             count["server"], count["unknown"]))
     walls = sorted(outcome["wall"] for outcome in outcomes)
     drains = sorted(outcome["drain"] for outcome in outcomes if "drain" in outcome)
-    print("\n*server*: something is wrong, and a majority of the servers had written transactions that were later no more in their"
-          " history: ZooKeeper 3.8.0 can lose what was committed; of such a run nothing is said about zkq. *unknown*: fewer than three"
-          " faults, or all of one kind, could be made.\n")
-    print("* %d tasks, at least %d in a run; submits by task: %s; ended: %s" % (
+    print("\n*server*: a rule was violated, but transactions that a majority of the servers had written were later missing from their"
+          " history: ZooKeeper 3.8.0 can lose committed data, so such a run allows no conclusion about zkq. *unknown*: fewer than three"
+          " faults, or only one kind of fault, could be injected.\n")
+    print("* %d tasks, at least %d per run; submission outcomes by task: %s; final states: %s" % (
         total(outcomes, "tasks"), min(outcome.get("tasks", 0) for outcome in outcomes if outcome["result"] == "valid"),
         sums(outcomes, "submits"), sums(outcomes, "states")))
-    for field, words in (("starts", "processes started, by the ledger"), ("cancels", "cancels that succeeded"), ("holds", "tasks held"), ("retried", "tasks retried by a person"),
+    for field, words in (("starts", "processes started according to the ledger"), ("cancels", "successful cancellations"), ("holds", "tasks held"), ("retried", "tasks retried by a user"),
                          ("claims", "claims"), ("given_out_twice", "tasks assigned more than once"), ("revoked", "claims revoked"),
-                         ("returned", "claims given back"), ("leaders", "leaders"),
-                         ("refused_leader_multis", "multis of deposed leaders, or that came too late, refused"),
-                         ("refused_worker_multis", "multis of workers refused"),
-                         ("overlaps_excused", "overlaps seen that a stopped runner explains")):
+                         ("returned", "claims returned"), ("leaders", "leaders"),
+                         ("refused_leader_multis", "rejected multis of leaders (deposed or too late)"),
+                         ("refused_worker_multis", "rejected multis of workers"),
+                         ("overlaps_excused", "overlaps explained by a stopped runner")):
         print("* %s: %d, in %d runs" % (words, total(outcomes, field), sum(outcome.get(field, 0) > (field == "leaders") for outcome in outcomes)))
-    print("* the verdict of zkq audit: %s" % ", ".join("%s %d" % item for item in collections.Counter(
+    print("* verdicts of zkq audit: %s" % ", ".join("%s %d" % item for item in collections.Counter(
         outcome.get("audit", "none") for outcome in outcomes).most_common()))
-    print("* seconds a run: median %.1f, max %.1f, above 25: %d runs; from the healing to empty: median %.1f, max %.1f\n" % (
+    print("* seconds per run: median %.1f, max %.1f, above 25: %d runs; from the end of the faults until no task is left: median %.1f, max %.1f\n" % (
         statistics.median(walls), walls[-1], sum(wall > 25 for wall in walls), statistics.median(drains), drains[-1]))
 
 
 def show_kinds(outcomes):
     faults = [fault for outcome in outcomes for fault in outcome.get("faults", ())]
-    print("## Faults\n\n%d faults, %.1f a run. Recovery: from the end of the fault to the next assignment, in ms, whatever other fault there was at that"
+    print("## Faults\n\n%d faults, %.1f per run. Median and max are the recovery time in ms, from the end of the fault to the next assignment. Other faults may have been active at that"
           " time.\n" % (len(faults), len(faults) / len(outcomes)))
-    print("| fault | of the matrix | times | median | max |\n| --- | --- | ---: | ---: | ---: |")
+    print("| fault | number in README | count | median | max |\n| --- | --- | ---: | ---: | ---: |")
     for name, kind in KINDS.items():
         mine = [fault for fault in faults if fault["kind"] == name]
         times = [fault["recovery_ms"] for fault in mine if fault.get("recovery_ms") is not None]
         print("| %s | %s | %d | %s | %s |" % (name, ", ".join(kind.numbers), len(mine), "%d" % statistics.median(times) if times else "-",
                                          "%d" % max(times) if times else "-"))
     alone = [fault["recovery_ms"] for outcome in outcomes for fault in last_faults(outcome) if fault.get("recovery_ms") is not None]
-    print("\nOf the fault of each run that ends last, after which nothing is broken: median %d ms, max %d ms.\n" % (statistics.median(alone), max(alone)))
+    print("\nRecovery time after the last fault of each run, when no other fault is active: median %d ms, max %d ms.\n" % (statistics.median(alone), max(alone)))
 
 
 def last_faults(outcome):
@@ -98,7 +101,7 @@ def last_faults(outcome):
 def show_pairs(outcomes):
     count = collections.Counter(pair for outcome in outcomes for pair in outcome.get("pairs", ()))
     kinds = len(KINDS)
-    print("## Pairs\n\n%d different pairs of the %d that there are, %d in all: both at once, or one at most 2 s after the other. Most often: %s.\n" % (
+    print("## Pairs\n\n%d of the %d possible pairs occurred, %d times in total. Two faults form a pair if they overlap or are at most 2 s apart. Most frequent: %s.\n" % (
         len(count), kinds * (kinds + 1) // 2, sum(count.values()), "; ".join("%s (%d)" % item for item in count.most_common(12))))
 
 
@@ -112,8 +115,8 @@ def show_bad(outcomes):
     print("none\n" if not bad else "")
     again = [outcome for outcome in outcomes if outcome.get("judged_before")]
     if again:
-        print("Judged again from the logs that were kept, by a judge that had been mended meanwhile, and found valid: %s. What had been said of them"
-              " before:\n" % ranges(outcome["seed"] for outcome in again))
+        print("These runs were found valid when their logs were checked again after a fix to the checker: %s. Their earlier"
+              " results:\n" % ranges(outcome["seed"] for outcome in again))
         for outcome in again:
             print("* seed %d: %s" % (outcome["seed"], outcome["judged_before"][0][:200]))
 

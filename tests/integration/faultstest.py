@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""What judges fault runs, on hand-made runs: a good one passes, and each bad one is flagged by name. And what a seed draws."""
+"""Tests the checkers of fault runs on hand-written runs, and the fault plans that are derived from seeds.
+
+A valid run must pass, and each invalid run must be reported under the expected rule.
+"""
 import importlib.machinery
 import importlib.util
 import json
@@ -17,10 +20,10 @@ import zlib
 
 import faultarena
 import faultjobs
-import faultjudge
-import places
+import faultcheck
+import placementcheck
 import stories
-import timing
+import timingcheck
 from logtest import CLASS, DISPATCHER, FOLDER, LEADER, Q, WORKER, History, change, check, claim_path, create, delete, task_name
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -81,7 +84,7 @@ class Bench:
         try:
             with open(folder + "/ledger", "w", encoding="ascii") as file:
                 file.write("".join(self.ledger))
-            return faultjudge.Judge("/zkq", self.log.records, faultjudge.read_ledger(folder + "/ledger"), self.client)
+            return faultcheck.Judge("/zkq", self.log.records, faultcheck.read_ledger(folder + "/ledger"), self.client)
         finally:
             shutil.rmtree(folder)
 
@@ -91,11 +94,11 @@ class TimingTest(unittest.TestCase):
     def task(one, claimed=None, ended=None, state="done", created=0, **payload):
         """Times are seconds since 1970, and zxids, too."""
         claim = claimed and types.SimpleNamespace(zxid=claimed, wall_ms=1000 * claimed)
-        return timing.Task(one, payload, 1000 * created, claim, ended and timing.End(state, ended, 1000 * ended))
+        return timingcheck.Task(one, payload, 1000 * created, claim, ended and timingcheck.End(state, ended, 1000 * ended))
 
     def test_each_rule(self):
         task, at = self.task, "1970-01-01T00:00:%02dZ"
-        first, each = task("a", 1, 5), timing.EVERY_SECOND
+        first, each = task("a", 1, 5), timingcheck.EVERY_SECOND
         nightly = task("a", 1, 5, created=1, schedule="s", instant=at % 1)
         for word, tasks in (
                 ("", [first, task("b", 6, 7, after=["a"], start_at=at % 6), task("c", None, 6, "skipped", after_fail=["a"])]),
@@ -109,7 +112,7 @@ class TimingTest(unittest.TestCase):
                 ("schedule", [nightly, task("b", created=1, schedule="s", instant=at % 1)]),
                 ("schedule", [nightly, task("b", 4, 7, created=3, schedule="s", instant=at % 3)]),
                 ("schedule", [task(one, created=9, schedule=each, instant=at % second) for one, second in (("a", 1), ("b", 3))])):
-            wrong = timing.judge({one.id: one for one in tasks})
+            wrong = timingcheck.judge({one.id: one for one in tasks})
             self.assertEqual([text.partition(":")[0] for text in wrong], word.split(), (tasks, wrong))
 
 
@@ -117,9 +120,9 @@ class JobTest(unittest.TestCase):
     @staticmethod
     def job(*members, accepted=1, state=None, counts=None, limit=0, **asked):
         """Each member is (zxid of its claim or None, zxid of its end, state)."""
-        made = {number: faultjobs.Member([(claimed, ended)] if claimed else [], timing.End(outcome, ended, 0))
+        made = {number: faultjobs.Member([(claimed, ended)] if claimed else [], timingcheck.End(outcome, ended, 0))
                 for number, (claimed, ended, outcome) in enumerate(members, 1)}
-        return faultjobs.Job("j", {"size": len(members), **asked}, accepted, state and timing.End(state, 20, 0), {"job": {"counts": counts}},
+        return faultjobs.Job("j", {"size": len(members), **asked}, accepted, state and timingcheck.End(state, 20, 0), {"job": {"counts": counts}},
                              made, [limit], False)
 
     def test_each_rule(self):
@@ -156,51 +159,51 @@ class JudgeTest(unittest.TestCase):
         self.assertEqual(found.wrong, [])
         return found
 
-    def test_good(self):
+    def test_valid_run(self):
         self.bench.finish()
         self.bench.submit(B, "2-0", 2, 1, answer="info", in_tree=False)
         found = self.good()
         self.assertEqual((found.figures()["tasks"], found.figures()["submits"]), (1, {"ok": 1, "info": 1}))
 
-    def test_stuck(self):
+    def test_stuck_task(self):
         self.flagged("stuck")
 
-    def test_lost(self):
+    def test_lost_task(self):
         self.bench.finish()
         self.bench.submit(B, "2-0", 2, 1, in_tree=False)
         self.flagged("lost")
 
-    def test_refused_and_there(self):
+    def test_refused_task_exists(self):
         self.bench.finish()
         self.bench.submit(B, "2-0", 2, 1, answer="fail")
         self.flagged("unexpected")
 
-    def test_unknown_outcome_and_there_twice(self):
+    def test_unknown_outcome_with_duplicate_task(self):
         self.bench.finish()
         self.bench.submit(B, "2-0", 2, 1, answer="info")
         self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name("c" * 12, 2)), b'{"name":"2-0"}'))
         self.flagged("twice: 2-0")
 
-    def test_nobody_submitted(self):
+    def test_task_that_was_never_submitted(self):
         self.bench.finish()
         self.bench.log.do(300, check(Q + "/tasks/0", 0), create("%s/tasks/0/%s" % (Q, task_name(B, 2)), b'{"name":"x"}'))
         self.flagged("unexpected")
 
-    def test_key_twice(self):
+    def test_duplicate_idempotency_key(self):
         self.bench.finish()
         for n, token in ((2, B), (3, "c" * 12)):
             self.bench.submit(token, "2-0", n, n, key="k")
         self.flagged("twice: key")
 
-    def test_nowhere(self):
+    def test_execution_without_claim(self):
         self.bench.ledger.append(line("start", ID_A, 77))
         self.flagged("nowhere")
 
-    def test_on_another_worker(self):
+    def test_execution_on_wrong_worker(self):
         self.bench.ledger = [line("start", ID_A, 1, worker="w2.bbbbbbbb")]
         self.flagged("nowhere")
 
-    def test_before_it_was_given_out(self):
+    def test_execution_before_assignment(self):
         self.bench.ledger = [line("start", ID_A, 1, at=-1.5)]
         self.flagged("nowhere")
 
@@ -212,16 +215,16 @@ class JudgeTest(unittest.TestCase):
         self.bench.ledger = [line("start", ID_A, 1, 2)]
         self.flagged("attempt")
 
-    def test_one_after_another_is_good(self):
+    def test_consecutive_attempts_are_valid(self):
         self.bench.again(2, at=0.6)
         self.bench.finish(fence=2)
         self.good()
 
-    def test_overlap(self):
+    def test_overlapping_attempts(self):
         self.bench.again(2, at=0.3)
         self.flagged("overlap")
 
-    def test_overlap_of_a_stopped_worker_is_good(self):
+    def test_overlap_with_stopped_worker_is_valid(self):
         self.bench.again(2, at=0.3)
         self.bench.finish(fence=2)
         self.bench.say("fault", "begin", 9, kind="runner-pause", target="w1", stops=["w1"], at=0.2)
@@ -230,8 +233,8 @@ class JudgeTest(unittest.TestCase):
         self.bench.client[-2]["stops"] = ["w2"]
         self.flagged("overlap")
 
-    def test_started_in_the_moment_of_a_stop(self):
-        """Its first line comes when the worker goes on, after the next attempt has begun elsewhere."""
+    def test_attempt_starts_as_worker_is_stopped(self):
+        """The attempt writes its first line when the worker resumes, after the next attempt has started elsewhere."""
         self.bench.again(2, at=1)
         self.bench.finish(fence=2)
         self.bench.ledger[:2] = [line("start", ID_A, 1, at=3)]
@@ -241,7 +244,7 @@ class JudgeTest(unittest.TestCase):
         self.bench.ledger.append(line("beat", ID_A, 1, at=4.5))
         self.flagged("fence")
 
-    def test_stopped_twice_goes_on_when_both_are_over(self):
+    def test_worker_resumes_after_both_stops_end(self):
         self.bench.again(2, at=1)
         self.bench.finish(fence=2)
         self.bench.ledger[:2] = [line("start", ID_A, 1, at=0.1), line("beat", ID_A, 1, at=4.5)]
@@ -250,7 +253,7 @@ class JudgeTest(unittest.TestCase):
             self.bench.say("fault", "end", n, kind="worker-freeze", at=end)
         self.assertEqual(self.good().overlaps_excused, 1)
 
-    def test_overlap_that_was_asked_for(self):
+    def test_overlap_of_non_exclusive_task_is_valid(self):
         self.bench.client[0]["tasks"][0]["mode"] = "non-exclusive"
         self.bench.again(2, at=0.3)
         self.bench.finish(fence=2)
@@ -270,7 +273,7 @@ class JudgeTest(unittest.TestCase):
         self.bench.finish()
         self.flagged("result")
 
-    def test_another_exit_code(self):
+    def test_wrong_exit_code(self):
         self.bench.finish(code=4)
         self.flagged("result")
 
@@ -304,7 +307,7 @@ class JudgeTest(unittest.TestCase):
         self.bench.say("retry", "ok", 9, id=ID_A, ids=list(retries)[1:])
         self.flagged("lost: not all of")
 
-    def test_held_and_given_out(self):
+    def test_held_task_is_assigned(self):
         self.bench.finish()
         self.bench.say("hold", "invoke", 5, id=ID_A)
         self.bench.say("hold", "ok", 5, id=ID_A)
@@ -328,7 +331,7 @@ class PlacesTest(unittest.TestCase):
         for n, token in enumerate((A, B)[:until]):
             log.submit(token, n)
             log.assign(n + 1, token, seq=n)
-        wrong = places.judge(log.records).wrong
+        wrong = placementcheck.judge(log.records).wrong
         self.assertEqual(len(wrong), 1 if word else 0, wrong)
         self.assertIn(word, "".join(wrong))
 
@@ -337,8 +340,8 @@ class PlacesTest(unittest.TestCase):
         self.flagged("", {"cpus": 2}, 1)
         self.flagged("of 2000 slots", {"cpus": 2})
 
-    def test_claimed_together(self):
-        """By one znode, of which one task ends, and another one gets a znode of its own."""
+    def test_range_claim(self):
+        """One znode claims several tasks. One of them ends, and another moves to a separate znode."""
         for cpus, count in (1, 0), (2, 1):
             log = History()
             log.do(WORKER, change("/zkq/workers/w1", 1, b'{"inc": "aaaaaaaa", "slots": 2}'))
@@ -348,10 +351,10 @@ class PlacesTest(unittest.TestCase):
             one, two = (claim_path(i + 1, "%sx%d" % (A, i), i) for i in range(2))
             both = one.replace("/1:", "/1-2:")
             log.do(DISPATCHER, check(LEADER), create(both))
-            self.assertEqual(places.judge(log.records).named["db"], 2)
+            self.assertEqual(placementcheck.judge(log.records).named["db"], 2)
             log.do(WORKER, check(FOLDER + "/live-1"), delete(both), create(one), create(two))
             log.do(WORKER, check(FOLDER + "/live-1"), delete(one), delete(tasks[0]))
-            found = places.judge(log.records)
+            found = placementcheck.judge(log.records)
             self.assertEqual((len(found.wrong), found.most["limit db"], found.named["db"]), (count, 2, 1), found.wrong)
 
     def test_resources(self):
@@ -377,7 +380,7 @@ class LogWatchTest(unittest.TestCase):
         body = struct.pack(">qiqqi", 1, 0, zxid, 0, -10) + b"\0\0\0\0"
         return struct.pack(">qi", zlib.adler32(body), len(body)) + body + b"B"
 
-    def test_majority(self):
+    def test_majority_means_committed(self):
         folder = tempfile.mkdtemp(prefix="zkq-watch-")
         servers = [types.SimpleNamespace(number=i, data="%s/%d" % (folder, i)) for i in (1, 2, 3)]
         try:
@@ -401,7 +404,7 @@ class PlanTest(unittest.TestCase):
     def setUp(self):
         self.faults = load("faults")
 
-    def test_seeds(self):
+    def test_plan_is_determined_by_seed(self):
         kinds = set()
         for seed in range(300):
             plan = self.faults.Plan(seed)
@@ -412,7 +415,7 @@ class PlanTest(unittest.TestCase):
             kinds.update(drawn)
         self.assertEqual(kinds, set(self.faults.KINDS))
 
-    def test_readme_tells_each_kind(self):
+    def test_readme_lists_every_fault(self):
         with open(os.path.join(HERE, "README"), encoding="utf-8") as file:
             text = file.read()
         rows = {row.split("\t")[0]: row for row in text.split("\n") if row.startswith("F") and "\t" in row}
@@ -427,7 +430,7 @@ class PlanTest(unittest.TestCase):
         run.outcome.update(result=run.result(lost), lost_by_servers=lost)
         return run.outcome["result"], self.faults.is_clean(run.outcome)
 
-    def test_result(self):
+    def test_result_classification(self):
         self.assertEqual(self.result("aab"), ("valid", True))
         self.assertEqual(self.result("aaa"), ("unknown", True))
         self.assertEqual(self.result("ab"), ("unknown", True))
@@ -437,8 +440,8 @@ class PlanTest(unittest.TestCase):
         self.assertEqual(self.result("aab", ["lost"], ["0x1"]), ("server", False))
         self.assertEqual(self.result("aab", (), ["0x1"]), ("valid", False))
 
-    def test_forgotten_by_servers(self):
-        """Logs with all that was committed, and a tree without: the digests tell."""
+    def test_data_loss_by_servers(self):
+        """The logs contain every committed transaction but the tree does not; the digests reveal the loss."""
         def whole_history(_):
             raise self.faults.txnlog.Damaged("no log is the whole history: " + "; ".join(why))
         ensemble = types.SimpleNamespace(servers=[types.SimpleNamespace(data="")] * 3, watch=types.SimpleNamespace(committed=set))
@@ -449,7 +452,7 @@ class PlanTest(unittest.TestCase):
             why = [digest, hole, hole]
             self.assertEqual(self.faults.lost_by_servers(ensemble), [])
 
-    def test_pairs(self):
+    def test_fault_pairs(self):
         made = [{"kind": kind, "at": at, "seconds": 1} for kind, at in (("a", 0), ("b", 2.5), ("c", 9))]
         self.assertEqual(self.faults.pairs(made), ["a + b"])
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""faulttraffic: clients of a fault run: what they ask for is drawn from a seed, what they are told goes into the history."""
+"""The clients of a fault run. Their requests are derived from a seed, and the replies are recorded in the history."""
 import datetime
 import json
 import os
@@ -9,7 +9,7 @@ import threading
 import time
 
 import stories
-import timing
+import timingcheck
 from faultarena import WORKERS
 from proxy import DOWN, UP, Forwarder
 from stories import KazooException
@@ -22,7 +22,7 @@ OK, NOTHING, UNKNOWN = 0, 69, 75
 # Much output in a line without end; and a process that outlives its parent.
 WAYS = {"loud": 'head -c 3000000 /dev/zero; exec "$@"', "leaves": 'setsid -f sleep 300 < /dev/null > /dev/null 2>&1; exec "$@"'}
 
-# What some tasks ask of their worker, and where they may run; places.py judges whether they got it.
+# What some tasks ask of their worker, and where they may run; placementcheck.py judges whether they got it.
 REQUESTS = ({"cpus": 2}, {"cpus": 0.5}, {"resources": {"licence": 1}}, {"cpus": 2, "resources": {"licence": 0.5}},
           {"where": "zone==a"}, {"where": "zone==b"}, {"not_on": ["w1"]}, {"limits": {"db": 2}}, {"limits": {"net": 3}},
           {"spread": {"zone": 3}}, {"group": "one"}, {"group": "two"})
@@ -267,7 +267,7 @@ class Traffic:
             self.odd.append("zkq %s: exit %d: %s" % (what, done.returncode, done.stderr[-300:]))
         return done.returncode
 
-    # ---- at a time, and after each other: timing.py judges it ----
+    # ---- at a time, and after each other: timingcheck.py judges it ----
 
     def waiters(self, who, rng):
         """Tasks that start at a time, by a time, or after some that were submitted of late, these among them."""
@@ -295,7 +295,7 @@ class Traffic:
     def schedules(self, who, rng):
         """One that stays as it is, and one that somebody changes, pauses and resumes all the time."""
         each = ["--at=@every 1s", "--overlap=allow", "--catch-up=all", "--", *self.effect, "0.1", "0"]
-        while self.ask(who, "cron set", timing.EVERY_SECOND, *each) != OK and not self.closing.is_set():
+        while self.ask(who, "cron set", timingcheck.EVERY_SECOND, *each) != OK and not self.closing.is_set():
             pass
         while not self.closing.is_set():
             self.ask(who, "cron set", "changing", "--at=@every %ds" % rng.choice((1, 1, 2)), "--catch-up=" + rng.choice(("last", "all", "none")),

@@ -117,7 +117,7 @@ class Files(unittest.TestCase):
         self.assertIn("send it with --send", client.zkq("submit", "--dry-run", "--shell=./alert.sh|wc").stderr)
         self.assertEqual(client.zkq("submit", "--dry-run", "--send=alert.sh", "--shell=./alert.sh", "--on-fail=/bin/true").stderr, "")
 
-    def test_wrong_input(self):
+    def test_invalid_scripts_and_options(self):
         client = self.client
         client.write("random", os.urandom(66000))
         client.write("a/same", "a")
@@ -143,7 +143,7 @@ class Files(unittest.TestCase):
             self.assertIn(message, client.zkq("submit", *options, "true", code=code).stderr)
 
     @stories.sanitized
-    def test_awkward_names_come_back(self):
+    def test_unusual_file_names_are_returned(self):
         client = self.client
         names = ["-rf", "a b\n", "$(x)*", "é" * 120, "\udcff\udcfe", ".hidden", "deep/" * 40 + "file"]
         for name in names:
@@ -191,7 +191,7 @@ class Files(unittest.TestCase):
                 self.assertIn("damaged on worker w1", client.zkq("get", "-C", "new", task, code=1).stderr)
                 self.assertEqual(os.listdir(client.path("new")), [])
 
-    def test_missing_products_fail_the_task(self):
+    def test_missing_return_files_fail_the_task(self):
         client = self.client
         for command, message in (("touch a", "no file matches 'b'"), ("touch a; mkfifo b", "neither a regular file"),
                                  ("touch a; truncate -s 2G b", "limit of 1 GiB"),

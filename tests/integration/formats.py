@@ -68,7 +68,7 @@ class Format(unittest.TestCase):
         self.assertIn(self.message("the export of", cluster, found), done.stderr)
         self.assertIsNone(cluster.client.exists(target))
 
-    def test_other_format(self):
+    def test_unsupported_format_is_refused(self):
         with stories.Cluster() as cluster:
             dispatcher = cluster.dispatcher("d0")
             cluster.ready(0)

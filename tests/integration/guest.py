@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The memory that a task asked for is all it gets, by control groups. Few machines where tests run let us make these, so the worker
-runs in a guest: a kernel of Debian's, emulated by qemu, with a group delegated to the worker as to a service with Delegate=yes."""
+"""Tests that control groups enforce the resource limits of a task.
+
+Few test machines allow the creation of control groups, so the worker runs in a qemu guest with a Debian kernel. The
+guest delegates a group to the worker, as systemd does for a service with Delegate=yes.
+"""
 import glob
 import os
 import platform

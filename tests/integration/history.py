@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What results record about their tasks, and changes to the time limit of a running task."""
+"""Tests the task details recorded in results, and changes to the time limit of a running task."""
 import json
 import os
 import signal
@@ -48,7 +48,7 @@ class TimeLimit(unittest.TestCase):
         done = cluster.zkq("update", "--timeout=30s", "-t", limit, task)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
-    def test_running_task(self):
+    def test_update_while_running(self):
         """The limit and its warning move, survive the coordinator, apply to the next attempt, and block no other request."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
@@ -91,7 +91,7 @@ class TimeLimit(unittest.TestCase):
             self.assertIn("Limit     19 s", cluster.zkq("show", again).stdout)
             cluster.zkq("cancel", again)
 
-    def test_too_late(self):
+    def test_update_is_refused_once_stopping(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             start(cluster)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks that are held and released, by zkq and by hand."""
+"""Tests holding and releasing tasks, with zkq and with a plain ZooKeeper client."""
 import json
 import unittest
 
@@ -20,7 +20,8 @@ def is_held(cluster, one):
 class Holds(unittest.TestCase):
     @stories.sanitized
     def test_hold_and_release(self):
-        """Held ones never start, whoever leads; released ones do; what is submitted held never starts first."""
+        """Held tasks do not start under any leader, and released tasks do. A task submitted as held never starts
+        early."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             first = cluster.dispatcher("d1")
@@ -78,8 +79,9 @@ class Holds(unittest.TestCase):
                 self.assertEqual(cluster.result(one)["state"], "done")
             cluster.judge([*held, busy, *many])
 
-    def test_by_hand(self):
-        """With any client: requests about one task or several; who asks and why is optional. A condition may be deleted, too."""
+    def test_hold_with_any_zookeeper_client(self):
+        """Any client can write a request for one or more tasks; requester and reason are optional. A condition can also
+        be deleted directly."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -126,7 +128,7 @@ class Holds(unittest.TestCase):
             cluster.judge([*tasks, busy])
 
     def test_without_a_dispatcher(self):
-        """The request stands, and is fulfilled before anything is assigned."""
+        """The request persists, and the next leader applies it before it assigns any task."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             first = cluster.dispatcher("d1")

@@ -24,7 +24,7 @@ class Hooks(unittest.TestCase):
             found[name] = hook_id, event
         return found
 
-    def test_commands(self):
+    def test_hook_commands_run(self):
         """One task kills the leader as it fails. The others end in a paused queue, which also limits its running tasks."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)

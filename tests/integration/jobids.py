@@ -192,7 +192,7 @@ class JobIds(unittest.TestCase):
         self.client.write("array.sh", "#!/bin/sh\n#ZKQ --array 1-2\n")
         self.assertIn("#ZKQ lines", self.client.zkq("submit", "--each=-", "./array.sh", text="a\n", code=64).stderr)
 
-    def test_number_that_the_job_lacks(self):
+    def test_nonexistent_member_number(self):
         job = self.client.submit("--array=0-4:2", "true")
         for command, code in (("show", 1), ("logs", 1), ("cancel", 1), ("wait", 125)):
             self.assertIn(job + "[3]: the job has no such member", self.client.zkq(command, job + "[3]", code=code).stderr)
@@ -205,7 +205,7 @@ class JobIds(unittest.TestCase):
         zkq("cancel", job)
         self.assertEqual(self.cluster.result(job)["job"]["counts"], {"done": 1, "cancelled": 1})
 
-    def test_order_of_members_stays(self):
+    def test_member_dependencies_cannot_be_removed(self):
         job = self.client.zkq("submit", "--hold", "--file=-",
                               text='{"label":"a","noop":true}\n{"after":["a"],"noop":true}\n').stdout.strip()
         self.assertIn("cannot be removed", self.client.zkq("update", "--no-deps", job + "[2]", code=1).stderr)

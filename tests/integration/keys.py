@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""zkq admin secure, key: an open tree is closed, and keys are replaced and revoked, while tasks run and daemons live on."""
+"""Tests zkq admin secure and zkq admin key under load and without restarting the daemons.
+
+An open tree is closed, and access keys are rotated and revoked.
+"""
 import contextlib
 import http.client
 import json
@@ -159,8 +162,8 @@ class Keys(unittest.TestCase):
         self.assertNotEqual(new, old)
         cluster.wait(lambda: self.accepts(address, new) and not self.accepts(address, old), 20, "only the new token is accepted")
 
-    def test_token_of_a_worker_that_is_cut_off(self):
-        """Its znodes vanish with its session, so a revocation cannot wait for it."""
+    def test_token_of_disconnected_worker(self):
+        """The worker's znodes disappear with its session, so a revocation cannot wait for that worker."""
         with self.begin(1) as cluster, Forwarder(cluster.ensemble.address) as proxy:
             self.admin(cluster, "init")
             cluster.client.add_auth("digest", self.keys()[0])
@@ -220,7 +223,7 @@ class Keys(unittest.TestCase):
             cluster.judge(traffic.ids, ("done",))
 
     def test_outdated_key_file(self):
-        """Another machine has added a key, and this one has not got the file yet."""
+        """Another machine has added an access key, and this machine has not received the new file yet."""
         with self.begin(1) as cluster:
             self.admin(cluster, "init")
             outdated = shutil.copy2(self.key_file, cluster.folder + "/outdated")
@@ -275,8 +278,9 @@ class Keys(unittest.TestCase):
                     thief.set(ROOT, json.dumps(record).encode())
         thief.DataWatch(ROOT, on_change)
 
-    def test_revoked_key_is_dead(self):
-        """Also in sessions that were open before and fight back, and for what a program creates that hung meanwhile."""
+    def test_revoked_key_has_no_access(self):
+        """This includes sessions that were already open and try to keep their access, and znodes created by a program
+        that hung during the revocation."""
         with self.begin(3 if stories.OPTIONS.all else 1) as cluster:
             self.closed_cluster(cluster)
             old, = self.keys()

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""10,000 tasks while dispatchers, coordinators, runners and servers are killed with -9: every accepted task gets exactly
-one result, none is lost, and dispatching resumes (with --all: within the session timeout and two seconds)."""
+"""Runs up to 10,000 tasks while dispatchers, coordinators, runners and servers are killed with SIGKILL.
+
+Every accepted task must get exactly one result, and dispatching must resume (with --all, within the session timeout
+plus two seconds).
+"""
 import os
 import signal
 import unittest

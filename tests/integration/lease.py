@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Two copies of an exclusive task never run at once: a worker that is cut off pauses or kills its task before another
-starts it. A paused copy still exists, so copies are detected by their progress: each beat of a task is a line with its
-fence, its worker and the boot-time clock.
+"""Tests that two copies of an exclusive task never run at once.
+
+A disconnected worker pauses or kills its task before another worker starts it. A paused copy still exists, so copies
+are detected by their progress: each heartbeat of a task is a line with its fencing token, its worker and the boot-time
+clock.
 
 With short timeouts a task has only 0.3 s to freeze, so on a busy machine it may be killed instead. Tests that require a
-pause use PAUSE_LOST_AFTER_S."""
+pause use PAUSE_LOST_AFTER_S.
+"""
 import contextlib
 import itertools
 import json
@@ -65,7 +68,7 @@ class Lease(unittest.TestCase):
     def proxied(self, cluster):
         return Forwarder(cluster.ensemble.address)
 
-    def test_swallowed(self):
+    def test_packets_dropped(self):
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
             proxy.swallow()
@@ -75,7 +78,7 @@ class Lease(unittest.TestCase):
             self.check_first_copy_dies(cluster, ledger, cut, one)
             cluster.judge([one], {"done"})
 
-    def test_cut(self):
+    def test_connection_reset(self):
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy, 2)
             started = Ledger(cluster.folder, "started")
@@ -106,7 +109,7 @@ class Lease(unittest.TestCase):
             self.check_first_copy_dies(cluster, ledger, cut, one)
             cluster.judge([one], {"done"})
 
-    def test_runner_stopped_and_cut(self):
+    def test_runner_stopped_and_disconnected(self):
         """The watchdog enforces the lease without the runner."""
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
@@ -120,7 +123,7 @@ class Lease(unittest.TestCase):
             cluster.judge([one], {"done"})
 
     @stories.slow
-    def test_watchdog_stopped_and_cut(self):
+    def test_watchdog_stopped_and_disconnected(self):
         """The runner kills what the watchdog has not paused."""
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
@@ -132,7 +135,7 @@ class Lease(unittest.TestCase):
             cluster.judge([one], {"done"})
 
     @stories.slow
-    def test_runner_and_watchdog_stopped_and_cut(self):
+    def test_runner_and_watchdog_stopped_and_disconnected(self):
         """The coordinator has the keeper kill the runner and its tasks."""
         with Cluster(short_timeouts=True) as cluster, self.proxied(cluster) as proxy:
             ledger, cut, one = self.two_workers(cluster, proxy)
@@ -214,8 +217,8 @@ class Lease(unittest.TestCase):
             self.assertEqual(len(ledger.lines()), beats)
             proxy.forward()
 
-    def test_twin(self):
-        """A second worker of that name on the same machine waits, and disturbs nothing."""
+    def test_duplicate_worker_name_waits(self):
+        """A second worker of the same name on the same machine waits and does not disturb the first."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -234,7 +237,7 @@ class Lease(unittest.TestCase):
             twin.expected = True
             cluster.judge([one], {"done"})
 
-    def test_short_cut_costs_nothing(self):
+    def test_short_disconnection_keeps_the_attempt(self):
         with Cluster(session_s=6, lost_after_s=12) as cluster, self.proxied(cluster) as proxy:
             ledger, _, one = self.two_workers(cluster, proxy)
             proxy.cut()

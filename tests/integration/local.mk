@@ -6,18 +6,20 @@ EXTRA_DIST += \
 	%D%/GUARANTEES \
 	%D%/README \
 	%D%/RESULTS.md \
+	%D%/acls.py \
 	%D%/admin.py \
 	%D%/api.py \
 	%D%/arrays.py \
-	%D%/bad.py \
+	%D%/badinput.py \
 	%D%/blocked.py \
 	%D%/browser.py \
 	%D%/cancel.py \
 	%D%/check-guarantees \
+	%D%/churn.py \
 	%D%/claims.py \
 	%D%/cli.py \
-	%D%/clitree.py \
 	%D%/client.py \
+	%D%/clitree.py \
 	%D%/commands.py \
 	%D%/conditions.py \
 	%D%/config.py \
@@ -26,17 +28,19 @@ EXTRA_DIST += \
 	%D%/containers.py \
 	%D%/cron.py \
 	%D%/croncli.py \
+	%D%/deadletters.py \
 	%D%/debiancron.py \
-	%D%/dead.py \
+	%D%/deferred.py \
 	%D%/democlusters.py \
 	%D%/diskimage.py \
 	%D%/doctor.py \
 	%D%/drain.py \
+	%D%/externalclients.py \
 	%D%/failover.py \
 	%D%/failures.py \
 	%D%/faultarena.py \
+	%D%/faultcheck.py \
 	%D%/faultjobs.py \
-	%D%/faultjudge.py \
 	%D%/faultkinds.py \
 	%D%/faultresults.py \
 	%D%/faults \
@@ -57,35 +61,31 @@ EXTRA_DIST += \
 	%D%/jobids.py \
 	%D%/keys.py \
 	%D%/kills.py \
-	%D%/later.py \
+	%D%/knownfailures.py \
 	%D%/leakcheck.py \
 	%D%/lease.py \
-	%D%/leaving.py \
-	%D%/leftovers.py \
 	%D%/logs.py \
 	%D%/logtest.py \
-	%D%/many.py \
 	%D%/notify.py \
-	%D%/others.py \
+	%D%/orphans.py \
 	%D%/outage.py \
 	%D%/packages.py \
-	%D%/places.py \
+	%D%/placementcheck.py \
 	%D%/priority.py \
 	%D%/proxy.py \
 	%D%/recovery.py \
 	%D%/resources.py \
 	%D%/retries.py \
 	%D%/rolling.py \
-	%D%/rights.py \
 	%D%/run \
 	%D%/samples.py \
 	%D%/scaling.py \
 	%D%/secret.py \
 	%D%/services.py \
+	%D%/shutdown.py \
 	%D%/status.py \
 	%D%/stories.py \
-	%D%/strangers.py \
-	%D%/timing.py \
+	%D%/timingcheck.py \
 	%D%/trust.py \
 	%D%/txnlog.py \
 	%D%/units.py \

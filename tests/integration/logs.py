@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The output of tasks from afar: followed while their worker is killed, and with the times of its lines."""
+"""Tests remote access to task output: following it while the worker is killed, and line timestamps."""
 import datetime
 import json
 import re
@@ -54,8 +54,8 @@ class Follower:
 
 
 class Logs(unittest.TestCase):
-    def test_order(self):
-        """Both streams in the order in which they were written, for every reader; text stays text however it is cut."""
+    def test_streams_keep_their_order(self):
+        """Every reader gets stdout and stderr in the order written. Text remains valid text wherever it is split."""
         text = "é漢😀\n" * 30000
         script = ('echo 1; stored stdout 2; sleep 0.1; echo 2 >&2; stored stderr 2; sleep 0.1; '
                   'printf 3; stored stdout 3; sleep 0.1; printf 4 >&2; stored stderr 3; sleep 0.1; echo; '
@@ -118,7 +118,7 @@ class Logs(unittest.TestCase):
             self.assertEqual((one.end(), one.text()), (1, "attempt 1\n"))
             self.assertIn("could not be fetched", one.text("err"))
 
-    def test_times(self):
+    def test_line_timestamps(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             worker = cluster.worker("w1")

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""The log reader and the verdict, on hand-made histories: a good one passes, and each bad one is flagged by name."""
+"""Tests txnlog.py and verdict.py on hand-written histories.
+
+A valid history must pass, and each invalid history must be reported under the expected rule.
+"""
 import json
 import os
 import shutil
@@ -107,7 +110,7 @@ class VerdictTest(unittest.TestCase):
         history.assign(1, A)
         return history
 
-    def test_good(self):
+    def test_valid_history(self):
         history = self.good()
         history.finish(1, A)
         history.assign(2, B, seq=1)
@@ -121,7 +124,7 @@ class VerdictTest(unittest.TestCase):
         self.assertEqual(result.stuck(), ["default.0.cccccccccccc"])
         self.assertEqual(result.summary()["assigned twice"], 0)
 
-    def test_requeue_by_a_new_leader_is_good(self):
+    def test_requeue_by_new_leader_is_valid(self):
         history = self.good()
         history.close(WORKER, "/zkq/workers/w1", FOLDER + "/live-1")
         history.close(DISPATCHER, LEADER)
@@ -131,7 +134,7 @@ class VerdictTest(unittest.TestCase):
         self.assertEqual(result.summary()["revoked"], 1)
         self.assertEqual(result.summary()["leaders"], 2)
 
-    def test_return_by_the_next_life_is_good(self):
+    def test_return_by_next_incarnation_is_valid(self):
         history = self.good()
         other = "/zkq/assign/w1.bbbbbbbb"
         history.do(WORKER2, delete(FOLDER + "/live-1"), create(other), create(other + "/live-1", ephemeral=True))
@@ -147,13 +150,13 @@ class VerdictTest(unittest.TestCase):
         history.do(session, delete(claim_path(1, A)), change(FOLDER, 1))
         return history
 
-    def test_return_by_who_has_left_is_good(self):
+    def test_return_by_deregistered_worker_is_valid(self):
         self.assertEqual(self.returned_after_it_left(WORKER).judge().violations, [])
 
-    def test_return_by_another_than_who_has_left(self):
+    def test_return_for_another_deregistered_worker(self):
         self.flagged(self.returned_after_it_left(WORKER2), "author", A)
 
-    def test_retention_is_good(self):
+    def test_retention_is_valid(self):
         history = self.good()
         history.finish(1, A)
         history.do(DISPATCHER, check(LEADER), change(Q + "/done/0", 1), )
@@ -161,7 +164,7 @@ class VerdictTest(unittest.TestCase):
         history.do(DISPATCHER, check(LEADER), delete(Q + "/done/0/" + A))
         self.assertEqual(history.judge().violations, [])
 
-    def test_lost(self):
+    def test_lost_task(self):
         history = self.good()
         history.do(WORKER, check(FOLDER + "/live-1"), delete(claim_path(1, A)), delete("%s/tasks/0/%s" % (Q, task_name(A))))
         self.flagged(history, "lost", A)
@@ -187,7 +190,7 @@ class VerdictTest(unittest.TestCase):
         history.assign(2, A)
         self.flagged(history, "claim", "2 claims")
 
-    def test_claim_for_no_task(self):
+    def test_claim_without_task(self):
         history = self.good()
         history.assign(2, "dddddddddddd", seq=7)
         self.flagged(history, "claim", "not in tasks")
@@ -197,12 +200,12 @@ class VerdictTest(unittest.TestCase):
         history.do(DISPATCHER, check(LEADER), delete("%s/tasks/0/%s" % (Q, task_name(A))), create(Q + "/done/0/" + A))
         self.flagged(history, "claim", "not in tasks")
 
-    def test_claim_number_used_again(self):
+    def test_claim_number_reused(self):
         history = self.good()
         history.assign(1, B, seq=1, fence=5)
         self.flagged(history, "claim", "used again")
 
-    def test_fence_does_not_grow(self):
+    def test_fencing_token_does_not_increase(self):
         history = self.good()
         history.do(DISPATCHER, check(LEADER), check(FOLDER, 0), delete(claim_path(1, A)))
         history.assign(2, A, fence=1)
@@ -216,7 +219,7 @@ class VerdictTest(unittest.TestCase):
         history.do(DISPATCHER, check(LEADER), create(Q + "/done/0/" + A))
         self.flagged(history, "result", "second")
 
-    def test_a_person_discards_a_dead_letter(self):
+    def test_operator_discards_dead_letter(self):
         for state, good in (("discarded", True), ("done", False)):
             history = self.good()
             history.finish(1, A, place="dead", state="dead")
@@ -235,12 +238,12 @@ class VerdictTest(unittest.TestCase):
         history.do(WORKER, check(FOLDER + "/live-1"), change(Q + "/done/0/" + A, 1))
         self.flagged(history, "result", "changed")
 
-    def test_result_of_nothing(self):
+    def test_result_without_task(self):
         history = self.good()
         history.do(DISPATCHER, check(LEADER), create(Q + "/done/0/eeeeeeeeeeee"))
         self.flagged(history, "result", "never accepted")
 
-    def test_resurrected(self):
+    def test_finished_task_reappears(self):
         history = self.good()
         history.finish(1, A)
         history.submit(A, 9)
@@ -251,7 +254,7 @@ class VerdictTest(unittest.TestCase):
         history.do(DISPATCHER, check(FOLDER + "/live-1"), create(claim_path(2, B, 1)))
         self.flagged(history, "leader", "not the leader's")
 
-    def test_assign_without_life_check(self):
+    def test_assign_without_incarnation_check(self):
         history = self.good()
         history.do(DISPATCHER, check(LEADER), create(claim_path(2, B, 1)))
         self.flagged(history, "leader", "life")
@@ -272,22 +275,22 @@ class VerdictTest(unittest.TestCase):
         history.assign(2, B, seq=1)
         self.flagged(history, "leader", "another session")
 
-    def test_order_by_another(self):
+    def test_order_by_non_leader(self):
         history = self.good()
         history.do(SUBMITTER, create(FOLDER + "/o:1:kill"))
         self.flagged(history, "leader", "order")
 
-    def test_segment_deleted_by_another(self):
+    def test_segment_deleted_by_non_leader(self):
         history = self.good()
         history.do(WORKER, delete(Q + "/tasks/0"))
         self.flagged(history, "leader", "segment")
 
-    def test_retention_by_another(self):
+    def test_retention_by_non_leader(self):
         history = self.good()
         history.do(WORKER, change(Q + "/done/0", 2))
         self.flagged(history, "leader", "marked")
 
-    def test_move_by_another(self):
+    def test_move_by_non_leader(self):
         history = self.good()
         history.do(SUBMITTER, create(Q + "/inbox/t-0000000000", b"{}"))
         history.move("t-0000000000", "cccccccccccc", session=SUBMITTER, leader=Q)
@@ -299,14 +302,14 @@ class VerdictTest(unittest.TestCase):
         history.do(DISPATCHER, check(LEADER), delete(Q + "/inbox/t-0000000000"))
         self.flagged(history, "lost", "moved")
 
-    def test_inbox_task_moved_to_nothing(self):
+    def test_inbox_move_creates_no_task(self):
         history = self.good()
         history.do(SUBMITTER, create(Q + "/inbox/t-0000000000", b"{}"))
         history.do(DISPATCHER, check(LEADER), create(Q + "/moved/0/t-0000000000", b'{"id":"default.0.cccccccccccc"}'),
                    delete(Q + "/inbox/t-0000000000"))
         self.flagged(history, "lost", "0 tasks")
 
-    def test_finish_without_life_check(self):
+    def test_finish_without_incarnation_check(self):
         history = self.good()
         history.do(WORKER, delete(claim_path(1, A)), delete("%s/tasks/0/%s" % (Q, task_name(A))), create(Q + "/done/0/" + A))
         self.flagged(history, "author")
@@ -316,13 +319,13 @@ class VerdictTest(unittest.TestCase):
         history.finish(1, A, session=WORKER2)
         self.flagged(history, "worker", "another session")
 
-    def test_finish_after_the_session_is_over(self):
+    def test_finish_after_session_expiry(self):
         history = self.good()
         history.close(WORKER, FOLDER + "/live-1")
         history.finish(1, A)
         self.flagged(history, "worker", "another session")
 
-    def test_finish_of_a_strange_claim(self):
+    def test_finish_of_another_workers_claim(self):
         history = self.good()
         other = "/zkq/assign/w2.cccccccc"
         history.do(WORKER2, create(other), create(other + "/live-1", ephemeral=True))
@@ -340,7 +343,7 @@ class VerdictTest(unittest.TestCase):
         self.flagged(history, "segment")
 
     def test_conditions(self):
-        """By whom a condition is made, and what it says: whether B may be assigned to w1 then."""
+        """The author and content of a condition determine whether task B may be assigned to w1."""
         hold, bound, elsewhere = (create("%s/tasks/0/c.%s.%s" % (Q, B, word)) for word in ("hold", "to.w1", "to.w2"))
         for ops, good in (((check(LEADER), hold), False), ((check(LEADER), bound), True), ((check(LEADER), elsewhere), False),
                           ((check(LEADER), create("%s/tasks/0/c.%s.at.1970-01-01T00:00:00.000Z" % (Q, B))), True),
@@ -373,7 +376,7 @@ class VerdictTest(unittest.TestCase):
         self.flagged(history, "condition", "retry record")
 
     def test_requests(self):
-        """Anybody makes them; only the leader changes or deletes them; workers make nothing of this kind."""
+        """Any client may create a request, but workers never do. Only the leader changes or deletes requests."""
         request, condition = "%s/requests/0.%s" % (Q, B), "%s/tasks/0/c.%s.hold" % (Q, B)
         live = check(FOLDER + "/live-1")
         for session, ops, kind in ((DISPATCHER, (check(LEADER), delete(request)), None), (SUBMITTER, (delete(request),), "author"),
@@ -388,7 +391,7 @@ class VerdictTest(unittest.TestCase):
             else:
                 self.assertEqual(history.judge().violations, [])
 
-    def test_long_folder(self):
+    def test_too_many_children(self):
         history = self.good()
         for i in range(9):
             history.submit("%012d" % i, 10 + i)
@@ -415,7 +418,7 @@ class VerdictTest(unittest.TestCase):
         history.finish(2, B, seq=5)
         return first, history
 
-    def test_every_operation_matters(self):
+    def test_removed_operation_is_detected(self):
         first, history = self.whole()
         self.assertEqual(history.judge().violations, [])
         for at in range(first, len(history.records)):
@@ -429,7 +432,7 @@ class VerdictTest(unittest.TestCase):
                 judged = mutant.judge()
                 self.assertTrue(judged.violations or judged.stuck(), "without %s" % op)
 
-    def test_every_author_matters(self):
+    def test_changed_author_is_detected(self):
         first, history = self.whole()
         for at in range(first, len(history.records)):
             if history.records[at].session == SUBMITTER:
@@ -438,7 +441,7 @@ class VerdictTest(unittest.TestCase):
             mutant.records[at].session = 999
             self.assertTrue(mutant.judge().violations, repr(mutant.records[at]))
 
-    def test_every_transaction_matters(self):
+    def test_removed_transaction_is_detected(self):
         first, history = self.whole()
         for at in range(first, len(history.records)):
             _, mutant = self.whole()
@@ -504,19 +507,19 @@ class TogetherTest(unittest.TestCase):
         found = history.judge().violations
         self.assertTrue(any(v.startswith(kind + ":") and text in v for v in found), found)
 
-    def test_names(self):
+    def test_claim_names(self):
         self.assertEqual(claims.each("9-11:q:3:5.%s.-.%sx8-0000000099:1:%032x" % (CLASS, A, 255)), [
             "%d:q:3:5.%s.-.%sx%d-%010d:1:%032x" % (9 + i, CLASS, A, 8 + i, 99 + i, 255 + i) for i in range(3)])
         self.assertEqual(claims.each("9:q:3:x:2:" + "0" * 32), ["9:q:3:x:2:" + "0" * 32])
         for name in "o:9:kill", "live-1", "9-9:q:3:ax1-0000000001:1:" + "0" * 32, "9-300:q:3:ax1-0000000001:1:" + "0" * 32:
             self.assertEqual(claims.each(name), [])
 
-    def test_held(self):
+    def test_held_claims(self):
         znodes = [self.znode(1, 3).rpartition("/")[2], self.znode(4, 4).rpartition("/")[2]]
         live = {Q + "/tasks/0": [task_name(self.BATCH[1], 1)]}
         self.assertEqual([name.partition(":")[0] for name in claims.held(znodes, "/zkq", live.get)], ["2", "4"])
 
-    def test_good(self):
+    def test_valid_history(self):
         _, history = self.whole()
         result = history.judge()
         self.assertEqual((result.violations, result.stuck()), ([], []))
@@ -524,7 +527,7 @@ class TogetherTest(unittest.TestCase):
         summary = result.summary()
         self.assertEqual((summary["claims"], summary["assigned twice"], summary["returned"], summary["revoked"]), (6, 1, 1, 0))
 
-    def test_every_operation_matters(self):
+    def test_removed_operation_is_detected(self):
         first, history = self.whole()
         for at in range(first, len(history.records)):
             for gone in range(len(history.records[at].ops)):
@@ -535,7 +538,7 @@ class TogetherTest(unittest.TestCase):
                 judged = mutant.judge()
                 self.assertTrue(judged.violations or judged.stuck(), "%d: without %s" % (at, op))
 
-    def test_every_author_and_transaction_matters(self):
+    def test_changed_author_or_removed_transaction_is_detected(self):
         first, history = self.whole()
         for at in range(first, len(history.records)):
             _, mutant = self.whole()
@@ -554,13 +557,13 @@ class TogetherTest(unittest.TestCase):
         result = history.judge()
         self.assertEqual((result.violations, result.summary()["revoked"], len(result.unclaimed)), ([], 3, 4))
 
-    def test_goes_back_and_stays(self):
+    def test_returned_task_is_still_claimed(self):
         history = self.given()
         self.finish(history, delete(self.znode(1, 4)), create(self.znode(1, 3)), create(self.znode(4, 4)))
         history.assign(5, self.BATCH[2], seq=2)
         self.flagged(history, "claim", "2 claims")
 
-    def test_worker_claims_more(self):
+    def test_worker_claims_additional_task(self):
         history = self.given()
         self.finish(history, delete(self.znode(1, 4)), create(self.znode(1, 5)))
         self.flagged(history, "leader", self.BATCH[4])
@@ -570,7 +573,7 @@ class TogetherTest(unittest.TestCase):
         self.finish(history, delete(self.znode(1, 4)), create(self.znode(1, 4, fence=9)))
         self.flagged(history, "leader", self.BATCH[0])
 
-    def test_worker_keeps_both(self):
+    def test_worker_keeps_old_and_new_claim(self):
         history = self.given()
         self.finish(history, create(self.znode(2, 2)))
         self.flagged(history, "leader", self.BATCH[1])
@@ -585,7 +588,7 @@ class TogetherTest(unittest.TestCase):
         self.finish(history, *self.ends(1, 2, 3, 4), check(self.znode(1, 4)))
         self.flagged(history, "claim", "nothing any more")
 
-    def test_data(self):
+    def test_claim_with_data(self):
         self.flagged(self.given(data=b"started"), "claim", "data")
         history = self.given()
         self.finish(history, change(self.znode(1, 4), 1, b"started"))
@@ -632,7 +635,7 @@ class ReaderTest(unittest.TestCase):
             out.append(body + struct.pack(">iQ", 2, tree.digest))
         return out
 
-    def test_kinds(self):
+    def test_record_types(self):
         self.write(raw(7, 1, txnlog.CREATE_SESSION, struct.pack(">i", 9000)),
                    raw(7, 2, CREATE, jute_create("/a", b"xy", True, 1)),
                    raw(7, 3, txnlog.MULTI, multi((CHECK, jute_string("/a") + struct.pack(">i", 4)), (DELETE, jute_string("/b")),
@@ -654,12 +657,12 @@ class ReaderTest(unittest.TestCase):
         with self.assertRaises(txnlog.Damaged):
             txnlog.read_folder(self.folder)
 
-    def test_torn_end(self):
+    def test_truncated_last_record(self):
         body = raw(7, 2, DELETE, jute_string("/a"))
         self.write(raw(7, 1, DELETE, jute_string("/a")), end=struct.pack(">qi", zlib.adler32(body), len(body)) + body[:9])
         self.assertEqual(len(txnlog.read_folder(self.folder)), 1)
 
-    def test_nonsense(self):
+    def test_garbage_input(self):
         with open(os.path.join(self.folder, "log.1"), "wb") as file:
             file.write(b"no log at all, but long enough")
         with self.assertRaises(txnlog.Damaged):
@@ -671,7 +674,7 @@ class ReaderTest(unittest.TestCase):
             with self.assertRaises(txnlog.Damaged):
                 txnlog.read_record(body[:size])
 
-    def test_hole(self):
+    def test_gap_in_zxids(self):
         self.write(raw(7, (1 << 32) + 1, DELETE, jute_string("/a")), raw(7, (1 << 32) + 3, DELETE, jute_string("/a")))
         self.assertEqual(txnlog.holes(txnlog.read_folder(self.folder)), [(1 << 32) + 1])
         with self.assertRaises(txnlog.Damaged):

@@ -141,7 +141,7 @@ class Delivery(unittest.TestCase):
                 self.assertIn("HTTP status %d" % to.status, done.stderr)
             self.assertEqual(to.notify("--test", "http://127.0.0.1:1/").returncode, 75)
 
-    def test_digest(self):
+    def test_digest_of_many_events(self):
         with Receivers() as to:
             events = [failure(i, exit=2 + (i == 7)) for i in range(100)] + [{"event": "omitted", "count": 900}]
             self.assertEqual(to.notify("mailto:ops@example.org", events=events).returncode, 0)
@@ -224,7 +224,7 @@ class Alerts(unittest.TestCase):
             self.assertEqual({mail["Message-ID"], post["id"]}, set(to.refused))
 
     @stories.slow
-    def test_storm(self):
+    def test_failure_storm_is_summarized(self):
         with Receivers() as to, Cluster() as cluster:
             count = 1000
             self.zkq(cluster, "queue", "set", "default", *self.start(cluster, to))

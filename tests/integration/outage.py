@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The whole ensemble is stopped for minutes (or seconds) and started again: everything resumes by itself, nobody was
-restarted, and what ran meanwhile is what zkq-guarantees(7) promises."""
+"""Stops the whole ensemble for seconds or minutes, and starts it again.
+
+Work must resume without a restart of any daemon, and tasks must behave during the outage as zkq-guarantees(7)
+specifies.
+"""
 import shutil
 import time
 import unittest
@@ -91,11 +94,11 @@ class Outage(unittest.TestCase):
             return result
 
     @stories.alone
-    def test_one_server_short(self):
+    def test_short_outage_of_one_server(self):
         self.outage(1, 6, short_timeouts=True)
 
     @stories.slow
-    def test_three_servers_minutes(self):
+    def test_long_outage_of_three_servers(self):
         """With the default timeouts, a task survives as its first attempt, although its time limit is shorter than the outage."""
         result = self.outage(3, MINUTES_S, "--time-limit=%ds" % (MINUTES_S - 60), session_s=10, lost_after_s=30)
         if conditions.can_create_cgroup():

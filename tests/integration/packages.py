@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Debian packages of etc/package (in --build) on a real systemd: what people expect of an installation, an upgrade, a removal.
-Needs root and systemd-nspawn."""
+"""Tests installation, upgrade and removal of the Debian packages on a real systemd.
+
+The packages are built by etc/package and expected in --build. The tests need root and systemd-nspawn.
+"""
 import glob
 import subprocess
 import tempfile
@@ -43,9 +45,9 @@ class Packages(unittest.TestCase):
         self.assertEqual(machine.run("stat -c %%U /proc/%s" % machine.pid("zkq-web")), "zkq-web\n")
         machine.run("systemd-analyze security --threshold=15 zkq-web")
 
-    def test_life(self):
-        """Nothing starts before servers are named. What runs survives an upgrade, and a removal waits for it. A purge leaves what is in
-        ZooKeeper, and the keys to it."""
+    def test_install_upgrade_remove_purge(self):
+        """Nothing starts until servers are configured. Running tasks survive an upgrade, and removal waits for them. A
+        purge keeps the data in ZooKeeper and its access keys."""
         with units.Machine() as machine:
             servers = self.start(machine, "/opt/build")
             self.assertIn("/var/lib/zkq-task\n", machine.run("zkq run -q --shell 'touch file && rm file && pwd'"))
@@ -76,9 +78,10 @@ class Packages(unittest.TestCase):
             self.assertIn("queues", machine.run("/usr/bin/python3 -c 'import kazoo.client as k; c = k.KazooClient(\"%s\"); c.start(); "
                                                 "c.add_auth(\"digest\", \"%s\"); print(c.get_children(\"/zkq\"))'" % (servers, key)))
 
-    def test_older_version(self):
-        """Packages of an earlier commit, in a folder "older" beside the others, are upgraded and downgraded while tasks come, beside a
-        dispatcher and a worker that stay old: each task runs once, one that is long goes on, and the log is valid."""
+    def test_upgrade_and_downgrade_under_load(self):
+        """Packages of an earlier commit (subdirectory "older") are upgraded and downgraded under load, while one
+        dispatcher and one worker keep the old version. Each task runs once, a long task continues, and the transaction
+        log is valid."""
         if not glob.glob(OPTIONS.build + "/older/*.deb"):
             self.skipTest("there are no packages of an earlier commit")
         with units.Machine() as machine:

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Thousands of tasks of 100 ms wait at priority 2; then comes one at 9: it is among the next (slots + 1) starts."""
+"""Tests priorities and the redistribution of prefetched tasks.
+
+With thousands of tasks waiting at priority 2, a new task at priority 9 must be among the next (slots + 1) to start.
+"""
 import re
 import threading
 import time
@@ -129,8 +132,9 @@ class Priority(unittest.TestCase):
 
 
 class Idle(unittest.TestCase):
-    def test_nobody_is_idle_beside_long_tasks(self):
-        """Behind thousands of tasks that take no time some that do: they wait ahead at one worker, and the other gets its part."""
+    def test_prefetched_tasks_move_to_idle_worker(self):
+        """Long tasks follow thousands of no-ops and are prefetched by one worker. The other worker still gets its
+        share."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             for name in ("w1", "w2"):

@@ -1,16 +1,16 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""proxy: TCP forwarders for tests, that can cut, refuse, swallow or delay, in one direction or both.
+"""TCP forwarders that reset, refuse, drop or delay traffic, in one or both directions.
 
-    forwarder = Forwarder(("127.0.0.1", 2181))      listens on forwarder.endpoint
-    forwarder.swallow(way)      what comes vanishes, connections stay open: a cut without a reset
-    forwarder.cut()             connections are reset, new ones too
-    forwarder.delay(seconds, way)
-    forwarder.swallow_after(count, way)     from the n-th byte on; then as swallow()
-    forwarder.reset_after(count, way)       n more bytes, of all connections, then one reset; then as before
-    forwarder.forward()         as if nothing had been; where something was swallowed the connection is reset
+    forwarder = Forwarder(("127.0.0.1", 2181))  listens on forwarder.endpoint
+    forwarder.swallow(way)                      drops all data, but keeps connections open
+    forwarder.cut()                             resets existing and new connections
+    forwarder.delay(seconds, way)               delays all data
+    forwarder.swallow_after(count, way)         forwards count more bytes, then acts like swallow()
+    forwarder.reset_after(count, way)           forwards count more bytes over all connections, then resets once
+    forwarder.forward()                         ends the fault, and resets connections that have lost data
 
-A way is UP (from who connected), DOWN (the replies) or BOTH. One thread carries for all forwarders of a process.
+The direction "way" is UP (from the client), DOWN (the replies) or BOTH. One thread serves all forwarders of a process.
 """
 import collections
 import errno

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Coming back: every daemon goes on by itself, without a restart, after what took something away from it. Here is what
-outage.py (the whole ensemble gone), lease.py (cut off) and kills.py do not show."""
+"""Tests that every daemon recovers from a fault without a restart.
+
+Other modules cover the loss of the whole ensemble (outage.py), disconnection (lease.py) and crashes (kills.py).
+"""
 import fcntl
 import os
 import pty
@@ -70,7 +72,7 @@ class Recovery(unittest.TestCase):
         return cluster.session_s + cluster.lost_after_s + 2.5
 
     def test_leader_stopped(self):
-        """Another leads meanwhile; the one that was stopped does not know it, and is refused."""
+        """Another dispatcher takes over. The stopped leader is unaware of that, and its writes are rejected."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -149,7 +151,7 @@ class Recovery(unittest.TestCase):
 
     @stories.slow
     def test_http_stopped(self):
-        """The processes that serve pages hang: tasks and leases do not notice, and they answer again."""
+        """Stopped HTTP processes do not affect tasks or leases, and the daemons serve HTTP again afterwards."""
         with Cluster(short_timeouts=True) as cluster:
             daemon = cluster.dispatcher("d1")
             worker = cluster.worker("w1")
@@ -173,8 +175,8 @@ class Recovery(unittest.TestCase):
             self.assertEqual(assert_no_overlap(ledger), 1)
             cluster.judge(ids + [one], {"done"})
 
-    def test_log_not_read(self):
-        """Whoever reads a log stands still: the leader's terminal after Ctrl-S, a pipe of the worker. Work goes on."""
+    def test_blocked_log_does_not_stop_work(self):
+        """The log reader blocks: the leader's terminal after Ctrl-S, and the worker's pipe. Tasks continue to run."""
         terminal, of_leader = pty.openpty()
         reader, of_worker = os.pipe()
         self.addCleanup(os.close, terminal)
@@ -207,7 +209,7 @@ class Recovery(unittest.TestCase):
 
     @stories.slow
     def test_submitters_stopped(self):
-        """zkq submit -w, run and wait lose their sessions while they are stopped; each then tells the end of its task."""
+        """zkq submit -w, run and wait lose their sessions while stopped; each then reports the result of its task."""
         with Cluster(short_timeouts=True) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 4)
@@ -238,7 +240,8 @@ class Recovery(unittest.TestCase):
     # ---- ZooKeeper refuses, or moves ----
 
     def test_too_many_connections(self):
-        """maxClientCnxns is reached for this host when the daemons start: they say so, keep calm, and come in when there is room."""
+        """maxClientCnxns is reached when the daemons start. They log that, back off, and connect when the server allows
+        it."""
         cluster = Cluster(own_server=True, short_timeouts=True)
         cluster.ensemble.max_connections = 5
         with cluster:
@@ -268,8 +271,8 @@ class Recovery(unittest.TestCase):
             return file.read().count("Too many connections")
 
     @stories.slow
-    def test_too_many_connections_again(self):
-        """The same when they come back from an outage, and others were quicker."""
+    def test_too_many_connections_after_outage(self):
+        """Other clients have used up maxClientCnxns when the daemons reconnect after an outage."""
         cluster = Cluster(own_server=True, short_timeouts=True)
         with cluster:
             daemons = [cluster.dispatcher("d1"), cluster.worker("w1")]
@@ -304,8 +307,8 @@ class Recovery(unittest.TestCase):
         return ["unshare", "-m", "sh", "-c", "mount --make-rprivate / && " + script + ' && exec "$@"', "sh", *command]
 
     @stories.slow
-    def test_names(self):
-        """Names that do not resolve when the daemons start, and later not any more: they say so, and try again."""
+    def test_unresolvable_host_names(self):
+        """Server names fail to resolve, at startup and again later. The daemons log the failure and retry."""
         conditions.require_mounts()
         with Cluster(own_server=True, short_timeouts=True) as cluster:
             hosts = cluster.folder + "/hosts"
@@ -342,7 +345,7 @@ class Recovery(unittest.TestCase):
 
     @stories.slow
     def test_leader_of_ensemble_killed(self):
-        """ZooKeeper elects a new leader: sessions live on, so nobody fails over and no task starts again."""
+        """Sessions survive a ZooKeeper election, so there is no failover and no task restarts."""
         with Cluster(3, session_s=6, lost_after_s=12) as cluster:
             cluster.dispatcher("d1")
             cluster.dispatcher("d2")
@@ -370,9 +373,9 @@ class Recovery(unittest.TestCase):
 
     @stories.slow
     @stories.alone
-    def test_wall_clock(self):
-        """The wall clocks of leader, worker and command are an hour off, either way, and jump while they run: nothing is
-        decided by them. A time limit is kept, no lease ends, nobody is taken for lost."""
+    def test_wall_clock_jumps(self):
+        """The wall clocks of leader, worker and CLI are an hour off in either direction, and jump. No decision depends
+        on them: a time limit is enforced, no lease expires, and no worker is considered lost."""
         if not shutil.which("faketime"):
             self.skipTest("faketime is missing")
         with Cluster(short_timeouts=True) as cluster:
@@ -412,8 +415,8 @@ class Recovery(unittest.TestCase):
             self.assertEqual((found.summary()["leaders"], found.summary()["revoked"]), (1, 0))
 
     @stories.slow
-    def test_wall_clock_of_server(self):
-        """The server's clock jumps: ages are counted by it, but neither sessions nor leases."""
+    def test_server_clock_jumps(self):
+        """The server's clock determines ages, but a jump affects neither sessions nor leases."""
         if not shutil.which("faketime"):
             self.skipTest("faketime is missing")
         cluster = Cluster(session_s=6, lost_after_s=20, own_server=True)     # a server is slow with it
@@ -448,9 +451,9 @@ class Recovery(unittest.TestCase):
 
     # ---- the tree is another one ----
 
-    def test_fences(self):
-        """A store that refuses lower fences goes on with what runs after the data directory of yesterday was put back, the tree was
-        moved to another ensemble, and the server was emptied."""
+    def test_fencing_tokens_increase_after_restore(self):
+        """A store that rejects lower fencing tokens keeps accepting tasks after an old data directory is restored, the
+        tree is moved to another ensemble, and the server is emptied."""
         with Cluster(own_server=True, session_s=stories.SESSION_S) as cluster:
             server, = cluster.ensemble.servers
             for _ in range(50):     # an ensemble that has done something
@@ -495,8 +498,9 @@ class Recovery(unittest.TestCase):
     # ---- full disks ----
 
     @stories.slow
-    def test_disk_of_worker_full(self):
-        """Results are as without, the worker says that it is degraded and takes nothing new, until there is room."""
+    def test_worker_disk_full(self):
+        """Results are unaffected. The worker reports itself unhealthy and accepts no tasks until there is free
+        space."""
         conditions.require_mounts()
         with Cluster(short_timeouts=True) as cluster:
             cluster.dispatcher("d1")
@@ -534,9 +538,9 @@ class Recovery(unittest.TestCase):
             cluster.judge([one] + waits)
 
     @stories.slow
-    def test_disk_of_server_full(self):
-        """The server cannot write its log: who submits is told that nothing was sent or that nobody knows, never that all is well;
-        with room, and the server started again, all that was accepted runs."""
+    def test_server_disk_full(self):
+        """While the server cannot write its log, a submission is reported as not sent or as unknown, never as accepted.
+        After space is freed and the server is restarted, every accepted task runs."""
         conditions.require_mounts()
         cluster = Cluster(own_server=True, short_timeouts=True)
         data = cluster.ensemble.servers[0].folder
@@ -585,7 +589,8 @@ class Recovery(unittest.TestCase):
     # ---- numbers that leave no room ----
 
     def test_smallest_lost_after(self):
-        """A worker that could not renew in time does not start, and says what would do; that does."""
+        """A worker whose lost-after is too short for lease renewal refuses to start. The value that it suggests
+        works."""
         with Cluster(session_s=1, short_timeouts=True) as cluster:
             cluster.dispatcher("d1")
             cluster.lost_after_s = 0.1

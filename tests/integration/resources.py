@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks take slots and named resources of their worker: no single thing is ever in two hands, also when the coordinator is killed."""
+"""Tests slots and named resources: no resource is given to two tasks at once, even if the coordinator is killed."""
 import os
 import signal
 import unittest

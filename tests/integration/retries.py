@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Attempts that fail, ask for later, are stopped or lost; delays over a change of the leader."""
+"""Tests attempts that fail, snooze, are stopped or are lost, and retry delays across a failover."""
 import json
 import time
 import unittest
@@ -27,8 +27,9 @@ class Retries(unittest.TestCase):
         return json.loads(cluster.zkq("show", "--json", one).stdout)["items"][0]
 
     @stories.sanitized
-    def test_ends(self):
-        """Tried again with growing delays, used up, snoozed, excluded."""
+    def test_retry_outcomes(self):
+        """Covers retries with increasing delays, exhausted retries, snoozing, and exits that are excluded from
+        retries."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -81,8 +82,8 @@ class Retries(unittest.TestCase):
             self.assertEqual(cluster.zkq("wait", used).returncode, 4)
             cluster.judge([third, used, later, excluded, slow, killed, unknown, *many], {"done", "dead", "failed"})
 
-    def test_delay(self):
-        """It is seen, outlives the leader, and a request ends it."""
+    def test_delay_survives_failover(self):
+        """The retry delay is displayed, survives a failover, and can be ended by a request."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             ledger = Ledger(cluster.folder)
             first = cluster.dispatcher("d1")
@@ -111,8 +112,8 @@ class Retries(unittest.TestCase):
             self.assertEqual((done.returncode, cluster.state(other)), (0, "cancelled"), done.stderr)
             cluster.judge([one, other])
 
-    def test_lost(self):
-        """A worker is killed with all it has: each task as it said."""
+    def test_lost_worker_follows_task_policy(self):
+        """A worker is killed with all its tasks; each task is handled according to its own options."""
         with Cluster(short_timeouts=True) as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -142,8 +143,8 @@ class Retries(unittest.TestCase):
             self.assertEqual(sorted(words[1] for words in ledger.lines() if words[0] == "2"), ["hold", "overlap", "requeue"])
             cluster.judge(list(tasks.values()), {"done", "lost"})
 
-    def test_drain(self):
-        """What a worker stops for its own reasons uses up no retry."""
+    def test_drain_uses_no_retry(self):
+        """An attempt that the worker stops for its own reasons does not count as a retry."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")

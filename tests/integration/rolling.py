@@ -142,7 +142,7 @@ class Rolling(unittest.TestCase):
             self.assertEqual(cluster.zkq("wait", job).returncode, 0)
             cluster.judge()
 
-    def test_workers_that_are_left_out(self):
+    def test_excluded_workers(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)

@@ -1,18 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every sample of the manual pages and of README is run, and what it shows is what comes.
+"""Runs every example in the manual pages and the README, and compares the output with the documented output.
 
-A sample is a literal display (.Bd, .Dl, or between ``` in README). What it is shows in its text:
+An example is a literal display (.Bd, .Dl, or between ``` in the README). Its text determines how it is tested:
 
-    $ command, output       run by bash with a cluster of its own behind ZKQ_ZK; output is compared
-    a command               run, must succeed; a daemon must stand up
-    {"argv":...}            tasks: zkq submit --stream=- --dry-run takes them
-    create ..., get ...     typed into zkCli; output is compared
-    #include ...            C, compiled, linked with libzkq and run
-    [section]               configuration: --check-config takes it; of systemd: systemd-analyze does
-    groups:, scrape_configs:    Prometheus: promtool takes it
+    $ command, output           run by bash with ZKQ_ZK set to a private cluster; the output is compared
+    a command                   must succeed; a daemon must start
+    {"argv":...}                tasks; zkq submit --stream=- --dry-run must accept them
+    create ..., get ...         entered into zkCli; the output is compared
+    #include ...                C; compiled, linked with libzkq and run
+    [section]                   configuration; checked by --check-config, or by systemd-analyze for a unit
+    groups:, scrape_configs:    Prometheus configuration; checked by promtool
 
-In outputs only what must vary may: ids, times, sizes, process ids, hosts (PATTERNS), and "..." stands for anything. An id in a
-later command of the same page is the one that was printed. What cannot be run is in EXCEPTIONS, with the reason.
+Only ids, times, sizes, process ids and host names may differ in the output (PATTERNS), and "..." matches any text. An
+id in a later command on the same page is replaced by the id that was actually printed. EXCEPTIONS lists the examples
+that cannot be run, with the reason.
 """
 import concurrent.futures
 import glob
@@ -438,13 +439,13 @@ class Samples(unittest.TestCase):
                 if not excepted:
                     cls.todo.setdefault(page, []).append(sample)
 
-    def test_every_exception_is_one(self):
+    def test_no_stale_exceptions(self):
         self.assertEqual(self.exceptions, {}, "not in the pages any more")
 
-    def test_every_command_has_one(self):
+    def test_every_command_has_an_example(self):
         self.assertEqual(self.without, [], "no sample in EXAMPLES")
 
-    def test_a_wrong_sample_is_found(self):
+    def test_wrong_example_is_detected(self):
         place = Place.__new__(Place)
         place.names = {}
         sample = Sample("page", 1, "")
@@ -456,18 +457,18 @@ class Samples(unittest.TestCase):
                 place.compare(sample, "", shown, output)
 
     def test_configuration_file(self):
-        """etc/zkq.conf with each of its keys in force."""
+        """etc/zkq.conf is valid with every setting uncommented."""
         with open(TOP + "/etc/zkq.conf", encoding="utf-8") as file:
             text = re.sub(r"(?m)^;([a-z-]+ = *\S)", r"\1", file.read())
         self.assertGreater(len(re.findall(r"(?m)^[a-z-]+ =", text)), 10)
         with tempfile.TemporaryDirectory() as folder:
             check_config(folder, text, os.environ)
 
-    def test_alerts(self):
+    def test_alert_rules(self):
         with open(TOP + "/etc/monitoring/zkq-alerts.yml", encoding="utf-8") as file, tempfile.TemporaryDirectory() as folder:
             check_prometheus(folder, file.read())
 
-    def test_samples(self):
+    def test_examples_run(self):
         pages_to_run = {page: todo for page, todo in self.todo.items() if page in ONLY} if ONLY else self.todo
         with Cluster(own_server=True) as cluster:
             tools(cluster)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reasons, explanations, beginnings of ids, and what looking costs: in requests and in time."""
+"""Tests waiting reasons, explanations and id prefixes, and the cost of status queries in requests and time."""
 import json
 import os
 import pty
@@ -32,8 +32,9 @@ class Status(unittest.TestCase):
             return found if found["reason"] == reason else None
         return cluster.wait(there, seconds, "%s waits for %s" % (task, reason))
 
-    def test_reasons(self):
-        """Each reason in turn, in lists, alone and explained, the last ones with every dispatcher down."""
+    def test_waiting_reasons(self):
+        """Each reason appears in lists, for a single task and in explain. The last reasons are tested with no
+        dispatcher running."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             leader = cluster.dispatcher("d1")
             cluster.ready(0)
@@ -81,8 +82,8 @@ class Status(unittest.TestCase):
             self.assertEqual(cluster.result(high)["state"], "cancelled")
             self.assertFalse(worker.expected)
 
-    def test_misfits(self):
-        """What no worker will ever take, and a queue that nobody made, are told of by whoever is asked."""
+    def test_unsatisfiable_tasks_are_reported(self):
+        """The commands report tasks that no worker can ever run, and queues that were never created."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 1, queues="default,rendr", extra=["--label=zone=eu"])
@@ -115,7 +116,8 @@ class Status(unittest.TestCase):
             os.close(terminal)
 
     def test_worker_lost(self):
-        """A worker's machine goes away while nobody leads: its task says so, and how long it takes."""
+        """A worker's machine disappears while there is no leader. The task's status shows that, and the remaining
+        wait."""
         with Cluster(short_timeouts=True) as cluster:
             leader = cluster.dispatcher("d1")
             worker = cluster.worker("w1", 1)
@@ -129,8 +131,8 @@ class Status(unittest.TestCase):
             listed = json.loads(cluster.zkq("worker", "list", "--json").stdout)["items"][0]
             self.assertEqual((listed["state"], listed["claims"]), ("lost", 1))
 
-    def test_ids(self):
-        """Beginnings, tokens and "last" stand for ids, live and ended ones."""
+    def test_id_abbreviations(self):
+        """Prefixes, tokens and "last" are accepted as ids of unfinished and finished tasks."""
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
@@ -179,8 +181,9 @@ class Status(unittest.TestCase):
         return min(requests), min(seconds)
 
     @stories.alone
-    def test_many(self):
-        """A list of 10,000 tasks costs a few listings per segment and reads for the rows shown; an id costs nothing more."""
+    def test_request_count_of_large_list(self):
+        """Listing 10,000 tasks costs a few listings per segment plus reads for the rows shown. An id lookup costs
+        nothing more."""
         count = 10000
         with Cluster(own_server=True, session_s=stories.SESSION_S) as cluster:
             leader = cluster.dispatcher("d1")
@@ -213,8 +216,8 @@ class Status(unittest.TestCase):
             self.assertEqual(json.loads(cluster.zkq("explain", "--json", tasks[-1]).stdout)["items"][0]["before"], count - 1)
             self.assertEqual(len(cluster.children(ROOT + "/queues")), 1)
 
-    def test_messages(self):
-        """What a task says of itself, while it runs and in its result; whatever it writes, it does nothing to a terminal."""
+    def test_task_messages(self):
+        """A task's message is shown while it runs and in its result. Its content cannot control the terminal."""
         script = ('printf "frame 17 of 20 \\033[2J\\377\\n" > "$ZKQ_MESSAGE_FILE"; while ! [ -e go ]; do sleep 0.05; done; '
                   'echo "all 20" > "$ZKQ_MESSAGE_FILE"')
         with Cluster() as cluster:
@@ -240,8 +243,8 @@ class Status(unittest.TestCase):
             cluster.judge([one], {"done"})
 
     @stories.alone
-    def test_short_ways(self):
-        """Programs start at once, and a task that does nothing comes back in a few round trips."""
+    def test_startup_and_round_trip_latency(self):
+        """Programs start without delay, and a no-op task completes in a few round trips."""
         with Cluster(own_server=True) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1", 2)

@@ -18,7 +18,7 @@ import unittest
 
 import claims
 import leakcheck
-import places
+import placementcheck
 import txnlog
 import verdict
 import zkserver
@@ -492,7 +492,7 @@ class Cluster:
         found = verdict.judge(records, self.root, strangers=strangers)
         print("  log: " + ", ".join("%s %s" % item for item in found.summary().items()))
         if not strangers:
-            found.places = places.judge(records, self.root)
+            found.places = placementcheck.judge(records, self.root)
             found.violations += found.places.wrong
         if found.violations:
             raise AssertionError("%d violations, first: %s" % (len(found.violations), "\n".join(found.violations[:10])))

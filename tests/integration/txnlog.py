@@ -1,14 +1,14 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""txnlog: reads the transaction logs of a ZooKeeper 3.8 server: what was committed, in order, and by which session.
+"""Reads the transaction logs of a ZooKeeper 3.8 server: the committed transactions in order, with their sessions.
 
-    txnlog.py FOLDER...     prints the history of an ensemble, one line a transaction
+    txnlog.py DIRECTORY...      prints the history of an ensemble, one transaction per line
 
-Each FOLDER is a server's version-2 directory. Nothing here trusts the program under test.
+Each DIRECTORY is a server's version-2 directory. This module does not rely on the programs under test.
 
-One server's log need not be the history: after a snapshot sync it has a hole, and a deposed leader keeps
-proposals that were never committed. whole_history() takes a log without holes whose every transaction gives the
-tree digest that the servers themselves recorded, so that a missing or an extra transaction cannot hide.
+The log of a single server may differ from the true history: a snapshot sync leaves a gap, and a deposed leader keeps
+proposals that were never committed. whole_history() selects a log without gaps in which every transaction produces the
+tree digest that the servers recorded, so a missing or extra transaction is detected.
 """
 import glob
 import mmap

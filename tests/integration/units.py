@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The systemd units on a real systemd: in a container that is this machine's own root with a layer above it, which takes all that is
-written. Needs root and systemd-nspawn."""
+"""Tests the systemd units on a real systemd.
+
+The container uses this machine's root file system under an overlay that receives all writes. The tests need root and
+systemd-nspawn.
+"""
 import ctypes
 import json
 import os
@@ -156,8 +159,8 @@ def readme(heading):
 @stories.slow
 class Units(unittest.TestCase):
     def test_readme_and_stop(self):
-        """Who does what the README says has a cluster that is closed and works. systemctl stop ends a worker when its tasks have ended,
-        however long they take; a machine that goes down does not wait."""
+        """Following the README gives a working, closed cluster. systemctl stop waits for a worker's tasks however long
+        they take; a machine shutdown does not."""
         commands = readme("## Beside your ensemble")[0]
         with Machine() as machine:
             servers = machine.install()
@@ -189,7 +192,8 @@ class Units(unittest.TestCase):
             self.assertRegex(machine.console(), r"(?m)^/tmp/saved")
 
     def test_dispatcher_killed(self):
-        """Its parent process starts another one; systemd knows how that one is, and has nothing to do. Watchdog, reload and stop work."""
+        """The parent process restarts the dispatcher and reports its status to systemd. Watchdog, reload and stop
+        work."""
         with Machine() as machine:
             servers = machine.install()
             machine.run("mkdir -p /etc/zkq /usr/local/etc && ln -sfT /etc/zkq /usr/local/etc/zkq\n"
@@ -216,9 +220,9 @@ class Units(unittest.TestCase):
             machine.run("kill -STOP $(cat /proc/%s/task/%s/children)" % (parent, parent))
             wait_until(lambda: machine.pid("zkq-dispatcher") not in (parent, "0"), 60, "another one")
 
-    def test_restarts(self):
-        """What runs knows nothing of a restart of zkq-worker, whatever happens in it, and the new one has what zkq.conf says now. With the
-        runner its tasks die, and all comes back by itself."""
+    def test_worker_restart_keeps_tasks(self):
+        """Running tasks are unaffected by a restart of zkq-worker, and the new process uses the current zkq.conf. If
+        the runner dies, its tasks die too, and the worker recovers automatically."""
         with Machine() as machine:
             conf = "[zookeeper]\nzk = %s\n[worker]\nname = w1\nuser = zkq-task\n" % machine.install()
             configure = "printf '%%s' '%s' > /etc/zkq/zkq.conf\n"

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks run as the users that the worker's file names, and reach nothing but what these may reach. The worker has an /etc/passwd of its
-own, in a mount namespace. Needs root."""
+"""Tests that tasks run as the users named in the worker's configuration, with only those users' permissions.
+
+The worker has a private /etc/passwd in a mount namespace. The tests need root.
+"""
 import glob
 import os
 import re
@@ -109,7 +111,7 @@ class Users(unittest.TestCase):
         self.assertGreaterEqual(len(helpers), 3)
         return [str(self.worker.pid), *helpers]
 
-    def test_groups_are_the_users(self):
+    def test_task_has_groups_of_its_user(self):
         text = self.run_task("id -u; id -G; grep -E '^Cap(Inh|Prm|Eff|Amb)' /proc/self/status | cut -f2 | sort -u; umask; pwd; "
                              "echo $HOME $USER $LOGNAME $SHELL; setpriv --reuid=0 true 2>/dev/null || echo refused")
         self.assertEqual(text.split("\n")[:8], ["%d" % ANNA, "%d 54010" % ANNA, "0000000000000000", "0022", self.cluster.folder + "/anna",
@@ -120,7 +122,7 @@ class Users(unittest.TestCase):
     def test_umask(self):
         self.assertEqual(self.run_task("umask; touch x; stat -c %a x; rm x", "studio", "--umask=27"), "0027\n640\n")
 
-    def test_niceness_is_the_users(self):
+    def test_task_has_niceness_of_its_user(self):
         # The worker inherits the niceness of the test, and every user may raise it.
         allowed, refused = max(7, os.nice(0)), min(0, os.nice(0)) - 1
         self.assertEqual(self.run_task("nice", "studio", "--nice=%d" % allowed), "%d\n" % allowed)
@@ -129,7 +131,7 @@ class Users(unittest.TestCase):
         self.assertIn("cannot set niceness %d on w1: Permission denied; a negative value requires root" % refused,
                       done.stderr)
 
-    def test_task_reads_worker_key(self):
+    def test_task_cannot_read_worker_key(self):
         key = self.cluster.folder + "/key"
         with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
             file.write(SECRET)
@@ -140,8 +142,8 @@ class Users(unittest.TestCase):
                 " ".join(self.own_processes()), key))
         self.assertEqual(found.split("\n")[:3], ["denied", "0", ""])
 
-    def test_http_process_reads_key(self):
-        """Of the two that strangers talk to only the coordinator is in the group that may read key files."""
+    def test_http_process_cannot_read_key(self):
+        """Of the two processes exposed to the network, only the coordinator is in the group that can read key files."""
         groups = {}
         for pid in self.own_processes():
             with open("/proc/%s/status" % pid, encoding="ascii") as file:
@@ -149,8 +151,8 @@ class Users(unittest.TestCase):
             groups[status["Name"]] = (status["Uid"].split()[0], "54020" in status["Groups"].split())
         self.assertEqual((groups["zkq-coordinator"], groups["zkq-http"]), ((str(OWN), True), (str(OWN), False)))
 
-    def test_task_takes_port_of_server(self):
-        """... and would be told the key while no server listens there."""
+    def test_task_binds_server_port(self):
+        """A task that listens on the port of a stopped server would receive the access key."""
         if not conditions.can_create_cgroup() or "cannot block tasks from listening" in self.worker.log():
             self.skipTest("needs permission to create cgroups (version 2) and to attach BPF programs to them")
         port = str(self.cluster.ensemble.address[1])
@@ -160,7 +162,7 @@ class Users(unittest.TestCase):
             self.assertIn("Operation not permitted", found)
         self.assertEqual(self.run_task("/usr/bin/python3 -c '%s' 2 127.0.0.77 0" % script), "")
 
-    def test_task_reads_other_team(self):
+    def test_task_cannot_read_other_team(self):
         one = self.begin('MINE=berts-secret; export MINE; echo out; echo half $$ >"$ZKQ_MESSAGE_FILE"; exec sleep 1000', "default")
         folder = "%s/logs/%s" % (self.worker.state_dir, one)
         self.cluster.wait(lambda: self.cluster.zkq("logs", one).stdout, 10, "it has written")
@@ -177,8 +179,8 @@ class Users(unittest.TestCase):
         self.assertEqual(os.stat(folder).st_uid, 0)     # its owner could place links for root to follow
         self.cluster.zkq("cancel", one)
 
-    def test_task_reads_other_of_its_group(self):
-        """Where a directory gives all people one group, their tasks are kept apart all the same, and say how far they are."""
+    def test_users_with_shared_group_are_isolated(self):
+        """If all users share one group, their tasks are still isolated from each other and can report progress."""
         one = self.begin('echo annas; echo half >"$ZKQ_MESSAGE_FILE"; exec sleep 1000')
         output = "%s/logs/%s/1.stdout" % (self.worker.state_dir, one)
         self.cluster.wait(lambda: os.path.exists(output), 10, "it has written")
@@ -191,11 +193,11 @@ class Users(unittest.TestCase):
         result = self.cluster.result(one)
         self.assertEqual((result["state"], result.get("message")), ("done", "mine"))
 
-    def test_stderr_opens_again(self):
+    def test_stderr_can_be_reopened(self):
         self.assertEqual(self.run_task("echo one >/dev/stdout; echo two >/dev/stderr; echo three | cat /dev/stdin"), "one\nthree\ntwo\n")
 
     def test_no_such_user(self):
-        """... which comes, and is removed later."""
+        """The user does not exist at first, is then created, and is later removed."""
         one, = self.cluster.submit("-Q", "later", "--", "id", "-u")
         why = 'queue later: no user "carl"'
         self.cluster.wait(lambda: why in self.cluster.zkq("worker", "list").stdout, 10, "the user has been looked up")
@@ -225,8 +227,8 @@ class Users(unittest.TestCase):
         worker.kill()
 
     @stories.alone
-    def test_runner_killed_task_dies(self):
-        """... and what has become root's by sudo, or the like, and bears no mark of ours any more."""
+    def test_task_dies_with_killed_runner(self):
+        """This includes processes that became root (through sudo, for example) and no longer carry any zkq marker."""
         sudo = self.cluster.folder + "/sudo"
         subprocess.run(["install", "-m", "4755", "/usr/bin/setpriv", sudo], check=True)
         with open(self.cluster.folder + "/zkq.conf", "a", encoding="ascii") as file:
@@ -251,7 +253,7 @@ class Users(unittest.TestCase):
         self.assertEqual(done.returncode, 78, done.stderr)
         return done.stderr
 
-    def test_root_only_by_name(self):
+    def test_root_must_be_configured_explicitly(self):
         self.assertIn("set user = NAME under [worker]", self.refusal())
 
     def test_config_writable_by_others(self):

@@ -1,15 +1,16 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""verdict: judges a run of zkq from ZooKeeper's transaction log alone (zkq-znodes(7), "The invariant").
+"""Checks a run of zkq using only ZooKeeper's transaction log; see "The invariant" in zkq-znodes(7).
 
-    verdict.py [--root /zkq] [--tasks N] FOLDER...      FOLDER: a server's version-2 directory
+    verdict.py [--root /zkq] [--tasks N] DIRECTORY...      DIRECTORY is a server's version-2 directory
 
-At every zxid an accepted task is in exactly one of inbox, tasks, done, dead; it has at most one claim; a claim
-exists only for a task in tasks, and none is made while the task has a condition that is not met; it has at most one result
-ever. Workers make neither tasks nor requests. Every leader write was a multi of the session that
-owned the lowest candidate at that zxid and begins with the check of it; every finish and return one of the session
-that owned live-<r>, and begins with the check of that. Prints what it counted; exit 1 when anything is wrong, 2 when
-nothing can be said.
+At every zxid, an accepted task is in exactly one of inbox, tasks, done and dead. It has at most one claim, and at most
+one result ever. A claim exists only for a task in tasks, and is not created while the task has an unmet condition.
+Workers create neither tasks nor requests. Every leader write is a multi from the session that owns the lowest candidate
+at that zxid, and begins with a check of that candidate. Every finish and return is a multi from the session that owns
+live-<r>, and begins with a check of that znode.
+
+The program prints its counts. It exits with 1 if a rule is violated, and with 2 if the log allows no conclusion.
 """
 import argparse
 import datetime

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade of ZooKeeper while zkq works. It needs the directory that ZKQ_TEST_ZOOKEEPER names, as created by
-zkserver.py fetch."""
+"""Tests a rolling upgrade of ZooKeeper under load.
+
+ZKQ_TEST_ZOOKEEPER must name a directory created by "zkserver.py fetch".
+"""
 import os
 import threading
 import unittest
@@ -15,8 +17,8 @@ def version(server):
 
 class Versions(unittest.TestCase):
     def test_rolling_upgrade(self):
-        """Three servers of the system's version are stopped one after the other, the leader last, and started as the other version, while
-        tasks come all the time: each runs once, and the log is valid."""
+        """Under load, three servers of the system's version are restarted in turn as the other version, the leader
+        last. Each task runs once, and the transaction log is valid."""
         newer = os.environ.get("ZKQ_TEST_ZOOKEEPER")
         if not newer:
             self.skipTest("ZKQ_TEST_ZOOKEEPER names no other version")

@@ -89,7 +89,7 @@ class Views(unittest.TestCase):
             self.fix(cluster, call, "DeadLetters")
 
     @stories.slow
-    def test_budget(self):
+    def test_request_budget(self):
         """Every report changes all the time, and viewers open one watch after another."""
         with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
             large = democlusters.Large(cluster)

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""The HTTP processes of real daemons: metrics that tell the truth, health, and a flood that changes neither the latency of
-tasks nor the renewal of leases."""
+"""Tests the HTTP processes of real daemons: accurate metrics, health endpoints, and resistance to floods.
+
+A flood of requests must affect neither task latency nor lease renewal.
+"""
 import contextlib
 import json
 import os
@@ -98,7 +100,7 @@ class Metrics(Web):
             got = metrics_of(address)
             self.assertEqual({name: got.get(name) for name in wanted}, wanted)
 
-    def test_truth(self):
+    def test_metrics_match_cluster_state(self):
         began = time.time()
         with Cluster() as cluster:
             cluster.dispatcher("d1")
@@ -145,7 +147,7 @@ class Metrics(Web):
             self.expect(d1, {'zkq_workers{state="draining"}': 1, 'zkq_workers{state="up"}': 0})
 
     @stories.slow
-    def test_health(self):
+    def test_health_endpoints(self):
         with Cluster(own_server=True, short_timeouts=True) as cluster:
             dispatcher, worker = cluster.dispatcher("d1"), cluster.worker("w1", 1)
             cluster.ready(1)
@@ -167,8 +169,8 @@ class Metrics(Web):
 
 
 class Killed(Web):
-    def test_killed(self):
-        """kill -9 of both HTTP processes, again and again, beside tasks."""
+    def test_http_process_killed(self):
+        """Both HTTP processes are killed repeatedly with SIGKILL while tasks run."""
         with Cluster() as cluster:
             dispatcher, worker = cluster.dispatcher("d1"), cluster.worker("w1", 2)
             cluster.ready(1)
@@ -194,8 +196,8 @@ class Killed(Web):
             cluster.judge([one], {"done"})
 
     @stories.slow
-    def test_hangs(self):
-        """One that hangs is not waited for, and replaced."""
+    def test_hung_http_process_is_replaced(self):
+        """The daemon replaces a hung HTTP process without waiting for it."""
         with Cluster() as cluster:
             dispatcher = cluster.dispatcher("d1")
             cluster.worker("w1", 2)
@@ -293,7 +295,7 @@ class Flood(Web):
         return longest
 
     @stories.alone
-    def test_flood(self):
+    def test_flood_does_not_affect_tasks(self):
         quick = not stories.OPTIONS.all
         idle, size, span = (500, 256 << 20, 2) if quick else (10000, 10 << 30, 20)
         with Cluster(session_s=4, lost_after_s=8) as cluster, Crowd() as crowds:

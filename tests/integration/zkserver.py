@@ -1,18 +1,18 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""zkserver: one or three ZooKeeper servers of the system's package on free loopback ports, for tests.
+"""Starts one or three ZooKeeper servers from the system's package on free loopback ports.
 
-As a module: class Ensemble. As a command:
+Tests use the class Ensemble. The file is also a command:
 
     zkserver.py run [-n 1|3] [--tick MS] [-- COMMAND...]
 
-prints the connect string on one line and stays until standard input closes; with COMMAND it runs that
-instead, with ZKQ_ZK set, and exits as it did. Exit 77 where Java or ZooKeeper is absent.
+prints the connect string on one line and runs until standard input is closed. With COMMAND, it runs the command with
+ZKQ_ZK set and exits with the command's status. It exits with 77 if Java or ZooKeeper is missing.
 
-    zkserver.py fetch FOLDER
+    zkserver.py fetch DIRECTORY
 
-brings the ZooKeeper of Debian 13 into FOLDER, unless it is there; exit 77 without a network. Whatever uses this file
-runs the servers of the folder that ZKQ_TEST_ZOOKEEPER names, not the system's.
+downloads Debian 13's ZooKeeper into DIRECTORY unless it is already there, and exits with 77 without a network. If
+ZKQ_TEST_ZOOKEEPER names such a directory, all users of this module run that version instead of the system's.
 """
 import argparse
 import glob

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Servers start, answer, survive a kill with their data, pause, and leave nothing behind; the forwarder cuts, swallows
-and drops replies."""
+"""Tests the fixtures zkserver.py and proxy.py.
+
+Servers must start, respond, keep their data across a kill, pause, and clean up. The forwarder must reset connections,
+and drop requests and replies.
+"""
 import os
 import unittest
 
@@ -11,7 +14,7 @@ from stories import KazooClient
 
 
 class ServersTest(unittest.TestCase):
-    def test_one(self):
+    def test_single_server(self):
         with zkserver.Ensemble(1) as ensemble:
             server = ensemble.servers[0]
             self.assertEqual(server.mode(), "standalone")
@@ -26,7 +29,7 @@ class ServersTest(unittest.TestCase):
         self.assertFalse(os.path.exists(ensemble.folder))
 
     @stories.slow
-    def test_three(self):
+    def test_three_servers(self):
         with zkserver.Ensemble(3) as ensemble:
             leader = ensemble.leader()
             self.assertEqual(sorted(s.mode() for s in ensemble.servers), ["follower", "follower", "leader"])
@@ -38,7 +41,7 @@ class ServersTest(unittest.TestCase):
 
 
 class ForwarderTest(unittest.TestCase):
-    def test_forwarder(self):
+    def test_injected_network_faults(self):
         with zkserver.Ensemble(1) as ensemble:
             server = ensemble.servers[0]
             with Forwarder((server.address, server.port)) as forwarder:

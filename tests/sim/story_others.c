@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * How other systems of this kind failed, each as a story that must go well here. The names say which system, the
- * comments what happened to it. tests/integration/others.py tells those in which real processes are the point.
+ * comments what happened to it. tests/integration/knownfailures.py tells those in which real processes are the point.
  */
 #include "story.h"
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Failed tasks and dead letters: listed, shown, retried, discarded."""
+"""Tests listing, showing, retrying and discarding failed tasks and dead letters."""
 import json
 import subprocess
 import unittest
@@ -8,7 +8,7 @@ import stories
 from stories import Cluster, Ledger
 
 
-class Dead(unittest.TestCase):
+class DeadLetters(unittest.TestCase):
     def record(self, cluster, one, place="done"):
         queue, seg, token = one.split(".")
         return cluster.record("%s/queues/%s/%s/%s/%s" % (stories.ROOT, queue, place, seg, token))
@@ -23,8 +23,8 @@ class Dead(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout.split()
 
-    def test_retry(self):
-        """Failed, cancelled and lost ones are made again, as they were; done ones and live ones are not."""
+    def test_retry_resubmits_unsuccessful_tasks(self):
+        """Failed, cancelled and lost tasks are resubmitted unchanged; successful and unfinished tasks are not."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -65,8 +65,9 @@ class Dead(unittest.TestCase):
             cluster.judge([again, *bad, *first, *more, *every])
 
     @stories.sanitized
-    def test_dead_letters(self):
-        """Retries used up: the task, every attempt, the output; a new task in its place, once, whoever tries at the same time."""
+    def test_dead_letter_is_retried_once(self):
+        """A dead letter keeps the task, every attempt and the output. Concurrent retries replace it with exactly one
+        new task."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")

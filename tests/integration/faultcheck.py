@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""faultjudge: judges one fault run by the servers' transaction log, the ledger of its tasks and the history of its clients.
+"""Checks one fault run against the servers' transaction log, the ledger of its tasks and the history of its clients.
 
-    faultjudge.py RUN       a folder that faults --keep has written; says what is wrong with it
+    faultcheck.py RUN       prints the violations in a directory written by faults --keep
 """
 import collections
 import json
@@ -10,8 +10,8 @@ import os
 import sys
 
 import faultjobs
-import places
-import timing
+import placementcheck
+import timingcheck
 import txnlog
 import verdict
 from txnlog import CREATE
@@ -92,7 +92,7 @@ class Judge:
         self.root, self.history = root, history
         strangers = {line["session"] for line in history if line["op"] == "run" and "session" in line}
         self.verdict = verdict.judge(records, root, strangers=strangers)
-        self.places = places.judge(records, root)
+        self.places = placementcheck.judge(records, root)
         self.wrong = self.verdict.violations + self.places.wrong
         self.tasks = {task.id: task for task in self.verdict.tasks.values() if STRANGE not in task.id}
         self.attempts = ledger
@@ -100,7 +100,7 @@ class Judge:
         self.retry_of = {}      # id: the task in whose place it is
         self.results = {}       # id: its record
         self.payloads = {}      # id: as it was accepted
-        self.ends = {}          # id: a timing.End
+        self.ends = {}          # id: a timingcheck.End
         self.submits = self.read_submits()
         self.stops = self.read_stops()
         self.read_payloads(records)
@@ -170,7 +170,7 @@ class Judge:
     def note_result(self, one, data, record):
         try:
             self.results.setdefault(one, json.loads(data))
-            self.ends.setdefault(one, timing.End(self.results[one].get("state"), record.zxid, record.wall_ms))
+            self.ends.setdefault(one, timingcheck.End(self.results[one].get("state"), record.zxid, record.wall_ms))
         except ValueError:
             pass
 
@@ -350,9 +350,9 @@ class Judge:
 
     def check_timing(self):
         first = {"%s.%s.%s" % (claim.queue, claim.seg, claim.token): claim for claim in reversed(self.verdict.claimed)}
-        self.timed = {one: timing.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
+        self.timed = {one: timingcheck.Task(one, payload, self.tasks[one].created_ms, first.get(one), self.ends.get(one))
                       for one, payload in self.payloads.items() if one in self.tasks}
-        self.wrong += timing.judge(self.timed)
+        self.wrong += timingcheck.judge(self.timed)
 
     def check_jobs(self):
         claims, members = collections.defaultdict(list), collections.defaultdict(dict)
@@ -398,7 +398,7 @@ class Judge:
                 "holds": self.held, "most_taken": dict(self.places.most), "retried": len(self.retry_of), "overlaps_excused": self.overlaps_excused,
                 "resumed": sum("paused_seconds" in result and result["state"] == "done" for result in self.results.values()),
                 "jobs": sum(job.accepted is not None for job in self.jobs), "abandoned": sum(job.accepted is None for job in self.jobs),
-                **timing.figures(self.timed),
+                **timingcheck.figures(self.timed),
                 **{name.replace(" ", "_"): summary[name] for name in ("claims", "assigned twice", "revoked", "returned", "leaders",
                                                                       "refused leader multis", "refused worker multis")}}
 

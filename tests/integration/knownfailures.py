@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""How other systems of this kind failed, where real processes are the point; the other ones are in tests/sim/story_others.c.
-The worker that load keeps from its session, and the consumer that lost its lock, are lease.py's."""
+"""Reproduces known failures of similar systems that need real processes; tests/sim/story_others.c has the others.
+
+lease.py covers two more: a worker that loses its session under load, and a consumer that has lost its lock.
+"""
 import os
 import subprocess
 import unittest
@@ -11,9 +13,9 @@ from stories import Cluster, Ledger
 BEAT = ('echo "$ZKQ_ID" "$ZKQ_FENCE" "$ZKQ_WORKER" >> "$1"; while [ ! -e "$1.go" ]; do sleep 0.05; done')
 
 
-class Others(unittest.TestCase):
+class KnownFailures(unittest.TestCase):
     def test_faktory_submit_waits_while_the_servers_are_down(self):
-        """Faktory: a submit failed while its server was away, and whoever had the task had to keep it."""
+        """In Faktory, a submission failed while the server was down, and the client had to keep the task."""
         with Cluster(own_server=True) as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -41,8 +43,8 @@ class Others(unittest.TestCase):
             cluster.judge(out.split(), {"done"})
 
     @stories.alone
-    def test_elasticjob_leader_change_of_zookeeper_is_no_failover(self):
-        """ElasticJob: when ZooKeeper's servers chose another leader, running jobs were taken for lost and started elsewhere."""
+    def test_elasticjob_zookeeper_election_causes_no_failover(self):
+        """In ElasticJob, a ZooKeeper election caused running jobs to be considered lost and started elsewhere."""
         session_s = 4 if stories.OPTIONS.all else 30     # the election must end within the session timeout
         with Cluster(3, session_s=session_s, lost_after_s=2 * session_s) as cluster:
             ledger = Ledger(cluster.folder)

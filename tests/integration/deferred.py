@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks that start at a time, or not after one, or after other tasks."""
+"""Tests start times, start deadlines and dependencies between tasks."""
 import json
 import time
 import unittest
@@ -8,10 +8,11 @@ import stories
 from stories import QUEUE, Cluster, Ledger
 
 
-class Later(unittest.TestCase):
+class Deferred(unittest.TestCase):
     @stories.alone
     def test_at_and_start_by(self):
-        """The leader is killed just before it is time: the next one starts the task, and not earlier. What is late never starts."""
+        """The leader is killed just before the start time; the next leader starts the task, and not early. A task that
+        misses its start deadline never starts."""
         with Cluster(session_s=stories.SESSION_S) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 1)
@@ -45,8 +46,9 @@ class Later(unittest.TestCase):
                 self.assertEqual(cluster.result(item["id"])["state"], "done")
             cluster.judge([later, never, soon, again, *[item["id"] for item in waiting]], {"done", "expired", "failed"})
 
-    def test_after(self):
-        """A diamond whose first task ends while the leader is killed; and tasks that wait for one whose queue is deleted."""
+    def test_dependencies(self):
+        """The first task of a diamond ends while the leader is killed. Other tasks depend on a task whose queue is
+        deleted."""
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many unequal workers, of which one is killed or drained every two seconds, and tasks of many classes: each has one result, none is
-put where there is no room for it, no limit is exceeded, and every drain completes."""
+"""Runs tasks of many classes on many different workers, one of which is killed or drained every two seconds.
+
+Each task must have one result, no worker may be oversubscribed, no limit may be exceeded, and every drain must
+complete.
+"""
 import os
 import random
 import re
@@ -87,7 +90,7 @@ class Fleet:
 
 
 @stories.slow
-class Many(unittest.TestCase):
+class Churn(unittest.TestCase):
     @stories.alone
     def test_kills_and_drains(self):
         workers, count, limited = (50, 20000, 1000) if stories.OPTIONS.all else (10, 2000, 200)

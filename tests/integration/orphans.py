@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What outlives a task's end is found and killed, whoever of coordinator and runner is killed first."""
+"""Tests that the orphaned processes of a task are found and killed, whichever processes of the worker die first."""
 import glob
 import os
 import signal
@@ -17,7 +17,7 @@ def family(ledger, then):
                      'echo task $$ "$ZKQ_ATTEMPT" >> "$1"; ' + then, "sh", ledger.path]}
 
 
-class LeftOvers(unittest.TestCase):
+class Orphans(unittest.TestCase):
     def begin(self, cluster, then='[ -e "$1.go" ] || exec sleep 1000', slots=1):
         ledger = Ledger(cluster.folder)
         cluster.dispatcher("d1")
@@ -39,7 +39,7 @@ class LeftOvers(unittest.TestCase):
         with open(ledger.path + ".go", "w", encoding="ascii"):
             pass
 
-    def test_end(self):
+    def test_killed_when_task_ends(self):
         with Cluster() as cluster:
             ledger, _, one = self.begin(cluster, "exit 4")
             result = cluster.result(one)
@@ -69,7 +69,7 @@ class LeftOvers(unittest.TestCase):
             self.assertEqual([line[2] for line in ledger.lines() if line[0] == "task"], ["1", str(result["attempt"])])
             cluster.judge([one], {"done"})
 
-    def test_cancel(self):
+    def test_killed_when_task_is_cancelled(self):
         with Cluster() as cluster:
             ledger, _, one = self.begin(cluster)
             cluster.zkq("cancel", one)

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The rows of tests/bad/table.py that need a server: one cluster for all of them. Neighbours are submitted all the time; in
-the end every one of them has exactly one result, done, no daemon has died or been restarted, and the transaction log is
-clean."""
+"""Runs the rows of tests/bad/table.py that need a server, all on one cluster.
+
+Valid tasks are submitted throughout. At the end each of them must have exactly one successful result, no daemon may
+have died or been restarted, and the transaction log must be valid.
+"""
 import json
 import os
 import sys
@@ -83,8 +85,8 @@ def wanted(kind):
     return [row for row in rows.TABLE if isinstance(row, kind)]
 
 
-class Bad(unittest.TestCase):
-    def test_table(self):
+class BadInput(unittest.TestCase):
+    def test_bad_input_does_not_affect_other_tasks(self):
         with Cluster(own_server=True, short_timeouts=True) as cluster:
             cluster.dispatcher("d1")
             cluster.dispatcher("d2")

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""timing: judges when tasks started that named a time, waited for others, or were made by a schedule.
+"""Checks the start times of tasks that have a start time or dependencies, or that a schedule created.
 
-It goes by what the tasks themselves say in their payloads, not by the conditions and cursors that zkq keeps for them.
+The check uses the task payloads, not the conditions and cursors that zkq maintains for them.
 """
 import collections
 import datetime

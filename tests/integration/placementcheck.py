@@ -1,11 +1,14 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""places: judges from the transaction log where tasks were put: no claim ever asks a worker for more than it has left, nor
-exceeds a named limit or a spread, nor is with a worker that the task keeps away from.
+"""Checks task placement in the transaction log.
 
-    places.py ROOT FOLDER...        FOLDER: a server's version-2 directory
+No claim may exceed the free capacity of its worker, a named limit or a spread, or be on a worker that the task
+excludes.
 
-What a task asks for stands in its class, what a worker has in its record. Amounts are counted in thousandths.
+    placementcheck.py ROOT DIRECTORY...     DIRECTORY is a server's version-2 directory
+
+The requirements of a task come from its class, and the capacity of a worker from its record. Amounts are in
+thousandths.
 """
 import collections
 import json

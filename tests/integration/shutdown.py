@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Daemons that leave in good order, and daemons that come back: drain on SIGTERM; no waiting for a predecessor."""
+"""Tests graceful shutdown and restart: SIGTERM drains a worker, and a restarted daemon does not wait for its old
+session.
+"""
 import os
 import signal
 import time
@@ -17,7 +19,7 @@ def noting(ledger, then):
 
 class Drain(unittest.TestCase):
     @stories.sanitized
-    def test_drain(self):
+    def test_sigterm_drains_worker(self):
         with Cluster() as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -97,10 +99,10 @@ class Drain(unittest.TestCase):
             cluster.submit("-w", "true")
 
 
-class Predecessor(unittest.TestCase):
+class Restart(unittest.TestCase):
     """With a session time-out and a lost_after that nobody could wait for."""
 
-    def test_worker(self):
+    def test_restarted_worker_does_not_wait(self):
         with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120) as cluster:
             ledger = Ledger(cluster.folder)
             cluster.dispatcher("d1")
@@ -120,7 +122,7 @@ class Predecessor(unittest.TestCase):
                 self.assertFalse(running(int(line[2])))
             cluster.judge(ids, {"done"})
 
-    def test_dispatcher(self):
+    def test_restarted_dispatcher_does_not_wait(self):
         with Cluster(session_s=conditions.LONG_SESSION_S, lost_after_s=120) as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1", 2)

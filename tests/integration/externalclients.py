@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Any client may submit through the inbox. What strangers put into the tree beside tasks: tests/integration/bad.py."""
+"""Tests submission through the inbox by any ZooKeeper client, the access of unauthenticated clients, and full queues.
+
+badinput.py covers foreign znodes that are not tasks.
+"""
 import json
 import signal
 import subprocess
@@ -24,9 +27,9 @@ def moved_id(cluster, name):
     return record["id"]
 
 
-class Strangers(unittest.TestCase):
+class Inbox(unittest.TestCase):
     @stories.sanitized
-    def test_inbox(self):
+    def test_submit_through_inbox(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -47,11 +50,11 @@ class Strangers(unittest.TestCase):
             cluster.judge(ids)
 
 
-class Closed(unittest.TestCase):
+class ClosedTree(unittest.TestCase):
     """A tree with a key. Clients create znodes that everybody may write, so who reaches ZooKeeper's port can write these."""
 
     def test_first_start_is_closed(self):
-        """Who starts a dispatcher without having decided anything learns what to decide, and has opened nothing."""
+        """A dispatcher started without any access configuration explains the choices and leaves nothing open."""
         with Cluster(own_server=True) as cluster:
             worker = cluster.worker("w1")
             command = cluster.program("zkq-dispatcher") + ["--zk=" + cluster.ensemble.connect_string, "--root=/deep/zkq", "--name=d1"]
@@ -62,7 +65,7 @@ class Closed(unittest.TestCase):
             cluster.wait(lambda: 'waiting until "zkq admin init" or a dispatcher creates it' in worker.log(), 20, "the worker waits")
             self.assertEqual(cluster.children("/"), ["zookeeper"])
 
-    def test_what_strangers_change(self):
+    def test_what_unauthenticated_clients_can_change(self):
         with Cluster() as cluster:
             cluster.environment["ZKQ_AUTH"] = "digest:team:secret"
             self.assertEqual(cluster.zkq("admin", "init").returncode, 0)
@@ -126,11 +129,11 @@ class Closed(unittest.TestCase):
         self.assertRegex(cluster.zkq("limit").stdout, r"db +3 ")
 
 
-class Room(unittest.TestCase):
+class QueueSize(unittest.TestCase):
     """Few tasks, but large ones: they may not take all of the servers' memory."""
 
     @stories.alone
-    def test_bytes(self):
+    def test_byte_limit(self):
         large = {"argv": ["sh", "-c", ": " + 60000 * "x"]}
         with Cluster() as cluster:
             cluster.dispatcher("d1", extra=["--tree-memory=2M"])

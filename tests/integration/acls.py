@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Somebody has taken the right to read away from a part of the tree. Nobody concludes anything from what he cannot see, the leader says
-what it cannot read, and one that can takes over."""
+"""Tests a tree in which read permission was removed from some znodes.
+
+No program may draw conclusions from data that it cannot read. The leader reports the unreadable znodes, and a
+dispatcher that can read them takes over.
+"""
 import json
 import os
 import unittest
@@ -11,7 +14,7 @@ from stories import QUEUE, ROOT, Cluster
 KEY = "x:secret"
 
 
-class Rights(unittest.TestCase):
+class Acls(unittest.TestCase):
     def close(self, cluster, path):
         """Only who has the key may read it. The options that bring the key."""
         from kazoo.security import make_acl, make_digest_acl
@@ -30,7 +33,7 @@ class Rights(unittest.TestCase):
         cluster.wait(lambda: "(Unreadable)" in cluster.zkq("explain", task, *options).stdout, 20, "the leader says what it cannot read")
         return cluster.zkq("explain", task, *options).stdout
 
-    def test_folder_of_a_worker(self):
+    def test_unreadable_worker_znode(self):
         with Cluster() as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1")
@@ -48,7 +51,7 @@ class Rights(unittest.TestCase):
             second = cluster.dispatcher("d2", extra=[key])
             cluster.wait(lambda: "has taken over" in second.log(), 30, "the one with the key leads")
 
-    def test_record_of_a_paused_queue(self):
+    def test_unreadable_record_of_paused_queue(self):
         with Cluster() as cluster:
             first = cluster.dispatcher("d1")
             cluster.worker("w1", queues="default,other")
@@ -67,7 +70,7 @@ class Rights(unittest.TestCase):
             self.assertEqual((done.returncode, cluster.zkq("status", "-Q", "other").returncode), (1, 0))
             self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
 
-    def test_znode_of_a_task(self):
+    def test_unreadable_task_znode(self):
         with Cluster() as cluster:
             cluster.dispatcher("d1")
             cluster.ready(0)
