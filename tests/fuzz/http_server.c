@@ -38,7 +38,7 @@ http_server_begin(int logs_fd, int listener, const char *token)
 	server.growth = file_watch_new(server.base, on_grown, &server);
 	server.web = web_new(server.base, listener, &conf);
 	MUST(server.token && server.base && server.growth && server.web);
-	log_server_put(&server, HTTP_ID "/1", false);
+	record_attempt(&server, HTTP_ID "/1", false);
 	tell();
 	http_server_end(false);
 	return server.base;
@@ -47,8 +47,8 @@ http_server_begin(int logs_fd, int listener, const char *token)
 void
 http_server_end(bool ended)
 {
-	log_server_put(&server, HTTP_ID "/2", !ended);
-	log_server_put(&server, HTTP_ID "/3", !ended);
+	record_attempt(&server, HTTP_ID "/2", !ended);
+	record_attempt(&server, HTTP_ID "/3", !ended);
 	wake(&server, HTTP_ID "/2");
 	wake(&server, HTTP_ID "/3");
 }
