@@ -2,7 +2,7 @@
 """The methods behind the web console, on real clusters: cluster.overview, job.get, the brief lists, cluster.watch."""
 import json
 import os
-import socket
+import re
 import threading
 import time
 import unittest
@@ -17,10 +17,10 @@ PROBLEMS = [("AlwaysFails", "import-orders"), ("ScheduleMissed", "cert-renew"), 
 
 
 def packets_received(cluster):
-    host, port = cluster.ensemble.connect_string.split(",")[0].rsplit(":", 1)
-    with socket.create_connection((host, int(port)), 30) as server, server.makefile() as reply:
-        server.sendall(b"mntr")
-        return int(dict(line.split("\t") for line in reply)["zk_packets_received"])
+    """Returns the packets that the server has received from all clients but the test's own."""
+    server, = cluster.ensemble.servers
+    own = re.search(r"recved=(\d+),[^)]*sid=0x%x," % cluster.client.client_id[0], server.ask("cons", 30.0))
+    return server.counters()["zk_packets_received"] - int(own[1])
 
 
 class Views(unittest.TestCase):
@@ -48,13 +48,15 @@ class Views(unittest.TestCase):
             replies = []
             call("cluster.watch", method="cluster.overview",
                  until=lambda item: replies.append(item.get("reply", {})) or replies[-1].get("advice"))
-            self.assertEqual([(problem["code"], problem["subject"]) for problem in replies[-1]["problems"]], PROBLEMS)
+            # On a busy machine, the doctor may also find that ZooKeeper is slow.
+            self.assertEqual([(problem["code"], problem["subject"]) for problem in replies[-1]["problems"]
+                              if problem["code"] not in ("LatencyHigh", "RequestsOutstanding", "SlowDisk")], PROBLEMS)
             self.assertIn('relation "orders_2026_12" does not exist', replies[-1]["problems"][0]["detail"])
 
             def figures_agree():
                 summary = call("cluster.overview")["summary"]
                 status = json.loads(democlusters.zkq(cluster, "status", "--json"))
-                return all(status[key] == summary[key] for key in summary.keys() - {"slots", "slots_used", "failed", "problems"})
+                return all(status[key] == summary[key] for key in summary.keys() - {"slots", "slots_used", "failed", "failed_unexamined", "problems"})
             cluster.wait(figures_agree, 60, "the overview has the figures of zkq status")
             stages = call("job.get", id=office.ids["nightly-report"] + "[20]")["stages"]
             self.assertEqual([(stage["name"], stage["after"]) for stage in stages],
@@ -88,22 +90,47 @@ class Views(unittest.TestCase):
             repair("letter")
             self.fix(cluster, call, "DeadLetters")
 
+    def test_a_watch_follows_a_busy_cluster(self):
+        """Segments fill, close and are deleted, and tasks fail on one worker. No cached reply may stay behind."""
+        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call, \
+                api.Client(self, cluster, cluster.root) as other:
+            cluster.dispatcher("d1")
+            cluster.worker("good")
+            cluster.worker("bad")
+            cluster.ready(2)
+            replies, deadline = [], time.monotonic() + 120
+
+            def is_final(item):
+                if not replies:
+                    other("job.submit", job={"tasks": [{"noop": True, "array": "1-1200"}]})
+                    other("task.submit", tasks=[{"argv": ["sh", "-c", 'test "$ZKQ_WORKER" = good'], "retries": 20,
+                                                 "retry_delay": 0}] * 40)
+                if "reply" in item:
+                    replies.append(item["reply"])
+                fresh = other("cluster.overview")
+                self.assertLess(time.monotonic(), deadline, (replies[-1], fresh))
+                return fresh["summary"]["results"] == 1241 and all(
+                    replies[-1][key] == fresh[key] for key in ("running", "waiting", "queues")) and all(
+                    replies[-1]["summary"][key] == fresh["summary"][key] for key in ("results", "failed", "slots_used"))
+            call("cluster.watch", method="cluster.overview", interval_seconds=0.1, until=is_final)
+            self.fix(cluster, other, "WorkerFailing")
+            self.assertEqual([row["subject"] for row in other("cluster.overview")["manual"]], ["bad"])
+
     @stories.slow
     def test_request_budget(self):
         """Every report changes all the time, and viewers open one watch after another."""
-        with Cluster() as cluster, api.Client(self, cluster, cluster.root) as call:
+        with Cluster(own_server=True) as cluster, api.Client(self, cluster, cluster.root) as call:
             large = democlusters.Large(cluster)
             views = [("cluster.overview", {}), ("worker.list", {"brief": True}), ("schedule.list", {"brief": True}),
                      ("job.get", {"id": large.ids["job"]})]
             for method, request in views:
                 item = call("cluster.watch", method=method, request=request, until=lambda item: True)["items"][0]
                 self.assertLess(len(json.dumps(item, separators=(",", ":"))), 100000, method)
-            own, done = [0], threading.Event()
+            done = threading.Event()
 
             def report():
-                while not done.is_set():
-                    large.report(range(own[0], own[0] + 100))
-                    own[0] += 2 * 101   # each record is read and written
+                while not done.wait(0.5):
+                    large.report(range(len(large.workers)))
             reporter = threading.Thread(target=report)
             before, began = packets_received(cluster), time.monotonic()
             reporter.start()
@@ -113,6 +140,6 @@ class Views(unittest.TestCase):
             finally:
                 done.set()
                 reporter.join()
-            requests = packets_received(cluster) - before - own[0]
+            requests = packets_received(cluster) - before
             self.assertGreater(requests, 2000)
             self.assertLess(requests / (time.monotonic() - began), 500)

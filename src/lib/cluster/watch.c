@@ -113,7 +113,7 @@ advance(struct watch *watch)
 	struct zkq *handle = call->handle;
 	const bool wanted = !watch->round && handle->connected && call->watch_fired;
 
-	if (watch->reply && watch->connected != handle->connected) {
+	if (watch->reply && !handle->closing && watch->connected != handle->connected) {
 		watch->connected = handle->connected;
 		call_emit(call, json_pack("{sb}", "connected", watch->connected));
 	}

@@ -337,6 +337,7 @@ read_parts(struct cluster_facts *facts)
 	put_int(summary, "slots", slots);
 	put_real(summary, "slots_used", used);
 	json_object_set(summary, "failed", json_object_get(facts->failures, "tasks"));
+	json_object_set(summary, "failed_unexamined", json_object_get(facts->failures, "unexamined"));
 	if (error == ZKQ_OK)
 		error = ignore_denial(worker_add_drains(call, parts->workers));
 	if (error == ZKQ_OK && json_array_size(parts->schedules) <= SCHEDULES_MAX)
