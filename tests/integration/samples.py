@@ -72,7 +72,7 @@ EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq-znodes.7", "create-tree  "): NOTATION,
     ("zkq-znodes.7", "register  "): NOTATION,
     ("zkq-znodes.7", "kill_by ="): NOTATION,
-    ("zkq.conf.5", "key = value"): NOTATION,
+    ("zkq.conf.5", "setting = value"): NOTATION,
 }
 
 # What may differ between sample and output; the order is that of trial.
