@@ -32,7 +32,7 @@
 struct key_check {
 	struct key_check *prev, *next; /* prev is NULL unless the check waits for its turn */
 	struct exchange *exchange;
-	void (*on_granted)(struct exchange *exchange);
+	access_granted_fn *on_granted;
 	char by[BY_SIZE];
 	char keys[CREDENTIAL_SIZE];
 };
@@ -165,21 +165,21 @@ open_session(struct exchange *exchange, const struct identity *identity)
 	return exchange->session || exchange_fail(exchange, "Overloaded", "%s", why);
 }
 
+/* Only browsers share the budget of reads; a program with the link key reads like any other client. */
 static bool
-open_console_session(struct exchange *exchange, const char *client)
+open_own_session(struct exchange *exchange, bool browser)
 {
 	const char *user = http_request_header(exchange->http, "X-Forwarded-User");
+	const int flags = (browser ? ZKQ_PACE_READS : 0) | (settings.allow_actions ? 0 : ZKQ_READ_ONLY);
 	char by[BY_SIZE];
 
 	/* All viewers share one session. Only a request that may be an action needs one in the name of its user. */
 	if (!settings.behind_proxy || !settings.allow_actions || strcmp(http_method(exchange->http), "GET") == 0)
 		user = NULL;
-	snprintf(by, sizeof by, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host, client,
-	    user ? ", for " : "", user ? user : "");
+	snprintf(by, sizeof by, "%.64s@%.64s (HTTP %s%s%.64s)", settings.user, settings.host,
+	    browser ? "console" : "API", user ? ", for " : "", user ? user : "");
 	exchange->by_link = true;
-	return open_session(exchange,
-	    &(struct identity){
-		.by = by, .flags = ZKQ_PACE_READS | (settings.allow_actions ? 0 : ZKQ_READ_ONLY), .reserved = !user });
+	return open_session(exchange, &(struct identity){ .by = by, .flags = flags, .reserved = !user });
 }
 
 /* ---- access keys ---- */
@@ -218,7 +218,7 @@ parse_keys(const char *token, struct key_check *check)
 static void
 grant_key(struct exchange *exchange)
 {
-	void (*on_granted)(struct exchange * exchange) = ((struct key_check *)exchange->state)->on_granted;
+	access_granted_fn *on_granted = ((struct key_check *)exchange->state)->on_granted;
 
 	free(exchange->state);
 	exchange->state = NULL;
@@ -279,7 +279,7 @@ on_check_due(void *context)
 }
 
 static void
-authenticate_key(struct exchange *exchange, const char *token, void (*on_granted)(struct exchange *exchange))
+authenticate_key(struct exchange *exchange, const char *token, access_granted_fn *on_granted)
 {
 	struct key_check *check = exchange->state = xcalloc(1, sizeof *check);
 
@@ -291,12 +291,17 @@ authenticate_key(struct exchange *exchange, const char *token, void (*on_granted
 		    "of zkq web");
 		return;
 	}
-	exchange->session = session_find(&(struct identity){ .keys = check->keys, .by = check->by });
+	const struct identity identity = { .keys = check->keys, .by = check->by };
+	exchange->session = session_find(&identity);
 	if (exchange->session) {
 		grant_key(exchange);
 		return;
 	}
-	DL_APPEND(waiting_checks, check);
+	/* A key that was valid before may have been revoked, but it does not wait behind a flood of wrong ones. */
+	if (session_was_opened(&identity))
+		DL_PREPEND(waiting_checks, check);
+	else
+		DL_APPEND(waiting_checks, check);
 	exchange->on_free = dequeue_check;
 	if (!check_timer) {
 		check_timer = timer_new(settings.base, on_check_due, NULL);
@@ -316,7 +321,7 @@ may_come_from_form(const struct exchange *exchange)
 }
 
 void
-access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchange *exchange))
+access_authenticate(struct exchange *exchange, access_granted_fn *on_granted)
 {
 	static const char scheme[] = "Bearer ";
 	const char *header = http_request_header(exchange->http, "Authorization");
@@ -333,6 +338,6 @@ access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchang
 		exchange_fail(exchange, "Forbidden", "a POST with the cookie needs Content-Type: application/json");
 	else if (token && !link_key_matches(token))
 		authenticate_key(exchange, token, on_granted);
-	else if (open_console_session(exchange, token ? "API" : "console"))
+	else if (open_own_session(exchange, !token))
 		on_granted(exchange);
 }

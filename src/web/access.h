@@ -10,9 +10,11 @@
 
 #include "web/exchange.h"
 
+typedef void access_granted_fn(struct exchange *exchange);
+
 /* Checks the Host and Origin headers. Returns false after ending the exchange. */
 bool access_check_site(struct exchange *exchange);
 /* Sets the session of the exchange and calls on_granted, now or later, or else ends the exchange with an error. */
-void access_authenticate(struct exchange *exchange, void (*on_granted)(struct exchange *exchange));
+void access_authenticate(struct exchange *exchange, access_granted_fn *on_granted);
 /* Serves /v1/session, which sets, checks and removes the cookie. */
 void serve_session(struct exchange *exchange);

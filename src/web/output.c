@@ -126,7 +126,7 @@ on_task_end(struct exchange *exchange, json_t *reply)
 
 	if (output_lost)
 		send_line(exchange, "%s", get_string(incomplete, "message"));
-	if (reason && code != EXIT_OK)
+	if (reason && code != EXIT_OK && !has_string(task, "state", reason))
 		send_line(exchange, "%s", reason);
 	if (task)
 		send_line(exchange, "%s, exit code %d", get_string(task, "state"), code);

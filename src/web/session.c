@@ -23,6 +23,8 @@
 
 /* Long enough to span the requests of a script or a page reload. */
 #define IDLE_MS 60000
+/* A cluster has few keys. The limit only stops a client that varies its token from using up memory. */
+#define KNOWN_MAX 1000
 #define CLOSE_STACK_BYTES (256 * 1024)
 
 struct session {
@@ -38,6 +40,8 @@ struct session {
 };
 
 static struct session *sessions;
+/* The digests of the identities that have had a session, as the keys of an object. */
+static json_t *known_identities;
 
 static void
 on_dispatch(void *context)
@@ -109,6 +113,24 @@ session_find(const struct identity *identity)
 	return NULL;
 }
 
+bool
+session_was_opened(const struct identity *identity)
+{
+	uint8_t digest[SHA256_DIGEST_SIZE];
+
+	digest_identity(identity, digest);
+	return json_object_getn(known_identities, (const char *)digest, sizeof digest) != NULL;
+}
+
+static void
+remember_identity(const uint8_t digest[SHA256_DIGEST_SIZE])
+{
+	if (!known_identities)
+		known_identities = json_object();
+	if (json_object_size(known_identities) < KNOWN_MAX)
+		json_object_setn_new_nocheck(known_identities, (const char *)digest, SHA256_DIGEST_SIZE, json_true());
+}
+
 /* If the limit is reached, closes the session that has been idle longest. Returns false if all are in use. */
 static bool
 make_room(void)
@@ -159,6 +181,7 @@ session_open(const struct identity *identity, const char **why)
 	if (event_add(session->readable, NULL) != 0)
 		out_of_memory();
 	digest_identity(identity, session->digest);
+	remember_identity(session->digest);
 	DL_APPEND(sessions, session);
 	return session_retain(session);
 }

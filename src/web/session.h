@@ -19,6 +19,8 @@ struct session;
 
 /* Returns a reference to the open session of that identity, or NULL. */
 struct session *session_find(const struct identity *identity);
+/* Returns whether the identity has had a session since the server started. */
+bool session_was_opened(const struct identity *identity);
 /* Like session_find(), but opens a session if necessary. On failure, returns NULL and sets *why to a static message. */
 struct session *session_open(const struct identity *identity, const char **why);
 /* Returns another reference. */

@@ -2,6 +2,7 @@
 """Who may use zkq-web, its limits, and its behaviour when clients, ZooKeeper or the server itself fail."""
 import json
 import os
+import select
 import shutil
 import signal
 import socket
@@ -120,6 +121,19 @@ class Access(unittest.TestCase):
             streams[0].close()
             self.assertNotIn(KEY.rpartition(":")[2], web.log())
 
+    @stories.slow
+    def test_flood_of_wrong_keys(self):
+        with serve("--max-sessions=1", "--max-connections=2000", workers=0) as (_, web):
+            web("GET", "/v1/queues")
+            web("GET", "/v1/queues", token=KEY + " digest:other:key")     # closes the first session
+            flood = [web.send("GET", "/v1/queues", token="digest:ci:%d" % number) for number in range(900)]
+            web("GET", "/v1/queues")
+            self.assertEqual(select.select([flood[-1].sock], [], [], 0)[0], [], "the valid key has waited for its turn")
+            for connection in flood:
+                self.assertEqual(connection.getresponse().status, 401)
+                connection.close()
+
+    @stories.slow
     def test_revoked_key(self):
         with Cluster() as cluster:
             os.makedirs(cluster.folder + "/etc")

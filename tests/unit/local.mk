@@ -31,6 +31,7 @@ UNIT_TESTS = \
 	%D%/test_options \
 	%D%/test_outage \
 	%D%/test_parent \
+	%D%/test_patch \
 	%D%/test_path \
 	%D%/test_place \
 	%D%/test_plan \
@@ -73,6 +74,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_conf_SOURCES = %D%/test_conf.c src/base/conf.c
 %C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
 %C%_test_parent_SOURCES = %D%/test_parent.c src/dispatcher/parent.c
+%C%_test_patch_SOURCES = %D%/test_patch.c src/web/patch.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/workload.c tests/bench/workload.h
 %C%_test_runner_SOURCES = %D%/test_runner.c %D%/test_runner_files.c
 
