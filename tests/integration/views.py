@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The methods behind the web console, on real clusters: cluster.overview, job.get, the brief lists, cluster.watch."""
+import itertools
 import json
 import os
 import re
@@ -118,7 +119,7 @@ class Views(unittest.TestCase):
 
     @stories.slow
     def test_request_budget(self):
-        """Every report changes all the time, and viewers open one watch after another."""
+        """500 reports change every second, and viewers open one watch after another."""
         with Cluster(own_server=True) as cluster, api.Client(self, cluster, cluster.root) as call:
             large = democlusters.Large(cluster)
             views = [("cluster.overview", {}), ("worker.list", {"brief": True}), ("schedule.list", {"brief": True}),
@@ -129,8 +130,10 @@ class Views(unittest.TestCase):
             done = threading.Event()
 
             def report():
-                while not done.wait(0.5):
-                    large.report(range(len(large.workers)))
+                for first in itertools.count(0, 100):
+                    if done.wait(0.2):
+                        break
+                    large.report(range(first, first + 100))
             reporter = threading.Thread(target=report)
             before, began = packets_received(cluster), time.monotonic()
             reporter.start()
