@@ -95,6 +95,10 @@ class Console(unittest.TestCase):
         with open_console(democlusters.start_empty) as (cluster, _, page):
             page.wait_for_text("No tasks yet.")
             self.assertNotIn("key=", page.driver.current_url)
+            first_steps = page.texts(".notice " + COMMANDS)
+            page.visit("/schedules", "No schedules yet.")
+            first_steps += page.texts(COMMANDS)
+            page.visit("/", "No tasks yet.")
             page.run("window.notReloaded = true")
             cluster.submit("--name=first-light", "--shell", """
                 step() { until [ -e "%s/$1" ]; do sleep 0.05; done; }
@@ -111,6 +115,7 @@ class Console(unittest.TestCase):
             self.assertEqual(page.texts(".lines > div > span"), ["one", "two", "three"])
             self.assertEqual((page.texts(".lines .green"), page.texts(".lines .stderr > span")), (["one"], ["two"]))
             self.assertTrue(page.run("return window.notReloaded"))
+            self.assertEqual([run_shown(cluster, line).returncode for line in first_steps], [0, 0], first_steps)
 
     def test_five_problems(self):
         """The overview names each prepared problem with its cause and a command, and the remedies remove problems."""
@@ -273,6 +278,7 @@ class Console(unittest.TestCase):
             with self.within(10):
                 cluster.web.kill()
                 page.wait_for_text("The connection to zkq web is lost.", "after-zookeeper")
+            self.check_link_command(cluster, page.texts(COMMANDS)[0] + " --print-link")
             start_web(cluster, port=cluster.web.port)
             check_live("after-web")
             self.assertTrue(page.run("return window.notReloaded"))
@@ -280,6 +286,11 @@ class Console(unittest.TestCase):
             page.driver.delete_all_cookies()
             page.open("/jobs", "This page needs a key.")
             self.assertNotIn("after-web", page.text())
+            self.check_link_command(cluster, page.texts(COMMANDS)[0])
+
+    def check_link_command(self, cluster, line):
+        done = run_shown(cluster, line + " --link-key-file=web-key")
+        self.assertIn("/#key=" + cluster.web.key, done.stdout, done.stderr)
 
     @stories.slow
     def test_stale_data(self):
