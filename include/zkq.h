@@ -94,7 +94,7 @@ struct zkq_options {
 	const char *config;     /* the only configuration file; default: ZKQ_CONFIG, the user's and the system's */
 	const char *by;         /* recorded as the submitter, at most 256 bytes; default: USER@HOST */
 	int session_timeout_ms; /* default: 10 s */
-	int timeout_ms;         /* of calls that set none; negative = no limit; default: zkq.conf, 10 s */
+	int timeout_ms;         /* the default timeout of calls; negative = no limit; default: zkq.conf, 10 s */
 	int flags;              /* the flags above */
 	/* Called once if the handle has an access key but the tree is open, so that every client can read the tasks. */
 	void (*on_open_tree)(const char *root);
@@ -200,7 +200,7 @@ struct zkq_info {
 	const char *state;  /* "waiting", "running", "done", "failed" and so on; see zkq-status(1) */
 	const char *reason; /* why it waits or how it ended; may be NULL */
 	const char *worker; /* the worker that has or had it; may be NULL */
-	int ended;          /* it has a result */
+	int ended;          /* nonzero if the task has a result */
 	int exit_code;      /* -1 = none */
 	int signal;         /* the signal that ended it; 0 = none */
 	int attempt;        /* from 1; 0 = it was never assigned */

@@ -147,7 +147,7 @@ Task("null among the arguments", '{"argv":["true",null]}', "argv: must be a non-
 Task("100,000 arguments", '{"argv":[%s]}' % ",".join(['"a"'] * 100000),
      "400010 bytes of JSON: at most 65536 are allowed", inbox_why="larger than 64 KiB")
 Task("16,000 arguments", '{"argv":["true",%s]}' % ",".join(['"a"'] * 16000), None, DONE)
-Task("an argument of 1 MiB", '{"argv":["%s"]}' % ("x" * 1048576), "longer than any task may be", only="file")
+Task("an argument of 1 MiB", '{"argv":["%s"]}' % ("x" * 1048576), "exceeds the maximum size of a task", only="file")
 Task("an argument of 600,000 bytes", '{"argv":["%s"]}' % ("x" * 600000), "larger than 512 KiB", inbox_why="larger than 524288 bytes")
 Task("twice, plain and in base64", '{"argv":["true"],"argv_base64":["YQ=="]}', "argv: given twice, plain and in base64")
 Task("base64 of NUL", '{"argv_base64":["AA=="]}', "argv_base64: must be base64 of bytes without NUL")
@@ -236,7 +236,7 @@ Task("the former name of the idempotency key", '{"argv":["true"],"key":"k"}', "k
 Task("an empty key", '{"argv":["true"],"idempotency_key":""}', "idempotency_key: must be 1 to 1024 bytes")
 Task("a key of 1,025 bytes", '{"argv":["true"],"idempotency_key":"%s"}' % ("k" * 1025), "idempotency_key: must be 1 to 1024 bytes")
 Task("control characters in by", '{"argv":["true"],"by":"\\u001b[2J"}', None, DONE)
-Task("a queue in the text", '{"argv":["true"],"queue":"other"}', "queue: all lines go to one: --queue=NAME", only="file")
+Task("a queue in the text", '{"argv":["true"],"queue":"other"}', "queue: all lines must go to one queue; use --queue=NAME", only="file")
 
 # ======== the command line ========
 
@@ -338,9 +338,9 @@ for text in ("USR3", "0", "65", "SIG", "10x", "usr 1"):
             "option '--warn-signal': must be a signal, such as USR1")
 Command("a warning by KILL", ["$ZKQ", "submit", "--dry-run", "--warn-signal=kill", "true"], 64, "'--warn-signal': KILL and STOP cannot be caught; use a signal such as USR1")
 Command("a warning before the start", ["$ZKQ", "submit", "--dry-run", "-t", "90s", "--warn-signal=USR1@90s", "true"], 64,
-        "'--warn-signal': 90 s before a time limit of 90 s: it must be shorter")
+        "'--warn-signal': 90 s must be shorter than the time limit of 90 s")
 Command("a usual warning of a short task", ["$ZKQ", "submit", "--dry-run", "-t", "30s", "--warn-signal=USR1", "true"], 64,
-        "'--warn-signal': 60 s before a time limit of 30 s: it must be shorter")
+        "'--warn-signal': 60 s must be shorter than the time limit of 30 s")
 for text in ("", "-1", "1001", "1.0", "x"):
     Command("retries %r" % text, ["$ZKQ", "submit", "--dry-run", "--retries=" + text, "true"], 64, "must be a number from 0 to 1000")
 for text in ("", ",", "0", "256", "3-1", "1-", "SIGFOO", "1 2", "1,,2", "\x1b", "9" * 5000):
@@ -349,9 +349,9 @@ for text in ("", ",", "0", "256", "3-1", "1-", "SIGFOO", "1 2", "1,,2", "\x1b", 
 Command("failures that are none", ["$ZKQ", "submit", "--dry-run", "-r1", "--no-retry-on=x", "true"], 64, "option '--no-retry-on': must be a list of exit codes")
 for options in (["--retry-on=1", "--no-retry-on=1"], ["--retry-on=3,KILL", "--retry-on=1-3", "--no-retry-on=2,1-3"]):
     Command("failures that are both: " + options[-1], ["$ZKQ", "submit", "--dry-run", "-r1"] + options + ["true"], 64,
-            "--retry-on and --no-retry-on contradict each other: both say '1(-3)?'; leave it out of one of them")
+            "--retry-on and --no-retry-on both list '1(-3)?'; remove it from one of them")
 Command("failures of which none is left", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-on=1,SEGV", "--no-retry-on=1-3,SIGSEGV", "true"],
-        64, "option '--no-retry-on': names all that retry_on does")
+        64, "option '--no-retry-on': excludes everything in retry_on")
 Command("failures of which one is left", ["$ZKQ", "submit", "--dry-run", "-r1", "--retry-on=1,timeout", "--no-retry-on=1-3", "true"], 0, None,
         out='"retry_on":\\["1","timeout"\\],"no_retry_on":\\["1-3"\\]')
 for text in ("", "75", "75:", ":30s", "0:1s", "256:1s", "75:0", "75:25h", "75:1s:2s", "x:1s", "075:1s", "75:-1s"):
@@ -479,7 +479,7 @@ Command("input of 64 KiB of NUL", ["$ZKQ", "submit", "--dry-run", "-i", "-", "tr
 Command("input that comes slowly", "(printf a; sleep 0.2; printf b) | $ZKQ submit --dry-run -i - true", 0, None, out='"stdin":"ab"')
 Command("input that is a directory", ["$ZKQ", "submit", "--dry-run", "-i", "/", "true"], 74, "cannot read /: Is a directory")
 Command("input that is missing", ["$ZKQ", "submit", "--dry-run", "-i", "/nonexistent", "true"], 66, "cannot open /nonexistent: No such file")
-Command("tasks from /dev/zero", "exec $ZKQ submit --dry-run --stream=- < /dev/zero", 65, "line 1: longer than any task may be")
+Command("tasks from /dev/zero", "exec $ZKQ submit --dry-run --stream=- < /dev/zero", 65, "line 1: exceeds the maximum size of a task")
 Command("tasks from a closed input", "exec $ZKQ submit --dry-run --stream=- <&-", 74, "cannot read standard input")
 Command("tasks from a directory", ["$ZKQ", "submit", "--dry-run", "--stream=/"], 74, "cannot read /: Is a directory")
 Command("tasks from a missing file", ["$ZKQ", "submit", "--dry-run", "--stream=/nonexistent"], 66, "cannot open /nonexistent")
@@ -534,7 +534,7 @@ Command("update: -j with other changes", ["$ZKQ", "update", "-j2", "-p1", ID], 6
 Command("update: no id", ["$ZKQ", "update", "-p", "1", "a.b"], 65, "no task id: 'a.b'")
 Command("update: a priority of 10", ["$ZKQ", "update", "-p", "10", ID], 64, "must be a number from 0 to 9")
 Command("update: a time limit that is none", ["$ZKQ", "update", "-t", "x", ID], 64, "option '--time-limit': 'x'")
-Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "one word too many; try")
+Command("retry: --failed with an id", ["$ZKQ", "retry", "--failed", ID], 64, "unexpected argument '.*'; try")
 Command("retry: an id that is not there, of a queue", ["$ZKQ", "retry", "-Q", "default", ID], 1, "no such task, or its result was removed",
         tasks="default.1.bbbbbbbbbbbb|f|done|0|||")
 Command("retry: a time that is none", ["$ZKQ", "retry", "--failed", "--since=x"], 64, "option '--since': 'x'")
@@ -542,7 +542,7 @@ for word in ("retry --failed", "discard --all --yes"):
     Command("%s: a queue that can be none" % word, ["$ZKQ", *word.split(), "-Q", "a/b"], 64, "invalid queue 'a/b'")
     Command("%s: no such queue" % word, ["$ZKQ", *word.split(), "-Q", "nope"], 65, "nope: no such queue", tasks=TASKS)
 Command("dead: a former command", ["$ZKQ", "dead", "list"], 64, "no command 'dead'; list dead letters with 'zkq status -s dead'")
-Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "one word too many")
+Command("discard: --all with an id", ["$ZKQ", "discard", "--all", "--yes", ID], 64, "unexpected argument")
 for word in ("retry", "discard"):
     Command("%s: a reason with an id" % word, ["$ZKQ", word, "--reason-contains=x", ID], 64, "cannot be combined with ids")
 for word in ("retry", "discard --yes"):
@@ -741,7 +741,7 @@ UNKNOWN = "default.0.zzzzzzzzzzzz"
 for words in ("status", "show " + UNKNOWN, "results " + UNKNOWN, "cancel " + UNKNOWN, "logs " + UNKNOWN, "queue list", "worker list", "submit true", "submit --stream=-",
               "queue create x", "queue pause x", "queue show x"):
     Command("zkq %s: no tree at this root" % words.split(" default")[0], "exec $ZKQ %s --root=/nowhere" % words if words != "submit true" else
-            "exec $ZKQ submit --root=/nowhere true", 78, "no zkq tree here: make it with zkq admin init --zk ", real=True, out=None,
+            "exec $ZKQ submit --root=/nowhere true", 78, "no zkq tree here: create it with zkq admin init --zk ", real=True, out=None,
             stdin=b'{"argv":["true"]}\n', lines=2 if words == "submit --stream=-" else 1)
 Command("zkq wait: no tree at this root", ["$ZKQ", "wait", "--root=/nowhere", UNKNOWN], 125, "no zkq tree here", real=True)
 Command("zkq run: no tree at this root", ["$ZKQ", "run", "--root=/nowhere", "true"], 125, "no zkq tree here", real=True)

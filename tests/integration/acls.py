@@ -64,9 +64,9 @@ class Acls(unittest.TestCase):
             cluster.submit("-Q", "other", "--wait", "true")
             self.assertIn("must be able to read queue default: its record", self.explained(cluster, task, key))
             self.assertEqual(cluster.state(task), "waiting")
-            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* you may not read its record")
+            self.assertRegex(cluster.zkq("queue", "list").stdout, "default +unknown .* not allowed to read its record")
             done = cluster.zkq("status")
-            self.assertIn("you may not read its record", done.stderr)
+            self.assertIn("not allowed to read its record", done.stderr)
             self.assertEqual((done.returncode, cluster.zkq("status", "-Q", "other").returncode), (1, 0))
             self.assertEqual(len(self.errors(cluster)), 2, self.errors(cluster))    # neither the leader may, nor we
 

@@ -56,7 +56,7 @@ class Transfer(unittest.TestCase):
             other.write(file.read().replace('"by":"', '"by":"x', 1))
         out = cluster.zkq("admin", "import", "--file=" + path + "2")
         self.assertEqual(out.returncode, 1, out.stderr)
-        self.assertIn("the import of another file was interrupted there", out.stderr)
+        self.assertIn("an import of a different file was interrupted there", out.stderr)
         waits = cluster.dispatcher("early")
         cluster.wait(lambda: "an import has not finished" in waits.log(), 20, "the dispatcher waits")
         self.assertEqual([name for name in cluster.candidates() if not name.endswith("0000000000")], [])
@@ -96,8 +96,8 @@ class Transfer(unittest.TestCase):
             # Strangers who only look like an export, or are cut off, change nothing.
             with open(path, "rb") as file:
                 whole = file.read()
-            for text, why in ((b"", "cut off"), (b"{}\n", "line 1"), (whole[:-30], "line"), (whole[:whole[:-1].rindex(b"\n") + 1], "cut off"),
-                              (b"\0" * 50, "line 1"), (whole + whole, "after its end")):
+            for text, why in ((b"", "truncated"), (b"{}\n", "line 1"), (whole[:-30], "line"), (whole[:whole[:-1].rindex(b"\n") + 1], "truncated"),
+                              (b"\0" * 50, "line 1"), (whole + whole, "after the end")):
                 with open(new.folder + "/bad", "wb") as file:
                     file.write(text)
                 out = new.zkq("admin", "import", "--file=" + new.folder + "/bad")
@@ -106,7 +106,7 @@ class Transfer(unittest.TestCase):
             self.assertFalse(new.client.exists(ROOT))
             out = new.zkq("admin", "import", "--root=/nothing/zkq", "--file=" + path)
             self.assertEqual(out.returncode, 1, out.stderr)
-            self.assertIn("cannot make /nothing/zkq: %s/nothing is missing: create it, or choose another root\n"
+            self.assertIn("cannot create /nothing/zkq: %s/nothing does not exist; create it, or choose another root\n"
                           % new.ensemble.chroot, out.stderr)
             self.interrupt(new, path)
             out = new.zkq("admin", "import", "--json", "--file=" + path)
@@ -118,7 +118,7 @@ class Transfer(unittest.TestCase):
             # Twice is once too often.
             out = new.zkq("admin", "import", "--file=" + path)
             self.assertEqual(out.returncode, 1)
-            self.assertIn("there is a tree already", out.stderr)
+            self.assertIn("a tree already exists", out.stderr)
             self.clean(new)
             with open(ledger.path + ".go", "w", encoding="ascii"):
                 pass
@@ -286,20 +286,20 @@ class Damage(unittest.TestCase):
             other = "5.%s.-.%s-0000000099" % (hashed, "z" * 12)
             # what is done, check, part of the text, whether it is an error, whether --repair mends it, or the --delete that is advised
             table = [
-                ("stranger", lambda: make(ROOT + "/j'u nk"), "name", "not of this tree", False, "delete"),
-                ("stranger in a segment", lambda: make(QUEUE + "/tasks/0/junk"), "name", "not of this tree", False, "delete"),
-                ("live and done", lambda: make(QUEUE + "/done/0/" + token, result(token)), "place", "is live, and in done", True, True),
-                ("live and dead", lambda: make(QUEUE + "/dead/0/" + token, result(token, "dead")), "place", "and in dead", True, True),
+                ("stranger", lambda: make(ROOT + "/j'u nk"), "name", "does not belong to zkq", False, "delete"),
+                ("stranger in a segment", lambda: make(QUEUE + "/tasks/0/junk"), "name", "does not belong to zkq", False, "delete"),
+                ("live and done", lambda: make(QUEUE + "/done/0/" + token, result(token)), "place", "is live, but also in done", True, True),
+                ("live and dead", lambda: make(QUEUE + "/dead/0/" + token, result(token, "dead")), "place", "also in dead", True, True),
                 ("two claims", lambda: claims(name, name), "claim", "two claims", True, False),
-                ("claim for nothing", lambda: claims(other), "claim", "a task that is not there", True, True),
+                ("claim for nothing", lambda: claims(other), "claim", "a task that does not exist", True, True),
                 ("segment left open", lambda: (make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(QUEUE + "/done/1"), make(
                     QUEUE + "/dead/1"), client.set(QUEUE + "/tasks", b'{"v":1,"tail":1}')), "segment", "is not closed", True, True),
                 ("no tail segment", lambda: (client.set(QUEUE + "/tasks/0", b""), client.set(QUEUE + "/tasks", b'{"v":1,"tail":7}')), "tail",
                  "the open segment is missing", True, True),
                 ("tail unreadable", lambda: client.set(QUEUE + "/tasks", b"{"), "tail", "cannot be read", True, True),
-                ("closed tail", lambda: client.set(QUEUE + "/tasks/0", b""), "tail", "but closed", True, True),
+                ("closed tail", lambda: client.set(QUEUE + "/tasks/0", b""), "tail", "but is closed", True, True),
                 ("segment beyond", lambda: (make(QUEUE + "/tasks/3"), make(QUEUE + "/retry/3"), make(QUEUE + "/done/3"), make(
-                    QUEUE + "/dead/3")), "segment", "beyond the open segment", True, True),
+                    QUEUE + "/dead/3")), "segment", "above the open segment", True, True),
                 ("no retry folder", lambda: client.delete(QUEUE + "/retry/0"), "folder", "is missing", True, True),
                 ("no folder for requests", lambda: client.delete(QUEUE + "/requests"), "folder", "is missing", True, True),
                 ("orphan condition", lambda: make(QUEUE + "/tasks/0/c.%s.hold" % ("z" * 12)), "orphan", "not live", False, False),
@@ -310,7 +310,7 @@ class Damage(unittest.TestCase):
                 ("retry unreadable", lambda: make(QUEUE + "/retry/0/" + token, b"[]"), "record", "cannot be read", True, True),
                 ("orphan retry", lambda: make(QUEUE + "/retry/0/" + "z" * 12, b'{"v":1,"runs":1}'), "orphan", "not live", False, True),
                 ("task unreadable", lambda: client.set(QUEUE + "/tasks/0/" + name, b"{"), "task", "cannot be run", True, False),
-                ("batch gone", lambda: make(QUEUE + "/tasks/0/5.%s.-.%sx3-0000000098" % (hashed, "b" * 12)), "task", "batch that holds it", True,
+                ("batch gone", lambda: make(QUEUE + "/tasks/0/5.%s.-.%sx3-0000000098" % (hashed, "b" * 12)), "task", "its batch", True,
                  False),
                 ("wrong result", lambda: make(QUEUE + "/done/0/" + "y" * 12, result("x" * 12)), "record", "of another task", True, "delete"),
                 ("no stamp", lambda: (client.set(QUEUE + "/tasks/0", b""), make(QUEUE + "/tasks/1"), make(QUEUE + "/retry/1"), make(
@@ -318,12 +318,12 @@ class Damage(unittest.TestCase):
                         QUEUE + "/retry/0", recursive=True), client.delete(QUEUE + "/tasks/0", recursive=True)), "stamp", "has no stamp", True,
                  True),
                 ("candidate that stays", lambda: make(ROOT + "/candidates/%s-n_0000000000" % ("0" * 32), b'{"v":1,"name":"x"}'), "ephemeral",
-                 "nobody's session", True, True),
+                 "should be ephemeral", True, True),
                 ("task that will not stay", lambda: client.create("%s/tasks/0/%s" % (QUEUE, other), PLAIN.encode(), ephemeral=True),
-                 "ephemeral", "will vanish", True, True),
-                ("child of a task", lambda: make(QUEUE + "/tasks/0/%s/x" % name), "children", "lies in a task", False, "delete"),
+                 "ephemeral", "will disappear", True, True),
+                ("child of a task", lambda: make(QUEUE + "/tasks/0/%s/x" % name), "children", "is a child of a task", False, "delete"),
                 ("done and dead", lambda: (make(QUEUE + "/done/0/" + "y" * 12, result("y" * 12)), make(QUEUE + "/dead/0/" + "y" * 12, result(
-                    "y" * 12, "dead"))), "place", "there is a result, too", True, "delete"),
+                    "y" * 12, "dead"))), "place", "also has a result", True, "delete"),
                 ("moved and in the inbox", lambda: (make(QUEUE + "/inbox/t-0000000000", PLAIN.encode()), client.ensure_path(
                     QUEUE + "/moved/0"), make(QUEUE + "/moved/0/t-0000000000", b'{"v":1,"id":"%s"}' % two[0].encode())), "place",
                  "still in the inbox", True, True),

@@ -94,7 +94,7 @@ class Cancel(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
             done = cluster.zkq("update", "-p", "0", busy)
             self.assertEqual(done.returncode, 1, done.stderr)
-            self.assertIn("a worker has it already", done.stderr)
+            self.assertIn("already assigned to a worker", done.stderr)
             shown = cluster.zkq("show", "--json", endless[0]).stdout
             self.assertIn('"time_limit":1', shown)
             # Without a dispatcher the request stands, and the next one fulfils it.

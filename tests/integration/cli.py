@@ -140,8 +140,8 @@ def abbreviated_ids():
                    err={"update": None, "hold": None, "release": None}.get(command, ""))
         for text in ("default.1.k3v", "k3v9"):
             expect("%s %s" % (command, text), run([command, *more, text], tree=tree), ours, out="",
-                   err="zkq-%s: %s: 2 ids begin like this: "
-                   "default.1.k3v9q7xa2m4t, default.1.k3v9zzzzzzzz; type more of it\n" % (command, text))
+                   err="zkq-%s: %s: 2 ids have this prefix: "
+                   "default.1.k3v9q7xa2m4t, default.1.k3v9zzzzzzzz; use a longer prefix\n" % (command, text))
         expect(command + ": no such beginning", run([command, *more, "zzzz"], tree=tree), 125
                if command == "wait" else 1, out_has="",
                err_has=["zkq-%s: zzzz: no such task, or its result was removed by retention; " % command, "--name=zzzz"])
@@ -261,7 +261,7 @@ def submitting():
     expect("the options arrive", run(["show", "last"], tree=tree), 0, out_has=["  x  queue default  priority 9\n",
         "Command   ls -l\n"])
     tree = Tree(CLUSTER)
-    for err in ("", "zkq-submit: the key stands for this task already; nothing was added\n"):
+    for err in ("", "zkq-submit: a task with this idempotency key already exists; nothing was added\n"):
         expect("submit --idempotency-key", run(["submit", "--idempotency-key", "k", "true"], tree=tree), 0, out="default.1.tok000000001\n",
                err=err)
     for words, content, text in ((["--cpus=64"], {}, "cpus: has 4, needs 64"), (["--hold", "--cpus=64"], {}, "needs 64"),
@@ -298,12 +298,12 @@ def submitting():
     expect("unknown with a key", run(["submit", "--idempotency-key=k", "true"], "task.submit.each=EUNKNOWN"), 75,
            err_has="again with the same --idempotency-key")
     expect("full", run(["submit", "true"], more={QUEUE + "/tasks": {"v": 2, "tail": 1, "full": True}}), 75, out="",
-           err_has="queue default is full for now; try again later")
+           err_has="queue default is full; try again later")
     expect("not allowed", run(["submit", "true"], locked=[QUEUE]), 77, out="")
     expect("quota", run(["submit", "--json", "true"], "task.submit.each=EQUOTA"), 75,
            out_has=['"code":"Quota"', '"exit":75'])
     expect("no queue", run(["submit", "-Q", "none", "true"]), 65,
-           err="zkq-submit: none: no such queue; zkq queue list shows those there are\n")
+           err="zkq-submit: none: no such queue; see 'zkq queue list'\n")
     expect("no queue, nearest", run(["submit", "-Q", "defualt", "true"]), 65,
            err_has="defualt: no such queue; did you mean 'default'?")
     expect("run: no queue", run(["run", "-Q", "defualt", "true"]), 125, err_has="did you mean 'default'?")
@@ -349,7 +349,7 @@ def files():
         write(line * 1300)
         write(line * 4000)
         done = run(["submit", "--stream", path], "task.submit.each=EFULL from=601")
-        expect("full on the way", done, 75, err_has=["lines 601-1000: not accepted: the queue is full for now",
+        expect("full on the way", done, 75, err_has=["lines 601-1000: not accepted: the queue is full",
             "600 tasks accepted"])
         totals = re.search(rb"; ([\d,]+) not accepted, 0 unknown; nothing after line (\d+) was sent", done.stderr)
         if not totals or 600 + int(totals[1].replace(b",", b"")) != int(totals[2]):
@@ -419,25 +419,25 @@ def as_task():
         error = json.loads(done.stdout.splitlines()[-1])["error"]
         if error["retry_safe"] != safe:
             failures.append("%s, %s: %s" % (command, inject, error))
-    reason = "default.1.%s waits: NoMatch; zkq explain default.1.%s tells why"
+    reason = "default.1.%s is waiting: NoMatch; see 'zkq explain default.1.%s'"
     for arguments, token in ((["run", "--where=none", "x"], "tok000000001"), (["submit", "-w", "--where=none", "x"],
         "tok000000001"), (["wait", "default.1.iiiiiiiiiiii"], "i" * 12)):
         arguments.insert(1, "--timeout=60s")
         content = {"leaders": 1, "needs": {"where": "none"}}
         with start(arguments, Tree(CLUSTER, **content)) as piped:
-            text = on_terminal(arguments, until="tells why", **content)
+            text = on_terminal(arguments, until=reason % (token, token), **content)
             piped.kill()
-            if b"waits" in piped.communicate()[1]:
+            if b"is waiting" in piped.communicate()[1]:
                 failures.append("%s: the reason for waiting is written to a pipe" % arguments)
         if text.count(reason % (token, token)) != 1:
             failures.append("%s: the reason for waiting is not shown once: %r" % (arguments, text))
     expect("submit -w: the task is gone", run(["submit", "-w", "x"], "task.wait=ENOENT"), 125, err_has="not found")
     expect("run: unknown", run(["run", "x"], "task.submit.each=EUNKNOWN"), 125, err_has="outcome unknown")
     expect("run: time is over", run(["run", "--timeout=60s", "x"], "task.output=ETIMEOUT"), 124,
-           err_has="the task goes on")
+           err_has="the task continues")
     for words, method in ((["run"], "task.output"), (["submit", "-w"], "task.wait")):
         expect("%s: time is over in an outage" % words[0], run([*words, "--timeout=60s", "x"], method + "=EUNREACHABLE"), 124,
-               err_has="ZooKeeper cannot be reached; the task goes on")
+               err_has="ZooKeeper is unreachable; the task continues")
     expect("submit -w: broken", run(["submit", "-w", "x"], "task.wait=ENOAUTH"), 125, out="default.1.tok000000001\n",
            err_has="not allowed")
 
@@ -457,7 +457,7 @@ def interrupted():
             expect("run, %d signals" % signals, done, code, err_has=["cancelling the task", err])
 
     with concurrent.futures.ThreadPoolExecutor() as pool:   # Each case waits for the default timeout.
-        list(pool.map(interrupt, (1, 2), (125, 143), ("it is cancelled when a dispatcher and its worker are back",
+        list(pool.map(interrupt, (1, 2), (125, 143), ("it will be cancelled when a dispatcher and its worker are available",
             "the task is being cancelled")))
 
 
@@ -497,14 +497,14 @@ def waiting():
                         ": copy the file from a machine that has it, or specify it with --auth-file\n"])
         expect(command + ": no tree", run([command, "default.1.zzzzzzzzzzzz"], more={"/zkq": None}), 125
                if code == 125 else 78,
-               err="zkq-%s: no zkq tree here: make it with zkq admin init --zk HOSTS\n" % command)
+               err="zkq-%s: no zkq tree here: create it with zkq admin init --zk HOSTS\n" % command)
     expect("wait --json: signal", run(["wait", "--json", "default.1.cccccccccccc"]), 137, out_has='"signal":9')
     expect("show --json: signal", run(["show", "--json", "default.1.cccccccccccc"]), 0,
            out_has='"exit":null,"signal":9')
     expect("wait --any", run(["wait", "--any", "default.1.hhhhhhhhhhhh", "default.1.aaaaaaaaaaaa",
                               "default.1.bbbbbbbbbbbb"]), 0)
     expect("wait: time is over", run(["wait", "--timeout=3s", "default.1.aaaaaaaaaaaa", "default.1.hhhhhhhhhhhh"],
-                                     "connect=1"), 124, err_has="1 of 2 ended; the tasks go on")
+                                     "connect=1"), 124, err_has="1 of 2 ended; the other tasks continue")
     for words in (["wait"], ["wait", "default.1.aaaaaaaaaaaa"], ["results"], ["show"], ["explain"], ["logs"],
                   ["status"], ["cancel"], ["hold"], ["retry"], ["discard"]):
         expect("%s: no ids come" % words, run([*words, "-"], tree=tree, stdin="\n"), 125 if "wait" in words else 1,
@@ -578,14 +578,14 @@ def changing():
            out="default.1.iiiiiiiiiiii  changed\n")
     expect("update: priority", run(["show", "default.1.iiiiiiiiiiii"], tree=led), 0, out_has="priority 9\n")
     expect("update: runs", run(["update", "-p9", "default.1.hhhhhhhhhhhh"], tree=led), 1, out="",
-           err_has="not changed: a worker has it already")
+           err_has="not changed: already assigned to a worker")
     expect("update: invalid task", run(["update", "-t1s", "default.1.iiiiiiiiiiii"], "task.update.each=EINVAL", led), 65,
            out="", err_has="default.1.iiiiiiiiiiii: ")
     expect("update: ended", run(["update", "-p9", "default.1.bbbbbbbbbbbb"]), 1, out="",
            err_has="already FAILED (exit 2)")
     expect("update: unknown", run(["update", "-p9", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     expect("update: no dispatcher", run(["update", "-p9", "default.1.iiiiiiiiiiii"]), 75,
-           out="default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back, if it still waits then\n")
+           out="default.1.iiiiiiiiiiii  requested; takes effect when a dispatcher is back, if it is still waiting\n")
     expect("update: not allowed", run(["update", "-p9", "default.1.iiiiiiiiiiii"], "task.update=ENOAUTH"), 77)
     done = run(["update", "-p9", "--json", "default.1.iiiiiiiiiiii", "default.1.hhhhhhhhhhhh"], tree=led)
     items = json.loads(done.stdout)["items"]
@@ -595,12 +595,12 @@ def changing():
     expect("hold", run(["hold", "--reason=budget", "default.1.iiiiiiiiiiii"], tree=led), 0,
            out="default.1.iiiiiiiiiiii  held\n", err="")
     expect("hold: runs", run(["hold", "default.1.hhhhhhhhhhhh"], tree=led), 1, out="",
-           err_has="runs already; it is held if it waits again")
+           err_has="already running; it will be held if it is requeued")
     expect("hold: ended", run(["hold", "default.1.bbbbbbbbbbbb"]), 1, out="", err_has="already FAILED (exit 2)")
     expect("hold: unknown", run(["hold", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     expect("hold: not allowed", run(["hold", "default.1.iiiiiiiiiiii"], "task.hold=ENOAUTH"), 77)
     expect("migrate", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], tree=led), 0,
-           out="default.1.iiiiiiiiiiii  goes to w1\n")
+           out="default.1.iiiiiiiiiiii  will move to w1\n")
     expect("migrate: in vain", run(["migrate", "--to=w1", "default.1.iiiiiiiiiiii"], needs={"resources": {"gpu": 3}},
                                    leaders=1), 1, out="",
            err="zkq-migrate: default.1.iiiiiiiiiiii: worker w1 can never take it: gpu: has 2, needs 3\n")
@@ -609,7 +609,7 @@ def changing():
             "gpu" not in json.loads(answer.stdout)["items"][0]["error"]["message"]:
         failures.append("migrate --json: in vain: %r" % answer.stdout)
     expect("migrate: some", run(["migrate", "--to=w1", "default.1.zzzzzzzzzzzz", "default.1.iiiiiiiiiiii"], tree=led),
-           1, out="default.1.iiiiiiiiiiii  goes to w1\n",
+           1, out="default.1.iiiiiiiiiiii  will move to w1\n",
            err_has="default.1.zzzzzzzzzzzz: no such task")
     expect("migrate: back", run(["migrate", "--anywhere", "default.1.iiiiiiiiiiii"], tree=led), 0,
            out="default.1.iiiiiiiiiiii  may run anywhere\n", err="")
@@ -641,13 +641,13 @@ def retrying():
            err_has="has not ended: nothing to retry")
     expect("retry: done", run(["retry", "default.1.aaaaaaaaaaaa"], tasks="default.1.aaaaaaaaaaaa|x|done|0|||"), 1,
            out="",
-           err_has="not retried: it is done")
+           err_has="not retried: it succeeded")
     expect("retry: unknown", run(["retry", "default.1.zzzzzzzzzzzz"]), 1, out="", err_has="no such task")
     tree = Tree(CLUSTER)
     expect("retry: first", run(["retry", "default.1.bbbbbbbbbbbb"], tree=tree), 0)
     expect("retry: before", run(["retry", "default.1.bbbbbbbbbbbb"], tree=tree), 1, out="",
-           err="zkq-retry: default.1.bbbbbbbbbbbb: was retried before as default.1.tok000000001; zkq retry --again "
-           "retries it once more\n")
+           err="zkq-retry: default.1.bbbbbbbbbbbb: already retried as default.1.tok000000001; use --again "
+           "to retry it once more\n")
     expect("retry: again", run(["retry", "--again", "default.1.bbbbbbbbbbbb"], tree=tree), 0,
            out="default.1.tok000000002\n", err="")
     expect("retry: outcome unknown", run(["retry", "default.1.bbbbbbbbbbbb"], "task.retry.each=EUNKNOWN"), 75, out="",
@@ -664,7 +664,7 @@ def retrying():
     expect("retry --failed", run(["retry", "--failed"], tree=tree), 0, out_has="default.1.tok000000001\n",
            err_has=" retried")
     expect("retry --failed: before", run(["retry", "--failed"], tree=tree), 0, out="",
-           err_has="had been retried before")
+           err_has="had already been retried")
     expect("retry -Q", run(["retry", "-Q", "default"]), 0, out_has="default.1.tok000000001\n", err_has=" retried")
     expect("retry -Q: no queue", run(["retry", "-Q", "other"]), 65, err_has="other: no such queue")
     done = run(["retry", "--json", "default.1.bbbbbbbbbbbb", "default.1.hhhhhhhhhhhh"])
@@ -791,7 +791,7 @@ def listing():
     crowd = "\n".join("default.%d.d%011d|x|done|0|||" % (i, i) for i in range(1, 41))
     failed = crowd.replace("done|0", "failed|1")
     expect("status: not all was looked at", run(["status"], leaders=1, recent=True, tasks=failed), 0,
-           out_has=", at least 32 failed in the last hour (32 results looked at), ")
+           out_has=", at least 32 failed in the last hour (32 results examined), ")
     tree = Tree(CLUSTER, leaders=1, recent=True, tasks=crowd + "\ndefault.1.hhhhhhhhhhhh|run|running||||")
     expect("status: not all was looked at, nothing found", run(["status"], tree=tree), 0,
            out_has=", no failure among 32 of the newest results, ")
@@ -818,14 +818,14 @@ def listing():
         failures.append("status --json: counts failures as %r" % answer)
     expect("status: rows only", run(["status", "--no-header", "-o", "id"], leaders=1), 0, err="",
            out="default.1.hhhhhhhhhhhh\ndefault.1.iiiiiiiiiiii\n")
-    expect("status: no tasks", run(["status"], tasks=""), 0, err="", out_has=["No tasks yet. A first one:  zkq submit",
+    expect("status: no tasks", run(["status"], tasks=""), 0, err="", out_has=["No tasks yet. Try: zkq submit",
            "No task starts without one:  zkq-dispatcher --zk HOSTS\n"])
     expect("status: no tasks below another root", run(["status", "--root=/other"], tasks="", root="/other"), 0, err="",
            out_has="zkq-dispatcher --zk HOSTS --root /other\n")
     expect("status: no tasks in a queue", run(["status", "-Q", "default"], tasks=""), 0, err="",
            out_has=["zkq submit -Q default -- "])
     expect("status: nothing active", run(["status"], leaders=1, tasks="default.1.aaaaaaaaaaaa|x|done|0|||"), 0,
-           out_has="What has ended:  zkq status --all\n")
+           out_has="To list ended tasks: zkq status --all\n")
     expect("status: no match", run(["status", "--failed"], leaders=1, tasks=""), 0, out_has="No tasks match.\n")
     fields(["status", "-n", "1"], "exit,ID", "EXIT  ID\n   -  default.1.hhhhhhhhhhhh\n",
            "id, name, queue, state, try, age, time, where, worker")
@@ -932,9 +932,9 @@ def explaining():
         "policy": "pack"}}
     expect("explain: waits", run(["explain", "-v", "default.1.iiiiiiiiiiii"], **busy), 0, err="", out_has=[
         "default.1.iiiiiiiiiiii  wait  WAITING  (NoResource)  since ",
-        "\nIn line   0 of a higher priority and 2 of its own group come first, 14 come after it\n"
-        "Limits    its queue  1 of 8 run\n          db  1 of 4 run\n"
-        "Policy    pack, its queue has weight 3, taking turns with other groups than anna\n"
+        "\nPosition  0 of higher priority and 2 of the same group come first, 14 come after it\n"
+        "Limits    its queue  1 of 8 running\n          db  1 of 4 running\n"
+        "Policy    pack, its queue has weight 3, alternating with groups other than anna\n"
         "Workers   w1  has room, but others come first  (4 slots, 1 claim)\n"
         "          w2  Draining  disk swap, by anna, since ",
         "  (4 slots, 0 claims)\n          w3  NoMatch  gpu: has 1, needs 2  (4 slots, 0 claims)\n",
@@ -949,18 +949,18 @@ def explaining():
     expect("explain: shares", run(["explain", "default.1.iiiiiiiiiiii"], **dict(busy, more=other)), 0, err="",
            out_has="\nShares    7 of its priority wait in other queues: its own queue gets 3 of 4 slots\nLimits ")
     expect("explain: the first one", run(["explain", "default.1.aaaaaaaaaaaa"], **busy), 0, err="", out_has=[
-        "In line   it is the first one, 16 come after it\n", "\nWorkers   w1  would get it"])
+        "Position  first, 16 come after it\n", "\nWorkers   w1  would be chosen"])
     expect("explain: runs", run(["explain", "default.1.hhhhhhhhhhhh"]), 0, err="", out_has=[
         "default.1.hhhhhhhhhhhh  run  RUNNING  on w1 since ",
-        "If lost   another worker gets it 30s after the leader has noticed\n",
-        "Leader    nobody leads"])
+        "If lost   it is requeued 30s after the leader detects the loss\n",
+        "Leader    none: "])
     cancelled = {QUEUE + "/requests/1.hhhhhhhhhhhh": {"end": "cancelled"}}
     crashed = {QUEUE + "/retry/1/hhhhhhhhhhhh": {"runs": 5, "losses": 5, "crashes": 5, "suspect": True}}
     for content, words in (({"needs": {"on_lost": "hold"}}, "it is held"), ({"needs": {"on_lost": "fail"}},
         "it ends as lost"), ({"more": cancelled}, "it ends as cancelled"), ({"more": crashed},
             "it becomes a dead letter")):
         expect("explain: if lost, " + words, run(["explain", "default.1.hhhhhhhhhhhh"], started=True, **content), 0,
-               out_has="If lost   %s 30s after the leader has noticed\n" % words)
+               out_has="If lost   %s 30s after the leader detects the loss\n" % words)
     expect("explain: moves", run(["explain", "default.1.hhhhhhhhhhhh"],
                                  more={QUEUE + "/tasks/1/c.hhhhhhhhhhhh.to.w2": b""}), 0,
            out_has="\nMoves     to w2, when there is room for it\n")
@@ -968,16 +968,16 @@ def explaining():
                                         more={QUEUE + "/tasks/1/c.iiiiiiiiiiii.to.w2": b""}), 0,
            out_has="\nMoves     to w2 and nowhere else\n")
     expect("explain: gives way", run(["explain", "default.1.hhhhhhhhhhhh"], needs={"preemptible": True}), 0,
-           out_has="\nGives way if a task of a higher priority has waited long\n")
+           out_has="\nPreempt   may be stopped for a long-waiting task of higher priority\n")
     urgent = {QUEUE + "/tasks/1/9.%s.-.iiiiiiiiiiii-0000000009" % class_hash(dict(PLAIN_CLASS,
         preemptible=True)): {"argv": ["x"]}, **worker_znodes("w1", slots=2)}
     expect("explain: others give way", run(["explain", "default.1.iiiiiiiiiiii"], leaders=1,
                                            needs={"preemptible": True}, more=urgent,
                                            tasks="default.1.aaaaaaaaaaaa|x|running||||\n"
                                            "default.1.bbbbbbbbbbbb|x|running||||"), 0,
-           out_has="\nRoom      2 running tasks of a lower priority may be stopped for it in ")
+           out_has="\nPreempt   2 running tasks of lower priority can be preempted for it in ")
     expect("explain: overlap", run(["explain", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}), 0,
-           out_has="If lost   another worker gets it at once; it may still run there\n")
+           out_has="If lost   it is requeued at once; it may still run there\n")
     expect("explain --json: if lost", run(["explain", "--json", "default.1.hhhhhhhhhhhh"], needs={"mode": "non-exclusive"}),
            0,
            out_has='"lost_after_seconds":30,"if_lost":"waiting","lost_at_once":true')
@@ -1018,7 +1018,7 @@ def workers_and_queues():
                                  "w1", "w7"], worker, {"mode": "requeue", "deadline": 60, "leave": True,
                                      "reason": "fan"},
                 err="zkq worker: w1: takes no new tasks\n"
-                "zkq worker: w7: takes no new tasks, when it is back: no worker of this name runs now\n")
+                "zkq worker: w7: takes no new tasks when it starts: no worker with this name is running\n")
     drained("worker drain: kill", ["drain", "--mode=kill", "--then=exit", "w1"], "w1",
             {"mode": "kill", "deadline": None, "leave": True, "reason": None})
     expect("worker drain --wait", run(["worker", "drain", "--wait", "--timeout=3s", "w1"], "connect=1"), 75,
@@ -1034,7 +1034,7 @@ def workers_and_queues():
     expect("worker resume", run(["worker", "resume", "w1", "w2"], more={"/zkq/drain/w1": b""}), 1,
            err_has=["w1: takes tasks again", "w2: is not drained"])
     expect("worker list: drained", run(["worker", "list"], more=away), 0, out_has=["absent",
-        "by anna: fan; then it ends"])
+        "by anna: fan; then it exits"])
     expect("worker show", run(["worker", "show", "w1"]), 0, err="", out_has=[
         "Worker    w1\nState     up\n", "Labels    ssd,zone=eu\n", "Output    127.0.0.1:1\n", "1 assigned, 1 running"])
     expect("worker show: unenforced", run(["worker", "show", "w5"], more=worker_znodes("w5", unenforced="no cgroups")),
@@ -1088,7 +1088,7 @@ def workers_and_queues():
     expect("queue delete --force", run(["queue", "delete", "--force", "default"], tree=with_dispatcher(tasks="")), 0,
            out="", err_has="default: deleted")
     expect("queue delete: no dispatcher", run(["queue", "delete", "--force", "--yes", "default"]), 75,
-           err_has="default: requested: it accepts no more tasks, and is deleted when a dispatcher is back")
+           err_has="default: deletion requested: the queue accepts no more tasks, and will be deleted when a dispatcher is running again")
     expect("queue delete: tasks run",
            run(["queue", "delete", "--force", "--timeout=3s", "default"], "connect=1", leaders=1), 75,
            err_has="when its last task has ended")
@@ -1181,16 +1181,16 @@ def schedules():
         '"name":"new"', '"changed":true', '"leader":false',
         '"zone":"Europe/Berlin","upcoming":[{"at":"%d-01-01T00:00:00.000+01:00"},' % year])
     expect("cron set: nobody leads", cron([*nightly, "true"]), 0,
-           err_has="nightly: no dispatcher leads: tasks are made when one does\n")
+           err_has="nightly: no dispatcher is the leader; tasks will be created once there is one\n")
     expect("cron set: overdue", cron(["cron", "set", "nightly", "--at=@daily", "true"], late=True, leaders=1), 0,
-           err_has="nightly: the old times from Wed 2025-01-01 00:00 (Europe/Berlin) until now are not made up for: no "
-           "dispatcher led then\n")
+           err_has="nightly: the runs of the old schedule from Wed 2025-01-01 00:00 (Europe/Berlin) until now are not "
+           "caught up: there was no leader at that time\n")
     expect("cron set: overdue, same times", cron([*nightly, "--start-within=10m", "true"], late=True, leaders=1), 0,
            err="zkq-cron: nightly: changed: task; " + first + "\n")
     expect("cron set: what has changed", cron(["cron", "set", "nightly", "--start-within=10m", *yearly], leaders=1), 0,
            err="zkq-cron: nightly: changed: times, task; " + first + "\n")
     expect("cron set: paused", cron(["cron", "set", "hourly", "--at=@daily", "true"], leaders=1), 0,
-           err_has="it is paused: zkq cron resume hourly")
+           err_has="the schedule is paused; to resume it: zkq cron resume hourly")
     table(cron, [
         (["cron", "set", "nightly", "--at=0 0 30 2 *", "true"], 64,
          "option '--at': day of month: there is no such day"),
@@ -1202,7 +1202,7 @@ def schedules():
         (["cron", "set", "nightly", "--at=@daily", "-Q", "defaul", "true"], 65, "no such queue; did you mean 'default'?"),
         (["cron", "set", "nightly", "--at=@daily", "true"], 77, "not allowed", {"inject": "schedule.set=ENOAUTH"}),
         (["cron", "show", "nightl"], 1, "nightl: no such schedule; did you mean 'nightly'?"),
-        (["cron", "show", "x"], 1, "x: no such schedule; zkq cron list shows"),
+        (["cron", "show", "x"], 1, "x: no such schedule; see 'zkq cron list'"),
         (["cron", "show", "a.b"], 64, "invalid name 'a.b'"),
         (["cron", "show", "-Qnone", "nightly"], 65, "none: no such queue"),
     ])
@@ -1214,8 +1214,8 @@ def schedules():
     seen = on_terminal(["cron", "list"], columns=80, more=schedules_fixture())
     if days[0] + "  Europe/Berlin" not in seen:
         failures.append("cron list on 80 columns: %r" % seen)
-    expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has seen to it\n")
-    expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules yet; make one with zkq cron set\n")
+    expect("cron list: late", cron(["cron"], late=True), 0, out_has="late: no dispatcher has processed it\n")
+    expect("cron list: none", run(["cron"]), 0, out="", err="zkq-cron: no schedules yet; create one with 'zkq cron set'\n")
     expect("cron list: unreachable", cron(["cron"], "schedule.list=ETIMEOUT"), 69, out="")
     listed = json.loads(cron(["cron", "list", "--json"]).stdout)["items"]
     if [one["name"] for one in listed] != ["hand", "hourly", "nightly"] or listed[1]["paused_by"] != "anna" or \
@@ -1230,15 +1230,15 @@ def schedules():
         return text.removesuffix(":00")
 
     expect("cron show", run(["cron", "show", "-n1", "nightly"], tree=tree), 0, err="", out=
-           "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, as all times here\n"
+           "Schedule  nightly\nQueue     default\nTimes     0 0 1 1 *  in Europe/Berlin, like all times shown\n"
            "Policy    overlap skip, catch up last, start within 10m\nState     active\n"
            "Next      " + days[0] + datetime.date(year - 1, 12, 31).strftime("  (here: %a %F 23:00)") + "\nCommand   ./backup.sh --all\nRetries   2\n"
-           "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 made, 1 skipped, 0 missed\n"
+           "Set       " + created_in("Europe/Berlin") + " by anna@desk\nTasks     31 created, 1 skipped, 0 missed\n"
            "Last      Fri 2026-11-20 08:11:07  default.1.aaaaaaaaaaaa  DONE\n"
            "          Fri 2026-11-20 08:11  no task: the task before has not ended\n")
     # The cursor does not know yet that the last task is done.
     expect("cron show: overdue", cron(["cron", "show", "nightly"], "overdue=1"), 0,
-           out_has="State     overdue: last done ")
+           out_has="State     overdue: last succeeded ")
     expect("status: schedules", cron(["status"]), 0,
            out_has="\n3 schedules (1 paused, 1 overdue); next: nightly, ")
     expect("status --json: schedules", cron(["status", "--json"]), 0, out_has='"schedules":3,"schedules_paused":1,"schedules_overdue":1')
@@ -1251,35 +1251,35 @@ def schedules():
     # The clocks of this zone always change on 1 March and on 1 October, so the notes do not depend on the year.
     changing = schedule_znodes("nightly", "30 2 1 3,10 *", ["true"], rule="CET-1CEST,J60,J274/3")
     expect("cron show: clock changes", run(["cron", "show", "-n2", "nightly"], more=changing), 0, err="", out_has=[
-        "-10-01 02:30  (here: ", "-10-01 00:30)  02:30 comes twice on 1 October: runs the first time\n",
+        "-10-01 02:30  (here: ", "-10-01 00:30)  02:30 occurs twice on 1 October: runs the first time\n",
         "-03-01 03:00  (here: ", "-03-01 01:00)  02:30 does not exist on 1 March: runs at 03:00\n"])
     expect("cron show --json: clock changes", run(["cron", "show", "-n2", "--json", "nightly"], more=changing), 0,
-           out_has='+02:00","code":"TimeRepeated","note":"02:30 comes twice on 1 October')
+           out_has='+02:00","code":"TimeRepeated","note":"02:30 occurs twice on 1 October')
     expect("cron pause", cron(["cron", "pause", "nightly", "--reason=holidays"], leaders=1), 0,
-           err="zkq-cron: nightly: paused; its tasks go on\n")
+           err="zkq-cron: nightly: paused; existing tasks continue\n")
     expect("cron pause --json", cron(["cron", "pause", "nightly", "--json"]), 0, err="",
            out_has='"name":"nightly","queue":"default"')
     expect("cron resume", cron(["cron", "resume", "hourly"]), 0,
-           err_has="hourly: resumed; no dispatcher leads: times that pass until one does are made up for, as if there "
+           err_has="hourly: resumed; there is no leader: runs that become due until one is elected are caught up, as if there "
            "had been no pause\n")
     expect("cron resume: led", cron(["cron", "resume", "hourly"], leaders=1), 0,
-           err_has="resumed; times that passed meanwhile are not made up for\n")
+           err_has="resumed; runs that were due during the pause are skipped\n")
     expect("cron resume: not paused", cron(["cron", "resume", "nightly"], leaders=1), 0,
            err="zkq-cron: nightly: was not paused\n")
     expect("cron run", cron(["cron", "run", "nightly"]), 0, out="default.1.tok000000001\n", err="")
     expect("cron run --json", cron(["cron", "run", "--json", "nightly"]), 0,
            out_has='"id":"default.1.tok000000001"}')
     expect("cron run: full", cron(["cron", "run", "nightly"], "schedule.run=EFULL"), 75, out="",
-           err_has="the queue is full for now")
+           err_has="the queue is full")
     expect("cron run: unknown", cron(["cron", "run", "nightly"], "schedule.run.after=EUNKNOWN"), 75, out="",
            err_has="outcome unknown")
     expect("cron run: made by hand", cron(["cron", "run", "hand"]), 65, out="",
-           err_has="hand: it cannot be used: times: missing")
+           err_has="hand: invalid schedule: times: missing")
     expect("cron run --wait: none", cron(["cron", "run", "-w", "x"]), 125, out="", err_has="x: no such schedule")
     expect("cron remove", run(["cron", "remove", "nightly"], tree=with_dispatcher(more=schedules_fixture())), 0,
-           err="zkq-cron: nightly: removed; its tasks go on\n")
+           err="zkq-cron: nightly: removed; existing tasks continue\n")
     expect("cron remove: nobody leads", cron(["cron", "remove", "nightly"]), 0,
-           err_has="no dispatcher leads: it counts when one does")
+           err_has="there is no leader, so this takes effect once one is elected")
     expect("cron remove: not in time", cron(["cron", "remove", "nightly"], "schedule.remove=ETIMEOUT", leaders=1), 75,
            err_has="no answer in time")
 
@@ -1451,7 +1451,7 @@ def with_worker():
         out, err = process.stdout.read(), process.stderr.read()
     done = subprocess.CompletedProcess([], process.returncode, first + out, err)
     expect("run: started again", done, 125, out="out 1\nout 2\n",
-           err_has=[": started again, attempt 2; the output so far is of an earlier one\nerr 2\n",
+           err_has=[": started again, attempt 2; the output so far is from an earlier attempt\nerr 2\n",
                     "standard output also holds the output of an earlier attempt"])
     # The first attempt fails after its output has arrived in the file. It may append to that file as another writer.
     for number, (redirect, other, code, text) in enumerate((
@@ -1505,7 +1505,7 @@ def with_worker():
         sleeper = ID.search(process.stderr.readline())[0].decode()
         process.stdout.readline()
         expect("migrate: wait", run(["migrate", "--to=w1", "-w", sleeper], tree=tree), 0, out=sleeper +
-               "  is with w1\n")
+               "  is on w1\n")
         expect("cancel", run(["cancel", sleeper], tree=tree), 0, out=sleeper + "  cancelled (was on w1)\n", err="")
     expect("logs -f, cancelled", run(["logs", "-f", sleeper], tree=tree), 0,
            err_has="zkq-logs: %s: CANCELLED" % sleeper)
@@ -1548,21 +1548,21 @@ def incomplete_logs():
     """No worker serves the output of these tasks."""
     one, whole = "default.1.bbbbbbbbbbbb", "no such table: users"
     expect("logs, end of both", run(["logs", one], result={"stdout_bytes": 30, "stderr_bytes": 40}), 1, out=whole,
-           err_has="this is the end of it that was stored, of both streams\n")
+           err_has="showing only the stored end of the output, with both streams mixed\n")
     for option in ["--stdout", "--stderr"]:
         expect("logs %s, end of both" % option, run(["logs", option, one], result={"stdout_bytes": 30,
             "stderr_bytes": 40}), 1,
-               err_has="any more; the end of it that was stored is of both streams; zkq logs default.1.bbbbbbbbbbbb "
+               err_has="any more; only the end of the output is stored, with both streams mixed; zkq logs default.1.bbbbbbbbbbbb "
                "shows it\n")
     expect("logs, disk full", run(["logs", one], result={"stdout_bytes": 60, "dropped_bytes": 60}), 1, out=whole,
-           err_has="b: worker w1 dropped 60 bytes of the output because the worker's disk was full or failed; this is "
-           "the end of it that was stored\n")
+           err_has="b: worker w1 dropped 60 bytes of the output because the worker's disk was full or failed; showing only "
+           "the stored end of the output\n")
     expect("logs, end, some dropped", run(["logs", one], result={"stdout_bytes": 60, "dropped_bytes": 6}), 1, out=whole,
-           err_has="does not have its output any more; 6 bytes were not kept anyway; this is the end of it that was "
-           "stored\n")
+           err_has="does not have its output any more; 6 bytes were not kept anyway; showing only "
+           "the stored end of the output\n")
     expect("logs, end", run(["logs", one], result={"stdout_bytes": 30}), 1, out=whole,
-           err_has="worker w1 cannot be reached, or does not have its output any more; this is the end of it that was "
-           "stored")
+           err_has="worker w1 cannot be reached, or does not have its output any more; showing only "
+           "the stored end of the output")
     expect("logs, not started", run(["logs", "default.1.iiiiiiiiiiii"]), 1, out="",
            err_has="has not started yet; zkq logs -f")
     expect("logs, out of reach", run(["logs", "default.1.hhhhhhhhhhhh"]), 69, err_has="its worker w1 cannot be reached")
@@ -1572,7 +1572,7 @@ def incomplete_logs():
            err="zkq-logs: default.1.aaaaaaaaaaaa: there was no attempt 2: it ended with attempt 1\n")
     expect("logs, unknown", run(["logs", "default.1.zzzzzzzzzzzz"]), 1, err_has="default.1.zzzzzzzzzzzz: no such task")
     expect("logs, time", run(["logs", "-f", "--timeout=60s", "default.1.hhhhhhhhhhhh"], "task.output=ETIMEOUT"), 75,
-           err_has="the task goes on")
+           err_has="the task continues")
     done = run(["logs", "--json", "default.1.iiiiiiiiiiii"])
     expect("logs --json, not started", done, 1)
     if json.loads(done.stdout)["error"]["code"] != "NotStarted":
@@ -1582,10 +1582,10 @@ def incomplete_logs():
 def health():
     done = run(["ping"], leaders=2)
     expect("ping", done, 0, out_has=["leader d1 on host\\x1b1, candidate since ", "; 2 dispatchers\n"], err="")
-    if not re.match(rb"ZooKeeper \S+:\d+: \d+\.\d ms, session time-out \d+s\n", done.stdout):
+    if not re.match(rb"ZooKeeper \S+:\d+: \d+\.\d ms, session timeout \d+s\n", done.stdout):
         failures.append("ping: %r" % done.stdout)
     expect("ping: nobody leads", run(["ping"]), 69,
-           err="zkq-ping: not ready: no dispatcher leads; start one: zkq-dispatcher\n")
+           err="zkq-ping: not ready: no dispatcher is the leader; start zkq-dispatcher\n")
     expect("ping: no tree", run(["ping"], more={"/zkq": None}), 69, err_has="there is no zkq tree")
     expect("ping: no queue", run(["ping"], leaders=1, more={QUEUE: None}), 69, err_has="there is no queue yet")
     expect("ping: not allowed", run(["ping"], "cluster.ping=ENOAUTH"), 77)
@@ -1594,8 +1594,8 @@ def health():
     expect("ping --wait", run(["ping", "--wait"], leaders=1), 0, out_has="leader d1")
     expect("ping --wait: never", run(["ping", "--wait", "300ms"]), 124, out="", err_has="not ready within 300ms")
     expect("ping --wait: what for, once", run(["ping", "--wait=4500ms"], "connect=1"), 124, out="",
-           err="zkq-ping: waiting: no dispatcher leads; start one: zkq-dispatcher\n"
-           "zkq-ping: not ready within 4s500ms: no dispatcher leads; start one: zkq-dispatcher\n")
+           err="zkq-ping: waiting: no dispatcher is the leader; start zkq-dispatcher\n"
+           "zkq-ping: not ready within 4s500ms: no dispatcher is the leader; start zkq-dispatcher\n")
     expect("ping --wait: not allowed", run(["ping", "--wait"], "cluster.ping=ENOAUTH"), 77)
     for leaders in (0, 1):
         done = run(["ping", "--json"], leaders=leaders)
@@ -1604,7 +1604,7 @@ def health():
                 "leader_since" in item or bool(item.get("candidate_since")) != bool(leaders):
             failures.append("ping --json: %r" % item)
     done = run(["doctor"], tree=checked_tree(leaders=1, queue={"paused": True, "paused_reason": "\x1b[2J"}))
-    expect("doctor", done, 0, err="", out_has=["ok       session time-out: ", "  queue default: ", "\\x1b[2J",
+    expect("doctor", done, 0, err="", out_has=["ok       session timeout: ", "  queue default: ", "\\x1b[2J",
         "\n         -> zkq queue resume ", "\n0 errors, "])
     counts = [len(re.findall(b"^" + level, done.stdout, re.M)) for level in (b"warning ", b"note ")]
     if not re.search(rb"\n0 errors, %d warnings?, %d notes?\n$" % tuple(counts), done.stdout):
@@ -1713,7 +1713,7 @@ def administering():
                "%s/z: %s/z.part is in the way: " % (folder, folder))
         empty = {"more": {"/zkq": None}}
         expect("import", run(["admin", "import", "--file", path], **empty), 0, out_has=[" znodes created",
-            "1 of the tasks had been given to a worker"], err="")
+            "1 of the tasks had been assigned to a worker"], err="")
         with open(path, "wb") as file:
             file.writelines(export.splitlines(True)[:6] + [b"nonsense\n"] + export.splitlines(True)[6:])
         expect("import of nonsense", run(["admin", "import", "--file", path], **empty), 65, err_has=path + ": line 7: ")
@@ -1721,9 +1721,9 @@ def administering():
     done = run(["admin", "export"], started=True, needs={"mode": "at-most-once", "on_lost": "fail"},
                tasks="default.1.hhhhhhhhhhhh|run|running||||\n" + large)
     expect("import: a started at-most-once task", run(["admin", "import"], stdin=done.stdout, **empty), 0,
-           out_has="1 had started and may start only once: they are lost\n")
+           out_has="1 at-most-once tasks had already started; they end as lost\n")
     expect("import below nothing", run(["admin", "import", "--root=/a/b"], stdin=export), 1,
-           err_has="zkq admin import: cannot make /a/b: ")
+           err_has="zkq admin import: cannot create /a/b: ")
     expect("import from stdin", run(["admin", "import", "--json"], stdin=export.rstrip(), **empty), 0,
            out_has='"created":')
     expect("fsck: no tree", run(["admin", "fsck"], more={"/zkq": None}), 78, err_has="no zkq tree here")
@@ -1745,11 +1745,11 @@ def fsck_escaping():
     path, shown = "/zkq/e\u202evil", "/zkq/e\\xe2\\x80\\xaevil"
     CLUSTER.client.create(tree.chroot + path)
     expect("fsck", run(["admin", "fsck"], tree=tree), 0, err="", out_has=[
-        "note     %s: is not of this tree\n" % shown, "--delete='%s': delete it" % shown])
+        "note     %s: does not belong to zkq\n" % shown, "--delete='%s': delete it" % shown])
     expect("fsck --delete: no match", run(["admin", "fsck", "--delete", "/zkq/typo"], tree=tree), 1,
            err_has="/zkq/typo: nothing was deleted")
     expect("fsck --delete", run(["admin", "fsck", "--delete", path], tree=tree), 0, err="",
-           out_has="repaired %s: is not of this tree: delete it" % shown)
+           out_has="repaired %s: does not belong to zkq: delete it" % shown)
     # The text of a finding quotes the name of an invalid field.
     tree = checked_tree(tasks="")
     record = {**tree.record("/zkq/workers/w1"), "resources": {"\x1b[2J": 1}}
@@ -1767,30 +1767,30 @@ def keys():
         closed = Tree(CLUSTER, more={"/zkq": None})
         expect("init: no server", run(["admin", "init", "--zk=127.0.0.1:1", *conf]), 69,
                out_has="Key   %s, new; " % key,
-               err_has="the key is there, but the tree is not: run the same command again when ZooKeeper answers\n")
+               err_has="the key was created, but the tree was not; run the same command again when ZooKeeper is reachable\n")
         text = open(key).read()
         if not re.fullmatch(r"digest:admin:[0-9a-f]{32}\n", text) or os.stat(key).st_mode & 0o777 not in (0o600,
             0o640) or \
                 os.stat(folder + "/keys").st_mode & 0o777 not in (0o700, 0o750) or os.listdir(folder + "/keys") != \
                         ["admin"]:
             failures.append("init: the key file is %r" % text)
-        expect("init", run(["admin", "init", *conf], tree=closed), 0, out_has=["Key   %s, as it was\n" % key,
-            "Tree  /zkq, new; ", "Conf  %s, names the servers now\n" % conf[1], "Next: copy"])
+        expect("init", run(["admin", "init", *conf], tree=closed), 0, out_has=["Key   %s, unchanged\n" % key,
+            "Tree  /zkq, new; ", "Conf  %s, updated with the servers\n" % conf[1], "Next: copy"])
         with open(conf[1], "w") as file:
             file.write("[client]\n[zookeeper]\n; Where:\n;zk = a:1\n[worker]\n")
-        expect("init: other servers", run(["admin", "init", *conf], tree=closed), 0, out_has="names the servers now")
+        expect("init: other servers", run(["admin", "init", *conf], tree=closed), 0, out_has="updated with the servers")
         if open(conf[1]).read() != "[client]\n[zookeeper]\n; Where:\nzk = %s\n[worker]\n" % closed.hosts:
             failures.append("init: zkq.conf is %r" % open(conf[1]).read())
         expect("init: the file says otherwise", run(["admin", "init", *conf], more={"/zkq": None}), 0,
-               out_has="zkq.conf, as it was",
-               err_has="zkq.conf:4 names other servers, which daemons here use: " + closed.hosts)
-        expect("init: there is a tree", run(["admin", "init", *conf], tree=closed), 0, out_has="Tree  /zkq, as it was")
+               out_has="zkq.conf, unchanged",
+               err_has="zkq.conf:4 lists different servers, which the daemons on this machine will use: " + closed.hosts)
+        expect("init: there is a tree", run(["admin", "init", *conf], tree=closed), 0, out_has="Tree  /zkq, unchanged")
         expect("init: an open tree", run(["admin", "init", *conf]), 1, err_has="then: zkq admin secure")
         foreign = Tree(CLUSTER, more={"/zkq": None})
         expect("init: a key from elsewhere", run(["admin", "init"], tree=foreign, env={"ZKQ_AUTH": "digest:a:b"}), 0,
-               out_has="Key   ZKQ_AUTH, as it was\n")
+               out_has="Key   ZKQ_AUTH, unchanged\n")
         expect("init: another key's", run(["admin", "init", *conf], tree=foreign), 77,
-               err_has="which another key opens")
+               err_has="protected by another key")
         os.mkdir(folder + "/new")
         open(folder + "/new/zkq.conf", "w").close()
         expect("init: another key's, and none here", run(["admin", "init", "-c", folder + "/new/zkq.conf"],
@@ -1800,22 +1800,22 @@ def keys():
             failures.append("init: a key that opens nothing stands where the right one belongs")
         expect("init --keep-tree needs no server",
                run(["admin", "init", "--keep-tree", *conf], tree=closed, env={"ZKQ_ZK": "127.0.0.1:1"}), 0,
-               err="zkq admin init: %s:4 names other servers, which daemons here use: HOSTS\n" % conf[-1])
+               err="zkq admin init: %s:4 lists different servers, which the daemons on this machine will use: HOSTS\n" % conf[-1])
         expect("secure: no daemon shows the key", run(["admin", "secure", *conf]), 75, out="",
                err_has=["nothing was changed: ", "worker w1"])
         tree = Tree(CLUSTER, more={"/zkq/theirs": b""})
         expect("secure", run(["admin", "secure", "--force", *conf], tree=tree), 0, out_has=[" znodes, ", " closed in "],
-               err="zkq admin secure: /zkq/theirs: not zkq's; it is not changed\n")
+               err="zkq admin secure: /zkq/theirs: does not belong to zkq; left unchanged\n")
         expect("secure: refused", run(["admin", "secure", "--force", "--json", *conf], locked=[QUEUE + "/keys"]), 1,
                out_has='"refused":1')
         mark = "admin:" + base64.b64encode(hashlib.sha1(text.strip()[7:].encode()).digest()).decode()[:8]
-        expect("key: none", run(["admin", "key", *conf]), 1, err_has="names no key: zkq admin secure closes it")
+        expect("key: none", run(["admin", "key", *conf]), 1, err_has="is not protected by a key; run 'zkq admin secure'")
         expect("key", run(["admin", "key", *conf], tree=tree), 0, err="", out_has=mark +
-               "  shown by 0 daemons, not by worker w1")
+               "  presented by 0 daemons, not by worker w1")
         expect("key --json", run(["admin", "key", "--json", *conf], tree=tree), 0, err="",
                out_has='{"key":"%s","known":true,"shown":0,' % mark)
         expect("key: two steps", run(["admin", "key", "--new", "--revoke-old", *conf], tree=tree), 64,
-               err_has="are two steps")
+               err_has="must be run separately")
         if open(key).read() != text:
             failures.append("init: the key has changed")
         expect("key --new", run(["admin", "key", "--new", *conf], tree=tree), 0, out_has="Both keys of %s open" % key)
@@ -1823,14 +1823,14 @@ def keys():
             failures.append("key --new: the old key is not the second one: %r" % open(key).read())
         expect("key --revoke-old",
                run(["admin", "key", "--revoke-old", "--timeout=3s", *conf], "connect=1", tree=tree), 75,
-               err_has=["waits for worker w1: ", "nothing was changed"])
+               err_has=["waiting for worker w1: ", "nothing was changed"])
         expect("key --revoke-old --force", run(["admin", "key", "--revoke-old", "--force", *conf], tree=tree), 0,
                out_has="Only the newest key opens the tree.")
         if len(open(key).read().splitlines()) != 1 or open(key).read() == text or os.listdir(folder + "/keys") != \
                 ["admin"]:
             failures.append("key --revoke-old: left is %r" % open(key).read())
         expect("secure: no key", run(["admin", "secure", "--auth-file", folder + "/none"]), 66,
-               err_has="zkq admin init --keep-tree makes it")
+               err_has="create one with 'zkq admin init --keep-tree'")
         expect("init: cannot be made", run(["admin", "init", "--auth-file=/proc/x/y"]), 74,
                err_has="cannot make /proc/x: ")
 

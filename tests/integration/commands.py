@@ -99,7 +99,7 @@ class Commands(unittest.TestCase):
             done = dev.run("run", "-t", "300ms", "sleep", "1000", code=143)
             self.assertIn("time limit", done.stderr)
             done = dev.run("run", EXPIRING_TIMEOUT, "sleep", "1000", code=124)
-            self.assertIn("the task goes on", done.stderr)
+            self.assertIn("the task continues", done.stderr)
             one = done.stderr.split()[1]
             dev.run("wait", EXPIRING_TIMEOUT, one, code=124)
             self.assertIn("cancelled", dev.run("cancel", one).stdout)
@@ -141,7 +141,7 @@ class Commands(unittest.TestCase):
                         shell=True, env=dev.environment, stderr=subprocess.PIPE, text=True)))
             for proof, goes_on, reader in readers:
                 said = reader.communicate(timeout=60)[1]
-                self.assertEqual((os.path.exists(proof), "nobody reads its output any more: cancelling" in said), (goes_on, not goes_on), said)
+                self.assertEqual((os.path.exists(proof), "standard output was closed; cancelling" in said), (goes_on, not goes_on), said)
             # "last" is what a retry made; and a change does not make a task younger.
             old = dev.run("submit", "-w", "--", "sh", "-c", "exit 4", code=4).stdout
             new = dev.run("retry", "last").stdout
@@ -218,10 +218,10 @@ class Commands(unittest.TestCase):
             wait_until(lambda: not conditions.succeeds("zkq", "logs", "--stdout", one, env=dev.environment), 20,
                        "its HTTP process has exited")
             done = dev.run("logs", "--stdout", one, code=1)
-            self.assertIn("the end of it that was stored is of both streams", done.stderr)
+            self.assertIn("only the end of the output is stored, with both streams mixed", done.stderr)
             self.assertEqual(done.stdout, "")
             done = dev.run("logs", one, code=1)
-            self.assertIn("this is the end of it that was stored, of both streams", done.stderr)
+            self.assertIn("showing only the stored end of the output, with both streams mixed", done.stderr)
             self.assertTrue(done.stdout.endswith("2000\n"))
             self.assertLess(len(done.stdout), 5000)
 
@@ -289,7 +289,7 @@ class Commands(unittest.TestCase):
             dev.kill(worker)
             out, err = run.communicate(timeout=60)
             self.assertEqual((run.returncode, out), (125, "2 %s\n" % ({"w1", "w2"} - {worker}).pop()))
-            self.assertIn("started again, attempt 2; the output so far is of an earlier one", err)
+            self.assertIn("started again, attempt 2; the output so far is from an earlier attempt", err)
 
     def test_without_dispatchers(self):
         with Dev("--dispatchers=2") as dev:
@@ -356,7 +356,7 @@ class Commands(unittest.TestCase):
             # Without a dispatcher it takes no more tasks, and goes when one is back.
             dev.kill("d1")
             wait_until(lambda: json.loads(dev.run("status", "--json").stdout)["leader"] is None, 30, "nobody leads")
-            self.assertIn("when a dispatcher is back", dev.run("queue", "delete", "--force", "render", code=75).stderr)
+            self.assertIn("when a dispatcher is running again", dev.run("queue", "delete", "--force", "render", code=75).stderr)
             self.assertIn("deleting", dev.run("submit", "-Q", "render", "true", code=65).stderr
                           + dev.run("queue", "list").stdout)
 

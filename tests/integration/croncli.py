@@ -23,14 +23,14 @@ class Cron(unittest.TestCase):
             cluster.ready(1)
             first.kill()
             nightly = ["set", "nightly", "--at=30 2 * * *", "--tz=Europe/Berlin", "--", "echo", "hello"]
-            cluster.wait(lambda: "no dispatcher leads" in zkq(*nightly).stderr, 20, "the dispatcher's session is over")
+            cluster.wait(lambda: "no dispatcher is the leader" in zkq(*nightly).stderr, 20, "the dispatcher's session is over")
             self.assertIn("nightly: unchanged; next in Europe/Berlin: ", zkq(*nightly).stderr)
             self.assertIn("nightly: changed: times; ", zkq("set", "nightly", "--at=31 2 * * *", *nightly[3:]).stderr)
             zkq("set", "yearly", "--at=@yearly", "--tz=UTC", "-n", "x", "--", "true")
             zkq("pause", "yearly", "--reason=budget")
             listed = json.loads(zkq("list", "--json").stdout)["items"]
             self.assertEqual([(one["name"], one["paused"]) for one in listed], [("nightly", False), ("yearly", True)])
-            self.assertIn("no dispatcher leads", zkq("remove", "yearly").stderr)
+            self.assertIn("there is no leader", zkq("remove", "yearly").stderr)
             cluster.dispatcher("d2")
             cluster.wait(lambda: "yearly" not in zkq("list").stdout, 30, "the new leader has removed the schedule")
             self.assertIn("echo hello", zkq("show", "nightly").stdout)

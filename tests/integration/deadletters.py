@@ -52,7 +52,7 @@ class DeadLetters(unittest.TestCase):
             self.assertEqual(self.record(cluster, bad[0])["state"], "failed")
             done = cluster.zkq("retry", bad[0])
             self.assertEqual((done.returncode, done.stdout), (1, ""))
-            self.assertIn("was retried before as " + first[0], done.stderr)
+            self.assertIn("already retried as " + first[0], done.stderr)
             more = self.retried(cluster, "retry", "--again", bad[0])
             self.assertEqual(cluster.result(more[0])["state"], "failed")
             # All that failed, but for what has been retried: two of the batch, and the latest retry of the third.

@@ -63,7 +63,7 @@ class Deferred(unittest.TestCase):
             self.assertRegex(cluster.zkq("status").stdout, r"(?s)\(Dependency\) on %s.*4 waiting \(4 blocked\), 1 held" % top)
             told = cluster.zkq("explain", rescue).stdout
             self.assertIn("Starts    not before ", told)
-            self.assertIn("%s must end, and one after-fail task must fail; it waits in turn, in the end for %s, which is held" % (left, top), told)
+            self.assertIn("%s must end, and one after-fail task must fail; it is itself blocked, ultimately by %s, which is held" % (left, top), told)
             self.assertEqual(cluster.zkq("submit", "--after=" + top, "--after-fail=" + top, "true").returncode, 64)
             self.assertEqual(cluster.zkq("release", top).returncode, 0)
             self.assertEqual((cluster.result(bottom)["state"], cluster.result(rescue)["state"]), ("done", "skipped"))

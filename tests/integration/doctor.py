@@ -90,7 +90,7 @@ class Doctor(unittest.TestCase):
             self.assertEqual(code, 0)
             self.none_but(items, EXPECTED)
             self.one(items, "ok", "clock", "within")
-            self.one(items, "ok", "leader", "1 stand by")
+            self.one(items, "ok", "leader", "1 on standby")
             self.one(items, "ok", "requests", "900000")
             self.assertEqual([path for path in tree(cluster) if "probe" in path], [])
             self.assertEqual(before, tree(cluster))
@@ -115,11 +115,11 @@ class Doctor(unittest.TestCase):
             client.create(ROOT + "/junk", b"")
             code, items = examine(cluster)
             self.assertEqual(code, 1)
-            self.one(items, "error", "leader", "nobody leads")
+            self.one(items, "error", "leader", "no leader")
             self.one(items, "note", "queues", "paused by")
-            self.one(items, "warning", "queues", "queue lonely: 1 task waits, and no worker serves it")
+            self.one(items, "warning", "queues", "queue lonely: 1 task is waiting, and no worker serves it")
             self.one(items, "note", "strangers", ROOT + "/junk")
-            self.one(items, "warning", "open", "everybody")
+            self.one(items, "warning", "open", "any client")
 
     def test_restrictive_server_settings(self):
         """The server has four-letter words disabled (the default), a small jute.maxbuffer and short session

@@ -146,11 +146,11 @@ class QueueSize(unittest.TestCase):
                 if done.returncode != 0:
                     break
             self.assertEqual(done.returncode, 75, done.stderr)
-            self.assertIn("not accepted: queue default is full for now", done.stderr)
+            self.assertIn("not accepted: queue default is full", done.stderr)
             self.assertNotIn("cannot reach", done.stderr)
             # Some more than have room, until the leader has seen them: how many, depends on the machine.
             self.assertIn(len(ids), range(20, 200))
-            self.assertIn("full for now", cluster.zkq("submit", "--", "true").stderr)
+            self.assertIn("is full", cluster.zkq("submit", "--", "true").stderr)
             names = [put(cluster, large) for _ in range(20)]
             told = cluster.wait(lambda: self.refused(cluster, names), 20, "the last ones of the inbox are told")
             self.assertNotIn(moved_id(cluster, told[0]), ids)

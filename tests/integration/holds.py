@@ -61,7 +61,7 @@ class Holds(unittest.TestCase):
             cluster.wait(lambda: cluster.state(busy) == "claimed", 20, "the task is claimed")
             done = cluster.zkq("hold", "--reason=budget", busy)
             self.assertEqual(done.returncode, 1)
-            self.assertIn("runs already; it is held if it waits again", done.stderr)
+            self.assertIn("already running; it will be held if it is requeued", done.stderr)
             self.assertIn("by ", cluster.zkq("show", busy).stdout)
             self.assertIn(": budget; it runs", cluster.zkq("show", busy).stdout)
             # What waits behind it is held at once, in a batch, too.

@@ -135,7 +135,7 @@ class Keys(unittest.TestCase):
                     sweep.wait()
                     if i == 2:
                         leader.kill()
-                self.assertIn(ROOT + "/theirs: not zkq's; it is not changed", self.admin(cluster, "secure"))
+                self.assertIn(ROOT + "/theirs: does not belong to zkq; left unchanged", self.admin(cluster, "secure"))
                 with self.assertRaises(NoAuthError):
                     cluster.client.create(QUEUE + "/inbox/t-", b'{"argv":["true"]}', sequence=True)
                 before = len(traffic.ids)
@@ -209,7 +209,7 @@ class Keys(unittest.TestCase):
                 self.assertEqual(self.keys()[1:], [old])
                 revoke = subprocess.Popen(cluster.program("zkq") + ["admin", "key", "--revoke-old"], env=cluster.environment,
                                           stderr=subprocess.PIPE, text=True)
-                self.assertIn("waits for dispatcher d", revoke.stderr.readline())
+                self.assertIn("waiting for dispatcher d", revoke.stderr.readline())
                 self.reload(cluster)
                 self.assertEqual(revoke.wait(120), 0, revoke.stderr.read())
                 revoke.stderr.close()

@@ -160,4 +160,4 @@ class Logs(unittest.TestCase):
             done = cluster.zkq("logs", "--timestamps", task)
             self.assertEqual(done.returncode, 1, done.stderr)
             self.assertEqual(sorted(done.stdout.splitlines()), ["err", "one", "two"])
-            self.assertIn("without times", done.stderr)
+            self.assertIn("without timestamps", done.stderr)

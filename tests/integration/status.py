@@ -89,7 +89,7 @@ class Status(unittest.TestCase):
             cluster.worker("w1", 1, queues="default,rendr", extra=["--label=zone=eu"])
             cluster.ready(1)
             task, = cluster.submit("--where", "zoen==eu", "true")
-            self.assertIn("the label zoen: none has, their labels are", self.until(cluster, task, "NoMatch")["remedy"])
+            self.assertIn("the label zoen; the existing labels are", self.until(cluster, task, "NoMatch")["remedy"])
             terminal, slave = pty.openpty()
             waiter = subprocess.Popen(cluster.program("zkq") + ["wait", task], stderr=slave, env=cluster.environment)
             found = cluster.zkq("doctor", "--no-write").stdout
@@ -109,7 +109,7 @@ class Status(unittest.TestCase):
             for command in "show", "explain":
                 self.assertIn("Moves     to w3, when there is room for it", cluster.zkq(command, free).stdout)
             self.assertTrue(select.select([terminal], [], [], 60)[0], "zkq wait says nothing")
-            self.assertIn("%s waits: NoMatch; zkq explain %s tells why" % (task, task), os.read(terminal, 4096).decode())
+            self.assertIn("%s is waiting: NoMatch; see 'zkq explain %s'" % (task, task), os.read(terminal, 4096).decode())
             cluster.zkq("cancel", free, task)
             self.assertEqual(waiter.wait(120), 125)
             os.close(slave)
@@ -143,7 +143,7 @@ class Status(unittest.TestCase):
             tasks = cluster.submit_many([{"argv": ["true"]}] * 30)
             done = cluster.zkq("cancel", tasks[0].split(".")[2][:11])
             self.assertEqual(done.returncode, 65, done.stderr)
-            self.assertIn("30 ids begin like this: ", done.stderr)
+            self.assertIn("30 ids have this prefix: ", done.stderr)
             cluster.worker("w1", 2)
             cluster.ready(1)
             self.assertEqual(cluster.zkq("wait", token[:6]).returncode, 0)

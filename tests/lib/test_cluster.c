@@ -70,7 +70,7 @@ START_TEST(implausible_reports)
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4}", "up:-" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2001-01-01T00:00:00.000Z\"}", "up:-" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"at\":\"2099-01-01T00:00:00.000Z\"}",
-		    "degraded:its report is from the future: its clock is ahead of ZooKeeper's" },
+		    "degraded:its report has a future timestamp: its clock is ahead of ZooKeeper's" },
 		{ "{\"v\":1,\"r\":1,", "degraded:its report cannot be read" },
 		{ "{\"v\":1,\"r\":1,\"lost_after\":30,\"slots\":4,\"load\":{\"load1\":NaN}}",
 		    "degraded:its report cannot be read" },

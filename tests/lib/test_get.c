@@ -336,14 +336,14 @@ START_TEST(what_a_worker_lacks)
 		    "NoResource:-:mem: 13 GiB of 16 GiB free, needs 14 GiB", "", "" },
 		{ "'cpus':3", "NoSlot", "NoSlot:-:cpus: 2 of 4 free, needs 3", "", "" },
 		{ "'where':'zone==eu'", "NoMatch", "NoMatch:where:where: wants zone==eu", "",
-		    "a worker must have zone=eu: none has, there is us" },
+		    "a worker must have zone=eu; the existing values are us" },
 		{ "'where':'zoen==us && cores>1'", "NoMatch", "NoMatch:where:where: wants zoen==us && cores>1", "",
-		    "a worker must have the label zoen: none has, their labels are worker, host, cores, mem, version, "
+		    "a worker must have the label zoen; the existing labels are worker, host, cores, mem, version, "
 		    "zone" },
 		{ "'where':'!ssd && cores>9'", "NoMatch", "NoMatch:where:where: wants !ssd && cores>9", "",
-		    "start a worker for which this is true: !ssd && cores>9" },
+		    "start a worker that matches: !ssd && cores>9" },
 		{ "'not_on':['w1']", "NoMatch", "NoMatch:not_on:not-on: the task avoids it", "",
-		    "start another worker: the task avoids all that serve its queue" },
+		    "start another worker: the task excludes all workers that serve its queue" },
 		{ "'limits':{'db':1}", "Limit", "-:-:-", "db:1:1", "" },
 		{ "'limits':{'db':2}", "Ready", "-:-:-", "db:1:2", "" },
 		{ "'spread':{'zone':1}", "Ready", "-:-:-", "", "" },
@@ -511,7 +511,7 @@ START_TEST(invalid_holds)
 	add_condition(id, "hold", "{\"v\":1,\"by\":\"anna\",\"reason\":\"why\"}");
 	ck_assert_str_eq(hold_of(id), "anna:why");
 	add_condition(id, "later.x", "{\"v\":1,\"by\":\"ben\"}");
-	ck_assert_str_eq(hold_of(id), "ben:the leader does not know \"later.x\"");
+	ck_assert_str_eq(hold_of(id), "ben:unknown condition \"later.x\"");
 	add_request(id, "{\"hold\":1}");
 	ck_assert_str_eq(hold_of(id), "-:a request is not valid: hold: must be true or false");
 	submit_one();
@@ -567,7 +567,7 @@ START_TEST(limits_and_spread)
 	claim(2);
 	submit_json("'spread':{'zone':1}");
 	ck_assert_str_eq(explain(id, "reason"), "Spread");
-	ck_assert_str_eq(explained("workers", "lacks"), "zone=us: 1 like it is there, at most 1 may be");
+	ck_assert_str_eq(explained("workers", "lacks"), "zone=us: 1 similar task there, at most 1 allowed");
 }
 END_TEST
 
@@ -583,7 +583,7 @@ START_TEST(draining_worker)
 	ck_assert_str_eq(explained("workers", "lacks"), "disk swap, by anna");
 	add_condition(id, "to.w1", "{\"v\":1}");
 	check_contains(explain(id, "reason remedy"),
-	    "Draining:worker w1 must be resumed (zkq worker resume); or it may run elsewhere");
+	    "Draining:worker w1 must be resumed (zkq worker resume); or let the task run elsewhere");
 }
 END_TEST
 

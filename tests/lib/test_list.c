@@ -42,7 +42,7 @@ START_TEST(prefixes)
 	submit_many(100); /* one batch: the tokens differ only after the x */
 	snprintf(text, sizeof text, "%.12s", strrchr(ids[0], '.') + 1);
 	ck_assert_int_eq(resolve(text), ZKQ_EAMBIGUOUS);
-	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "100 ids begin like this"));
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "100 ids have this prefix"));
 	ck_assert_int_eq(resolve(strrchr(ids[1], '.') + 1), 1); /* x1, not x10 */
 	ck_assert_str_eq(first_id(), ids[1]);
 	const struct node gone = find_task(ids[1]);

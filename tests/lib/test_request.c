@@ -68,12 +68,12 @@ START_TEST(pending_requests)
 		const char *method, *more, *no_dispatcher, *late;
 	} rows[] = {
 		{ "cancel", "", "takes effect when a dispatcher is back", "has not ended yet" },
-		{ "hold", "", "held when a dispatcher is back", "not done yet" },
-		{ "release", "", "released when a dispatcher is back", "not done yet" },
-		{ "update", "'priority':9", "takes effect when a dispatcher is back", "not done yet" },
+		{ "hold", "", "held when a dispatcher is back", "not applied yet" },
+		{ "release", "", "released when a dispatcher is back", "not applied yet" },
+		{ "update", "'priority':9", "takes effect when a dispatcher is back", "not applied yet" },
 		{ "migrate", "'to':'w1','wait':true,'timeout_seconds':10", "moves when a dispatcher is back",
 		    "no room" },
-		{ "migrate", "'anywhere':true", "may run anywhere when a dispatcher is back", "not done yet" },
+		{ "migrate", "'anywhere':true", "may run anywhere when a dispatcher is back", "not applied yet" },
 	};
 
 	make_worker(NULL);
@@ -429,12 +429,12 @@ START_TEST(move_is_over)
 	ck_assert_str_eq(change("migrate", "moved", id, "'to':'w1','wait':true"), "true:false:Superseded");
 	world = claim_task;
 	ck_assert_str_eq(change("migrate", "moved", id, "'to':'w1','wait':true"), "true:true:-");
-	ck_assert_str_eq(items_as("message"), "is with w1");
+	ck_assert_str_eq(items_as("message"), "is on w1");
 	submit_one();
 	end_state = STATE_DONE;
 	world = end_task;
 	ck_assert_str_eq(change("migrate", "moved", id, "'to':'w1','wait':true"), "true:true:-");
-	ck_assert_str_eq(items_as("task.state message"), "done:has ended at w1");
+	ck_assert_str_eq(items_as("task.state message"), "done:has ended on w1");
 }
 END_TEST
 

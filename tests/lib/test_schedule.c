@@ -39,7 +39,7 @@ START_TEST(invalid_schedules)
 	static const char *const cases[][2] = {
 		{ "'zone':'UTC'," TASK, "times: missing" },
 		{ "'times':'30 2','zone':'UTC'," TASK, "times: 2 fields instead of five" },
-		{ "'times':'@daily','zone':'../UTC'," TASK, "zone: '../UTC' is no time zone" },
+		{ "'times':'@daily','zone':'../UTC'," TASK, "zone: '../UTC' is not a time zone" },
 		{ "'times':'@daily','zone':'UTC'", "task: missing" },
 		{ "'times':'@daily','zone':'UTC','task':{}", "argv: missing" },
 		{ "'times':'@daily','zone':'UTC','task':{'argv':['true'],'idempotency_key':'k'}", "idempotency_key: " },
@@ -189,7 +189,7 @@ START_TEST(removal)
 	make("/zkq/candidates/f123456789abcdef0123456789abcdef-n_0000000003",
 	    "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":1,\"leads\":true}");
 	ck_assert_int_eq(invoke("schedule.remove", "{'name':'nightly','timeout_seconds':0.5}"), ZKQ_ETIMEOUT);
-	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "it makes no more tasks"));
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "creates no more tasks"));
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_OK);
 	world = delete_when_removed;
 	ck_assert_int_eq(change("schedule.remove"), ZKQ_OK);
@@ -260,7 +260,7 @@ START_TEST(full_queue)
 	for (int i = 0; i < 1000; i++)
 		make(SCHEDULES "/s%d", "{}", i);
 	ck_assert_int_eq(set_schedule("nightly", "@daily"), ZKQ_ESIZE);
-	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "the queue default has 1000 schedules"));
+	ck_assert_ptr_nonnull(strstr(zkq_last_error(), "the queue default has the maximum of 1000 schedules"));
 	ck_assert_int_eq(set_schedule("s7", "@daily"), ZKQ_OK);
 	/* So many are only counted. */
 	reads_sent = 0;

@@ -481,7 +481,7 @@ START_TEST(test_zone_files)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		const char *why = zones_read(names[i], &zone);
 
-		ck_assert_msg(why && strncmp(why, "is no time zone", 15) == 0, "%s: %s", names[i], why);
+		ck_assert_msg(why && strncmp(why, "is not a time zone", 18) == 0, "%s: %s", names[i], why);
 	}
 	if (zones_read("Europe/Berlin", &zone))
 		return; /* no package tzdata */

@@ -107,7 +107,7 @@ teardown(void)
 
 struct seen {
 	int ok, errors;
-	char text[16384]; /* "error leader dispatcher: nobody leads -> ...", a line for each finding that is not ok */
+	char text[16384]; /* "error leader dispatcher: no leader -> ...", a line for each finding that is not ok */
 };
 
 static const struct seen *
@@ -220,7 +220,7 @@ START_TEST(server)
 	setup();
 	servers[2].idle = true;
 	servers[2].mode = NULL;
-	expect("warning server zk3:2181: up, but", "majority");
+	expect("warning server zk3:2181: running, but", "quorum");
 	setup();
 	servers[0].srvr = NOT_ALLOWED;
 	servers[0].mode = NULL;
@@ -228,7 +228,7 @@ START_TEST(server)
 	setup();
 	servers[0].srvr = NOT_SAID;
 	servers[0].mode = NULL;
-	expect("warning server zk1:2181: accepts connections, but does not answer", "frozen, overloaded");
+	expect("warning server zk1:2181: accepts connections, but does not answer", "hung, overloaded");
 	expect("warning server zk1:2181", "garbage collection");
 	expect("warning server zk1:2181", "TLS");
 }
@@ -251,14 +251,14 @@ END_TEST
 START_TEST(ensemble)
 {
 	servers[0].mode = "standalone";
-	expect("error ensemble ensemble: these servers are not of one ensemble", "--zk");
+	expect("error ensemble ensemble: these servers are not one ensemble", "--zk");
 	setup();
 	servers[1].mode = "follower";
 	expect("note ensemble ensemble: its leader is not in the list", "--zk");
 	setup();
 	facts.server_count = 1;
 	servers[0].mode = "standalone";
-	expect("note ensemble ensemble: one server alone", "three");
+	expect("note ensemble ensemble: a single server", "three");
 	servers[0].mode = "leader";
 	expect("note ensemble ensemble: one server is listed", "all servers");
 }
@@ -298,7 +298,7 @@ START_TEST(version)
 	ck_assert_ptr_nonnull(strstr(judge()->text, "ClickHouse Keeper: zkq audit cannot read its log"));
 	setup();
 	servers[1].version[2] = 5;
-	ck_assert_ptr_nonnull(strstr(judge()->text, "note version zk2:2181: another version than zk1:2181"));
+	ck_assert_ptr_nonnull(strstr(judge()->text, "note version zk2:2181: runs a different version than zk1:2181"));
 }
 END_TEST
 
@@ -309,9 +309,9 @@ START_TEST(session)
 	setup();
 	facts.granted_ms = 4000;
 	servers[0].sync_limit = 2;
-	expect("warning session session time-out: 4.0 s instead of 10.0 s", "maxSessionTimeout=40000");
+	expect("warning session session timeout: 4.0 s instead of 10.0 s", "maxSessionTimeout=40000");
 	facts.granted_ms = 40000;
-	expect("warning session session time-out: 40.0 s instead of 10.0 s", "minSessionTimeout");
+	expect("warning session session timeout: 40.0 s instead of 10.0 s", "minSessionTimeout");
 	setup();
 	servers[0].sync_limit = 10;
 	expect("note session syncLimit: 10 x 500 ms", "syncLimit=5");
@@ -342,10 +342,10 @@ START_TEST(load)
 	expect("warning load zk1:2181: average latency 500 ms", "dataLogDir");
 	setup();
 	servers[1].outstanding = 400;
-	expect("warning load zk2:2181: 400 requests wait", "1,000");
+	expect("warning load zk2:2181: 400 outstanding requests", "1,000");
 	setup();
 	servers[1].slow_syncs = 3;
-	expect("warning load zk2:2181: 3 times", "disk");
+	expect("warning load zk2:2181: 3 disk writes", "disk");
 	setup();
 	servers[1].data_bytes = 3LL << 30;
 	expect("warning load zk2:2181: the tree has 3072 MB", "-Xmx");
@@ -360,9 +360,9 @@ START_TEST(clocks)
 	facts.clock_off_ms = 1002;
 	ck_assert_str_eq(judge()->text, "");
 	facts.clock_off_ms = -61000;
-	expect("warning clock clock: ours is 61.0 s behind the server's", "NTP");
+	expect("warning clock clock: the local clock is 61.0 s behind the server's", "NTP");
 	facts.clock_off_ms = 7300000;
-	expect("warning clock clock: ours is 2 h ahead of the server's", "NTP");
+	expect("warning clock clock: the local clock is 2 h ahead of the server's", "NTP");
 	facts.clock_known = false;
 	put_ms(json_array_get(facts.clocks, 0), "offset_seconds", -5000);
 	expect("warning clock clock of worker w1: 5.0 s behind", "NTP");
@@ -374,13 +374,13 @@ START_TEST(root)
 	facts.root_state = ROOT_ABSENT;
 	expect("error root /zkq: there is no zkq tree", "zkq admin init --zk zk1,zk2,zk3");
 	facts.root_state = ROOT_DENIED;
-	expect("error root /zkq: may not be read", "get the key");
+	expect("error root /zkq: permission denied", "get the key");
 	facts.root_state = ROOT_PARTLY;
 	facts.denied = "/zkq/candidates";
 	expect("error root /zkq/candidates: cannot be read",
-	    "get the key; or, if rights were being changed, finish that: zkq admin secure");
+	    "get the key; or, if zkq admin secure was interrupted, run it again");
 	facts.root_state = ROOT_FOREIGN;
-	expect("error root /zkq: is there, but", "--root");
+	expect("error root /zkq: exists, but", "--root");
 	facts.root_state = ROOT_HALF;
 	expect("error root /zkq: an import has not finished", "again");
 }
@@ -394,7 +394,7 @@ START_TEST(permissions)
 	expect("warning permissions /zkq/queues/default/inbox: you are not allowed to submit",
 	    "if you need that: get the key");
 	put_string(probe, "result", "quota");
-	expect("error permissions /zkq/queues/default/inbox: nothing can be added: a quota", "setquota");
+	expect("error permissions /zkq/queues/default/inbox: nothing can be added: a ZooKeeper quota", "setquota");
 	put_string(probe, "result", "missing");
 	ck_assert_str_eq(judge()->text, "");
 	setup();
@@ -415,7 +415,7 @@ END_TEST
 START_TEST(daemons)
 {
 	json_array_remove(facts.dispatchers, 1);
-	expect("note leader dispatcher: d1 on a leads, candidate since 100.0 s, alone", "second");
+	expect("note leader dispatcher: d1 on a leads, candidate since 100.0 s; no standby", "second");
 	facts.stalled = 2;
 	facts.stalled_ms = 7500;
 	facts.stalled_id = "default.0.abc";
@@ -425,9 +425,9 @@ START_TEST(daemons)
 	facts.stalled = STALLED_MAX;
 	expect("error leader dispatcher: d1", "100 or more tasks could start");
 	json_array_clear(facts.dispatchers);
-	expect("error leader dispatcher: nobody leads", "zkq-dispatcher --zk zk1,zk2,zk3");
+	expect("error leader dispatcher: no leader", "zkq-dispatcher --zk zk1,zk2,zk3");
 	facts.root = "/other";
-	expect("error leader dispatcher: nobody leads", "zkq-dispatcher --zk zk1,zk2,zk3 --root /other");
+	expect("error leader dispatcher: no leader", "zkq-dispatcher --zk zk1,zk2,zk3 --root /other");
 	setup();
 	put_string(worker, "state", "lost");
 	put_int(worker, "claims", 3);
@@ -440,9 +440,9 @@ START_TEST(daemons)
 	put_int(queue, "workers", 0);
 	seen = judge();
 	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "warning workers workers: none takes new tasks: 1 draining, 0 degraded"));
+	    "warning workers workers: none takes new tasks: 1 draining, 0 unhealthy"));
 	ck_assert_ptr_nonnull(strstr(seen->text,
-	    "queue default: 1 task waits, and no worker that serves it takes new ones"));
+	    "queue default: 1 task is waiting, and no worker that serves it takes new ones"));
 	ck_assert_ptr_null(strstr(seen->text, "none is up"));
 	ck_assert_ptr_null(strstr(seen->text, "no worker serves it"));
 	setup();
@@ -480,10 +480,10 @@ START_TEST(queues)
 	setup();
 	put_int(queue, "waiting", 5);
 	update(worker, "{'queues':[]}");
-	expect("warning queues queue default: 5 tasks wait, and no worker", "--queues default");
+	expect("warning queues queue default: 5 tasks are waiting, and no worker", "--queues default");
 	setup();
 	put_bool(queue, "full", true);
-	expect("warning queues queue default: full: tasks use all memory", "--tree-memory");
+	expect("warning queues queue default: full: tasks have used up their share", "--tree-memory");
 	setup();
 	put_int(queue, "waiting", 5);
 	put_int(queue, "checked", 5);
@@ -492,7 +492,7 @@ START_TEST(queues)
 	expect("warning queues queue default: 4 of 5 waiting tasks", "zkq explain default.1.iii");
 	setup();
 	put_int(queue, "waiting", 190000);
-	expect("warning queues queue default: 190000 of 200000", "workers");
+	expect("warning queues queue default: 190000 of at most 200000", "workers");
 	setup();
 	put_int(queue, "dead", 2);
 	expect("note queues queue default: 2 dead letters", "zkq show");
@@ -523,7 +523,7 @@ START_TEST(folders_and_strangers)
 	expect("warning folders /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
 	setup();
 	facts.foreign = (struct fact_znodes){ 1, "/zkq/x" };
-	expect("note strangers /zkq/x: is not zkq's", "fsck");
+	expect("note strangers /zkq/x: does not belong to zkq", "fsck");
 }
 END_TEST
 
@@ -563,7 +563,7 @@ END_TEST
 START_TEST(what_is_open)
 {
 	facts.open_path = "/zkq";
-	expect("warning open /zkq: everybody", "zkq admin secure");
+	expect("warning open /zkq: any client", "zkq admin secure");
 	setup();
 	facts.key = "admin:zJ3vQ8kx";
 	update(json_array_get(facts.dispatchers, 0), "{'keys':['admin:old','admin:zJ3vQ8kx']}");
@@ -574,7 +574,7 @@ START_TEST(what_is_open)
 	    "[queue default] user = zkq-task");
 	update(worker, "{'users':{}}");
 	expect("note open queue default: its tasks run as the worker's own user on worker w1",
-	    "let root start the worker");
+	    "start the worker there as root");
 }
 END_TEST
 

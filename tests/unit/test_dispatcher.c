@@ -1677,7 +1677,7 @@ START_TEST(test_requests_not_understood)
 	look(d1);
 	ck_assert_int_eq(view.claimed, 0);
 	ck_assert_ptr_nonnull(strstr(notes,
-	    "queue default: request 0.aaaaaaaaaaa1 is not valid, so its tasks do not start: moon: there is no such"));
+	    "queue default: request 0.aaaaaaaaaaa1 is not valid, so its tasks do not start: moon: unknown field"));
 	op(OP_DELETE, 0, "", QUEUE "/requests/0.aaaaaaaaaaa1");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
 	run_ms(200);

@@ -82,7 +82,7 @@ START_TEST(lasting)
 	ck_assert_str_eq(check(), "error folder /zkq/queues/q/inbox is missing\n");
 	queue("{\"v\":1}", ALL, true, 1);
 	ck_assert_str_eq(check(),
-	    "error tail /zkq/queues/q/tasks/0 is the open segment, but closed: nobody can submit\n");
+	    "error tail /zkq/queues/q/tasks/0 should be the open segment but is closed, so no task can be submitted\n");
 	queue("{\"v\":1}", 7, true, 0);
 	ck_assert_str_eq(check(), "error folder /zkq/queues/q/tasks is missing\n");
 }
@@ -128,7 +128,8 @@ START_TEST(deleting)
 	queue("{\"v\":1,\"deleting\":true}", ALL, false, 1);
 	ck_assert_str_eq(check(), "");
 	queue("{\"v\":1,\"deleting\":true}", 11, false, 1);
-	ck_assert_str_eq(check(), "error folder /zkq/queues/q/dead/0 is missing: tasks of the segment cannot end\n");
+	ck_assert_str_eq(check(),
+	    "error folder /zkq/queues/q/dead/0 is missing, so the tasks of the segment cannot finish\n");
 }
 END_TEST
 
@@ -145,7 +146,7 @@ START_TEST(deleted)
 	add("/zkq/assign/w1.aaaaaaaa/"
 	    "1:q:0:5.00000000deadbeef.-.bbbbbbbbbbbb-0000000001:3:00000000000000000000000000000000",
 	    "", 0);
-	ck_assert_ptr_nonnull(strstr(check(), "is for a task that is not there"));
+	ck_assert_ptr_nonnull(strstr(check(), "claims a task that does not exist"));
 }
 END_TEST
 
@@ -184,9 +185,9 @@ START_TEST(claims_of_many)
 	queue("{\"v\":1}", ALL, true, 0);
 	add(FOLDER, "{\"v\":1,\"r\":1}", 0);
 	add(MANY, "", 0);
-	ck_assert_str_eq(check_claims(), MANY " is for tasks that are not there: delete " MANY "\n0");
+	ck_assert_str_eq(check_claims(), MANY " claims tasks that do not exist: delete " MANY "\n0");
 	add(TASK(7, 8), "{}", 0); /* the one behind its last */
-	ck_assert_str_eq(check_claims(), MANY " is for tasks that are not there: delete " MANY "\n0");
+	ck_assert_str_eq(check_claims(), MANY " claims tasks that do not exist: delete " MANY "\n0");
 	add(TASK(6, 7), "{}", 0);
 	ck_assert_str_eq(check_claims(), "1");
 	add(TASK(4, 5), "{}", 0);
@@ -196,12 +197,12 @@ START_TEST(claims_of_many)
 	add(OTHER "/1:q:0:" CLASS "bbbbbbbbbbbbx5-0000000006:1:" FENCE "9", "", 0);
 	ck_assert_str_eq(check_claims(),
 	    OTHER "/1:q:0:" CLASS "bbbbbbbbbbbbx5-0000000006:1:" FENCE
-		  "9 is for a task that is not there: delete " OTHER "/1:q:0:" CLASS
+		  "9 claims a task that does not exist: delete " OTHER "/1:q:0:" CLASS
 		  "bbbbbbbbbbbbx5-0000000006:1:" FENCE "9\n3");
 	tree.count--;
 	add(OTHER "/1-2:q:0:" CLASS "bbbbbbbbbbbbx5-0000000006:1:" FENCE "8", "", 0);
 	ck_assert_ptr_nonnull(strstr(check_claims(), " task q.0.bbbbbbbbbbbbx6 has two claims: it may run twice\n2"));
-	ck_assert_ptr_null(strstr(seen, "not there"));
+	ck_assert_ptr_null(strstr(seen, "not exist"));
 }
 END_TEST
 
@@ -213,17 +214,17 @@ START_TEST(requests)
 {
 	queue("{\"v\":1}", ALL, true, 0);
 	add(REQUEST, "{\"v\":1,\"worker\":\"w2\"}", 0);
-	ck_assert_str_eq(check(), "note orphan " REQUEST " is about a task that is not live\n");
+	ck_assert_str_eq(check(), "note orphan " REQUEST " refers to a task that is not live\n");
 	queue("{\"v\":1}", ALL, true, 0);
 	add(CONDITION "hold", "", 0);
-	ck_assert_str_eq(check(), "note orphan " CONDITION "hold is about a task that is not live\n");
+	ck_assert_str_eq(check(), "note orphan " CONDITION "hold refers to a task that is not live\n");
 	/* Its name is that of no task. */
 	queue("{\"v\":1}", ALL, true, 0);
 	add(REQUEST, "{\"v\":1,\"hold\":true,\"tasks\":[\"bbbbbbbbbbbbx7\"]}", 0);
 	ck_assert_str_eq(check(), "");
 	queue("{\"v\":1}", ALL, true, 0);
 	add(REQUEST, "to w2", 0);
-	ck_assert_ptr_nonnull(strstr(check(), "note unknown " REQUEST " keeps its task from starting: not JSON: "));
+	ck_assert_ptr_nonnull(strstr(check(), "note unknown " REQUEST " prevents its task from starting: not JSON: "));
 }
 END_TEST
 
@@ -237,11 +238,11 @@ START_TEST(words_of_later_versions)
 	add(REQUEST, "{\"v\":1,\"nice\":5}", 0);
 	check();
 	ck_assert_ptr_nonnull(strstr(seen,
-	    "note unknown " REQUEST " keeps its task from starting: nice: unknown field"));
+	    "note unknown " REQUEST " prevents its task from starting: nice: unknown field"));
 	ck_assert_ptr_null(strstr(seen, CONDITION));
 	add(CONDITION "after.x", "", 0);
 	ck_assert_ptr_nonnull(strstr(check(),
-	    "note unknown " CONDITION "after.x keeps its task from starting: this version"));
+	    "note unknown " CONDITION "after.x prevents its task from starting: unknown condition"));
 }
 END_TEST
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * conf_file.c: writes the ZooKeeper servers to the configuration file.
+ */
 #include "config.h"
 
 #include "cli/admin/conf_file.h"
@@ -16,12 +19,12 @@
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
-#define ROOT "/zkq" /* when nothing is said */
+#define ROOT "/zkq" /* the default root */
 #define SECTION "[zookeeper]\n"
-#define SAMPLE ";zk =" /* of the files that zkq brings */
-#define BREAK 100      /* a line that is longer goes on in the next one behind a comma; conf.c takes 199 characters */
+#define SAMPLE ";zk ="  /* the commented-out setting in the packaged file */
+#define WRAP_COLUMN 100 /* longer lines are wrapped after a comma, because conf.c accepts only 199 characters */
 
-/* What the file holds; "" when it is not there. NULL: errno tells why. */
+/* Returns the contents of the file, or "" if it does not exist. On error, returns NULL and sets errno. */
 static char *
 read_text(const char *path)
 {
@@ -47,20 +50,27 @@ write_value(FILE *out, const char *key, const char *text)
 
 	for (; *text; text++) {
 		putc(*text, out);
-		if (*text == ',' && ++column > BREAK)
+		if (*text == ',' && ++column > WRAP_COLUMN)
 			column = fprintf(out, "\n  ");
 		column++;
 	}
 	putc('\n', out);
 }
 
-/* In the place of the sample, else at the head of the section, else in a new one. */
+/*
+ * Writes the old text with the new settings. They replace the commented-out sample if there is one, and otherwise go to
+ * the top of the [zookeeper] section, which is added if necessary.
+ */
 static void
 write_text(FILE *out, const char *text)
 {
 	const char *sample = strstr(text, "\n" SAMPLE), *section = strstr(text, SECTION);
-	const char *at = sample ? sample + 1 : section ? section + strlen(SECTION) : text + strlen(text);
+	const char *at = text + strlen(text);
 
+	if (sample)
+		at = sample + 1;
+	else if (section)
+		at = section + strlen(SECTION);
 	fwrite(text, 1, (size_t)(at - text), out);
 	if (!sample && !section)
 		fprintf(out, "%s" SECTION, *text ? "\n" : "");
@@ -85,7 +95,8 @@ replace_file(const char *path, const char *text)
 		write_text(out, text);
 	if (!out || fflush(out) != 0 || fchmod(fd, mode) != 0 || fsync(fd) != 0 || rename(part, path) != 0) {
 		code = cli_fail(EXIT_IO, "IO", NULL, true,
-		    "cannot write %s: %s; write there, below [zookeeper]: zk = %s", path, strerror(errno), settings.zk);
+		    "cannot write %s: %s; add this to its [zookeeper] section by hand: zk = %s", path, strerror(errno),
+		    settings.zk);
 		unlink(part);
 	}
 	if (out)
@@ -105,14 +116,14 @@ conf_file_set_servers(const char *path)
 		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "%s", why);
 	const struct conf_value *there = conf_find(&conf, "zookeeper", "zk");
 	if (there && strcmp(there->text, settings.zk) != 0)
-		cli_message("%s:%d names other servers, which daemons here use: %s", there->file, there->line,
-		    there->text);
+		cli_message("%s:%d lists different servers, which the daemons on this machine will use: %s",
+		    there->file, there->line, there->text);
 	else if (!there && !(text = read_text(path)))
 		code = cli_fail_file(EXIT_IO, "read", path);
 	else if (!there)
 		code = replace_file(path, text);
 	if (!code && !settings.quiet && !settings.json)
-		printf("Conf  %s, %s\n", path, there ? "as it was" : "names the servers now");
+		printf("Conf  %s, %s\n", path, there ? "unchanged" : "updated with the servers");
 	free(text);
 	conf_free(&conf);
 	return code;

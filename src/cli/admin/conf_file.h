@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * conf_file.h: the configuration file of this machine or user, into which the first command of a cluster writes where
- * that is.
+ * conf_file.h: records the cluster's address in the configuration file of this machine or user, for zkq admin init.
  */
 #pragma once
 
 /*
- * Writes the servers that this command speaks to, and its root if that is not the default, below [zookeeper] of the
- * file, which need not be there. One that names servers stays as it is; a warning says so if these are others. Prints
- * what it did. Returns 0, or the exit code after having said what is wrong.
+ * Writes the servers that this command uses, and the root unless it is the default, to the [zookeeper] section of the
+ * file, which is created if necessary. A file that already names servers is left unchanged, with a warning if they
+ * differ. Prints what was done. Returns 0, or the exit code after printing an error.
  */
 int conf_file_set_servers(const char *path);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq admin export: the whole tree as lines of JSON. */
+/*
+ * zkq admin export: writes the whole tree as JSON Lines.
+ */
 #include "config.h"
 
 #include <errno.h>
@@ -62,13 +64,17 @@ export_to(FILE *out)
 		cli_message("%lld znodes", (long long)get_int(reply, "znodes", 0));
 	if (!get_int(reply, "omitted", 0))
 		return EXIT_OK;
-	cli_message("%lld could not be read and are missing: they need another key (--auth-file), or are not "
-		    "trusted (zkq admin fsck)",
+	cli_message(
+	    "%lld could not be read and are missing: they need another access key (--auth-file), or are not trusted"
+	    " (see 'zkq admin fsck')",
 	    (long long)get_int(reply, "omitted", 0));
 	return EXIT_NO;
 }
 
-/* A directory cannot be replaced, and a device, a socket or a FIFO must not be. 0, or the exit code. */
+/*
+ * Rejects a target that is not a regular file: a directory cannot be replaced, and a device, socket or FIFO must not
+ * be. Returns 0, or the exit code.
+ */
 static int
 check_target(void)
 {
@@ -77,9 +83,8 @@ check_target(void)
 	if (stat(file, &found) || S_ISREG(found.st_mode))
 		return 0;
 	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-	    "cannot write %s: it is %s; the name of a file is wanted, or - for "
-	    "standard output",
-	    file, S_ISDIR(found.st_mode) ? "a directory" : "no ordinary file");
+	    "cannot write %s: it is %s; give the name of a file, or - for standard output", file,
+	    S_ISDIR(found.st_mode) ? "a directory" : "not a regular file");
 }
 
 /* The file gets its name only when it is complete. It is as secret as the tree, so only its owner may read it. */

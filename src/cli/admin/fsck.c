@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq admin fsck: whether the tree is sound. */
+/*
+ * zkq admin fsck: checks the tree for inconsistencies, and repairs them.
+ */
 #include "config.h"
 
 #include <stdio.h>
@@ -22,7 +24,10 @@ static const struct option_row options[] = {
 	{ 0 },
 };
 
-/* A command is printed so that it can be repeated as it stands: with the tree that was looked at. */
+/*
+ * Prints the remedy of a finding. A zkq command is completed with the options that select the checked tree, so that it
+ * can be pasted.
+ */
 static void
 print_remedy(const char *next)
 {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq admin import: an export as a tree. */
+/*
+ * zkq admin import: restores a tree from an export.
+ */
 #include "config.h"
 
 #include <stdio.h>
@@ -41,7 +43,7 @@ read_lines(FILE *in, const char *name, json_t *lines)
 		if (text)
 			add_value(lines, text);
 		else
-			code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %zu: not text in UTF-8", name,
+			code = cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: line %zu: invalid UTF-8", name,
 			    json_array_size(lines) + 1);
 	}
 	if (code == EXIT_OK && !feof(in))
@@ -63,13 +65,13 @@ print_summary(const json_t *reply)
 	const long long tasks = get_int(reply, "tasks", 0);
 
 	printf("%lld znodes created: %lld %s, %lld in inboxes, %lld results, %lld dead letters\n",
-	    (long long)get_int(reply, "created", 0), tasks, tasks == 1 ? "task waits" : "tasks wait",
+	    (long long)get_int(reply, "created", 0), tasks, tasks == 1 ? "task waiting" : "tasks waiting",
 	    (long long)get_int(reply, "inbox", 0), (long long)get_int(reply, "results", 0),
 	    (long long)get_int(reply, "dead", 0));
-	print_count(reply, "existed", "were there already");
-	print_count(reply, "claimed", "of the tasks had been given to a worker; they will run again from the start");
-	print_count(reply, "lost", "had started and may start only once: they are lost");
-	print_count(reply, "strangers", "znodes were not zkq's and are left out");
+	print_count(reply, "existed", "already existed");
+	print_count(reply, "claimed", "of the tasks had been assigned to a worker; they will run again from the start");
+	print_count(reply, "lost", "at-most-once tasks had already started; they end as lost");
+	print_count(reply, "strangers", "znodes do not belong to zkq and were skipped");
 }
 
 static int
@@ -91,7 +93,7 @@ cmd_admin_import(int argc, char **argv)
 		json_decref(request);
 		return code;
 	}
-	/* The session is not a long one, because a killed import keeps dispatchers waiting until it has expired. */
+	/* Use the normal session timeout, because a killed import blocks the dispatchers until its session expires. */
 	const int error = cli_try("admin.import", request, NULL, NULL, &reply);
 	if (error == ZKQ_EINVAL)
 		return cli_fail(EXIT_DATA, "Invalid", NULL, true, "%s: %s", name,

@@ -1,19 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zkq admin init, secure, key: who may open the tree.
+ * zkq admin init, secure and key: manage the access keys that protect the tree.
  *
- * Each may be killed anywhere and done again; then it goes on. What is there when it was killed before a step:
+ * Each command can be killed at any point, and continues when it is run again. The steps, with the state if the command
+ * is killed before them:
  *
- *     init          1. key file, whole    2. tree, whole    3. its seal: without it, "secure" is needed
- *                   4. its queue: the first leader makes it, too
- *     secure        1. the root names the key: new znodes are closed, old ones are open, and the tree counts as open
- *                   2. all ACLs: some are still open
- *     key --new     1. key file with both: the new one opens nothing yet    2. root
- *                   3. all ACLs: where the new key is missing, the old one still works
- *     --revoke-old  1. root: the old key opens what was there    2. all ACLs: it still opens some znodes
- *                   3. key file: it holds a revoked key
+ *     init          1. write the key file atomically
+ *                   2. create the tree atomically
+ *                   3. seal the tree (before: "secure" is needed)
+ *                   4. create the default queue (before: the first leader creates it)
+ *     secure        1. record the key in the root, so that new znodes are protected; the tree still counts as open
+ *                   2. set all ACLs (before: some znodes are open)
+ *     key --new     1. write both keys to the file; the new one grants nothing yet
+ *                   2. update the root
+ *                   3. set all ACLs (before: the old key works wherever the new one is missing)
+ *     --revoke-old  1. update the root; the old key still opens existing znodes
+ *                   2. set all ACLs (before: the old key opens some znodes)
+ *                   3. rewrite the key file (before: it contains a revoked key)
  *
- * The file holds every key that opens anything as long as it does, so nobody is locked out and no secret is lost.
+ * The file contains every key for as long as that key grants any access, so no user is locked out and no secret is
+ * lost.
  */
 #include "config.h"
 
@@ -28,10 +34,10 @@
 #include "cli/admin/progress.h"
 #include "core/util/alloc.h"
 
-#define NAMED_MAX 10 /* findings about znodes that are printed */
+#define NAMED_MAX 10 /* the maximum number of findings about znodes to print */
 
 static bool keep_tree, dry_run, force, new_key, revoke_old;
-static bool made; /* the key is of this run, and opens nothing yet */
+static bool made; /* this run has created the key, and no tree uses it yet */
 
 static const struct option_row init_rows[] = {
 	{ .name = "keep-tree",
@@ -78,7 +84,7 @@ static void __attribute__((format(printf, 1, 2))) admin_key_print(const char *fo
 	va_start(list, format);
 	char *text = xvasprintf(format, list);
 	va_end(list);
-	terminal_write(stdout, text, strlen(text), true); /* key marks and daemon names come from znodes */
+	terminal_write(stdout, text, strlen(text), true); /* key fingerprints and daemon names come from znodes */
 	free(text);
 }
 
@@ -137,7 +143,7 @@ read_existing_key(struct key_file *file)
 	if (code || file->credential.count)
 		return code;
 	return cli_fail(EXIT_NO_INPUT, "NoInput", NULL, true,
-	    "there is no key%s%s yet: zkq admin init --keep-tree makes it", file->path ? " in " : "",
+	    "there is no access key%s%s yet; create one with 'zkq admin init --keep-tree'", file->path ? " in " : "",
 	    file->path ? file->path : "");
 }
 
@@ -151,11 +157,12 @@ make_key(struct key_file *file)
 	if (code)
 		return code;
 	if (file->credential.count) {
-		admin_key_print("Key   %s, as it was\n", file_name(file));
+		admin_key_print("Key   %s, unchanged\n", file_name(file));
 		return 0;
 	}
 	if (!file->path)
-		return cli_fail(EXIT_CONFIG, "Config", NULL, true, "no file for the key: name one with --auth-file");
+		return cli_fail(EXIT_CONFIG, "Config", NULL, true,
+		    "cannot determine the path of the key file; specify it with --auth-file");
 	code = key_file_write(file, true, 0);
 	made = !code;
 	if (!code)
@@ -173,15 +180,15 @@ print_existing_tree(const struct key_file *file)
 
 	if (any_key_is(keys, "presented") && !any_key_is(keys, "known"))
 		return cli_fail(EXIT_NO, "Exists", NULL, true,
-		    "there is a tree at %s, which another key of yours opens. To make %s its only key, copy "
-		    "that to the machines of all daemons, reload these, then: zkq admin secure",
+		    "a tree already exists at %s, protected by another of your keys. To make %s its only key, copy "
+		    "that file to the machines of all daemons, reload them, then run: zkq admin secure",
 		    settings.root, file_name(file));
 	if (error == ZKQ_ENOAUTH || (json_array_size(keys) && !any_key_is(keys, "presented"))) {
-		/* Else it would stand where the right one belongs. */
+		/* Remove the useless new key, which would occupy the path where the right key belongs. */
 		bool removed = made && unlink(file->path) == 0;
 		return cli_fail(EXIT_NOT_ALLOWED, "NotAllowed", NULL, true,
-		    "there is a tree at %s, which another key opens: copy that "
-		    "key file from a dispatcher's machine to %s%s",
+		    "a tree already exists at %s, protected by another key: copy that key file from a dispatcher's "
+		    "machine to %s%s",
 		    settings.root, file_name(file), removed ? "; the new key was removed" : "");
 	}
 	if (error != ZKQ_OK)
@@ -191,7 +198,7 @@ print_existing_tree(const struct key_file *file)
 		    "there is an open tree at %s: if it is yours, set open = yes for all daemons in zkq.conf, copy %s "
 		    "to their machines, reload them, then: zkq admin secure",
 		    settings.root, file_name(file));
-	admin_key_print("Tree  %s, as it was: this key opens it\n", settings.root);
+	admin_key_print("Tree  %s, unchanged: this key opens it\n", settings.root);
 	return 0;
 }
 
@@ -207,11 +214,15 @@ init_tree(const struct key_file *file)
 	if (error == ZKQ_OK)
 		admin_key_print("Tree  %s, new; only this key opens it. It has the queue \"default\"\n", settings.root);
 	else if (error == ZKQ_EUNREACHABLE)
-		cli_message("the key is there, but the tree is not: run the same command again when ZooKeeper answers");
+		cli_message("the key was created, but the tree was not; run the same command again when ZooKeeper is "
+			    "reachable");
 	return code;
 }
 
-/* The file beside the folder of the key; a key that lies elsewhere is nobody's but the caller's. */
+/*
+ * Writes the servers to the zkq.conf next to the keys directory. A key stored elsewhere is private to the caller, so
+ * nothing is written for it.
+ */
 static int
 save_servers(const struct key_file *file)
 {
@@ -230,11 +241,10 @@ print_next_steps(void)
 	if (geteuid() == 0 && !settings.auth_file && !settings.config)
 		admin_key_print(
 		    "\nNext: sudo systemctl start zkq-dispatcher zkq-worker\n"
-		    "On other machines: install zkq, copy /etc/zkq there with the same rights, and start them, too.\n");
+		    "On other machines: install zkq, copy /etc/zkq with its permissions, and start the daemons.\n");
 	else
-		admin_key_print(
-		    "\nNext: copy the key file to the other machines, to the same place and with the same rights,\n"
-		    "and start zkq-dispatcher and zkq-worker there.\n");
+		admin_key_print("\nNext: copy the key file to the other machines, with the same path and permissions,\n"
+				"and start zkq-dispatcher and zkq-worker there.\n");
 }
 
 static int
@@ -283,7 +293,7 @@ print_sweep(const json_t *reply, double seconds)
 	if (znodes > 1000)
 		admin_key_print(", %.0f/s", (double)(changed ? changed : znodes) / seconds);
 	if (get_int(reply, "strangers", 0))
-		admin_key_print(", %lld not zkq's", (long long)get_int(reply, "strangers", 0));
+		admin_key_print(", %lld foreign", (long long)get_int(reply, "strangers", 0));
 	if (get_int(reply, "refused", 0))
 		admin_key_print(", %lld refused", (long long)get_int(reply, "refused", 0));
 	admin_key_print("\n");
@@ -300,7 +310,8 @@ secure_and_report(const char *mode, const char *keys)
 		return cli_report(reply);
 	print_sweep(reply, (double)(cli_now() - began_ms) / 1000);
 	if (get_int(reply, "refused", 0)) {
-		cli_message("the tree at %s is not completely closed: correct the above, and run this command again",
+		cli_message(
+		    "the tree at %s is not completely closed: fix the problems above, and run this command again",
 		    settings.root);
 		return EXIT_NO;
 	}
@@ -345,7 +356,7 @@ list_keys(const json_t *keys, const struct key_file *file)
 		const long long shown = get_int(key, "shown", 0);
 
 		if (get_bool(key, "known"))
-			admin_key_print("%s  shown by %lld daemon%s%s%s\n", get_string(key, "key"), shown,
+			admin_key_print("%s  presented by %lld daemon%s%s%s\n", get_string(key, "key"), shown,
 			    shown == 1 ? "" : "s", get_int(key, "not_shown", 0) ? ", not by " : "",
 			    get_string(key, "not_shown_by"));
 		else
@@ -371,8 +382,9 @@ make_new_key(const json_t *keys, struct key_file *file)
 	if (!code)
 		code = secure_and_report("rotate", file->credential.keys);
 	if (!code)
-		admin_key_print("Both keys of %s open the tree.\nNext: copy it to the other machines, reload all "
-				"daemons, here too (systemctl reload), then:\n"
+		admin_key_print("Both keys of %s open the tree.\n"
+				"Next: copy the file to the other machines,\n"
+				"reload the daemons on all machines (systemctl reload), then run:\n"
 				"zkq admin key --revoke-old\n",
 		    file->path);
 	return code;
@@ -389,7 +401,7 @@ revoke_other_keys(struct key_file *file)
 	if (!code)
 		admin_key_print("Only the newest key opens the tree.%s%s%s\n", file->path ? "\nNext: copy " : "",
 		    file->path ? file->path : "",
-		    file->path ? " to the other machines: it holds nothing else now" : "");
+		    file->path ? " to the other machines: it now contains only that key" : "");
 	free(newest);
 	return code;
 }
@@ -403,8 +415,8 @@ manage_keys(struct key_file *file)
 		return cli_report(reply);
 	const json_t *keys = json_object_get(reply, "items");
 	if (json_array_size(keys) == 0)
-		return cli_fail(EXIT_NO, "NoKey", NULL, true, "the tree at %s names no key: zkq admin secure closes it",
-		    settings.root);
+		return cli_fail(EXIT_NO, "NoKey", NULL, true,
+		    "the tree at %s is not protected by a key; run 'zkq admin secure'", settings.root);
 	if (new_key)
 		return make_new_key(keys, file);
 	if (revoke_old)
@@ -421,7 +433,8 @@ cmd_admin_key(int argc, char **argv)
 	struct key_file file = { 0 };
 
 	if (new_key && revoke_old)
-		return cli_usage("--new and --revoke-old are two steps: copy the key to all machines between them");
+		return cli_usage(
+		    "--new and --revoke-old must be run separately: copy the key file to all machines in between");
 	int code = read_existing_key(&file);
 	if (!code)
 		code = manage_keys(&file);

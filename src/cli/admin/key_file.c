@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * key_file.c: reads and atomically replaces the file with the admin access key.
+ */
 #include "config.h"
 
 #include "cli/admin/key_file.h"
@@ -19,7 +22,7 @@
 #include "cli/common/cli.h"
 #include "core/util/alloc.h"
 
-#define GROUP "zkq" /* dispatchers are in it, and people who may use the cluster */
+#define GROUP "zkq" /* the group of the dispatchers, and of the users who may use the cluster */
 #define SECRET_BYTES 16
 
 static char *
@@ -59,7 +62,10 @@ key_file_read(struct key_file *file)
 	return code ? cli_fail(code, "Config", NULL, true, "%s", why) : 0;
 }
 
-/* All folders above path; the last one, which holds keys, only for who may read them. */
+/*
+ * Creates the parent directories of path. The last one holds the keys, so only those who may read the keys can access
+ * it.
+ */
 static int
 make_directory(const char *path, const struct group *group)
 {
@@ -114,7 +120,7 @@ write_keys(FILE *out, const struct key_file *file, bool new_key, int keep)
 	return fflush(out) == 0 && fsync(fileno(out)) == 0;
 }
 
-/* Owner, group and mode of the file that it replaces, or those of a new one. */
+/* Gives the new file the owner, group and mode of the file that it replaces, or the defaults if there is none. */
 static bool
 set_permissions(int fd, const struct key_file *file, const struct group *group)
 {
@@ -134,7 +140,7 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 
 	if (code)
 		return code;
-	/* Its name has a dot, so nobody takes it for a key file. */
+	/* The temporary name contains a dot, so it is never mistaken for a key file. */
 	char *part = xasprintf("%s.XXXXXX", file->path);
 	int fd = mkostemp(part, O_CLOEXEC);
 	FILE *out = fd < 0 ? NULL : fdopen(fd, "w");
@@ -154,7 +160,10 @@ key_file_write(struct key_file *file, bool new_key, int keep)
 		return code;
 	key_file_free(file);
 	code = key_file_read(file);
-	file->readers = group ? "root and group " GROUP : geteuid() == 0 ? "root" : "you";
+	if (group)
+		file->readers = "root and group " GROUP;
+	else
+		file->readers = geteuid() == 0 ? "root" : "you";
 	return code;
 }
 

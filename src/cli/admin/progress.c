@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * progress.c: draws the progress line of the admin commands.
+ */
 #include "config.h"
 
 #include "cli/admin/progress.h"

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq limit list, set, remove. */
+/*
+ * zkq limit list, set and remove: manage named concurrency limits.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -44,14 +46,14 @@ cmd_limit_set(int argc, char **argv)
 {
 	if (argc != 2)
 		return cli_usage(argc < 2 ? "give a name and a number, as in zkq limit set db 3"
-					  : "one limit at a time");
+					  : "only one limit can be set at a time");
 	const long long max = strtoll(argv[1], NULL, 10);
 	if (!argv[1][0] || strspn(argv[1], "0123456789") != strlen(argv[1]) || max > LIMIT_VALUE_MAX)
 		return cli_usage("'%s': must be a number from 0 to %d", argv[1], LIMIT_VALUE_MAX);
 	json_t *request = json_object();
 	put_string(request, "name", argv[0]);
 	put_int(request, "max", max);
-	return cli_change("limit.set", request, "%s: at most %lld at once; running tasks go on", argv[0], max);
+	return cli_change("limit.set", request, "%s: at most %lld at once; running tasks continue", argv[0], max);
 }
 
 static int
@@ -60,7 +62,7 @@ cmd_limit_remove(int argc, char **argv)
 	json_t *request = json_object();
 
 	put_string(request, "name", argv[0]);
-	return cli_change("limit.remove", request, "%s: removed; the numbers of the tasks count again", argv[0]);
+	return cli_change("limit.remove", request, "%s: removed; the values set by the tasks apply again", argv[0]);
 }
 
 const struct command command_limit_list = {

@@ -29,7 +29,7 @@ print_status(const json_t *reply)
 	const int64_t age_ms = cli_wall() - get_time(reply, "candidate_since"), count = get_int(reply, "candidates", 0);
 	char time[DURATION_SIZE];
 
-	printf("ZooKeeper %s: %.1f ms, session time-out %s\n", server ? server : settings.zk,
+	printf("ZooKeeper %s: %.1f ms, session timeout %s\n", server ? server : settings.zk,
 	    get_real(reply, "round_trip_ms"), duration_exact(get_ms(reply, "session_timeout_seconds", 0), time));
 	if (count == 0)
 		return;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq worker drain, resume, remove. */
+/*
+ * zkq worker drain, resume and remove: take workers out of service and back.
+ */
 #include "config.h"
 
 #include <string.h>
@@ -62,7 +64,7 @@ on_worker(void *context, json_t *item)
 	} else {
 		cli_message("%s: %s%s", get_string(item, "name"),
 		    get_bool(item, "drained") ? "takes no new tasks" : "takes tasks again",
-		    get_bool(item, "registered") ? "" : ", when it is back: no worker of this name runs now");
+		    get_bool(item, "registered") ? "" : " when it starts: no worker with this name is running");
 	}
 }
 

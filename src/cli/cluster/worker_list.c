@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq worker list, show. */
+/*
+ * zkq worker list and show: print the state of workers.
+ */
 #include "config.h"
 
 #include <string.h>
@@ -101,7 +103,7 @@ format_note(const json_t *worker, json_t *cells)
 	char time[32];
 
 	if (lost && unfit)
-		put_format(cells, "note", "%s: its claims stay", unfit);
+		put_format(cells, "note", "%s: its claims are not revoked", unfit);
 	else if (lost && claims && lost_after_ms)
 		put_format(cells, "note", "session gone; its %lld claim%s to other workers after %s", (long long)claims,
 		    claims == 1 ? " goes" : "s go", duration_short(lost_after_ms, time));
@@ -110,7 +112,7 @@ format_note(const json_t *worker, json_t *cells)
 	else if (drain)
 		put_format(cells, "note", "drained %s ago by %s%s%s%s", cli_format_age(get_time(drain, "since"), time),
 		    by ? by : "an unknown user", why ? ": " : "", why ? why : "",
-		    has_string(drain, "then", "exit") ? "; then it ends" : "");
+		    has_string(drain, "then", "exit") ? "; then it exits" : "");
 	else if (has_string(worker, "state", "draining"))
 		put_string(cells, "note", "takes no new tasks");
 	else if (unfit)

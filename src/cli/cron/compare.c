@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * compare.c: compares an existing schedule with the one that a crontab line describes.
+ */
 #include "config.h"
 
 #include "cli/cron/compare.h"
@@ -14,7 +17,7 @@
 
 struct comparison {
 	bool lost;    /* the existing schedule has a setting that the wanted one lacks or contradicts */
-	bool missing; /* the reverse */
+	bool missing; /* the wanted schedule has a setting that the existing one lacks or contradicts */
 	char *differences;
 };
 
@@ -70,7 +73,7 @@ compare_member(struct comparison *result, const char *key, const json_t *existin
 	snprintf(result->differences + used, COMPARE_TEXT - used, "%s%s", used ? ", " : "", key);
 }
 
-/* ignored: keys, separated by spaces. */
+/* Compares the members of two objects, except those in 'ignored', a space-separated list of names. */
 static void
 compare_objects(struct comparison *result, json_t *existing, json_t *wanted, const char *ignored)
 {
@@ -140,5 +143,7 @@ compare_records(json_t *existing, json_t *wanted, char differences[COMPARE_TEXT]
 		return MATCH_OTHER_TIMES;
 	if (variables.lost || variables.missing || (options.lost && options.missing))
 		return MATCH_CONFLICT;
-	return options.lost ? MATCH_HAS_MORE : options.missing ? MATCH_HAS_LESS : MATCH_IDENTICAL;
+	if (options.lost)
+		return MATCH_HAS_MORE;
+	return options.missing ? MATCH_HAS_LESS : MATCH_IDENTICAL;
 }

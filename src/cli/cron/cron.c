@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cron.c: requests, hints and time formatting shared by the zkq cron commands.
+ */
 #include "config.h"
 
 #include "cli/cron/cron.h"

@@ -18,12 +18,15 @@ extern const char *cron_queue;
 		.help = "only schedules of this queue" \
 	}
 
-/* For the options of zkq submit that a schedule does not have. */
+/* Hints for the options of zkq submit that do not apply to schedules. */
 extern const struct option_hint cron_hints[];
 
 /* Returns a new request with cron_queue and the name, which may be NULL. */
 json_t *cron_request(const char *name);
-/* Formats a time of a reply as clocks show it in the zone of its schedule: "Thu 2026-12-24 02:30". NULL gives NULL. */
+/*
+ * Formats a timestamp from a reply as local time in the schedule's zone: "Thu 2026-12-24 02:30". Returns NULL if time
+ * is NULL.
+ */
 const char *cron_clock(const char *time, char text[CRON_TEXT]);
-/* Formats a time in the same way, as clocks show it here. */
+/* Like cron_clock(), but formats a wall-clock time in this machine's zone. */
 const char *cron_clock_here(int64_t wall_ms, char text[CRON_TEXT]);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * crontab.c: the crontab parser, with notes on where zkq behaves differently from cron.
+ */
 #include "config.h"
 
 #include "cli/cron/crontab.h"
@@ -170,13 +173,14 @@ set_variable(struct crontab *table, const char *name, const char *value)
 
 /* ---- names ---- */
 
-/* Copies what may stand in a name, up to its extension. */
+/* Copies the characters of text that are valid in a schedule name, stopping at a file extension. */
 static void
 copy_name_chars(const char *text, size_t len, char name[CRONTAB_NAME])
 {
 	size_t used = 0;
 
-	for (size_t i = 0; i < len && text[i] != '.' && used < CRONTAB_NAME - 8; i++) /* a number may follow */
+	/* leave room for a numeric suffix */
+	for (size_t i = 0; i < len && text[i] != '.' && used < CRONTAB_NAME - 8; i++)
 		if (isalnum((unsigned char)text[i]) || (used && strchr("-_", text[i])))
 			name[used++] = text[i];
 	name[used] = '\0';
@@ -193,7 +197,7 @@ derive_name(const char *command, char name[CRONTAB_NAME])
 		snprintf(name, CRONTAB_NAME, "job");
 }
 
-/* A comment of a single word that may be a name, right above an entry. */
+/* Remembers a comment that consists of one valid name, which then names the schedule on the next line. */
 static void
 parse_name_comment(struct crontab *table, char *text)
 {
@@ -210,8 +214,8 @@ parse_name_comment(struct crontab *table, char *text)
 /* ---- entries ---- */
 
 /*
- * Leaves the first count words in text, with one space between them; returns what follows, or NULL when there is
- * nothing.
+ * Truncates text to its first count words, separated by single spaces. Returns the rest of the line, or NULL if there
+ * is none.
  */
 static char *
 keep_first_words(char *text, int count)
@@ -284,7 +288,7 @@ adapt_range(struct crontab *table, const char *range, int field)
 	return crontab_keep(table, xasprintf("%.*s/%ld", (int)(slash - range), range, size));
 }
 
-/* times: five fields with single spaces between them. Changes it. */
+/* Converts five time fields, separated by single spaces, to a form that libzkq accepts. Overwrites times. */
 static const char *
 adapt_times(struct crontab *table, char *times)
 {
@@ -295,7 +299,7 @@ adapt_times(struct crontab *table, char *times)
 		const char separator = times[len];
 
 		times[len] = '\0';
-		to = stpcpy(to, adapt_range(table, times, field)); /* a step only gets smaller */
+		to = stpcpy(to, adapt_range(table, times, field)); /* the result is never longer than the input */
 		*to++ = separator;
 		times += len + 1;
 		field += separator != ',';
@@ -357,7 +361,8 @@ static enum crontab_kind
 parse_entry(struct crontab *table, char *line, struct crontab_entry *entry)
 {
 	const bool every = strncmp(line, "@every", 6) == 0 && line[6] && strchr(BLANK, line[6]);
-	char *command = keep_first_words(line, every ? 2 : *line == '@' ? 1 : 5);
+	const int time_fields = *line == '@' ? 1 : 5;
+	char *command = keep_first_words(line, every ? 2 : time_fields);
 
 	if (strcmp(line, "@reboot") == 0) {
 		add_note(table, "@reboot is not a time; leave this job to cron or systemd on that machine");

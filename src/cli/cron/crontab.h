@@ -16,9 +16,10 @@ struct crontab {
 	struct option_list env;          /* "NAME=VALUE" of the variables so far */
 	const char *shell, *home, *zone; /* SHELL, HOME and CRON_TZ; NULL = not set */
 	char above[CRONTAB_NAME];        /* the one-word comment on the previous line; "" = none */
-	struct option_list recipients;   /* of MAILTO, each as "mailto:ADDRESS" */
+	struct option_list recipients;   /* the addresses in MAILTO, each as "mailto:ADDRESS" */
 	bool mail_reported;
-	struct option_list notes; /* of the last line: how it behaves differently, or why it is invalid */
+	/* for the last line: how it behaves differently than under cron, or why it is invalid */
+	struct option_list notes;
 	struct option_list texts; /* owns all strings */
 };
 
@@ -26,7 +27,7 @@ struct crontab_entry {
 	const char *times, *user, *command; /* user: only in a system crontab */
 	const char *input;                  /* standard input; NULL = none */
 	bool background;                    /* the task must wait for processes that outlive the shell */
-	char name[CRONTAB_NAME];            /* proposed for the schedule */
+	char name[CRONTAB_NAME];            /* the proposed name of the schedule */
 	bool named;                         /* the name is from a comment, not derived from the command */
 };
 

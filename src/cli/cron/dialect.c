@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * dialect.c: translates the schedule expressions of other schedulers, or explains how to rewrite them.
+ */
 #include "config.h"
 
 #include "cli/cron/dialect.h"
@@ -77,7 +80,10 @@ name_weekdays(const char *field, char names[3 * TEXT_MAX + 1])
 	*names = '\0';
 }
 
-/* fields: minute to day of week. problem: why the user's expression is not accepted as it is. */
+/*
+ * Returns advice on writing a foreign expression with five fields. fields are the minute to the day of the week;
+ * problem explains why the original is not accepted.
+ */
 static char *
 advise_five_fields(char **fields, const char *year, const char *problem, bool may_be_spring)
 {
@@ -164,7 +170,7 @@ convert_field(char *field, const char *absent)
 	return field;
 }
 
-/* "Mon..Fri", "sat,sunday" */
+/* Returns whether word is a list of weekdays, such as "Mon..Fri" or "sat,sunday". */
 static bool
 is_weekday_list(const char *word)
 {
@@ -178,7 +184,7 @@ is_weekday_list(const char *word)
 	return true;
 }
 
-/* "*-*-01", "*-02~01" */
+/* Parses a systemd date such as "*-*-01" or "*-02~01". Returns false if word is not one. */
 static bool
 parse_date(char *word, struct calendar_event *event)
 {
@@ -198,7 +204,7 @@ parse_date(char *word, struct calendar_event *event)
 	return true;
 }
 
-/* "02:30", "*:0/15:00", "5pm", "5:30am" */
+/* Parses a time such as "02:30", "*:0/15:00", "5pm" or "5:30am". Returns false if word is not one. */
 static bool
 parse_time_of_day(char *word, struct calendar_event *event)
 {
@@ -222,7 +228,10 @@ parse_time_of_day(char *word, struct calendar_event *event)
 	return true;
 }
 
-/* "[WEEKDAYS] [DATE] [TIME] [ZONE]". Returns NULL, and leaves *advice NULL, if the words are something else. */
+/*
+ * Translates a systemd calendar event, "[WEEKDAYS] [DATE] [TIME] [ZONE]". Returns NULL, and leaves *advice NULL, if the
+ * words are something else.
+ */
 static char *
 translate_calendar_event(char **words, int count, char **advice)
 {
@@ -236,12 +245,16 @@ translate_calendar_event(char **words, int count, char **advice)
 		at++;
 	if (at < count && parse_date(words[at], &event))
 		at++;
-	if (at < count &&
-	    parse_time_of_day(strcasecmp(words[at], "noon") == 0 ? noon
-		    : strcasecmp(words[at], "midnight") == 0     ? midnight
-								 : words[at],
-		&event))
-		at++;
+	if (at < count) {
+		char *time = words[at];
+
+		if (strcasecmp(time, "noon") == 0)
+			time = noon;
+		else if (strcasecmp(time, "midnight") == 0)
+			time = midnight;
+		if (parse_time_of_day(time, &event))
+			at++;
+	}
 	if (event.hour && at == count - 1 && isupper((unsigned char)*words[at]) && strlen(words[at]) > 2) {
 		*advice = xasprintf("give the time zone as --tz=%s", words[at]);
 		return NULL;
@@ -282,7 +295,7 @@ translate_word(const char *word)
 	return NULL;
 }
 
-/* Returns the translation. NULL: *advice is set, or the words are in no other dialect. */
+/* Returns the translation, or NULL. In that case *advice is set, unless the words belong to no known dialect. */
 static char *
 translate_words(char **words, int count, bool aws, char **advice)
 {

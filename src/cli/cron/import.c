@@ -40,11 +40,11 @@ static const struct option_row options[] = {
 	{ .name = "replace",
 	    .kind = OPTION_FLAG,
 	    .into = &replace,
-	    .help = "overwrite a schedule that runs the same command\nat other times or with other settings" },
+	    .help = "overwrite a schedule that runs the same command at other times or with other settings" },
 	{ .name = "keep-both",
 	    .kind = OPTION_FLAG,
 	    .into = &keep_both,
-	    .help = "add a schedule even if one with other settings runs\nthe same command at the same times" },
+	    .help = "add a schedule even if one with other settings runs the same command at the same times" },
 	{ .name = "tz",
 	    .argument = "ZONE",
 	    .kind = OPTION_TEXT,
@@ -83,9 +83,9 @@ struct cron_line {
 	struct crontab_entry entry;
 	json_t *request;           /* for schedule.check and schedule.set */
 	json_t *record;            /* as it would be stored */
-	char name[CRONTAB_NAME];   /* of its schedule; "" = not chosen yet */
+	char name[CRONTAB_NAME];   /* the name of its schedule; "" = not chosen yet */
 	json_t *existing;          /* the record of that schedule; NULL = it is new */
-	enum schedule_match match; /* of existing */
+	enum schedule_match match; /* how closely 'existing' matches this line */
 	bool written;
 };
 
@@ -178,7 +178,7 @@ keep_line(int number, const struct crontab_entry *entry)
 	const char *message = get_string(json_object_get(reply, "error"), "message");
 	if (error != ZKQ_EINVAL && error != ZKQ_ESIZE && error != ZKQ_EREQUEST)
 		return cli_report(reply);
-	/* 31 February is the usual way to disable a line. */
+	/* Scheduling a line for 31 February is the usual way to disable it. */
 	if (has_string(json_object_get(reply, "error"), "code", "NoSuchDate"))
 		report_line(number, false, "'%s' never matches a date, so the line needs no schedule", entry->times);
 	else
@@ -271,7 +271,7 @@ report_users(void)
 
 /* ---- matching lines with schedules ---- */
 
-/* "backup", "backup-2", ... */
+/* Returns whether name is 'wanted' with an optional numeric suffix: "backup", "backup-2" and so on. */
 static bool
 is_name_variant(const char *name, const char *wanted)
 {
@@ -352,7 +352,8 @@ choose_new_name(struct cron_line *line)
 static void
 match_lines(void)
 {
-	const enum schedule_match weakest = replace ? MATCH_OTHER_WORKERS : keep_both ? MATCH_HAS_MORE : MATCH_CONFLICT;
+	const enum schedule_match without_replace = keep_both ? MATCH_HAS_MORE : MATCH_CONFLICT;
+	const enum schedule_match weakest = replace ? MATCH_OTHER_WORKERS : without_replace;
 
 	for (enum schedule_match level = MATCH_IDENTICAL; level <= weakest; level++)
 		for (struct cron_line *line = lines; line < lines + line_count; line++) {
@@ -380,7 +381,10 @@ add_result(const struct cron_line *line)
 
 	put_int(item, "line", line->number);
 	put_string(item, "name", line->name);
-	put_string(item, "change", !line->written ? "unchanged" : line->existing ? "changed" : "new");
+	if (line->written)
+		put_string(item, "change", line->existing ? "changed" : "new");
+	else
+		put_string(item, "change", "unchanged");
 	put_format(item, "times", "%s", line->entry.times);
 	put_string(item, "zone", get_string(record, "zone") ? get_string(record, "zone") : "UTC");
 	put_format(item, "command", "%s", line->entry.command);
@@ -514,9 +518,9 @@ cmd_cron_import(int argc, char **argv)
 	struct table *table;
 
 	if (argc > 1)
-		return cli_usage("one table at a time");
+		return cli_usage("only one crontab can be imported at a time");
 	if (argc == 0 && isatty(STDIN_FILENO))
-		return cli_usage("name a file, or: crontab -l | zkq cron import");
+		return cli_usage("give a file name, or use: crontab -l | zkq cron import");
 	int code = read_options();
 	if (code == 0)
 		code = cli_table_new(columns, COLUMNS, &table);
@@ -530,8 +534,10 @@ cmd_cron_import(int argc, char **argv)
 		fclose(in);
 	print_results(table, code == 0);
 	if (!has_leader && !settings.quiet)
-		cli_message("no dispatcher leads: tasks are made when one does");
-	return code ? code : rejected_lines ? EXIT_NO : EXIT_OK;
+		cli_message("no dispatcher is the leader; tasks will be created once there is one");
+	if (code)
+		return code;
+	return rejected_lines ? EXIT_NO : EXIT_OK;
 }
 
 const struct command command_cron_import = {
@@ -546,7 +552,7 @@ const struct command command_cron_import = {
 		 "only with --replace.",
 	.options = options,
 	.task_options = task_options,
-	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */
+	.hints = task_hints + TASK_START_HINTS, /* skips the hints about the start time of a single task */
 	.more_hints = cron_hints,
 	.lists = true,
 	.run = cmd_cron_import,

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron list, show. */
+/*
+ * zkq cron list and show: print schedules, with their past and upcoming runs.
+ */
 #include "config.h"
 
 #include <string.h>
@@ -10,7 +12,7 @@
 #include "cli/common/task_view.h"
 #include "cli/cron/cron.h"
 
-/* A leader needs a moment to make a run. */
+/* A run is reported as late only after this time, because the leader needs a moment to create its task. */
 #define LATE_MS 60000
 #define NOTE_SIZE 256
 
@@ -68,18 +70,18 @@ describe_problem(const json_t *schedule, char note[NOTE_SIZE])
 	if (get_string(schedule, "wrong"))
 		snprintf(note, NOTE_SIZE, "cannot be used: %s", get_string(schedule, "wrong"));
 	else if (get_bool(schedule, "removed"))
-		snprintf(note, NOTE_SIZE, "removed, as soon as a dispatcher leads");
+		snprintf(note, NOTE_SIZE, "will be removed once there is a leader");
 	else if (get_bool(schedule, "paused"))
 		snprintf(note, NOTE_SIZE, "paused%s%s%s%s%s", reason ? " \"" : "", reason ? reason : "",
 		    reason ? "\"" : "", by ? " " : "", by ? by : "");
 	else if (catching_up && !overdue)
-		snprintf(note, NOTE_SIZE, "makes up for late times, one after the other");
+		snprintf(note, NOTE_SIZE, "catching up on late runs, one at a time");
 	else if (next_ms && next_ms + LATE_MS < cli_wall() && !catching_up)
-		snprintf(note, NOTE_SIZE, "late: no dispatcher has seen to it");
+		snprintf(note, NOTE_SIZE, "late: no dispatcher has processed it");
 	else if (overdue && cron_clock(get_string(schedule, "last_done"), time))
-		snprintf(note, NOTE_SIZE, "overdue: last done %s", time);
+		snprintf(note, NOTE_SIZE, "overdue: last succeeded %s", time);
 	else if (overdue)
-		snprintf(note, NOTE_SIZE, "overdue: no task was ever done");
+		snprintf(note, NOTE_SIZE, "overdue: has never succeeded");
 	else
 		return false;
 	return true;
@@ -101,15 +103,17 @@ format_schedule(const json_t *schedule, json_t *cells)
 		put_string(cells, "result", task_state_title(run, text));
 	/* This reason begins with a task id, which would fill the column. */
 	if (has_string(run, "reason_code", "Overlap"))
-		why = "the last one had not ended";
-	put_format(cells, "note", "%s", describe_problem(schedule, note) ? note : why ? why : "");
+		why = "the previous run had not ended";
+	if (describe_problem(schedule, note))
+		why = note;
+	put_format(cells, "note", "%s", why ? why : "");
 }
 
 static int
 cmd_cron_list(int argc, char **argv)
 {
 	static const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_schedule,
-		"no schedules yet; make one with zkq cron set" };
+		"no schedules yet; create one with 'zkq cron set'" };
 
 	return cli_list("schedule.list", cron_request(NULL), &layout);
 }
@@ -134,7 +138,7 @@ print_settings(const json_t *schedule)
 
 	print_if("Times     ", get_string(schedule, "times"));
 	print_if("  in ", get_string(schedule, "zone"));
-	printf(", as all times here\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
+	printf(", like all times shown\nPolicy    overlap %s, catch up %s", get_string(schedule, "overlap"),
 	    get_string(schedule, "catch_up"));
 	print_if(", start within ", within_ms ? duration_exact(within_ms, text) : NULL);
 	putchar('\n');
@@ -220,7 +224,7 @@ print_schedule(const json_t *schedule)
 	print_job(json_object_get(json_object_get(schedule, "schedule"), "job"), get_int(schedule, "size", 0));
 	printf("Set       %s", cron_clock(get_string(schedule, "set"), time) ? time : "-");
 	print_if(" by ", get_string(schedule, "by"));
-	printf("\nTasks     %lld made, %lld skipped, %lld missed\n", (long long)get_int(schedule, "made", 0),
+	printf("\nTasks     %lld created, %lld skipped, %lld missed\n", (long long)get_int(schedule, "made", 0),
 	    (long long)get_int(schedule, "skipped", 0), (long long)get_int(schedule, "missed", 0));
 	print_history(json_object_get(schedule, "last"));
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron logs: the output of the latest run of a schedule. */
+/*
+ * zkq cron logs: prints the output of the latest run of a schedule.
+ */
 #include "config.h"
 
 #include "cli/task/logs.h"
@@ -8,7 +10,7 @@
 #include "cli/common/selector.h"
 #include "cli/cron/cron.h"
 
-#define RECENT_TASKS 200 /* the results that are searched for a task of zkq cron run */
+#define RECENT_TASKS 200 /* the number of results searched for a task created by zkq cron run */
 
 struct latest_run {
 	const char *schedule, *task_name;
@@ -24,7 +26,7 @@ consider_run(void *context, json_t *task)
 	int64_t started_ms = get_time(task, get_string(task, "started") ? "started" : "claimed");
 
 	if (!started_ms && json_object_get(task, "attempts"))
-		started_ms = get_time(task, "submitted"); /* it waits for a retry */
+		started_ms = get_time(task, "submitted"); /* the task is waiting for a retry */
 	if (json_object_get(task, "error") || started_ms < latest->started_ms)
 		return;
 	latest->started_ms = started_ms;
@@ -44,7 +46,7 @@ consider_task(void *context, json_t *task)
 		consider_run(context, task);
 }
 
-/* Calls a method with a copy of the selector and further members, which it takes. Returns the exit code. */
+/* Calls a method with the members of selector and of request, and takes ownership of request. Returns the exit code. */
 static int
 search(const char *method, json_t *selector, json_t *request, zkq_json_item_fn *consider, struct latest_run *latest)
 {
@@ -54,7 +56,10 @@ search(const char *method, json_t *selector, json_t *request, zkq_json_item_fn *
 	return cli_try(method, request, consider, latest, &reply) == ZKQ_OK ? EXIT_OK : cli_report(reply);
 }
 
-/* The schedule records the tasks of its last times, but not those of zkq cron run. Returns the exit code. */
+/*
+ * Finds the latest run. The schedule records the tasks of its scheduled runs, but those of zkq cron run must be
+ * searched for. Returns the exit code.
+ */
 static int
 find_latest_run(json_t *selector, json_t *ids, struct latest_run *latest)
 {
@@ -117,7 +122,7 @@ cmd_cron_logs(int argc, char **argv)
 		    "%s: no recent run of this schedule was found; see 'zkq cron show %s'", argv[0], argv[0]);
 	if (!settings.quiet && !settings.json)
 		cli_message("%s: output of %s %s", argv[0], latest.is_job ? "job" : "task", latest.id);
-	choice.states = NULL; /* they have chosen the run, and do not apply to its members */
+	choice.states = NULL; /* the states have selected the run, and must not filter its members */
 	return latest.is_job ? logs_run(1, (char *[]){ latest.id, NULL }) : logs_show(latest.id);
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron pause, resume, remove. */
+/*
+ * zkq cron pause, resume and remove: stop and restart the creation of a schedule's tasks.
+ */
 #include "config.h"
 
 #include "base/exit_codes.h"
@@ -19,7 +21,7 @@ static const struct option_row pause_options[] = {
 
 static const struct option_row options[] = { CRON_QUEUE_ROW, { 0 } };
 
-#define NO_LEADER "; no dispatcher leads: it counts when one does"
+#define NO_LEADER "; there is no leader, so this takes effect once one is elected"
 
 /* Runs the method, and prints one of the messages, depending on whether a dispatcher leads. */
 static int
@@ -43,23 +45,23 @@ change_schedule(const char *method, const char *name, const char *with_leader, c
 static int
 cmd_cron_pause(int argc, char **argv)
 {
-	return change_schedule("schedule.pause", argv[0], "paused; its tasks go on",
-	    "paused; its tasks go on" NO_LEADER);
+	return change_schedule("schedule.pause", argv[0], "paused; existing tasks continue",
+	    "paused; existing tasks continue" NO_LEADER);
 }
 
 static int
 cmd_cron_resume(int argc, char **argv)
 {
-	return change_schedule("schedule.resume", argv[0], "resumed; times that passed meanwhile are not made up for",
-	    "resumed; no dispatcher leads: times that pass until one does are made up for, as if there had been no "
-	    "pause");
+	return change_schedule("schedule.resume", argv[0], "resumed; runs that were due during the pause are skipped",
+	    "resumed; there is no leader: runs that become due until one is elected are caught up, as if there had "
+	    "been no pause");
 }
 
 static int
 cmd_cron_remove(int argc, char **argv)
 {
-	return change_schedule("schedule.remove", argv[0], "removed; its tasks go on",
-	    "removed; its tasks go on" NO_LEADER);
+	return change_schedule("schedule.remove", argv[0], "removed; existing tasks continue",
+	    "removed; existing tasks continue" NO_LEADER);
 }
 
 const struct command command_cron_pause = {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron run: the task of a schedule, now. */
+/*
+ * zkq cron run: submits the task of a schedule immediately.
+ */
 #include "config.h"
 
 #include <stdio.h>

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cron set: makes a schedule, or changes it. */
+/*
+ * zkq cron set: creates or changes a schedule.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -65,13 +67,13 @@ report_error(json_t *reply)
 	const bool unquoted = times && times[0] != '@' && !strchr(times, ' ');
 
 	if (has_string(error, "field", "times"))
-		return cli_usage("option '--at'%s%s", problem, unquoted ? "; all in quotes" : "");
+		return cli_usage("option '--at'%s%s", problem, unquoted ? "; put the whole expression in quotes" : "");
 	if (has_string(error, "field", "zone"))
 		return cli_usage("option '--tz'%s", problem);
 	return job_options_report(reply);
 }
 
-/* "nightly: changed: times, task; next in Europe/Berlin: Thu 2026-12-24 02:30, ..." */
+/* Prints a line such as "nightly: changed: times, task; next in Europe/Berlin: Thu 2026-12-24 02:30, ...". */
 static void
 print_outcome(const char *name, const json_t *reply)
 {
@@ -104,15 +106,17 @@ print_warnings(const char *name, const json_t *reply)
 		cli_message("%s: %s is %s hours %s UTC: the sign in these zone names is inverted", name, used, used + 8,
 		    used[7] == '+' ? "behind" : "ahead of");
 	if (cron_clock(get_string(reply, "dropped_since"), time))
-		cli_message("%s: the old times from %s (%s) until now %s made up for: no dispatcher led then", name,
-		    time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
+		cli_message(
+		    "%s: the runs of the old schedule from %s (%s) until now %s caught up: there was no leader at "
+		    "that time",
+		    name, time, get_string(reply, "dropped_zone"), dry ? "would not be" : "are not");
 	if (task_options_sent_script() && get_bool(reply, "changed"))
 		cli_message("%s: the schedule keeps a copy of %s; repeat this command after you change the script",
 		    name, task_options_sent_script());
 	if (get_bool(reply, "paused"))
-		cli_message("%s: it is paused: zkq cron resume %s", name, name);
+		cli_message("%s: the schedule is paused; to resume it: zkq cron resume %s", name, name);
 	if (!get_bool(reply, "leader"))
-		cli_message("%s: no dispatcher leads: tasks are made when one does", name);
+		cli_message("%s: no dispatcher is the leader; tasks will be created once there is one", name);
 }
 
 /* Without a command, the given options of an existing schedule change, and its task stays. */
@@ -147,7 +151,7 @@ add_task(json_t *request, const char *name, char **command)
 	char path[PATH_MAX];
 
 	if (!times && !every_ms)
-		return cli_usage("--at is missing: it says when, such as --at='30 2 * * *' or --at=@daily");
+		return cli_usage("--at is missing; give the times to run, such as --at='30 2 * * *' or --at=@daily");
 	if (command[0] && !options_name_is_certain() && (strchr(name, '/') || cli_in_path(name, path)))
 		return cli_usage("'%s' is a program, so the name of the schedule seems to be missing; "
 				 "put the name first, as in zkq cron set NAME --at=TIMES -- %s ...",
@@ -166,7 +170,7 @@ add_times(json_t *request)
 	char interval[DURATION_SIZE], *advice = NULL;
 
 	if (every_ms && times)
-		return cli_usage("--at and --every both give the times: leave out one of the two");
+		return cli_usage("--at and --every cannot be combined; use one of them");
 	if (every_ms % 1000)
 		return cli_usage("option '--every': must be a whole number of seconds");
 	if (every_ms)
@@ -241,7 +245,7 @@ const struct command command_cron_set = {
 	.options = options,
 	.task_options = task_options,
 	.job_options = job_options,
-	.hints = task_hints + TASK_START_HINTS, /* without those about the start of one task */
+	.hints = task_hints + TASK_START_HINTS, /* skips the hints about the start time of a single task */
 	.more_hints = cron_hints,
 	.runs = true,
 	.named = true,

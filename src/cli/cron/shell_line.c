@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * shell_line.c: a simplified shell scanner for the commands in a crontab.
+ */
 #include "config.h"
 
 #include "cli/cron/shell_line.h"

@@ -22,7 +22,8 @@
 #include "core/util/alloc.h"
 
 #define DELIVERY_TIMEOUT_S 60 /* longer than the greeting delay of a mail server */
-#define ENCODED_WORD_BYTES 15 /* of the subject: with the rest of a character, it fits into 76 columns (RFC 2047) */
+/* subject bytes per encoded word, so that a header line fits into 76 columns (RFC 2047) */
+#define ENCODED_WORD_BYTES 15
 #define ID_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 static bool test, dry_run;

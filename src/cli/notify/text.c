@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * text.c: formats the subject and the body of a notification.
+ */
 #include "config.h"
 
 #include "cli/notify/text.h"

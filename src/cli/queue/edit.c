@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq queue create, pause, resume, set, delete. */
+/*
+ * zkq queue create, pause, resume, set and delete: the commands that change queues.
+ */
 #include "config.h"
 
 #include <unistd.h>
@@ -10,7 +12,7 @@
 #include "cli/submit/files.h"
 
 #define PAUSE_MAX_MS (366LL * 24 * 3600 * 1000)
-#define TAKES_EFFECT "takes effect when the leading dispatcher sees it"
+#define TAKES_EFFECT "takes effect when the leader sees it"
 
 static const char *reason, *policy;
 static int64_t pause_ms, keep_ms;
@@ -70,7 +72,7 @@ static const struct option_row set_options[] = {
 	    .argument = "WORD",
 	    .kind = OPTION_TEXT,
 	    .into = &policy,
-	    .help = "how to choose workers: random, round-robin,\nweighted, least-loaded, nearest, hash, pack" },
+	    .help = "how to choose workers: random, round-robin, weighted, least-loaded, nearest, hash, pack" },
 	{ .name = "keep",
 	    .argument = "TIME",
 	    .kind = OPTION_TIME,
@@ -126,7 +128,8 @@ static int
 cmd_queue_create(int argc, char **argv)
 {
 	return cli_change("queue.create", new_request_with_hooks(argv[0]),
-	    "%s: created; to serve it, write [queue %s] into zkq.conf of workers, then systemctl reload zkq-worker",
+	    "%s: created; to serve it, add [queue %s] to zkq.conf on the workers, then run 'systemctl reload "
+	    "zkq-worker'",
 	    argv[0], argv[0]);
 }
 
@@ -139,7 +142,7 @@ cmd_queue_pause(int argc, char **argv)
 	put_string(request, "reason", reason);
 	if (pause_ms)
 		put_ms(request, "for_seconds", pause_ms);
-	return cli_change("queue.pause", request, "%s: paused%s%s, running tasks go on; " TAKES_EFFECT, argv[0],
+	return cli_change("queue.pause", request, "%s: paused%s%s, running tasks continue; " TAKES_EFFECT, argv[0],
 	    pause_ms ? " for " : "", pause_ms ? duration_exact(pause_ms, time) : "");
 }
 
@@ -169,11 +172,12 @@ cmd_queue_set(int argc, char **argv)
 	const int code = cli_change("queue.set", request, "%s: changed; " TAKES_EFFECT, argv[0]);
 	if (code != EXIT_OK || !keep_ms || settings.json || settings.quiet)
 		return code;
-	/* A result takes about 650 bytes of each server's memory: 320 for its znode, and as many of text. */
-	cli_message("%s: results are kept for %s, while there is memory for them", argv[0],
+	/* A result uses about 650 bytes of each server's memory: 320 for its znode, and about as much for its text. */
+	cli_message("%s: results are kept for %s, as long as they fit into memory", argv[0],
 	    duration_short(keep_ms, time));
 	cli_message(
-	    "the default of the dispatchers' --tree-memory, 64M, has room for some 100,000; then the oldest go first");
+	    "the dispatchers' default --tree-memory of 64M holds about 100,000 results; beyond that, the oldest are"
+	    " removed");
 	return EXIT_OK;
 }
 
@@ -213,8 +217,9 @@ cmd_queue_delete(int argc, char **argv)
 	else if (!settings.quiet && get_bool(reply, "deleted"))
 		cli_message("%s: deleted", argv[0]);
 	else if (!settings.quiet)
-		cli_message("%s: requested: it accepts no more tasks, and is deleted when %s", argv[0],
-		    get_int(reply, "dispatchers", 0) ? "its last task has ended" : "a dispatcher is back");
+		cli_message("%s: deletion requested: the queue accepts no more tasks, and will be deleted when %s",
+		    argv[0],
+		    get_int(reply, "dispatchers", 0) ? "its last task has ended" : "a dispatcher is running again");
 	return get_bool(reply, "deleted") ? EXIT_OK : EXIT_TEMPORARY;
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq queue list, show. */
+/*
+ * zkq queue list and show: print the state of queues.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -79,7 +81,7 @@ format_queue(const json_t *queue, json_t *cells)
 	if (count_of(queue, "max_running") == 0)
 		put_value(cells, "max_running", json_null());
 	if (get_string(queue, "unreadable"))
-		put_format(cells, "note", "you may not read %s", get_string(queue, "unreadable"));
+		put_format(cells, "note", "not allowed to read %s", get_string(queue, "unreadable"));
 	else if (!get_bool(queue, "paused") && reason && count_of(queue, "waiting") + count_of(queue, "inbox") > 0)
 		put_format(cells, "note", "(%s)", reason);
 	else
@@ -90,7 +92,7 @@ static int
 cmd_queue_list(int argc, char **argv)
 {
 	static const struct item_table layout = { columns, sizeof columns / sizeof *columns, format_queue,
-		"no queues yet; create one with zkq queue create" };
+		"no queues yet; create one with 'zkq queue create'" };
 
 	return cli_list("queue.list", NULL, &layout);
 }
@@ -142,7 +144,7 @@ print_queue(const json_t *queue)
 	if (count_of(queue, "held"))
 		printf(", %lld held", count_of(queue, "held"));
 	printf(", %lld running, %lld in the inbox\n", count_of(queue, "running"), count_of(queue, "inbox"));
-	print_between("          and maybe more: you may not read ", get_string(queue, "unreadable"), "\n");
+	print_between("          and possibly more: not allowed to read ", get_string(queue, "unreadable"), "\n");
 	if (json_object_get(queue, "oldest_seconds"))
 		printf("%-10s%s\n", "Oldest", duration_age(get_ms(queue, "oldest_seconds", 0), time));
 	printf("%-10s%lld with %lld slots, %lld free", "Workers", count_of(queue, "workers"), count_of(queue, "slots"),

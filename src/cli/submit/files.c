@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * files.c: packs the files that are sent with a task, and unpacks those that it returns.
+ */
 #include "config.h"
 
 #include "cli/submit/files.h"

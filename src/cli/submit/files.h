@@ -12,7 +12,7 @@
 int files_send(json_t *task, const struct script *script, const struct option_list *paths);
 /* Warns if one of the NULL-terminated arguments names a local file that the task will not find. */
 void files_warn_if_unsent(const json_t *task, char *const *arguments);
-/* The same for the program that a shell command begins with. command may be NULL. */
+/* Like files_warn_if_unsent(), for the program at the start of a shell command. command may be NULL. */
 void files_warn_of_shell(const json_t *task, const char *command);
 /* Warns if a hook of a task or of a queue's settings begins with a relative path to a local file. */
 void files_warn_of_hooks(const json_t *object);
@@ -20,7 +20,7 @@ void files_warn_of_hooks(const json_t *object);
 json_t *files_list_sent(const json_t *task);
 
 struct receive_options {
-	const char *directory; /* is created if it is missing */
+	const char *directory; /* created if it is missing */
 	/*
 	 * The task as it was submitted, or NULL. Files that its field "return" does not name are refused. Sent
 	 * files that come back unchanged replace nothing, because the user may have edited them in the meantime.

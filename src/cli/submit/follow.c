@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * follow.c: follows one task until it ends, and handles Ctrl-C meanwhile.
+ */
 #include "config.h"
 
 #include "cli/submit/follow.h"
@@ -19,9 +22,9 @@
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
-#define NAMES_SHOWN 5        /* of the files that were received */
-#define REASON_DELAY_MS 3000 /* after this time, the user is told why a task has not started */
-#define KILL_GRACE_MS 30000  /* the default of a task */
+#define NAMES_SHOWN 5        /* the number of received files that are listed by name */
+#define REASON_DELAY_MS 3000 /* after this time, print why the task has not started */
+#define KILL_GRACE_MS 30000  /* the default kill grace of a task */
 
 static struct {
 	char id[ZKQ_ID_SIZE];
@@ -81,7 +84,8 @@ write_message(const char *before, const char *after)
 static void
 on_alarm(int signal_number)
 {
-	write_message("zkq: the ", " has not ended: it is cancelled when a dispatcher and its worker are back\n");
+	write_message("zkq: the ",
+	    " has not ended: it will be cancelled when a dispatcher and its worker are available\n");
 	_exit(EXIT_OURS);
 }
 
@@ -92,7 +96,7 @@ on_signal(int signal_number)
 
 	if (!state.owner || state.interrupted) {
 		write_message("zkq: the ",
-		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " goes on\n");
+		    state.interrupted ? " is being cancelled; it ends within its kill grace\n" : " continues\n");
 		_exit(EXIT_SIGNAL + signal_number);
 	}
 	state.interrupted = signal_number;
@@ -181,7 +185,7 @@ on_tasks_read(void *context, int error, json_t *reply)
 		    has_string(task, "state", "running") || state.interrupted)
 			continue;
 		job_progress_erase();
-		cli_message("%s waits: %s; zkq explain %s tells why", id, reason, id);
+		cli_message("%s is waiting: %s; see 'zkq explain %s'", id, reason, id);
 		return;
 	}
 }
@@ -226,8 +230,8 @@ follow_check_reader(void)
 	if (!output_broken() || state.interrupted)
 		return;
 	state.interrupted = SIGPIPE;
-	cli_message("%s: nobody reads its output any more: cancelling the %s", state.id, state.noun);
-	request_cancel("nobody reads its output");
+	cli_message("%s: standard output was closed; cancelling the %s", state.id, state.noun);
+	request_cancel("the reader of its output has exited");
 }
 
 int
@@ -247,16 +251,16 @@ follow_end(int error, json_t *reply)
 	if (error == ZKQ_OK)
 		return 0;
 	if (error == ZKQ_ETIMEOUT)
-		return cli_fail_timeout(id, "%s: not ended in time; the %s goes on", id, state.noun);
+		return cli_fail_timeout(id, "%s: timed out waiting; the %s continues", id, state.noun);
 	if (error == ZKQ_EUNREACHABLE && settings.timeout_given)
-		return cli_fail_timeout(id, "%s: the time is over, and ZooKeeper cannot be reached; the %s goes on", id,
+		return cli_fail_timeout(id, "%s: timed out, and ZooKeeper is unreachable; the %s continues", id,
 		    state.noun);
-	/* The standard message says that nothing was sent, but the task has been accepted. */
+	/* Replace the standard message, "nothing was sent", because the task has been accepted. */
 	if (error == ZKQ_EUNREACHABLE)
 		put_string(json_object_get(reply, "error"), "message", "cannot reach ZooKeeper");
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
-	cli_message("the %s goes on: zkq wait %s", state.noun, id);
+	cli_message("the %s continues; to wait for it: zkq wait %s", state.noun, id);
 	return EXIT_OURS;
 }
 
@@ -276,7 +280,7 @@ on_output(void *context, json_t *item)
 		else
 			state.mixed |= !output_stream_discard();
 		cli_message("%s: started again, attempt %d%s", state.id, attempt,
-		    shown ? "; the output so far is of an earlier one" : "");
+		    shown ? "; the output so far is from an earlier attempt" : "");
 	}
 	output_stream_show(item);
 	follow_check_reader();

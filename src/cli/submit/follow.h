@@ -22,22 +22,24 @@ int follow_task(const char *id, bool output, bool owner, const json_t *task);
  */
 void follow_waiting(json_t *ids);
 
-/* The steps of follow_task(), for jobs. */
+/* The following functions are the steps of follow_task(), exported for jobs. */
 
 /* Installs the signal handlers. noun is "task" or "job", and must stay valid. */
 void follow_begin(const char *id, const char *noun, bool owner, const json_t *task);
 /* Cancels the task or job if standard output has lost its reader. */
 void follow_check_reader(void);
-/* Returns the signal because of which it is being cancelled, or 0. */
+/* Returns the signal that caused the task or job to be cancelled, or 0. */
 int follow_interrupted(void);
 /* Takes the outcome of the wait. Returns 0, or the exit code after printing the error. */
 int follow_end(int error, json_t *reply);
 
 /* The following functions print messages about an ended task on standard error. */
 
-/* Prints its id, name, state, outcome and last line of output. */
+/* Prints the task's id, name, state, outcome and last line of output. */
 void follow_report_failure(const json_t *task);
-/* Prints why it has no exit code of its own or was stopped, and with --verbose any outcome. Respects --quiet. */
+/*
+ * Prints why the task has no exit code of its own or was stopped; with --verbose, prints any outcome. Respects --quiet.
+ */
 void follow_report_end(const json_t *task);
-/* Warns, even with --quiet, if its processes were killed as orphans. */
+/* Warns, even with --quiet, if processes of the task were killed as orphans. */
 void follow_warn_of_orphans(const json_t *task);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * follow_job.c: the output of a member is fetched only when the member has ended, and for one member at a time. So the
- * outputs do not mix, only the last attempt is shown, and no output has to be buffered.
+ * follow_job.c: follows a job until it ends. The output of a member is fetched only when the member has ended, and for
+ * one member at a time, so outputs do not mix, only the last attempt is shown, and nothing has to be buffered.
  */
 #include "config.h"
 
@@ -20,7 +20,7 @@
 #include "cli/submit/job_progress.h"
 #include "core/util/alloc.h"
 
-#define WARNINGS_SHOWN 20 /* about members whose output is incomplete */
+#define WARNINGS_SHOWN 20 /* the maximum number of warnings about incomplete output */
 
 static struct {
 	const char *id;
@@ -32,7 +32,7 @@ static struct {
 	json_t *job;      /* the last item of the wait for the job; NULL until then */
 	json_t *failure;  /* the reply of a wait that has failed */
 	json_t *received; /* the set of the names of returned files */
-	int error, waits; /* of failure; the number of waits that are still running */
+	int error, waits; /* the error code that goes with 'failure'; the number of waits still running */
 	int incomplete;   /* members whose output or files could not be fetched */
 	bool collided;    /* two members have returned the same file */
 } state;
@@ -44,7 +44,7 @@ struct shown {
 	bool in_line[2]; /* the last line of standard output or standard error has no newline yet */
 };
 
-/* ---- what is known from the submission ---- */
+/* ---- data from the submission ---- */
 
 bool
 follow_job_needs_members(const json_t *job, const struct follow_options *options)
@@ -76,7 +76,8 @@ follow_job_add_member(void *context, json_t *member)
 
 	format_number(member, number);
 	/* A newline or a tab in the tag would break the format. */
-	char *tag = terminal_cut(item ? item : label ? label : number, 0);
+	const char *name = label ? label : number;
+	char *tag = terminal_cut(item ? item : name, 0);
 	if (!state.members)
 		state.members = json_object();
 	json_t *known = put_value(state.members, number, json_pack("{sO*}", "return", json_object_get(task, "return")));
@@ -88,7 +89,7 @@ follow_job_add_member(void *context, json_t *member)
 	free(item);
 }
 
-/* ---- one member ---- */
+/* ---- showing a member ---- */
 
 static void
 show_data(struct shown *shown, int stream, const char *data, size_t len)
@@ -186,7 +187,7 @@ receive_files(const json_t *member, const json_t *patterns)
 	json_array_foreach (names, i, name) {
 		const char *path = json_string_value(name);
 
-		/* Other bytes than UTF-8 appear as question marks, so such names cannot be compared. */
+		/* Invalid UTF-8 appears as question marks, so such names cannot be compared. */
 		if (json_object_get(state.received, path) && !strchr(path, '?') && !state.collided) {
 			cli_message("several members have returned %s, and only the last one is kept; put {#} into the "
 				    "name, or fetch the files with 'zkq get %s'",
@@ -314,7 +315,9 @@ follow_job(const char *id, const json_t *job, const struct follow_options *optio
 		if (!shown && state.waits == 0)
 			break;
 		job_progress_show();
-		cli_poll(shown ? 0 : bar ? JOB_PROGRESS_MS : -1, -1);
+		const int64_t idle_ms = bar ? JOB_PROGRESS_MS : -1;
+
+		cli_poll(shown ? 0 : idle_ms, -1);
 	}
 	job_progress_erase();
 	const int code = follow_end(state.error, state.failure);

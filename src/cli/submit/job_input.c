@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_input.c: parses the lines of --each, --commands and --file.
+ */
 #include "config.h"
 
 #include "cli/submit/job_input.h"
@@ -18,7 +21,7 @@
 struct reading {
 	struct job_input *input;
 	regex_t separator;
-	int number; /* of the current line */
+	int number; /* the number of the current line */
 };
 
 bool

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_options.c: converts the job options and their input to the JSON of job.submit.
+ */
 #include "config.h"
 
 #include "cli/submit/job_options.h"
@@ -15,7 +18,7 @@
 
 #define DIGITS "0123456789"
 #define MEMBERS_MAX 9999999
-#define COUNT_DIGITS_MAX 7 /* of MEMBERS_MAX */
+#define COUNT_DIGITS_MAX 7 /* the number of digits in MEMBERS_MAX */
 #define NAME_BYTES_MAX 128
 
 static const char *array, *each, *commands, *file, *max_fails;
@@ -62,7 +65,7 @@ const struct option_row job_options[] = {
 	{ .name = "commands", .argument = "FILE", .kind = OPTION_TEXT, .into = &commands, .once = true,
 	    .help = "run each line of FILE as a shell command" },
 	{ .name = "file", .argument = "FILE", .kind = OPTION_TEXT, .into = &file, .once = true,
-	    .help = "run each line of FILE as a task in JSON; other\noptions are defaults for every line" },
+	    .help = "run each line of FILE as a task in JSON; other options are defaults for every line" },
 	{ .name = "all-workers", .kind = OPTION_FLAG, .into = &all_workers,
 	    .help = "run once on each worker that matches --where" },
 	{ .name = "rolling", .argument = "N", .kind = OPTION_NUMBER, .into = &rolling, .min = 1, .max = MEMBERS_MAX,
@@ -72,7 +75,7 @@ const struct option_row job_options[] = {
 	{ .letter = 'j', .name = "max-running", .argument = "N", .kind = OPTION_NUMBER, .into = &max_running,
 	    .max = MEMBERS_MAX, .help = "run at most N tasks of the job at once" },
 	{ .name = "max-fails", .argument = "N|P%", .kind = OPTION_TEXT, .into = &max_fails, .check = check_max_fails,
-	    .help = "start no more members when more than this many\nhave failed" },
+	    .help = "start no more members when more than this many have failed" },
 	{ 0 },
 };
 /* clang-format on */
@@ -104,7 +107,7 @@ check_combinations(char **operands)
 	if (!each && (input.null || input.colsep))
 		return cli_usage("--%s requires --each", input.null ? "null" : "colsep");
 	if ((commands || file) && operands[0] && !options_given("script"))
-		return cli_usage("--%s reads the commands from the file: '%s' is one word too many",
+		return cli_usage("--%s reads the commands from the file; unexpected argument '%s'",
 		    file ? "file" : "commands", operands[0]);
 	if (commands && (options_given("shell") || options_given("script")))
 		return cli_usage("--commands cannot be combined with --shell or --script; use --send for a script");
@@ -116,7 +119,10 @@ check_combinations(char **operands)
 	return 0;
 }
 
-/* Every member would truncate the file. With --all-workers, each has a machine of its own. */
+/*
+ * Rejects an output path that is the same for all members, because each would truncate the file. With --all-workers
+ * that is allowed, since each member runs on its own machine.
+ */
 static int
 check_output_path(const json_t *defaults, const char *key)
 {
@@ -256,8 +262,13 @@ add_lines(json_t *job, json_t *tasks)
 int
 job_options_make(char **operands, json_t *job)
 {
-	input.kind = each ? INPUT_ITEMS : commands ? INPUT_COMMANDS : INPUT_TASKS;
-	input.path = each ? each : commands ? commands : file;
+	if (each) {
+		input.kind = INPUT_ITEMS;
+		input.path = each;
+	} else {
+		input.kind = commands ? INPUT_COMMANDS : INPUT_TASKS;
+		input.path = commands ? commands : file;
+	}
 	int code = check_combinations(operands);
 
 	if (code == 0)
@@ -311,6 +322,6 @@ job_options_warn_left_out(const json_t *reply)
 		    get_string(worker, "name"));
 	}
 	json_object_foreach (groups, reason, names)
-		cli_message("warning: left out, %s: %s", reason, json_string_value(names));
+		cli_message("warning: workers skipped (%s): %s", reason, json_string_value(names));
 	json_decref(groups);
 }

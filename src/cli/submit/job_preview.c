@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_preview.c: prints a job as a list of members or as a Graphviz graph.
+ */
 #include "config.h"
 
 #include "cli/submit/job_preview.h"
@@ -54,7 +57,10 @@ print_node(const json_t *task, const char *node)
 	const char *title = get_string(task, get_string(task, "label") ? "label" : "name");
 
 	printf("\t\"%s\" [label=\"", node);
-	print_escaped(title ? title : program ? program : node);
+	if (title)
+		print_escaped(title);
+	else
+		print_escaped(program ? program : node);
 	print_field("\\n", task, "array");
 	if (json_object_get(task, "items"))
 		printf("\\n%zu items", json_array_size(json_object_get(task, "items")));

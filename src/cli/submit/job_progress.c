@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * job_progress.c: the progress bar of jobs, and the summary of their failures.
+ */
 #include "config.h"
 
 #include "cli/submit/job_progress.h"
@@ -16,8 +19,8 @@
 #define BAR_COLUMNS_MAX 30
 #define BAR_COLUMNS_MIN 5
 #define LINE_SIZE 256
-#define GROUPS_SHOWN 10     /* without --verbose */
-#define NUMBERS_SHOWN 8     /* of the members of a group */
+#define GROUPS_SHOWN 10     /* the number of error groups listed without --verbose */
+#define NUMBERS_SHOWN 8     /* the member numbers listed for each group */
 #define DRAINED_TIMEOUT_S 5 /* the list of drained workers is only a hint */
 #define HOURS_IN_MS (3600 * 1000)
 
@@ -39,7 +42,7 @@ static const struct {
 
 struct totals {
 	int64_t size, ended, done, failed, running;
-	int64_t started_ms; /* of the earliest job; 0 = none has started */
+	int64_t started_ms; /* the start of the earliest job; 0 = none has started */
 };
 
 static struct {
@@ -154,7 +157,7 @@ job_progress_show(void)
 
 struct failures {
 	json_t *groups; /* by signature: {"count", "first", "numbers"} */
-	int code;       /* that the failed members share, or else EXIT_NO; 0 = none was read */
+	int code;       /* the exit code that the failed members share, or else EXIT_NO; 0 = none was read */
 };
 
 /*
@@ -205,7 +208,7 @@ on_failure(void *context, json_t *member)
 	struct failures *failures = context;
 
 	if (json_object_get(member, "error"))
-		return; /* its result was removed by retention */
+		return; /* the result was removed by retention */
 	const int code = task_exit_code(member);
 	char *signature = make_signature(member);
 	json_t *group = json_object_get(failures->groups, signature);
@@ -290,7 +293,7 @@ print_failures(const char *id, json_t *groups)
 	free(sorted);
 }
 
-/* Returns why members did not run, or NULL if the counts say it all. */
+/* Returns why members did not run, or NULL if the counts need no explanation. */
 static const char *
 find_cause(const json_t *job, const struct totals *totals)
 {
@@ -305,7 +308,7 @@ find_cause(const json_t *job, const struct totals *totals)
 									 : NULL;
 }
 
-/* "default.4.p8f3k2m9q1za (gzip): FAILED: 1,990 done, 10 failed in 12s" */
+/* Prints a line such as "default.4.p8f3k2m9q1za (gzip): FAILED: 1,990 done, 10 failed in 12s". */
 static void
 print_counts(const json_t *job, const struct totals *totals)
 {
@@ -332,7 +335,10 @@ collect_item(void *items, json_t *item)
 	json_array_append(items, item);
 }
 
-/* The leader may not have reacted to the end of the member yet. This follows core/leader/pinned.c. */
+/*
+ * Predicts whether the worker will stay drained, by the rules of core/leader/pinned.c. The leader may not have reacted
+ * to the end of the member yet.
+ */
 static bool
 drain_stays(const json_t *drain)
 {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq run: runs a command somewhere, shows its output as it comes, exits as it did. */
+/*
+ * zkq run: runs a command on a worker, streams its output, and exits with its exit code.
+ */
 #include "config.h"
 
 #include "base/exit_codes.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * script.c: reads a local script and parses its "#ZKQ" lines.
+ */
 #include "config.h"
 
 #include "cli/submit/script.h"
@@ -85,7 +88,7 @@ apply_directives(struct script *script)
 	return code == 0 && script->has_options ? cli_prepend_options(&words) : code;
 }
 
-/* Reads one byte more than can be sent. */
+/* Reads the script, up to one byte more than can be sent, so that an oversized one is detected. */
 static int
 read_script(struct script *script)
 {

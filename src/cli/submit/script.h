@@ -9,11 +9,11 @@
 
 struct script {
 	const char *path; /* as on the command line; NULL = there is no local script */
-	const char *name; /* its path in the task's scratch directory */
+	const char *name; /* the path in the task's scratch directory */
 	const char *data;
 	size_t len;
 	bool explicit;    /* named by --script, so the operands are only its arguments */
-	bool has_options; /* it has "#ZKQ" lines */
+	bool has_options; /* the script has "#ZKQ" lines */
 };
 
 /*

@@ -20,7 +20,7 @@
 #include "cli/submit/task_options.h"
 
 #define EXPLAIN_MS 2000        /* a warning is not worth a longer wait */
-#define LONG_TIMEOUT_MS 300000 /* nobody waits this long for ZooKeeper on purpose */
+#define LONG_TIMEOUT_MS 300000 /* a --timeout this long was probably meant as the task's time limit */
 
 static const char *stream, *dry;
 static bool wait_for, follow, hold;
@@ -36,7 +36,7 @@ static const struct option_row options[] = {
 	    .argument = "FILE",
 	    .kind = OPTION_TEXT,
 	    .into = &stream,
-	    .help = "submit each line of FILE as a separate task in JSON,\nas it arrives; '-' is standard input" },
+	    .help = "submit each line of FILE as a separate task in JSON, as it arrives; '-' is standard input" },
 	{ .letter = 'w',
 	    .name = "wait",
 	    .kind = OPTION_FLAG,
@@ -54,7 +54,7 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &dry,
 	    .check = check_format,
-	    .help = "check everything, print the task or job, send nothing;\ndot prints a job for Graphviz" },
+	    .help = "check everything, print the task or job, send nothing; dot prints a job for Graphviz" },
 	{ 0 },
 };
 
@@ -90,13 +90,15 @@ submit_warn_if_failed(const json_t *item)
 	if (!result)
 		return;
 	const char *outcome = task_outcome(result, buffer);
+	const char *advice = "to run it again, use zkq retry or a new key";
+
+	if (get_string(result, "retried_as"))
+		advice = "nothing was added";
+	else if (get_bool(json_object_get(result, "task"), "files_removed"))
+		advice = "to run it again, use a new key";
 	cli_message("%s: the %s with this key has already ended as %s%s%s%s; %s", id,
 	    json_object_get(result, "job") ? "job" : "task", task_state_title(result, state), *outcome ? " (" : "",
-	    outcome, *outcome ? ")" : "",
-	    get_string(result, "retried_as") ? "nothing was added"
-		: get_bool(json_object_get(result, "task"), "files_removed")
-		? "to run it again, use a new key"
-		: "to run it again, use zkq retry or a new key");
+	    outcome, *outcome ? ")" : "", advice);
 }
 
 static void
@@ -207,7 +209,10 @@ warn_about_usage(const json_t *task, enum submit_then then)
 
 /* ---- tasks and jobs ---- */
 
-/* task may be a job. report prints the errors that concern its definition. */
+/*
+ * Prints why a task or job was not accepted, and returns the exit code. report prints the errors that concern its
+ * definition.
+ */
 static int
 report_failure(const json_t *task, json_t *reply, int report(json_t *reply))
 {
@@ -242,7 +247,8 @@ print_accepted(const json_t *reply, const json_t *item, enum submit_then then)
 	if (fflush(stdout) != 0)
 		cli_message("accepted as %s", id);
 	if (get_bool(item, "existed") && !settings.quiet)
-		cli_message("the key stands for this %s already; nothing was added", item == reply ? "job" : "task");
+		cli_message("a %s with this idempotency key already exists; nothing was added",
+		    item == reply ? "job" : "task");
 }
 
 /* Prints the start time so that a wrong date is noticed. */
@@ -257,7 +263,7 @@ print_start_time(const json_t *task)
 		cli_message("it starts at %s, in %s", cli_format_time(at_ms, time), duration_age(at_ms - now_ms, left));
 }
 
-/* Prints the id, and what the user should know before the wait begins. task may be a job. */
+/* Prints the id, and any warnings that the user should see before the wait begins. task may be a job. */
 static void
 announce(const json_t *task, const json_t *reply, const json_t *item, enum submit_then then)
 {
@@ -390,7 +396,7 @@ submit_command(char **operands, enum submit_then then, bool pass_stdin)
 
 /* ---- the command ---- */
 
-/* Whether word stands for the long option name, abbreviated to no less than least characters or not at all. */
+/* Returns whether word is the long option 'name', or an abbreviation of it with at least 'least' characters. */
 static bool
 abbreviates(const char *word, const char *name, size_t least)
 {
@@ -400,8 +406,8 @@ abbreviates(const char *word, const char *name, size_t least)
 }
 
 /*
- * The parser stops at the first wrong option, so the words are looked at here: up to the first that is neither an
- * option nor can be the argument of one.
+ * Returns whether the command line asks to wait for the task. The option parser stops at the first invalid option, so
+ * the words are scanned here, up to the first that is neither an option nor possibly an option's argument.
  */
 static bool
 has_wait_option(char **argv)
@@ -432,7 +438,7 @@ run_stream(char **operands)
 	const char *other = task_options_used() ? task_options_used() : job_options_used();
 
 	if (operands[0])
-		return cli_usage("--stream reads the commands from the file: '%s' is one word too many", operands[0]);
+		return cli_usage("--stream reads the commands from the file; unexpected argument '%s'", operands[0]);
 	if (!other && (wait_for || follow))
 		other = follow ? "follow" : "wait";
 	if (other)

@@ -8,10 +8,10 @@
 
 enum submit_then {
 	SUBMIT_ONLY,   /* print the id */
-	SUBMIT_WAIT,   /* and exit as the task did */
-	SUBMIT_FOLLOW, /* and show its output */
-	SUBMIT_RUN,    /* the same with the id on stderr; the task is ours */
-	SUBMIT_DRY,    /* check and print it, send nothing */
+	SUBMIT_WAIT,   /* also wait, and exit with the task's exit code */
+	SUBMIT_FOLLOW, /* also show the task's output */
+	SUBMIT_RUN,    /* like SUBMIT_FOLLOW, but the id goes to stderr and Ctrl-C cancels the task */
+	SUBMIT_DRY,    /* validate and print the task, but send nothing */
 };
 
 /*

@@ -25,7 +25,7 @@
 #define BATCHES_OPEN 4               /* calls at once: keeps the servers busy and memory small */
 #define LINE_BYTES_MAX (1024 * 1024) /* longer than any task may be */
 #define PROGRESS_MS 200
-#define TOKEN_LENGTH 12 /* of an id's last part, before the x and the number of a task in a batch */
+#define TOKEN_LENGTH 12 /* the length of an id's last part, without the "x" and the index of a task in a batch */
 
 /* ---- lines ---- */
 
@@ -34,7 +34,7 @@ struct lines {
 	const char *name;
 	char *data;
 	size_t start, end, size;
-	int64_t number; /* of the line last returned */
+	int64_t number; /* the number of the line last returned */
 	bool ended;
 };
 
@@ -54,8 +54,10 @@ is_readable(int fd)
 	return poll(&poll_fd, 1, 0) != 0;
 }
 
-/* The next line that is not empty, without its end; it lives until the next call. With block false it does not wait for
- * input. On LINES_BAD *code has been said. */
+/*
+ * Stores the next non-empty line in *line, without its newline; it is valid until the next call. Waits for input only
+ * if block is set. For LINES_BAD, an error has been printed and *code is the exit code.
+ */
 static enum lines_result
 next_line(struct lines *lines, bool block, char **line, int *code)
 {
@@ -74,7 +76,7 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 				    "%s, line %lld: contains a NUL byte", lines->name, (long long)lines->number);
 				return LINES_BAD;
 			}
-			from[line_len] = '\0'; /* there is room: see below */
+			from[line_len] = '\0'; /* the buffer always has a spare byte */
 			if (line_len && from[line_len - 1] == '\r')
 				from[line_len - 1] = '\0';
 			if (from[strspn(from, " \t")] == '\0')
@@ -86,7 +88,8 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 			return LINES_END;
 		if (len > LINE_BYTES_MAX) {
 			*code = cli_fail(EXIT_DATA, "TooLarge", NULL, false,
-			    "%s, line %lld: longer than any task may be", lines->name, (long long)lines->number + 1);
+			    "%s, line %lld: exceeds the maximum size of a task", lines->name,
+			    (long long)lines->number + 1);
 			return LINES_BAD;
 		}
 		if (!block && !is_readable(lines->fd))
@@ -104,7 +107,7 @@ next_line(struct lines *lines, bool block, char **line, int *code)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0) {
-			/* The lines before it go out all the same. */
+			/* The earlier lines are still sent. */
 			*code = cli_fail(EXIT_IO, "IO", NULL, lines->number == 0, "cannot read %s: %s", lines->name,
 			    strerror(errno));
 			return LINES_BAD;
@@ -143,10 +146,10 @@ static struct {
 	struct run *runs;
 	size_t run_count;
 	int64_t accepted, existed, refused, unknown;
-	int64_t printed;           /* items, with --json */
-	int64_t last_line;         /* that was printed */
+	int64_t printed;           /* the number of items printed with --json */
+	int64_t last_line;         /* the last line whose outcome was printed */
 	bool cut;                  /* some lines were not sent */
-	char last_id[ZKQ_ID_SIZE]; /* that was accepted */
+	char last_id[ZKQ_ID_SIZE]; /* the last id that was accepted */
 	int64_t began_ms, shown_ms;
 	int code; /* the exit code for a task that was not accepted; nothing more is sent */
 } state;
@@ -201,11 +204,11 @@ check_batch(struct batch *batch)
 	json_t *error = json_object_get(reply, "error");
 	const size_t valid = (size_t)get_int(error, "index", 0);
 	if (has_string(error, "field", "queue"))
-		put_string(error, "message", "queue: all lines go to one: --queue=NAME");
+		put_string(error, "message", "queue: all lines must go to one queue; use --queue=NAME");
 	if (json_object_get(error, "index"))
 		put_format(error, "message", "%s, line %lld: %s", state.name, (long long)batch->line[valid],
 		    get_string(error, "message"));
-	/* The lines of a stream before this one are sent. */
+	/* The lines before this one are sent, so repeating the command is not safe. */
 	if (valid > 0 || state.first)
 		put_bool(error, "retry_safe", false);
 	while (json_array_size(batch->tasks) > valid)
@@ -359,7 +362,7 @@ print_summary(int code)
 	char number[3][NUMBER_SIZE], existed[64] = "", other[128] = "", cut[64] = "";
 
 	if (state.existed)
-		snprintf(existed, sizeof existed, ", %s of them by their key before",
+		snprintf(existed, sizeof existed, ", %s of them earlier with the same idempotency key",
 		    number_grouped(state.existed, number[1]));
 	if (state.refused || state.unknown)
 		snprintf(other, sizeof other, "; %s not accepted, %s unknown", number_grouped(state.refused, number[1]),

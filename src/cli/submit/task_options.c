@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * task_options.c: converts the task options of submit, run and cron to the task's JSON.
+ */
 #include "config.h"
 
 #include "cli/submit/task_options.h"
@@ -25,12 +28,12 @@
 #include "core/util/alloc.h"
 
 #define DIGITS "0123456789"
-#define INPUT_MAX (64 * 1024) /* standard input stored with a task */
+#define INPUT_MAX (64 * 1024) /* the maximum size of the standard input stored with a task */
 #define SILENT_MS 1000        /* a pipe that is silent for this long was probably inherited, and not meant as input */
 #define VARIABLE_MAX (128 * 1024) /* no program can be started with a longer variable */
 #define SNOOZE_MAX_MS (24LL * 3600 * 1000)
 #define NUMBER_MAX 1e18 /* beyond every limit of a task, but finite as JSON requires */
-#define TOKEN_LENGTH 12 /* of the last part of a complete id */
+#define TOKEN_LENGTH 12 /* the length of the last part of a complete id */
 
 /* Adds one argument of an option to the member "key" of the task. Returns 0, or the exit code after an error. */
 typedef int convert_fn(json_t *task, const char *key, const char *text);
@@ -39,8 +42,8 @@ static const char *queue, *env_file, *shell, *script_option;
 static bool non_exclusive, at_most_once, here;
 static struct option_list sent_paths;
 static struct script script;
-static bool bare_limit;            /* other schedulers read a number without a unit as minutes */
-static const char *current_option; /* that is being converted */
+static bool bare_limit;            /* the time limit has no unit, which other schedulers would read as minutes */
+static const char *current_option; /* the option being converted */
 
 static const char *
 note_bare_number(const char *text)
@@ -378,9 +381,9 @@ task_options_warn_unsent_input(bool pipes)
 		cli_message("warning: standard input is not sent with the task; use '-i -' to send it");
 }
 
-/* ---- failures ---- */
+/* ---- failure handling ---- */
 
-/* "USR1" or "USR1@90s" */
+/* Converts a warning signal such as "USR1" or "USR1@90s". */
 static int
 add_warning(json_t *task, const char *key, const char *text)
 {
@@ -413,7 +416,7 @@ add_words(json_t *task, const char *key, const char *text)
 	return add_each(task, key, text, add_word);
 }
 
-/* "75:30s" */
+/* Converts an exit code with a delay, such as "75:30s". */
 static int
 add_snooze(json_t *task, const char *key, const char *text)
 {
@@ -448,7 +451,7 @@ add_cpus(json_t *task, const char *key, const char *text)
 	return 0;
 }
 
-/* "gpu=2", "gpu" or "mem=4G" */
+/* Converts a resource such as "gpu=2", "gpu" or "mem=4G". */
 static int
 add_resource(json_t *task, const char *key, const char *text)
 {
@@ -477,7 +480,7 @@ add_gpus(json_t *task, const char *key, const char *text)
 	return gpus > 0 ? add_named_number(task, key, "gpu", strlen("gpu"), gpus) : 0;
 }
 
-/* "db:3" */
+/* Converts a name with a number, such as "db:3". */
 static int
 add_count(json_t *task, const char *key, const char *text)
 {
@@ -501,7 +504,7 @@ add_expression(json_t *task, const char *key, const char *text)
 	return code;
 }
 
-/* ---- the start ---- */
+/* ---- start conditions ---- */
 
 static int
 add_time(json_t *task, const char *key, const char *text)
@@ -600,7 +603,7 @@ add_dependencies(json_t *task, const char *key, const char *text)
 const struct option_row task_options[] = {
 	TASK_FIELDS(TYPED_OPTION, TYPED_OPTION, CUSTOM_OPTION, TASK_SKIP)
 	{ .name = "non-exclusive", .kind = OPTION_FLAG, .into = &non_exclusive,
-	    .help = "if its worker is lost, start it elsewhere at once:\nthe old copy may still run" },
+	    .help = "if its worker is lost, start it elsewhere at once: the old copy may still run" },
 	{ .name = "at-most-once", .kind = OPTION_FLAG, .into = &at_most_once, .help = "never start it a second time" },
 	{ .name = "env-file", .argument = "FILE", .kind = OPTION_TEXT, .into = &env_file,
 	    .help = "read variables from a file, one NAME=VALUE a line" },
@@ -611,7 +614,7 @@ const struct option_row task_options[] = {
 	{ .name = "send", .argument = "PATH", .kind = OPTION_LIST, .into = &sent_paths,
 	    .help = "send a file or directory (64 KiB in total)" },
 	{ .name = "here", .kind = OPTION_FLAG, .into = &here,
-	    .help = "run in the current directory and environment, on a\nshared file system" },
+	    .help = "run in the current directory and environment, on a shared file system" },
 	{ .letter = 'Q', .name = "queue", .argument = "NAME", .kind = OPTION_TEXT, .into = &queue, .preset = "default",
 	    .help = "queue of the task" },
 	{ 0 },
@@ -646,7 +649,7 @@ const struct option_hint task_hints[] = {
 	{ "dependency depend-on d", "--after=ID starts it when another task is done" },
 	{ "at begin delay eta not-before countdown", "--in starts it after a while, --start-at at a time" },
 	{ "expires deadline not-after",
-	    "--start-by ends it if it has not started by then, --time-limit when it has run so long" },
+	    "--start-by expires the task if it has not started by then; --time-limit limits its run time" },
 	{ "overlap", "--non-exclusive lets a second copy start while its worker is unreachable" },
 	{ "key", "--idempotency-key makes a submit safe to repeat" },
 	{ "label l constraint on node host nodelist w nodename node-selector selector",
@@ -675,7 +678,8 @@ const struct option_hint task_hints[] = {
 	    "--notify=mailto:ADDRESS or --notify=URL reports a failure" },
 	{ "wrap", "--shell runs a whole line" },
 	{ "retry restart", "--retries=N tries it again up to N times when it fails" },
-	{ "requeue no-requeue", "--on-lost says what happens when its worker is lost, --retries what when it fails" },
+	{ "requeue no-requeue",
+	    "--on-lost sets what happens when its worker is lost, and --retries what happens when it fails" },
 	{ "license licenses L", "--limit=NAME:N lets N tasks with this limit run at once" },
 	{ 0 },
 };
@@ -786,8 +790,8 @@ check_combinations(const json_t *task)
 	json_array_foreach (json_object_get(task, "retry_on"), i, retried)
 		json_array_foreach (json_object_get(task, "no_retry_on"), k, excluded)
 			if (json_equal(retried, excluded))
-				return cli_usage("--retry-on and --no-retry-on contradict each other: both say '%s'; "
-						 "leave it out of one of them",
+				return cli_usage(
+				    "--retry-on and --no-retry-on both list '%s'; remove it from one of them",
 				    json_string_value(retried));
 	return 0;
 }
@@ -821,7 +825,7 @@ add_command(json_t *task, char **operands)
 		return 0;
 	}
 	if (shell && operands[0])
-		return cli_usage("--shell takes the whole command: '%s' is one word too many", operands[0]);
+		return cli_usage("--shell takes the whole command; unexpected argument '%s'", operands[0]);
 	if (!shell && !operands[0]) /* the lines of a file have their own */
 		return options_given("file") || options_given("commands") ? 0 : cli_usage("a command is missing");
 	if (!shell && operands[0][0] == '\0')
@@ -870,7 +874,7 @@ task_options_make(char **operands, json_t *task)
 	if (code == 0)
 		code = add_files(task, operands);
 	if (code == 0 && bare_limit && !settings.quiet && isatty(STDERR_FILENO))
-		cli_message("its time limit is %s: a number alone is seconds",
+		cli_message("the time limit is %s, because a number without a unit means seconds",
 		    duration_exact(get_ms(task, "time_limit", 0), limit));
 	return code ? code : check_combinations(task);
 }

@@ -8,7 +8,7 @@
 #include "cli/common/call.h"
 
 extern const struct option_row task_options[];
-extern const struct option_row task_starts[]; /* when one task starts */
+extern const struct option_row task_starts[]; /* the options that control when a single task starts */
 /* Former names, and the options of other tools. Commands without task_starts skip the first TASK_START_HINTS. */
 extern const struct option_hint task_hints[];
 #define TASK_START_HINTS 3
@@ -33,7 +33,7 @@ const char *task_options_used(void);
  * only the syntax of the options; the methods validate the task.
  */
 int task_options_make(char **operands, json_t *task);
-/* Returns a new string. */
+/* Returns a new JSON string with the data in base64. */
 json_t *task_encode_base64(const char *data, size_t len);
 /* Sets the command of a task. argv is NULL-terminated, and may hold any bytes. */
 void task_set_command(json_t *task, const char *const *argv);

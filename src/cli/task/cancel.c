@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq cancel: asks for the end of tasks and waits until they have ended. */
+/*
+ * zkq cancel: cancels or signals tasks, and waits until that has taken effect.
+ */
 #include "config.h"
 
 #include <unistd.h>

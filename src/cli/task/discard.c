@@ -46,7 +46,7 @@ cmd_discard(int argc, char **argv)
 		.report = report_discard };
 
 	if (all && argc > 0)
-		return cli_usage("--all means all dead letters: '%s' is one word too many", argv[0]);
+		return cli_usage("--all selects all dead letters; unexpected argument '%s'", argv[0]);
 	if ((all || request_reason_part) && !choice.states)
 		choice.states = "dead";
 	if (argc == 0 && selector_has_filter() && !yes && !isatty(STDIN_FILENO))

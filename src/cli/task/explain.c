@@ -25,7 +25,7 @@ plural(long long count)
 	return count == 1 ? "" : "s";
 }
 
-/* The ending of a verb whose subject is count tasks. */
+/* Returns the ending of a present-tense verb whose subject is count tasks: "s" or "". */
 static const char *
 verb_ending(long long count)
 {
@@ -41,7 +41,7 @@ print_age(const char *prefix, const json_t *object, const char *key)
 		printf("%s%s", prefix, cli_format_age(get_time(object, key), age));
 }
 
-/* Returns the time until a member, as "4m", or NULL if it has passed. */
+/* Formats the time remaining until the timestamp in the member 'key', e.g. "4m". Returns NULL if it has passed. */
 static const char *
 time_until(const json_t *task, const char *key, char buffer[DURATION_SIZE])
 {
@@ -63,17 +63,17 @@ print_position(const json_t *task)
 {
 	const long long before = count_of(task, "before"), behind = count_of(task, "behind");
 
-	fputs("In line   ", stdout);
+	fputs("Position  ", stdout);
 	if (has_string(task, "reason", "NoMatch") || has_string(task, "reason", "NoWorker")) {
-		puts("its place does not matter: no worker that is up can run it");
+		puts("irrelevant: no available worker can run it");
 		return;
 	}
 	if (is_first(task))
-		fputs("it is the first one", stdout);
+		fputs("first", stdout);
 	else if (get_string(task, "to"))
 		printf("%lld other task%s for that worker come%s first", before, plural(before), verb_ending(before));
 	else
-		printf("%lld of a higher priority and %lld of its own%s come first", count_of(task, "higher"), before,
+		printf("%lld of higher priority and %lld of the same%s come first", count_of(task, "higher"), before,
 		    get_string(task, "group") ? " group" : "");
 	if (behind > 0)
 		printf(", %lld come%s after it", behind, verb_ending(behind));
@@ -92,7 +92,7 @@ print_limits(const json_t *limits)
 		const char *name = get_string(limit, "name");
 
 		print_labelled(index ? "" : "Limits", "%s", name ? name : "its queue");
-		printf("  %lld of %lld run\n", count_of(limit, "running"), count_of(limit, "max"));
+		printf("  %lld of %lld running\n", count_of(limit, "running"), count_of(limit, "max"));
 		reached |= count_of(limit, "running") >= count_of(limit, "max");
 	}
 	return reached;
@@ -104,11 +104,11 @@ print_policy(const json_t *task)
 	print_labelled("Policy", "%s", get_string(task, "policy"));
 	if (count_of(task, "weight") > 1)
 		printf(", its queue has weight %lld", count_of(task, "weight"));
-	print_optional(", taking turns with other groups than ", get_string(task, "group"));
+	print_optional(", alternating with groups other than ", get_string(task, "group"));
 	putchar('\n');
 }
 
-/* room describes a worker that does not refuse the task. */
+/* Prints a line for each worker. room is the text for a worker that could take the task. */
 static void
 print_workers(const json_t *workers, const char *room)
 {
@@ -135,12 +135,12 @@ print_room(const json_t *task)
 	char left[DURATION_SIZE];
 
 	if (time_until(task, "reserve", left))
-		printf("Reserve   in %s a worker reserves room for it\n", left);
+		printf("Reserve   in %s, a worker will reserve room for it\n", left);
 	else if (get_time(task, "reserve"))
 		puts("Reserve   a worker reserves room for it, or for a task that has waited longer");
 	if (yielding == 0)
 		return;
-	printf("Room      %lld running task%s of a lower priority may be stopped for it", yielding, plural(yielding));
+	printf("Preempt   %lld running task%s of lower priority can be preempted for it", yielding, plural(yielding));
 	print_optional(" in ", time_until(task, "yield", left));
 	putchar('\n');
 }
@@ -149,7 +149,7 @@ static void
 print_waiting(const json_t *task)
 {
 	const long long beside = count_of(task, "beside");
-	const char *room = is_first(task) ? "would get it" : "has room, but others come first";
+	const char *room = is_first(task) ? "would be chosen" : "has room, but others come first";
 
 	print_position(task);
 	if (beside > 0)
@@ -173,7 +173,7 @@ print_loss(const json_t *task)
 
 	fputs("If lost   ", stdout);
 	if (has_string(task, "if_lost", "waiting"))
-		fputs("another worker gets it ", stdout);
+		fputs("it is requeued ", stdout);
 	else if (has_string(task, "if_lost", "held"))
 		fputs("it is held ", stdout);
 	else if (has_string(task, "if_lost", "dead"))
@@ -183,13 +183,13 @@ print_loss(const json_t *task)
 	if (get_bool(task, "lost_at_once"))
 		puts("at once; it may still run there");
 	else
-		printf("%s after the leader has noticed\n",
+		printf("%s after the leader detects the loss\n",
 		    duration_short(get_ms(task, "lost_after_seconds", 0), after));
 }
 
 /* ---- the command ---- */
 
-/* default.1.k3v9q7xa2m4t  frame  WAITING  (NoSlot)  since 40s */
+/* Prints a line such as "default.1.k3v9q7xa2m4t frame WAITING (NoSlot) since 40s". */
 static void
 print_heading(const json_t *task)
 {
@@ -243,7 +243,7 @@ print_live(const json_t *task)
 	if (json_object_get(task, "higher"))
 		print_waiting(task);
 	if (get_bool(task, "yields"))
-		puts("Gives way if a task of a higher priority has waited long");
+		puts("Preempt   may be stopped for a long-waiting task of higher priority");
 	if (get_bool(task, "lost_at_once") || json_object_get(task, "lost_after_seconds"))
 		print_loss(task);
 	if (get_string(task, "remedy")) {
@@ -251,7 +251,7 @@ print_live(const json_t *task)
 		putchar('\n');
 	}
 	if (!get_bool(task, "leads") && get_string(task, "worker"))
-		puts("Leader    nobody leads: if its worker is lost, the task stays there");
+		puts("Leader    none: if its worker is lost, the task is not requeued until there is a leader");
 }
 
 static void
@@ -284,7 +284,7 @@ print_explanation(const json_t *task, bool first)
 	if (settings.verbose)
 		print_znode_paths(json_object_get(task, "paths"));
 	if (json_object_get(task, "next_member")) {
-		puts("\nThe member that is next:");
+		puts("\nThe next member:");
 		print_explanation(json_object_get(task, "next_member"), true);
 	}
 }

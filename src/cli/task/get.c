@@ -19,7 +19,7 @@ static bool result;
 static struct {
 	int64_t selected;
 	bool many; /* the operand is a job, or any number of its members */
-	/* Of these: */
+	/* The number of members in each group: */
 	int64_t fetched, live, unsuccessful; /* the last two have nothing to fetch */
 } state;
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq hold, zkq release: keeps tasks from starting, and lets them go. */
+/*
+ * zkq hold and zkq release: prevent tasks from starting, and allow it again.
+ */
 #include "config.h"
 
 #include "cli/common/request.h"

@@ -93,7 +93,10 @@ make_request(const char *id)
 	return request;
 }
 
-/* The result of a task that is done does not keep its options, so this cannot always be known. */
+/*
+ * Reports that a stream was redirected to a file. This is not always known, because the result of a successful task
+ * omits its options.
+ */
 static void
 report_output_file(const char *id, const json_t *reply, const char *stream)
 {
@@ -113,7 +116,7 @@ logs_show(const char *id)
 	const int error = cli_try("task.output", make_request(id), on_output, NULL, &reply);
 	output_stream_end();
 	if (error == ZKQ_ETIMEOUT)
-		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: the time is over; the task goes on", id);
+		return cli_fail(EXIT_TEMPORARY, "NoAnswer", id, true, "%s: timed out; the task continues", id);
 	if (error == ZKQ_ENOENT)
 		return cli_fail(EXIT_NO, "NotFound", id, true, "%s: " CLI_NO_TASK "%s", id, cli_name_hint(id));
 	if (error != ZKQ_OK)

@@ -10,5 +10,8 @@ extern const struct option_row logs_options[];
 
 /* Prints the output of the task with this complete id, as logs_options specify. Returns the exit code. */
 int logs_show(const char *id);
-/* The same for the tasks and the members of the jobs that the operands and the selector options choose. */
+/*
+ * Prints the output of the tasks and job members that the operands and the selector options choose. Returns the exit
+ * code.
+ */
 int logs_run(int argc, char **argv);

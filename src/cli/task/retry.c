@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq retry: new tasks for tasks that have failed. */
+/*
+ * zkq retry: resubmits tasks that have ended, as new tasks.
+ */
 #include "config.h"
 
 #include "base/exit_codes.h"
@@ -14,19 +16,19 @@ static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
-	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
+	    .help = "all failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
 	SELECTOR_ROWS,
 	REASON_CONTAINS_ROW,
 	{ .name = "again", .kind = OPTION_FLAG, .into = &again, .help = "include tasks that were already retried" },
 	{ .name = "no-deps",
 	    .kind = OPTION_FLAG,
 	    .into = &no_deps,
-	    .help = "start them at once, and do not retry the tasks\nthat were skipped because of them" },
+	    .help = "start them at once, and do not retry the tasks that were skipped because of them" },
 	{ 0 },
 };
 
 static struct {
-	bool by_options; /* no ids were given */
+	bool by_options; /* the tasks are selected by options instead of ids */
 	int items, dependents, before, refused;
 	json_t *created; /* pairs of an old and a new id */
 } state;
@@ -74,8 +76,7 @@ report_retry(const json_t *item)
 	}
 	state.before++;
 	if (!state.by_options && !settings.json)
-		cli_message("%s: was retried before as %s; zkq retry --again retries it once more", TASK_ID(item),
-		    new_id);
+		cli_message("%s: already retried as %s; use --again to retry it once more", TASK_ID(item), new_id);
 	return state.by_options ? EXIT_OK : EXIT_NO;
 }
 
@@ -107,7 +108,7 @@ print_summary(void)
 	else
 		cli_message("%zu retried", created);
 	if (state.before)
-		cli_message("%d had been retried before; zkq retry --again retries these, too", state.before);
+		cli_message("%d had already been retried; use --again to include them", state.before);
 	if (state.refused)
 		cli_message("%d not retried", state.refused);
 }
@@ -121,7 +122,7 @@ cmd_retry(int argc, char **argv)
 		.report = report_retry };
 
 	if (choice.failed && argc > 0)
-		return cli_usage("--failed means all failed tasks: '%s' is one word too many", argv[0]);
+		return cli_usage("--failed selects all failed tasks; unexpected argument '%s'", argv[0]);
 	if ((choice.failed || request_reason_part) && !choice.states)
 		choice.states = FAILED_STATES;
 	json_t *request = json_object();

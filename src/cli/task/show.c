@@ -98,7 +98,7 @@ print_state(const json_t *task)
 	putchar('\n');
 }
 
-/* 2  failed  exit 2  on w1  1.200 s  ended 2026-11-20 08:31:04 */
+/* Prints a line such as "2 failed exit 2 on w1 1.200 s ended 2026-11-20 08:31:04". */
 static void
 print_attempt(const json_t *attempt, const char *label)
 {

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq status: lists tasks, and says who leads and how many workers there are. */
+/*
+ * zkq status: lists tasks, with a summary of the leader and the workers.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -29,7 +31,7 @@ static const struct option_row options[] = {
 	{ .name = "failed",
 	    .kind = OPTION_FLAG,
 	    .into = &choice.failed,
-	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED\nor DISCARDED" },
+	    .help = "failed tasks: not DONE, CANCELLED, SKIPPED or DISCARDED" },
 	{ .letter = 'n',
 	    .name = "count",
 	    .argument = "N",
@@ -52,7 +54,7 @@ static const struct option_row options[] = {
 
 static const struct option_hint hints[] = { { "limit", "--count limits the number of rows" }, { 0 } };
 
-/* One list that is being printed. */
+/* The state of a list that is being printed. */
 struct view {
 	bool named; /* the user gave ids */
 	struct table *table;
@@ -126,14 +128,14 @@ print_failures(const json_t *summary)
 	const bool partial = is_overview() && !get_bool(summary, "failed_all_seen");
 
 	if (partial && failed)
-		printf(", at least %lld failed in the last hour (%lld results looked at)", failed, examined);
+		printf(", at least %lld failed in the last hour (%lld results examined)", failed, examined);
 	else if (partial)
 		printf(", no failure among %lld of the newest results", examined);
 	else if (failed)
 		printf(", %lld failed in the last hour", failed);
 }
 
-/* "4 waiting, 2 running, 1204 results kept." */
+/* Prints a sentence such as "4 waiting, 2 running, 1204 results kept." */
 static void
 print_counts(const json_t *summary)
 {
@@ -154,7 +156,7 @@ print_counts(const json_t *summary)
 	puts(".");
 }
 
-/* "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
+/* Prints a line such as "3 schedules (1 paused, 1 overdue); next: nightly, Thu 2026-12-24 02:30." */
 static void
 print_schedules(const json_t *summary)
 {
@@ -168,13 +170,13 @@ print_schedules(const json_t *summary)
 	print_pair(get_int(summary, "schedules_paused", 0), "paused", get_int(summary, "schedules_overdue", 0),
 	    "overdue");
 	if (!json_object_get(summary, "schedules_overdue"))
-		fputs("; zkq cron list tells how they are doing", stdout);
+		fputs("; see 'zkq cron list'", stdout);
 	else if (next)
 		printf("; next: %s, %s", next, cron_clock_here(get_time(summary, "next_run"), time));
 	puts(".");
 }
 
-/* "Leader d1, 6 workers (1 draining, 0 lost)." */
+/* Prints a line such as "Leader d1, 6 workers (1 draining, 0 lost)." */
 static void
 print_daemons(const json_t *summary)
 {
@@ -187,7 +189,7 @@ print_daemons(const json_t *summary)
 		fputs("Leader ", stdout);
 		terminal_print(leader);
 	} else {
-		printf("No leader: %s", dispatchers ? "an election is going on" : "no dispatcher is up");
+		printf("No leader: %s", dispatchers ? "an election is in progress" : "no dispatcher is up");
 	}
 	printf(", %lld worker%s", workers, plural(workers));
 	if (draining || lost)
@@ -214,9 +216,9 @@ print_summary(const struct view *view, const json_t *summary)
 	else if (!is_overview())
 		puts("No tasks match.");
 	else if (get_int(summary, "results", 0) + get_int(summary, "dead", 0) > 0)
-		puts("No active tasks. What has ended:  zkq status --all");
+		puts("No active tasks. To list ended tasks: zkq status --all");
 	else if (!get_int(summary, "inbox", 0))
-		printf("No tasks yet. A first one:  zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",
+		printf("No tasks yet. Try: zkq submit %s%s%s-- uname -a\n", choice.queue ? "-Q " : "",
 		    choice.queue ? choice.queue : "", choice.queue ? " " : "");
 	print_counts(summary);
 	print_schedules(summary);
@@ -231,7 +233,7 @@ finish_view(struct view *view, json_t *summary)
 	const json_t *part;
 
 	json_object_foreach (json_object_get(summary, "unreadable"), queue, part) {
-		cli_message("queue %s: you may not read %s, so not all of its tasks may be shown and counted", queue,
+		cli_message("queue %s: not allowed to read %s, so the list and the counts may be incomplete", queue,
 		    json_string_value(part));
 		view->code = EXIT_NO;
 	}
@@ -253,7 +255,7 @@ struct watch {
 	json_t *list; /* the latest reply of task.list */
 	int64_t as_of_ms;
 	json_t *failure;   /* the reply, when the call has ended */
-	bool disconnected; /* the picture may be out of date, and is not drawn */
+	bool disconnected; /* the list may be out of date, and is not drawn */
 };
 
 static void
@@ -321,7 +323,7 @@ watch_tasks(json_t *list_request, bool named)
 	int64_t due_ms = 0;
 	int code = EXIT_OK;
 
-	/* The picture is read twice as often as it is drawn, so that a change shows within one period. */
+	/* The list is read twice as often as it is drawn, so that a change shows within one period. */
 	put_ms(request, "interval_seconds", watch_ms / 2 > 100 ? watch_ms / 2 : 100);
 	if (is_relative(choice.since))
 		add_string(sliding, "since");
@@ -337,7 +339,10 @@ watch_tasks(json_t *list_request, bool named)
 			due_ms = cli_now() + watch_ms;
 		}
 		const int64_t left_ms = due_ms - cli_now();
-		cli_poll(!current ? -1 : left_ms > 0 ? left_ms : 0, -1);
+		if (current)
+			cli_poll(left_ms > 0 ? left_ms : 0, -1);
+		else
+			cli_poll(-1, -1);
 	}
 	if (watch.failure)
 		code = cli_report(watch.failure);
@@ -365,7 +370,9 @@ max_rows(void)
 	if (!watch_ms || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row <= RESERVED_LINES + 1)
 		return count;
 	const int room = size.ws_row - RESERVED_LINES - (is_overview() ? FAILURE_LINES : 0);
-	return room < 1 ? 1 : room < count ? room : count;
+	if (room < 1)
+		return 1;
+	return room < count ? room : count;
 }
 
 static const char *

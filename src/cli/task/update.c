@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq update: changes priority, time limit or start of tasks, and waits until that has happened. */
+/*
+ * zkq update: changes the priority, time limit or start conditions of tasks, and waits until that has taken effect.
+ */
 #include "config.h"
 
 #include <string.h>
@@ -27,13 +29,13 @@ static const struct option_row options[] = {
 	    .kind = OPTION_TIME,
 	    .into = &time_limit_ms,
 	    .max = 1000000000000,
-	    .help = "stop each attempt with SIGTERM after TIME; 0 = never.\n"
+	    .help = "stop each attempt with SIGTERM after TIME; 0 = never. "
 		    "Without other changes, also for running tasks" },
 	{ .name = "start-at",
 	    .argument = "WHEN",
 	    .kind = OPTION_TEXT,
 	    .into = &start_at,
-	    .help = "start it at this time, if it has not started yet:\n18:00, tomorrow 03:00, 2h (from now), now" },
+	    .help = "start it at this time, if it has not started yet: 18:00, tomorrow 03:00, 2h (from now), now" },
 	{ .name = "no-deps", .kind = OPTION_FLAG, .into = &no_deps, .help = "stop waiting for other tasks" },
 	{ .letter = 'j',
 	    .name = "max-running",

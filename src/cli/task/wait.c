@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zkq wait: waits until tasks have ended and exits as they did. */
+/*
+ * zkq wait: waits until tasks have ended, and exits with their exit code.
+ */
 #include "config.h"
 
 #include <stdlib.h>
@@ -55,9 +57,9 @@ static struct {
 	int64_t began_ms, shown_ms, workers_ms;
 	int shown_tenth;
 	bool terminal;
-	bool shows_jobs;    /* their progress is requested */
-	bool has_jobs;      /* their progress replaces that of the tasks */
-	json_t *ended_jobs; /* that were not reported yet */
+	bool shows_jobs;    /* the progress of jobs has been requested */
+	bool has_jobs;      /* the progress of jobs is shown instead of that of tasks */
+	json_t *ended_jobs; /* the ended jobs that have not been reported yet */
 	json_t *reply;      /* NULL until the call has ended */
 } state = { .selected = -1, .running = -1 };
 
@@ -155,7 +157,7 @@ on_reply(void *context, int error, json_t *reply)
 
 /* ---- progress ---- */
 
-/* "   done 2,213   failed 0   lost 0   17.8 s" */
+/* Prints counts such as " done 2,213 failed 0 lost 0 17.8 s". */
 static void
 print_counts(FILE *out, double seconds)
 {
@@ -170,7 +172,7 @@ print_counts(FILE *out, double seconds)
 	fprintf(out, "   %.1f s", seconds);
 }
 
-/* "   212/s   4 running   1 not done" */
+/* Prints figures such as " 212/s 4 running 1 not done". */
 static void
 print_rate(FILE *out, double seconds)
 {
@@ -228,7 +230,7 @@ report_end(bool ids_given)
 		    state.unsuccessful > FAILURES_SHOWN && !settings.verbose ? "; use --verbose to list all of them"
 									     : "");
 	if (state.selected > 0 && (has_string(error, "code", "NoAnswer") || has_string(error, "code", "Unreachable")))
-		return cli_fail_timeout(NULL, "the time is over: %d of %d ended; the tasks go on", state.ended,
+		return cli_fail_timeout(NULL, "timed out: %d of %d ended; the other tasks continue", state.ended,
 		    state.selected);
 	if (error)
 		return cli_report(state.reply);

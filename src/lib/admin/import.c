@@ -40,12 +40,12 @@ struct import {
 	int count, room;
 	bool ended;
 	const char *source_root; /* NULL = the export does not name it */
-	const char *hash;        /* of the lines */
+	const char *hash;        /* the hash of the export's lines */
 	struct restore restore;
 	/* Writing: */
-	const char *candidate; /* the path of our own */
+	const char *candidate; /* the path of this import's candidate znode */
 	int64_t existed;       /* znodes of the plan that an earlier import has created */
-	int error;             /* of a transaction with units */
+	int error;             /* the first error of a transaction that creates znodes */
 	/* The reply to the last single request: */
 	struct raw_reply reply;
 	bool repeated;
@@ -63,12 +63,12 @@ take_line(struct import *import, const char *line, size_t len, bool first)
 	if (!dump_decode(import->arena, line, len, &dump, &why))
 		return why;
 	if (import->ended)
-		return "there is more after its end";
+		return "data after the end of the export";
 	if (first != (dump.kind == DUMP_HEAD))
-		return "this is not an export of zkq: the header must be the first line";
+		return "not a zkq export: the first line must be the header";
 	if (dump.kind == DUMP_END && dump.count != import->count)
-		return arena_printf(import->arena, "it counts %lld znodes, but there are %d", (long long)dump.count,
-		    import->count);
+		return arena_printf(import->arena, "the export declares %lld znodes, but contains %d",
+		    (long long)dump.count, import->count);
 	import->ended = dump.kind == DUMP_END;
 	if (dump.kind == DUMP_HEAD)
 		import->source_root = dump.root;
@@ -92,7 +92,8 @@ read_lines(struct import *import, const json_t *lines)
 		hash = hash * 31 + text_hash(line, len);
 	}
 	import->hash = arena_printf(import->arena, "%016" PRIx64, hash);
-	return import->ended ? ZKQ_OK : call_fail(import->call, ZKQ_EINVAL, "it is cut off: its last line is missing");
+	return import->ended ? ZKQ_OK
+			     : call_fail(import->call, ZKQ_EINVAL, "the export is truncated: its last line is missing");
 }
 
 static int
@@ -112,7 +113,7 @@ plan_import(struct import *import)
 	if (restore_make(&import->restore, import->znodes, import->count, call->handle->by, link_wall_ms()))
 		return ZKQ_OK;
 	return call_fail(call, ZKQ_EINVAL,
-	    "it comes from an incomplete tree: its root is unreadable, or an import had not finished");
+	    "the export is of an incomplete tree: its root is unreadable, or an import had not finished");
 }
 
 /* ---- single requests ---- */
@@ -172,15 +173,15 @@ read_target(struct import *import, enum target_state *found)
 		return error != ZKQ_OK ? error : error_of_rc(import->reply.rc);
 	*found = FOUND_BEGUN;
 	if (!decode_reply(import, REC_ROOT, &record))
-		return refuse_target(import, "something is there that is not a tree of zkq: choose another root");
+		return refuse_target(import, "the znode exists and is not a zkq tree; choose another root");
 	if (record.root.format)
-		return refuse_target(import, "there is a tree already: choose another root");
+		return refuse_target(import, "a tree already exists; choose another root");
 	if (record.root.cluster && strcmp(record.root.cluster, import->hash) == 0)
 		return ZKQ_OK;
 	return refuse_target(import,
 	    arena_printf(import->arena,
-		"the import of another file was interrupted there: finish that one, or delete it first: "
-		"zkCli.sh deleteall %s",
+		"an import of a different file was interrupted there; finish that import, or delete the tree "
+		"first: zkCli.sh deleteall %s",
 		import->call->handle->relative_root));
 }
 
@@ -192,10 +193,12 @@ report_missing_parent(const struct import *import)
 
 	if (!parent)
 		return call_fail(import->call, ZKQ_ENOENT,
-		    "cannot make %s: the path behind the servers is missing: create it, or choose another path",
+		    "cannot create %s: the chroot path in the server list does not exist; create it, or choose "
+		    "another path",
 		    relative_root);
-	return call_fail(import->call, ZKQ_ENOENT, "cannot make %s: %.*s is missing: create it, or choose another root",
-	    relative_root, parent, import->root);
+	return call_fail(import->call, ZKQ_ENOENT,
+	    "cannot create %s: %.*s does not exist; create it, or choose another root", relative_root, parent,
+	    import->root);
 }
 
 /* Writes a root that is marked as incomplete, so that no dispatcher uses the tree. */
@@ -233,7 +236,7 @@ prepare_root(struct import *import)
 	return error;
 }
 
-/* ---- keeping dispatchers out ---- */
+/* ---- excluding dispatchers ---- */
 
 /*
  * Before the import, fails if there are dispatchers. Other imports are harmless, because they write the same data. The
@@ -258,8 +261,8 @@ inspect_candidates(struct import *import, bool finished)
 			error = commit(import, &removal, 1);
 		else if (!finished && !importing)
 			error = refuse_target(import,
-			    "dispatchers run on that tree: stop them first (one that was killed counts until its "
-			    "session has expired)");
+			    "dispatchers are running on that tree; stop them first (a killed one counts until its "
+			    "session expires)");
 	}
 	return error;
 }
@@ -425,7 +428,7 @@ import_tree(struct zkq_call *call, const json_t *request)
 	struct import import = { .call = call, .arena = &call->arena, .root = call->handle->root };
 	int error = read_lines(&import, json_object_get(request, "lines"));
 
-	json_object_del(call->request, "lines"); /* they can take gigabytes */
+	json_object_del(call->request, "lines"); /* the lines can take gigabytes */
 	if (error == ZKQ_OK)
 		error = plan_import(&import);
 	if (error == ZKQ_OK)

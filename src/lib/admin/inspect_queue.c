@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inspect_queue.c: what must hold of the segments of a queue.
+ * inspect_queue.c: checks the invariants of a queue's segments.
  */
 #include <string.h>
 
@@ -18,7 +18,7 @@ check_parts(const struct inspection *state, const struct tree_node *segment)
 		struct node missing = node_of_segment(kinds[i], node->queue, node->seg);
 		const char *path = violation_path(state, missing);
 		struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path,
-		    "is missing: tasks of the segment cannot end", "make it");
+		    "is missing, so the tasks of the segment cannot finish", "create it");
 		violation_create(state, one, missing, NULL);
 	}
 }
@@ -33,7 +33,7 @@ add_segment(const struct inspection *state, struct violation *one, const char *q
 			violation_create(state, one, node_of_segment(kinds[i], queue, seg), NULL);
 }
 
-/* The first segment number that was never used: also an earlier, deleted queue of this name may have used some. */
+/* Returns the first segment number that was never used, not even by an earlier, deleted queue with this name. */
 static uint32_t
 first_free(const struct inspection *state, const char *queue)
 {
@@ -60,8 +60,8 @@ first_free(const struct inspection *state, const char *queue)
 }
 
 /*
- * Opens the next segment, like a leader, but above all that exist. Running daemons and clients notice no difference.
- * Other open segments are closed by later repairs.
+ * Adds a repair that opens a new segment above all existing ones. Daemons and clients see it as an ordinary roll. Other
+ * open segments are closed by later repairs.
  */
 static void
 open_next(const struct inspection *state, struct violation *one, const struct tree_node *tasks,
@@ -90,17 +90,18 @@ check_tail_segment(const struct inspection *state, const struct tree_node *tasks
 			last = &state->tree->list[state->refs.list[i].index];
 	if (last) {
 		one = violation_add(state, VIOLATION_SEGMENT_BEYOND_TAIL, last->path,
-		    "lies beyond the open segment: its tasks may not run, and the queue can open no other",
-		    "open one above it");
+		    "is numbered above the open segment: its tasks may not run, and the queue cannot open a new "
+		    "segment",
+		    "open a segment above it");
 		open_next(state, one, tasks, segment);
 	} else if (!segment) {
 		one = violation_add(state, VIOLATION_OPEN_SEGMENT_MISSING, tasks->path,
-		    "the open segment is missing: nobody can submit", "make it");
+		    "the open segment is missing, so no task can be submitted", "create it");
 		violation_check(one, tasks);
 		add_segment(state, one, queue, tail);
 	} else if (segment->stat.version > 0 && violation_ending(state, queue) == LASTING) {
 		one = violation_add(state, VIOLATION_OPEN_SEGMENT_CLOSED, segment->path,
-		    "is the open segment, but closed: nobody can submit", "open the next one");
+		    "should be the open segment but is closed, so no task can be submitted", "open the next segment");
 		open_next(state, one, tasks, NULL);
 	}
 }
@@ -111,7 +112,7 @@ check_segment(const struct inspection *state, const struct tree_node *segment, u
 	check_parts(state, segment);
 	if (segment->node.seg < tail && segment->stat.version == 0) {
 		struct violation *one = violation_add(state, VIOLATION_SEGMENT_NOT_CLOSED, segment->path,
-		    "is not closed: tasks may be put where nobody looks", "close it");
+		    "is an old segment that is not closed: tasks submitted to it may be overlooked", "close it");
 		violation_set(one, segment, segment->data, segment->len);
 	}
 }
@@ -128,14 +129,15 @@ check_stamp(const struct inspection *state, const struct tree_node *done)
 			stamp.stamp.bytes += state->tree->list[state->refs.list[i].index].stat.length;
 		}
 	struct violation *one = violation_add(state, VIOLATION_MISSING_STAMP, done->path,
-	    "has no stamp, though its segment is gone: its results would never be removed", "stamp it");
+	    "has no stamp although its segment is deleted, so its results would never be removed", "stamp it");
 	const char *data = violation_encode(state, &stamp);
 	violation_set(one, done, data, strlen(data));
 }
 
 /*
- * The record that names the open segment is damaged. A segment is opened in the same transaction that closes the one
- * before and writes this record, and the open one is never deleted. So if the last segment is open, it is the one.
+ * Reports a damaged tail record, which names the open segment. A segment is opened by the transaction that closes the
+ * previous one and writes this record, and the open segment is never deleted. So if the last segment is open, the
+ * record can be restored to name it.
  */
 static void
 check_lost_tail(const struct inspection *state, const struct tree_node *tasks, const char *why)
@@ -147,8 +149,8 @@ check_lost_tail(const struct inspection *state, const struct tree_node *tasks, c
 			last = &state->tree->list[state->refs.list[i].index];
 	bool open = last && last->stat.version == 0;
 	struct violation *one = violation_add(state, VIOLATION_INVALID_TAIL, tasks->path,
-	    arena_printf(&state->broken->arena, "cannot be read: %s: nobody can submit", why),
-	    open ? "write which segment is open" : "open the next one");
+	    arena_printf(&state->broken->arena, "cannot be read: %s; no task can be submitted", why),
+	    open ? "restore the number of the open segment" : "open the next segment");
 	if (!open) {
 		open_next(state, one, tasks, NULL);
 		return;

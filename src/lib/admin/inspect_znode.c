@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inspect_znode.c: what must hold of each znode by itself.
+ * inspect_znode.c: checks the invariants of individual znodes.
  */
 #include <string.h>
 
@@ -29,11 +29,11 @@ check_owner(const struct inspection *state, const struct tree_node *node)
 
 	if (must && !node->stat.owner) {
 		struct violation *one = violation_add(state, VIOLATION_NOT_EPHEMERAL, node->path,
-		    "stays though nobody's session holds it: it keeps others waiting for ever", "delete it");
+		    "is persistent but should be ephemeral, so it blocks other daemons forever", "delete it");
 		violation_delete(one, node);
 	} else if (!must && node->stat.owner && kind != NODE_INBOX_TASK && kind != NODE_JOB) {
 		struct violation *one = violation_add(state, VIOLATION_EPHEMERAL, node->path,
-		    "will vanish with the session that made it", "make it stay");
+		    "is ephemeral, and will disappear with the session that created it", "make it persistent");
 		violation_delete(one, node);
 		one->ops[one->op_count++] = (struct raw_op){
 			.kind = OP_CREATE, .path = node->path, .data = node->data, .len = node->len, .acl = kind
@@ -103,18 +103,18 @@ record_kind_of(enum node_kind kind)
 }
 
 /*
- * Mends a class whose text does not belong to its name. The text of the default class is known; that of others only
- * those know who submitted the tasks.
+ * Chooses the repair for a class whose text does not match the hash in its name. The text of the default class can be
+ * restored; that of any other class is known only to the submitter of its tasks.
  */
 static void
 repair_class(const struct inspection *state, struct violation *one, const struct tree_node *node)
 {
 	if (node->node.hash == class_default_hash()) {
-		one->advice = "write its text: it is the ordinary one";
+		one->advice = "restore the text of the default class";
 		violation_set(one, node, class_default_text, strlen(class_default_text));
 		return;
 	}
-	one->advice = "delete it; then cancel the tasks that have this class, as fsck tells";
+	one->advice = "delete it; then run fsck again, and cancel the tasks that it lists for this class";
 	one->drastic = true;
 	for (int i = 0; i < state->refs.count && one->drastic; i++) {
 		const struct ref *ref = &state->refs.list[i];
@@ -128,7 +128,7 @@ repair_class(const struct inspection *state, struct violation *one, const struct
 	violation_delete(one, node);
 }
 
-/* Says what to do about a record that cannot be read. */
+/* Chooses the advice, and if possible the repair, for a record that cannot be decoded. */
 static void
 repair_record(const struct inspection *state, struct violation *one, const struct tree_node *node)
 {
@@ -140,56 +140,61 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 		break;
 	case NODE_CANDIDATE:
 	case NODE_WORKER:
-		one->advice = "delete it: its daemon creates it again";
+		one->advice = "delete it: its daemon recreates it";
 		violation_delete(one, node);
 		break;
 	case NODE_FOLDER:
-		one->advice = "nothing: its worker writes it again";
+		one->advice = "no action needed: its worker rewrites it";
 		break;
 	case NODE_QUEUE:
-		one->advice = "write an empty one: the defaults apply already; then zkq queue set";
+		one->advice =
+		    "write an empty record (the defaults already apply); then restore the settings with zkq queue "
+		    "set";
 		violation_set(one, node, queue, strlen(queue));
 		break;
 	case NODE_CLASS:
 		repair_class(state, one, node);
 		break;
 	case NODE_BATCH:
-		one->advice = "nothing: its tasks become dead letters when their turn comes";
+		one->advice = "no action needed: its tasks become dead letters when they are due to start";
 		break;
 	case NODE_JOB:
 	case NODE_JOB_DATA:
 		one->advice = "cancel the job, and submit it again";
 		break;
 	case NODE_RETRY:
-		one->advice = "write one that counts one attempt";
+		one->advice = "write a record that counts one attempt";
 		violation_set(one, node, retry, strlen(retry));
 		break;
 	case NODE_RESULT:
 	case NODE_DEAD:
-		one->advice = "delete it, when nobody needs what it says";
+		one->advice = "delete it, unless you need its contents";
 		one->drastic = true;
 		violation_delete(one, node);
 		break;
 	default:
-		one->advice = "delete it: it tells nobody anything";
+		one->advice = "delete it: it contains no usable information";
 		violation_delete(one, node);
 	}
 }
 
-/* An import that has not finished has written a root that says so. */
+/* Returns whether this is the root record that marks an unfinished import. */
 static bool
 is_being_imported(const struct tree_node *node, const struct record *record)
 {
 	return node->node.kind == NODE_ROOT && record->root.format == 0;
 }
 
-/* A condition, or what a request asks for: of a later version, or misspelled. */
+/*
+ * Reports a condition or a request that this version does not understand. It comes from a later version, or is
+ * misspelled.
+ */
 static void
 add_unknown(const struct inspection *state, const struct tree_node *node, const char *why)
 {
 	violation_add_drastic(state, VIOLATION_UNKNOWN_CONDITION, node,
-	    arena_printf(&state->broken->arena, "keeps its task from starting: %s", why),
-	    "nothing, if newer dispatchers run; else delete it");
+	    arena_printf(&state->broken->arena, "prevents its task from starting: %s", why),
+	    "no action needed if newer dispatchers are running; otherwise delete it");
 }
 
 static void
@@ -211,7 +216,8 @@ check_record(const struct inspection *state, const struct tree_node *node)
 		    node);
 	else if (is_being_imported(node, &record))
 		violation_add(state, VIOLATION_UNFINISHED_IMPORT, node->path,
-		    "an import has not finished: dispatchers wait", "run the same import again: it goes on");
+		    "an import has not finished, so the dispatchers are waiting",
+		    "run the same import again to continue it");
 	else if (kind == REC_RESULT &&
 	    (strcmp(record.result.queue, node->node.queue) || record.result.seg != node->node.seg ||
 		strcmp(record.result.token, node->node.task.token)))
@@ -223,12 +229,12 @@ check_record(const struct inspection *state, const struct tree_node *node)
 	else if (kind == REC_CLASS && record.class.hash != node->node.hash)
 		repair_class(state,
 		    violation_add(state, VIOLATION_WRONG_CLASS_HASH, node->path,
-			"its name is not the hash of its text: its tasks are treated wrongly", ""),
+			"its name is not the hash of its text, so its tasks may run with the wrong requirements", ""),
 		    node);
 	arena_free(&arena);
 }
 
-/* How many payloads a batch holds, -1 when it cannot be read. */
+/* Returns the number of payloads in a batch, or -1 if the batch cannot be decoded. */
 static int
 items_of(const struct inspection *state, const struct tree_node *batch)
 {
@@ -245,7 +251,7 @@ items_of(const struct inspection *state, const struct tree_node *batch)
 	return *items;
 }
 
-/* Checks what a task is to run: its own data, or its item in the batch. */
+/* Checks the task's payload, which is either its own data or its item in a batch. */
 static void
 check_payload(const struct inspection *state, const struct tree_node *task)
 {
@@ -262,23 +268,23 @@ check_payload(const struct inspection *state, const struct tree_node *task)
 	if (task->denied)
 		return;
 	if (of_batch && !from)
-		why = "the batch that holds it is missing";
+		why = "its batch is missing";
 	else if (of_batch && items_of(state, from) >= 0 && index >= (uint32_t)items_of(state, from))
-		why = "the batch that holds it is shorter";
+		why = "its batch has too few items";
 	else if (!of_batch && violation_decode(&arena, task, REC_TASK, &record, &why))
 		why = record.task.invalid;
 	if (why)
 		violation_add(state, VIOLATION_INVALID_TASK, task->path,
 		    arena_printf(&state->broken->arena, "cannot be run: %s", why),
-		    "nothing: it becomes a dead letter when its turn comes");
+		    "no action needed: it becomes a dead letter when it is due to start");
 	arena_free(&arena);
 }
 
 #define NAMED_MAX 20 /* ids in one command */
 
 /*
- * A command that cancels the tasks of this class. Nobody knows what their class said, so nothing else can be done with
- * them.
+ * Returns a command that cancels the tasks of this task's class. The requirements of the class are lost, so the tasks
+ * cannot be run.
  */
 static const char *
 cancel_command(const struct inspection *state, const struct tree_node *task)
@@ -309,10 +315,10 @@ check_class_of(const struct inspection *state, const struct tree_node *task)
 	const char *path = violation_path(state, class);
 	for (int i = 0; i < state->broken->count; i++)
 		if (!strcmp(state->broken->list[i].path, path))
-			return; /* said once */
+			return; /* already reported for this class */
 	bool plain = class.hash == class_default_hash();
 	struct violation *one = violation_add(state, VIOLATION_MISSING_CLASS, path, text,
-	    plain ? "make it: it is the ordinary one" : cancel_command(state, task));
+	    plain ? "recreate the default class" : cancel_command(state, task));
 	if (plain)
 		violation_create(state, one, class, class_default_text);
 }
@@ -324,9 +330,10 @@ check_inbox(const struct inspection *state, const struct tree_node *node)
 	    violation_find(state, node->node.queue, SEG_MOVED, node->node.text, NODE_MOVED_TASK);
 
 	if (!moved || moved->stat.mzxid <= node->stat.czxid)
-		return; /* that speaks of an earlier task of the same name */
+		return; /* the entry belongs to an earlier task with the same name */
 	struct violation *one = violation_add(state, VIOLATION_STILL_IN_INBOX, node->path,
-	    "has its id already, and is still in the inbox: it would run twice", "delete it from the inbox");
+	    "was already moved to its queue but is still in the inbox, so it would run twice",
+	    "delete it from the inbox");
 	violation_check(one, moved);
 	violation_delete(one, node);
 }
@@ -343,11 +350,12 @@ check_job_part(const struct inspection *state, const struct tree_node *node)
 
 	if (node->node.kind == NODE_TASK && (!job || !violation_find(state, queue, SEG_JOBS, token, NODE_JOB_DATA)))
 		violation_add(state, VIOLATION_INCOMPLETE_JOB, node->path,
-		    "is a job, but a record of it in jobs/ is missing", "cancel the job, and submit it again");
+		    "is a job, but one of its records in jobs/ is missing", "cancel the job, and submit it again");
 	else if (!job ||
 	    (violation_decode(&arena, job, REC_JOB, &record, &why) &&
 		!violation_find(state, queue, record.job.id.seg, token, NODE_TASK)))
-		violation_add_drastic(state, VIOLATION_INCOMPLETE_JOB, node, "is of a job that has no entry in tasks/",
+		violation_add_drastic(state, VIOLATION_INCOMPLETE_JOB, node,
+		    "belongs to a job that has no entry in tasks/",
 		    "delete it and restart the leader, which then removes the members of the job");
 	arena_free(&arena);
 }
@@ -361,7 +369,8 @@ check_block(const struct inspection *state, const struct tree_node *block)
 	if (token_is_member(block->node.batch, job, NULL) &&
 	    !violation_find(state, block->node.queue, SEG_JOBS, job, NODE_JOB))
 		violation_add(state, VIOLATION_ORPHANED_MEMBER, block->path,
-		    "holds members of a job that has ended or was never accepted", "nothing: the leader removes them");
+		    "contains members of a job that has ended or was never accepted",
+		    "no action needed: the leader removes them");
 }
 
 bool
@@ -382,15 +391,15 @@ inspect_taskless(const struct inspection *state, const struct tree_node *claim, 
 {
 	bool lives = inspect_lives(state, &claim->node);
 	struct violation *one = violation_add(state, VIOLATION_CLAIM_WITHOUT_TASK, claim->path, text,
-	    lives ? "nothing: its worker drops it when its turn comes" : "delete it");
+	    lives ? "no action needed: its worker discards it when it is due to start" : "delete it");
 
 	if (!lives)
 		violation_delete(one, claim);
 }
 
-/* Such a claim stays until the last of its tasks has ended. */
+/* Checks a claim range. The range remains valid until the last of its tasks has ended. */
 static void
-check_claim_of_many(const struct inspection *state, const struct tree_node *node)
+check_claim_range(const struct inspection *state, const struct tree_node *node)
 {
 	for (int place = 0; place < node->node.together; place++) {
 		const struct node claim = claim_at(&node->node, place);
@@ -398,7 +407,7 @@ check_claim_of_many(const struct inspection *state, const struct tree_node *node
 		if (violation_find(state, claim.queue, claim.seg, claim.task.token, NODE_TASK))
 			return;
 	}
-	inspect_taskless(state, node, "is for tasks that are not there");
+	inspect_taskless(state, node, "claims tasks that do not exist");
 }
 
 void
@@ -406,13 +415,13 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 {
 	if (!node->known) {
 		if (!is_reserved(state, node))
-			violation_add_drastic(state, VIOLATION_FOREIGN_ZNODE, node, "is not of this tree",
-			    "delete it, when nobody needs it");
+			violation_add_drastic(state, VIOLATION_FOREIGN_ZNODE, node, "does not belong to zkq",
+			    "delete it, unless another application needs it");
 		return;
 	}
 	if (node->denied)
-		violation_add(state, VIOLATION_PERMISSION_DENIED, node->path, "may not be read",
-		    "nothing, or fsck again with --auth-file and the key of who made it");
+		violation_add(state, VIOLATION_PERMISSION_DENIED, node->path, "permission denied",
+		    "to check it, run fsck again with --auth-file and the key of its creator");
 	check_trust(state, node);
 	check_owner(state, node);
 	check_record(state, node);
@@ -424,13 +433,13 @@ inspect_znode(const struct inspection *state, const struct tree_node *node)
 		check_payload(state, node);
 		check_class_of(state, node);
 	} else if (node->node.kind == NODE_CONDITION && node->node.condition.kind == CONDITION_UNKNOWN) {
-		add_unknown(state, node, "this version does not know that condition");
+		add_unknown(state, node, "unknown condition in this version");
 	} else if (node->node.kind == NODE_TASK_CHILD) {
 		violation_add_drastic(state, VIOLATION_CHILD_OF_TASK, node,
-		    "lies in a task: its worker has to remove it first", "delete it");
+		    "is a child of a task, so the worker must delete it before the task can finish", "delete it");
 	} else if (node->node.kind == NODE_INBOX_TASK) {
 		check_inbox(state, node);
 	} else if (node->node.kind == NODE_CLAIM && node->node.together > 1) {
-		check_claim_of_many(state, node);
+		check_claim_range(state, node);
 	}
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * invariants.c: checks the invariants that span several znodes, and runs all other checks.
+ */
 #include "lib/admin/invariants.h"
 
 #include <stdlib.h>
@@ -7,8 +10,8 @@
 #include "core/util/alloc.h"
 
 /*
- * Whether this is part of a deleted queue. Its parts are being removed in any order, so nothing can be wrong with them.
- * Claims are no part of it: by then no worker has one.
+ * Returns whether the znode belongs to a deleted queue. Such znodes are removed in any order, so no invariant applies
+ * to them. Claims are still checked, because a deleted queue must have none.
  */
 static bool
 is_of_deleted_queue(const struct inspection *state, const struct node *node)
@@ -25,7 +28,7 @@ struct group {
 	const struct tree_node *task, *result, *dead, *retry, *about, *claim, *second;
 };
 
-/* Whether a request says which tasks it is about: then its name is that of none. */
+/* Returns whether the request lists its tasks. If it does, its name is not the token of a task. */
 static bool
 names_tasks(const struct tree_node *request)
 {
@@ -74,7 +77,7 @@ group_of(const struct inspection *state, int first, int *next)
 		case NODE_CLAIM:
 			if (node->node.together > 1 &&
 			    !violation_find(state, refs[i].queue, refs[i].seg, refs[i].token, NODE_TASK))
-				break; /* of many tasks: this one has ended */
+				break; /* a claim range may still name a task that has ended */
 			group.second = group.claim;
 			group.claim = node;
 			break;
@@ -86,12 +89,12 @@ group_of(const struct inspection *state, int first, int *next)
 	return group;
 }
 
-/* How to make a worker give back its tasks. */
+/* Returns advice on how to make the worker return its claims. */
 static const char *
 return_claims_advice(const struct inspection *state, const struct tree_node *claim)
 {
 	if (!inspect_lives(state, &claim->node))
-		return "nothing: the leader takes back what a lost worker had";
+		return "no action needed: the leader revokes the claims of a lost worker";
 	return arena_printf(&state->broken->arena, "zkq worker drain --wait --mode=requeue %s", claim->node.worker);
 }
 
@@ -104,7 +107,7 @@ check_claims(const struct inspection *state, const struct group *group)
 			group->of->queue, group->of->seg, group->of->token),
 		    return_claims_advice(state, group->second));
 	if (group->claim && !group->task)
-		inspect_taskless(state, group->claim, "is for a task that is not there");
+		inspect_taskless(state, group->claim, "claims a task that does not exist");
 }
 
 static void
@@ -113,12 +116,12 @@ check_places(const struct inspection *state, const struct group *group)
 	const struct tree_node *end = group->result ? group->result : group->dead;
 
 	if (group->result && group->dead)
-		violation_add_drastic(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead, "there is a result, too",
-		    "delete the dead letter, and keep the result");
+		violation_add_drastic(state, VIOLATION_RESULT_AND_DEAD_LETTER, group->dead,
+		    "the task also has a result", "delete the dead letter, and keep the result");
 	if (!group->task || !end)
 		return;
 	struct violation *one = violation_add(state, VIOLATION_LIVE_AND_ENDED, group->task->path,
-	    arena_printf(&state->broken->arena, "is live, and in %s", group->result ? "done" : "dead"),
+	    arena_printf(&state->broken->arena, "is live, but also in %s", group->result ? "done" : "dead"),
 	    group->claim ? return_claims_advice(state, group->claim) : "delete it from tasks: it has ended");
 	if (group->claim)
 		return;
@@ -137,16 +140,16 @@ check_task(const struct inspection *state, const struct group *group)
 	check_places(state, group);
 	if (group->retry && !group->task) {
 		struct violation *one = violation_add(state, VIOLATION_ORPHANED_RETRY, group->retry->path,
-		    "is of a task that is not live", "delete it");
+		    "belongs to a task that is not live", "delete it");
 
 		violation_delete(one, group->retry);
 	}
 	if (group->about && !group->task)
-		violation_add(state, VIOLATION_ORPHANED_REQUEST, group->about->path, "is about a task that is not live",
-		    "nothing: the leader removes it");
+		violation_add(state, VIOLATION_ORPHANED_REQUEST, group->about->path,
+		    "refers to a task that is not live", "no action needed: the leader removes it");
 }
 
-/* ---- folders ---- */
+/* ---- parent znodes ---- */
 
 static bool
 znode_exists(const struct inspection *state, const struct node *wanted)
@@ -168,7 +171,7 @@ check_dir(const struct inspection *state, struct node node)
 	if (znode_exists(state, &node))
 		return;
 	struct violation *one = violation_add(state, VIOLATION_MISSING_ZNODE, path, "is missing",
-	    node.kind == NODE_TASKS ? "start a dispatcher: it makes it again within seconds" : "make it");
+	    node.kind == NODE_TASKS ? "start a dispatcher, which recreates it within seconds" : "create it");
 	if (node.kind != NODE_TASKS)
 		violation_create(state, one, node, NULL);
 }
@@ -176,7 +179,7 @@ check_dir(const struct inspection *state, struct node node)
 static void
 check_dirs(const struct inspection *state)
 {
-	for (int i = 1; i < TREE_PARTS; i++) /* the root is there */
+	for (int i = 1; i < TREE_PARTS; i++) /* the root exists */
 		check_dir(state, tree_part(i));
 	for (int i = 0; i < state->tree->count; i++) {
 		const struct tree_node *node = &state->tree->list[i];
@@ -197,7 +200,7 @@ check_dirs(const struct inspection *state)
 	}
 }
 
-/* ---- the whole ---- */
+/* ---- the whole tree ---- */
 
 static void
 find_deleted_queues(struct inspection *state)

@@ -36,14 +36,14 @@
 struct sweep {
 	struct zkq_call *call;
 	struct zkq *handle;
-	struct keys keys;    /* that are to open the tree */
-	const char *secrets; /* the same keys, one per line */
+	struct keys keys;    /* the access keys that are to open the tree */
+	const char *secrets; /* the secrets of those keys, one per line */
 	bool dry_run, rotate;
-	bool adopt;     /* the tree was not closed, so the caller vouches for all that it contains */
-	bool last_look; /* old output tokens are reported as refused */
+	bool adopt;      /* the tree was not closed, so the caller vouches for all that it contains */
+	bool final_pass; /* old output tokens are reported as refused */
 	/* Counts of this pass: */
 	int64_t znodes;
-	int64_t strangers; /* znodes that are not zkq's; they and their descendants are not changed */
+	int64_t strangers; /* foreign znodes; they and their descendants are not changed */
 	int64_t refused;   /* znodes that we may not change, and output tokens that were not replaced */
 	int old_tokens;
 	int64_t changed;  /* ACLs, in all passes */
@@ -51,7 +51,7 @@ struct sweep {
 	char **paths;     /* to be processed; each is allocated */
 	int count, room;
 	int64_t progress_ms;    /* when the next progress item is due */
-	struct raw_reply reply; /* to the last single request */
+	struct raw_reply reply; /* the reply to the last single request */
 };
 
 static int
@@ -97,7 +97,7 @@ report_contested(struct sweep *sweep)
 
 /* ---- the root's record ---- */
 
-/* Lines "digest:NAME:SECRET". More than KEYS_MAX are an error, or else are ignored. */
+/* Parses lines of the form "digest:NAME:SECRET". Keys beyond KEYS_MAX are an error, unless ignore_more is set. */
 static int
 keys_of(const char *lines, bool ignore_more, struct keys *keys)
 {
@@ -207,7 +207,7 @@ compare_keys(struct sweep *sweep, bool *keeps_all)
 
 /* ---- the root's ACL ---- */
 
-/* stat: of the znode if it is to be sealed, else NULL. */
+/* Builds the ACL for a kind of znode. stat is that of the znode if it is to be sealed, and otherwise NULL. */
 static void
 make_acl(const struct sweep *sweep, enum node_kind kind, const struct znode_stat *stat, struct sealed_acl *acl)
 {
@@ -225,7 +225,9 @@ send_to_root(struct sweep *sweep, enum zk_request_kind kind, const struct sealed
 		.acl_count = acl ? acl->count : 0 };
 	int error = send_request(sweep, &request);
 
-	return error != ZKQ_OK ? error : sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
+	if (error != ZKQ_OK)
+		return error;
+	return sweep->reply.rc == RC_NONODE ? ZKQ_ENOTREE : error_of_rc(sweep->reply.rc);
 }
 
 static int
@@ -269,7 +271,7 @@ close_root(struct sweep *sweep)
 
 /* ---- a new tree ---- */
 
-/* Makes the znodes above the root, such as a new chroot. */
+/* Creates the ancestors of the root, such as a new chroot. */
 static int
 make_parents(struct sweep *sweep)
 {
@@ -287,7 +289,7 @@ make_parents(struct sweep *sweep)
 	return error;
 }
 
-/* Makes the tree in one transaction, so that nobody sees a part of it. */
+/* Creates the tree in one transaction, so that no client sees it incomplete. */
 static int
 make_tree(struct sweep *sweep)
 {
@@ -316,10 +318,10 @@ make_tree(struct sweep *sweep)
 	}
 	ops[0].data = record_encode(&sweep->call->arena, &record, &ops[0].len);
 	error = send_request(sweep, &request);
-	if (error != ZKQ_OK || sweep->reply.rc != RC_OK)
-		return error != ZKQ_OK                 ? error
-		    : sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST
-						       : error_of_rc(sweep->reply.rc);
+	if (error != ZKQ_OK)
+		return error;
+	if (sweep->reply.rc != RC_OK)
+		return sweep->reply.rc == RC_NODEEXISTS ? ZKQ_EEXIST : error_of_rc(sweep->reply.rc);
 	if ((error = seal_root(sweep)) != ZKQ_OK || (error = write_root(sweep, false)) != ZKQ_OK)
 		return error;
 	error = queue_create(sweep->call, "default");
@@ -411,7 +413,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	sweep->znodes++;
 	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_STRANGER) {
 		sweep->strangers++;
-		report_znode(sweep, "ForeignZnode", path, "not zkq's; it is not changed");
+		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
 		return;
 	}
 	make_acl(sweep, node.kind, NULL, &acl);
@@ -422,10 +424,10 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 		 * The worker is replacing this znode. A change of its ACL might reach the new one, which would then
 		 * look like an old one permanently.
 		 */
-		if (!sweep->last_look && !sweep->dry_run)
+		if (!sweep->final_pass && !sweep->dry_run)
 			return;
-		sweep->refused += sweep->last_look;
-		if (sweep->last_look)
+		sweep->refused += sweep->final_pass;
+		if (sweep->final_pass)
 			report_znode(sweep, "OldOutputToken", path,
 			    "this worker still accepts its old output token: restart it");
 	}
@@ -447,7 +449,10 @@ is_above(const struct sweep *sweep, const char *path)
 	return strlen(path) < strlen(sweep->handle->root);
 }
 
-/* The znodes above the root belong to others, unless zkq made them: then only keys that we present may change them. */
+/*
+ * Handles an ancestor of the root. Ancestors are left alone unless zkq created them, which shows in an ACL that lets
+ * only this client's keys change them.
+ */
 static void
 handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 {
@@ -471,7 +476,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 	struct sweep *sweep = context;
 
 	if (reply->rc == RC_NONODE)
-		return; /* it has been deleted or moved meanwhile */
+		return; /* the znode has been deleted or moved meanwhile */
 	if (request->kind == REQ_ACL && is_above(sweep, request->path)) {
 		handle_ancestor(sweep, request->path, reply);
 	} else if (reply->rc != RC_OK) {
@@ -561,10 +566,10 @@ wait_for_tokens(struct sweep *sweep)
 		      strangers = sweep->strangers;
 	int error = ZKQ_OK;
 
-	while (error == ZKQ_OK && sweep->old_tokens && !sweep->last_look) {
+	while (error == ZKQ_OK && sweep->old_tokens && !sweep->final_pass) {
 		if ((error = pause_until(sweep->call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
-		sweep->last_look = link_now_ms() >= deadline_ms;
+		sweep->final_pass = link_now_ms() >= deadline_ms;
 		add_path(sweep, xasprintf("%s/logkeys", sweep->handle->root));
 		error = process_paths(sweep);
 		sweep->znodes = znodes;
@@ -608,7 +613,7 @@ struct daemons {
 	json_t *dispatchers, *workers;
 };
 
-/* Call free_daemons() in any case. */
+/* Reads the running dispatchers and workers. Call free_daemons() even after an error. */
 static int
 read_daemons(struct zkq_call *call, struct daemons *daemons)
 {
@@ -633,7 +638,9 @@ presents_key(const json_t *daemon, const struct keys *keys)
 
 	for (int i = 0; i < keys->count; i++) {
 		acl_key_mark(keys->ids[i], mark, sizeof mark);
-		/* Daemons separate their marks by spaces, so only the last word of a name with spaces is compared. */
+		/*
+		 * Daemons separate key fingerprints by spaces, so only the last word of a name with spaces is compared.
+		 */
 		const char *word = strrchr(mark, ' ') ? strrchr(mark, ' ') + 1 : mark;
 		for (size_t k = 0; k < json_array_size(marks); k++)
 			if (strcmp(json_string_value(json_array_get(marks, k)), word) == 0)
@@ -642,10 +649,10 @@ presents_key(const json_t *daemon, const struct keys *keys)
 	return false;
 }
 
-/* Which connected daemons present one of some keys. */
+/* The numbers of connected daemons that do and do not present one of a set of keys. */
 struct census {
 	int with, without;
-	char names[400]; /* of those without: "dispatcher d1, worker w1"; truncated */
+	char names[400]; /* the daemons without a key, e.g. "dispatcher d1, worker w1"; may be truncated */
 };
 
 static void
@@ -698,7 +705,7 @@ check_daemons(struct sweep *sweep, bool wait)
 		}
 		if (first)
 			emit_finding(call, "WaitingForDaemons", NULL,
-			    arena_printf(&call->arena, "waits for %s: copy the key file there, and reload",
+			    arena_printf(&call->arena, "waiting for %s: copy the key file there, and reload",
 				census.names));
 		if ((error = pause_until(call, link_now_ms() + POLL_MS)) != ZKQ_OK)
 			return error;
@@ -770,7 +777,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	int error = call_accept_any_tree(call);
 	if (error == ZKQ_OK && careful)
 		error = compare_keys(&sweep, &keeps_all);
-	/* Adding a key locks nobody out. */
+	/* Adding a key cannot lock any daemon out. */
 	if (error == ZKQ_OK && careful && !(keeps_all && has_string(request, "mode", "rotate")))
 		error = check_daemons(&sweep, revoke);
 	if (error == ZKQ_OK)
@@ -786,7 +793,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 	return error == ZKQ_OK && revoke && !sweep.refused ? report_lost_workers(call) : error;
 }
 
-/* daemons may be NULL. */
+/* Returns a new item that describes one key. daemons may be NULL. */
 static json_t *
 describe_key(struct zkq_call *call, const char *id, const struct daemons *daemons)
 {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * refs.c: a sorted index of the znodes of a tree.
+ */
 #include "lib/admin/refs.h"
 
 #include <inttypes.h>

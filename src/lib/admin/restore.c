@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * restore.c: converts the znodes of an export to those that an import creates.
+ */
 #include "lib/admin/restore.h"
 
 #include <assert.h>
@@ -10,9 +13,9 @@
 #include "core/model/task_end.h"
 #include "core/util/array.h"
 
-#define ROOT "/r" /* any: paths are parsed below it */
+#define ROOT "/r" /* an arbitrary root for parsing the relative paths */
 
-/* ---- what is in the export ---- */
+/* ---- parsing the export ---- */
 
 static void
 restore_parse(struct restore *restore)
@@ -32,7 +35,7 @@ restore_parse(struct restore *restore)
 	refs_sort(&restore->refs);
 }
 
-/* ---- what is to be made ---- */
+/* ---- the list of znodes to create ---- */
 
 static void
 emit(struct restore *restore, const char *path, enum node_kind kind, const char *data, size_t len, int sets)
@@ -42,7 +45,9 @@ emit(struct restore *restore, const char *path, enum node_kind kind, const char 
 
 	for (const char *p = path; turn < TURN_TASKS && *p; p++)
 		turn += *p == '/';
-	/* one that is older than its schedule, or than its pause, would count from now on */
+	/*
+	 * Create cursors last. A cursor older than its schedule or its pause would make the schedule restart from now.
+	 */
 	turn += kind == NODE_CURSOR;
 	*restored = (struct restored){ path, data, len, sets, turn, kind };
 }
@@ -66,7 +71,7 @@ emit_node(struct restore *restore, struct node node, const struct record *record
 	emit(restore, path_of(restore, &node), node.kind, data, len, 0);
 }
 
-/* Makes the znode as it was. */
+/* Restores the znode unchanged. */
 static void
 emit_same(struct restore *restore, int index, int sets)
 {
@@ -78,9 +83,9 @@ emit_same(struct restore *restore, int index, int sets)
 /* ---- segments ---- */
 
 /*
- * Whether the segment still had live tasks. If its folder of results has a stamp, the segment was empty, and tasks that
- * were still seen in it have ended since. But retention also stamps it when it thins out the results of a segment that
- * stays.
+ * Returns whether the segment still had live tasks. If done/<seg> has a stamp, the segment was empty, and any tasks
+ * that the export saw in it have ended since. The exception is a stamp that retention writes when it removes results of
+ * a live segment.
  */
 static bool
 has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
@@ -100,7 +105,7 @@ has_live_tasks(const struct restore *restore, const char *queue, uint32_t seg)
 	return thinned;
 }
 
-/* The number of the new open segment: above all that were ever used. */
+/* Returns the number of the new open segment, which is above all numbers ever used. */
 static uint32_t
 new_tail(const struct restore *restore, const char *queue, int index)
 {
@@ -148,7 +153,7 @@ emit_segment(struct restore *restore, const struct node *node)
 	emit_node(restore, node_of_segment(NODE_DEAD_SEG, node->queue, node->seg), NULL);
 }
 
-/* The results of a segment that is gone. Retention removes them by their stamp, so one that has none yet gets one. */
+/* Restores done/<seg> of a deleted segment. Retention needs its stamp, so a missing one is added. */
 static void
 emit_done(struct restore *restore, int index)
 {
@@ -309,7 +314,7 @@ emit_retry(struct restore *restore, const struct node *task, uint32_t run, const
 	if (record.retry.runs < run)
 		record.retry.runs = run;
 	record.retry.delay_ms = 0;
-	record.retry.error = "it had been given to a worker when the tree was exported";
+	record.retry.error = "it was assigned to a worker when the tree was exported";
 	record.retry.by = restore->by;
 	record.retry.at_wall_ms = restore->wall_ms;
 	emit_node(restore, node_of_token(NODE_RETRY, task->queue, task->seg, task->task.token), &record);
@@ -355,7 +360,10 @@ emit_task(struct restore *restore, int index)
 
 /* ---- requests ---- */
 
-/* One that is not valid is kept as it is: no leader may overlook it. */
+/*
+ * Records what a request asks of each of its tasks. An invalid request is restored unchanged, so that no leader
+ * overlooks it.
+ */
 static void
 add_requests(struct restore *restore, int index)
 {
@@ -385,19 +393,20 @@ compare_tasks(const struct restored_request *one, const struct restored_request 
 	return order ? order : strcmp(one->token, other->token);
 }
 
-/* The earlier one first. */
+/* Orders requests by task, and then oldest first. */
 static int
 compare_requests(const void *a, const void *b)
 {
 	const struct restored_request *one = a, *other = b;
 	int order = compare_tasks(one, other);
 
-	return order                                            ? order
-	    : one->znode->stat.czxid < other->znode->stat.czxid ? -1
-								: one->znode->stat.czxid > other->znode->stat.czxid;
+	if (order)
+		return order;
+	return one->znode->stat.czxid < other->znode->stat.czxid ? -1
+								 : one->znode->stat.czxid > other->znode->stat.czxid;
 }
 
-/* Of two that want something else the later one counts. */
+/* Merges the request 'next' into 'all'. Where they conflict, the later one wins. */
 static void
 merge_request(struct rec_request *all, const struct rec_request *next)
 {
@@ -439,7 +448,7 @@ emit_requests(struct restore *restore)
 		}
 		if (!is_waiting(restore, &node))
 			continue;
-		if (strange && !record.request.cancel) /* an end counts before all else */
+		if (strange && !record.request.cancel) /* a cancel takes precedence over everything else */
 			emit(restore, path_of(restore, &node), NODE_REQUEST, strange->znode->data, strange->znode->len,
 			    0);
 		else
@@ -449,7 +458,7 @@ emit_requests(struct restore *restore)
 
 /* ---- inboxes ---- */
 
-/* Whether the export has the task whose id this record in moved/ gives. */
+/* Returns whether the export contains the task that this entry of moved/ names. */
 static bool
 names_known(const struct restore *restore, int index)
 {
@@ -468,8 +477,8 @@ names_known(const struct restore *restore, int index)
 }
 
 /*
- * Whether this task of the inbox had got its id, as a record in moved/ says, and is in the export under that id. If it
- * was moved only after the tasks had been read, the export has it only in the inbox.
+ * Returns whether this inbox task had been moved, according to its entry in moved/, and is in the export under its new
+ * id. If it was moved only after the segments had been read, the export has it only in the inbox.
  */
 static bool
 was_moved(const struct restore *restore, int moved, int inbox)
@@ -492,8 +501,9 @@ emit_inbox(struct restore *restore, int index)
 }
 
 /*
- * Leaves out records about numbered tasks: a new inbox numbers its tasks from 0 again, and they would be taken for the
- * new ones. Also leaves out those of tasks that are in the new inbox, as these will get other ids.
+ * Restores an entry of moved/. Entries for sequential names are omitted, because the new inbox numbers its tasks from 0
+ * again, and the entries would be mistaken for those of new tasks. So are the entries of tasks that are restored to the
+ * inbox, which will get new ids.
  */
 static void
 emit_moved(struct restore *restore, int index)
@@ -505,7 +515,7 @@ emit_moved(struct restore *restore, int index)
 		emit_same(restore, index, 0);
 }
 
-/* Keeps reserved parts of the tree, and leaves out other strangers. */
+/* Restores the reserved parts of the tree, and omits other foreign znodes. */
 static void
 emit_foreign_znode(struct restore *restore, int index)
 {
@@ -602,16 +612,16 @@ emit_one(struct restore *restore, int index)
 		emit_same(restore, index, 0);
 		break;
 	case NODE_ROOT:  /* written last */
-	case NODE_TASKS: /* made anew, like some folders of a segment */
+	case NODE_TASKS: /* recreated, like some parent znodes of a segment */
 	case NODE_RETRY_SEG:
-	case NODE_CANDIDATE: /* of daemons that do not run here */
+	case NODE_CANDIDATE: /* belongs to a daemon of the old cluster */
 	case NODE_WORKER:
 	case NODE_LOGKEY:
 	case NODE_FOLDER:
 	case NODE_LIVE:
 	case NODE_CLAIM:
 	case NODE_ORDER:
-	case NODE_TASK_CHILD: /* a stranger's */
+	case NODE_TASK_CHILD: /* created by another client */
 		break;
 	default:
 		emit_same(restore, index, 0);
@@ -627,7 +637,10 @@ compare_restored(const void *a, const void *b)
 	return one->turn != other->turn ? one->turn - other->turn : strcmp(one->path, other->path);
 }
 
-/* Drops doubles: folders that every tree needs are made even if the export has them. Keeps the one with data. */
+/*
+ * Removes duplicates, keeping the copy with data. They arise because the required parent znodes are always added, even
+ * if the export has them.
+ */
 static void
 drop_duplicates(struct restore *restore)
 {

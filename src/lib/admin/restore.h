@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * restore.h: decides which znodes an import makes of an export. Pure.
+ * restore.h: decides which znodes an import creates from an export. Performs no I/O.
  *
- * An export is no snapshot, and the daemons of its cluster do not exist here. So ephemeral znodes, claims and the
- * folders of workers are left out. A task that is in two places is in the later one. A task that had been assigned
- * waits again, with the next number for its next attempt; or it is lost, if it had started and must not run twice. All
- * segments are closed, and a new one is open. Znodes of one transaction have no order; so all that was asked of a task
- * becomes one request. A job is kept only if it was accepted when the export began, and had not ended when it was read.
- * Its marks are made anew from the results of its members, so that the two agree.
+ * An export is not a consistent snapshot, and the daemons of its cluster do not exist in the new one. Therefore:
+ *
+ *     - Ephemeral znodes, claims and the assignment znodes of workers are omitted.
+ *     - A task that was found in two places is restored in the later one.
+ *     - An assigned task is requeued with the next attempt number. A started at-most-once task is lost.
+ *     - All segments are closed, and a new one is opened.
+ *     - All requests about a task are merged into one, because znodes created by one transaction have no order.
+ *     - A job is kept only if it was accepted when the export began, and had not ended when it was read. Its marks are
+ *       rebuilt from the results of its members, so that the two agree.
  */
 #pragma once
 
@@ -15,19 +18,19 @@
 #include "core/model/record.h"
 #include "lib/admin/refs.h"
 
-/* Znodes are made folder by folder, but tasks come after everything that is about them. */
+/* Znodes are created level by level, but tasks come last, after their conditions, requests and retry records. */
 #define TURN_TASKS 100
 
 struct restored {
-	const char *path; /* below the root */
+	const char *path; /* relative to the root */
 	const char *data;
 	size_t len;
-	int sets; /* how many times to set the data after the creation, as the version has a meaning */
-	int turn; /* made after everything of earlier turns */
+	int sets; /* how often to rewrite the data after the creation, to reach a data version that has a meaning */
+	int turn; /* the znode is created after all those with a lower turn */
 	enum node_kind kind;
 };
 
-/* What a request asks of one task. */
+/* The part of a request that concerns one task. */
 struct restored_request {
 	const char *queue, *token;
 	uint32_t seg;
@@ -36,8 +39,8 @@ struct restored_request {
 };
 
 struct restore_counts {
-	int64_t tasks;   /* that wait in the new tree */
-	int64_t claimed; /* of those, the ones that had been assigned to a worker */
+	int64_t tasks;   /* tasks that wait in the new tree */
+	int64_t claimed; /* waiting tasks that had been assigned to a worker */
 	int64_t inbox, results, dead;
 	int64_t lost;                  /* tasks that had started and must not run twice */
 	int64_t ended;                 /* tasks found in two places, of which the later one counts */
@@ -48,11 +51,11 @@ struct restore {
 	struct arena arena;
 	struct restored *list; /* by turn, in which parents come before their children */
 	int count, room;
-	struct record root; /* of the export */
+	struct record root; /* the root record of the export */
 	struct restore_counts counts;
-	/* of the export */
+	/* The export: */
 	const struct dump *znodes;
-	struct node *nodes; /* [znode_count]; NODE_STRANGER = not of the tree */
+	struct node *nodes; /* znode_count elements; NODE_STRANGER = a foreign znode */
 	struct refs refs;
 	int znode_count;
 	struct restored_request *wishes;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * single.c: sends one raw request and waits for its reply.
+ */
 #include "config.h"
 
 #include "lib/admin/single.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tree.c: reads the whole tree, or only its frame, with pipelined requests.
+ */
 #include "config.h"
 
 #include "lib/admin/tree.h"
@@ -10,8 +13,8 @@
 #include "lib/admin/single.h"
 #include "lib/handle/error.h"
 
-#define READS_MAX 400       /* outstanding */
-#define PROGRESS_EVERY 1000 /* znodes */
+#define READS_MAX 400       /* the maximum number of outstanding reads */
+#define PROGRESS_EVERY 1000 /* znodes between two progress items */
 
 /* The order in which the parts are read, see tree.h. */
 enum {
@@ -31,7 +34,7 @@ send_read(struct tree *tree, enum zk_request_kind kind, const char *path, uint64
 	call_send(tree->call, &(struct raw_request){ .kind = kind, .path = path }, on_reply, tree, at);
 }
 
-/* path must live as long as the tree. */
+/* Queues a znode for reading. path must live as long as the tree. */
 static void
 visit(struct tree *tree, const char *path)
 {
@@ -68,7 +71,7 @@ visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 	}
 }
 
-/* If it cannot be read which segment is open, it can only be the last one. */
+/* Visits the last segment. If the tail record is unreadable, only that one can be the open segment. */
 static void
 visit_last_segment(struct tree *tree, const struct tree_node *tasks, const struct raw_reply *reply)
 {
@@ -101,7 +104,7 @@ take_children(struct tree *tree, const struct tree_node *folder, const struct ra
 	}
 }
 
-/* Visits what else belongs to the frame, which this part names. */
+/* Visits the further parts of the frame that this part refers to. */
 static void
 follow_frame(struct tree *tree, const struct tree_node *part, const char *path, uint64_t arg)
 {
@@ -115,13 +118,13 @@ follow_frame(struct tree *tree, const struct tree_node *part, const char *path, 
 	    node.kind == NODE_TASKS)
 		send_read(tree, REQ_LIST, path, arg);
 	else if (node.kind == NODE_SEGMENT && part->stat.version > 0)
-		visit_segment(tree, node.queue, node.seg + 1); /* it is closed: there is a next one */
+		visit_segment(tree, node.queue, node.seg + 1); /* the segment is closed, so a later one exists */
 }
 
 /*
- * Takes the data of a znode. One that was deleted before it could be read is left out. An exception is a claim of many
- * tasks, whose name says everything: when a task goes back, its worker replaces the claim by others with new names,
- * which the listing did not have yet.
+ * Stores the data of a znode. A znode that was deleted before it could be read is omitted, except for a claim range,
+ * whose name contains all its information. When one of its tasks is returned, the worker replaces the range by znodes
+ * with new names, which the listing has missed.
  */
 static void
 take_data(struct tree *tree, int at, const char *path, const struct raw_reply *reply)
@@ -175,7 +178,7 @@ on_reply(void *context, uint64_t arg, const struct raw_request *request, const s
 	}
 }
 
-/* Of most folders of the frame only the names matter. */
+/* Returns whether the data of this kind of znode is read. For most parent znodes of the frame, the name is enough. */
 static bool
 is_read(const struct tree *tree, enum node_kind kind)
 {

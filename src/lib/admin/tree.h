@@ -12,15 +12,15 @@
 #include "lib/handle/requests.h"
 
 struct tree_node {
-	const char *path; /* whole; NUL-terminated like data */
-	bool known;       /* node says what it is; else a stranger */
+	const char *path; /* the absolute path; NUL-terminated, like data */
+	bool known;       /* node is valid; otherwise this is a foreign znode */
 	struct node node; /* text points into path */
 	const char *data;
 	size_t len;
 	struct znode_stat stat;
 	const struct raw_acl *acl;
 	int acl_count;
-	bool denied;            /* it may not be read: no data */
+	bool denied;            /* permission was denied, so there is no data */
 	enum znode_trust trust; /* not checked in a frame */
 };
 
@@ -29,13 +29,13 @@ struct tree {
 	struct arena arena;     /* all strings */
 	struct tree_node *list; /* in the order of reading; parents before their children */
 	int count, room;
-	/* while it is read */
+	/* Only during the reading: */
 	struct zkq_call *call;
-	struct tree_node *asked; /* to be visited */
+	struct tree_node *asked; /* the znodes still to be visited */
 	int asked_count, asked_room;
 	int wave;
 	bool want_acl;
-	bool frame; /* of tree_read_frame() */
+	bool frame; /* only the frame is read; see tree_read_frame() */
 	enum rc root_rc;
 };
 
@@ -46,10 +46,10 @@ struct tree {
  */
 int tree_read(struct tree *tree, struct zkq_call *call, bool want_acl);
 /*
- * Reads only the frame: the folders of the tree and of each queue, the records of the queues, and their open segments.
- * Costs 7 requests for each queue, however large it is.
+ * Reads only the frame: the parent znodes of the tree and of each queue, the records of the queues, and their open
+ * segments. Costs 7 requests for each queue, however large it is.
  */
 int tree_read_frame(struct tree *tree, struct zkq_call *call);
 void tree_free(struct tree *tree);
-/* The path below the root, "" for itself. */
+/* Returns the node's path relative to the root, or "" for the root itself. */
 const char *tree_below(const struct tree *tree, const struct tree_node *node);

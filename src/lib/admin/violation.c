@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * violation.c: the table of violations, and helpers that record findings and their repairs.
+ */
 #include "lib/admin/violation.h"
 
 #include <assert.h>

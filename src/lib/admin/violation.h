@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * violation.h: what is wrong with a tree, and what repairs it: for the files that check the invariants. Pure.
+ * violation.h: the findings of fsck and their repairs, shared by the files that check the invariants. Performs no I/O.
  */
 #pragma once
 
@@ -52,12 +52,12 @@ extern const struct violation_type violation_types[]; /* by code */
 
 struct violation {
 	enum violation_code code;
-	const char *path;                  /* whole */
-	const char *text;                  /* what is wrong */
-	const char *advice;                /* what to do, or what a repair does when there are ops */
+	const char *path;                  /* the absolute path */
+	const char *text;                  /* the problem */
+	const char *advice;                /* the remedy; if there are ops, a description of the repair */
 	struct raw_op ops[REPAIR_OPS_MAX]; /* a transaction that repairs this and nothing else, or fails */
 	int op_count;
-	/* the repair deletes something that a person may want to see first, so it must be asked for by its path */
+	/* The repair deletes data that an operator may want to inspect first, so it must be requested by path. */
 	bool drastic;
 };
 
@@ -68,7 +68,7 @@ struct violation_list {
 	int64_t tasks, results, dead, claims;
 };
 
-/* Whether a queue stays, or how far its deletion is. */
+/* How far the deletion of a queue has progressed; LASTING means that none was requested. */
 enum deletion_state {
 	LASTING,
 	DELETING,
@@ -83,14 +83,14 @@ struct deleted_queue {
 /* A tree that is being checked. */
 struct inspection {
 	const struct tree *tree;
-	struct deleted_queue *endings; /* the queues that do not last */
+	struct deleted_queue *endings; /* the queues that are being deleted */
 	int ending_count;
 	struct violation_list *broken;
 	struct refs refs;
-	int *items; /* of a batch, by its place in the tree; 0 = not looked at yet, -1 = it cannot be read */
+	int *items; /* the size of each batch, by its index in the tree; 0 = not yet decoded, -1 = invalid */
 };
 
-/* The znode about a task or segment, as refs_find(); NULL = there is none. */
+/* Like refs_find(), but returns the znode, or NULL if there is none. */
 const struct tree_node *violation_find(const struct inspection *state, const char *queue, uint32_t seg,
     const char *token, enum node_kind kind);
 enum deletion_state violation_ending(const struct inspection *state, const char *queue);
@@ -102,10 +102,10 @@ const char *violation_encode(const struct inspection *state, const struct record
 /* Adds a finding and returns it, so that the caller can add the operations that repair it. */
 struct violation *violation_add(const struct inspection *state, enum violation_code code, const char *path,
     const char *text, const char *advice);
-/* Reports something that can only be deleted, if a person knows that nobody needs it. */
+/* Adds a finding whose only repair is to delete the znode, which an operator must request explicitly. */
 void violation_add_drastic(const struct inspection *state, enum violation_code code, const struct tree_node *node,
     const char *text, const char *advice);
-/* Operations of the repair. Each fails if the znode has changed. */
+/* Each of these adds an operation to the repair, which fails if the znode has changed since it was read. */
 void violation_delete(struct violation *broken, const struct tree_node *node);
 void violation_check(struct violation *broken, const struct tree_node *node);
 void violation_set(struct violation *broken, const struct tree_node *node, const char *data, size_t len);
@@ -118,5 +118,5 @@ bool inspect_lives(const struct inspection *state, const struct node *claim);
 /* Reports a claim without a task. */
 void inspect_taskless(const struct inspection *state, const struct tree_node *claim, const char *text);
 
-/* inspect_queue.c: checks the segments of a queue, of which this is the folder "tasks". */
+/* inspect_queue.c: checks the segments of a queue. tasks is the queue's znode "tasks". */
 void inspect_queue(const struct inspection *state, const struct tree_node *tasks);

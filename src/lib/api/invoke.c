@@ -16,7 +16,9 @@
 #define DUMP_FLAGS (JSON_COMPACT | JSON_REAL_PRECISION(15))
 /* The longest wait for the names of the queues, which only improve an error message. */
 #define HINT_TIMEOUT_MS 2000
-/* The first picture is read at full speed: by the calls that start this soon after the first use of the cache. */
+/*
+ * Calls that start this soon after the first use of the cache are not rate-limited, so that the first view loads fast.
+ */
 #define UNPACED_MS 2000
 
 static void
@@ -40,7 +42,7 @@ explain_missing_queue(struct zkq_call *call)
 	if (nearest.name[0])
 		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
-		put_string(call->error, "hint", "zkq queue list shows those there are");
+		put_string(call->error, "hint", "see 'zkq queue list'");
 }
 
 static void
@@ -81,7 +83,10 @@ run_method(struct zkq_call *call)
 		return error;
 	const int64_t requested_ms = get_ms(call->request, "timeout_seconds", 0);
 	const int64_t timeout_ms = requested_ms ? requested_ms : method->timeout_ms;
-	/* Even a method that waits without a limit gives up if it cannot connect, unless the caller says otherwise. */
+	/*
+	 * Even a method without a timeout gives up if it cannot connect, unless the caller has set a timeout
+	 * explicitly.
+	 */
 	call_set_timeout(call, requested_ms ? requested_ms : call->handle->timeout_ms);
 	error = method->offline ? ZKQ_OK : call_connect(call);
 	if (error != ZKQ_OK)

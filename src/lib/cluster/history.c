@@ -15,9 +15,9 @@ struct history_reader {
 	int64_t open_ms;       /* the start of the unfinished step; 0 = unknown */
 	json_t *steps;         /* by position from since_ms on; null = not recorded */
 	json_t *queues;        /* the sums of each queue */
-	json_t *previous;      /* the same for the step before the unfinished one */
+	json_t *previous;      /* the sums of each queue for the step before the unfinished one */
 	json_t *open;          /* the totals of the reports, less those that were stored at open_ms */
-	int64_t created_ms;    /* of the tree; a rate does not cover the time before it */
+	int64_t created_ms;    /* when the tree was created; a rate does not cover the time before that */
 	int64_t rate_since_ms; /* the start of the time that previous covers */
 	int error;
 };

@@ -60,12 +60,12 @@ describe_cluster(struct zkq_call *call, const struct ping *ping, const json_t *d
 	put_string(reply, "leader_host", get_string(leader, "host"));
 	put_string(reply, "candidate_since", get_string(leader, "since"));
 	if (!ping->tree)
-		set_not_ready(reply, "NoTree", "there is no zkq tree; make it: zkq admin init");
+		set_not_ready(reply, "NoTree", "there is no zkq tree; create it with 'zkq admin init'");
 	else if (!leader)
-		set_not_ready(reply, "NoLeader", "no dispatcher leads; start one: zkq-dispatcher");
+		set_not_ready(reply, "NoLeader", "no dispatcher is the leader; start zkq-dispatcher");
 	else if (!ping->queues)
 		set_not_ready(reply, "NoQueue",
-		    "there is no queue yet; the leader creates the first one; others: zkq queue create");
+		    "there is no queue yet; the leader creates the first one, and 'zkq queue create' adds others");
 }
 
 static int

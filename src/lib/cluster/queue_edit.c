@@ -107,13 +107,13 @@ read_config(struct zkq_call *call, const char *name, struct config *config)
 
 /* ---- creating ---- */
 
-/* What is left of a queue with the same name: one that was deleted, or one that a user has begun to create by hand. */
+/* The remains of a queue with the same name, which was either deleted or partly created by hand. */
 struct remains {
 	enum rc retired_rc;
 	int32_t retired_version;
 	uint32_t first_segment;
 	bool has_part[QUEUE_PARTS];
-	bool used; /* it may have had tasks outside its inbox, so completing it could use an id twice */
+	bool used; /* the queue may have had tasks outside its inbox, so completing it could reuse an id */
 };
 
 static void
@@ -141,7 +141,7 @@ on_remains(void *context, const struct zk_reply *reply)
 	}
 }
 
-/* One transaction creates the whole queue, so that no client sees a part of it. */
+/* Plans one transaction that creates the whole queue, so that no client sees it incomplete. */
 static void
 plan_creation(struct plan *plan, const char *name, const struct hooks *hooks, const struct config *config,
     const struct remains *remains)
@@ -241,7 +241,7 @@ create_queue(struct zkq_call *call, const json_t *request)
 	put_string(call->reply, "name", name);
 	if (error == ZKQ_EBUSY) {
 		put_string(call->error, "code", "Deleting");
-		return call_fail(call, error, "%s: the queue of this name is still being deleted", name);
+		return call_fail(call, error, "%s: a queue with this name is still being deleted", name);
 	}
 	return error == ZKQ_EEXIST ? call_fail(call, error, "%s: the queue already exists", name) : error;
 }
@@ -372,7 +372,7 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	if (error != ZKQ_OK || get_bool(call->request, "force"))
 		return error;
 	if (get_string(queue, "unreadable"))
-		return call_fail(call, ZKQ_ENOAUTH, "%s: not deleted: you may not read %s", name,
+		return call_fail(call, ZKQ_ENOAUTH, "%s: not deleted: not allowed to read %s", name,
 		    get_string(queue, "unreadable"));
 	const bool is_default = strcmp(name, "default") == 0;
 	if (!is_default && (empty || get_bool(queue, "deleting")))
@@ -380,8 +380,8 @@ check_contents(struct zkq_call *call, const json_t *queue)
 	put_string(call->error, "code", "InUse");
 	if (is_default)
 		return call_fail(call, ZKQ_EBUSY,
-		    "default: not deleted without --force, because tasks without a queue go there");
-	put_format(call->error, "hint", "zkq queue delete --force %s deletes all of that, too", name);
+		    "default: not deleted without --force, because it receives the tasks that name no queue");
+	put_format(call->error, "hint", "'zkq queue delete --force %s' also deletes its contents", name);
 	return call_fail(call, ZKQ_EBUSY, "%s: not deleted: %s", name, get_string(contents, "summary"));
 }
 

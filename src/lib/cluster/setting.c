@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * setting.c: creates, replaces and deletes the znodes of limits and drains.
+ */
 #include "lib/cluster/setting.h"
 
 #include "lib/handle/error.h"
@@ -6,7 +9,8 @@
 int
 setting_store(struct zkq_call *call, struct node node, const struct record *record)
 {
-	const char *name = node.kind == NODE_LIMIT ? "limit" : node.kind == NODE_DRAIN_WORKER ? "drain" : "forget";
+	const char *of_worker = node.kind == NODE_DRAIN_WORKER ? "drain" : "forget";
+	const char *name = node.kind == NODE_LIMIT ? "limit" : of_worker;
 	bool exists = !record, perhaps_applied = false;
 	enum rc rc;
 

@@ -28,7 +28,7 @@ struct watch {
 	struct zkq_call *round; /* NULL between rounds */
 	int error;
 	json_t *reply;                /* the last one that was delivered */
-	int64_t started_ms, round_ms; /* of the watch and of the last round, by link_wall_ms() */
+	int64_t started_ms, round_ms; /* the start of the watch and of the last round, by link_wall_ms() */
 	int64_t as_of_ms;             /* as last delivered */
 	int64_t earliest_ms;          /* for the next round, by link_now_ms() */
 	bool connected;               /* as last delivered */

@@ -157,7 +157,7 @@ describe_worker(const struct tree_snapshot *snapshot, const struct worker *worke
 		state = record ? "draining" : "lost";
 	/* The worker has restarted, but is still responsible for the tasks of this incarnation. */
 	if (!record && worker->live == LIVE_THERE && worker->draining)
-		unfit = "processes of its earlier life do not die";
+		unfit = "processes of its previous incarnation cannot be killed";
 	put_string(item, "name", worker->name);
 	put_string(item, "state", state);
 	put_string(item, "unfit", unfit);
@@ -212,7 +212,7 @@ struct roster_reader {
 	struct zkq_call *call;
 	roster_fn *each;
 	void *context;
-	enum rc rc; /* of the request for the children */
+	enum rc rc; /* the result of listing the children */
 };
 
 static void
@@ -242,7 +242,7 @@ worker_read_roster(struct zkq_call *call, roster_fn *each, void *context)
 
 struct known_workers {
 	json_t *items;
-	json_t *names; /* of the items, as a set */
+	json_t *names; /* the set of the names in items */
 };
 
 static void
@@ -260,7 +260,7 @@ add_down_worker(void *context, const char *name, const struct rec_worker *record
 struct listing {
 	struct zkq_call *call;
 	json_t *items;
-	enum rc rc; /* of the request for the children */
+	enum rc rc; /* the result of listing the children */
 };
 
 static void

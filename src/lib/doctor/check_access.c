@@ -9,7 +9,7 @@
 #include "lib/doctor/finding.h"
 
 #define ZNODES(znodes) TEXT("path", (znodes).path), NUMBER("count", (znodes).count)
-/* For a row of describe_access(). */
+/* A template fragment for a row of describe_access(). */
 #define ON_WORKERS "on <worker {worker}><{count} workers>"
 /* clang-format off */
 #define MEMBER(row, key) { key, json_incref(json_object_get(row, key)) }
@@ -101,7 +101,7 @@ check_task_users(const struct checker *checker)
 		else if (has_string(row, "user", ""))
 			REPORT(checker, LEVEL_NOTE, "TasksRunAsWorker", "queue {queue}",
 			    "its tasks run as the worker's own user " ON_WORKERS ", and can read its key",
-			    "let root start the worker there: see USERS in zkq-worker(8)", row, { ACCESS(row) });
+			    "start the worker there as root; see USERS in zkq-worker(8)", row, { ACCESS(row) });
 	}
 	json_decref(rows);
 }
@@ -137,8 +137,8 @@ check_trust(const struct checker *checker)
 		    .values = { ZNODES(facts->open_schedules) });
 	if (facts->open_path)
 		REPORT(checker, LEVEL_WARNING, "TreeOpen", "{path}",
-		    "everybody who reaches ZooKeeper can change it, and so run commands on the workers",
-		    "close it: zkq admin secure; or guard the port; see SECURITY in zkq(7)",
+		    "any client that can reach ZooKeeper can change it, and so run commands on the workers",
+		    "close it with zkq admin secure, or firewall the ZooKeeper port; see SECURITY in zkq(7)",
 		    .values = { TEXT("path", facts->open_path) });
 }
 
@@ -166,7 +166,7 @@ check_open(const struct checker *checker)
 	if (keyless)
 		REPORT(checker, LEVEL_WARNING, "AccessKeyMissing", "key {access_key}",
 		    "{daemon} does not have it<, and {others} more>",
-		    "copy the key file there, and reload the daemons; zkq admin key names them",
+		    "copy the key file there, and reload the daemons; zkq admin key lists them",
 		    .values = { TEXT("access_key", checker->facts->key), TEXT("daemon", first),
 			NUMBER("others", keyless - 1) });
 	check_task_users(checker);

@@ -23,7 +23,7 @@
 #define SERVER(server) TEXT("server", (server)->name)
 #define TIMEOUTS(facts) SECONDS("granted_seconds", (facts)->granted_ms), SECONDS("requested_seconds", (facts)->asked_ms)
 #define DIRECTION(offset_ms) TEXT("direction", (offset_ms) > 0 ? "ahead of" : "behind")
-#define NAME_ALL_SERVERS "name all servers in --zk (ZKQ_ZK, zkq.conf)"
+#define NAME_ALL_SERVERS "list all servers in --zk (ZKQ_ZK, zkq.conf)"
 #define SEPARATE_DISK "give its transaction log (dataLogDir) a disk of its own"
 
 static int
@@ -58,16 +58,16 @@ check_server(const struct checker *checker, const struct fact_server *server)
 		    "servers do",
 		    .values = { SERVER(server), TEXT("error", server->why) });
 	else if (server->idle)
-		REPORT(checker, LEVEL_WARNING, "ServerNotServing", "{server}", "up, but it serves no requests",
-		    "see its log: it is not part of a majority", .values = { SERVER(server) });
+		REPORT(checker, LEVEL_WARNING, "ServerNotServing", "{server}", "running, but not serving requests",
+		    "see its log: it is not part of a quorum", .values = { SERVER(server) });
 	else if (server->srvr == NOT_ALLOWED)
 		REPORT(checker, LEVEL_NOTE, "ServerStatusDenied", "{server}",
 		    "reachable, but the command srvr is disabled",
 		    "in its zoo.cfg: 4lw.commands.whitelist=srvr,conf,mntr", .values = { SERVER(server) });
 	else if (server->srvr == NOT_SAID)
 		REPORT(checker, LEVEL_WARNING, "ServerSilent", "{server}", "accepts connections, but does not answer",
-		    "it may hang, be frozen, overloaded, in a long garbage collection: see its log; or this is the "
-		    "port for TLS or of another service",
+		    "see its log: it may be hung, overloaded or in a long garbage collection; or this port belongs "
+		    "to TLS or to another service",
 		    .values = { SERVER(server) });
 	else
 		REPORT(checker, LEVEL_OK, "ServerOk", "{server}",
@@ -97,12 +97,13 @@ check_ensemble(const struct checker *checker)
 	}
 	if (leaders > 1 || (standalone && known > 1))
 		REPORT(checker, LEVEL_ERROR, "SeveralEnsembles", "ensemble",
-		    "these servers are not of one ensemble: {leaders} lead, {standalone} are standalone",
-		    "name the servers of one ensemble only in --zk (ZKQ_ZK, zkq.conf)",
+		    "these servers are not one ensemble: {leaders} are leaders, {standalone} are standalone",
+		    "list only the servers of one ensemble in --zk (ZKQ_ZK, zkq.conf)",
 		    .values = { NUMBER("leaders", leaders), NUMBER("standalone", standalone) });
 	else if (standalone)
 		REPORT(checker, LEVEL_NOTE, "Standalone", "ensemble",
-		    "one server alone: while it is down nothing works", "three servers survive the loss of one");
+		    "a single server: the cluster stops while it is down",
+		    "run three servers to survive the loss of one");
 	else if (known == facts->server_count && known && !leaders)
 		REPORT(checker, LEVEL_NOTE, "EnsembleLeaderNotListed", "ensemble", "its leader is not in the list",
 		    NAME_ALL_SERVERS);
@@ -168,7 +169,8 @@ check_versions(const struct checker *checker)
 			    "and tickTime",
 			    "use ZooKeeper's own servers if you need zkq audit", .values = { SERVER(server) });
 		if (first && compare_versions(first->version, server->version) != 0)
-			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}", "another version than {other}",
+			REPORT(checker, LEVEL_NOTE, "ServerVersionsDiffer", "{server}",
+			    "runs a different version than {other}",
 			    "fine while upgrading; afterwards, use one version",
 			    .values = { SERVER(server), TEXT("other", first->name) });
 		first = first ? first : server;
@@ -192,7 +194,7 @@ check_four_letter(const struct checker *checker)
 	if (first)
 		REPORT(checker, LEVEL_NOTE, "ServerDetailsDenied", "{server}< and {others} more>",
 		    "configuration and counters are not available",
-		    "to have limits, disks and sizes checked, too, in zoo.cfg for the time of the check: "
+		    "to also check limits, disks and sizes, temporarily set in zoo.cfg: "
 		    "4lw.commands.whitelist=srvr,conf,mntr",
 		    .values = { SERVER(first), NUMBER("others", count - 1) });
 }
@@ -214,28 +216,28 @@ check_session_timeout(const struct checker *checker)
 	const struct fact_server *conf = first_with_conf(facts);
 
 	if (facts->granted_ms < facts->asked_ms)
-		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session time-out",
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutLowered", "session timeout",
 		    "{granted_seconds} instead of {requested_seconds}",
 		    "in zoo.cfg: maxSessionTimeout={suggested_ms} (its default is 20 x tickTime)",
 		    .values = { TIMEOUTS(facts), NUMBER("suggested_ms", facts->asked_ms * 4) });
 	else if (facts->granted_ms > facts->asked_ms)
-		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session time-out",
-		    "{granted_seconds} instead of {requested_seconds}: lost daemons are noticed later",
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutRaised", "session timeout",
+		    "{granted_seconds} instead of {requested_seconds}: lost daemons are detected later",
 		    "in zoo.cfg: a smaller tickTime, or minSessionTimeout", .values = { TIMEOUTS(facts) });
 	else if (facts->granted_ms < SESSION_SHORT_MS)
-		REPORT(checker, LEVEL_WARNING, "SessionTimeoutShort", "session time-out",
-		    "{granted_seconds}: a pause of that length costs a daemon its session", "request 10s",
+		REPORT(checker, LEVEL_WARNING, "SessionTimeoutShort", "session timeout",
+		    "{granted_seconds}: a daemon that stalls for this long loses its session", "request 10s",
 		    .values = { TIMEOUTS(facts) });
 	else
-		REPORT(checker, LEVEL_OK, "SessionOk", "session time-out",
+		REPORT(checker, LEVEL_OK, "SessionOk", "session timeout",
 		    "{granted_seconds} as requested<, with {server}>",
 		    .values = { TIMEOUTS(facts), TEXT("server", facts->server) });
 	if (!conf || conf->sync_limit * conf->tick_ms <= facts->granted_ms / 4)
 		return;
 	const int64_t suggested = facts->granted_ms / 4 / conf->tick_ms;
 	REPORT(checker, LEVEL_NOTE, "SyncLimitHigh", "syncLimit",
-	    "{sync_limit} x {tick_ms} ms: a server that is cut off shows an old tree for up to {stale_seconds}",
-	    "in zoo.cfg: syncLimit={suggested}, or a longer session time-out of the daemons",
+	    "{sync_limit} x {tick_ms} ms: a partitioned server can serve stale data for up to {stale_seconds}",
+	    "in zoo.cfg: syncLimit={suggested}, or a longer session timeout of the daemons",
 	    .values = { NUMBER("sync_limit", conf->sync_limit), NUMBER("tick_ms", conf->tick_ms),
 		SECONDS("stale_seconds", conf->sync_limit * conf->tick_ms),
 		NUMBER("suggested", suggested > 1 ? suggested : 1) });
@@ -251,7 +253,7 @@ check_session(const struct checker *checker)
 		    "see SECURITY in zkq(7)");
 	else if (!facts->connected)
 		REPORT(checker, LEVEL_ERROR, "NoSession", "session", "none: {error}",
-		    "see the servers above; do more than half of them run?",
+		    "check the servers above: more than half of them must be running",
 		    .values = { TEXT("error", facts->trouble) });
 	else
 		check_session_timeout(checker);
@@ -326,18 +328,18 @@ check_server_load(const struct checker *checker, const struct fact_server *serve
 		    .values = { SERVER(server) });
 	if (server->latency_avg_ms >= SLOW_MS)
 		REPORT(checker, server->latency_avg_ms >= VERY_SLOW_MS ? LEVEL_WARNING : LEVEL_NOTE, "LatencyHigh",
-		    "{server}", "average latency {latency_ms} ms", SEPARATE_DISK "; look for long pauses of Java",
+		    "{server}", "average latency {latency_ms} ms",
+		    SEPARATE_DISK "; look for long garbage collection pauses",
 		    .values = { SERVER(server),
 			NUMBER("latency_ms",
 			    server->latency_avg_ms < INT32_MAX ? server->latency_avg_ms : INT32_MAX) });
 	if (server->outstanding >= BUSY)
-		REPORT(checker, LEVEL_WARNING, "RequestsOutstanding", "{server}", "{requests} requests wait",
-		    "look for other clients that use it; above 1,000 it stops reading",
+		REPORT(checker, LEVEL_WARNING, "RequestsOutstanding", "{server}", "{requests} outstanding requests",
+		    "look for other clients that load it; above 1,000, it throttles all clients",
 		    .values = { SERVER(server), NUMBER("requests", server->outstanding) });
 	if (server->slow_syncs > 0)
-		REPORT(checker, LEVEL_WARNING, "SlowDisk", "{server}",
-		    "{count} times a write to disk took longer than a second", SEPARATE_DISK,
-		    .values = { SERVER(server), NUMBER("count", server->slow_syncs) });
+		REPORT(checker, LEVEL_WARNING, "SlowDisk", "{server}", "{count} disk writes took longer than a second",
+		    SEPARATE_DISK, .values = { SERVER(server), NUMBER("count", server->slow_syncs) });
 	if (server->data_bytes > DATA_LARGE)
 		REPORT(checker, LEVEL_WARNING, "DataLarge", "{server}", "the tree has {megabytes} MB",
 		    "delete data that is no longer needed, and check -Xmx of the server",
@@ -362,7 +364,8 @@ check_clock(const struct checker *checker)
 	const int64_t least_ms = llabs(facts->clock_off_ms) - facts->clock_doubt_ms;
 
 	if (facts->clock_known && least_ms > CLOCK_OFF_MS)
-		REPORT(checker, LEVEL_WARNING, "ClockSkew", "clock", "ours is {skew_seconds} {direction} the server's",
+		REPORT(checker, LEVEL_WARNING, "ClockSkew", "clock",
+		    "the local clock is {skew_seconds} {direction} the server's",
 		    "run an NTP service on both; displayed times are wrong, but no decision depends on them",
 		    .values = { SECONDS("skew_seconds", least_ms), DIRECTION(facts->clock_off_ms) });
 	else if (facts->clock_known)

@@ -16,7 +16,7 @@
 #define OPTIONS "--zk {hosts}< --root {root}>"
 #define OPTION_VALUES(facts) \
 	TEXT("hosts", (facts)->hosts), TEXT("root", strcmp((facts)->root, "/zkq") != 0 ? (facts)->root : NULL)
-#define TASKS_WAIT "{waiting} {waiting|task waits|tasks wait}"
+#define TASKS_WAIT "{waiting} {waiting|task is|tasks are} waiting"
 
 void
 check_root(const struct checker *checker)
@@ -25,21 +25,21 @@ check_root(const struct checker *checker)
 
 	if (facts->root_state == ROOT_ABSENT)
 		REPORT(checker, LEVEL_ERROR, "NoTree", "{path}", "there is no zkq tree",
-		    "make it: sudo zkq admin init " OPTIONS, .values = { ROOT(facts), OPTION_VALUES(facts) });
+		    "create it: sudo zkq admin init " OPTIONS, .values = { ROOT(facts), OPTION_VALUES(facts) });
 	else if (facts->root_state == ROOT_DENIED)
-		REPORT(checker, LEVEL_ERROR, "RootUnreadable", "{path}", "may not be read", "{key_advice}",
+		REPORT(checker, LEVEL_ERROR, "RootUnreadable", "{path}", "permission denied", "{key_advice}",
 		    .values = { ROOT(facts), KEY_ADVICE(facts) });
 	else if (facts->root_state == ROOT_FOREIGN)
-		REPORT(checker, LEVEL_ERROR, "RootForeign", "{path}", "is there, but is not zkq's",
+		REPORT(checker, LEVEL_ERROR, "RootForeign", "{path}", "exists, but is not a zkq tree",
 		    "choose another --root (ZKQ_ROOT)", .values = { ROOT(facts) });
 	else if (facts->root_state == ROOT_HALF)
 		REPORT(checker, LEVEL_ERROR, "ImportUnfinished", "{path}",
-		    "an import has not finished: dispatchers wait", "run the same import again to continue it",
-		    .values = { ROOT(facts) });
+		    "an import has not finished, so the dispatchers are waiting",
+		    "run the same import again to continue it", .values = { ROOT(facts) });
 	else if (facts->root_state == ROOT_PARTLY)
 		REPORT(checker, LEVEL_ERROR, "PartUnreadable", "{path}",
 		    "cannot be read, although the root can: tasks are not shown",
-		    "{key_advice}; or, if rights were being changed, finish that: zkq admin secure",
+		    "{key_advice}; or, if zkq admin secure was interrupted, run it again",
 		    .values = { TEXT("path", facts->denied), KEY_ADVICE(facts) });
 	else if (facts->root_state == ROOT_GOOD)
 		REPORT(checker, LEVEL_OK, "RootOk", "{path}", "format {format}<, cluster {cluster}>",
@@ -57,7 +57,7 @@ check_permissions(const struct checker *checker)
 		allowed += has_string(probe, "result", "allowed");
 		if (has_string(probe, "result", "quota") && full++ == 0)
 			REPORT(checker, LEVEL_ERROR, "QuotaExceeded", "{path}",
-			    "nothing can be added: a quota in ZooKeeper is used up",
+			    "nothing can be added: a ZooKeeper quota is exhausted",
 			    "raise it in zkCli.sh: see listquota and setquota", probe);
 		else if (has_string(probe, "result", "denied"))
 			REPORT(checker, LEVEL_WARNING, "PermissionDenied", "{path}", "you are not allowed to {action}",
@@ -67,7 +67,7 @@ check_permissions(const struct checker *checker)
 		REPORT(checker, LEVEL_NOTE, "PermissionsNotChecked", "permissions",
 		    "permissions and clock were not checked", "run it without --no-write");
 	else if (allowed && allowed == json_array_size(facts->permissions))
-		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "everything is allowed that was tried");
+		REPORT(checker, LEVEL_OK, "PermissionsOk", "permissions", "all tested operations are allowed");
 }
 
 void
@@ -93,7 +93,7 @@ check_leader(const struct checker *checker)
 	const json_t *leader = json_array_get(facts->dispatchers, 0);
 
 	if (!leader)
-		REPORT(checker, LEVEL_ERROR, "NoLeader", "dispatcher", "nobody leads: tasks wait",
+		REPORT(checker, LEVEL_ERROR, "NoLeader", "dispatcher", "no leader: no tasks are started",
 		    "start one: systemctl start zkq-dispatcher, or zkq-dispatcher " OPTIONS
 		    "; if it runs: journalctl -u zkq-dispatcher",
 		    .values = { OPTION_VALUES(facts) });
@@ -112,11 +112,11 @@ check_leader(const struct checker *checker)
 		    "see its log; give it the access key, or repair the ACLs: zkq admin secure", leader);
 	else if (json_array_size(facts->dispatchers) == 1)
 		REPORT(checker, LEVEL_NOTE, "NoStandby", "dispatcher",
-		    "{name} on {host} leads, candidate since {candidate_seconds}, alone",
-		    "start a second one on another host: it takes over when this one fails", leader);
+		    "{name} on {host} leads, candidate since {candidate_seconds}; no standby",
+		    "start a second dispatcher on another host, to take over if this one fails", leader);
 	else
 		REPORT(checker, LEVEL_OK, "LeaderOk", "dispatcher",
-		    "{name} on {host} leads, candidate since {candidate_seconds}; {standbys} stand by", NULL, leader,
+		    "{name} on {host} leads, candidate since {candidate_seconds}; {standbys} on standby", NULL, leader,
 		    { NUMBER("standbys", json_array_size(facts->dispatchers) - 1) });
 }
 
@@ -146,11 +146,11 @@ check_worker(const struct checker *checker, const json_t *worker)
 		    "check its host; its tasks run elsewhere after lost-after", worker);
 	else if (has_string(worker, "state", "degraded"))
 		REPORT(checker, LEVEL_WARNING, "WorkerDegraded", "worker {name}",
-		    "degraded: it takes no new tasks: {unfit}", "check its host; it takes tasks again by itself",
-		    worker);
+		    "unhealthy, so it takes no new tasks: {unfit}",
+		    "check its host; it resumes automatically when it is healthy", worker);
 	else if (has_string(worker, "state", "draining"))
 		REPORT(checker, LEVEL_NOTE, "WorkerDraining", "worker {name}",
-		    "draining, {claims} {claims|claim|claims} left", "nothing, if that is intended", worker);
+		    "draining, {claims} {claims|claim|claims} left", "no action needed if this is intended", worker);
 	if (get_string(worker, "failing"))
 		REPORT(checker, LEVEL_WARNING, "WorkerFailing", "worker {name}",
 		    "several tasks of queue {failing} have failed there in a row",
@@ -181,11 +181,11 @@ check_workers(const struct checker *checker)
 		REPORT(checker, LEVEL_OK, "WorkersOk", "workers", "{up} up", .values = { NUMBER("up", up) });
 	else if (draining + degraded)
 		REPORT(checker, LEVEL_WARNING, "NoWorkerAvailable", "workers",
-		    "none takes new tasks: {draining} draining, {degraded} degraded",
+		    "none takes new tasks: {draining} draining, {degraded} unhealthy",
 		    "start another one, or end a drain: zkq worker resume NAME",
 		    .values = { NUMBER("draining", draining), NUMBER("degraded", degraded) });
 	else
-		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up: nothing runs",
+		REPORT(checker, LEVEL_WARNING, "NoWorker", "workers", "none is up, so no tasks can run",
 		    "on a host: systemctl start zkq-worker, or zkq-worker " OPTIONS
 		    "; if it runs: journalctl -u zkq-worker",
 		    .values = { OPTION_VALUES(checker->facts) });
@@ -266,7 +266,7 @@ check_queue(const struct checker *checker, const json_t *queue)
 
 	if (get_string(queue, "unreadable"))
 		REPORT(checker, LEVEL_ERROR, "QueueUnreadable", "queue {name}",
-		    "you may not read {unreadable}: not all of its tasks are shown", "{key_advice}", queue,
+		    "not allowed to read {unreadable}, so some of its tasks may not be shown", "{key_advice}", queue,
 		    { KEY_ADVICE(checker->facts) });
 	if (get_bool(queue, "paused"))
 		REPORT(checker, LEVEL_NOTE, "QueuePaused", "queue {name}", "paused< by {paused_by}><: {paused_reason}>",
@@ -279,11 +279,13 @@ check_queue(const struct checker *checker, const json_t *queue)
 		check_queue_workers(checker, queue);
 	if (get_bool(queue, "full"))
 		REPORT(checker, LEVEL_WARNING, "QueueFull", "queue {name}",
-		    "full: tasks use all memory of the ZooKeeper servers that they may have; no more are accepted",
-		    "more workers, smaller tasks, or --tree-memory of the dispatchers: see MEMORY in zkq(7)", queue);
+		    "full: tasks have used up their share of the ZooKeeper servers' memory; no more are accepted",
+		    "add workers, submit smaller tasks, or raise the dispatchers' --tree-memory; see MEMORY in "
+		    "zkq(7)",
+		    queue);
 	if (max_waiting > 0 && (double)waiting > 0.9 * (double)max_waiting)
 		REPORT(checker, LEVEL_WARNING, "QueueNearlyFull", "queue {name}",
-		    "{waiting} of {max_waiting} tasks wait",
+		    "{waiting} of at most {max_waiting} tasks are waiting",
 		    "start more workers; when it is full, no more tasks are accepted", queue);
 	if (get_int(queue, "undelivered", 0))
 		REPORT(checker, LEVEL_WARNING, "NotificationsFailing", "queue {name}",
@@ -322,13 +324,14 @@ check_schedules(const struct checker *checker)
 		    "set it again: zkq cron set -Q {queue} {name} ...", schedule, { NUMBER("others", others) });
 	if ((schedule = find_first(all, "overdue", NULL, &others)))
 		REPORT(checker, LEVEL_WARNING, "ScheduleOverdue", what,
-		    "overdue: no task has been done for longer than it should",
+		    "overdue: no run has succeeded within the expected time",
 		    "zkq cron show -Q {queue} {name} lists its recent runs", schedule, { NUMBER("others", others) });
 	if ((schedule = find_first(all, "other_rules", NULL, &others)))
 		REPORT(checker, LEVEL_WARNING, "ScheduleZoneRulesDiffer", what,
 		    "was set with other rules for {zone} than this machine has, and may run at the wrong hour",
-		    "update tzdata here; if this stays, set it again: zkq cron set -Q {queue} {name} ...", schedule,
-		    { NUMBER("others", others) });
+		    "update tzdata here; if the warning persists, set the schedule again: zkq cron set -Q {queue} "
+		    "{name} ...",
+		    schedule, { NUMBER("others", others) });
 	find_first(all, "paused", NULL, &others);
 	if (json_array_size(all))
 		REPORT(checker, LEVEL_OK, "SchedulesOk", "schedules", "{schedules}, {paused} of them paused",
@@ -351,7 +354,7 @@ check_foreign_znodes(const struct checker *checker)
 
 	if (foreign->count)
 		REPORT(checker, LEVEL_NOTE, "ForeignZnodes", "{path}",
-		    foreign->count > 1 ? "and {others} more are not zkq's" : "is not zkq's",
+		    foreign->count > 1 ? "and {others} more do not belong to zkq" : "does not belong to zkq",
 		    "find out who created it, and delete what is not needed: zkq admin fsck lists them",
 		    .values = { TEXT("path", foreign->path), NUMBER("others", foreign->count - 1) });
 }

@@ -190,7 +190,7 @@ read_schedules(struct doctor *doctor)
 static int
 read_structure(struct doctor *doctor)
 {
-	/* What cannot be read would appear to be missing. */
+	/* Unreadable znodes would appear to be missing. */
 	EACH_ITEM (queue, doctor->facts.queues)
 		if (get_string(queue, "unreadable"))
 			return ZKQ_OK;

@@ -34,7 +34,7 @@ number_of(const char *text, const char *key)
 	return end == value || number < 0 ? UNKNOWN : number;
 }
 
-/* "3.8.0-..., built on ..." */
+/* Parses a version such as "3.8.0-..., built on ...". */
 static void
 read_version(struct fact_server *server, const char *text)
 {

@@ -36,7 +36,7 @@ struct fact_server {
 	double latency_avg_ms;
 	int64_t outstanding;
 	int64_t tick_ms, sync_limit, max_connections;          /* from conf */
-	bool in_tmp;                                           /* a reboot removes its data */
+	bool in_tmp;                                           /* the data is in /tmp, where a reboot removes it */
 	int64_t data_bytes, slow_syncs, open_files, max_files; /* from mntr */
 	bool large_known, large_ok;                            /* whether it accepts requests of 900 kB */
 };
@@ -57,7 +57,7 @@ struct fact_znodes {
 };
 
 struct facts {
-	const char *hosts, *root, *version; /* of this program */
+	const char *hosts, *root, *version; /* the settings and the version of this program */
 	const char *own_host;               /* the name of this machine */
 	const char *key_advice;             /* how to get the right access key */
 	bool no_write;
@@ -65,13 +65,13 @@ struct facts {
 	struct fact_server *servers;
 	int server_count;
 	int quorum_ports;           /* quorum and election ports in the ensemble's configuration; 0 = unknown */
-	const char *quorum_reached; /* those that accept connections from here, "zk1:3888, ..."; NULL = none */
-	bool on_server;             /* one of them is on this machine */
+	const char *quorum_reached; /* the ports that accept connections from here, "zk1:3888, ..."; NULL = none */
+	bool on_server;             /* a server of the ensemble runs on this machine */
 
 	bool connected;
 	const char *trouble;          /* why there is no session */
-	const char *server;           /* of the session */
-	int64_t asked_ms, granted_ms; /* the session timeout */
+	const char *server;           /* the server that the session is connected to */
+	int64_t asked_ms, granted_ms; /* the requested and the negotiated session timeout */
 	bool clock_known;
 	int64_t clock_off_ms, clock_doubt_ms; /* our clock minus the server's, and the margin of error */
 
@@ -79,7 +79,7 @@ struct facts {
 	const char *denied;
 	int format;
 	const char *cluster;
-	const char *key; /* the mark of the newest access key; NULL = the root names none */
+	const char *key; /* the fingerprint of the newest access key; NULL = the root names none */
 	enum tree_trust trust;
 	const char *open_path;             /* the highest part of the tree that every client may change, or NULL */
 	struct fact_znodes untrusted;      /* in a closed tree: ZNODE_UNTRUSTED, or unreadable for us */
@@ -92,14 +92,15 @@ struct facts {
 
 	/* The items of dispatcher.list, with "candidate_seconds". */
 	json_t *dispatchers;
-	/* Those of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
+	/* The items of worker.list, with "output_error" if this machine cannot connect to the address in "log". */
 	json_t *workers;
 	/*
-	 * Those of queue.list, with "submitters", "inbox_age_seconds", "full" (the leader accepts no tasks), "checked"
-	 * (a number of waiting tasks), "misfits" (those of them that no worker matches) and "misfit" (an example).
+	 * The items of queue.list, with "submitters", "inbox_age_seconds", "full" (the leader accepts no tasks),
+	 * "checked" (a number of waiting tasks), "misfits" (how many of these no worker matches) and "misfit" (an
+	 * example).
 	 */
 	json_t *queues;
-	/* Those of schedule.list, with "other_rules" if this machine has other rules for the time zone. */
+	/* The items of schedule.list, with "other_rules" if this machine has other rules for the time zone. */
 	json_t *schedules;
 	json_t *violations;  /* the findings of admin.fsck about the structure */
 	json_t *permissions; /* "path", "action" and "result": "allowed", "denied", "missing" or "quota" */

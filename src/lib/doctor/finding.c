@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * finding.c: expands the templates of a finding into its JSON item.
+ */
 #include "config.h"
 
 #include "lib/doctor/finding.h"

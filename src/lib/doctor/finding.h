@@ -37,7 +37,7 @@ struct finding {
 	enum level level;
 	const char *code;
 	const char *what;  /* the object that was checked */
-	const char *value; /* what was found */
+	const char *value; /* the observation */
 	const char *next;  /* the remedy; NULL for LEVEL_OK */
 	/* An object whose members are values too, as far as the templates use them. May be NULL. */
 	const json_t *subject;

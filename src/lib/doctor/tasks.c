@@ -17,7 +17,7 @@
 #include "lib/doctor/finding.h"
 #include "lib/task/describe.h"
 
-#define WAITING_SAMPLES 100 /* tasks of each queue */
+#define WAITING_SAMPLES 100 /* waiting tasks examined per queue */
 #define PAUSE_FIRST_MS 500  /* between two snapshots; it doubles each time */
 #define PAUSE_MAX_MS 4000
 
@@ -26,7 +26,7 @@ struct survey {
 	struct tree_snapshot snapshot;
 	struct task_id ready[STALLED_MAX]; /* the tasks that were next in the first snapshot */
 	int count;
-	bool moved; /* one of them is no longer ready */
+	bool moved; /* at least one of those tasks is no longer ready */
 };
 
 static struct task_id

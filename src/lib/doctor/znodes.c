@@ -136,7 +136,10 @@ depth(const char *path)
 	return count;
 }
 
-/* Of an id "NAME:HASH", only the name is reported, because not every user may see hashes. */
+/*
+ * Adds the holder of an ACL entry to the queue's submitters. For an id "NAME:HASH", only the name is reported, because
+ * not every user may see hashes.
+ */
 static void
 add_submitter(struct doctor *doctor, json_t *queue, const struct raw_acl *entry)
 {

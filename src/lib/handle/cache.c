@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * cache.c: the read cache of a handle, and its request budget.
+ */
 #include "config.h"
 
 #include "lib/handle/cache.h"
@@ -17,7 +20,7 @@
 #define BURST_MS 100
 /* After a reconnect, the client sends the paths of all its watches in one request, which must stay below 1 MB. */
 #define WATCH_BYTES_MAX 600000
-/* Of the replies that never change: about 20,000 results. */
+/* The size limit for cached replies that never change; enough for about 20,000 results. */
 #define CONSTANT_BYTES_MAX (16 << 20)
 #define PROBE_MS 1000
 
@@ -28,7 +31,7 @@ struct cache_entry {
 	bool pending; /* the cache has sent this request by itself, and has no reply yet */
 	bool unprotected;
 	struct znode_stat stat;
-	char *data; /* of a listing: a NUL, and the names, each followed by a NUL */
+	char *data; /* for a listing: a NUL, and then the names, each followed by a NUL */
 	size_t len;
 	int child_count;
 	char key[]; /* the kind of the request as a digit, and the path */
@@ -294,7 +297,7 @@ cache_handle_event(struct zkq *handle, const struct core_event *event)
 		handle->cache.probing = false;
 		return false;
 	}
-	/* What this watch is for may have changed before it was set. */
+	/* The znode may have changed before this additional watch was set. */
 	cache_store(handle, reply);
 	return reply->rc == RC_OK;
 }

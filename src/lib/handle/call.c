@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * call.c: runs each call as a coroutine, and implements its blocking operations.
+ */
 #include "config.h"
 
 #include "lib/handle/call.h"

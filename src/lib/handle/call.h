@@ -36,17 +36,20 @@ struct zkq_call {
 	bool polling;        /* replies do not count as progress; see call_sleep() */
 	bool sets_watches;   /* call_read() leaves a watch with every read */
 	bool watch_fired;    /* set when a watch of the handle fires or may have been lost */
-	bool watched;        /* it is a round of cluster.watch; setting watch_fired asks for another round */
+	bool watched;        /* this call is a round of cluster.watch; setting watch_fired asks for another round */
 	bool cached;         /* call_read() uses the cache of the handle; see cache.h */
-	bool paced;          /* its requests wait for the budget of the handle */
+	bool paced;          /* the call's requests wait for the budget of the handle */
 	int unsent;          /* requests that call_read() has yet to send in its current pass */
 	int64_t busy_ms;     /* with watched: how long the method has computed */
-	/* zkq_call_json(), for a method that starts another one. The table of methods is above them all. */
+	/*
+	 * Points to zkq_call_json(), for a method that starts another. A direct call would form a cycle between the
+	 * files.
+	 */
 	int (*start_call)(struct zkq *handle, const char *method, json_t *request, zkq_json_item_fn *on_item,
 	    zkq_json_reply_fn *on_reply, void *context, struct zkq_call **started);
 
 	/* Private: */
-	int snapshots;         /* with cached: how many it holds */
+	int snapshots;         /* with cached: the number of snapshots that the call holds */
 	size_t replayed_bytes; /* from the cache, since it last let other calls run */
 	struct zkq_call *prev, *next;
 	const struct method *method;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connect.c: waits for the first session, and explains why there is none.
+ */
 #include "config.h"
 
 #include "lib/handle/connect.h"
@@ -98,7 +101,7 @@ call_connect(struct zkq_call *call)
 		error = refused ? ZKQ_EUNREACHABLE : wait_for_session(call, NEVER);
 	if (error != ZKQ_EUNREACHABLE)
 		return error;
-	put_format(call->error, "hint", "%stry again, or name other servers (--zk, ZKQ_ZK)",
+	put_format(call->error, "hint", "%stry again, or specify other servers (--zk, ZKQ_ZK)",
 	    call->reads ? "" : "nothing was sent: ");
 	return call_fail(call, error, "cannot reach ZooKeeper at %.300s%s%s%s", handle->connect_string,
 	    refused ? "" : " in ", refused ? "" : duration_exact(call->timeout_ms, waited), describe_trouble(call));

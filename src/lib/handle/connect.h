@@ -8,10 +8,12 @@
 
 /*
  * Blocks until the handle has had a session, and no other call accepts any tree. After ZKQ_EUNREACHABLE, the call's
- * error says why there is none.
+ * error gives the reason.
  */
 int call_connect(struct zkq_call *call);
-/* Describes the connection for people: "connecting to zk1:2181: connection refused". Allocated in the call's arena. */
+/*
+ * Describes the connection for a message: "connecting to zk1:2181: connection refused". Allocated in the call's arena.
+ */
 const char *call_connection_state(struct zkq_call *call);
 
 /*

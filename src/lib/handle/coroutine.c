@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * coroutine.c: coroutines based on ucontext, with support for sanitizers.
+ */
 #include "config.h"
 
 #include "lib/handle/coroutine.h"
@@ -17,7 +20,7 @@
 /* The lowest part of the stack is inaccessible, so that an overflow crashes. A multiple of every page size. */
 #define GUARD_SIZE (64 * 1024)
 
-/* These exist only in builds with a sanitizer, which must be told about every change of the stack. */
+/* The following functions exist only in builds with a sanitizer, which must be notified of every stack switch. */
 extern void __sanitizer_start_switch_fiber(void **saved, const void *stack, size_t size) __attribute__((weak));
 extern void __sanitizer_finish_switch_fiber(void *saved, const void **stack, size_t *size) __attribute__((weak));
 extern void __asan_unpoison_memory_region(volatile void *bytes, size_t size) __attribute__((weak));

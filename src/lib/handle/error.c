@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * error.c: the table of errors, and their conversion to JSON objects.
+ */
 #include "config.h"
 
 #include <stdio.h>
@@ -17,16 +20,16 @@ static const struct error_row {
 	const char *message;
 } errors[] = {
 	{ ZKQ_OK, "OK", false, "done" },
-	{ ZKQ_EAMBIGUOUS, "Ambiguous", false, "several task ids begin like this" },
+	{ ZKQ_EAMBIGUOUS, "Ambiguous", false, "several task ids have this prefix" },
 	{ ZKQ_EBUSY, "Busy", true, "in use: a worker has the task, or the queue is not empty" },
 	{ ZKQ_ECANCELLED, "Cancelled", false, "the call was cancelled" },
 	{ ZKQ_ECONFIG, "Config", true, "invalid configuration" },
-	{ ZKQ_EENDED, "Ended", true, "the task has ended already" },
+	{ ZKQ_EENDED, "Ended", true, "the task has already ended" },
 	{ ZKQ_EEXIST, "Exists", true, "already exists" },
 	{ ZKQ_EFOREIGN, "ForeignTree", true, ZK_FOREIGN_MESSAGE },
 	{ ZKQ_EFORMAT, "OtherFormat", true, "the tree has a format that this version of zkq does not support" },
-	{ ZKQ_EFULL, "QueueFull", true, "the queue is full for now" },
-	{ ZKQ_EINVAL, "Invalid", false, "malformed, or not possible" },
+	{ ZKQ_EFULL, "QueueFull", true, "the queue is full" },
+	{ ZKQ_EINVAL, "Invalid", false, "invalid data or operation" },
 	{ ZKQ_EIO, "IO", true, "cannot read a file" },
 	{ ZKQ_EKEYREUSED, "KeyReused", false, "the idempotency key is already in use" },
 	{ ZKQ_ENOAUTH, "NotAllowed", true, "not allowed" },
@@ -35,12 +38,11 @@ static const struct error_row {
 	{ ZKQ_ENOQUEUE, "NoQueue", true, "no such queue" },
 	{ ZKQ_ENOTREE, "NoTree", true, "no zkq tree here" },
 	{ ZKQ_EQUOTA, "Quota", true,
-	    "not accepted: a quota that somebody has set in ZooKeeper is used up: "
-	    "see listquota and setquota in zkCli.sh" },
+	    "not accepted: a ZooKeeper quota is exhausted; see listquota and setquota in zkCli.sh" },
 	{ ZKQ_EREQUEST, "Usage", false, "invalid request, or a synchronous call from a callback" },
 	{ ZKQ_ESASL, "SaslRequired", true, ZK_SASL_MESSAGE },
 	{ ZKQ_ESIZE, "TooLarge", false, "larger than the limit: 64 KiB of JSON, and 64 KiB of standard input" },
-	{ ZKQ_ESYSTEM, "System", true, "the system refused it" },
+	{ ZKQ_ESYSTEM, "System", true, "the operating system refused a resource" },
 	{ ZKQ_ETIMEOUT, "NoAnswer", false, "no answer in time" },
 	{ ZKQ_EUNKNOWN, "OutcomeUnknown", false, "outcome unknown: it was sent, but no answer was received" },
 	{ ZKQ_EUNREACHABLE, "Unreachable", true, "cannot reach ZooKeeper; nothing was sent" },
@@ -119,7 +121,7 @@ error_object(const struct zkq *handle, int error)
 	else if (error == ZKQ_ENOAUTH)
 		put_format(object, "hint", "%s", handle->key_advice);
 	else if (error == ZKQ_ENOTREE)
-		put_format(object, "hint", "make it with zkq admin init --zk %s%s%s", handle->connect_string,
+		put_format(object, "hint", "create it with zkq admin init --zk %s%s%s", handle->connect_string,
 		    default_root ? "" : " --root ", default_root ? "" : handle->relative_root);
 	return object;
 }

@@ -18,7 +18,7 @@ bool error_is_retry_safe(int error);
 /* Sets the text of zkq_last_error(), and returns error. Use it only on the caller's thread. */
 int error_remember(int error, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Of what the submitter refused. */
+/* Returns the error for an answer in which the submitter has refused the work. */
 int error_of_refusal(const struct answer *answer);
-/* Of what ZooKeeper answered; RC_NONODE is ZKQ_ENOENT. */
+/* Returns the error for a ZooKeeper result code. RC_NONODE gives ZKQ_ENOENT. */
 int error_of_rc(enum rc rc);

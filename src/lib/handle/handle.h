@@ -19,7 +19,7 @@ struct zkq {
 	char *hosts, *chroot;                 /* the parts of connect_string; chroot may be "" */
 	char *root;                           /* chroot and relative_root */
 	char *auth;                           /* the access keys, one per line */
-	char *key_advice;                     /* what to do if permission is denied */
+	char *key_advice;                     /* the remedy to print if permission is denied */
 	char *by;
 	int flags;            /* as in struct zkq_options */
 	int64_t timeout_ms;   /* the default for calls */
@@ -29,7 +29,7 @@ struct zkq {
 	/* The connection: */
 	struct link *link;
 	bool connected, ever_connected;
-	int64_t session_id;             /* of the last connection */
+	int64_t session_id;             /* the session of the last connection */
 	int session_timeout_ms;         /* as negotiated */
 	char trouble[160];              /* why there is no connection, if that is known */
 	int broken;                     /* the error for a tree that the handle refuses to use, or 0 */
@@ -42,7 +42,7 @@ struct zkq {
 	atomic_bool cancel_requested;    /* by zkq_interrupt() */
 	struct zkq_call *running;        /* in the order of their start */
 	int polling_calls;               /* calls in call_poll() */
-	struct executor *idle_executors; /* of calls that have ended */
+	struct executor *idle_executors; /* coroutines of ended calls, kept for reuse */
 	int idle_count;
 
 	/* requests.c: */
@@ -53,26 +53,27 @@ struct zkq {
 	/* cache.c: */
 	struct cache {
 		struct cache_entry *entries;   /* by key */
-		struct cache_entry *constants; /* those without a watch, the least recently used first */
+		struct cache_entry *constants; /* the entries without a watch, the least recently used first */
 		size_t constant_bytes;
-		size_t watch_bytes; /* of the paths of the others */
+		size_t watch_bytes; /* the total length of the watched paths */
 		bool probing;
 	} cache;
 	int64_t heard_ms;     /* when the server last answered, by link_wall_ms() */
 	int64_t next_read_us; /* when the budget allows the next request */
 
 	/* Calls that use the cache: */
-	int64_t unpaced_until_ms; /* those that start earlier are exempt from the budget; NEVER = none has started */
+	int64_t unpaced_until_ms; /* calls that start earlier are exempt from the budget; NEVER = none has started */
 	int watch_count;          /* running calls of cluster.watch */
-	int snapshot_calls;       /* those that hold a snapshot */
+	int snapshot_calls;       /* the number of calls that hold a snapshot */
 
 	/* task/failure_index.c: */
 	struct segment_index *failures;            /* a hash by queue and segment */
 	void (*free_failures)(struct zkq *handle); /* NULL until the index is used */
 
 	/* view/problems.c: */
-	struct json_t *findings; /* of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
-	int64_t doctor_due_ms;   /* NEVER while it runs */
+	/* the findings of the last cluster.doctor, as rows of cluster.overview; NULL = none yet */
+	struct json_t *findings;
+	int64_t doctor_due_ms; /* NEVER while it runs */
 
 	/* submission.c: */
 	struct submitter *submitter;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * loop.c: zkq_dispatch(), and the routing of events from the link.
+ */
 #include "lib/handle/loop.h"
 
 #include <sys/param.h>

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * requests.c: sends, paces and repeats the ZooKeeper requests of calls.
+ */
 #include "config.h"
 
 #include "lib/handle/requests.h"
@@ -33,7 +36,7 @@ struct outstanding {
 	void *context;
 	uint64_t arg;
 	bool sent, repeated;
-	bool cacheable; /* it was sent as cache_prepare() has changed it */
+	bool cacheable; /* the request was sent in the form that cache_prepare() gave it */
 };
 
 static void

@@ -9,16 +9,16 @@
 #include "core/tree/worker.h"
 #include "lib/handle/requests.h"
 
-/* What a worker's report says: of one life of it. */
+/* The report of one incarnation of a worker. */
 struct snapshot_report {
 	char key[WORKER_NAME_MAX + 1 + INC_MAX + 1]; /* "<worker>.<inc>" */
 	UT_hash_handle hh;
 	struct rec_report report;
-	bool bad; /* it could not be read, and is empty */
+	bool bad; /* the report is invalid, and 'report' is empty */
 	int64_t mtime_ms;
 };
 
-/* What a worker's record says, and why it drains. */
+/* The record of a worker, and its drain. */
 struct snapshot_record {
 	char name[WORKER_NAME_MAX + 1];
 	UT_hash_handle hh;
@@ -26,10 +26,10 @@ struct snapshot_record {
 	bool bad;
 	const char *json;
 	int64_t ctime_ms;
-	struct rec_drain drain; /* what a person wants; zero = nobody does */
+	struct rec_drain drain; /* the drain that an operator has requested; zero = none */
 };
 
-/* Who has set a limit. */
+/* A limit that an operator has set. */
 struct snapshot_limit {
 	char name[LIMIT_NAME_MAX + 1];
 	UT_hash_handle hh;
@@ -38,45 +38,45 @@ struct snapshot_limit {
 	int64_t mtime_ms;
 };
 
-/* What a queue's record says. */
+/* The record of a queue. */
 struct snapshot_queue {
 	char name[QUEUE_NAME_MAX + 1];
 	UT_hash_handle hh;
-	struct rec_queue conf; /* zero if it is not a record */
+	struct rec_queue conf; /* zero if the record is invalid */
 	const char *json;
 	int64_t mtime_ms;
 };
 
 struct tree_snapshot {
 	struct observer *observer;
-	struct observer_conf conf; /* the caller's */
+	struct observer_conf conf; /* set by the caller */
 	struct arena arena;
 	struct snapshot_report *reports; /* hash by key */
 	struct snapshot_record *records; /* hash by name */
-	struct snapshot_limit *limits;   /* hash by name: those that were read */
-	struct snapshot_queue *queues;   /* hash by name: as above */
+	struct snapshot_limit *limits;   /* hash by name of the limits that were read */
+	struct snapshot_queue *queues;   /* hash by name of the queues that were read */
 	struct zkq_call *call;
 };
 
 /*
- * Reads the cluster state into look, which must be zero except for conf. Returns an error of call_read(), ZKQ_ENOTREE
- * or ZKQ_ENOAUTH. In any case, call tree_snapshot_free() afterwards.
+ * Reads the cluster state into snapshot, which must be zero except for conf. Returns an error of call_read(),
+ * ZKQ_ENOTREE or ZKQ_ENOAUTH. In any case, call tree_snapshot_free() afterwards.
  */
-int tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *look);
+int tree_snapshot_load(struct zkq_call *call, struct tree_snapshot *snapshot);
 
-void tree_snapshot_free(struct tree_snapshot *look);
+void tree_snapshot_free(struct tree_snapshot *snapshot);
 
-/* After tree_snapshot_load(): */
-struct tree *tree_snapshot_tree(const struct tree_snapshot *look);
-struct task *tree_snapshot_task(const struct tree_snapshot *look,
-    const struct task_id *id); /* NULL = it is not there */
-/* NULL = it was not read */
-const struct snapshot_report *tree_snapshot_report(const struct tree_snapshot *look, const struct worker *worker);
-/* Only if it belongs to this life of the worker, and its session is there; else NULL. */
-const struct snapshot_record *tree_snapshot_record(const struct tree_snapshot *look, const struct worker *worker);
-/* Why it takes no tasks although it does not drain: "its disk is full"; NULL = it is well. */
-const char *tree_snapshot_unhealthy(const struct tree_snapshot *look, const struct worker *worker);
-/* Until when it is not to be started, by the servers' clock; 0 = it has a worker, or may start now. */
-int64_t tree_snapshot_delayed_until(const struct tree_snapshot *look, const struct task *task);
-/* Only within observer_evaluate(). */
-enum reason tree_snapshot_reason(const struct tree_snapshot *look, const struct task *task);
+/* The following functions may be used after tree_snapshot_load(). */
+struct tree *tree_snapshot_tree(const struct tree_snapshot *snapshot);
+struct task *tree_snapshot_task(const struct tree_snapshot *snapshot,
+    const struct task_id *id); /* NULL if the task is not live */
+/* Returns the worker's report, or NULL if it was not read. */
+const struct snapshot_report *tree_snapshot_report(const struct tree_snapshot *snapshot, const struct worker *worker);
+/* Returns the worker's record if it belongs to this incarnation and the incarnation has a session; otherwise NULL. */
+const struct snapshot_record *tree_snapshot_record(const struct tree_snapshot *snapshot, const struct worker *worker);
+/* Returns why the worker is unhealthy and takes no tasks, e.g. "its disk is full", or NULL if it is healthy. */
+const char *tree_snapshot_unhealthy(const struct tree_snapshot *snapshot, const struct worker *worker);
+/* Returns the earliest start of the task on the servers' clock, or 0 if it is claimed or may start now. */
+int64_t tree_snapshot_delayed_until(const struct tree_snapshot *snapshot, const struct task *task);
+/* Returns why the task waits. Call this only within observer_evaluate(). */
+enum reason tree_snapshot_reason(const struct tree_snapshot *snapshot, const struct task *task);

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * submission.c: the driver of the handle's submitter.
+ */
 #include "config.h"
 
 #include "lib/handle/submission.h"

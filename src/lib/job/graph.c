@@ -23,7 +23,7 @@ struct vertex {
 	json_t *given;
 	enum {
 		VERTEX_NEW,
-		VERTEX_OPEN, /* it is on the path of the search */
+		VERTEX_OPEN, /* the vertex is on the current path of the search */
 		VERTEX_NUMBERED,
 	} state;
 	size_t edge;           /* the next of its dependencies to visit */
@@ -140,7 +140,7 @@ check_task(const struct graph *graph, const struct vertex *vertex)
 	return error;
 }
 
-/* ---- one stage ---- */
+/* ---- stages ---- */
 
 /* Removes the defaults that would contradict a field of the task. */
 static void

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * members.c: looks up jobs, and enumerates their members from listings.
+ */
 #include "config.h"
 
 #include "lib/job/members.h"
@@ -133,7 +136,7 @@ job_member_states(const struct job_info *job)
 	return states;
 }
 
-/* ---- its members ---- */
+/* ---- the members ---- */
 
 /* A listing shows that a member is in this place. */
 struct sighting {
@@ -149,7 +152,7 @@ struct scan {
 	uint8_t *states;   /* as of job_member_states(), and from marks; STATE_RUNNING if a claim names the member */
 	int seen;          /* how many wanted members the listings have shown */
 	bool only_claimed; /* the filter allows no waiting member */
-	/* Of the current segment: */
+	/* For the current segment: */
 	struct sighting *sightings;
 	int count, room;
 	bool states_known; /* states has every member that has ended in another state than done */

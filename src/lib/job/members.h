@@ -23,7 +23,7 @@ struct job_info {
  * empty.
  */
 int job_read(struct zkq_call *call, const struct task_id *id, struct job_info *job);
-/* The same for the job of a member, whose id does not contain the segment of the job. */
+/* Like job_read(), for the job of a member. The member's id does not contain the segment of the job. */
 int job_read_of_member(struct zkq_call *call, const struct task_id *member, struct job_info *job);
 void job_info_free(struct job_info *job);
 /* Sets *id to the id that the member with this number has if it exists. Returns false if it cannot exist. */

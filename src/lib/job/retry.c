@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The new job is made of the stages of the old one, if its result has them all, and the numbers of the members that
- * did not succeed. That takes little memory at any size, and works after retention has removed results of members.
+ * retry.c: builds the job that retries an ended job.
+ *
+ * The new job is made of the stages of the old one, if its result has them all, and the numbers of the members that did
+ * not succeed. That takes little memory at any size, and works after retention has removed results of members.
  * Otherwise, each member becomes a stage of its own, made from the task in its result.
  */
 #include "config.h"
@@ -39,7 +41,7 @@ struct rebuild {
 	uint8_t *states;  /* by number: how a member ended that is to be repeated, or 0 */
 	int unsuccessful; /* members that did not succeed, less those whose own retries did */
 	int accounted;    /* with from_results: how many of these have been found */
-	json_t *stages;   /* of the new job */
+	json_t *stages;   /* the stages of the new job */
 	struct old_member slice[SLICE_SIZE];
 	int slice_count;
 	struct task_id *dead_letters;
@@ -294,7 +296,8 @@ make_stages(struct rebuild *rebuild)
 	if (error != ZKQ_OK)
 		return error;
 	if (rebuild->unsuccessful == 0)
-		return call_fail(rebuild->call, ZKQ_EINVAL, "all of its members are done, or their own retries are");
+		return call_fail(rebuild->call, ZKQ_EINVAL,
+		    "all of its members have succeeded, either directly or in their own retries");
 	/* Members that are left out would count as done, and those that wait for them would start. */
 	if (rebuild->from_results && rebuild->accounted != rebuild->unsuccessful)
 		return call_fail(rebuild->call, ZKQ_EINVAL,

@@ -7,7 +7,7 @@
 #include "lib/job/members.h"
 
 struct job_retry {
-	const struct task_id *id; /* of the job, which has ended */
+	const struct task_id *id; /* the old job, which has ended */
 	const char *entry;        /* the JSON of the task that stands for the new job */
 	const char *key;          /* the idempotency key of the new job, or NULL */
 	bool hold;

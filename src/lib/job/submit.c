@@ -86,7 +86,7 @@ normalize_stage(struct zkq_call *call, json_t *job, size_t index, const json_t *
 	} else if (normal) {
 		json_object_del(normal, "noop");
 		json_object_del(normal, "v");
-		json_object_del(normal, "priority"); /* that of a template */
+		json_object_del(normal, "priority"); /* normalizing a template has added the priority */
 		json_object_update_new(job, normal);
 	}
 	return error;

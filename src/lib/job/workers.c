@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * workers.c: expands "all_workers" into one task for each suitable worker.
+ */
 #include "config.h"
 
 #include "lib/job/workers.h"
@@ -17,7 +20,7 @@ struct selection {
 	struct zkq_call *call;
 	struct tree_snapshot snapshot;
 	struct place_class class;
-	const char *tag; /* of the drains of this job; NULL = it drains no workers */
+	const char *tag; /* the tag for this job's drains; NULL = it drains no workers */
 	json_t *found;   /* {"name"} for each selected worker; with "reason_code" and "reason" if it is left out */
 };
 
@@ -27,11 +30,16 @@ struct selection {
 static int
 check_single_attempt(struct zkq_call *call, const struct task_spec *spec)
 {
-	const char *field = spec->policy.retries ? "retries"
-	    : spec->policy.snooze_count          ? "snooze_on"
-	    : spec->placing.preemptible          ? "preemptible"
-	    : spec->mode == MODE_OVERLAP         ? "mode"
-						 : NULL;
+	const char *field = NULL;
+
+	if (spec->policy.retries)
+		field = "retries";
+	else if (spec->policy.snooze_count)
+		field = "snooze_on";
+	else if (spec->placing.preemptible)
+		field = "preemptible";
+	else if (spec->mode == MODE_OVERLAP)
+		field = "mode";
 
 	if (!field)
 		return ZKQ_OK;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fetch.c: requests output from a worker's log server, and decodes its frames.
+ */
 #include "config.h"
 
 #include "lib/output/fetch.h"

@@ -24,7 +24,7 @@ struct fetch_options {
 struct fetch_stream {
 	uint64_t offset;
 	bool positioned; /* offset is a position in the worker's file */
-	bool complete;   /* or not wanted */
+	bool complete;   /* the stream has been read completely, or is not wanted */
 	/* Bytes of the timestamp of the current line: delivered so far, and received on this connection. */
 	unsigned prefix_delivered, prefix_received;
 };
@@ -36,11 +36,11 @@ struct fetch {
 	int attempt; /* 0 = none */
 	struct fetch_stream streams[2];
 	bool reached;      /* the log server has accepted a request */
-	bool delivered;    /* it has sent output */
+	bool delivered;    /* the log server has sent output */
 	char address[128]; /* "" = must be read from ZooKeeper */
 	char token[256];
 	struct http http;
-	int stream; /* of the response, or of its current frame */
+	int stream; /* the stream of the response, or of its current frame */
 	unsigned char header[FRAME_HEADER_SIZE];
 	unsigned header_len;
 	size_t frame_left;

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * http.c: a minimal non-blocking HTTP/1.1 client.
+ */
 #include "config.h"
 
 #include "lib/output/http.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * items.c: splits output into items at character boundaries.
+ */
 #include "config.h"
 
 #include "lib/output/items.h"

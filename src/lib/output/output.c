@@ -105,7 +105,7 @@ read_task(struct output *output)
 	set_error(output, get_task(output->call, output->options.id, &output->task));
 }
 
-/* ---- one attempt, from its worker ---- */
+/* ---- downloading an attempt ---- */
 
 static void
 on_claims(void *context, const struct zk_reply *reply)
@@ -122,7 +122,8 @@ on_claims(void *context, const struct zk_reply *reply)
 			const struct node claim = claim_at(child, place);
 
 			/*
-			 * A znode with many claims still names tasks that have left its worker, so the latest counts.
+			 * A claim range still names tasks that have left its worker, so the claim with the highest
+			 * attempt counts.
 			 */
 			if (claim.seg != id->seg || (int)claim.run <= output->claim.attempt ||
 			    strcmp(claim.task.token, id->token) != 0 || strcmp(claim.queue, id->queue) != 0)
@@ -194,7 +195,7 @@ download(struct output *output)
 		else if (output->final || find_new_claim(output))
 			break;
 		else if (output->wanted_attempt && !output->claim.attempt)
-			output->final = true; /* its worker may have died without closing the connection */
+			output->final = true; /* the worker may have died without closing the connection */
 		heard_ms = link_now_ms();
 		if (output->items.lines && output_lines_complete(output->items.lines))
 			set_error(output, ENOUGH_LINES);
@@ -351,7 +352,7 @@ read_last_attempt(struct output *output)
 	return source;
 }
 
-/* ---- what has been written so far ---- */
+/* ---- the output so far ---- */
 
 static enum source
 read_present(struct output *output)
@@ -582,16 +583,16 @@ explain_source(const struct output *output, enum source source, json_t *reply)
 	else if (source == SOURCE_PARTIAL)
 		put_problem(reply, "OutputIncomplete", "some output could not be fetched from its worker");
 	else if (source == SOURCE_DROPPED)
-		put_problem(reply, "OutputIncomplete", "%s; zkq show %s shows its end", describe_loss(output, source),
-		    id);
+		put_problem(reply, "OutputIncomplete", "%s; zkq show %s shows the end of the output",
+		    describe_loss(output, source), id);
 	else if (source == SOURCE_TAIL && mixed && output->options.wanted[0] != output->options.wanted[1])
 		put_problem(reply, "NotFound",
-		    "%s; the end of it that was stored is of both streams; zkq logs %s shows it",
+		    "%s; only the end of the output is stored, with both streams mixed; zkq logs %s shows it",
 		    describe_loss(output, source), id);
 	else if (source == SOURCE_TAIL)
-		put_problem(reply, "OutputIncomplete", "%s; this is the end of it that was stored%s%s",
-		    describe_loss(output, source), mixed ? ", of both streams" : "",
-		    output->options.timestamps ? ", without times" : "");
+		put_problem(reply, "OutputIncomplete", "%s; showing only the stored end of the output%s%s",
+		    describe_loss(output, source), mixed ? ", with both streams mixed" : "",
+		    output->options.timestamps ? ", without timestamps" : "");
 }
 
 /* ---- returned files ---- */

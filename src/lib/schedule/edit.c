@@ -60,7 +60,7 @@ on_reply(void *context, const struct zk_reply *reply)
 		edit->text =
 		    reply->rc == RC_OK ? arena_copy(&edit->call->arena, reply->record.bytes.data, edit->len) : NULL;
 		edit->unprotected = reply->unprotected;
-		/* It can be replaced or removed, but its data must not be used. */
+		/* An untrusted record can be replaced or removed, but its data must not be used. */
 		if (reply->rc == RC_UNTRUSTED) {
 			edit->text = "";
 			edit->version = ANY_VERSION;
@@ -134,7 +134,7 @@ find_schedule(struct edit *edit)
 	edit->before = json_incref(json_array_get(found, 0));
 	if (json_array_size(found) > 1)
 		error = call_fail(edit->call, ZKQ_EREQUEST,
-		    "%s: there is one in the queue %s and one in %s: name the queue", edit->name,
+		    "%s: the queues %s and %s both have a schedule with this name; specify the queue", edit->name,
 		    get_string(edit->before, "queue"), get_string(json_array_get(found, 1), "queue"));
 	if (edit->before)
 		edit->queue = get_string(edit->before, "queue");
@@ -214,7 +214,7 @@ store_record(struct edit *edit, const char *text, bool *changed)
 			    "another client has just changed the schedule %s; check it and try again", edit->name);
 		if (!edit->text && edit->count >= SCHEDULES_MAX)
 			return call_fail(edit->call, ZKQ_ESIZE,
-			    "the queue %s has %d schedules, and takes no more: remove some, or use another queue",
+			    "the queue %s has the maximum of %d schedules; remove some, or use another queue",
 			    edit->queue, SCHEDULES_MAX);
 		if (same || get_bool(edit->call->request, "dry_run"))
 			return ZKQ_OK;
@@ -273,7 +273,7 @@ describe_changes(json_t *reply, const json_t *before)
 		if (differs(old, new, members[i]) || (new_rules && strcmp(members[i], "zone") == 0))
 			add_string(changes, members[i]);
 	put_bool(reply, "paused", get_bool(before, "paused"));
-	/* Other times start anew, so runs that were due and that no dispatcher has made are dropped. */
+	/* Changing the times restarts the schedule, so runs that were due but have no task yet are dropped. */
 	if (next_ms && next_ms <= link_wall_ms() && (differs(old, new, "times") || differs(old, new, "zone"))) {
 		put_string(reply, "dropped_since", get_string(before, "next"));
 		put_string(reply, "dropped_zone", get_string(before, "zone"));
@@ -397,7 +397,7 @@ submit_run(struct edit *edit)
 	if (error != ZKQ_OK || !edit->text)
 		return error != ZKQ_OK ? error : ZKQ_ENOENT;
 	if (why || !record_decode(&call->arena, REC_SCHEDULE, edit->text, edit->len, &record, &why))
-		return call_fail(call, ZKQ_EINVAL, "%s: it cannot be used: %s", edit->name, why);
+		return call_fail(call, ZKQ_EINVAL, "%s: invalid schedule: %s", edit->name, why);
 	if (record.schedule.removed)
 		return ZKQ_ENOENT;
 	if (record.schedule.job)
@@ -479,9 +479,9 @@ remove_schedule(struct edit *edit)
 	if (error != ZKQ_ETIMEOUT && error != ZKQ_EUNREACHABLE)
 		return error;
 	put_bool(edit->call->error, "retry_safe", true);
-	put_string(edit->call->error, "hint", "zkq cron list shows whether it is gone");
+	put_string(edit->call->error, "hint", "'zkq cron list' shows whether it has been removed");
 	return call_fail(edit->call, ZKQ_ETIMEOUT,
-	    "%s: it makes no more tasks, but no dispatcher has removed it in time", edit->name);
+	    "%s: the schedule creates no more tasks, but no dispatcher removed it within the timeout", edit->name);
 }
 
 static int

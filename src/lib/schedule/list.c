@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * list.c: reads schedules and describes their past and upcoming runs.
+ */
 #include "config.h"
 
 #include "lib/schedule/list.h"
@@ -377,6 +380,6 @@ fail_no_schedule(struct zkq_call *call, const char *name)
 	if (nearest.name[0])
 		put_format(call->error, "hint", "did you mean '%s'?", nearest.name);
 	else
-		put_string(call->error, "hint", "zkq cron list shows those there are");
+		put_string(call->error, "hint", "see 'zkq cron list'");
 	return call_fail(call, ZKQ_ENOENT, "%s: no such schedule", name);
 }

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * record.c: validates and encodes schedules, and implements the method schedule.check.
+ */
 #include "config.h"
 
 #include "lib/schedule/record.h"
@@ -89,10 +92,10 @@ put_clock_change(json_t *run, const struct calendar *calendar, int64_t after_s, 
 	if (skipped_s) {
 		put_string(run, "code", each ? "TimeSkipped" : "TimeMoved");
 		put_format(run, "note", "%s does not exist on %s: %s", minute, day,
-		    each ? "left out" : format_local(shown_s, "runs at %H:%M", instead));
+		    each ? "skipped" : format_local(shown_s, "runs at %H:%M", instead));
 	} else if (occurs_twice(&calendar->zone, at_s)) {
 		put_string(run, "code", "TimeRepeated");
-		put_format(run, "note", "%s comes twice on %s: runs %s", minute, day,
+		put_format(run, "note", "%s occurs twice on %s: runs %s", minute, day,
 		    each ? "both times" : "the first time");
 	}
 }
@@ -190,7 +193,7 @@ encode_times(struct zkq_call *call, const json_t *request, struct rec_schedule *
 		return reject(call, "times", why);
 	}
 	if (calendar_next(&calendar->times, &calendar->zone, link_wall_ms() / 1000) == CALENDAR_NEVER)
-		return reject(call, "times", "they never come");
+		return reject(call, "times", "never match any date");
 	return ZKQ_OK;
 }
 
@@ -201,7 +204,7 @@ reject_service(struct zkq_call *call)
 }
 
 static bool
-says_when(const struct condition *conditions, int count)
+has_start_condition(const struct condition *conditions, int count)
 {
 	for (int i = 0; i < count; i++)
 		if (conditions[i].kind == CONDITION_HOLD || conditions[i].time_ms ||
@@ -227,7 +230,7 @@ check_repeatable(struct zkq_call *call, const char *field, const char *key, bool
 static int
 check_job(struct zkq_call *call, const struct job_plan *plan)
 {
-	bool has_start_rule = says_when(plan->conditions, plan->condition_count);
+	bool has_start_rule = has_start_condition(plan->conditions, plan->condition_count);
 
 	if (!job_fits_transaction(plan))
 		return call_fail(call, ZKQ_ESIZE,
@@ -236,8 +239,8 @@ check_job(struct zkq_call *call, const struct job_plan *plan)
 		    plan->size, SCHEDULE_JOB_MAX);
 	for (const struct job_part *part = plan->parts; part < plan->parts + plan->part_count; part++)
 		for (int i = 0; i < part->member_count; i++)
-			has_start_rule |=
-			    says_when(part->members[i].stage->conditions, part->members[i].stage->condition_count);
+			has_start_rule |= has_start_condition(part->members[i].stage->conditions,
+			    part->members[i].stage->condition_count);
 	return check_repeatable(call, "job", plan->entry.key, has_start_rule);
 }
 
@@ -302,7 +305,8 @@ encode_task(struct zkq_call *call, const json_t *request, struct rec_schedule *r
 	if (get_string(task, "restart"))
 		return reject_service(call);
 	record->task = (struct rec_task){ .text = prepared.text, .len = prepared.len };
-	return check_repeatable(call, "task", prepared.key, says_when(prepared.conditions, prepared.condition_count));
+	return check_repeatable(call, "task", prepared.key,
+	    has_start_condition(prepared.conditions, prepared.condition_count));
 }
 
 int

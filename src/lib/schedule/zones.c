@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * zones.c: reads time zones from the system's zoneinfo database.
+ */
 #include "lib/schedule/zones.h"
 
 #include <errno.h>
@@ -9,10 +12,13 @@
 
 #include "codec/zone_file.h"
 
-#define FILE_MAX (32 * 1024) /* the largest that Debian has are 4 kB */
+#define FILE_MAX (32 * 1024) /* the largest zone files in Debian have 4 kB */
 #define YEAR_S (366 * 24 * 3600)
 
-/* Nothing that leaves the folder, and no file of another kind there: those have a point in their names. */
+/*
+ * Returns whether name can be a zone. Names with a dot are rejected, which excludes both ".." and the files in zoneinfo
+ * that are not zones.
+ */
 static bool
 is_valid_name(const char *name)
 {
@@ -27,8 +33,8 @@ const char *
 zones_read(const char *name, struct zone *zone)
 {
 	static const char unknown[] =
-	    "is no time zone that this machine knows: there are names such as Europe/Berlin or UTC below "
-	    "/usr/share/zoneinfo (package tzdata)";
+	    "is not a time zone known to this machine; use a name from /usr/share/zoneinfo (package tzdata), such "
+	    "as Europe/Berlin or UTC";
 	const char *folder = getenv("TZDIR");
 	unsigned char bytes[FILE_MAX];
 	char path[4096];

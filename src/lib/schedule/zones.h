@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zones.h: the time zones that this machine knows. A schedule is set with one of them and has it in its record.
+ * zones.h: the time zones of this machine. A schedule stores a copy of its zone's rules in its record.
  */
 #pragma once
 
 #include "core/time/zone.h"
 
 /*
- * Reads a zone by its name, "Europe/Berlin", from /usr/share/zoneinfo or $TZDIR, as tzset(3) does. Returns NULL, or a
- * static phrase for people that goes on behind the name: "is no time zone that ...".
+ * Reads a zone such as "Europe/Berlin" from /usr/share/zoneinfo or $TZDIR, as tzset(3) does. Returns NULL, or a static
+ * error message that is meant to follow the name: "is not a time zone ...".
  */
 const char *zones_read(const char *name, struct zone *zone);
 /*
- * The name of this machine's time zone, by /etc/localtime and never by $TZ; "UTC" when there is no such file. False
- * when the name cannot be told, because the file is a copy.
+ * Stores the name of this machine's time zone, taken from the link /etc/localtime and never from $TZ; "UTC" if that
+ * file is missing. Returns false if the name is unknown, because the file is a copy instead of a link.
  */
 bool zones_local(char name[ZONE_NAME_MAX + 1]);
 /* Whether this machine knows a zone of that name whose clocks differ from those of zone within a year from now_s. */

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * dependencies.c: looks up and expands the dependencies of new tasks.
+ */
 #include "config.h"
 
 #include "lib/task/dependencies.h"
@@ -17,7 +20,7 @@
 
 static const struct kind {
 	const char *field;
-	const char *shell_operator; /* that has the same meaning */
+	const char *shell_operator; /* the shell operator with the same meaning */
 	bool may_be_gone;           /* a task that is gone has ended, but its outcome is unknown */
 } kinds[] = {
 	{ "after", " &&", false },

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * describe.c: converts tasks, results and attempts to JSON.
+ */
 #include "config.h"
 
 #include "lib/task/describe.h"
@@ -347,7 +350,7 @@ describe_attempts(json_t *task, const struct rec_attempt *attempts, int count)
 	json_t *list = put_value(task, "attempts", json_array());
 	for (int i = 0; i < count; i++)
 		add_value(list, describe_attempt(&attempts[i]));
-	/* Of many attempts, only the first and the last ones are stored. */
+	/* If there are many attempts, only the first and the last ones are stored. */
 	const int64_t missing = (int64_t)attempts[count - 1].number - attempts[0].number + 1 - count;
 	if (missing > 0)
 		put_int(task, "attempts_missing", missing);

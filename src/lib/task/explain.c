@@ -246,14 +246,14 @@ move_remedy(struct arena *arena, const struct found_task *found, const char *to)
 	else if (found->reason == REASON_DRAINING)
 		change = "must be resumed (zkq worker resume)";
 	else if (found->reason == REASON_UNFIT)
-		change = "must take tasks again (zkq worker list tells what is wrong)";
+		change = "must become healthy (see zkq worker list)";
 	if (found->reason >= REASON_DRAINING && found->reason != REASON_UNFIT && !operator_drains &&
 	    condition_find(found->task->conditions, CONDITION_DRAIN))
 		return arena_printf(arena,
 		    "worker %s must be drained for this task and have no other: zkq worker show %s", to, to);
 	if (condition_pins(found->task))
 		return arena_printf(arena, "worker %s %s; the task cannot run elsewhere", to, change);
-	return arena_printf(arena, "worker %s %s; or it may run elsewhere: zkq migrate --anywhere %s", to, change,
+	return arena_printf(arena, "worker %s %s; or let the task run elsewhere: zkq migrate --anywhere %s", to, change,
 	    get_string(found->object, "id"));
 }
 
@@ -274,10 +274,10 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 {
 	const struct condition *const first = first_dependency(found->task), *last = first;
 	const struct task *other = found->task;
-	const char *needed = "end", *state = "has ended, but nobody leads";
+	const char *needed = "end", *state = "has ended, but there is no leader";
 
 	if (!first)
-		return "the members that it waits for must end, or what its job waits for";
+		return "the members that it waits for, or the dependencies of its job, must end";
 	for (int i = 0;
 	     i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED) && first_dependency(other);
 	     i++) {
@@ -290,9 +290,9 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 	if (other)
 		state = arena_printf(arena, "is %s", task_state_word(waiting_state(other)));
 	else if (tree_of(found)->leads.there)
-		state = "has ended, and the leader is about to read how";
+		state = "has ended, and the leader is about to read its result";
 	return arena_printf(arena, "%s must %s; %s %s", first->text, needed,
-	    last == first ? "it" : arena_printf(arena, "it waits in turn, in the end for %s, which", last->text),
+	    last == first ? "it" : arena_printf(arena, "it is itself blocked, ultimately by %s, which", last->text),
 	    state);
 }
 
@@ -339,12 +339,11 @@ find_remedy(struct arena *arena, const struct found_task *found)
 	if (reason == REASON_DEPENDENCY)
 		return dependency_remedy(arena, found);
 	if (reason == REASON_UNREADABLE && unreadable_of_task(tree_of(found), found->task))
-		return arena_printf(arena, "the leader must be able to read %s; its log tells more",
+		return arena_printf(arena, "the leader must be able to read %s; see its log",
 		    unreadable_of_task(tree_of(found), found->task));
 	if (reason == REASON_UNKNOWN)
-		return tree_of(found)->denied
-		    ? "not known: your keys do not open all of the tree; zkq doctor tells which part"
-		    : "not known: ZooKeeper has not answered all questions; try again";
+		return tree_of(found)->denied ? "unknown: your access keys do not cover the whole tree; see zkq doctor"
+					      : "unknown: ZooKeeper has not answered all requests; try again";
 	if (reason == REASON_LIMIT)
 		return limit_remedy(arena, found);
 	if (to && reason >= REASON_NO_WORKER && reason < REASON_READY)

@@ -25,7 +25,7 @@
 #define PACED_RESULTS_MAX 1000
 #define SEGMENT_KEY_SIZE (QUEUE_NAME_MAX + 12)
 
-/* What is known about the results and dead letters of one segment. */
+/* The indexed results and dead letters of one segment. */
 struct segment_index {
 	char key[SEGMENT_KEY_SIZE], queue[QUEUE_NAME_MAX + 1];
 	UT_hash_handle hh;
@@ -33,7 +33,7 @@ struct segment_index {
 	int64_t closed_ms; /* when its last task had ended; 0 = it has live tasks */
 	int64_t results;   /* in done/<seg> */
 	json_t *read;      /* the set of results that were read; NULL once it is closed and all were */
-	json_t *letters;   /* its dead letters, each with whether it was read */
+	json_t *letters;   /* the dead letters, each with whether it was read */
 	json_t *suspects;  /* the set of members that have failed, and of jobs of which any member may have */
 	json_t *successes; /* by schedule or else by name: when a task or job last ended as done */
 	struct failure *failures;
@@ -44,7 +44,7 @@ struct segment_index {
 struct unread_result {
 	struct task_id id;
 	bool dead;
-	int64_t changed_zxid; /* of its segment */
+	int64_t changed_zxid; /* the last change to its segment */
 	int64_t backlog;      /* the unread results of its queue */
 };
 
@@ -181,7 +181,7 @@ take_result(struct failure_scan *scan, struct segment_index *segment, const stru
 		failure.line = attempt_error_line(&result->attempts[i]);
 		failure.done_elsewhere = outcome->state == STATE_DONE && result->worker && failure.attempt.worker &&
 		    strcmp(result->worker, failure.attempt.worker) != 0;
-		/* An error of which the task has died in the end is reported once. */
+		/* An earlier attempt with the same error as the final one is not reported separately. */
 		if (failure.line && strcmp(error_hash(failure.line, hash), final_hash) != 0)
 			add_failure(segment, failure);
 	}

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * filter.c: parses the conditions of a selector, and matches tasks against them.
+ */
 #include "config.h"
 
 #include "lib/task/filter.h"

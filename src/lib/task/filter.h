@@ -25,7 +25,7 @@
 
 /* The tasks that a selector without ids and states applies to. */
 enum select_scope {
-	SELECT_WAITING, /* those that no worker has */
+	SELECT_WAITING, /* the tasks that no worker has */
 	SELECT_LIVE,
 	SELECT_ALL,
 	SELECT_FAILED,
@@ -38,15 +38,15 @@ enum select_scope {
 
 struct filter {
 	const char *queue, *name, *worker, *submitter; /* borrowed from the request; NULL = any */
-	const char *schedule, *error;                  /* the same; error is the beginning of an error hash */
+	const char *schedule, *error;                  /* also borrowed; error is a prefix of an error hash */
 	int64_t since_ms, until_ms;                    /* 0 = no bound */
 	bool since_submitted;                          /* since_ms applies to live tasks too */
 	unsigned states;                               /* a bit for each allowed state */
-	unsigned member_states;                        /* those of the members that the id of a job stands for */
-	bool members;                                  /* select the members of jobs in place of the jobs */
-	int64_t max_members;                           /* if not 0, an id stands for at most this many members */
-	bool not_retried;                              /* leave out tasks that were retried */
-	bool given;                                    /* the request has a condition */
+	unsigned member_states; /* the allowed states of the members that a job's id stands for */
+	bool members;           /* select the members of jobs in place of the jobs */
+	int64_t max_members;    /* if not 0, an id stands for at most this many members */
+	bool not_retried;       /* leave out tasks that were retried */
+	bool given;             /* the request has a condition */
 };
 
 const char *check_state(const char *text);

@@ -46,7 +46,7 @@ struct lookup {
 	int64_t created_ms;
 	int64_t delayed_until_ms; /* by its retry record */
 	struct rec_remark hold;
-	const struct rec_job *job; /* of an entry, and of the first member of each job in the chunk */
+	const struct rec_job *job; /* set for the entry of a job, and for the first member of each job in the chunk */
 };
 
 struct chunk {
@@ -491,7 +491,7 @@ describe_requests(struct chunk *chunk, struct lookup *lookup)
 	const char *to = condition_to(task);
 
 	if (unknown)
-		found->invalid = arena_printf(&chunk->arena, "the leader does not know \"%s\"", unknown->text);
+		found->invalid = arena_printf(&chunk->arena, "unknown condition \"%s\"", unknown->text);
 	for (const struct request_item *item = task->asked; item; item = item->later) {
 		const struct rec_request *wanted = &item->request->wanted;
 		const struct rec_remark remark = {

@@ -22,7 +22,7 @@ int get_tasks(struct zkq_call *call, const char *const *ids, int count, task_fn 
 /* Reads one task. *task is a new reference, or NULL after an error, which may also be ZKQ_ENOENT. */
 int get_task(struct zkq_call *call, const char *id, json_t **task);
 
-/* What was read about a task that exists. */
+/* The information read about an existing task. */
 struct found_task {
 	json_t *object;
 	/* The cluster state. It is not loaded if all tasks have ended. */
@@ -30,11 +30,11 @@ struct found_task {
 	struct task *task;  /* in the snapshot; NULL if the task has ended or is in an inbox */
 	struct node node;   /* without task: the znode of the result, or in the inbox */
 	enum reason reason; /* unless it has ended */
-	/* Of a job: the member that would start next, or NULL, and why it waits. */
+	/* For a job: the member that would start next, or NULL, and why it waits. */
 	struct task *next_member;
 	enum reason next_reason;
 	struct rec_retry retry;
-	bool started;        /* its claim is marked as started */
+	bool started;        /* the task's claim is marked as started */
 	const char *invalid; /* describes a condition or request of the task that the leader cannot handle, or NULL */
 };
 

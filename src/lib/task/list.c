@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * list.c: combines the live and the ended tasks of a list.
+ */
 #include "config.h"
 
 #include "lib/task/list.h"
@@ -19,7 +22,10 @@ needs_live_tasks(const struct task_list *list)
 	return filter_allows_live(&list->filter) || list->all_counts;
 }
 
-/* Of other queues, the first segment is enough to predict which workers will be busy. */
+/*
+ * Returns whether to read a segment. For unselected queues, the first one is enough to predict which workers will be
+ * busy.
+ */
 static bool
 wants_segment(const void *context, const char *queue, uint32_t seg)
 {

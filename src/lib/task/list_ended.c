@@ -15,19 +15,19 @@
 
 /* A sample has at least this many results of each queue, however many queues there are. */
 #define SAMPLE_PER_QUEUE 20
-/* It is taken from this many segments of each queue, those that changed last. */
+/* The sample is taken from this many segments of each queue, namely those that changed last. */
 #define SAMPLE_SEGMENTS 32
 
 struct result_segment {
 	uint32_t seg;
 	int64_t changed_zxid; /* for a sample; 0 = it has no results */
-	bool stale;           /* it was closed before filter.since_ms */
+	bool stale;           /* the segment was closed before filter.since_ms */
 };
 
 struct row {
 	struct task_id id;
 	bool dead;
-	int rank; /* its position among the rows of its queue */
+	int rank; /* the position among the rows of its queue */
 	int64_t created_ms;
 	json_t *task; /* NULL unless it was read and matches */
 };

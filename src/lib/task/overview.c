@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * overview.c: the method task.list and its summary.
+ */
 #include "config.h"
 
 #include "lib/task/overview.h"
@@ -9,11 +12,11 @@
 #include "lib/task/list.h"
 #include "lib/task/select.h"
 
-/* The scope "recent" adds the failures of this period to the live tasks, */
+/* The scope "recent" adds the failures of this period to the live tasks. */
 #define RECENT_MS 3600000
-/* at most this many if the request has a count, */
+/* The maximum number of recent failures shown if the request has a count. */
 #define RECENT_SHOWN 10
-/* and finds them among this many of the newest results, because each costs a read. */
+/* Recent failures are searched for among this many of the newest results, because each costs a read. */
 #define RECENT_SAMPLE 5000
 
 static void
@@ -28,7 +31,10 @@ summarize_dispatchers(json_t *summary, const json_t *dispatchers)
 	const json_t *first = json_array_get(dispatchers, 0);
 	const char *name = get_string(first, "name");
 
-	put_string_or_null(summary, "leader", !get_bool(first, "leads") ? NULL : name ? name : "?");
+	if (get_bool(first, "leads"))
+		put_string(summary, "leader", name ? name : "?");
+	else
+		put_string_or_null(summary, "leader", NULL);
 	put_int(summary, "dispatchers", (int64_t)json_array_size(dispatchers));
 }
 
@@ -132,7 +138,7 @@ summarize(struct task_list *list)
 
 struct page {
 	struct zkq_call *call;
-	int64_t skip; /* what is left of the offset */
+	int64_t skip; /* the remainder of the offset */
 };
 
 static void

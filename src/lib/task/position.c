@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * position.c: computes the position of a waiting task among its competitors.
+ */
 #include "lib/task/position.h"
 
 #include <string.h>

@@ -63,14 +63,14 @@ find_mistake(struct arena *arena, const struct task_spec *spec, const struct sub
 	const int64_t memory = amount_of(&spec->placing.need.resources, MEMORY);
 
 	if (spec->warn_signal && spec->time_limit_ms && spec->warn_before_ms >= spec->time_limit_ms)
-		return arena_printf(arena, "warn_before: %g s before a time limit of %g s: it must be shorter",
+		return arena_printf(arena, "warn_before: %g s must be shorter than the time limit of %g s",
 		    (double)spec->warn_before_ms / 1000, (double)spec->time_limit_ms / 1000);
 	if (memory > 0 && memory < MEMORY_MIN_BYTES)
 		return arena_printf(arena,
-		    "resources: mem: %lld bytes: it is counted in bytes, and a program needs 1048576 at least",
+		    "resources: mem: %lld bytes is too little; the unit is bytes, and the minimum is 1048576",
 		    (long long)memory);
 	if (!can_retry(&spec->policy))
-		return "no_retry_on: names all that retry_on does, so nothing would ever be tried again";
+		return "no_retry_on: excludes everything in retry_on, so nothing would ever be retried";
 	if (awaits_impossible_failure(task))
 		return "after_fail: a task cannot both succeed (after) and fail; "
 		       "to wait for any outcome, use after_any";

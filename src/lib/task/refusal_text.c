@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * refusal_text.c: the messages that explain why workers refuse a task.
+ */
 #include "lib/task/refusal_text.h"
 
 #include <string.h>
@@ -19,7 +22,7 @@ format_bytes(struct arena *arena, int64_t amount)
 	    : arena_printf(arena, "%lld %s", (long long)(tenths / 10), units[unit]);
 }
 
-/* "8 GiB", "0.5". */
+/* Formats an amount of a resource, e.g. "8 GiB" or "0.5". */
 static const char *
 format_amount(struct arena *arena, const char *name, int64_t amount)
 {
@@ -58,7 +61,7 @@ describe_capacity(struct arena *arena, const struct place_worker *worker, const 
 	const char *needs = format_amount(arena, name, cpus ? need->slots : amount_of(&need->resources, name));
 
 	if (taken && !cpus && left >= amount_of(&need->resources, name))
-		return arena_printf(arena, "%s: %s of %s free, but in parts, needs %s", name, free, has, needs);
+		return arena_printf(arena, "%s: %s of %s free, but fragmented, needs %s", name, free, has, needs);
 	return taken ? arena_printf(arena, "%s: %s of %s free, needs %s", name, free, has, needs)
 		     : arena_printf(arena, "%s: has %s, needs %s", name, has, needs);
 }
@@ -68,8 +71,8 @@ describe_spread(struct arena *arena, const struct place_worker *worker, const st
 {
 	const char *value = label_value(worker->labels, placing->spread);
 
-	return arena_printf(arena, "%s%s%s: %d like it %s there, at most %d may be", placing->spread,
-	    value && *value ? "=" : "", value ? value : "", worker->beside, worker->beside == 1 ? "is" : "are",
+	return arena_printf(arena, "%s%s%s: %d similar %s there, at most %d allowed", placing->spread,
+	    value && *value ? "=" : "", value ? value : "", worker->beside, worker->beside == 1 ? "task" : "tasks",
 	    placing->spread_max);
 }
 
@@ -119,7 +122,7 @@ refusal_text(struct arena *arena, const struct place_worker *worker, const struc
 	case REFUSAL_RESERVED:
 		return "for a task that has waited longer";
 	case REFUSAL_FAILING:
-		return "several tasks like it have failed there in a row";
+		return "several similar tasks have failed there in a row";
 	case REFUSAL_SPREAD:
 		return describe_spread(arena, worker, placing);
 	default:
@@ -172,13 +175,13 @@ where_remedy(struct arena *arena, const struct place_worker *workers, int count,
 		if (term->op < WHERE_MARK || denied)
 			continue;
 		if ((there = available_labels(arena, workers, count, name, NULL)))
-			return arena_printf(arena, "a worker must have the label %s: none has, their labels are %s",
-			    name, there);
+			return arena_printf(arena, "a worker must have the label %s; the existing labels are %s", name,
+			    there);
 		if (term->op == WHERE_EQ && (there = available_labels(arena, workers, count, name, value)))
-			return arena_printf(arena, "a worker must have %s=%s: none has, there is %s", name, value,
+			return arena_printf(arena, "a worker must have %s=%s; the existing values are %s", name, value,
 			    there);
 	}
-	return arena_printf(arena, "start a worker for which this is true: %s", class->placing.where);
+	return arena_printf(arena, "start a worker that matches: %s", class->placing.where);
 }
 
 static const char *
@@ -245,12 +248,12 @@ refusal_text_remedy(struct arena *arena, const struct place_worker *workers, int
 	const enum refusal nearest = best.refusal;
 
 	if (nearest == REFUSAL_NOT_ON)
-		return "start another worker: the task avoids all that serve its queue";
+		return "start another worker: the task excludes all workers that serve its queue";
 	if (nearest == REFUSAL_WHERE)
 		return where_remedy(arena, workers, count, class);
 	if (nearest == REFUSAL_FEATURE)
 		return feature_remedy(arena, class->queue, best.about);
 	const char *lacks = best.worker ? refusal_text(arena, best.worker, class, nearest, best.about) : NULL;
 	return arena_printf(arena, "start a larger worker, or let the task ask for less (%s)",
-	    lacks ? lacks : "no worker will do");
+	    lacks ? lacks : "no worker is suitable");
 }

@@ -14,6 +14,6 @@ const char *refusal_text(struct arena *arena, const struct place_worker *worker,
 /* Returns what must change if none of the workers can ever run the class, based on the worker that comes closest. */
 const char *refusal_text_remedy(struct arena *arena, const struct place_worker *workers, int count,
     const struct place_class *class);
-/* The same, but if the workers are too small, it compares what the class needs with what the largest one has. */
+/* Like refusal_text_remedy(), but if the workers are too small, compares the class's needs with the largest worker. */
 const char *refusal_text_mismatch(struct arena *arena, const struct place_worker *workers, int count,
     const struct place_class *class);

@@ -39,21 +39,21 @@
 #define TIME_LIMIT_MAX_MS INT64_C(1000000000000) /* 31 years, as in the JSON of a task */
 
 enum stage {
-	STAGE_NEW,       /* its request is certainly not in the tree */
-	STAGE_SENT,      /* its request may be in the tree */
-	STAGE_REQUESTED, /* its request is in the tree, or was */
+	STAGE_NEW,       /* the request is certainly not in the tree */
+	STAGE_SENT,      /* the request may be in the tree */
+	STAGE_REQUESTED, /* the request is or was in the tree */
 	STAGE_UNBOUND,   /* a migration is over, but where the task is now remains to be read */
-	STAGE_ANSWERED,  /* its request has had its effect, but its job or its members may still keep it waiting */
-	STAGE_FINISHED,  /* its item has been emitted */
+	STAGE_ANSWERED,  /* the request has had its effect, but the task's job or members may still keep it waiting */
+	STAGE_FINISHED,  /* the task's item has been emitted */
 };
 
 struct target {
 	const struct selected *selected;
 	enum stage stage;
-	char request[TOKEN_MAX + 1]; /* the name of its request */
+	char request[TOKEN_MAX + 1]; /* the name of the task's request */
 	const char *fence;           /* for a hold: of the attempt that the last poll found, or NULL */
 	bool applied;                /* in STAGE_ANSWERED: the request has changed something */
-	enum stage answered_in;      /* ... and the stage before it */
+	enum stage answered_in;      /* the stage before STAGE_ANSWERED */
 };
 
 struct change;
@@ -69,7 +69,7 @@ struct change {
 	review_fn *poll;         /* for requests that stay open while their task runs, or NULL */
 	int64_t timeout_ms;      /* for the effect */
 	enum select_scope scope; /* initially that of the kind */
-	bool members;            /* it applies to the members of a job, whatever the request says */
+	bool members;            /* the change applies to the members of a job, regardless of the request */
 	inspect_fn *inspect;     /* for check, or NULL */
 	review_fn *check;  /* if not NULL, the tasks are read first, and it may finish those that need no request */
 	json_t *totals;    /* by the id of a job that stands for its members: how many had which outcome */
@@ -81,10 +81,10 @@ struct change {
 };
 
 #define NO_WAIT CALL_FORGET
-#define NOT_DONE_YET "requested; not done yet: zkq explain tells what it waits for"
+#define NOT_DONE_YET "requested, but not applied yet; see 'zkq explain'"
 
 struct request_kind {
-	const char *member;   /* of an item: true if the change has taken effect */
+	const char *member;   /* the member of an item that is true if the change has taken effect */
 	enum call_kind write; /* writes the requests */
 	enum call_kind wait;  /* waits for their effect, or NO_WAIT */
 	int batch_max;        /* tasks that are passed to the submitter at once; 0 = all */
@@ -97,8 +97,8 @@ struct request_kind {
 	const char *superseded;    /* a later request has undone this one */
 	const char *busy;          /* a worker has the task */
 	const char *missing;       /* replaces NO_TASK_MESSAGE */
-	const char *pending;       /* requested, but the time is over */
-	const char *no_dispatcher; /* the same if no dispatcher is running */
+	const char *pending;       /* the request is stored, but the wait has timed out */
+	const char *no_dispatcher; /* replaces 'pending' if no dispatcher is running */
 };
 
 static const struct request_kind kind_cancel = {
@@ -130,9 +130,9 @@ static const struct request_kind kind_hold = {
 	.states = { "waiting", "blocked", "delayed", RUNNING_JOB_STATE },
 	.applied = "held",
 	.superseded = "not held: it was released in the meantime",
-	.busy = "runs already; it is held if it waits again",
+	.busy = "already running; it will be held if it is requeued",
 	.pending = NOT_DONE_YET,
-	.no_dispatcher = "requested; held when a dispatcher is back, if it still waits then",
+	.no_dispatcher = "requested; held when a dispatcher is back, if it is still waiting",
 };
 
 static const struct request_kind kind_release = {
@@ -153,9 +153,10 @@ static const struct request_kind kind_update = {
 	.wait = CALL_SETTLE,
 	.scope = SELECT_WAITING,
 	.applied = "changed",
-	.busy = "not changed: a worker has it already; only its time limit can still be changed, with no other option",
+	.busy = "not changed: already assigned to a worker; only its time limit can still be changed, with no other "
+		"option",
 	.pending = NOT_DONE_YET,
-	.no_dispatcher = "requested; takes effect when a dispatcher is back, if it still waits then",
+	.no_dispatcher = "requested; takes effect when a dispatcher is back, if it is still waiting",
 };
 
 static const struct request_kind kind_migrate = {
@@ -196,7 +197,7 @@ struct task_verdict {
 	bool applied, pending;
 	int error;
 	const char *code;    /* replaces that of the error */
-	const char *message; /* of the error, if there is one; NULL = its standard text */
+	const char *message; /* the message of the error, if there is one; NULL = its standard text */
 	const char *warning; /* has the code "Blocked" */
 	json_t *task;        /* owned; may be NULL */
 };
@@ -211,7 +212,12 @@ count_member(struct change *change, const struct target *target, const struct ta
 	const bool left = verdict->error == ZKQ_EENDED ||
 	    (verdict->code && (strcmp(verdict->code, "NotWaiting") == 0 || strcmp(verdict->code, "NotRunning") == 0));
 	const bool requested = verdict->applied || target->stage >= STAGE_REQUESTED;
-	const char *outcome = left ? "unchanged" : verdict->pending ? "pending" : requested ? "changed" : "unchanged";
+	const char *outcome = "unchanged";
+
+	if (!left && verdict->pending)
+		outcome = "pending";
+	else if (!left && requested)
+		outcome = "changed";
 
 	if (!target->selected->implied || (verdict->error && !left) || get_bool(change->call->request, "dry_run"))
 		return false;
@@ -229,11 +235,11 @@ emit_total(const struct change *change, const char *id, json_t *total)
 {
 	const long long changed = get_int(total, "changed", 0), pending = get_int(total, "pending", 0),
 			unchanged = get_int(total, "unchanged", 0);
-	const char *message =
-	    arena_printf(&change->call->arena, "%lld member%s %s%s%s", changed, changed == 1 ? "" : "s",
-		change->wait == NO_WAIT && change->work.ids.to ? "will move" : change->kind->member,
-		pending ? arena_printf(&change->call->arena, "; %lld requested, but not done yet", pending) : "",
-		unchanged ? arena_printf(&change->call->arena, "; %lld not, because of their state", unchanged) : "");
+	const char *message = arena_printf(&change->call->arena, "%lld member%s %s%s%s", changed,
+	    changed == 1 ? "" : "s",
+	    change->wait == NO_WAIT && change->work.ids.to ? "will move" : change->kind->member,
+	    pending ? arena_printf(&change->call->arena, "; %lld requested, but not done yet", pending) : "",
+	    unchanged ? arena_printf(&change->call->arena, "; %lld unchanged because of their state", unchanged) : "");
 	json_t *item = changed || pending ? json_pack("{ss ss}", "id", id, "message", message)
 					  : error_item(change->call->handle, id, ZKQ_EBUSY, message);
 
@@ -315,7 +321,7 @@ verdict_of_result(const struct change *change, const struct target *target, json
 	if (requested && change->kind == &kind_cancel && has_string(task, "state", "cancelled"))
 		verdict.message = worker ? arena_printf(arena, "cancelled (was on %s)", worker) : change->kind->applied;
 	else if (requested && to && has_string(task, "worker", to))
-		verdict.message = arena_printf(arena, "has ended at %s", to);
+		verdict.message = arena_printf(arena, "has ended on %s", to);
 	else if (requested && change->kind == &kind_update && change->poll &&
 	    get_ms(task, "time_limit_seconds", -1) == change->work.ids.time_limit_ms)
 		verdict.message = "changed; it has ended since";
@@ -642,7 +648,7 @@ check_moved(struct change *change, struct target *target, json_t *task)
 	if (has_string(task, "worker", to))
 		finish(change, target,
 		    (struct task_verdict){
-			.applied = true, .message = arena_printf(&change->call->arena, "is with %s", to) });
+			.applied = true, .message = arena_printf(&change->call->arena, "is on %s", to) });
 	else
 		finish(change, target, refusal("Superseded", change->kind->superseded));
 }
@@ -678,8 +684,8 @@ on_answer(void *context, const struct answer *answer)
 		memcpy(target->request, answer->request, sizeof target->request);
 		if (change->wait == NO_WAIT)
 			finish(change, target,
-			    (struct task_verdict){
-				.message = arena_printf(&change->call->arena, "goes to %s", change->work.ids.to) });
+			    (struct task_verdict){ .message = arena_printf(&change->call->arena, "will move to %s",
+						       change->work.ids.to) });
 	} else if (answer->kind == ANSWER_MOVED) {
 		target->stage = STAGE_UNBOUND;
 		change->unbound++;
@@ -805,7 +811,8 @@ finish_remaining(struct change *change, int dispatchers)
 			    (struct task_verdict){ .error = ZKQ_EUNREACHABLE, .message = "not requested" });
 		else if (target->stage == STAGE_SENT)
 			finish(change, target,
-			    (struct task_verdict){ .error = ZKQ_EUNKNOWN, .message = "not known to be requested" });
+			    (struct task_verdict){
+				.error = ZKQ_EUNKNOWN, .message = "it is unknown whether the request was stored" });
 		else if (target->stage == STAGE_ANSWERED)
 			finish_answered(change, target, NULL);
 		else

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * resolve.c: resolves id prefixes and members of jobs to complete task ids.
+ *
  * The names of live tasks, results and dead letters contain the tokens, so listings of segments are enough to resolve
  * ids. Live tasks are listed first: a task that ends meanwhile is then seen twice, and never missed.
  */
@@ -150,8 +152,8 @@ fail_ambiguous(struct zkq_call *call, const char *text, json_t *matches)
 		if (shown++ < CANDIDATES_SHOWN)
 			names = arena_printf(&call->arena, "%s%s%s", names, *names ? ", " : "", id);
 	put_string(call->error, "id", text);
-	return call_fail(call, ZKQ_EAMBIGUOUS, "%s: %d ids begin like this: %s%s; type more of it", text, shown, names,
-	    shown > CANDIDATES_SHOWN ? " ..." : "");
+	return call_fail(call, ZKQ_EAMBIGUOUS, "%s: %d ids have this prefix: %s%s; use a longer prefix", text, shown,
+	    names, shown > CANDIDATES_SHOWN ? " ..." : "");
 }
 
 /* Appends the id to the array ids, completed if it is a unique prefix. */
@@ -213,8 +215,8 @@ struct resolver {
 	void *context;
 	json_t *job_ids;     /* the set of the ids without brackets that stand for members */
 	struct job_info job; /* the one that was read last */
-	bool implied;        /* its id had no brackets */
-	int64_t members;     /* that the current id has given */
+	bool implied;        /* the job's id was given without brackets */
+	int64_t members;     /* the number of members found for the current id */
 };
 
 static void

@@ -12,8 +12,8 @@ struct selected {
 	struct task_id id;   /* if valid */
 	bool valid;          /* text is a well-formed id; the task may still be unknown */
 	const char *problem; /* unless valid: why text names no task; NULL = the usual reason */
-	const char *job_id;  /* of a member that was named through its job, or NULL */
-	bool implied;        /* it was named by the id of the job alone, without brackets */
+	const char *job_id;  /* for a member that was named through its job, the job's id; otherwise NULL */
+	bool implied;        /* the member was named by the id of the job alone, without brackets */
 };
 
 /* The task and its strings are borrowed. The function may block. An error that it returns ends the search. */

@@ -3,7 +3,7 @@
  * retry.c: submits ended tasks again, together with the tasks that were skipped because of them.
  *
  * A dead letter is replaced by the new task in one transaction (core/submitter/group.c). A result stays, and the
- * idempotency key of the new task records the retry. So each task is retried only once, whoever tries.
+ * idempotency key of the new task records the retry. So each task is retried only once, even by different clients.
  *
  * These keys also preserve the order: a dependency on a retried task becomes a dependency on its latest retry, whether
  * this call or an earlier one created that. Tasks are therefore submitted in waves, each after its dependencies.
@@ -206,7 +206,7 @@ lock_jobs(struct retry *retry, const char *queue)
 			error = link_now_ms() < deadline_ms ? call_sleep(call, POLL_INTERVAL_MS) : ZKQ_ETIMEOUT;
 	}
 	call->polling = false;
-	retry->job_token[0] = '\0'; /* its key must be read again */
+	retry->job_token[0] = '\0'; /* the job's retry key must be read again */
 	if (error != ZKQ_OK || rc == RC_UNKNOWN)
 		retry->why =
 		    "another retry of a job in this queue is in progress, or ZooKeeper did not answer; try again";
@@ -377,7 +377,7 @@ on_skipped(void *context, json_t *object)
 		return;
 	struct retry_task *task = retry_set_add(context, &id);
 	if (task->live && !task->answered)
-		task->read = false; /* it has been skipped since the last scan */
+		task->read = false; /* the task has been skipped since the last scan */
 }
 
 /* Marks the tasks that the retry of a selected task replaces: that task, and for a job also its members. */
@@ -522,11 +522,14 @@ has_ended_as_required(const struct retry_task *task, const struct retry_task *ot
 static const char *
 describe_obstacle(struct arena *arena, const struct retry_task *other, const char *required)
 {
-	return arena_printf(arena, "it requires %s to %s, but %s%s; to run it anyway, retry it with --no-deps",
-	    other->name, required, other->ended ? "that task ended as " : "the result of that task is gone",
-	    !other->ended                              ? ""
-		: other->result.outcome.state < STATES ? task_state_word(other->result.outcome.state)
-						       : "unknown");
+	const enum task_state state = other->result.outcome.state;
+	const char *actual = "the result of that task is gone";
+
+	if (other->ended)
+		actual =
+		    arena_printf(arena, "that task ended as %s", state < STATES ? task_state_word(state) : "unknown");
+	return arena_printf(arena, "it requires %s to %s, but %s; to run it anyway, retry it with --no-deps",
+	    other->name, required, actual);
 }
 
 /*
@@ -638,7 +641,7 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 
 struct wave {
 	struct retry *retry;
-	struct retry_task *tasks[WAVE_MAX]; /* of one queue */
+	struct retry_task *tasks[WAVE_MAX]; /* all in one queue */
 	int count;
 };
 

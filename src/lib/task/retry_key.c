@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * retry_key.c: builds and reads the idempotency keys of retries.
+ */
 #include "config.h"
 
 #include "lib/task/retry_key.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * retry_set.c: reads the results, retry keys and classes of the tasks in a retry.
+ */
 #include "config.h"
 
 #include "lib/task/retry_set.h"
@@ -65,8 +68,8 @@ decode_result(struct arena *arena, struct retry_task *task, const char *json, si
 	if (!task->result.task) {
 		refuse(task, ZKQ_EINVAL,
 		    task->result.outcome.state == STATE_DONE
-			? "it is done, and the tasks of done ones are not kept: submit it again"
-			: "its record does not hold the task: submit it again");
+			? "it succeeded, and the definitions of successful tasks are not kept; submit it again"
+			: "its result does not contain the task's definition; submit it again");
 		return;
 	}
 	if (!task_decode(arena, task->result.task, strlen(task->result.task), &spec, &why)) {
@@ -213,7 +216,7 @@ on_class(void *context, const struct zk_reply *reply)
 	if (reply->rc == RC_OK && !reply->bad && reply->record.class.hash_matches)
 		task->class_text = arena_string(&slice->call->arena, reply->record.class.text);
 	else
-		refuse(task, ZKQ_EINVAL, "its class is not in the tree any more: submit it again");
+		refuse(task, ZKQ_EINVAL, "its class no longer exists; submit it again");
 }
 
 static int

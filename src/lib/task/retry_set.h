@@ -28,7 +28,7 @@ struct retry_task {
 	int64_t submitted_ms;
 	const char *class_text;
 	uint64_t class_hash, key_hash;
-	bool has_needs; /* it is a member of a job that waits for other members */
+	bool has_needs; /* the task is a member of a job and waits for other members */
 
 	/* For retry.c. */
 	bool named, selected, answered;
@@ -38,7 +38,7 @@ struct retry_task {
 };
 
 struct retry_set {
-	struct zkq_call *call;    /* its arena owns the tasks */
+	struct zkq_call *call;    /* the call, whose arena owns the tasks */
 	struct retry_task *tasks; /* hash by name, in the order of their addition */
 };
 

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * select.c: applies selectors, and implements the method task.select.
+ */
 #include "config.h"
 
 #include "lib/task/select.h"
@@ -17,7 +20,7 @@ struct pager {
 	page_fn *each;
 	void *context;
 	struct selection page;
-	struct arena arena; /* of the strings in the page */
+	struct arena arena; /* holds the strings of the page */
 	int room, members;
 	int error;
 };

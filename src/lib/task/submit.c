@@ -66,7 +66,7 @@ on_answer(void *context, const struct answer *answer)
 	else if (answer->text)
 		put_format(object, "message", "queue %s: %s", outcomes->queue, answer->text);
 	else if (error == ZKQ_EFULL)
-		put_format(object, "message", "queue %s is full for now; try again later", outcomes->queue);
+		put_format(object, "message", "queue %s is full; try again later", outcomes->queue);
 }
 
 json_t *

@@ -15,9 +15,9 @@
 
 /* The announcement names only some tasks, because there may be millions. */
 #define ANNOUNCED_MAX 16
-/* Any watch of the handle may mean progress, so the records of jobs are read at most this often, */
+/* Any watch of the handle may mean progress, so this is the minimum interval between reads of the jobs' records. */
 #define PROGRESS_PAUSE_MS 200
-/* and this much less often for each job. */
+/* The interval grows by this much for each job. */
 #define PROGRESS_PAUSE_PER_JOB_MS 2
 
 struct awaited_page {
@@ -27,14 +27,14 @@ struct awaited_page {
 
 struct followed_job {
 	struct task_id id;
-	int32_t version; /* of the record that was reported last; 0 = none */
-	bool over;       /* it has ended, or is not a job */
+	int32_t version; /* the version of the record that was reported last; 0 = none */
+	bool over;       /* the job has ended, or the task is not a job */
 };
 
 struct waiter {
 	struct zkq_call *call;
 	struct filter filter;
-	int64_t timeout_ms; /* of the whole wait */
+	int64_t timeout_ms; /* the timeout of the whole wait */
 	struct awaited_page *pages;
 	int64_t selected, emitted;
 	json_t *missing; /* items for ids without a task, which are not emitted yet */

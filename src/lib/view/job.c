@@ -29,7 +29,7 @@
 #define STAGES_MAX 100
 #define TIMELINE_STAGES_MAX 24
 #define TIMELINE_STEPS_MAX 120
-#define NOTABLE_MAX 7 /* of each kind */
+#define NOTABLE_MAX 7 /* the maximum for each kind of notable member */
 /* A member is slow if it takes this many times the median of its stage, and at least this long. */
 #define SLOW_FACTOR 10
 #define SLOW_MIN_MS 10000
@@ -183,9 +183,13 @@ mark_of(enum task_state state, bool retried)
 {
 	if (state == STATE_RUNNING || state == STATE_STOPPING)
 		return retried ? 'R' : 'r';
+	if (state == STATE_HELD)
+		return 'h';
 	if (state < STATE_DONE)
-		return state == STATE_HELD ? 'h' : retried ? 'W' : 'w';
-	return state == STATE_DONE ? 'd' : task_state_is_failure(state) ? 'f' : 'c';
+		return retried ? 'W' : 'w';
+	if (state == STATE_DONE)
+		return 'd';
+	return task_state_is_failure(state) ? 'f' : 'c';
 }
 
 /* Returns the character for a member. *node is the znode that has its times, if any. */
@@ -359,7 +363,9 @@ on_sample(void *context, const struct zk_reply *reply)
 static int64_t
 duration_ms(const struct sample *sample)
 {
-	return sample->start_ms ? (sample->end_ms ? sample->end_ms : link_wall_ms()) - sample->start_ms : 0;
+	if (!sample->start_ms)
+		return 0;
+	return (sample->end_ms ? sample->end_ms : link_wall_ms()) - sample->start_ms;
 }
 
 /* The longest first. */

@@ -63,7 +63,9 @@ running_rank(const struct task *task)
 {
 	const struct job *job = task->job;
 
-	return !job ? 0 : job->started_ms ? job->record.size : job->record.size - JOB_SIZE_MAX - 1;
+	if (!job)
+		return 0;
+	return job->started_ms ? job->record.size : job->record.size - JOB_SIZE_MAX - 1;
 }
 
 static void
@@ -303,7 +305,7 @@ put_manual(struct overview *overview)
 
 /* ---- the method ---- */
 
-/* What a user may not read is left out. */
+/* Turns a permission error into success, so that the overview omits what the user may not read. */
 static int
 ignore_denial(int error)
 {

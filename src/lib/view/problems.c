@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * problems.c: derives the problems and the advice of cluster.overview.
+ */
 #include "config.h"
 
 #include "lib/view/problems.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * progress.c: describes the stages of a job, and estimates its end.
+ */
 #include "config.h"
 
 #include "lib/view/progress.h"

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * row.c: the table of problems, and helpers that build rows.
+ */
 #include "config.h"
 
 #include "lib/view/row.h"

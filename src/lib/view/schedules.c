@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedules.c: also the method schedule.list. The cursor of a schedule names the tasks of its last runs; the snapshot
- * has those that are live, and the others have results.
+ * schedules.c: evaluates the runs of schedules, and implements the method schedule.list. The cursor of a schedule names
+ * the tasks of its last runs; the snapshot has those that are live, and the others have results.
  */
 #include "config.h"
 
@@ -73,11 +73,12 @@ plan_runs(const struct evaluation *evaluation, size_t position, size_t index)
 
 		if (get_string(run, "state"))
 			continue;
-		put_string(run, "state",
-		    task           ? task_state_word(waiting_state(task))
-			: has_task ? "unknown"
-			: skipped  ? "skipped"
-				   : "missed");
+		if (task)
+			put_string(run, "state", task_state_word(waiting_state(task)));
+		else if (has_task)
+			put_string(run, "state", "unknown");
+		else
+			put_string(run, "state", skipped ? "skipped" : "missed");
 		if (task && task->is_job && task->job)
 			put_time(run, "started", task->job->started_ms);
 		if (task && task->phase == TASK_CLAIMED && evaluation->all_runs)
@@ -145,7 +146,7 @@ find_reasons(void *context)
 
 /* ---- problems ---- */
 
-/* Returns the queue of a schedule if a command needs it to tell the schedule from another one, and otherwise NULL. */
+/* Returns the schedule's queue if a command needs it because the name is ambiguous, and otherwise NULL. */
 static const char *
 queue_option(json_t *schedules, const json_t *schedule)
 {
@@ -344,10 +345,10 @@ take_page(struct zkq_call *call, json_t *schedules)
 		const int64_t next_ms = get_time(schedule, "next");
 
 		attention += severity > 0;
-		put_int(schedule, "rank",
-		    severity || get_bool(schedule, "live") ? severity
-			: next_ms                          ? -next_ms
-							   : INT64_MIN);
+		if (severity || get_bool(schedule, "live"))
+			put_int(schedule, "rank", severity);
+		else
+			put_int(schedule, "rank", next_ms ? -next_ms : INT64_MIN);
 	}
 	sort_rows(schedules, "rank");
 	for (; next < json_array_size(schedules) && json_array_size(page) < count && total_runs < PAGE_RUNS; next++) {

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * workers.c: groups and summarizes workers for the brief worker.list.
+ */
 #include "config.h"
 
 #include "lib/view/workers.h"
