@@ -80,9 +80,9 @@ def create_znodes(cluster, znodes):
             raise AssertionError("cannot create the znodes: %r" % errors)
 
 
-def start_web(cluster, *options, port=0):
+def start_web(cluster, *options, port=0, name="web"):
     """Starts zkq-web, and returns its Daemon with the additional attributes link, origin, port and key."""
-    web = stories.Daemon("web", cluster.program("zkq-web") + [
+    web = stories.Daemon(name, cluster.program("zkq-web") + [
         "--http-address=127.0.0.1:%d" % port, "--link-key-file=%s/web-key" % cluster.folder, *options],
         cluster.environment, cluster.folder)
     cluster.daemons.append(web)

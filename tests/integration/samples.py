@@ -27,6 +27,7 @@ import time
 import unittest
 import urllib.request
 
+import democlusters
 import stories
 from stories import Cluster, KazooException
 
@@ -41,15 +42,21 @@ UP = r": (on standby|elected leader|registered)\b"     # a daemon says so
 
 DRAWING, NOTATION, BUILD = "a drawing", "notation, no language", "installs or builds; tests/run does so in its own stages"
 SECOND = {"zkq-migrate.1": "node09", "zkq-worker.1": "node08"}  # page: a worker beside node07
-CLOSED = {"README.md", "zkq-znodes.7"}     # pages whose zkCli samples are for a closed tree
+WEB = {"README.md", "zkq-http.7", "zkq-web.1"}     # pages whose examples use zkq-web at $URL, with $KEY
+CLOSED = WEB | {"zkq-znodes.7"}     # pages whose examples are for a tree with an access key
 ADDAUTH = "addauth digest admin:SECRET"
 ETC = "writes to /etc and wants systemd; units.py and packages.py do it"
 EXCEPTIONS = {  # page, begin of the sample: why it is not run
     ("zkq.7", "waiting tasks"): "a table",
     ("README.md", "sh etc/quickstart"): BUILD,
-    ("README.md", "./autogen.sh"): BUILD,
     ("README.md", "sudo apt install"): ETC,
-    ("README.md", "sudo tar"): ETC,
+    ("README.md", "$ zkq run --all-workers"): "needs workers with a role; rolling.py runs it",
+    ("README.md", " zkq, libzkq, zkCli"): DRAWING,
+    ("zkq-http.7", "curl ... | tee log"): "part of a script; httpapi.py checks the line that it reads",
+    ("zkq-http.7", '{"script":'): "a request body; httpapi.py sends such bodies",
+    ("zkq-web.1", "$ zkq web\n"): "never ends, and uses a fixed port",
+    ("zkq-web.1", "$ ssh "): "needs an SSH server",
+    ("zkq-web.1", "location /"): "the configuration of nginx",
     ("zkq-admin.1", "$ sudo zkq admin init"): ETC,
     ("zkq-admin.1", "$ zkq admin key"): "the middle of a change; keys.py does it",
     ("zkq-doctor.1", "QUEUE "): "workers with several users; doctor.py has them",
@@ -209,6 +216,9 @@ class Place:
         self.daemons = []
         os.makedirs(self.folder)
         for name, text in (("frame.sh", "#!/bin/sh\necho frame $1\n"), ("import.sh", "#!/bin/sh\nexec sleep 600\n"),
+                           ("sort.sh", '#!/bin/sh\nsort "$1" >sorted.txt\n'), ("data.txt", "b\na\n"),
+                           ("check.sh", "#!/bin/sh\necho all 40 tests passed\n"),
+                           *[("job.sh", "#!/bin/sh\necho 2 of 40 tests failed; exit 3\n")] * (page == "zkq-http.7"),
                            ("tasks.jsonl", '{"argv":["true"]}\n' * 20),
                            ("pipeline.jsonl", '{"label":"a","argv":["true"]}\n{"after":["a"],"argv":["true"]}\n'),
                            ("frames.jsonl", "".join('{"argv":["./frame.sh","%d"]}\n' % i for i in (17, 18)))):
@@ -229,6 +239,9 @@ class Place:
             self.cluster.client.add_auth("digest", "admin:SECRET")
             key = ("--auth-file=%s/key" % self.folder,)
         self.daemons.append(self.cluster.dispatcher("d1", hosts=self.hosts, extra=key))
+        if self.page in WEB:
+            self.environment["KEY"] = self.environment["ZKQ_AUTH"]
+            self.environment["URL"] = democlusters.start_web(self.cluster, "--zk=" + self.hosts, *key, name=self.page).origin
         for name in filter(None, ("node07", SECOND.get(self.page))):
             extra = ("--state-dir=%s/%s" % (self.folder, name), "--work-dir=" + self.folder, *key)
             self.daemons.append(self.cluster.worker(name, slots=4, hosts=self.hosts, queues="default,render", extra=extra))
@@ -329,7 +342,7 @@ class Place:
                 variables += self.real(command) + "\n"
                 continue
             self.compare_soon(sample, command, shown.rstrip("\n"), variables + self.real(command),
-                              10 if command.startswith("curl ") else 1)
+                              10 if command.startswith("curl ") and "--data" not in command else 1)
             if command.startswith("zkq submit"):
                 self.settle()
                 if re.search(r"sleep 600|import\.sh", command):     # the next command expects a running task
