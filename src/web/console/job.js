@@ -61,8 +61,12 @@ function layOut(stages, pitch) {
 		node.before = node.level == null ? leaves : predecessors(node.stage).map(i => nodes[i]);
 		node.level ??= lastLevel + 1;
 	}
+	// A line that skips columns starts below the others, so that it does not appear to end at their stages.
+	const nextLevel = node =>
+		Math.min(nodes.length, ...nodes.filter(other => other.before.includes(node)).map(other => other.level));
 	const columns = [];
-	nodes.forEach(node => (columns[node.level] ??= []).push(node));
+	for (const node of [...nodes].sort((a, b) => nextLevel(a) - nextLevel(b) || b.count - a.count))
+		(columns[node.level] ??= []).push(node);
 
 	const place = (node, x, y, width) => {
 		Object.assign(node, { x, y, width, perRow: Math.max(1, Math.floor(width / pitch)) });
@@ -72,11 +76,12 @@ function layOut(stages, pitch) {
 	const small = columns.length - 1 - columns.findLastIndex(column => column.length > 1 || column[0].count > 3);
 	const spare = page.width + GAP - columns.length * COLUMN - Math.max(0, FACTS - small * COLUMN);
 	if (page.narrow || stages.length > MAX_STAGES || spare < 0) {
-		const indent = node => Math.min(16 * node.level, page.width / 4);
+		const width = page.narrow ? page.width : page.width - FACTS;
+		const indent = node => Math.min(16 * node.level, width / 4);
 		return {
 			nodes,
 			isList: true,
-			height: nodes.reduce((y, node) => place(node, indent(node), y, page.width - indent(node)), 0),
+			height: nodes.reduce((y, node) => place(node, indent(node), y, width - indent(node)), 0),
 		};
 	}
 	const wishes = columns.map(column =>
@@ -138,14 +143,14 @@ function graph(job, details) {
 			const i = Math.floor((y - node.y - LABEL) / pitch) * perRow + column;
 			if (column < 0 || column >= perRow || i < 0 || i >= count) continue;
 			const member = square => memberAt(stage.numbers, square * per_square);
-			const title = `${memberName(stage, member(i))}: ${squareMark(stage.states[i])}`;
+			const title = `${memberName(stage, member(i))}: ${S.legend[squareMark(stage.states[i])]}`;
 			const part = { first: member(i - (i % ZOOM)), last: member(i - (i % ZOOM) + ZOOM) };
 			return { title, href: per_square > 1 ? amend(part) : memberAddress(job, member(i)) };
 		}
 	};
 	return h(
 		'div.graph',
-		{ class: !isList && (small ? 'beside low' : 'beside') },
+		{ class: !page.narrow && (small ? 'beside low' : 'beside') },
 		pointable(picture.svg(page.width, height, T.doneOf(job.done, job.size)), find),
 		details,
 	);
@@ -215,11 +220,14 @@ function concurrency(job, stages) {
 	axis.drawLabels(picture, height + 14);
 	stages.forEach((stage, row) => {
 		const base = ROW * (row + 1) - 4.5;
-		const values = stage.at_once ?? [];
-		const scale = 21 / Math.max(1e-9, stage.running, ...values);
 		const from = ms(stage.started);
 		const to = stage.ended ? ms(stage.ended) : now();
-		const x = time => axis.x(Math.min(Math.max(time, from), to));
+		const clip = time => Math.min(Math.max(time, from), to);
+		const x = time => axis.x(clip(time));
+		// A value is the mean over a whole step, of which the stage may have used only a part.
+		const used = i => (clip(start + (i + 1) * step) - clip(start + i * step)) / step;
+		const values = (stage.at_once ?? []).map((value, i) => (used(i) ? value / used(i) : 0));
+		const scale = 21 / Math.max(1, stage.running, ...values);
 		picture.add('grid', horizontal(left, right, base));
 		picture.label(fit(stage.name, left - 10), 0, base - 3, 'label');
 		if (stage.started) {
@@ -291,8 +299,19 @@ const notableTable = job =>
 		task => task.member,
 	);
 
-export function render({ job, schedule: reply }) {
-	if (!job) return null;
+/** job.get counts skipped and cancelled tasks as done. Returns a copy of its reply that counts them separately. */
+function separateSkipped(job) {
+	const separate = (part, skipped) => ({ ...part, done: Math.max(0, part.done - skipped), skipped });
+	const { skipped, cancelled } = job.task.job?.counts ?? { [job.task.state]: 1 };
+	const stages = job.stages.map(stage =>
+		separate(stage, Math.min(stage.done, (stage.states.split('c').length - 1) * job.per_square)),
+	);
+	return { ...separate(job, sum([skipped, cancelled])), stages };
+}
+
+export function render({ job: jobReply, schedule: reply }) {
+	if (!jobReply) return null;
+	const job = separateSkipped(jobReply);
 	const { task, stages } = job;
 	const schedule = reply?.items[0];
 	const { max_running, max_fails } = task.job ?? {};
@@ -355,6 +374,7 @@ export function render({ job, schedule: reply }) {
 			legend(
 				{
 					...S.legend,
+					retried: has(/[RW]/) && S.legend.retried,
 					failed: has(/f/) && S.legend.failed,
 					cancelled: has(/c/) && S.legend.cancelled,
 				},
@@ -367,7 +387,7 @@ export function render({ job, schedule: reply }) {
 			taskCommands(
 				task,
 				[job.kind === 'task' ? ['status'] : ['status', '--members']],
-				job.size - job.done - job.failed,
+				job.size - jobReply.done - job.failed,
 				job.failed,
 			),
 		),

@@ -46,6 +46,7 @@ function resolveTime(text) {
 
 /** The request of task.list for the filters that get(name) returns. */
 export const listRequest = (get, count) => ({
+	summary: true, // names the queues that may not be read, instead of failing
 	scope: 'all',
 	newest_first: true,
 	fields: FIELDS,
@@ -111,11 +112,13 @@ export function render({ list, overview }) {
 	if (!list) return null;
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
+	const unreadable = Object.keys(list.unreadable ?? {});
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
 		headline(
 			S.title(total, list.unexamined || list.truncated, param('state') || FILTERS.some(param)),
 			overview && T.overview.totals(overview.summary),
+			unreadable.length > 0 && ' ' + T.state.unreadable(unreadable)[1],
 		),
 		filters(),
 		table(

@@ -42,6 +42,11 @@ export const T = {
 	ending: ({ state, exit, signal }) =>
 		state === 'timeout' ? state : exit ? `exit ${exit}` : signal ? `signal ${signal}` : state,
 
+	failure: task =>
+		task.error_line?.startsWith('exit code')
+			? task.error_line
+			: list([T.ending(task), task.error_line ?? task.reason], ': '),
+
 	run: 'Run',
 	copy: line => `Copy: ${line}`,
 	copied: line => `Copied: ${line}`,
@@ -106,7 +111,7 @@ export const T = {
 		unreadable: names => [
 			`Permission denied for ${count(names.length, 'queue')}.`,
 			`All lists and totals omit ${list(names)}. ` +
-				'Start zkq web with an access key that may read them.',
+				'Start zkq web with another access key to see more.',
 		],
 		zookeeperLost: time => [
 			'ZooKeeper is not responding.',
@@ -225,14 +230,18 @@ export const T = {
 	},
 
 	job: {
-		summary: ({ task, done, failed, size, expected_end }, live, delay) =>
+		summary: ({ task, done, failed, skipped, size, expected_end }, live, delay) =>
 			sentences([
 				live
 					? task.started
 						? `${task.state} since ${when(task.started)}`
 						: list([task.state, T.reasons[task.reason]], ': ')
 					: `${task.state} at ${when(task.ended)}`,
-				list([`${number(done)} of ${tasks(size)} done`, failed && `${number(failed)} failed`]),
+				list([
+					`${number(done)} of ${tasks(size)} done`,
+					failed && `${number(failed)} failed`,
+					skipped && `${number(skipped)} skipped or cancelled`,
+				]),
 				live &&
 					expected_end &&
 					list([
@@ -240,16 +249,19 @@ export const T = {
 						delay > 5 * MINUTE && `${duration(delay)} later than usual`,
 					]),
 			]),
-		stage({ size, done, failed, running, final }, after, form) {
+		stage({ size, done, failed, skipped, running, final }, after, form) {
+			if (size === 1 && done + failed + skipped + running)
+				return Object.entries({ done, failed, skipped, running }).find(([, n]) => n)[0];
 			if (form === 'short' && size > 1 && done < size) return T.doneOf(done, size);
 			const isList = form === 'list';
 			const state =
 				done === size
-					? `${size > 1 ? number(done) : ''} done`.trim()
+					? `${number(done)} done`
 					: list([
 							size > 1 && T.doneOf(done, size),
 							running && `${number(running)} running`,
 							failed && `${number(failed)} failed`,
+							skipped && `${number(skipped)} skipped`,
 						]);
 			const order = final
 				? 'always runs'
@@ -259,7 +271,8 @@ export const T = {
 		legend: {
 			...words('done running waiting'),
 			retried: 'failed before, retried',
-			...words('failed cancelled'),
+			failed: 'failed',
+			cancelled: 'skipped or cancelled',
 		},
 		perSquare: n => `Each square is ${tasks(n)}.`,
 		showAll: 'Show the whole job',
@@ -284,7 +297,7 @@ export const T = {
 			if (task.why === 'slow')
 				return `${number(Math.round(time / median))} times the median (${duration(median)})`;
 			const failure = task.why === 'failed' ? task : (task.attempts?.at(-1) ?? task);
-			return list([task.why === 'retried' && 'retried', T.ending(failure), failure.error_line], ': ');
+			return list([task.why === 'retried' && 'retried', T.failure(failure)], ': ');
 		},
 	},
 

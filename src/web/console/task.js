@@ -91,8 +91,7 @@ const attemptRows = attempts =>
 			h('span.cut', { title: attempt.worker }, attempt.worker && workerLink(attempt.worker)),
 			second(when(started, 8)),
 			h('span.right', stopwatch(runTime(attempt))),
-			kind === 'failed' &&
-				h('p.red', joined([T.ending(attempt), attempt.error_line ?? attempt.reason], ': ')),
+			kind === 'failed' && h('p.red', T.failure(attempt)),
 			kind === 'cancelled' && h('p.second', joined([attempt.state, attempt.reason], ': ')),
 			pause >= 0 && h('p.second', S.waited(duration(pause))),
 		);
