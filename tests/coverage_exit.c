@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stands for _exit() where gcov counts: writes down what has been counted. */
+/* Replaces _exit() in coverage builds, so that the gcov counters are written before the process exits. */
 #include <stdlib.h>
 #include <unistd.h>
 

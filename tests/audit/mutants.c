@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates and classifies the mutants of a valid history; see mutants.h. */
 #include "mutants.h"
 
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * mutants.h: a good history, changed in every way that a fault could: each transaction dropped, doubled, swapped with
- * the next one, made by another session, put at another zxid; each change of it dropped.
+ * Mutates a valid history in every way that a fault could. Each transaction is dropped, duplicated, swapped with the
+ * next one, attributed to another session or moved to another zxid, and each of its changes is dropped.
  *
- * A mutant is *flagged* when the audit's verdict is no longer valid, or it names a change by hand that it did not name
- * before; or it is *equal* by one of the reasons below, which are decided from the mutant itself and not by asking the
- * audit. What is neither is *missed*.
+ * A mutant is "flagged" if the audit's verdict is no longer valid, or the audit reports a new manual change. It is
+ * "equal" for one of the reasons below, which are determined from the mutant itself without consulting the audit. Any
+ * other mutant is "missed".
  */
 #ifndef ZKQ_TESTS_AUDIT_MUTANTS_H
 #define ZKQ_TESTS_AUDIT_MUTANTS_H

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* print FOLDER: the transaction log of a server in the language of script.h, to be kept as a history. */
+/*
+ * Prints a server's transaction log in the language of script.h, to be saved as a test history. Usage: print DIRECTORY
+ */
 #include <stdio.h>
 #include <string.h>
 

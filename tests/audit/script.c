@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses test histories and writes them as transaction logs; script.h describes the language. */
 #include "script.h"
 #include "tools/audit/finding.h"
 #include "tools/audit/history.h"

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * script.h: histories written by hand, or taken from real logs: a small text that becomes a transaction log.
+ * A small language for histories, written by hand or taken from real logs, that is compiled into a transaction log.
  *
- *     expect RULE WORDS       the audit must find RULE with WORDS in its message; may stand several times
- *     verdict WORD            and come to this verdict; "valid" when neither stands there
+ *     expect RULE WORDS       the audit must report RULE with WORDS in its message; may be repeated
+ *     verdict WORD            the expected verdict; "valid" if there is neither an expect nor a verdict line
  *     strict, drained         options of the audit
- *     let NAME=TEXT           from here on $NAME stands for TEXT
- *     include FILE            beside this one
- *     by SESSION [+MS] [=ZXID] [before]   a transaction; MS (1) after the one before, ZXID the next one. The changes
- *                                         follow, indented:
+ *     let NAME=TEXT           defines $NAME as TEXT for the following lines
+ *     include FILE            includes a file from the same directory
+ *     by SESSION [+MS] [=ZXID] [before]   a transaction, MS (default 1) after the previous one; ZXID defaults to the
+ *                                         next one. Its changes follow, indented:
  *         open MS | close PATH ... | create PATH [DATA] | ephemeral PATH [DATA] | delete PATH | set PATH [DATA]
  *         check PATH [VERSION] | refused CODE
- *     ledger LINE, history LINE   of the files to compare with
+ *     ledger LINE, history LINE   a line of the files that the log is compared with
  *     sum, whole=no           digests are written; the log does not begin with an empty tree
  *
- * Versions are reckoned when the text is read; a VERSION that is given says what was asked for where it is not what was
- * there.
+ * Versions are computed during parsing. An explicit VERSION gives the requested version if it differs from the actual
+ * one.
  */
 #ifndef ZKQ_TESTS_AUDIT_SCRIPT_H
 #define ZKQ_TESTS_AUDIT_SCRIPT_H

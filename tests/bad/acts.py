@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""acts: what strangers do to the tree, and odd surroundings of daemons: the longer deeds of rows of table.py. Each takes the
-Place of tests/integration/badinput.py; what it returns is a check that must become true, or None."""
+"""The longer actions of the rows in table.py: changes to the tree by other clients, and unusual daemon environments.
+
+Each function takes the Place of tests/integration/badinput.py, and returns a condition that must become true, or None.
+"""
 import glob
 import json
 import os

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""rows: what a row of the table of bad input is made of, and how a command is judged. See table.py.
+"""The row types of the table of bad input (table.py), and the checks that are applied to each command.
 
-Every row has a name and belongs to a subject. What is demanded of all of them, beside what the row says: the program ends
-by itself and in time, no sanitizer reports, and what it says of an error is one line without control characters.
+Every row has a name and belongs to a subject. In addition to the row's own expectations, the program must exit by
+itself and in time, no sanitizer may report anything, and an error message must be one line without control characters.
 """
 import os
 import re

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""table: bad input of every kind, and what becomes of it. One row each; rows.py says what the kinds of rows mean.
+"""A table of invalid input of every kind, with the expected behaviour. rows.py describes the row types.
 
-The rows that need no ZooKeeper are run by make check (tests/bad/offline), the others by tests/integration/badinput.py on a real server
-with real daemons. Nothing here may crash or hang a program, touch another task, or be lost without a word.
+make check runs the rows that need no ZooKeeper (tests/bad/offline), and tests/integration/badinput.py runs the others
+with a real server and daemons. No input may crash or hang a program, affect another task, or be dropped silently.
 """
 import os
 import socket

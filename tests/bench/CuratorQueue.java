@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * CuratorQueue: one producer and some consumers on Curator's DistributedQueue, each with a client of its own. Prints whole cycles a
- * second; the first third of the time is for the machine to compile.
+ * Benchmarks Curator's DistributedQueue with one producer and several consumers, each with its own client. Prints
+ * complete cycles per second. The first third of the time is warm-up for the JIT compiler.
  *
- * usage: CuratorQueue SERVERS SECONDS BYTES CONSUMERS AHEAD [lock]	AHEAD items wait at most; lock: with lockPath
+ * usage: CuratorQueue SERVERS SECONDS BYTES CONSUMERS AHEAD [lock]
+ *
+ * At most AHEAD items wait in the queue. "lock" enables lockPath.
  */
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;

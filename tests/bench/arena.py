@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""arena: servers as Debian's package runs them, daemons with their defaults, and load on them."""
+"""The benchmark environment: servers configured as in Debian's package, daemons with default settings, and load."""
 import contextlib
 import glob
 import itertools

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""arrays: the parts of tests/bench/run that measure arrays: the cost of a short member, and a job of a million."""
+"""The parts of tests/bench/run that measure arrays: the cost of a short member, and a job with a million members."""
 import json
 import statistics
 import subprocess

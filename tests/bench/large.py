@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""large: parts of tests/bench/run about leaders that change while a million tasks wait, or 10,000 schedules are due."""
+"""The parts of tests/bench/run that measure a failover with a million waiting tasks, or with 10,000 due schedules."""
 import collections
 import concurrent.futures
 import json

@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * load.c: makes load on ZooKeeper and on zkq and measures it; tests/bench/run starts it. ZKQ_ZK says where.
+ * Generates and measures load on ZooKeeper and zkq for tests/bench/run. ZKQ_ZK names the servers.
  *
- *	load create COUNT	creates of 300 bytes, 900 under way: what one plain write costs a client
- *	load multi COUNT	creates, then deletes, in multis of 100: what the ensemble can write at all
- *	load pace COUNT RATE SIZE
- *				RATE multis a second, of SIZE creates or deletes each
- *	load sync COUNT EVERY	a create and a get, one at a time, each EVERY milliseconds
- *	load spawn COUNT	processes of /bin/true, four at a time
- *	load tasks COUNT CONNECTIONS BATCH AHEAD TASK RATE
- *				submits copies of a task in batches, AHEAD tasks under way on each connection, at most
- *				RATE a second (0 = any number), until the results of all are there
- *	load latency COUNT STAMP
- *				one task at a time, beside one create at a time; STAMP: the path of tests/bench/stamp
- *	load depth BATCH TASK	reads orders, one a line: "fill N" submits until N tasks wait (in a queue that is
- *				paused), "flow N" keeps so many waiting for N ms, "drain N" waits until only N wait
+ * 	load create COUNT	creates of 300 bytes, 900 in flight: the cost of a plain write to a client
+ * 	load multi COUNT	creates, then deletes, in multis of 100: the ensemble's maximum write rate
+ * 	load pace COUNT RATE SIZE
+ * 				RATE multis per second, each with SIZE creates or deletes
+ * 	load sync COUNT EVERY	a create and a get, one at a time, every EVERY milliseconds
+ * 	load spawn COUNT	processes of /bin/true, four at a time
+ * 	load tasks COUNT CONNECTIONS BATCH AHEAD TASK RATE
+ * 				submits copies of a task in batches until all have a result, with AHEAD tasks in
+ * 				flight per connection and at most RATE per second (0 = unlimited)
+ * 	load latency COUNT STAMP
+ * 				one task at a time, beside one create at a time; STAMP is the path of bench/stamp
+ * 	load depth BATCH TASK	reads one command per line: "fill N" submits until N tasks wait (in a paused
+ * 				queue), "flow N" holds that depth for N ms, "drain N" waits until N tasks remain
  *
- * Tasks go to the queue "default", where nobody else submits. COUNT is rounded up to hundreds. Each prints "ready",
- * waits for a line, and prints an object of JSON (depth: for each order): count, seconds, and what else it measured.
- * looks: requests that were made to see what had ended, which are no cost of tasks.
+ * Tasks go to the queue "default", which no other client may use. COUNT is rounded up to a multiple of 100. Each mode
+ * prints "ready", waits for a line of input, and prints a JSON object (depth prints one per command) with count,
+ * seconds and its other measurements. "looks" counts the requests that polled for results, which are not part of a
+ * task's cost.
  */
 #include "load.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* load.h: what the parts of tests/bench/load share. Whatever goes wrong ends the program. */
+/* Declarations shared by the files of tests/bench/load. Any error terminates the program. */
 #ifndef ZKQ_BENCH_LOAD_H
 #define ZKQ_BENCH_LOAD_H
 

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""parts: what tests/bench/run measures, each with servers of its own. A part is called with the table to fill and whether it must be quick."""
+"""The measurements of tests/bench/run.
+
+Each part starts its own servers. Its arguments are the table to fill and a flag that selects the quick variant.
+"""
 import datetime
 import json
 import os

@@ -1,15 +1,16 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""peers: how many whole cycles a second other queues make: an item is put, taken, and done with. All from Debian's packages.
+"""Measures the throughput of other queues, all from Debian packages, in complete cycles (put, take, finish) per second.
 
-usage: peers.py [--zk SERVERS] [--seconds N] [--json] [NAME...]     NAME: a part of one; default: all that are installed
+usage: peers.py [--zk SERVERS] [--seconds N] [--json] [NAME...]     NAME is a substring; default: all installed queues
 
-One producer, two consumers, payloads of 300 bytes. Each peer is used as its manual advises for throughput, with its own means
-to send ahead and in batches: its client shall not be what is measured. Packages: etc/packaging/install-packages bench. What is absent is
-skipped; what fails is told on stderr and makes the exit status 1.
+There are one producer and two consumers, and payloads of 300 bytes. Each queue is used as its manual recommends for
+throughput, with its own pipelining and batching, so that the client is not the bottleneck. Install the packages with
+"etc/packaging/install-packages bench". Missing queues are skipped. A failure is reported on stderr and gives exit
+status 1.
 
---json prints one object: {"beanstalkd -f0": {"rate": 4391.0, "guarantee": "at least once, one machine"}, ...}; whom there is no
-rate of is left out.
+--json prints one object, which omits queues without a rate:
+    {"beanstalkd -f0": {"rate": 4391.0, "guarantee": "at least once, one machine"}, ...}
 """
 import argparse
 import collections

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raw.c: what the ensemble itself can do, by ZooKeeper's C client alone. */
+/* Measures the raw performance of the ensemble, using only ZooKeeper's C client. */
 #include "load.h"
 
 #include <poll.h>

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * schedule: what the leader's rounds cost, and what each policy makes of three workloads. Processor time, on one core.
+ * Measures the CPU time of the leader's scheduling rounds on one core, and how each policy handles three workloads.
  *
  * usage: schedule [WORKERS [TASKS [SEED [SEEDS]]]]		default: 1000 1000000 1
  *
- * With SEEDS: the default policy alone, with so many seeds from SEED on; the medians, and of each the worst: RESULTS.md
- * has them.
+ * With SEEDS, only the default policy runs, with that many seeds starting at SEED. The program then prints the median
+ * and the worst value of each measurement, as recorded in RESULTS.md.
  */
 #include <stdio.h>
 #include <stdlib.h>

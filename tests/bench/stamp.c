@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* stamp.c: a task that prints when it was started, by the clock of load.c. */
+/* A task that prints its start time, using the same clock as load.c. */
 #include <stdio.h>
 #include <time.h>
 

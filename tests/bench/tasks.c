@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tasks.c: tasks in the queue "default", submitted by libzkq. */
+/* The modes of load.c that submit tasks to the queue "default" through libzkq. */
 #include "load.h"
 
 #include <jansson.h>

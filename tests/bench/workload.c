@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates synthetic workers and tasks; see workload.h. */
 #include "tests/bench/workload.h"
 
 #include <math.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* workload.h: invented workers and tasks for measurements: the same seed gives the same ones. */
+/* Synthetic workers and tasks for benchmarks. The same seed always gives the same workload. */
 #ifndef ZKQ_TESTS_WORKLOAD_H
 #define ZKQ_TESTS_WORKLOAD_H
 

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""web: the dispatcher's HTTP process alone, the test being its main process: what it answers to good, bad and endless requests,
-to many connections, and to silence. Prints a line for each row that is answered wrongly; exit 0 = none.
+"""Tests the dispatcher's HTTP process in isolation, with this script as its main process.
 
-usage: web.py [BUILD]      BUILD has zkq-dispatcher, default: $top_builddir
+The cases cover valid, invalid and endless requests, many connections, and idle clients. The script prints a line for
+each wrong response, and exits with 0 if there is none.
+
+usage: web.py [BUILD]      BUILD contains zkq-dispatcher; default: $top_builddir
 """
 import concurrent.futures
 import fcntl

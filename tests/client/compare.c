@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The simulated ensemble of tests/sim against a real server: the same random requests of the same clients give
- * the same replies and the same watch events. What the simulation proves holds for ZooKeeper as far as this does.
+ * Compares the simulated ensemble of tests/sim with a real server: the same random requests from the same clients must
+ * give the same replies and watch events. The simulator's results apply to ZooKeeper only as far as this holds.
  *
- * usage: compare [-s SEED] [-n ROUNDS] [-d PPM]     exits 77 where ZooKeeper is absent
+ * usage: compare [-s SEED] [-n ROUNDS] [-d PPM]     exits with 77 if ZooKeeper is missing
  *
- * -d lets the simulation lose so many of a million watch events: to see that a difference is found.
+ * -d makes the simulation drop PPM of a million watch events, to verify that a difference is detected.
  *
- * A round is a burst of requests of one client, pipelined, or the end of its session; after each, every client
- * makes a read, behind which nothing of the round can still come. Then what each client was told is compared.
- * Zxids are paired up: the same must go with the same, and the order be the same. Times are not compared.
+ * A round is a pipelined burst of requests from one client, or the end of its session. After each round every client
+ * does a read, after which no more events of that round can arrive. Then the replies and events of each client are
+ * compared. Zxids must correspond one to one and have the same order. Times are not compared.
  */
 #include "config.h"
 

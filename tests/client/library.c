@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * libzkq on a real server, without daemons: submits through a killed, hanging and restarted server are answered
- * truly; thousands of results are waited for. Skips (77) where ZooKeeper is absent.
+ * Tests libzkq on a real server without daemons. Submissions must be reported accurately while the server is killed,
+ * hangs and restarts, and waiting for thousands of results must work. Exits with 77 (skip) if ZooKeeper is missing.
  */
 #include <poll.h>
 #include <stdio.h>

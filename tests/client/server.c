@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts and controls a ZooKeeper server for the C tests; see server.h. */
 #include "server.h"
 
 #include <arpa/inet.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * zk/ on a real server: every request is answered exactly once whatever happens to the session, and what
- * happens to the session is told in order. Skips (77) where ZooKeeper is absent.
+ * Tests src/zk on a real server. Every request is answered exactly once, whatever happens to the session, and session
+ * events are reported in order. Exits with 77 (skip) if ZooKeeper is missing.
  */
 #include <poll.h>
 #include <stdarg.h>

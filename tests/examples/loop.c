@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * loop.c: submits a task and reads its result inside a program that has an event loop of its own, here libevent's.
+ * loop.c: submits a task and reads its result in a program that has its own event loop, in this case libevent's.
  *
  *     cc loop.c $(pkg-config --cflags --libs zkq jansson libevent_core) -o loop
  *     ZKQ_ZK=127.0.0.1:2181 ./loop uname -a
  *
- * Nothing in it blocks: a timer of the program goes on while the task runs. Exits 0 when the task is done, else 1.
+ * No call blocks, so the program's timer keeps firing while the task runs. Exits with 0 if the task succeeds, otherwise
+ * 1.
  */
 #include <event2/event.h>
 #include <jansson.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers shared by the fuzz targets; see fuzz.h. */
 #include "config.h"
 
 #include "fuzz.h"

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fuzz.h: targets in libFuzzer's form, one per program. Each demands properties of what it tests, not only that it does
- * not crash. With clang:
+ * Fuzz targets for libFuzzer, one per program. Each checks properties of its subject, not only the absence of crashes.
+ * With clang:
  *
  *     ../configure --enable-fuzzing CC=clang && make fuzzers
  *     ../tests/fuzz/search.py . task                  # 10^7 inputs; or: all -max_total_time=5
- *     tests/fuzz/fuzz_task found/task-crash-...       # one input again
+ *     tests/fuzz/fuzz_task found/task-crash-...       # replays one input
  *
- * In other builds replay.c runs the corpora, and changed copies of them, through the same functions: make check.
+ * In other builds, "make check" uses replay.c to run the corpora and mutated copies of them through the same functions.
  */
 #ifndef ZKQ_TESTS_FUZZ_FUZZ_H
 #define ZKQ_TESTS_FUZZ_FUZZ_H

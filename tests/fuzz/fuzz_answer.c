@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a worker, or who has taken its port, answers to those who read logs: the client's half of HTTP. The first byte
- * cuts the answer into pieces; the result is the same as in one piece. */
+/*
+ * Fuzzes the HTTP client that reads task output, with responses from a worker or from an impostor on its port. The
+ * first byte determines how the response is split into pieces, which must not change the result.
+ */
 #include "config.h"
 
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A whole configuration file, from memory (memfd). What is accepted can be printed and is the same then; what is
- * refused is refused in one line that says where.
+ * Fuzzes the configuration parser with a whole file in memory (memfd). An accepted file can be printed and parsed back
+ * unchanged; a rejected one gives a one-line error with the location.
  */
 #include "config.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tables of cron(8): the first byte tells whether the system's. Each schedule gets a name that it may have, and
- * something to run.
+ * Fuzzes the crontab parser. The first byte selects the system or user format. Each resulting schedule must have a
+ * valid name and a command.
  */
 #include "config.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lines of an exported tree, as an import reads them. */
+/* Fuzzes the decoder for the lines of an exported tree. */
 #include <string.h>
 
 #include "codec/dump.h"

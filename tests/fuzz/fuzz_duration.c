@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lengths of time, sizes, times of day. What is read can be printed and read again; printing takes any number; the
- * locale changes nothing.
+ * Fuzzes durations, sizes and times of day. Parsed values survive formatting and parsing again, any number can be
+ * formatted, and the locale has no effect.
  */
 #include <inttypes.h>
 #include <string.h>

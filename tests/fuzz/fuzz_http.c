@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's HTTP process, without its process: the bytes of one connection, which the client half closes behind
- * them. All is real but the network (a socket of the UNIX kind) and the runner. Every connection ends; nothing is told
- * without the token; whatever is answered is well formed and harmless.
+ * Fuzzes the worker's HTTP server in-process with the bytes of one connection, which the client then half-closes. Only
+ * the network (a UNIX socket) and the runner are replaced. Every connection must end, nothing may be disclosed without
+ * the token, and every response must be well formed and harmless.
  */
 #include "config.h"
 

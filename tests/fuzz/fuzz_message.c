@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the processes of a worker tell each other. Nonsense is refused without harm; what is taken for a message can be
- * sent on, and is the same message then.
+ * Fuzzes the messages between a worker's processes. Invalid input is rejected safely, and an accepted message is
+ * unchanged after it is encoded and decoded again.
  */
 #include <string.h>
 

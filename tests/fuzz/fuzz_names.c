@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Paths, names of children, ids, fences, times, connect strings. What is read is spelled the same again. */
+/* Fuzzes paths, child names, ids, fencing tokens, times and connect strings. Parsed input is formatted identically. */
 #include <string.h>
 
 #include "codec/json.h"

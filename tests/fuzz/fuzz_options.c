@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Command lines: words end with a newline or NUL. What is accepted is in its range, what is refused is said in words
- * that a terminal may have, and nothing of the line is lost or changed. The locale changes nothing.
+ * Fuzzes command lines, whose words end with a newline or NUL. Accepted values are in range, errors are safe for a
+ * terminal, and no word is lost or changed. The locale has no effect.
  */
 #include "config.h"
 

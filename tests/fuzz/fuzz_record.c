@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every other record; the first byte chooses which. What can be read can be written, and is the same from then on, in
- * every locale.
+ * Fuzzes the records that have no target of their own; the first byte selects the type. A decoded record can be
+ * encoded, and is stable from then on in every locale.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What workers and candidates say of themselves and of tasks; the first letter chooses which. Whatever is accepted
- * keeps the limits that the dispatcher relies on.
+ * Fuzzes the reports of workers and candidates; the first letter selects the type. An accepted report respects the
+ * limits that the dispatcher relies on.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tables: cells of strangers neither harm the terminal nor move what is beside them. The first bytes choose the shape;
- * cells end with 0xff, rows with 0xfe.
+ * Fuzzes table output: untrusted cells can neither control the terminal nor shift other columns. The first bytes select
+ * the shape; cells end with 0xff and rows with 0xfe.
  */
 #include <string.h>
 

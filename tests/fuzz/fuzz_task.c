@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tasks and batches of tasks, as strangers put them. */
+/* Fuzzes tasks and batches of tasks, as untrusted clients may write them. */
 #include <string.h>
 
 #include "codec/json.h"

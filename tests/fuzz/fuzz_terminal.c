@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Text of others on its way to a terminal: what comes out is harmless, as wide as is said, and the same however the
- * text is cut into pieces.
+ * Fuzzes the sanitizing of untrusted text for terminals. The output is harmless, has the reported width, and does not
+ * depend on how the input is split.
  */
 #include "config.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Times as in crontab(5), and the instants that follow, in any time zone. The input: times, a newline, the rule of a
- * zone, a newline, and a number of minutes since 1970.
+ * Fuzzes crontab(5) expressions and their next scheduled times in any time zone. The input has three lines: the
+ * expression, a zone rule, and a number of minutes since 1970.
  */
 #include <string.h>
 

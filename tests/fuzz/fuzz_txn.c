@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions of ZooKeeper's log, and the audit of what they say: each with its length in two bytes before it. */
+/* Fuzzes the reader and the audit of ZooKeeper's transaction log. Each transaction has a two-byte length prefix. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Expressions over labels. What is read can be spelled and read again, into the same spelling, and means the same of
- * any worker; what is refused is refused at a byte of the text. The input: an expression, a newline, then labels, one a
- * line.
+ * Fuzzes label expressions. An accepted expression has a stable canonical form with the same meaning for every worker,
+ * and an error points to a byte of the text. The input is an expression on the first line, then one label per line.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ZooKeeper's answers, of which strangers write names and data. The first three letters choose the kinds of the
- * request, of the record and of the node; lines are names, or paths that were created; for a GET the rest is the data.
+ * Fuzzes the decoding of ZooKeeper replies, whose names and data are untrusted. The first three letters select the
+ * kinds of request, record and node. The lines are child names or created paths; for a GET, the rest is the data.
  */
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files of time zones, and the rules in their last lines. What is read divides all time into periods that follow each
- * other. The input is taken as a file, and as a rule.
+ * Fuzzes time zone files and the rules in their last line; the input is parsed as both. An accepted zone divides all
+ * time into consecutive periods.
  */
 #include <string.h>
 

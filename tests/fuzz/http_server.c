@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the worker's HTTP server inside a fuzz target; see http_server.h. */
 #include "workerd/log_server.c"
 
 #include "daemon/snapshot.h"

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * http_server.h: the worker's HTTP process as a part of a fuzz target: its own code, with neither process nor runner
- * around it. In a file apart because the core has names of the system's: struct stat, struct event.
- */
+/* The code of the worker's HTTP process as part of a fuzz target, without a separate process or a runner. */
 #ifndef ZKQ_TESTS_FUZZ_HTTP_SERVER_H
 #define ZKQ_TESTS_FUZZ_HTTP_SERVER_H
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replay: runs files through a fuzz target, and with -m so many changed copies of each. Files named *.found hold many
- * inputs: of each its length in decimal, a newline, its bytes, a newline (search.py makes them); these are run as they
- * are.
+ * Runs files through a fuzz target, and with -m also COUNT mutated copies of each. A *.found file, written by
+ * search.py, holds many inputs, each as its decimal length, a newline, its bytes and a newline. Those inputs are not
+ * mutated.
  *
  * usage: replay [-m COUNT] [-s SEED] FILE...
  */

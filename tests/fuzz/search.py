@@ -5,9 +5,9 @@
 usage: search.py BUILD TARGET|all [OPTION OF LIBFUZZER...]
        search.py --keep BUILD TARGET|all
 
-The search begins with the corpus and what earlier ones found, and keeps what is new in BUILD/found/TARGET; a failure
-leaves BUILD/found/TARGET-crash-*. Without options it ends after 10^7 executions. --keep puts the smallest inputs that reach
-all that was reached into corpus/TARGET.found, which make check replays.
+The search starts from the corpus and from earlier findings, and saves new inputs in BUILD/found/TARGET. A failure
+leaves BUILD/found/TARGET-crash-*. Without options, the search ends after 10^7 executions. --keep writes the smallest
+inputs with the same total coverage to corpus/TARGET.found, which make check replays.
 """
 import concurrent.futures
 import os

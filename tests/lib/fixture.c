@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The fixture of the libzkq tests; see fixture.h. */
 #include "config.h"
 
 #include "tests/lib/fixture.h"

@@ -41,7 +41,7 @@ is_exported(const char *text)
 	return false;
 }
 
-/* Whenever a claim of many tasks is split, the export has a claim for each task that the worker keeps. */
+/* When a range claim is split at any point, the export has a claim for each task that the worker keeps. */
 START_TEST(export_of_split_claims)
 {
 	submit_many(3);
@@ -180,7 +180,7 @@ note_end(void *context, int error, const char *text)
 	*(int *)context = error;
 }
 
-START_TEST(secure_locks_nobody_out)
+START_TEST(secure_does_not_lock_out_clients)
 {
 	use_key();
 	make_worker(NULL);
@@ -248,6 +248,6 @@ int
 main(void)
 {
 	return RUN_TESTS("admin", export_of_split_claims, progress_only_on_request, cancelled_import_continues,
-	    damaged_frame_is_repaired, frame_costs_few_reads, secure_locks_nobody_out, secure_runs_alone,
+	    damaged_frame_is_repaired, frame_costs_few_reads, secure_does_not_lock_out_clients, secure_runs_alone,
 	    refused_submit_is_not_resumed);
 }

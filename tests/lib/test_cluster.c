@@ -97,7 +97,7 @@ START_TEST(invalid_worker_record)
 }
 END_TEST
 
-START_TEST(worker_doubted_by_the_leader)
+START_TEST(worker_marked_unhealthy_by_the_leader)
 {
 	make_dispatcher("d1", 3,
 	    ",\"excluded\":{\"w0.abcdefgh\":\"?\"},\"doubted\":{\"w1.abcdefgh\":\"its report lists claims that were "
@@ -258,7 +258,7 @@ START_TEST(queue_settings)
 END_TEST
 
 /* A queue that a user has begun by hand is completed, unless it may have had tasks. */
-START_TEST(queue_begun_by_hand)
+START_TEST(manually_created_queue_is_completed)
 {
 	make("/zkq/queues/bare", "");
 	OK("queue.create", "{'queue':'bare'}");
@@ -344,7 +344,8 @@ int
 main(void)
 {
 	return RUN_TESTS("cluster", worker_members, implausible_reports, invalid_worker_record,
-	    worker_doubted_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
+	    worker_marked_unhealthy_by_the_leader, drain_and_resume, drain_with_unknown_outcome, drain_waits,
 	    dispatchers_and_ping, queue_counts_held_tasks, queue_list_pause_and_create, queue_reason, queue_settings,
-	    queue_begun_by_hand, queue_pause_with_an_end, queue_deletion, failed_deletion_is_not_reported_as_requested);
+	    manually_created_queue_is_completed, queue_pause_with_an_end, queue_deletion,
+	    failed_deletion_is_not_reported_as_requested);
 }

@@ -87,7 +87,7 @@ submit_kept(const char *fields, char kept[ZKQ_ID_SIZE])
 
 /* ---- task.get ---- */
 
-START_TEST(life_of_a_task)
+START_TEST(task_lifecycle)
 {
 	submit_one();
 	ck_assert_str_eq(get(id, "id"), id);
@@ -193,7 +193,7 @@ START_TEST(task_ends_while_it_is_read)
 END_TEST
 
 /* One znode has the claims 7, 8 and 9. Claim 8 has ended, and 9 has not started. */
-START_TEST(claims_of_many)
+START_TEST(range_claim)
 {
 	submit_many(4);
 	make_worker(NULL);
@@ -211,7 +211,7 @@ START_TEST(claims_of_many)
 }
 END_TEST
 
-START_TEST(inbox_names)
+START_TEST(lookup_by_inbox_name)
 {
 	const char *name = "t-0000000000";
 	struct record moved = { .kind = REC_MOVED };
@@ -264,7 +264,7 @@ END_TEST
 
 /* ---- task.explain ---- */
 
-START_TEST(outcome_of_a_loss)
+START_TEST(explains_outcome_of_worker_loss)
 {
 	static const struct {
 		const char *fields, *started, *cancelled;
@@ -322,7 +322,7 @@ START_TEST(position_and_workers)
 }
 END_TEST
 
-START_TEST(what_a_worker_lacks)
+START_TEST(explains_why_a_worker_does_not_match)
 {
 	static const struct {
 		const char *fields, *reason, *worker, *limits, *remedy;
@@ -534,7 +534,7 @@ START_TEST(move_of_a_running_task)
 }
 END_TEST
 
-START_TEST(preemption)
+START_TEST(explains_preemption)
 {
 	start_cluster();
 	submit_json("'cpus':3,'preemptible':true");
@@ -590,9 +590,9 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("get", life_of_a_task, unknown_tasks, unusual_records, complete_id_is_not_searched_for,
-	    many_tasks, task_ends_while_it_is_read, claims_of_many, inbox_names, implausible_reports, outcome_of_a_loss,
-	    position_and_workers, what_a_worker_lacks, competing_tasks, order_in_a_queue, shares_of_queues, free_mutex,
-	    conditions_and_requests, invalid_holds, move_of_a_running_task, preemption, limits_and_spread,
-	    draining_worker);
+	return RUN_TESTS("get", task_lifecycle, unknown_tasks, unusual_records, complete_id_is_not_searched_for,
+	    many_tasks, task_ends_while_it_is_read, range_claim, lookup_by_inbox_name, implausible_reports,
+	    explains_outcome_of_worker_loss, position_and_workers, explains_why_a_worker_does_not_match,
+	    competing_tasks, order_in_a_queue, shares_of_queues, free_mutex, conditions_and_requests, invalid_holds,
+	    move_of_a_running_task, explains_preemption, limits_and_spread, draining_worker);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the methods for named limits. */
 #include "config.h"
 
 #include "tests/lib/fixture.h"

@@ -23,7 +23,7 @@ first_id(void)
 	return get_string(item_at(0), "id");
 }
 
-START_TEST(prefixes)
+START_TEST(id_prefixes)
 {
 	char text[ZKQ_ID_SIZE], path[PATH_BUFFER];
 
@@ -101,7 +101,7 @@ list_names(const char *request)
 	return items_as("name");
 }
 
-START_TEST(conditions)
+START_TEST(selector_filters)
 {
 	make_worker(NULL);
 	submit_json("'name':'sim-1'");
@@ -151,7 +151,7 @@ START_TEST(time_bounds)
 }
 END_TEST
 
-START_TEST(ended_with_a_claim_left)
+START_TEST(ended_task_with_a_remaining_claim)
 {
 	make_worker(NULL);
 	submit_one();
@@ -222,6 +222,7 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("list", prefixes, prefix_of_a_task_from_another_server, task_that_ends_is_listed_once,
-	    conditions, time_bounds, ended_with_a_claim_left, recent_failures_are_sampled, summary_reads_the_tree_once);
+	return RUN_TESTS("list", id_prefixes, prefix_of_a_task_from_another_server, task_that_ends_is_listed_once,
+	    selector_filters, time_bounds, ended_task_with_a_remaining_claim, recent_failures_are_sampled,
+	    summary_reads_the_tree_once);
 }

@@ -295,7 +295,7 @@ START_TEST(update)
 }
 END_TEST
 
-START_TEST(update_in_vain)
+START_TEST(update_that_leaves_the_task_blocked)
 {
 	char path[PATH_BUFFER];
 
@@ -421,7 +421,7 @@ claim_task(void)
 	drop_requests();
 }
 
-START_TEST(move_is_over)
+START_TEST(superseded_move)
 {
 	make_worker(NULL);
 	submit_one();
@@ -491,7 +491,7 @@ int
 main(void)
 {
 	return RUN_TESTS("request", invalid_requests, pending_requests, dispatcher_has_just_died, connection_lost,
-	    cancelled_call, default_states, cancel, brief_cancel_reads_no_results, update, update_in_vain,
-	    hold_and_release, release_with_lost_replies, impossible_move, second_move, move_is_over,
-	    close_during_the_check_of_a_move, discard, discard_in_batches);
+	    cancelled_call, default_states, cancel, brief_cancel_reads_no_results, update,
+	    update_that_leaves_the_task_blocked, hold_and_release, release_with_lost_replies, impossible_move,
+	    second_move, superseded_move, close_during_the_check_of_a_move, discard, discard_in_batches);
 }

@@ -285,7 +285,7 @@ START_TEST(order_is_kept)
 END_TEST
 
 /* A task that waits for two failed tasks comes back with the second retry, and waits for both new tasks. */
-START_TEST(join)
+START_TEST(task_with_two_failed_dependencies)
 {
 	add_step(0, STATE_FAILED, "");
 	add_step(1, STATE_FAILED, "");
@@ -363,7 +363,7 @@ int
 main(void)
 {
 	return RUN_TESTS("retry", ended_task, tasks_that_cannot_be_retried, task_named_twice, dead_letter,
-	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept, join,
-	    result_of_a_dependency_is_gone, start_deadline_has_passed, without_dependencies,
-	    before_the_dependent_is_skipped);
+	    tasks_that_were_retried, concurrent_retry, connection_lost, order_is_kept,
+	    task_with_two_failed_dependencies, result_of_a_dependency_is_gone, start_deadline_has_passed,
+	    without_dependencies, before_the_dependent_is_skipped);
 }

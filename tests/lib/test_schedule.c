@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the methods for schedules. */
 #include "config.h"
 
 #include "codec/time.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests the methods task.submit and task.wait. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -39,7 +40,7 @@ select_as(const char *task, const char *paths)
 
 /* ---- task.submit ---- */
 
-START_TEST(accepted)
+START_TEST(task_is_accepted)
 {
 	submit_json("'priority':7");
 	ck_assert(!strncmp(id, "default.0.", 10));
@@ -53,7 +54,7 @@ START_TEST(accepted)
 }
 END_TEST
 
-START_TEST(strings_get_a_submitter)
+START_TEST(json_string_tasks_get_a_submitter)
 {
 	static const struct {
 		const char *members, *by;
@@ -85,7 +86,7 @@ START_TEST(dry_run)
 }
 END_TEST
 
-START_TEST(refused)
+START_TEST(invalid_submissions_are_refused)
 {
 	ck_assert_int_eq(invoke("task.submit", "{'queue':'defualt','tasks':[{'noop':true}]}"), ZKQ_ENOQUEUE);
 	ck_assert_str_eq(error_as("hint"), "did you mean 'default'?");
@@ -119,7 +120,7 @@ check_sizes(int argument, int input)
 }
 
 /* A task may have 64 KiB of JSON and 64 KiB of standard input, however JSON encodes that. */
-START_TEST(sizes)
+START_TEST(size_limits)
 {
 	ck_assert_int_eq(check_sizes(65000, 65536), ZKQ_OK);
 	ck_assert_int_eq(check_sizes(65000, 65537), ZKQ_EINVAL);
@@ -230,7 +231,7 @@ START_TEST(refused_tree_after_sending)
 END_TEST
 
 /* The connection breaks again and again. Each task exists once, with the id that was returned. */
-START_TEST(through_faults)
+START_TEST(exactly_once_despite_disconnections)
 {
 	struct ensemble_conf *now = ensemble_conf(ensemble);
 
@@ -335,8 +336,8 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("submit", accepted, strings_get_a_submitter, dry_run, refused, sizes,
-	    batches_fill_several_segments, idempotency_keys, dependencies, unreachable, unknown_outcome_keeps_the_id,
-	    refused_tree_after_sending, through_faults, wait_for_one, wait_for_a_selection, wait_for_many,
-	    close_ends_calls);
+	return RUN_TESTS("submit", task_is_accepted, json_string_tasks_get_a_submitter, dry_run,
+	    invalid_submissions_are_refused, size_limits, batches_fill_several_segments, idempotency_keys, dependencies,
+	    unreachable, unknown_outcome_keeps_the_id, refused_tree_after_sending, exactly_once_despite_disconnections,
+	    wait_for_one, wait_for_a_selection, wait_for_many, close_ends_calls);
 }

@@ -63,7 +63,7 @@ write_often(void)
 		do_op(OP_SET, "/zkq", "{\"format\":2}", 0);
 }
 
-START_TEST(bench_disturbs_nobody)
+START_TEST(bench_does_not_disturb_others)
 {
 	int others = 0;
 
@@ -166,6 +166,6 @@ END_TEST
 int
 main(void)
 {
-	return RUN_TESTS("tools", bench_cleans_up, bench_disturbs_nobody, bench_fails_in_an_outage, simulation,
+	return RUN_TESTS("tools", bench_cleans_up, bench_does_not_disturb_others, bench_fails_in_an_outage, simulation,
 	    invalid_workloads);
 }

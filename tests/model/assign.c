@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * assign.c: waiting tasks are given to workers: zkq-znodes(7), "Assign" and "Unknown outcomes".
- */
+/* Models how the leader assigns waiting tasks to workers; see "Assign" and "Unknown outcomes" in zkq-znodes(7). */
 #include "dispatchers.h"
 
 #include <string.h>

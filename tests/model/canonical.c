@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the canonical form of a state; see canonical.h. */
 #include "canonical.h"
 
 #include <string.h>

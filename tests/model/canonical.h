@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * canonical.h: which states are the same.
- */
+/* Maps equivalent states to one canonical form, so that the search visits only one of them. */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_CANONICAL_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_CANONICAL_H
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * dispatchers.c: two dispatchers of which the one with the lowest candidate leads: zkq-znodes(7), "Leader". What a new
- * leader reads when it takes over is read in separate steps; then segments.c, folders.c, assign.c and requests.c are
- * its daily work.
+ * Models two dispatchers, of which the one with the lowest candidate leads; see "Leader" in zkq-znodes(7). A new leader
+ * reads the tree in separate steps. Its regular work is in segments.c, folders.c, assign.c and requests.c.
  */
 #include "dispatchers.h"
 

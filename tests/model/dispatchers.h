@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * dispatchers.h: what the parts of a leader know of each other.
- */
+/* Declarations shared by the files that model the leader. */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_DISPATCHERS_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_DISPATCHERS_H
 

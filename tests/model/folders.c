@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * folders.c: the leader's view of the incarnations: their claims, their reports, the lost ones: zkq-znodes(7), "Two
- * copies never run at once".
+ * Models the leader's view of worker incarnations: their claims, their reports, and their loss. See "Two copies never
+ * run at once" in zkq-znodes(7).
  */
 #include "dispatchers.h"
 

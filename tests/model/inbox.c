@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inbox.c: one task that comes through the simple door: zkq-znodes(7), "Submitting with any client". Its znode may be
- * written by everybody, so the leader takes it only as it was created.
+ * Models one task that is submitted through the inbox; see "Submitting with any client" in zkq-znodes(7). Any client
+ * can overwrite its znode, so the leader accepts it only if it is unchanged since its creation.
  */
 #include "dispatchers.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The invariants of the protocol model, and the goal that must be reachable from every state. */
 #include "model.h"
 
 #include "tree.h"

@@ -11,7 +11,7 @@
  * A transaction is one step. So is a read, and its result is used any number of steps later; that covers stale reads.
  *
  * The model relies on what protocol.c shows: a deposed leader writes nothing, a task has at most one claim, a report
- * tells what became of a claim, and a submitter can find out the outcome of its transaction. The conditions "at" and
+ * records the outcome of a claim, and a submitter can determine the outcome of its transaction. The conditions "at" and
  * "after" of an entry act like "hold", and are left out.
  */
 #include "jobs.h"

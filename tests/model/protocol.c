@@ -1,41 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * protocol.c: explicit-state model of the protocol of zkq-znodes(7): every state of a small world is visited. It shares
- * no code with the core: it says again, in the shortest words, what everybody may do; "exhaust" runs it, and RESULTS.md
- * holds what came of it. Whoever changes the protocol changes it here, too, each rule with the words that it has there.
+ * An explicit-state model of the protocol in zkq-znodes(7), which visits every state of a small cluster. The model
+ * shares no code with the core; it restates briefly what each process may do. The script "exhaust" runs it, and
+ * RESULTS.md records the results. Any change to the protocol must be made here too, using the manual's terms for each
+ * rule.
  *
- *   tree.c         ZooKeeper: one totally ordered tree. A multi is one step of the model.
- *   submitters.c   two clients, and the people who ask for things; inbox.c: a task through the simple door
- *   dispatchers.c  two candidates; taking over. Then the leader's work: segments.c, folders.c, assign.c, requests.c
+ *   tree.c         ZooKeeper as one totally ordered tree; a multi is one step of the model
+ *   submitters.c   two clients, and users who make requests; inbox.c has a task submitted through the inbox
+ *   dispatchers.c  two candidates and the takeover; the leader's work is in segments.c, folders.c, assign.c, requests.c
  *   workers.c      two workers with sessions, processes, incarnations and leases
- *   invariant.c    what must hold, and where everything must be able to go
- *   search.c       breadth first over all states; then back, for states from which not all can drain. store.c keeps
- *                  them, canonical.c says which are the same
- *   setup.c        faults, sizes, and the protections that can be taken away
+ *   invariant.c    the invariants, and the goal that must stay reachable
+ *   search.c       a breadth-first search of all states, then a backward search for states that cannot drain;
+ *                  store.c stores the states, and canonical.c identifies equivalent ones
+ *   setup.c        faults, sizes, and the protections that can be removed
  *
- * Jobs have a model of their own, jobs.c.
+ * Jobs have a separate model, jobs.c.
  *
- * Time is only an order: kill_by comes before lost_after is over (core/model/lease.h), a session ends some time after
- * its process, retention comes at any time. Stale reads: a read is a step, and what it saw is used any number of steps
- * later; so a read from a lagging follower is one made earlier, as long as one session's reads and writes are in order,
- * as ZooKeeper promises.
+ * Time is modelled only as an order: kill_by comes before the end of lost_after (core/model/lease.h), a session ends
+ * some time after its process, and retention can run at any time. A read is one step, and its result is used any number
+ * of steps later. A read from a lagging follower is therefore equivalent to an earlier read, given ZooKeeper's
+ * guarantee that the reads and writes of a session are ordered.
  *
- * Not in it, and shown elsewhere (tests/sim, tests/integration): the arithmetic of leases; who waits twice the session
- * time-out because it may not close a segment; suspects and the crash limit; how many retries a task has; draining;
- * orders other than kill; idempotency keys; batches of more than one worker's tasks; proof that a predecessor is dead;
- * reports whose list of 256 returned numbers is too short; whether there is room for a task that is to run elsewhere; a
- * queue that is deleted by force, whose claims are killed as cancelled ones are.
+ * The following are not modelled, and are tested in tests/sim and tests/integration: lease arithmetic; a client that
+ * may not close a segment and waits for twice the session timeout instead; suspects and the crash limit; retry counts;
+ * draining; orders other than kill; idempotency keys; batches with the tasks of more than one worker; the proof that a
+ * predecessor is dead; reports that overflow their list of 256 returned numbers; free capacity on the target of a move;
+ * and the forced deletion of a queue, whose claims are killed like cancelled ones.
  *
- * Rules of the protocol that the model has, but cannot find missing:
- *   - a number that a worker never saw, below one that it sees, counts as returned. The leader that gave it asks for
- *     the outcome of its assign before it gives the next, so it never learns of the number in this way first;
- *   - a new leader reads claims before segments, and a folder's listing before its report: since every assign checks
- *     its task and leaders never give the same number, another order does no harm;
- *   - the report is the data of the folder, and outlives the session: without it the leader would list segments
- *     instead;
- *   - after BADVERSION the tail is read again: since closing and opening are one multi, counting up would find it, too.
- * The core also lists a closed segment again that it cannot delete because something is left in it. The model does
- * without: here a leader that forgets a waiting task is found as a state from which not all can drain.
+ * The model includes these rules of the protocol, but cannot detect their removal:
+ *   - A claim number that a worker never saw, below one that it sees, counts as returned. The leader determines the
+ *     outcome of an assignment before it makes the next, so it never learns about the number in this way first.
+ *   - A new leader reads claims before segments, and a worker's claims before its report. Another order is harmless,
+ *     because every assignment checks its task and leaders never reuse a number.
+ *   - The report is the data of the worker's znode, and outlives the session. Without it, the leader would list the
+ *     segments instead.
+ *   - After BADVERSION the tail is read again. Counting upwards would also find it, because one multi closes a segment
+ *     and opens the next.
+ *
+ * The core also lists a closed segment again if it cannot be deleted because it is not empty. The model omits this, so
+ * a leader that forgets a waiting task shows up as a state that cannot drain.
  */
 #include "canonical.h"
 #include "steps.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * requests.c: the leader, what people ask of tasks, and the conditions that come of it: zkq-znodes(7), "Requests" and
- * "Conditions". A request is fulfilled by one transaction and deleted by a later one, so a leader that dies in between
- * leaves it to be fulfilled again.
+ * Models how the leader handles requests for tasks and the resulting conditions; see "Requests" and "Conditions" in
+ * zkq-znodes(7). One transaction applies a request and a later one deletes it, so if the leader dies in between, the
+ * request is applied again.
  */
 #include "dispatchers.h"
 

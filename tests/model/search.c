@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The breadth-first search and the liveness check; see search.h. */
 #include "search.h"
 
 #include <stdarg.h>

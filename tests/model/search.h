@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * search.h: every state that can be reached is visited, breadth first, so the first violation found is a shortest one;
- * then it is asked from which states all can still drain.
+ * Visits every reachable state breadth first, so the first violation found has a shortest trace. Afterwards it checks
+ * that all tasks can still finish from every state.
  */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_SEARCH_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_SEARCH_H

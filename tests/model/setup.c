@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The parameters of the protocol model; see setup.h. */
 #include "setup.h"
 
 #include "model.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * setup.h: what a run of the model is about: how large its world is, which faults may come and how often, and which
- * protections of the protocol are in force.
+ * The parameters of a model run: the size of the cluster, the kinds and numbers of faults, and the enabled protections.
  */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_SETUP_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_SETUP_H

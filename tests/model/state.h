@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * state.h: one state of the protocol model: the tree in ZooKeeper, what everybody remembers of it, and the faults that
- * may still come. Every field of struct state holds a number below 16: store.c packs two into a byte.
+ * One state of the protocol model: the ZooKeeper tree, each process's view of it, and the remaining faults. Every field
+ * of struct state is below 16, because store.c packs two fields into a byte.
  */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_STATE_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_STATE_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The set of visited states; see store.h. */
 #include "store.h"
 
 #include <stdlib.h>

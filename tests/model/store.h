@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * store.h: all states that have been reached, each once, packed, with the one that it was first reached from.
- */
+/* Stores each visited state once, in packed form, together with the state from which it was first reached. */
 #ifndef ZKQ_TESTS_MODEL_PROTOCOL_STORE_H
 #define ZKQ_TESTS_MODEL_PROTOCOL_STORE_H
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * submitters.c: two clients that submit their tasks one after the other through the fast door: zkq-znodes(7),
- * "Segments" and "Unknown outcomes". Between two steps of a submitter anything may happen, so it can be as slow as it
- * likes.
+ * Models two clients that submit their tasks one by one directly to a segment; see "Segments" and "Unknown outcomes" in
+ * zkq-znodes(7). Anything can happen between two steps of a submitter, so it may be arbitrarily slow.
  */
 #include "dispatchers.h"
 

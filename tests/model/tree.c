@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The operations on the modelled ZooKeeper tree; see tree.h. */
 #include "tree.h"
 
 #include <string.h>

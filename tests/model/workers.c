@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * workers.c: two workers: zkq-znodes(7), "Workers", "Two copies never run at once" and "Paused attempts". A worker's
- * process has a session or none; its tasks run on without one until their lease is over. A restart of the coordinator
- * is the end of a session followed by a registration, and may lose a thaw.
+ * Models two workers; see "Workers", "Two copies never run at once" and "Paused attempts" in zkq-znodes(7). A worker
+ * process may have no session, in which case its tasks continue until their lease expires. A coordinator restart is
+ * modelled as the end of a session followed by a registration, and may lose a thaw.
  */
 #include "steps.h"
 #include "tree.h"

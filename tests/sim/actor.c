@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An actor: its process, its clocks, its steps, and what can happen to it. */
+/* A simulated process (an actor): its lifecycle, clocks and steps, and the faults that can affect it. */
 #include "cluster_parts.h"
 #include "needs.h"
 

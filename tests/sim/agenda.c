@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The event queue of the simulator; see agenda.h. */
 #include "agenda.h"
 
 #include <stdlib.h>

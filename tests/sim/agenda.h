@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * agenda.h: what will happen when, in virtual time. Everything in a simulation goes through one
- * agenda, so one seed gives one history.
+ * The queue of future events in virtual time. Every event of a simulation goes through one agenda, so a seed always
+ * produces the same history.
  */
 #ifndef ZKQ_SIM_AGENDA_H
 #define ZKQ_SIM_AGENDA_H

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * calendar_year: what the calendar computes, for tests/sim/calendar to compare. usage: calendar_year BEGIN MINUTES <
- * LINES
+ * Prints the results of the core's calendar, for tests/sim/calendar to compare.
  *
- * "ZONE TIMES" gives a byte for each minute from BEGIN on, 1 where an instant is; "ZONE" a line of the changes of its
- * clock from 2026 to 2037: each as seconds since 1970, a colon, and the offset from then on.
+ * usage: calendar_year BEGIN MINUTES < LINES
+ *
+ * The input line "ZONE TIMES" produces one byte per minute from BEGIN, which is 1 if a run is due. The line "ZONE"
+ * produces a line with the zone's transitions from 2026 to 2037, each as seconds since 1970, a colon, and the new
+ * offset.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs, resumes and summarizes a campaign; see campaign.h. */
 #include "campaign.h"
 
 #include <errno.h>

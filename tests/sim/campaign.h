@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * campaign.h: many hours of dense runs, with a file to go on from, and a table of what was reached at the end.
+ * A campaign is many simulated hours of dense runs. It can be resumed from a file, and ends with a table of the states
+ * reached.
  *
- * A run counts for as many hours as it lasted, but for no more than its accepted tasks / DENSE_TASKS and its faults /
- * DENSE_FAULTS: so each counted hour holds at least so many of both, on at least DENSE_DISPATCHERS, DENSE_WORKERS and
- * DENSE_SUBMITTERS.
+ * A run counts for its duration, but for no more hours than its accepted tasks / DENSE_TASKS or its faults /
+ * DENSE_FAULTS. Every counted hour therefore has at least that many tasks and faults, on at least DENSE_DISPATCHERS,
+ * DENSE_WORKERS and DENSE_SUBMITTERS.
  */
 #ifndef ZKQ_SIM_CAMPAIGN_H
 #define ZKQ_SIM_CAMPAIGN_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The phases of a random run; see chaos.h. */
 #include "chaos_parts.h"
 
 #include <stdio.h>

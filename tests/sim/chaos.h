@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * chaos.h: a random run: first users and faults, drawn from the seed together with which kinds of faults there are
- * at all; then everything heals, and all that was accepted must end within a bounded time.
+ * A random run. The seed determines the enabled kinds of faults, the faults themselves and the users' actions.
+ * Afterwards all faults end, and every accepted task must finish within a bounded time.
  */
 #ifndef ZKQ_SIM_CHAOS_H
 #define ZKQ_SIM_CHAOS_H

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * chaos_parts.h: what the files of a random run share: chaos.c (the run), fault.c, work.c.
+ * Declarations shared by the files of a random run: chaos.c, fault.c and work.c.
  *
- * Each fault and each thing that a user does has a number, a generator of its own, and a time that depends on the seed
- * alone. So one that is left out changes nothing in the others, and a failing run can be made smaller one by one.
+ * Each fault and each user action has a number, its own random generator, and a time that depends only on the seed.
+ * Omitting one therefore does not change the others, so a failing run can be shrunk one item at a time.
  */
 #ifndef ZKQ_SIM_CHAOS_PARTS_H
 #define ZKQ_SIM_CHAOS_PARTS_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Subsets of numbered actions; see choice.h. */
 #include "choice.h"
 
 #include <stdio.h>

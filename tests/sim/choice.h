@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * choice.h: which of a row of numbered things are done: all of them, or some. What a shrunk run leaves out is told so.
- */
+/* Selects all or some of a series of numbered actions. A shrunk run uses this to specify what it omits. */
 #ifndef ZKQ_SIM_CHOICE_H
 #define ZKQ_SIM_CHOICE_H
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and runs the simulated cluster; see cluster.h. */
 #include "cluster_parts.h"
 
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cluster_parts.h: what the files of the simulated cluster share: actor.c (lives and steps), request.c (what an actor
- * asks of the ensemble), trace.c (transactions as readable lines), person.c, cluster.c (the whole).
+ * Declarations shared by the files of the simulated cluster: actor.c (incarnations and steps), request.c (an actor's
+ * requests to the ensemble), trace.c (readable transactions), person.c (manual changes) and cluster.c.
  */
 #ifndef ZKQ_SIM_CLUSTER_PARTS_H
 #define ZKQ_SIM_CLUSTER_PARTS_H

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The simulated ZooKeeper ensemble; see ensemble.h. */
 #include "ensemble_parts.h"
 
 #include <assert.h>

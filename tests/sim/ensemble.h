@@ -2,13 +2,13 @@
 /*
  * ensemble.h: a simulated ZooKeeper ensemble in virtual time, at the level of codec/raw.h.
  *
- * One totally ordered history, and a copy of the tree per server: server 0 has it at once, the others
- * lag behind. A client is connected to one server at a time, as the C library is: its reads are answered
- * from that server's copy, in order with its writes; watches are one-shot, belong to a connection, are
- * registered again after a reconnect, and their events come in order with the replies. A session ends when
- * the ensemble has not heard of it for its timeout, whatever the client believes.
+ * There is one totally ordered history, and each server has a copy of the tree. Server 0 is always current, and the
+ * others lag. As with the C library, a client is connected to one server at a time, which answers its reads from its
+ * own copy and in order with the client's writes. Watches fire once, belong to a connection and are registered again
+ * after a reconnect; their events are ordered with the replies. A session expires when the ensemble has not heard from
+ * it for its timeout, regardless of the client's view.
  *
- * The interface is that of zk/zk.h but for the descriptor: all callbacks come from the agenda.
+ * The interface is that of zk/zk.h without the file descriptor: the agenda invokes all callbacks.
  */
 #ifndef ZKQ_SIM_ENSEMBLE_H
 #define ZKQ_SIM_ENSEMBLE_H

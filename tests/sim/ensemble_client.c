@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client: its connection, its session, what it has asked and not been told. */
+/* A client of the simulated ensemble: its connection, its session and its outstanding requests. */
 #include "ensemble_parts.h"
 
 #include <assert.h>

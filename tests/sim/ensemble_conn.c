@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A server and its connections. */
+/* A server of the simulated ensemble, and its connections. */
 #include "ensemble_parts.h"
 
 #include <stdlib.h>

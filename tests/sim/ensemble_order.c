@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The order of all writes: what each does to the tree, who gets to know it, and when sessions end. */
+/*
+ * The total order of writes in the simulated ensemble: their effect on the tree, their propagation, and session expiry.
+ */
 #include "ensemble_parts.h"
 
 #include <stdio.h>

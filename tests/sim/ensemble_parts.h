@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ensemble_parts.h: what the files of the simulated ensemble share: calls, connections, sessions, servers. A client's
- * side is in ensemble_client.c, a server's connections in ensemble_conn.c, watches and what goes to clients in
- * ensemble_watch.c, the order of all writes in ensemble_order.c.
+ * Types shared by the files of the simulated ensemble: calls, connections, sessions and servers. ensemble_client.c has
+ * the client side, ensemble_conn.c a server's connections, ensemble_watch.c watches and delivery to clients, and
+ * ensemble_order.c the order of writes.
  */
 #ifndef ZKQ_SIM_ENSEMBLE_PARTS_H
 #define ZKQ_SIM_ENSEMBLE_PARTS_H

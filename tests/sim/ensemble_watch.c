@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Watches on both sides, and all that goes from a server to a client. */
+/* Watches on the client and server side, and the delivery of replies and events to clients. */
 #include "ensemble_parts.h"
 
 #include <stdlib.h>

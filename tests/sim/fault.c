@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The kinds of faults. Whom one hits and how long it lasts is drawn when it is done. */
+/* The kinds of simulated faults. The target and the duration of a fault are chosen at random when it is injected. */
 #include "chaos_parts.h"
 
 #define SLOW_MOST 40 /* times as slow; a fsync of 2 s on a disk that takes 50 ms otherwise */

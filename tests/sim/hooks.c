@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the invariants of hooks; see hooks.h. */
 #include "hooks.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the invariants of schedules; see instants.h. */
 #include "instants.h"
 
 #include <stdio.h>

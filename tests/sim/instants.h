@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * instants.h: each instant of a schedule is settled once: its cursor moves over all of them, never back, and not before
- * their time, and the transaction that counts one as made creates its task. Schedules are of the kind "@every 10s", so
- * that the instants can be counted here by themselves.
+ * Checks that each scheduled run is handled exactly once. The cursor passes every scheduled time, never moves back and
+ * never moves early, and the transaction that counts a run as made also creates its task. The schedules have the form
+ * "@every 10s", so that this checker can count the runs independently.
  */
 #ifndef ZKQ_SIM_INSTANTS_H
 #define ZKQ_SIM_INSTANTS_H

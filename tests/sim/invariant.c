@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the safety invariants after every transaction, and at every start and end of an attempt; see invariant.h. */
 #include "invariant.h"
 
 #include <assert.h>

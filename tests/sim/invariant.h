@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * invariant.h: what must be true of the tree at every zxid, and of the attempts at every moment (zkq-znodes(7)).
- * It looks at the transactions alone and knows nothing of the actors but which of them are dispatchers.
+ * The invariants of the tree at every zxid, and of the attempts at every moment (zkq-znodes(7)). The checker uses only
+ * the transactions; all it knows about the actors is which of them are dispatchers.
  */
 #ifndef ZKQ_SIM_INVARIANT_H
 #define ZKQ_SIM_INVARIANT_H

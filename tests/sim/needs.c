@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates task requirements and checks for oversubscription; see needs.h. */
 #include "needs.h"
 
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * needs.h: what tasks of random runs ask of workers, and that nobody ever gets more than there is: after each claim the
- * needs of all claims are added up anew, from the tree alone; at each start, what runs at that worker.
+ * The resource requirements of tasks in random runs, and the check that no worker is oversubscribed. After each claim,
+ * the requirements of all claims are summed from the tree alone; at each start, those of the tasks running on that
+ * worker.
  */
 #ifndef ZKQ_SIM_NEEDS_H
 #define ZKQ_SIM_NEEDS_H

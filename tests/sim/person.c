@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A person with zkCli. */
+/* A simulated operator who changes the tree with zkCli. */
 #include "cluster_parts.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the states that a campaign must reach; see reached.h. */
 #include "reached.h"
 
 #include <stdlib.h>

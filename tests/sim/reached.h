@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * reached.h: states that a campaign must have been in. A simulation that never loses a reply proves nothing about lost
- * replies; so each of these is counted, and a campaign in which one never came fails.
+ * The states that a campaign must reach. A simulation that never loses a reply proves nothing about lost replies, so
+ * each of these states is counted, and a campaign fails if one of them never occurs.
  */
 #ifndef ZKQ_SIM_REACHED_H
 #define ZKQ_SIM_REACHED_H

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every error code at every call site. Each scene of replies_scenes.c is played once as it is, which tells the call
- * sites that it reaches: who asks, what for, and of a multi which kinds of ops. Then it is played again for each call
- * site and each thing that may become of a request there: once, and for half a minute. Nothing may break, and when all
- * is well again everything must end by itself.
+ * Injects every error code at every call site. Each scene of replies_scenes.c first runs unchanged, which reveals the
+ * call sites that it reaches: the caller, the purpose and, for a multi, the kinds of operations. The scene then runs
+ * again for each call site and each possible failure, injected once and for half a minute. No invariant may be
+ * violated, and all tasks must finish without intervention after the failures end.
  *
- * A refusal that speaks of the tree ("no node", "bad version" ...) is a lie when it is put in the place of the truth.
- * ZooKeeper never tells it: its leader judges a multi by the newest tree, and no session reads an older one than it has
- * seen. Who is told so believes that somebody has changed the tree by hand, and acts on that; the table of lies says
- * what may come of it. All the same nobody may crash or flood the servers, and who starts anew must be free of what he
- * was told.
+ * An injected error about the state of the tree ("no node", "bad version" ...) is called a lie. ZooKeeper never gives
+ * such a false reply: its leader validates a multi against the newest tree, and no session reads an older tree than it
+ * has seen. A process that gets a lie concludes that the tree was changed manually and acts accordingly; the table of
+ * lies lists the permitted consequences. Even so, no process may crash or flood the servers, and a restart must clear
+ * the false state.
  */
 #include <inttypes.h>
 #include <signal.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replies.h: scenes, in which every call site of dispatcher, worker and submitter is reached: work and faults at fixed
- * times. replies.c plays each again and again, and replaces one reply at a time.
+ * Scenes that reach every call site of dispatcher, worker and submitter, with work and faults at fixed times. replies.c
+ * runs each scene repeatedly and replaces one reply at a time.
  */
 #ifndef ZKQ_SIM_REPLIES_H
 #define ZKQ_SIM_REPLIES_H

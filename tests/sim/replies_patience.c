@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The scene of what waits: attempts that fail and are tried again, tasks that are held and released, dead letters. */
+/* The scene for waiting tasks: failed and retried attempts, held and released tasks, and dead letters. */
 #include "replies.h"
 
 #include <stdio.h>

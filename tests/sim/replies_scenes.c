@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The scenes: what users, machines and networks do at fixed times. */
+/* The scenes for replies.c: actions of users, and faults of machines and networks, at fixed times. */
 #include "replies.h"
 
 #include <string.h>

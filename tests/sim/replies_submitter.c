@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The numbers of the submitter's call sites, as words; those of the worker have the same names and another file. */
+/* The names of the submitter's call sites. The worker's constants have the same names, so they need another file. */
 #include "core/submitter/state.h"
 #include "replies.h"
 

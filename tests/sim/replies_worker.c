@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The numbers of the worker's call sites, as words; those of the submitter have the same names and another file. */
+/* The names of the worker's call sites. The submitter's constants have the same names, so they need another file. */
 #include "core/worker/state.h"
 #include "replies.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an actor asks of the ensemble, and what comes back. */
+/* Passes an actor's requests to the simulated ensemble, and the replies back to the actor. */
 #include "cluster_parts.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random runs of the whole system on a simulated ensemble: one seed, one history. */
+/* Runs the whole system at random on a simulated ensemble. A seed always produces the same history. */
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>

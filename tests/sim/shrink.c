@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reduces a failing run; see shrink.h. */
 #include "shrink.h"
 
 #include <inttypes.h>

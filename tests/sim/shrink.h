@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * shrink.h: a failing run made small: shorter, fewer kinds of faults, a smaller cluster, fewer faults, fewer tasks, as
- * long as the same invariant is broken.
+ * Reduces a failing run while it still violates the same invariant: a shorter duration, fewer kinds of faults, a
+ * smaller cluster, fewer faults and fewer tasks.
  */
 #ifndef ZKQ_SIM_SHRINK_H
 #define ZKQ_SIM_SHRINK_H

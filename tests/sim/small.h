@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * small.h: included before every file of the simulator's own copy of the core, so that segments can be short
- * enough to roll in a short run, dead letters so many that some must go, and patience so short that it ends.
+ * Included before every file of the simulator's copy of the core. It lowers limits so that even a short run rolls
+ * segments, removes surplus dead letters and reaches timeouts.
  */
 #ifndef ZKQ_SIM_SMALL_H
 #define ZKQ_SIM_SMALL_H

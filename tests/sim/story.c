@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers for writing scenarios; see story.h. */
 #include "story.h"
 
 #include <stdio.h>

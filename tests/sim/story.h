@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * story.h: a deterministic cluster is led into a named situation; then its trace, the sequence of transactions and
- * starts in readable words, is compared with the expected lines.
+ * A scenario ("story" in identifiers) drives a deterministic cluster into a specific situation. Its trace, the readable
+ * sequence of transactions and starts, is then compared with the expected lines.
  */
 #ifndef ZKQ_SIM_STORY_H
 #define ZKQ_SIM_STORY_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of tasks that wait for others. */
+/* Scenarios of dependencies between tasks. */
 #include "story.h"
 
 #include <stdio.h>
@@ -34,8 +34,8 @@ strike(int how)
 		client_cut(actor_client(leader));
 }
 
-/* The leader is struck when the first task has ended, or when a condition has been deleted and nobody has been told. */
-START_TEST(leader_is_struck_when_tasks_go_on)
+/* The leader fails when the first task has ended, or after it deleted a condition but before it received the reply. */
+START_TEST(leader_fails_while_dependents_are_released)
 {
 	story_conf(&conf);
 	conf.slots = 1;
@@ -65,7 +65,7 @@ START_TEST(leader_is_struck_when_tasks_go_on)
 END_TEST
 
 /* A dependency names a missing task, or in the last three runs a missing queue. Only after_any lets the task start. */
-START_TEST(no_such_task)
+START_TEST(dependency_does_not_exist)
 {
 	static const char *const words[] = { "after", "after_any", "after_fail" };
 	const bool starts = _i % 3 == 1;
@@ -209,8 +209,8 @@ story_after(void)
 	Suite *suite = suite_create("after");
 	TCase *tcase = tcase_create("stories");
 
-	tcase_add_loop_test(tcase, leader_is_struck_when_tasks_go_on, 0, 6);
-	tcase_add_loop_test(tcase, no_such_task, 0, 6);
+	tcase_add_loop_test(tcase, leader_fails_while_dependents_are_released, 0, 6);
+	tcase_add_loop_test(tcase, dependency_does_not_exist, 0, 6);
 	tcase_add_loop_test(tcase, after_fail_needs_all_ends_and_one_failure, 0, 10);
 	tcase_add_loop_test(tcase, skipped_and_cancelled_are_not_failures, 0, 2);
 	tcase_add_test(tcase, after_any_of_a_batch);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two workers have so many short tasks that they go on working when the leader's machine vanishes
- * (core/leader/prefetch.c); and nobody waits for that.
+ * Scenarios of prefetching (core/leader/prefetch.c). Two workers prefetch enough short tasks to keep working when the
+ * leader's machine disappears, and this must not delay other tasks.
  */
 #include <stdio.h>
 #include <string.h>
@@ -70,7 +70,7 @@ starts_in(struct story *story, int64_t ms)
 	return count;
 }
 
-START_TEST(nobody_misses_a_lost_leader)
+START_TEST(workers_keep_running_without_a_leader)
 {
 	struct story *story = begin_bridge(1);
 
@@ -97,8 +97,8 @@ expect_start(struct story *story, const struct wanted *wanted, int64_t ms)
 	ck_assert_int_eq(story_count(story, line[0]) + story_count(story, line[1]), 1);
 }
 
-/* The workers give back what they have, and whoever comes gets its turn. */
-START_TEST(others_do_not_wait)
+/* The workers return their prefetched tasks, so that newly submitted tasks get their turn. */
+START_TEST(prefetch_does_not_delay_other_tasks)
 {
 	static const struct {
 		int priority;
@@ -118,8 +118,8 @@ START_TEST(others_do_not_wait)
 }
 END_TEST
 
-/* Nor who comes while the workers are being given theirs. */
-START_TEST(others_come_meanwhile)
+/* Tasks that arrive while the workers are still being assigned prefetched tasks are not delayed either. */
+START_TEST(other_tasks_arrive_during_prefetch)
 {
 	const struct wanted wanted = { .count = 1, .priority = 5, .asks = ",\"group\":\"other\"", .says_class = true };
 	struct story *story = begin_line(2);
@@ -130,7 +130,7 @@ START_TEST(others_come_meanwhile)
 }
 END_TEST
 
-START_TEST(a_pause_is_one)
+START_TEST(queue_pause_stops_prefetched_tasks)
 {
 	struct story *story = begin_bridge(1);
 
@@ -142,8 +142,8 @@ START_TEST(a_pause_is_one)
 }
 END_TEST
 
-/* Another worker begins: it must not start those at the end of the line before those that the others have. */
-START_TEST(a_worker_comes)
+/* A new worker must not start tasks from the end of the queue before those that other workers have prefetched. */
+START_TEST(new_worker_keeps_the_queue_order)
 {
 	struct story *story = begin_bridge(1);
 
@@ -156,8 +156,8 @@ START_TEST(a_worker_comes)
 }
 END_TEST
 
-/* A long one among them: those behind it go to the other worker. */
-START_TEST(nobody_waits_behind_a_long_one)
+/* One prefetched task is long, so the tasks behind it move to the other worker. */
+START_TEST(tasks_behind_a_long_task_move)
 {
 	struct story *story = begin_bridge(1);
 
@@ -182,10 +182,10 @@ no_segments_yet(void *context, struct actor *actor, const struct zk_request *req
 }
 
 /*
- * The next leader has read a segment ahead. It finds a claim of a task in it, and that is given back before it takes up
- * the segment.
+ * The next leader has read a segment in advance and found a claim in it. The claim is returned before the leader
+ * processes the segment.
  */
-START_TEST(given_back_while_the_next_one_takes_over)
+START_TEST(task_is_returned_during_takeover)
 {
 	struct cluster_conf conf;
 
@@ -218,13 +218,13 @@ story_bridge(void)
 	TCase *tcase = tcase_create("bridge");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, nobody_misses_a_lost_leader);
-	tcase_add_loop_test(tcase, others_do_not_wait, 0, 6);
-	tcase_add_loop_test(tcase, others_come_meanwhile, 0, 25);
-	tcase_add_test(tcase, a_pause_is_one);
-	tcase_add_test(tcase, a_worker_comes);
-	tcase_add_test(tcase, nobody_waits_behind_a_long_one);
-	tcase_add_test(tcase, given_back_while_the_next_one_takes_over);
+	tcase_add_test(tcase, workers_keep_running_without_a_leader);
+	tcase_add_loop_test(tcase, prefetch_does_not_delay_other_tasks, 0, 6);
+	tcase_add_loop_test(tcase, other_tasks_arrive_during_prefetch, 0, 25);
+	tcase_add_test(tcase, queue_pause_stops_prefetched_tasks);
+	tcase_add_test(tcase, new_worker_keeps_the_queue_order);
+	tcase_add_test(tcase, tasks_behind_a_long_task_move);
+	tcase_add_test(tcase, task_is_returned_during_takeover);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of what can happen to a task between its submission and its result. */
+/* Scenarios of faults and cancellations between the submission of a task and its result. */
 #include "story.h"
 
 #include <stdio.h>
@@ -14,7 +14,7 @@ run_time(struct story *story, int64_t ms)
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = ms * 1000;
 }
 
-START_TEST(submit_to_done)
+START_TEST(task_runs_from_submit_to_result)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -33,8 +33,8 @@ START_TEST(submit_to_done)
 }
 END_TEST
 
-/* A batch goes in with one multi, is assigned with one and comes back with few. */
-START_TEST(batch_to_done)
+/* A batch is submitted with one multi, assigned with one, and finished with a few. */
+START_TEST(batch_runs_from_submit_to_results)
 {
 	story_conf(&conf);
 	conf.slots = 8;
@@ -54,7 +54,7 @@ START_TEST(batch_to_done)
 }
 END_TEST
 
-/* The task's worker goes on; the next leader finds the claim and lets it be. */
+/* The worker continues with the task, and the next leader leaves the claim in place. */
 START_TEST(leader_lost_between_assign_and_start)
 {
 	story_conf(&conf);
@@ -75,8 +75,8 @@ START_TEST(leader_lost_between_assign_and_start)
 }
 END_TEST
 
-/* Nobody is told; the task starts again elsewhere once the lease has lapsed for certain. */
-START_TEST(worker_lost)
+/* The worker disappears silently. Its task restarts elsewhere once the lease has certainly expired. */
+START_TEST(lost_workers_task_restarts_after_the_lease)
 {
 	story_conf(&conf);
 	conf.workers = 2;
@@ -112,10 +112,10 @@ START_TEST(worker_lost)
 END_TEST
 
 /*
- * What a task says stands in its claim, no more often than every five seconds, and in its result. Its mark makes no
- * suspect: a worker that dies and hands it back itself counts nothing against it.
+ * A task's message is written to its claim at most every five seconds, and to its result. That write does not make the
+ * task a suspect if the worker dies and then returns the claim itself.
  */
-START_TEST(task_says)
+START_TEST(task_message_is_recorded)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -152,7 +152,7 @@ START_TEST(task_says)
 }
 END_TEST
 
-/* A session that ends costs a worker nothing but a registration. */
+/* A worker whose session expires only has to register again. */
 START_TEST(session_lost_and_back_in_time)
 {
 	story_conf(&conf);
@@ -230,7 +230,10 @@ END_TEST
 /* More of them than the leader fulfils at a time. */
 #define CANCELS 100
 
-/* Asked for while nobody leads, and a worker is free: the next leader cancels it before it gives anything out. */
+/*
+ * A task is cancelled while there is no leader and a worker is free. The next leader cancels it before it assigns
+ * anything.
+ */
 START_TEST(cancel_without_a_leader)
 {
 	story_conf(&conf);
@@ -280,7 +283,7 @@ START_TEST(cancel_running)
 }
 END_TEST
 
-/* The claim is there, but it waits at the worker for a slot. */
+/* The task is claimed, but waits on the worker for a slot. */
 START_TEST(cancel_claimed)
 {
 	story_conf(&conf);
@@ -309,7 +312,7 @@ START_TEST(cancel_claimed)
 }
 END_TEST
 
-/* Once it has ended there is nothing to cancel, and the caller gets the result. */
+/* A finished task cannot be cancelled, and the caller gets its result. */
 START_TEST(cancel_ended)
 {
 	story_conf(&conf);
@@ -327,8 +330,7 @@ START_TEST(cancel_ended)
 }
 END_TEST
 
-/* The leader hears of the request first and of the task a moment later: it lists the task's segment before it
- * drops anything. */
+/* The leader sees the request just before the task. It must list the task's segment before it drops the request. */
 START_TEST(cancel_seen_before_its_task)
 {
 	story_conf(&conf);
@@ -360,7 +362,7 @@ START_TEST(cancel_seen_before_its_task)
 }
 END_TEST
 
-/* The results are in the tree, the worker does not know: it looks before it does anything else. */
+/* The results are written but the reply is lost. The worker checks the tree before it does anything else. */
 START_TEST(finish_reply_lost)
 {
 	story_conf(&conf);
@@ -385,8 +387,10 @@ START_TEST(finish_reply_lost)
 }
 END_TEST
 
-/* The claim is in the tree, the leader does not know, and when it looks the task is over already: it must neither
- * give it out again nor wait for it. */
+/*
+ * The claim is written but the reply is lost, and the task has finished when the leader checks. The leader must neither
+ * assign the task again nor wait for it.
+ */
 START_TEST(assign_reply_lost_while_the_task_finishes)
 {
 	story_conf(&conf);
@@ -413,9 +417,8 @@ START_TEST(assign_reply_lost_while_the_task_finishes)
 }
 END_TEST
 
-/* A worker's life that was killed with its runner: the next one returns its claims at once; nobody waits for the
- * old session. */
-START_TEST(predecessor)
+/* A worker is killed with its runner. Its next incarnation returns the claims without waiting for the old session. */
+START_TEST(next_incarnation_returns_claims)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -444,10 +447,10 @@ START_TEST(predecessor)
 END_TEST
 
 /*
- * A worker is killed, and what it ran cannot be. Its next life stands for the claim, so that the task runs nowhere else
- * beside it.
+ * A worker is killed, but its task cannot be. The next incarnation keeps the claim, so that no second copy starts
+ * elsewhere.
  */
-START_TEST(left_over_that_does_not_die)
+START_TEST(unkillable_orphan_keeps_its_claim)
 {
 	story_conf(&conf);
 	conf.workers = 2;
@@ -469,8 +472,8 @@ START_TEST(left_over_that_does_not_die)
 }
 END_TEST
 
-/* The coordinator is killed, its runner and the task are not. */
-START_TEST(coordinator_killed)
+/* Only the coordinator is killed; its runner and the task continue. */
+START_TEST(task_survives_coordinator_kill)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -490,7 +493,7 @@ START_TEST(coordinator_killed)
 }
 END_TEST
 
-/* A worker gives its unstarted claims back while nobody leads; the next leader gives them to another one. */
+/* A worker returns its unstarted claims while there is no leader. The next leader assigns them to another worker. */
 START_TEST(claims_released_while_the_leader_changes)
 {
 	story_conf(&conf);
@@ -550,7 +553,7 @@ START_TEST(new_leader_while_a_worker_registers)
 }
 END_TEST
 
-/* Somebody deletes a worker's entry with zkCli: it registers again, and what runs goes on. */
+/* An operator deletes a worker's entry with zkCli. The worker registers again, and its tasks continue. */
 START_TEST(worker_entry_deleted_by_hand)
 {
 	story_conf(&conf);
@@ -572,7 +575,10 @@ START_TEST(worker_entry_deleted_by_hand)
 }
 END_TEST
 
-/* Somebody deletes the leader's candidate: its next multi is refused, it steps down, another one leads. */
+/*
+ * An operator deletes the leader's candidate. The leader's next multi fails, it steps down, and another dispatcher
+ * leads.
+ */
 START_TEST(candidate_deleted_by_hand)
 {
 	story_conf(&conf);
@@ -594,7 +600,7 @@ START_TEST(candidate_deleted_by_hand)
 }
 END_TEST
 
-/* After the leader's death tasks are assigned again within its session's timeout and two seconds. */
+/* After the leader dies, tasks are assigned again within its session timeout plus two seconds. */
 START_TEST(failover_is_bounded)
 {
 	story_conf(&conf);
@@ -619,8 +625,8 @@ START_TEST(failover_is_bounded)
 }
 END_TEST
 
-/* Thousands wait at priority 2; one of priority 9 is among the next slots + 1 starts. */
-START_TEST(priority)
+/* With thousands of tasks waiting at priority 2, a task of priority 9 is among the next slots + 1 to start. */
+START_TEST(high_priority_task_overtakes)
 {
 	story_conf(&conf);
 	conf.slots = 4;
@@ -653,8 +659,8 @@ crash(struct story *story)
 	actor_start(story_actor(story, "w1"));
 }
 
-/* A machine goes down once: its tasks run side by side again. */
-START_TEST(machine_goes_down)
+/* After a single failure of their machine, tasks run concurrently again. */
+START_TEST(single_machine_failure_makes_no_suspects)
 {
 	story_conf(&conf);
 	conf.slots = 4;
@@ -690,10 +696,10 @@ refuse(void *context, struct actor *actor, const struct zk_request *request, str
 }
 
 /*
- * The tree gets another credential while everybody runs. Those that have the old one make room for those that have the
- * new one, the leader, the one that stands by behind it, and a worker; and when it was a mistake, they come back.
+ * The tree's credential changes while all daemons run. The leader, the standby and a worker with the old credential
+ * yield to daemons with the new one. If the change is reverted, they rejoin.
  */
-START_TEST(who_may_not_take_part_makes_room)
+START_TEST(daemons_with_an_old_credential_withdraw)
 {
 	char names[40];
 
@@ -727,10 +733,10 @@ START_TEST(who_may_not_take_part_makes_room)
 END_TEST
 
 /*
- * Who stores something with a fence refuses lower ones. So they grow although the tree does not know the last leader
- * any more, as after a restored backup (invariant.c looks at each).
+ * External stores reject lower fencing tokens, so tokens must increase even if the tree has no record of the last
+ * leader, as after a restore from backup. invariant.c checks each token.
  */
-START_TEST(fences_grow_when_the_tree_has_forgotten)
+START_TEST(fencing_tokens_increase_after_a_restore)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -747,8 +753,8 @@ START_TEST(fences_grow_when_the_tree_has_forgotten)
 }
 END_TEST
 
-/* The first task takes its worker with it each time it starts: those beside it must not go with it for good. */
-START_TEST(poison_stays_alone)
+/* The first task crashes its worker whenever it starts. The tasks that ran beside it must still complete. */
+START_TEST(poison_task_is_isolated)
 {
 	story_conf(&conf);
 	conf.slots = 4;
@@ -775,8 +781,10 @@ START_TEST(poison_stays_alone)
 }
 END_TEST
 
-/* Ordinary tasks that would keep all slots of the only worker busy do not keep a suspect waiting: the worker gets no
- * more of them until the suspect has been tried; and while it is, nothing starts beside it. */
+/*
+ * Ordinary tasks that could fill the only worker do not starve a suspect. The worker gets no more of them until the
+ * suspect has been tried, and nothing starts while the suspect runs.
+ */
 START_TEST(suspect_is_not_starved)
 {
 	story_conf(&conf);
@@ -805,7 +813,7 @@ START_TEST(suspect_is_not_starved)
 }
 END_TEST
 
-/* The last suspect runs and others wait: none starts beside it, under the leader that gave it out or the next. */
+/* While the last suspect runs, no waiting task starts beside it, under the leader that assigned it or the next one. */
 START_TEST(nothing_starts_beside_a_suspect)
 {
 	story_conf(&conf);
@@ -843,11 +851,11 @@ story_faults(void)
 	TCase *tcase = tcase_create("faults");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, submit_to_done);
-	tcase_add_test(tcase, batch_to_done);
+	tcase_add_test(tcase, task_runs_from_submit_to_result);
+	tcase_add_test(tcase, batch_runs_from_submit_to_results);
 	tcase_add_test(tcase, leader_lost_between_assign_and_start);
-	tcase_add_test(tcase, worker_lost);
-	tcase_add_test(tcase, task_says);
+	tcase_add_test(tcase, lost_workers_task_restarts_after_the_lease);
+	tcase_add_test(tcase, task_message_is_recorded);
 	tcase_add_test(tcase, session_lost_and_back_in_time);
 	tcase_add_test(tcase, session_lost_and_back_too_late);
 	tcase_add_test(tcase, cancel_waiting);
@@ -858,19 +866,19 @@ story_faults(void)
 	tcase_add_test(tcase, cancel_seen_before_its_task);
 	tcase_add_test(tcase, finish_reply_lost);
 	tcase_add_test(tcase, assign_reply_lost_while_the_task_finishes);
-	tcase_add_test(tcase, predecessor);
-	tcase_add_test(tcase, left_over_that_does_not_die);
-	tcase_add_test(tcase, coordinator_killed);
+	tcase_add_test(tcase, next_incarnation_returns_claims);
+	tcase_add_test(tcase, unkillable_orphan_keeps_its_claim);
+	tcase_add_test(tcase, task_survives_coordinator_kill);
 	tcase_add_test(tcase, claims_released_while_the_leader_changes);
 	tcase_add_test(tcase, new_leader_while_a_worker_registers);
 	tcase_add_test(tcase, worker_entry_deleted_by_hand);
 	tcase_add_test(tcase, candidate_deleted_by_hand);
 	tcase_add_test(tcase, failover_is_bounded);
-	tcase_add_test(tcase, priority);
-	tcase_add_test(tcase, machine_goes_down);
-	tcase_add_test(tcase, who_may_not_take_part_makes_room);
-	tcase_add_test(tcase, fences_grow_when_the_tree_has_forgotten);
-	tcase_add_test(tcase, poison_stays_alone);
+	tcase_add_test(tcase, high_priority_task_overtakes);
+	tcase_add_test(tcase, single_machine_failure_makes_no_suspects);
+	tcase_add_test(tcase, daemons_with_an_old_credential_withdraw);
+	tcase_add_test(tcase, fencing_tokens_increase_after_a_restore);
+	tcase_add_test(tcase, poison_task_is_isolated);
 	tcase_add_test(tcase, suspect_is_not_starved);
 	tcase_add_test(tcase, nothing_starts_beside_a_suspect);
 	suite_add_tcase(suite, tcase);

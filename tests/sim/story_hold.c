@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of tasks that people hold and release, and of dead letters that are retried. */
+/* Scenarios of holding and releasing tasks, and of retrying dead letters. */
 #include "story.h"
 
 #include <stdio.h>
@@ -47,8 +47,8 @@ id_of(struct story *story, uint64_t serial)
 	return id;
 }
 
-/* It is parked and who asked is told; released it has its old place again. */
-START_TEST(held_and_released)
+/* The task is held and the request acknowledged. After the release, the task has its old position in the queue. */
+START_TEST(released_task_keeps_its_position)
 {
 	struct story *story = begin_busy(10000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -75,8 +75,8 @@ START_TEST(held_and_released)
 END_TEST
 
 /*
- * A hold by hand does the same, and so does a second one, right behind a release, which may be by hand, too. What
- * nobody understands keeps its task waiting.
+ * A manually created hold has the same effect, even directly after a release, which may also be manual. A condition of
+ * an unknown kind keeps its task waiting.
  */
 START_TEST(held_by_hand)
 {
@@ -107,7 +107,9 @@ START_TEST(held_by_hand)
 }
 END_TEST
 
-/* Submitted with a hold, to idle workers: it never starts before it is released (the invariant sees to it, too). */
+/*
+ * A task submitted as held does not start before its release, although workers are idle. The invariants check this too.
+ */
 START_TEST(submitted_held)
 {
 	struct story *story = begin_idle();
@@ -132,7 +134,7 @@ START_TEST(submitted_held)
 }
 END_TEST
 
-/* The outcome of such a submit is unknown: the task is found, held, and not sent a second time. */
+/* The outcome of a held submission is unknown. The submitter finds the held task and does not send it again. */
 START_TEST(outcome_of_a_held_submit_is_unknown)
 {
 	struct story *story = begin_idle();
@@ -153,8 +155,8 @@ START_TEST(outcome_of_a_held_submit_is_unknown)
 }
 END_TEST
 
-/* While nobody leads: the next leader reads all holds before it gives anything out, however many there are. */
-START_TEST(held_while_nobody_leads)
+/* The next leader reads all holds, however many there are, before it assigns anything. */
+START_TEST(held_without_a_leader)
 {
 	struct story *story = begin_busy(1000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -178,8 +180,8 @@ START_TEST(held_while_nobody_leads)
 }
 END_TEST
 
-/* Held and released while nobody leads: what was asked for last counts. */
-START_TEST(released_while_nobody_leads)
+/* A task is held and then released while there is no leader. The later request wins. */
+START_TEST(released_without_a_leader)
 {
 	struct story *story = begin_busy(1000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -212,8 +214,8 @@ START_TEST(released_while_nobody_leads)
 }
 END_TEST
 
-/* A held task stays held with the next leader, which has nothing to do for it. */
-START_TEST(held_over_a_change_of_leader)
+/* A held task stays held under the next leader, which needs no write for that. */
+START_TEST(hold_survives_a_failover)
 {
 	struct story *story = begin_busy(20000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -232,7 +234,7 @@ START_TEST(held_over_a_change_of_leader)
 }
 END_TEST
 
-/* Claimed and not started, behind a long one: the claim is ordered back, and the task parked. */
+/* The task is claimed but waits behind a long task. The leader recalls the claim and holds the task. */
 START_TEST(held_when_claimed)
 {
 	struct story *story;
@@ -263,7 +265,7 @@ START_TEST(held_when_claimed)
 }
 END_TEST
 
-/* A running one is left alone; nothing of the hold is left when it has ended. */
+/* A running task is unaffected, and no trace of the hold remains after it ends. */
 START_TEST(held_while_it_runs)
 {
 	struct story *story = begin_busy(5000);
@@ -281,8 +283,8 @@ START_TEST(held_while_it_runs)
 }
 END_TEST
 
-/* What else is asked of it meanwhile need not wait for that. */
-START_TEST(asked_for_more_while_it_runs)
+/* Other requests for a running task do not wait for its pending hold. */
+START_TEST(pending_hold_does_not_delay_other_requests)
 {
 	struct story *story = begin_busy(600000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -306,8 +308,8 @@ START_TEST(asked_for_more_while_it_runs)
 }
 END_TEST
 
-/* ... and held when its worker gives it back. */
-START_TEST(held_when_it_comes_back)
+/* A hold on a running task takes effect when the worker returns the task. */
+START_TEST(held_when_it_is_returned)
 {
 	struct story *story = begin_busy(600000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -328,8 +330,7 @@ START_TEST(held_when_it_comes_back)
 END_TEST
 
 /*
- * The hold comes while the task is being assigned: either it waits and is held, or it is claimed and comes back or
- * runs.
+ * The hold arrives during the assignment. The task is either held while waiting, or claimed and then returned or run.
  */
 START_TEST(held_while_it_is_being_assigned)
 {
@@ -347,8 +348,8 @@ START_TEST(held_while_it_is_being_assigned)
 }
 END_TEST
 
-/* Its end counts more than a hold; a change of what is held is made, and it stays held. */
-START_TEST(held_changed_and_cancelled)
+/* A cancellation overrides a hold. An update of a held task is applied, and the task stays held. */
+START_TEST(held_updated_and_cancelled)
 {
 	struct story *story = begin_busy(20000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -380,8 +381,8 @@ START_TEST(held_changed_and_cancelled)
 }
 END_TEST
 
-/* The leader does not hear whether the task is held now: it looks, and holds it once. */
-START_TEST(outcome_of_telling_is_unknown)
+/* The leader loses the reply to the hold transaction. It checks the tree, and holds the task only once. */
+START_TEST(outcome_of_a_hold_is_unknown)
 {
 	struct story *story = begin_busy(20000);
 	struct actor *s1 = story_actor(story, "s1");
@@ -405,8 +406,8 @@ START_TEST(outcome_of_telling_is_unknown)
 END_TEST
 
 /*
- * The leader does not hear that a request is deleted, and somebody makes another one of that name: it is not taken for
- * the old one.
+ * The leader loses the reply to the deletion of a request, and a client creates another of the same name. The new
+ * request is not mistaken for the old one.
  */
 START_TEST(next_request_of_the_same_name)
 {
@@ -423,8 +424,11 @@ START_TEST(next_request_of_the_same_name)
 }
 END_TEST
 
-/* One request about three tasks, of which one runs: it names only that one as soon as the others are held. */
-START_TEST(request_about_some_that_wait_and_one_that_runs)
+/*
+ * One request names three tasks, of which one is running. Once the others are held, the request names only the running
+ * task.
+ */
+START_TEST(request_for_waiting_and_running_tasks)
 {
 	struct story *story = begin_busy(10000);
 	char json[200] = "{\"v\":1,\"hold\":true,\"tasks\":[", id[64] = "";
@@ -454,8 +458,8 @@ START_TEST(request_about_some_that_wait_and_one_that_runs)
 }
 END_TEST
 
-/* It is done for one task after the other. The next request about one of these does not wait for the last of them. */
-START_TEST(request_is_done_bit_by_bit)
+/* A request is applied to one task after another. A later request for one of them does not wait for the rest. */
+START_TEST(request_is_applied_task_by_task)
 {
 	struct story *story = begin_busy(20000);
 	struct cluster *cluster = story_cluster(story);
@@ -482,7 +486,7 @@ START_TEST(request_is_done_bit_by_bit)
 }
 END_TEST
 
-/* Tasks of a closed segment that are held keep it in the tree; when they have ended it goes, with its holds. */
+/* Held tasks keep their closed segment in the tree. When they have ended, the segment is deleted with its holds. */
 START_TEST(held_in_a_closed_segment)
 {
 	struct story *story;
@@ -506,8 +510,8 @@ START_TEST(held_in_a_closed_segment)
 END_TEST
 
 /*
- * Held tasks that a person deletes: their holds go, too, and the segment that they kept; also when the leader has never
- * listened to that segment, as it was closed before it led.
+ * When an operator deletes held tasks, their holds and their segment are removed too. This also applies if the leader
+ * never watched the segment because it was closed before the takeover.
  */
 START_TEST(held_and_deleted_by_hand)
 {
@@ -535,7 +539,7 @@ START_TEST(held_and_deleted_by_hand)
 }
 END_TEST
 
-/* A queue that is deleted while tasks of it are held takes the holds with it. */
+/* Deleting a queue also deletes the holds of its tasks. */
 START_TEST(held_in_a_deleted_queue)
 {
 	struct story *story = begin_idle();
@@ -581,7 +585,7 @@ retried(const char *id)
 	return line;
 }
 
-/* In one transaction the new task comes and the dead letter goes; the second who tries is refused. */
+/* One transaction creates the new task and deletes the dead letter, so a second retry is refused. */
 START_TEST(dead_letter_retried_once)
 {
 	struct story *story = begin_idle();
@@ -599,7 +603,7 @@ START_TEST(dead_letter_retried_once)
 }
 END_TEST
 
-/* The answer is lost, in the same session and with the session: it is looked for, and not made a second time. */
+/* The reply is lost, with or without the session. The client looks the new task up and does not create it twice. */
 START_TEST(outcome_of_a_retry_is_unknown)
 {
 	for (int expires = 0; expires < 2; expires++) {
@@ -632,8 +636,8 @@ START_TEST(outcome_of_a_retry_is_unknown)
 END_TEST
 
 /*
- * The leader comes back to a hold whose segment it does not know yet: it has asked what segments there are, and not
- * been told. The task must not be assigned between that answer and the next one.
+ * The leader finds a hold in a segment that it does not know yet, because its listing of the segments is still
+ * outstanding. The task must not be assigned between that reply and the next one.
  */
 START_TEST(hold_seen_before_its_segment)
 {
@@ -668,23 +672,23 @@ story_hold(void)
 	TCase *tcase = tcase_create("hold");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, held_and_released);
+	tcase_add_test(tcase, released_task_keeps_its_position);
 	tcase_add_test(tcase, held_by_hand);
 	tcase_add_test(tcase, submitted_held);
 	tcase_add_test(tcase, outcome_of_a_held_submit_is_unknown);
-	tcase_add_test(tcase, held_while_nobody_leads);
-	tcase_add_test(tcase, released_while_nobody_leads);
-	tcase_add_test(tcase, held_over_a_change_of_leader);
+	tcase_add_test(tcase, held_without_a_leader);
+	tcase_add_test(tcase, released_without_a_leader);
+	tcase_add_test(tcase, hold_survives_a_failover);
 	tcase_add_test(tcase, held_when_claimed);
 	tcase_add_test(tcase, held_while_it_runs);
-	tcase_add_test(tcase, asked_for_more_while_it_runs);
-	tcase_add_test(tcase, held_when_it_comes_back);
+	tcase_add_test(tcase, pending_hold_does_not_delay_other_requests);
+	tcase_add_test(tcase, held_when_it_is_returned);
 	tcase_add_test(tcase, held_while_it_is_being_assigned);
-	tcase_add_test(tcase, held_changed_and_cancelled);
-	tcase_add_test(tcase, outcome_of_telling_is_unknown);
+	tcase_add_test(tcase, held_updated_and_cancelled);
+	tcase_add_test(tcase, outcome_of_a_hold_is_unknown);
 	tcase_add_test(tcase, next_request_of_the_same_name);
-	tcase_add_test(tcase, request_about_some_that_wait_and_one_that_runs);
-	tcase_add_test(tcase, request_is_done_bit_by_bit);
+	tcase_add_test(tcase, request_for_waiting_and_running_tasks);
+	tcase_add_test(tcase, request_is_applied_task_by_task);
 	tcase_add_test(tcase, held_in_a_closed_segment);
 	tcase_add_loop_test(tcase, held_and_deleted_by_hand, 0, 2);
 	tcase_add_test(tcase, held_in_a_deleted_queue);

@@ -147,7 +147,7 @@ freeze_submitter(struct actor *actor)
 }
 
 /* The submitter is killed, or stopped until its session has expired, right after one of its parts. */
-START_TEST(half_a_job_never_runs)
+START_TEST(partly_submitted_job_never_runs)
 {
 	begin(1, 4, 1);
 	commits_left = 1 + _i / 2;
@@ -165,7 +165,7 @@ START_TEST(half_a_job_never_runs)
 }
 END_TEST
 
-/* With a limit of one, nothing starts after the failure, even if the leader is struck before it has heard of it. */
+/* With a limit of one, nothing starts after the failure, even if the leader fails before it has seen that failure. */
 START_TEST(max_fails_stops_a_job_but_not_its_final_task)
 {
 	begin(1, 4, 1);
@@ -303,7 +303,7 @@ story_job(void)
 	tcase_add_loop_test(tcase, job_limit_outlasts_the_leader, 0, 3);
 	tcase_add_test(tcase, job_limit_is_changed);
 	tcase_add_loop_test(tcase, job_limit_is_lowered_before_members_start, 0, 2);
-	tcase_add_loop_test(tcase, half_a_job_never_runs, 0, 6);
+	tcase_add_loop_test(tcase, partly_submitted_job_never_runs, 0, 6);
 	tcase_add_loop_test(tcase, max_fails_stops_a_job_but_not_its_final_task, 0, 4);
 	tcase_add_loop_test(tcase, a_failure_is_remembered_until_the_job_ends, 0, 3);
 	tcase_add_loop_test(tcase, one_request_cancels_a_job, 0, 6);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of tasks that start at a time, or not after one. */
+/* Scenarios of start times and start deadlines. */
 #include "story.h"
 
 #include <string.h>
@@ -35,8 +35,8 @@ in_ms(struct story *story, const char *field, int64_t ms)
 	return text;
 }
 
-/* The leader dies in the very second: the next one starts it, once. */
-START_TEST(leader_dies_when_it_is_time)
+/* The leader dies in the second in which the task is due. The next leader starts the task once. */
+START_TEST(leader_dies_at_the_start_time)
 {
 	struct story *story = begin();
 
@@ -52,10 +52,8 @@ START_TEST(leader_dies_when_it_is_time)
 }
 END_TEST
 
-/*
- * The servers' clock is set while the task waits: it starts when that clock says so; forward by hours after a minute.
- */
-START_TEST(servers_clock_is_set_while_it_waits)
+/* The task starts according to the servers' clock. After a forward jump of hours, it starts a minute later. */
+START_TEST(server_clock_changes_while_a_task_waits)
 {
 	struct story *story = begin();
 	const int64_t jump_ms = _i ? 6 * 3600000 : -20000;
@@ -75,8 +73,11 @@ START_TEST(servers_clock_is_set_while_it_waits)
 }
 END_TEST
 
-/* No worker has room in time, and nobody leads at that moment: the next leader ends it, and no worker gets it. */
-START_TEST(late_while_nobody_leads)
+/*
+ * No worker is free in time, and there is no leader at the deadline. The next leader ends the task without assigning
+ * it.
+ */
+START_TEST(start_deadline_passes_without_a_leader)
 {
 	struct story *story = begin();
 	struct actor *leader = story_leader(story), *s1 = story_actor(story, "s1");
@@ -97,10 +98,10 @@ START_TEST(late_while_nobody_leads)
 END_TEST
 
 /*
- * People delete the condition of one task, and another one whole: in a closed segment to which the leader has never
- * listened.
+ * An operator deletes one task's condition and another task entirely, in a closed segment that the leader never
+ * watched.
  */
-START_TEST(changed_by_hand)
+START_TEST(condition_and_task_deleted_by_hand)
 {
 	struct task_id id;
 	char accepted[64], path[PATH_BUFFER];
@@ -141,10 +142,10 @@ story_later(void)
 	TCase *tcase = tcase_create("later");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, leader_dies_when_it_is_time);
-	tcase_add_loop_test(tcase, servers_clock_is_set_while_it_waits, 0, 2);
-	tcase_add_test(tcase, late_while_nobody_leads);
-	tcase_add_test(tcase, changed_by_hand);
+	tcase_add_test(tcase, leader_dies_at_the_start_time);
+	tcase_add_loop_test(tcase, server_clock_changes_while_a_task_waits, 0, 2);
+	tcase_add_test(tcase, start_deadline_passes_without_a_leader);
+	tcase_add_test(tcase, condition_and_task_deleted_by_hand);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

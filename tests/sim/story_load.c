@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What workers cost the servers while nothing is submitted: their own requests, and what the leader asks about them.
- * What it asks of queues is the same with one worker and with a thousand; the library's own pings do not count.
+ * Scenarios of load: request counts, rate and size limits, batching, and workers on which tasks keep failing.
+ *
+ * The cost of idle workers is their own requests plus the leader's requests about them. The leader's requests about
+ * queues do not depend on the number of workers, and the client library's pings are not counted.
  */
 #include <string.h>
 
@@ -50,7 +52,9 @@ requests_in(struct story *story, int64_t ms)
 	return requests;
 }
 
-/* 1,000 of them: fewer than 50 requests a second, though the load of each is another one whenever it looks. */
+/*
+ * 1,000 idle workers send fewer than 50 requests per second, although each sees a different load at every measurement.
+ */
 START_TEST(idle_workers_are_quiet)
 {
 	struct story *story = begin(30000);
@@ -62,7 +66,10 @@ START_TEST(idle_workers_are_quiet)
 }
 END_TEST
 
-/* At most six for each in lost_after: proofs for the lease, reports among them, and what the leader reads of these. */
+/*
+ * Each worker costs at most six requests per lost_after: lease renewals, including reports, and the leader's reads of
+ * them.
+ */
 START_TEST(exclusive_tasks_cost_six_requests)
 {
 	static const int64_t lost_after_ms[] = { 15000, 30000, 60000 };
@@ -92,8 +99,11 @@ count_claims(void *context, struct actor *actor, const struct zk_request *reques
 		}
 }
 
-/* 30 a second, and a tenth of a second's at once: neither more, nor, while enough wait, fewer. */
-START_TEST(tasks_at_a_rate)
+/*
+ * The rate is 30 tasks per second, in bursts of a tenth of a second. It is never exceeded, and reached if enough tasks
+ * wait.
+ */
+START_TEST(rate_limit_is_met)
 {
 	struct cluster_conf conf;
 
@@ -128,10 +138,10 @@ submitted(struct story *story, const char *name, int count)
 }
 
 /*
- * Few tasks, but they take what the tree may have of the servers' memory: who comes is told, also after a change of the
- * leader and when a segment ends; and there is room again when some have ended.
+ * A few large tasks use up the tree's share of server memory. Submitters are refused, also after a failover and when a
+ * segment ends, until some of the tasks have finished.
  */
-START_TEST(full_by_bytes)
+START_TEST(queue_is_full_by_bytes)
 {
 	struct cluster_conf conf;
 
@@ -157,8 +167,8 @@ START_TEST(full_by_bytes)
 }
 END_TEST
 
-/* Dead letters in the open segment, where nobody can remove them, must not keep a queue full for ever. */
-START_TEST(full_of_letters)
+/* Dead letters in the open segment, where they cannot be removed, must not keep a queue full forever. */
+START_TEST(dead_letters_do_not_keep_a_queue_full)
 {
 	struct cluster_conf conf;
 
@@ -176,7 +186,7 @@ START_TEST(full_of_letters)
 }
 END_TEST
 
-/* Several workers have hundreds of short tasks: each gets many that follow each other, and so few znodes claim them. */
+/* Hundreds of short tasks are assigned to several workers in consecutive ranges, so they need few claim znodes. */
 START_TEST(short_tasks_share_claims)
 {
 	struct cluster_conf conf;
@@ -210,8 +220,8 @@ START_TEST(short_tasks_share_claims)
 }
 END_TEST
 
-/* That payloads are kept for a second keeps no task waiting. */
-START_TEST(batches_that_are_over_delay_nobody)
+/* Keeping payloads for a second does not delay any task. */
+START_TEST(finished_batches_delay_no_task)
 {
 	struct cluster_conf conf;
 
@@ -260,10 +270,10 @@ begin_streak(int workers, int slots, const char *broken)
 }
 
 /*
- * A library is missing on one machine: it would be free all the time, and take nearly all tasks. When it is there again
- * the worker takes tasks by itself; a new leader changes nothing.
+ * One machine lacks a library, so it is always free and would take nearly all tasks. Once it is fixed, the worker gets
+ * tasks again automatically. A failover changes nothing.
  */
-START_TEST(a_worker_where_all_fail)
+START_TEST(worker_that_fails_all_tasks_is_avoided)
 {
 	struct story *story = begin_streak(2, _i ? 16 : 2, "w1");
 
@@ -285,7 +295,7 @@ START_TEST(a_worker_where_all_fail)
 END_TEST
 
 /* Tasks take 20 s, but fail on w1 after 1.2 s or 8 s. With the larger worker, only its first slots' worth is lost. */
-START_TEST(a_worker_where_all_fail_slowly)
+START_TEST(worker_that_fails_slowly_is_avoided)
 {
 	const int slots = _i == 2 ? 16 : 2;
 	struct story *story = begin_streak(3, slots, "w1");
@@ -364,8 +374,8 @@ START_TEST(urgent_task_leaves_a_stalled_worker)
 }
 END_TEST
 
-/* The other worker has no slot for them now, but it did them well. */
-START_TEST(who_does_well_is_busy)
+/* The other worker has no free slot now, but has run these tasks successfully. */
+START_TEST(healthy_worker_is_busy)
 {
 	struct story *story = begin_streak(2, 2, "w1");
 
@@ -384,7 +394,7 @@ START_TEST(who_does_well_is_busy)
 END_TEST
 
 /* The other worker has never tried the second class: it is busy with the first. */
-START_TEST(who_does_well_has_two_classes)
+START_TEST(healthy_worker_has_two_classes)
 {
 	struct story *story = begin_streak(_i ? 3 : 2, 2, _i ? "w1 w3" : "w1");
 
@@ -428,8 +438,8 @@ begin_busy(int64_t task_us)
 	return story;
 }
 
-/* It would do them well, but has never had one. */
-START_TEST(who_would_do_well_is_busy)
+/* The other worker would run these tasks successfully, but has never had one. */
+START_TEST(untried_healthy_worker_is_busy)
 {
 	struct story *story = begin_busy(20 * SECOND_US);
 	int failed = starts_at(story, "w1");
@@ -442,7 +452,7 @@ START_TEST(who_would_do_well_is_busy)
 }
 END_TEST
 
-/* The tasks are to blame, but nobody can know: the only other worker stays busy. */
+/* The tasks are faulty, but the leader cannot know that, because the only other worker stays busy. */
 START_TEST(all_fail_and_others_are_busy)
 {
 	struct story *story = begin_busy(6 * MINUTE_US);
@@ -457,7 +467,7 @@ START_TEST(all_fail_and_others_are_busy)
 }
 END_TEST
 
-/* The tasks are to blame. Nobody waits for a third worker that is busy with others. */
+/* The tasks are faulty. They do not wait for a third worker that is busy with other tasks. */
 START_TEST(all_fail_everywhere)
 {
 	struct story *story = begin_streak(3, 2, NULL);
@@ -473,7 +483,7 @@ START_TEST(all_fail_everywhere)
 }
 END_TEST
 
-/* Neither worker is to blame when every other task fails, or nine of ten. */
+/* Neither worker is blamed when half of the tasks fail, or nine in ten. */
 START_TEST(many_fail_everywhere)
 {
 	static const int parts[] = { 2, 4, 10 };
@@ -499,20 +509,20 @@ story_load(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, idle_workers_are_quiet);
 	tcase_add_loop_test(tcase, exclusive_tasks_cost_six_requests, 0, 3);
-	tcase_add_test(tcase, tasks_at_a_rate);
-	tcase_add_test(tcase, full_by_bytes);
-	tcase_add_test(tcase, full_of_letters);
+	tcase_add_test(tcase, rate_limit_is_met);
+	tcase_add_test(tcase, queue_is_full_by_bytes);
+	tcase_add_test(tcase, dead_letters_do_not_keep_a_queue_full);
 	tcase_add_test(tcase, short_tasks_share_claims);
-	tcase_add_test(tcase, batches_that_are_over_delay_nobody);
-	tcase_add_loop_test(tcase, a_worker_where_all_fail, 0, 2);
-	tcase_add_loop_test(tcase, a_worker_where_all_fail_slowly, 0, 3);
+	tcase_add_test(tcase, finished_batches_delay_no_task);
+	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);
+	tcase_add_loop_test(tcase, worker_that_fails_slowly_is_avoided, 0, 3);
 	tcase_add_test(tcase, trivial_tasks_do_not_hide_failures);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
-	tcase_add_test(tcase, who_does_well_is_busy);
-	tcase_add_loop_test(tcase, who_does_well_has_two_classes, 0, 2);
+	tcase_add_test(tcase, healthy_worker_is_busy);
+	tcase_add_loop_test(tcase, healthy_worker_has_two_classes, 0, 2);
 	tcase_add_test(tcase, short_tasks_share_transactions);
-	tcase_add_test(tcase, who_would_do_well_is_busy);
+	tcase_add_test(tcase, untried_healthy_worker_is_busy);
 	tcase_add_test(tcase, all_fail_and_others_are_busy);
 	tcase_add_test(tcase, all_fail_everywhere);
 	tcase_add_loop_test(tcase, many_fail_everywhere, 0, 3);

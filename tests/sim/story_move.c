@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of tasks that go to another worker than the first one that had them. */
+/* Scenarios of tasks that move to another worker: rebalancing, migration and preemption. */
 #include "small.h"
 #include "story.h"
 
 static struct cluster_conf conf;
 
 /*
- * w1 was given two tasks ahead when tasks were short; now one of them is long, and somebody else has nothing to do. The
- * second time a task waits that fits nowhere: that is no reason to leave the others where they are.
+ * w1 prefetched two tasks while tasks were short. Now one of them is long, and another worker is idle. In the second
+ * run, a waiting task that fits nowhere must not prevent the move.
  */
-START_TEST(what_waits_behind_a_long_task_moves)
+START_TEST(prefetched_task_behind_a_long_task_moves)
 {
 	story_conf(&conf);
 	struct story *story = story_one_ahead(&conf);
@@ -26,7 +26,7 @@ START_TEST(what_waits_behind_a_long_task_moves)
 }
 END_TEST
 
-/* Who is started while tasks wait has one within a second, registration and all. */
+/* A worker that starts while tasks are waiting gets one within a second, including its registration. */
 START_TEST(a_joining_worker_takes_work_within_a_second)
 {
 	story_conf(&conf);
@@ -46,8 +46,8 @@ START_TEST(a_joining_worker_takes_work_within_a_second)
 }
 END_TEST
 
-/* ... but not for a slot that is kept for a task which is on its way there. */
-START_TEST(what_waits_does_not_move_to_a_kept_slot)
+/* A prefetched task does not move to a slot that is reserved for a migrating task. */
+START_TEST(prefetched_task_does_not_move_to_a_reserved_slot)
 {
 	story_conf(&conf);
 	conf.workers = 3;
@@ -117,7 +117,7 @@ orders_back(struct story *story)
 	return story_count(story, "leader: +order w1#1 requeue") + story_count(story, "leader: +order w2#1 requeue");
 }
 
-/* It is stopped, given back and started there, and no attempt is used up; the request is gone then. */
+/* The task is stopped, returned and started on the target without using up an attempt. The request is then deleted. */
 START_TEST(running_task_moves)
 {
 	const char *on, *other;
@@ -138,8 +138,8 @@ START_TEST(running_task_moves)
 }
 END_TEST
 
-/* Nothing is stopped for a worker that is not there; it moves when that is back, whoever leads then. */
-START_TEST(moves_when_the_worker_is_there)
+/* The task is not stopped while the target worker is absent. It moves when the worker returns, under any leader. */
+START_TEST(move_waits_for_an_absent_worker)
 {
 	const char *on, *other;
 	struct story *story = begin_moving(1, &on, &other);
@@ -161,7 +161,10 @@ START_TEST(moves_when_the_worker_is_there)
 }
 END_TEST
 
-/* ... nor for one that is full: it gets the next slot there, before what waits, and that slot stays free for it. */
+/*
+ * The task is not stopped while the target is full. The next free slot there is reserved for it, ahead of waiting
+ * tasks.
+ */
 START_TEST(moves_to_the_next_free_slot)
 {
 	const char *on, *other;
@@ -186,11 +189,8 @@ START_TEST(moves_to_the_next_free_slot)
 }
 END_TEST
 
-/*
- * What waits goes there, too, although another one has nothing to do; until that is taken back, or somebody else is
- * named.
- */
-START_TEST(waiting_task_is_for_one_worker)
+/* A waiting task waits for its target although another worker is idle, until the move is withdrawn or redirected. */
+START_TEST(waiting_task_is_bound_to_its_target)
 {
 	const char *on, *other;
 	struct story *story = begin_moving(1, &on, &other);
@@ -221,7 +221,7 @@ START_TEST(waiting_task_is_for_one_worker)
 }
 END_TEST
 
-/* A held one stays where it is until it is released. */
+/* A held task does not move until it is released. */
 START_TEST(held_task_moves_later)
 {
 	const char *on, *other;
@@ -262,10 +262,10 @@ begin_full(void)
 }
 
 /*
- * What has waited for long gets the slot of the least urgent one of those that give way, and no other one; that one
- * runs again later.
+ * A task that has waited long gets the slot of the least urgent preemptible task only. The preempted task runs again
+ * later.
  */
-START_TEST(task_gives_way)
+START_TEST(least_urgent_task_is_preempted)
 {
 	struct story *story = begin_full();
 	struct actor *s1 = story_actor(story, "s1");
@@ -285,8 +285,8 @@ START_TEST(task_gives_way)
 }
 END_TEST
 
-/* Whoever leads: what it had waited before counts. */
-START_TEST(waiting_counts_under_a_new_leader)
+/* The time that a task waited under the previous leader counts towards preemption. */
+START_TEST(waiting_time_survives_a_failover)
 {
 	struct story *story = begin_full();
 	struct actor *s1 = story_actor(story, "s1");
@@ -303,8 +303,8 @@ START_TEST(waiting_counts_under_a_new_leader)
 }
 END_TEST
 
-/* Nobody gives way to an equal, nor for a task that would not fit even then. */
-START_TEST(nobody_gives_way)
+/* No task is preempted for a task of equal priority, or for one that would still not fit. */
+START_TEST(no_useless_preemption)
 {
 	struct story *story = begin_full();
 	struct actor *s1 = story_actor(story, "s1");
@@ -326,17 +326,17 @@ story_move(void)
 	TCase *tcase = tcase_create("move");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_loop_test(tcase, what_waits_behind_a_long_task_moves, 0, 2);
+	tcase_add_loop_test(tcase, prefetched_task_behind_a_long_task_moves, 0, 2);
 	tcase_add_test(tcase, a_joining_worker_takes_work_within_a_second);
-	tcase_add_test(tcase, what_waits_does_not_move_to_a_kept_slot);
+	tcase_add_test(tcase, prefetched_task_does_not_move_to_a_reserved_slot);
 	tcase_add_test(tcase, running_task_moves);
-	tcase_add_test(tcase, moves_when_the_worker_is_there);
+	tcase_add_test(tcase, move_waits_for_an_absent_worker);
 	tcase_add_test(tcase, moves_to_the_next_free_slot);
-	tcase_add_test(tcase, waiting_task_is_for_one_worker);
+	tcase_add_test(tcase, waiting_task_is_bound_to_its_target);
 	tcase_add_test(tcase, held_task_moves_later);
-	tcase_add_test(tcase, task_gives_way);
-	tcase_add_test(tcase, waiting_counts_under_a_new_leader);
-	tcase_add_test(tcase, nobody_gives_way);
+	tcase_add_test(tcase, least_urgent_task_is_preempted);
+	tcase_add_test(tcase, waiting_time_survives_a_failover);
+	tcase_add_test(tcase, no_useless_preemption);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

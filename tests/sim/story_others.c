@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How other systems of this kind failed, each as a story that must go well here. The names say which system, the
- * comments what happened to it. tests/integration/knownfailures.py tells those in which real processes are the point.
+ * Known failures of similar systems, as scenarios that zkq must pass. Each name gives the system, and each comment
+ * describes its failure. tests/integration/knownfailures.py has the cases that need real processes.
  */
 #include "story.h"
 
@@ -61,8 +61,8 @@ partition(struct story *story)
 }
 
 /*
- * Chronos: the network between its parts and ZooKeeper was cut, and whole again; afterwards its processes were up, its
- * pages looked well, and no job ran any more, neither old ones nor new ones.
+ * In Chronos, after a partition from ZooKeeper had healed, the processes were up and looked healthy, but no job ran
+ * again.
  */
 START_TEST(chronos_everything_runs_after_a_partition_heals)
 {
@@ -93,9 +93,7 @@ START_TEST(chronos_everything_runs_after_a_partition_heals)
 }
 END_TEST
 
-/*
- * Chronos: a new leader did not know what its predecessor had started: it started it again, or never heard of its end.
- */
+/* In Chronos, a new leader did not know what its predecessor had started, so it restarted jobs or missed their ends. */
 START_TEST(chronos_a_new_leader_knows_the_running_tasks)
 {
 	story_conf(&conf);
@@ -122,8 +120,10 @@ START_TEST(chronos_a_new_leader_knows_the_running_tasks)
 }
 END_TEST
 
-/* DolphinScheduler: a machine under load sent no heartbeat for so long that its session ended; what it ran was given to
- * another one, and went on beside it. Here the coordinator is stopped, the runner and the task are not. */
+/*
+ * In DolphinScheduler, an overloaded machine missed heartbeats until its session expired. Its tasks were reassigned
+ * while they kept running. Here the coordinator is stopped, but the runner and the task are not.
+ */
 START_TEST(dolphinscheduler_load_makes_no_second_copy)
 {
 	story_conf(&conf);
@@ -163,8 +163,8 @@ times(struct story *story, const char *who, const char *text)
 }
 
 /*
- * DolphinScheduler: the master that gave a dead worker's tasks to others died in the middle of it; the rest stayed as
- * they were. More claims are lost than one multi takes back; the leader dies when it has taken back the first of them.
+ * In DolphinScheduler, the master died while it reassigned a dead worker's tasks, and the rest were never reassigned.
+ * Here more claims are lost than one multi can revoke, and the leader dies after the first multi.
  */
 START_TEST(dolphinscheduler_failover_dies_half_way)
 {
@@ -199,7 +199,7 @@ START_TEST(dolphinscheduler_failover_dies_half_way)
 }
 END_TEST
 
-/* ElasticJob: after an outage of ZooKeeper its processes were up and did nothing until somebody restarted them. */
+/* In ElasticJob, the processes stayed idle after a ZooKeeper outage until an operator restarted them. */
 START_TEST(elasticjob_everything_resumes_after_an_outage)
 {
 	story_conf(&conf);
@@ -228,10 +228,10 @@ START_TEST(elasticjob_everything_resumes_after_an_outage)
 END_TEST
 
 /*
- * ElasticJob: when the servers of ZooKeeper chose another leader among them, all connections broke for a moment, and
- * running jobs were taken for lost and started elsewhere.
+ * In ElasticJob, a ZooKeeper election briefly broke all connections, and running jobs were considered lost and started
+ * elsewhere.
  */
-START_TEST(elasticjob_a_leader_change_of_zookeeper_is_no_failover)
+START_TEST(elasticjob_a_zookeeper_election_causes_no_failover)
 {
 	story_conf(&conf);
 	conf.ensemble.servers = 3;
@@ -256,10 +256,11 @@ START_TEST(elasticjob_a_leader_change_of_zookeeper_is_no_failover)
 END_TEST
 
 /*
- * Curator: a consumer was paused until its session was over and its lock given to another; then it went on as if it
- * held the lock. The class allows two copies here, so both end; only who holds the claim gives the result.
+ * In Curator, a consumer was paused until its session expired and its lock passed to another, and then continued as if
+ * it held the lock. Here the class allows two copies, so both finish, but only the holder of the claim writes the
+ * result.
  */
-START_TEST(curator_who_has_lost_its_claim_gives_no_result)
+START_TEST(curator_a_lost_claim_gives_no_result)
 {
 	struct invariant_counts counts;
 
@@ -291,8 +292,7 @@ START_TEST(curator_who_has_lost_its_claim_gives_no_result)
 END_TEST
 
 /*
- * Celery: a task that ran longer than the time after which the broker takes a message for lost was delivered again, and
- * ran twice at once, over and over.
+ * In Celery, a task that outlasted the broker's visibility timeout was delivered again and again, and ran concurrently.
  */
 START_TEST(celery_a_task_longer_than_the_lease_runs_once)
 {
@@ -310,7 +310,7 @@ START_TEST(celery_a_task_longer_than_the_lease_runs_once)
 }
 END_TEST
 
-/* River: what a dead worker had begun was shown as running for an hour before anybody looked for it. */
+/* In River, the task of a dead worker was shown as running for an hour before it was rescued. */
 START_TEST(river_a_dead_workers_task_does_not_hang)
 {
 	story_conf(&conf);
@@ -337,8 +337,8 @@ START_TEST(river_a_dead_workers_task_does_not_hang)
 END_TEST
 
 /*
- * Faktory: while its server was down, or only restarted, a submit failed, and the program that had the task had to keep
- * it. Here it waits in the library; it is accepted when the ensemble is back, and once.
+ * In Faktory, a submission failed while the server was down or restarting, and the client had to keep the task. Here
+ * the task waits in the library, and is accepted once when the ensemble is back.
  */
 START_TEST(faktory_a_submit_waits_while_the_servers_are_down)
 {
@@ -378,8 +378,8 @@ story_others(void)
 	tcase_add_test(tcase, dolphinscheduler_load_makes_no_second_copy);
 	tcase_add_test(tcase, dolphinscheduler_failover_dies_half_way);
 	tcase_add_test(tcase, elasticjob_everything_resumes_after_an_outage);
-	tcase_add_test(tcase, elasticjob_a_leader_change_of_zookeeper_is_no_failover);
-	tcase_add_test(tcase, curator_who_has_lost_its_claim_gives_no_result);
+	tcase_add_test(tcase, elasticjob_a_zookeeper_election_causes_no_failover);
+	tcase_add_test(tcase, curator_a_lost_claim_gives_no_result);
 	tcase_add_test(tcase, celery_a_task_longer_than_the_lease_runs_once);
 	tcase_add_test(tcase, river_a_dead_workers_task_does_not_hang);
 	tcase_add_test(tcase, faktory_a_submit_waits_while_the_servers_are_down);

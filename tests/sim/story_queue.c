@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of what people do to a whole queue. */
+/* Scenarios of pausing and deleting queues, and of jumps of the servers' clock. */
 #include "story.h"
 
 #include <stdio.h>
@@ -26,7 +26,7 @@ pause_queue(struct story *story, const char *json)
 	return written_ms;
 }
 
-/* A pause with an end ends by itself, no earlier than it was asked for, and nothing has to be written for that. */
+/* A timed pause ends automatically, not before its time, and without any write. */
 START_TEST(pause_ends_by_itself)
 {
 	story_conf(&conf);
@@ -49,7 +49,7 @@ START_TEST(pause_ends_by_itself)
 }
 END_TEST
 
-/* The next leader neither begins the time anew nor forgets it: it counts from the record's own time. */
+/* The next leader neither restarts nor forgets the pause: the duration counts from the time of the record. */
 START_TEST(pause_ends_under_the_next_leader)
 {
 	story_conf(&conf);
@@ -68,8 +68,8 @@ START_TEST(pause_ends_under_the_next_leader)
 }
 END_TEST
 
-/* Its time passes while no dispatcher is there; who comes then finds it over. */
-START_TEST(pause_ends_while_nobody_leads)
+/* The pause expires while no dispatcher runs, and the next leader finds it over. */
+START_TEST(pause_ends_without_a_leader)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -89,7 +89,7 @@ START_TEST(pause_ends_while_nobody_leads)
 }
 END_TEST
 
-/* Resumed early, and paused once more for longer: what was written last counts. */
+/* The queue is resumed early and then paused for longer. The last write wins. */
 START_TEST(pause_is_changed_before_its_end)
 {
 	story_conf(&conf);
@@ -111,8 +111,8 @@ START_TEST(pause_is_changed_before_its_end)
 END_TEST
 
 /*
- * The servers' clock is set back: a pause that is set then still lasts as long as it says, although the leader has seen
- * later times; and results are not removed for an age that they do not have.
+ * After the servers' clock is set back, a new pause still lasts for its stated duration, although the leader has seen
+ * later times. Results are not removed prematurely.
  */
 START_TEST(pause_after_the_servers_clock_was_set_back)
 {
@@ -139,7 +139,7 @@ START_TEST(pause_after_the_servers_clock_was_set_back)
 }
 END_TEST
 
-/* The next leader goes on from the number in the root: by the clock its fences would be lower. */
+/* The next leader continues from the number in the root znode, because the clock would give lower fencing tokens. */
 START_TEST(next_leader_after_the_servers_clock_was_set_back)
 {
 	story_conf(&conf);
@@ -165,8 +165,8 @@ START_TEST(next_leader_after_the_servers_clock_was_set_back)
 END_TEST
 
 /*
- * The servers' clock is 25 hours ahead for a while, under the leader that has seen it leap and under the next: no
- * result is removed for an age that it does not have. A pause lasts as long as it says.
+ * The servers' clock is 25 hours ahead for a while, under the leader that saw the jump and under the next one. No
+ * result is removed prematurely, and a pause lasts for its stated duration.
  */
 START_TEST(servers_clock_leaps_forward)
 {
@@ -268,10 +268,10 @@ START_TEST(written_while_the_servers_clock_was_behind)
 END_TEST
 
 /*
- * The servers' clock is set back, so whatever is made seems old to the leader. The classes of tasks that a slow
- * submitter sends together are not deleted as fast as it makes them.
+ * After the servers' clock is set back, every new znode looks old to the leader. The leader must not delete the classes
+ * of a slow submitter's batch as fast as the submitter creates them.
  */
-START_TEST(new_kinds_from_afar_after_the_servers_clock_was_set_back)
+START_TEST(new_classes_after_the_servers_clock_was_set_back)
 {
 	static const enum task_class kinds[] = { CLASS_EXCLUSIVE, CLASS_OVERLAP, CLASS_ONCE };
 
@@ -292,10 +292,8 @@ START_TEST(new_kinds_from_afar_after_the_servers_clock_was_set_back)
 }
 END_TEST
 
-/*
- * The leader deletes classes that no task uses, and somebody submits one at that moment: _i ms after they were closed.
- */
-START_TEST(submitted_while_its_class_goes)
+/* A task is submitted while the leader deletes unused classes, _i ms after they were closed. */
+START_TEST(submitted_while_its_class_is_deleted)
 {
 	story_conf(&conf);
 	conf.segment_size = 10;
@@ -349,19 +347,19 @@ deleted_by_hand(bool by_person)
 	story_end(story);
 }
 
-START_TEST(queue_deleted_by_hand_and_made_by_the_leader)
+START_TEST(deleted_queue_is_recreated_by_the_leader)
 {
 	deleted_by_hand(false);
 }
 END_TEST
 
-START_TEST(queue_deleted_by_hand_and_made_by_a_person)
+START_TEST(deleted_queue_is_recreated_by_an_operator)
 {
 	deleted_by_hand(true);
 }
 END_TEST
 
-/* The folder of all its tasks alone is deleted: it is made again, with a segment that never was. */
+/* Only the parent znode of a queue's tasks is deleted. It is recreated with a segment number that was never used. */
 START_TEST(tasks_deleted_by_hand)
 {
 	char id[64];
@@ -384,7 +382,7 @@ START_TEST(tasks_deleted_by_hand)
 END_TEST
 
 /*
- * An empty queue goes with all that belongs to it, in the order that keeps submitters right; one made later has other
+ * An empty queue is deleted with all its znodes, in an order that is safe for submitters. A later queue has different
  * ids.
  */
 START_TEST(delete_an_empty_queue)
@@ -423,7 +421,7 @@ START_TEST(delete_an_empty_queue)
 }
 END_TEST
 
-/* What came in before the door was shut still runs to its end; what comes later is refused. */
+/* Tasks accepted before the queue was closed run to completion; later submissions are refused. */
 START_TEST(delete_without_force_waits_for_tasks)
 {
 	story_conf(&conf);
@@ -447,7 +445,9 @@ START_TEST(delete_without_force_waits_for_tasks)
 }
 END_TEST
 
-/* With force running tasks are killed first, what waits is removed, and who waits for it is told that it is no task. */
+/*
+ * A forced deletion kills the running tasks first, then removes the waiting ones. Waiting clients get "no such task".
+ */
 START_TEST(delete_with_force)
 {
 	story_conf(&conf);
@@ -473,7 +473,7 @@ START_TEST(delete_with_force)
 }
 END_TEST
 
-/* At each of its steps the leader dies; the next one takes it up. */
+/* The leader dies at each step of the deletion, and the next leader completes it. */
 START_TEST(leader_lost_while_a_queue_is_deleted)
 {
 	static const char *const steps[] = { "close default/1", "deleted default",
@@ -503,10 +503,8 @@ START_TEST(leader_lost_while_a_queue_is_deleted)
 }
 END_TEST
 
-/*
- * Its outcome unknown, a submit is not taken for refused when the queue with its task has been deleted and made anew.
- */
-START_TEST(submit_reply_lost_until_the_queue_is_another)
+/* A submission with an unknown outcome is not reported as refused after its queue was deleted and recreated. */
+START_TEST(submit_reply_lost_until_the_queue_is_recreated)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -526,7 +524,7 @@ START_TEST(submit_reply_lost_until_the_queue_is_another)
 }
 END_TEST
 
-/* A worker is cut off with a claim: the queue stays until the claim is revoked for certain. */
+/* A disconnected worker has a claim. The queue remains until the claim has certainly been revoked. */
 START_TEST(delete_while_a_worker_is_cut_off)
 {
 	story_conf(&conf);
@@ -555,22 +553,22 @@ story_queue(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, pause_ends_by_itself);
 	tcase_add_test(tcase, pause_ends_under_the_next_leader);
-	tcase_add_test(tcase, pause_ends_while_nobody_leads);
+	tcase_add_test(tcase, pause_ends_without_a_leader);
 	tcase_add_test(tcase, pause_is_changed_before_its_end);
 	tcase_add_test(tcase, pause_after_the_servers_clock_was_set_back);
 	tcase_add_test(tcase, next_leader_after_the_servers_clock_was_set_back);
 	tcase_add_test(tcase, servers_clock_leaps_forward);
 	tcase_add_loop_test(tcase, written_while_the_servers_clock_was_behind, 0, 2);
-	tcase_add_test(tcase, new_kinds_from_afar_after_the_servers_clock_was_set_back);
-	tcase_add_loop_test(tcase, submitted_while_its_class_goes, 0, 10);
-	tcase_add_test(tcase, queue_deleted_by_hand_and_made_by_the_leader);
-	tcase_add_test(tcase, queue_deleted_by_hand_and_made_by_a_person);
+	tcase_add_test(tcase, new_classes_after_the_servers_clock_was_set_back);
+	tcase_add_loop_test(tcase, submitted_while_its_class_is_deleted, 0, 10);
+	tcase_add_test(tcase, deleted_queue_is_recreated_by_the_leader);
+	tcase_add_test(tcase, deleted_queue_is_recreated_by_an_operator);
 	tcase_add_test(tcase, tasks_deleted_by_hand);
 	tcase_add_test(tcase, delete_an_empty_queue);
 	tcase_add_test(tcase, delete_without_force_waits_for_tasks);
 	tcase_add_test(tcase, delete_with_force);
 	tcase_add_test(tcase, leader_lost_while_a_queue_is_deleted);
-	tcase_add_test(tcase, submit_reply_lost_until_the_queue_is_another);
+	tcase_add_test(tcase, submit_reply_lost_until_the_queue_is_recreated);
 	tcase_add_test(tcase, delete_while_a_worker_is_cut_off);
 	suite_add_tcase(suite, tcase);
 	return suite;

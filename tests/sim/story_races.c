@@ -12,9 +12,11 @@ silence(struct story *story, const char *name, int64_t ms)
 	client_silence(actor_client(story_actor(story, name)), story_cluster(story)->agenda.now_us + ms * 1000);
 }
 
-/* Given out to a worker that nobody hears; it is back, and starts the task, when the leader stands still just before it
- * would revoke the claim. What the leader does first when it goes on must do no harm. */
-START_TEST(worker_back_while_the_leader_stands_still)
+/*
+ * A task is assigned to a disconnected worker. The leader is stopped just before it would revoke the claim, and the
+ * worker reconnects and starts the task. The leader's first action after it resumes must be harmless.
+ */
+START_TEST(worker_returns_while_the_leader_is_stopped)
 {
 	story_conf(&conf);
 	conf.task_min_us = conf.task_max_us = 5 * SECOND_US;
@@ -35,8 +37,8 @@ START_TEST(worker_back_while_the_leader_stands_still)
 }
 END_TEST
 
-/* A coordinator that stood still reads an old answer and takes it for new; then nobody hears it any more. */
-START_TEST(old_answer_gives_no_new_lease)
+/* A coordinator resumes after a stop, reads an old reply that looks new, and is then disconnected. */
+START_TEST(stale_reply_gives_no_new_lease)
 {
 	story_conf(&conf);
 	conf.workers = 2;
@@ -62,10 +64,10 @@ START_TEST(old_answer_gives_no_new_lease)
 END_TEST
 
 /*
- * Its server has lost the others and answers reads still: that proves nothing. Which server is whose is drawn: it is
- * tried until the worker's is a lost one and the leader's is not.
+ * The worker's server is partitioned from the others but still answers reads, which prove nothing. Servers are chosen
+ * at random, so the test repeats until the worker's server is partitioned and the leader's is not.
  */
-START_TEST(reads_of_a_lost_server_give_no_lease)
+START_TEST(reads_from_a_partitioned_server_give_no_lease)
 {
 	bool shown = false;
 
@@ -93,8 +95,8 @@ START_TEST(reads_of_a_lost_server_give_no_lease)
 }
 END_TEST
 
-/* The answer to a submit is lost, and the next server that its submitter finds has not heard of it. */
-START_TEST(submit_looked_for_on_a_server_that_lags)
+/* The reply to a submission is lost, and the submitter reconnects to a server that has not seen it yet. */
+START_TEST(submit_lookup_on_a_lagging_server)
 {
 	story_conf(&conf);
 	conf.ensemble.servers = 3;
@@ -115,8 +117,8 @@ START_TEST(submit_looked_for_on_a_server_that_lags)
 END_TEST
 
 /*
- * Somebody deletes a claim that waits to be started. Its worker alone sees that; its task waits again, and another one
- * takes it.
+ * An operator deletes an unstarted claim, which only its worker notices. The task waits again, and another worker runs
+ * it.
  */
 START_TEST(claim_deleted_by_hand)
 {
@@ -143,10 +145,10 @@ story_races(void)
 	TCase *tcase = tcase_create("races");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, worker_back_while_the_leader_stands_still);
-	tcase_add_test(tcase, old_answer_gives_no_new_lease);
-	tcase_add_test(tcase, reads_of_a_lost_server_give_no_lease);
-	tcase_add_test(tcase, submit_looked_for_on_a_server_that_lags);
+	tcase_add_test(tcase, worker_returns_while_the_leader_is_stopped);
+	tcase_add_test(tcase, stale_reply_gives_no_new_lease);
+	tcase_add_test(tcase, reads_from_a_partitioned_server_give_no_lease);
+	tcase_add_test(tcase, submit_lookup_on_a_lagging_server);
 	tcase_add_test(tcase, claim_deleted_by_hand);
 	suite_add_tcase(suite, tcase);
 	return suite;

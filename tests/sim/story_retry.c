@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of attempts that fail, ask for later, are stopped, or are lost with their workers. */
+/* Scenarios of attempts that fail, snooze, are stopped, or are lost with their workers. */
 #include "story.h"
 
 #include <stdio.h>
@@ -58,7 +58,7 @@ says(struct story *story, const char *folder, uint64_t serial, const char *words
 	    (int)serial, record && record->blob ? record->blob->data : "none", words);
 }
 
-START_TEST(tried_again_after_a_delay)
+START_TEST(retried_after_a_delay)
 {
 	struct story *story = begin(1, 4);
 
@@ -91,7 +91,7 @@ keep_view(void *context, const struct queue_view *view)
 	*(struct queue_view *)context = *view;
 }
 
-/* What the metrics of a leader are made of. */
+/* Checks the counters from which the leader's metrics are derived. */
 START_TEST(retries_are_counted)
 {
 	struct story *story = begin(1, 4);
@@ -112,7 +112,8 @@ START_TEST(retries_are_counted)
 END_TEST
 
 /*
- * It is not the leader's clock that counts, nor the leader: the next one reads the record and waits for what is left.
+ * The delay depends neither on the leader nor on its clock: the next leader reads the record and waits for the
+ * remainder.
  */
 START_TEST(a_delay_outlives_its_leader)
 {
@@ -167,8 +168,8 @@ START_TEST(retries_used_up)
 }
 END_TEST
 
-/* Without retries, or after an end that is not worth one, the first end is the result. */
-START_TEST(excluded_ends)
+/* Without retries, or if the outcome is excluded from retries, the first attempt gives the result. */
+START_TEST(non_retryable_ends_are_final)
 {
 	struct story *story = begin(1, 4);
 
@@ -215,8 +216,8 @@ START_TEST(snoozed_a_hundred_times)
 }
 END_TEST
 
-/* A worker that drains stops it at its deadline: no retry is used up. */
-START_TEST(drained)
+/* A draining worker stops the task at its deadline, which does not use up a retry. */
+START_TEST(drain_uses_no_retry)
 {
 	struct story *story = begin(2, 4);
 
@@ -259,7 +260,7 @@ lost(const char *fields)
 	return story;
 }
 
-START_TEST(lost_and_tried_again)
+START_TEST(lost_and_retried)
 {
 	struct story *story = lost("\"retries\":1,\"retry_delay\":0,\"ends\":\"0,2,0\"");
 
@@ -307,9 +308,8 @@ START_TEST(lost_and_held)
 END_TEST
 
 /*
- * Somebody wants to hold the task while it runs, and releases it when its worker is about to be given up: a little
- * before, at the same time or after that. What must be true at each moment the invariants ask; in the end it is
- * released.
+ * A user holds the running task, and releases it just before, at or after the moment at which its worker is declared
+ * lost. The invariants check every step, and in the end the task is released.
  */
 START_TEST(lost_and_held_while_a_hold_is_released)
 {
@@ -338,7 +338,10 @@ START_TEST(lost_and_held_while_a_hold_is_released)
 }
 END_TEST
 
-/* The policy says the same worker each time; where it has just failed it goes only if there is no other. */
+/*
+ * The policy would choose the same worker again, but a task returns to where it just failed only if no other worker
+ * exists.
+ */
 START_TEST(a_retry_prefers_another_worker)
 {
 	struct story *story = begin(2, 1);
@@ -354,8 +357,8 @@ START_TEST(a_retry_prefers_another_worker)
 }
 END_TEST
 
-/* It was given to the worker and had not begun: nothing is lost with it. */
-START_TEST(lost_before_it_began)
+/* The task was assigned but had not started, so losing the worker costs it nothing. */
+START_TEST(lost_before_it_started)
 {
 	struct story *story = begin(2, 1);
 	struct actor *s1 = story_actor(story, "s1");
@@ -381,10 +384,10 @@ START_TEST(lost_before_it_began)
 END_TEST
 
 /*
- * Nobody leads, so nobody revokes: the runner stops what its worker can prove no longer, and that one says what becomes
- * of each when it is back. _i: whether they are paused first, and killed at their pause limit.
+ * No leader can revoke the claims. The runner stops the tasks when the lease expires, and the worker decides their
+ * outcome when it reconnects. _i: whether they are paused first, and killed at their pause limit.
  */
-START_TEST(lapsed_lease)
+START_TEST(lease_expires_without_a_leader)
 {
 	static const char *const fields[] = { "\"retries\":1", "\"on_lost\":\"fail\"", "\"on_lost\":\"hold\"",
 		"\"mode\":\"at-most-once\"" };
@@ -457,8 +460,8 @@ START_TEST(cancelled_while_delayed)
 }
 END_TEST
 
-/* Another priority for one that is delayed: it stays so. */
-START_TEST(changed_while_delayed)
+/* A delayed task stays delayed when its priority changes. */
+START_TEST(updated_while_delayed)
 {
 	struct story *story = begin(1, 4);
 
@@ -475,7 +478,7 @@ START_TEST(changed_while_delayed)
 }
 END_TEST
 
-/* Held before its delay is over: that goes on, and counts when it is released. */
+/* The retry delay keeps running while the task is held, and still applies after the release. */
 START_TEST(held_while_delayed)
 {
 	struct story *story = begin(1, 4);
@@ -494,8 +497,8 @@ START_TEST(held_while_delayed)
 }
 END_TEST
 
-/* Without its record a failing task would go round for ever: the folder is made anew. */
-START_TEST(the_folder_of_retry_records_is_missing)
+/* Without its retry record a failing task would be retried forever, so the missing parent znode is recreated. */
+START_TEST(parent_of_retry_records_is_recreated)
 {
 	struct story *story = begin(1, 4);
 
@@ -517,8 +520,8 @@ START_TEST(the_folder_of_retry_records_is_missing)
 }
 END_TEST
 
-/* A batch's tasks have their requests in the batch. */
-START_TEST(a_batch_is_tried_again)
+/* The tasks of a batch take their payloads from the batch. */
+START_TEST(tasks_of_a_batch_are_retried)
 {
 	struct story *story = begin(1, 4);
 
@@ -539,26 +542,26 @@ story_retry(void)
 	TCase *tests = tcase_create("all");
 
 	tcase_set_timeout(tests, 60);
-	tcase_add_test(tests, tried_again_after_a_delay);
+	tcase_add_test(tests, retried_after_a_delay);
 	tcase_add_test(tests, retries_are_counted);
 	tcase_add_test(tests, a_delay_outlives_its_leader);
 	tcase_add_test(tests, retries_used_up);
-	tcase_add_test(tests, excluded_ends);
+	tcase_add_test(tests, non_retryable_ends_are_final);
 	tcase_add_test(tests, snoozed_a_hundred_times);
-	tcase_add_test(tests, drained);
-	tcase_add_test(tests, lost_and_tried_again);
+	tcase_add_test(tests, drain_uses_no_retry);
+	tcase_add_test(tests, lost_and_retried);
 	tcase_add_test(tests, lost_and_failed);
 	tcase_add_test(tests, lost_and_held);
 	tcase_add_test(tests, lost_and_held_while_a_hold_is_released);
 	tcase_add_test(tests, a_retry_prefers_another_worker);
-	tcase_add_test(tests, lost_before_it_began);
-	tcase_add_loop_test(tests, lapsed_lease, 0, 2);
+	tcase_add_test(tests, lost_before_it_started);
+	tcase_add_loop_test(tests, lease_expires_without_a_leader, 0, 2);
 	tcase_add_test(tests, at_most_once_ends_with_its_worker);
 	tcase_add_test(tests, cancelled_while_delayed);
-	tcase_add_test(tests, changed_while_delayed);
+	tcase_add_test(tests, updated_while_delayed);
 	tcase_add_test(tests, held_while_delayed);
-	tcase_add_test(tests, the_folder_of_retry_records_is_missing);
-	tcase_add_test(tests, a_batch_is_tried_again);
+	tcase_add_test(tests, parent_of_retry_records_is_recreated);
+	tcase_add_test(tests, tasks_of_a_batch_are_retried);
 	suite_add_tcase(suite, tests);
 	return suite;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stories of schedules: whatever happens at the very second, each instant is settled once (instants.h looks at each
- * transaction).
+ * Scenarios of schedules. Each run is handled exactly once, whatever fails at its scheduled time; instants.h checks
+ * every transaction for that.
  */
 #include <time.h>
 
@@ -57,8 +57,8 @@ end(void)
 	story_end(story);
 }
 
-/* In turn: the leader is killed, stopped, or loses its connection, before its answer comes. */
-START_TEST(leader_is_struck_at_the_very_second)
+/* In turn, the leader is killed, is stopped, or loses its connection before it receives the reply. */
+START_TEST(leader_fails_at_the_scheduled_time)
 {
 	begin(ALLOW);
 	struct cluster *cluster = story_cluster(story);
@@ -106,8 +106,8 @@ START_TEST(each_run_gets_one_whole_job)
 }
 END_TEST
 
-/* The connection breaks while the transaction is on its way from a server to the others. */
-START_TEST(transaction_is_under_way)
+/* The connection breaks while the transaction travels from one server to the others. */
+START_TEST(connection_breaks_during_the_transaction)
 {
 	begin(ALLOW);
 	struct cluster *cluster = story_cluster(story);
@@ -129,7 +129,7 @@ START_TEST(transaction_is_under_way)
 }
 END_TEST
 
-/* Two leaders: the old one is stopped right before an instant, and goes on when another one has settled it. */
+/* The old leader is stopped just before a scheduled time, and resumes after a new leader has handled that run. */
 START_TEST(leader_wakes_up_late)
 {
 	begin(ALLOW);
@@ -171,8 +171,8 @@ START_TEST(changed_paused_and_removed)
 }
 END_TEST
 
-/* All dispatchers are gone when an instant passes, and somebody pauses the schedule before one leads again. */
-START_TEST(paused_while_nobody_leads)
+/* No dispatcher runs at a scheduled time, and a user pauses the schedule before the next leader takes over. */
+START_TEST(paused_without_a_leader)
 {
 	begin(ALLOW);
 	struct cluster *cluster = story_cluster(story);
@@ -195,8 +195,8 @@ START_TEST(paused_while_nobody_leads)
 }
 END_TEST
 
-/* The last task runs for longer than it should: what is due meanwhile is skipped. */
-START_TEST(the_last_one_still_runs)
+/* The previous task runs for too long, so the runs that are due meanwhile are skipped. */
+START_TEST(overlapping_runs_are_skipped)
 {
 	begin(EVERY_10_S "}");
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 25 * SECOND_US;
@@ -206,11 +206,8 @@ START_TEST(the_last_one_still_runs)
 }
 END_TEST
 
-/*
- * Each task takes 25 s. The next one waits for its end, and those behind that one are skipped; or it is cancelled at
- * once.
- */
-START_TEST(the_next_one_waits)
+/* Each task takes 25 s. Either the next task waits for it and further runs are skipped, or it is cancelled at once. */
+START_TEST(overlapping_run_waits_or_replaces)
 {
 	begin(_i ? EVERY_10_S ",\"overlap\":\"replace\"}" : EVERY_10_S ",\"overlap\":\"queue\"}");
 	struct cluster *cluster = story_cluster(story);
@@ -224,8 +221,8 @@ START_TEST(the_next_one_waits)
 }
 END_TEST
 
-/* The one that waits for it expires, or is cancelled: the first one runs all the same, and nothing starts beside it. */
-START_TEST(the_one_that_waits_ends_first)
+/* The waiting task expires or is cancelled. The first task keeps running, and no task starts beside it. */
+START_TEST(waiting_run_ends_before_its_predecessor)
 {
 	begin(EVERY_10_S ",\"overlap\":\"queue\",\"start_within\":3}");
 	struct cluster *cluster = story_cluster(story);
@@ -240,10 +237,10 @@ START_TEST(the_one_that_waits_ends_first)
 END_TEST
 
 /*
- * Nobody leads for a minute. Then each of its six instants has a task, one after the other, also when the leader
- * changes meanwhile.
+ * There is no leader for a minute. Each of the six missed runs then gets a task, in order, even across another
+ * failover.
  */
-START_TEST(late_ones_in_turn)
+START_TEST(missed_runs_are_caught_up_in_order)
 {
 	begin(EVERY_10_S ",\"catch_up\":\"all\"}");
 	struct cluster *cluster = story_cluster(story);
@@ -265,7 +262,7 @@ START_TEST(late_ones_in_turn)
 }
 END_TEST
 
-/* Tasks take 7 of the 10 seconds, so many instants arrive while the backlog is worked off. Each gets a task. */
+/* Tasks take 7 of the 10 seconds, so many runs become due while the backlog is processed. Each gets a task. */
 START_TEST(catching_up_leaves_no_gap)
 {
 	begin(EVERY_10_S ",\"catch_up\":\"all\"}");
@@ -344,8 +341,8 @@ START_TEST(replacement_does_not_expire_during_kill_grace)
 }
 END_TEST
 
-/* Somebody pauses it for a moment while the first of them runs: he wants no more. */
-START_TEST(late_ones_are_paused)
+/* A short pause during the first catch-up task discards the remaining missed runs. */
+START_TEST(pause_discards_missed_runs)
 {
 	begin(EVERY_10_S ",\"catch_up\":\"all\"}");
 	struct cluster *cluster = story_cluster(story);
@@ -374,11 +371,8 @@ keep_done(void *context, const struct schedule_view *view)
 	*(int64_t *)context = view->done_ms;
 }
 
-/*
- * When a task of it was last done is known two minutes later; and to the next leader, too, for whom it stands in the
- * cursor.
- */
-START_TEST(last_done)
+/* The time of the last successful task is known two minutes later. The next leader reads it from the cursor. */
+START_TEST(last_success_is_recorded)
 {
 	begin("{\"v\":1,\"times\":\"@every 7200s\",\"task\":{\"argv\":[\"true\"]}}");
 	struct cluster *cluster = story_cluster(story);
@@ -414,8 +408,11 @@ overdue_after(int minutes)
 	return count;
 }
 
-/* It is not overdue while its tasks are done, nor for a pause, nor because the leader is new. It is when they hang. */
-START_TEST(overdue_when_nothing_is_done)
+/*
+ * A schedule is not overdue while its tasks succeed, nor because of a pause or a new leader. It is overdue when they
+ * hang.
+ */
+START_TEST(overdue_only_when_tasks_hang)
 {
 	begin("{\"v\":1,\"times\":\"@every 60s\",\"task\":{\"argv\":[\"true\"]}}");
 	struct cluster *cluster = story_cluster(story);
@@ -438,10 +435,8 @@ START_TEST(overdue_when_nothing_is_done)
 }
 END_TEST
 
-/*
- * The servers' clock leaps by a day. For a moment: nothing is made too early. For good: as after an outage. And back.
- */
-START_TEST(clock_leaps)
+/* A brief forward jump creates no task early, and a permanent one acts like an outage. The clock is also set back. */
+START_TEST(server_clock_jumps_by_a_day)
 {
 	begin(ALLOW);
 	struct cluster *cluster = story_cluster(story);
@@ -469,10 +464,10 @@ START_TEST(clock_leaps)
 END_TEST
 
 /*
- * The nights in which Berlin changes its clocks; the leader dies at each second at which something is due. 02:30 comes
- * once, also if the clock shows it twice or never; every half hour means every half hour.
+ * Covers both transitions in Berlin, with the leader dying at every scheduled time. A 02:30 schedule runs once, even if
+ * the clock shows that time twice or never, and a half-hourly schedule runs every half hour.
  */
-START_TEST(clocks_are_changed)
+START_TEST(daylight_saving_transitions)
 {
 	static const struct {
 		int64_t from_ms;
@@ -533,11 +528,11 @@ set_in_berlin(const char *name, const char *times, struct rng *rng)
 }
 
 /*
- * The same nights from 23:20 to 03:20 UTC. Each ten minutes the leader dies at the very second, the servers' clock
- * leaps, and somebody changes, pauses or resumes a schedule. Whatever becomes of the instants: there are as many as the
- * calendar has.
+ * Covers the same nights from 23:20 to 03:20 UTC. Every ten minutes the leader dies at a scheduled time, the servers'
+ * clock jumps, and a user changes, pauses or resumes a schedule. Whatever their outcomes, the number of runs matches
+ * the calendar.
  */
-START_TEST(clocks_are_changed_in_a_storm)
+START_TEST(daylight_saving_transitions_with_faults)
 {
 	static const struct {
 		const char *name, *times;
@@ -605,26 +600,26 @@ story_schedule(void)
 	TCase *tcase = tcase_create("schedule");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, leader_is_struck_at_the_very_second);
+	tcase_add_test(tcase, leader_fails_at_the_scheduled_time);
 	tcase_add_test(tcase, each_run_gets_one_whole_job);
-	tcase_add_test(tcase, transaction_is_under_way);
+	tcase_add_test(tcase, connection_breaks_during_the_transaction);
 	tcase_add_test(tcase, leader_wakes_up_late);
 	tcase_add_test(tcase, changed_paused_and_removed);
-	tcase_add_test(tcase, paused_while_nobody_leads);
-	tcase_add_test(tcase, the_last_one_still_runs);
-	tcase_add_loop_test(tcase, the_next_one_waits, 0, 2);
-	tcase_add_test(tcase, the_one_that_waits_ends_first);
-	tcase_add_test(tcase, late_ones_in_turn);
+	tcase_add_test(tcase, paused_without_a_leader);
+	tcase_add_test(tcase, overlapping_runs_are_skipped);
+	tcase_add_loop_test(tcase, overlapping_run_waits_or_replaces, 0, 2);
+	tcase_add_test(tcase, waiting_run_ends_before_its_predecessor);
+	tcase_add_test(tcase, missed_runs_are_caught_up_in_order);
 	tcase_add_loop_test(tcase, catching_up_leaves_no_gap, 0, 2);
 	tcase_add_loop_test(tcase, overlap_with_task_that_waits_for_retry, 0, 2);
 	tcase_add_test(tcase, replace_task_with_pending_request);
 	tcase_add_test(tcase, replacement_does_not_expire_during_kill_grace);
-	tcase_add_test(tcase, late_ones_are_paused);
-	tcase_add_test(tcase, last_done);
-	tcase_add_test(tcase, overdue_when_nothing_is_done);
-	tcase_add_test(tcase, clock_leaps);
-	tcase_add_loop_test(tcase, clocks_are_changed, 0, 4);
-	tcase_add_loop_test(tcase, clocks_are_changed_in_a_storm, 0, 8);
+	tcase_add_test(tcase, pause_discards_missed_runs);
+	tcase_add_test(tcase, last_success_is_recorded);
+	tcase_add_test(tcase, overdue_only_when_tasks_hang);
+	tcase_add_test(tcase, server_clock_jumps_by_a_day);
+	tcase_add_loop_test(tcase, daylight_saving_transitions, 0, 4);
+	tcase_add_loop_test(tcase, daylight_saving_transitions_with_faults, 0, 8);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of submitting: segments that roll, and replies that are lost. */
+/* Scenarios of submission: rolling segments, lost replies and the inbox. */
 #include "story.h"
 
 #include <string.h>
 
 static struct cluster_conf conf;
 
-/* s1 knows an old tail: its multi is refused, it reads the tail again and sends to the new segment. */
-START_TEST(segment_rolls_while_a_submitter_is_late)
+/* s1 has an outdated tail. Its multi fails, so it rereads the tail and submits to the new segment. */
+START_TEST(segment_rolls_under_a_stale_submitter)
 {
 	story_conf(&conf);
 	conf.submitters = 2;
@@ -29,7 +29,7 @@ START_TEST(segment_rolls_while_a_submitter_is_late)
 }
 END_TEST
 
-/* One of them rolls; the other is refused and goes on in the new segment. */
+/* One submitter rolls the segment. The other one's roll fails, and it continues in the new segment. */
 START_TEST(two_submitters_roll_at_once)
 {
 	story_conf(&conf);
@@ -53,7 +53,7 @@ START_TEST(two_submitters_roll_at_once)
 }
 END_TEST
 
-/* The reply is lost, the task is found: accepted, once. */
+/* The reply is lost, but the lookup finds the task, so it is accepted exactly once. */
 START_TEST(submit_reply_lost)
 {
 	story_conf(&conf);
@@ -74,7 +74,7 @@ START_TEST(submit_reply_lost)
 }
 END_TEST
 
-/* The request is lost: not accepted, and sent again. */
+/* The request is lost, so the task is not found and is sent again. */
 START_TEST(submit_request_lost)
 {
 	story_conf(&conf);
@@ -98,8 +98,10 @@ START_TEST(submit_request_lost)
 }
 END_TEST
 
-/* While its submitter is cut off the task ends, its segment is deleted, and retention removes the result: nobody can
- * know any more, and it is not sent again. */
+/*
+ * While the submitter is disconnected, the task ends, its segment is deleted and retention removes the result. The
+ * outcome can no longer be determined, and the task is not sent again.
+ */
 START_TEST(submit_reply_lost_until_retention_has_removed_the_result)
 {
 	story_conf(&conf);
@@ -127,7 +129,7 @@ START_TEST(submit_reply_lost_until_retention_has_removed_the_result)
 }
 END_TEST
 
-/* The same, but the result's folder is marked and not yet gone. */
+/* As above, but the parent znode of the result is marked for removal and still exists. */
 START_TEST(submit_reply_lost_until_retention_has_begun)
 {
 	story_conf(&conf);
@@ -158,7 +160,7 @@ START_TEST(submit_reply_lost_until_retention_has_begun)
 }
 END_TEST
 
-/* The same with a dead letter: there are too many of them and the oldest go, long before any result does. */
+/* As above, with a dead letter. The oldest dead letters are removed when there are too many, long before any result. */
 START_TEST(submit_reply_lost_until_its_dead_letter_is_removed)
 {
 	story_conf(&conf);
@@ -191,8 +193,8 @@ START_TEST(submit_reply_lost_until_its_dead_letter_is_removed)
 }
 END_TEST
 
-/* An inbox task is named and moved, and what is no task becomes a dead letter. */
-START_TEST(inbox)
+/* A valid inbox task gets an id and is moved; an invalid one becomes a dead letter. */
+START_TEST(inbox_tasks_are_moved)
 {
 	story_conf(&conf);
 	struct story *story = story_begin(&conf);
@@ -214,8 +216,8 @@ START_TEST(inbox)
 }
 END_TEST
 
-/* A stranger writes another task into one that is in the inbox: before it is read, until it is moved, too late. */
-START_TEST(inbox_task_changed_by_a_stranger)
+/* Another client overwrites an inbox task: before the leader reads it, between the read and the move, or too late. */
+START_TEST(inbox_task_overwritten_by_another_client)
 {
 	enum {
 		TASKS = 40
@@ -239,8 +241,8 @@ START_TEST(inbox_task_changed_by_a_stranger)
 END_TEST
 
 /*
- * Who waits is away while one task of the segment becomes a dead letter, and the result of another comes and is
- * removed: the answer about the first must not be the last thing that happens.
+ * While a waiting client is disconnected, one task of a segment becomes a dead letter, and the result of another is
+ * written and removed. The client must get an answer for both tasks.
  */
 START_TEST(result_removed_while_the_waiter_is_away)
 {
@@ -267,10 +269,10 @@ START_TEST(result_removed_while_the_waiter_is_away)
 END_TEST
 
 /*
- * An import brings tasks back to a segment that had been deleted, and whose results are there, stamped. It ends like
- * any other, and its results stay.
+ * An import restores tasks to a deleted segment whose results still exist and are stamped. The segment ends normally,
+ * and its results are kept.
  */
-START_TEST(segment_whose_results_were_stamped_before)
+START_TEST(import_into_a_segment_with_stamped_results)
 {
 	story_conf(&conf);
 	conf.segment_size = 2;
@@ -352,8 +354,8 @@ story_submit(void)
 	TCase *tcase = tcase_create("submit");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, segment_rolls_while_a_submitter_is_late);
-	tcase_add_test(tcase, segment_whose_results_were_stamped_before);
+	tcase_add_test(tcase, segment_rolls_under_a_stale_submitter);
+	tcase_add_test(tcase, import_into_a_segment_with_stamped_results);
 	tcase_add_test(tcase, burst_does_not_remove_older_history);
 	tcase_add_test(tcase, two_submitters_roll_at_once);
 	tcase_add_test(tcase, submit_reply_lost);
@@ -361,8 +363,8 @@ story_submit(void)
 	tcase_add_test(tcase, submit_reply_lost_until_retention_has_removed_the_result);
 	tcase_add_test(tcase, submit_reply_lost_until_retention_has_begun);
 	tcase_add_test(tcase, submit_reply_lost_until_its_dead_letter_is_removed);
-	tcase_add_test(tcase, inbox);
-	tcase_add_test(tcase, inbox_task_changed_by_a_stranger);
+	tcase_add_test(tcase, inbox_tasks_are_moved);
+	tcase_add_test(tcase, inbox_task_overwritten_by_another_client);
 	tcase_add_test(tcase, result_removed_while_the_waiter_is_away);
 	tcase_add_test(tcase, inbox_tasks_with_one_key);
 	suite_add_tcase(suite, tcase);

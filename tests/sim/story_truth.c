@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Why a task waits: a task is put into each situation there is, and whoever looks at the tree must say the same as the
- * leader. What both say is compared with what is so, too: they use the same functions, so a mistake in these could make
- * both wrong.
+ * Tests the reasons why a task waits. A task is put into every possible situation, and an observer of the tree must
+ * give the same reason as the leader. Both use the same functions and could share a bug, so the reason is also compared
+ * with the expected one.
  */
 #include <stdio.h>
 #include <string.h>
@@ -787,7 +787,7 @@ static const struct situation {
 	{ "cancelled", cancelling, "t1", REASON_CANCELLING, 1, 1, 0 },
 };
 
-START_TEST(why_it_waits)
+START_TEST(observer_and_leader_agree_on_reasons)
 {
 	const struct situation *situation = &situations[_i];
 	struct cluster_conf conf;
@@ -825,7 +825,7 @@ story_truth(void)
 	TCase *tcase = tcase_create("truth");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_loop_test(tcase, why_it_waits, 0, sizeof situations / sizeof *situations);
+	tcase_add_loop_test(tcase, observer_and_leader_agree_on_reasons, 0, sizeof situations / sizeof *situations);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stories of tasks whose priority or time limit is changed while they wait, and of what can come between. */
+/* Scenarios of updates to a task's priority or time limit, and of the races with such updates. */
 #include "story.h"
 
 #include <string.h>
@@ -60,8 +60,8 @@ START_TEST(priority_of_a_waiting_task)
 }
 END_TEST
 
-/* Back at its old priority it has its old place. */
-START_TEST(priority_keeps_the_place)
+/* A task that is changed back to its old priority regains its old position. */
+START_TEST(priority_change_keeps_the_position)
 {
 	configure();
 	struct story *story = begin_busy(10000);
@@ -79,7 +79,7 @@ START_TEST(priority_keeps_the_place)
 }
 END_TEST
 
-/* A time limit alone changes the data where it is; the runner gets it (the invariant compares what is started). */
+/* A new time limit changes the task's data in place, and reaches the runner. An invariant checks what is started. */
 START_TEST(time_limit_of_a_waiting_task)
 {
 	configure();
@@ -99,8 +99,11 @@ START_TEST(time_limit_of_a_waiting_task)
 }
 END_TEST
 
-/* One task of a batch gets its payload as its own data; the others and the batch stay, until all have ended. */
-START_TEST(time_limit_of_one_of_a_batch)
+/*
+ * The updated task gets its own copy of the payload. The other tasks are unchanged, and the batch remains until all
+ * have ended.
+ */
+START_TEST(time_limit_of_one_task_in_a_batch)
 {
 	configure();
 	struct story *story = begin_busy(5000);
@@ -120,7 +123,7 @@ START_TEST(time_limit_of_one_of_a_batch)
 }
 END_TEST
 
-/* A worker has it: the request is dropped and the task runs as it was. */
+/* The task is already on a worker, so the request is dropped and the task runs unchanged. */
 START_TEST(update_of_a_running_task)
 {
 	configure();
@@ -172,8 +175,8 @@ START_TEST(time_limit_of_a_running_task)
 }
 END_TEST
 
-/* It is as it was wanted, so nobody need do anything about it. */
-START_TEST(update_of_a_running_task_to_what_it_is)
+/* The task already has the requested values, so no action is needed. */
+START_TEST(redundant_update_of_a_running_task)
 {
 	configure();
 	struct story *story = begin_busy(20000);
@@ -189,8 +192,8 @@ START_TEST(update_of_a_running_task_to_what_it_is)
 }
 END_TEST
 
-/* Of one that waits it does, and it starts as ever. */
-START_TEST(update_of_a_waiting_task_to_what_it_is)
+/* A waiting task that already has the requested values starts as usual. */
+START_TEST(redundant_update_of_a_waiting_task)
 {
 	configure();
 	struct story *story = begin_busy(5000);
@@ -210,7 +213,7 @@ START_TEST(update_of_a_waiting_task_to_what_it_is)
 }
 END_TEST
 
-/* The task is assigned while the request is on its way: it is claimed as it was, the request is dropped. */
+/* The task is assigned while the request is in flight. It is claimed unchanged, and the request is dropped. */
 START_TEST(update_while_it_is_being_assigned)
 {
 	configure();
@@ -229,8 +232,8 @@ START_TEST(update_while_it_is_being_assigned)
 }
 END_TEST
 
-/* The leader does not hear what became of its multi: the segment's listing tells. */
-START_TEST(outcome_of_a_change_is_unknown)
+/* The leader loses the reply to its multi, and learns the outcome from the segment's listing. */
+START_TEST(outcome_of_an_update_is_unknown)
 {
 	configure();
 	struct story *story = begin_busy(20000);
@@ -257,8 +260,8 @@ START_TEST(outcome_of_a_change_is_unknown)
 }
 END_TEST
 
-/* The leader dies at the moment of the change: the next one finds the task under its new name. */
-START_TEST(leader_lost_after_a_change)
+/* The leader dies at the moment of the update. The next leader finds the task under its new name. */
+START_TEST(leader_lost_after_an_update)
 {
 	configure();
 	struct story *story = begin_busy(60000);
@@ -274,8 +277,8 @@ START_TEST(leader_lost_after_a_change)
 }
 END_TEST
 
-/* Asked for while nobody leads: done by the next leader, before the task is assigned. */
-START_TEST(update_while_nobody_leads)
+/* The next leader applies the update before it assigns the task. */
+START_TEST(update_without_a_leader)
 {
 	configure();
 	struct story *story = begin_busy(1000);
@@ -295,7 +298,7 @@ START_TEST(update_while_nobody_leads)
 }
 END_TEST
 
-/* A task whose end is asked for, too, ends; nothing of the other request is left. */
+/* A task that is both updated and cancelled ends, and no trace of the update request remains. */
 START_TEST(update_and_cancel_at_once)
 {
 	configure();
@@ -315,8 +318,8 @@ START_TEST(update_and_cancel_at_once)
 }
 END_TEST
 
-/* Who looks for the token of a submit with unknown outcome finds it under either name, and does not send it again. */
-START_TEST(submitter_looks_for_its_token_while_it_is_changed)
+/* After an unknown outcome, the submitter finds its token under either name and does not send the task again. */
+START_TEST(submit_lookup_during_an_update)
 {
 	configure();
 	struct story *story = begin_busy(30000);
@@ -338,7 +341,7 @@ START_TEST(submitter_looks_for_its_token_while_it_is_changed)
 }
 END_TEST
 
-/* Changed in a segment that is closed: that is the one create it may see; then it is deleted like any other. */
+/* An update is the only create allowed in a closed segment. The segment is later deleted as usual. */
 START_TEST(update_in_a_closed_segment)
 {
 	configure();
@@ -356,7 +359,7 @@ START_TEST(update_in_a_closed_segment)
 }
 END_TEST
 
-/* A task that has run before keeps what is recorded of that. */
+/* An updated task keeps the record of its earlier attempts. */
 START_TEST(update_of_a_task_that_ran_before)
 {
 	configure();
@@ -375,8 +378,8 @@ START_TEST(update_of_a_task_that_ran_before)
 }
 END_TEST
 
-/* Requests that ask for nothing, or for what is so already, are dropped and harm nothing. */
-START_TEST(update_of_nothing)
+/* Requests that change nothing are dropped without any effect. */
+START_TEST(empty_updates_are_dropped)
 {
 	configure();
 	struct story *story = begin_busy(5000);
@@ -408,22 +411,22 @@ story_update(void)
 
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, priority_of_a_waiting_task);
-	tcase_add_test(tcase, priority_keeps_the_place);
+	tcase_add_test(tcase, priority_change_keeps_the_position);
 	tcase_add_test(tcase, time_limit_of_a_waiting_task);
 	tcase_add_loop_test(tcase, time_limit_of_a_running_task, 0, 4);
-	tcase_add_test(tcase, time_limit_of_one_of_a_batch);
+	tcase_add_test(tcase, time_limit_of_one_task_in_a_batch);
 	tcase_add_test(tcase, update_of_a_running_task);
-	tcase_add_test(tcase, update_of_a_running_task_to_what_it_is);
-	tcase_add_test(tcase, update_of_a_waiting_task_to_what_it_is);
+	tcase_add_test(tcase, redundant_update_of_a_running_task);
+	tcase_add_test(tcase, redundant_update_of_a_waiting_task);
 	tcase_add_test(tcase, update_while_it_is_being_assigned);
-	tcase_add_test(tcase, outcome_of_a_change_is_unknown);
-	tcase_add_test(tcase, leader_lost_after_a_change);
-	tcase_add_test(tcase, update_while_nobody_leads);
+	tcase_add_test(tcase, outcome_of_an_update_is_unknown);
+	tcase_add_test(tcase, leader_lost_after_an_update);
+	tcase_add_test(tcase, update_without_a_leader);
 	tcase_add_test(tcase, update_and_cancel_at_once);
-	tcase_add_test(tcase, submitter_looks_for_its_token_while_it_is_changed);
+	tcase_add_test(tcase, submit_lookup_during_an_update);
 	tcase_add_test(tcase, update_in_a_closed_segment);
 	tcase_add_test(tcase, update_of_a_task_that_ran_before);
-	tcase_add_test(tcase, update_of_nothing);
+	tcase_add_test(tcase, empty_updates_are_dropped);
 	suite_add_tcase(suite, tcase);
 	return suite;
 }

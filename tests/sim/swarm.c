@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Derives the parameters of a run from its seed; see swarm.h. */
 #include "swarm.h"
 
 #include <stdio.h>

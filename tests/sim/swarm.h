@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * swarm.h: what kind of run a seed stands for: how large the cluster is, how slow the ensemble, which kinds of faults
- * there are and how often, what users do. Each run has some of all that and not the rest, so that rare combinations
- * become common; what everybody does at once hides what only a few can show.
+ * Swarm testing: the seed determines the cluster size, the ensemble's latency, the kinds and rates of faults, and the
+ * users' actions. Each run enables only a subset of these, so that rare combinations become common; enabling everything
+ * at once would hide the bugs that only a few features expose.
  */
 #ifndef ZKQ_SIM_SWARM_H
 #define ZKQ_SIM_SWARM_H

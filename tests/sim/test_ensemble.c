@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The simulated ensemble does what ZooKeeper 3.8.0 does. tests/model compares the two. */
+/*
+ * Tests that the simulated ensemble behaves like ZooKeeper 3.8.0. tests/client/compare.c compares it with a real
+ * server.
+ */
 #include "ensemble.h"
 
 #include <check.h>
@@ -230,7 +233,7 @@ START_TEST(multi_is_all_or_nothing)
 }
 END_TEST
 
-START_TEST(codes)
+START_TEST(error_codes)
 {
 	struct probe a;
 
@@ -258,7 +261,7 @@ START_TEST(codes)
 }
 END_TEST
 
-START_TEST(stat_tells_the_history)
+START_TEST(stat_records_the_history)
 {
 	struct probe a;
 
@@ -436,7 +439,7 @@ START_TEST(a_killed_client_keeps_its_session_for_a_while)
 }
 END_TEST
 
-/* A follower that lags answers reads from the past; sync brings it up to date; own writes are in order. */
+/* A lagging follower returns stale reads until a sync. A client always sees its own writes in order. */
 START_TEST(followers_lag)
 {
 	struct probe a, b;
@@ -479,7 +482,7 @@ START_TEST(followers_lag)
 }
 END_TEST
 
-/* A stalled follower: reads come from the past, writes and sync wait, the session ends meanwhile. */
+/* A stalled follower returns stale reads and delays writes and sync, while the session expires. */
 START_TEST(a_stalled_follower_hides_the_end_of_a_session)
 {
 	struct probe a, b;
@@ -554,7 +557,7 @@ START_TEST(unknown_outcomes)
 }
 END_TEST
 
-START_TEST(an_outage_costs_no_session)
+START_TEST(sessions_survive_an_outage)
 {
 	struct probe a;
 
@@ -573,8 +576,8 @@ START_TEST(an_outage_costs_no_session)
 }
 END_TEST
 
-/* The copies of all servers are the same after any history: random operations by several clients with faults. */
-START_TEST(copies_agree)
+/* All servers have the same tree after random operations by several clients under faults. */
+START_TEST(replicas_agree)
 {
 	struct probe probes[4];
 
@@ -633,8 +636,8 @@ main(void)
 
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, multi_is_all_or_nothing);
-	tcase_add_test(tcase, codes);
-	tcase_add_test(tcase, stat_tells_the_history);
+	tcase_add_test(tcase, error_codes);
+	tcase_add_test(tcase, stat_records_the_history);
 	tcase_add_test(tcase, watches_fire_once_and_before_replies);
 	tcase_add_test(tcase, watches_survive_a_reconnect);
 	tcase_add_test(tcase, silent_session_expires);
@@ -642,8 +645,8 @@ main(void)
 	tcase_add_test(tcase, followers_lag);
 	tcase_add_test(tcase, a_stalled_follower_hides_the_end_of_a_session);
 	tcase_add_test(tcase, unknown_outcomes);
-	tcase_add_test(tcase, an_outage_costs_no_session);
-	tcase_add_test(tcase, copies_agree);
+	tcase_add_test(tcase, sessions_survive_an_outage);
+	tcase_add_test(tcase, replicas_agree);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions as readable lines. */
+/* Formats transactions as readable trace lines. */
 #include "cluster_parts.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The znode tree of a simulated server; see tree.h. */
 #include "tree.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Compares an observer's view of the tasks with the leader's; see truth.h. */
 #include "truth.h"
 
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * truth.h: whoever only looks at the tree must say of each task what the leader says. An observer (core/observer.h)
- * reads the newest state and judges; then the leader runs one more round and is asked, too. All that takes no time, so
- * nothing changes between the two.
+ * Checks that an observer of the tree gives the same reason for each task as the leader. An observer (core/observer.h)
+ * reads and evaluates the newest state; then the leader runs one more round and is queried too. No virtual time passes,
+ * so nothing changes between the two.
  */
 #ifndef ZKQ_SIM_TRUTH_H
 #define ZKQ_SIM_TRUTH_H

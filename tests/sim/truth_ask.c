@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Why tasks do not run, as an observer and a leader say. Apart from truth.c, as core and ensemble have both a struct
- * tree.
+ * Queries an observer and a leader for the reasons why tasks wait. This is separate from truth.c because both the core
+ * and the ensemble define a struct tree.
  */
 #include "truth.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A user of a submitter: submits, waits, cancels, and checks what it is told against the tree. */
+/* A simulated user of a submitter, who submits, waits and cancels, and checks each answer against the tree. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>

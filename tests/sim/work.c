@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What users and a person with zkCli do, one thing at a time. */
+/* The individual actions of users and of an operator with zkCli in a random run. */
 #include <stdio.h>
 #include <string.h>
 

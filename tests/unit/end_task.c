@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Ends a task as a rule of the leader would; see end_task.h. */
 #include "end_task.h"
 
 #include "core/leader/leader.h"

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * end_task.h: what a rule of the leader does to end a task; a file of its own, as struct tree of the tests is another
- * one.
- */
+/* Ends a task as a rule of the leader would. This is a separate file because the tests use a different struct tree. */
 #pragma once
 
 #include "core/dispatcher.h"

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The audit: hand-made histories, each of which must be judged as it says; and mutants of good ones. */
+/*
+ * Tests the audit on hand-written histories, each of which states its expected verdict, and on mutants of valid ones.
+ */
 #include "config.h"
 
 #include <check.h>
@@ -83,7 +85,7 @@ judged(const struct script *script, const char *path)
 	return good;
 }
 
-START_TEST(test_scripts)
+START_TEST(test_scripts_give_expected_verdicts)
 {
 	static const char *const rules[] = { "I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12",
 		"I13", "I14", "I15", "I16", "I17", "I18", "I19", "I20", "I21", "I26", "J1", "J2", "J3", "J4", "J5",
@@ -112,7 +114,7 @@ START_TEST(test_scripts)
 }
 END_TEST
 
-START_TEST(test_good)
+START_TEST(test_valid_histories)
 {
 	char *paths[FILES_MAX];
 	int count = files_of("good", paths), bad = 0;
@@ -156,8 +158,8 @@ accused_without(const struct script *script, int from, int to, const char *path)
 	return bad;
 }
 
-/* What is not in the log is not known, and nobody is accused of it. */
-START_TEST(test_cuts)
+/* Transactions that are missing from the log are unknown, and must not be reported as violations. */
+START_TEST(test_truncated_log_causes_no_false_violation)
 {
 	char *paths[FILES_MAX];
 	int count = files_of("good", paths), tried = 0, bad = 0;
@@ -265,10 +267,10 @@ accused_together(const struct script *script, const unsigned int *away, int coun
 }
 
 /*
- * Servers miss whole epochs, of which no zxid tells, and come back by a snapshot: what the log of another one shows is
- * not held against them, whoever is named first; nor when none was there all the time, or one alone is looked at.
+ * Servers miss whole epochs, which no zxid reveals, and rejoin through a snapshot. This must cause no violation, in any
+ * order of the logs, even if no server was always present or only one log is read.
  */
-START_TEST(test_servers_that_were_away)
+START_TEST(test_servers_that_missed_epochs)
 {
 	static const unsigned int away[][3] = { { 0, 1 << 2, 1 << 2 | 1 << 4 }, { 1 << 2 | 1 << 4, 1 << 3, 0 },
 		{ 1 << 3, 0, 1 << 2 | 1 << 3 }, { 1 << 2, 1 << 3, 1 << 4 },
@@ -296,7 +298,7 @@ START_TEST(test_servers_that_were_away)
 }
 END_TEST
 
-START_TEST(test_mutants)
+START_TEST(test_mutants_are_detected)
 {
 	static const char *const reasons[] = { "", "no effect", "anybody may", "they commute", "may be to come",
 		"seen otherwise" };
@@ -372,7 +374,7 @@ run_story(const char *name, const char *id)
 	return server;
 }
 
-START_TEST(test_attempts)
+START_TEST(test_attempts_are_reported)
 {
 	static const char *const lines[] = {
 		"attempt 1 failed, exit 3, waits 1s\n",
@@ -400,8 +402,8 @@ START_TEST(test_attempts)
 }
 END_TEST
 
-/* What a person did is a fault then, but none of zkq's. */
-START_TEST(test_strict)
+/* In strict mode a manual change is a violation, but it is not attributed to zkq. */
+START_TEST(test_strict_mode_flags_manual_changes)
 {
 	struct server run = run_script("attempts", (struct audit_options){ .root = "/zkq", .strict = true });
 
@@ -412,7 +414,7 @@ START_TEST(test_strict)
 }
 END_TEST
 
-/* What becomes of a dead letter is told as what it was; ids may be given by their beginning. */
+/* The fate of a dead letter is reported correctly. Ids may be given as prefixes. */
 START_TEST(test_dead_letters)
 {
 	static const struct {
@@ -439,8 +441,8 @@ START_TEST(test_dead_letters)
 }
 END_TEST
 
-/* Sessions that only submitted, or discarded, and are over. */
-START_TEST(test_every_session)
+/* Covers sessions that only submitted or discarded tasks, and have ended. */
+START_TEST(test_finished_client_sessions)
 {
 	for (int every = 0; every < 2; every++) {
 		struct server run =
@@ -458,7 +460,7 @@ START_TEST(test_every_session)
 }
 END_TEST
 
-/* The session of a worker that was lost is known by what was taken from it. */
+/* The session of a lost worker is identified by its revoked claims. */
 START_TEST(test_lost_session)
 {
 	struct server run = run_script("good/requeue", (struct audit_options){ .root = "/zkq" });
@@ -485,8 +487,8 @@ count_sessions(const struct audit *audit, const struct session **last)
 	return count;
 }
 
-/* Who was gone before the time that is asked for, or came later, did nothing in it. */
-START_TEST(test_sessions_of_a_time)
+/* Sessions that ended before the requested range or began after it are left out. */
+START_TEST(test_sessions_in_a_time_range)
 {
 	struct server run = run_script("good/requeue", (struct audit_options){ .root = "/zkq" });
 	const struct session *last = NULL;
@@ -506,8 +508,8 @@ START_TEST(test_sessions_of_a_time)
 }
 END_TEST
 
-/* Of a time in which nothing was written nothing can be said. */
-START_TEST(test_empty_time)
+/* A time range without transactions allows no conclusion. */
+START_TEST(test_empty_time_range)
 {
 	struct server run = run_script("good/retry", (struct audit_options){ .root = "/zkq", .since_zxid = INT64_MAX });
 
@@ -525,18 +527,18 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_set_timeout(tests, 120);
-	tcase_add_test(tests, test_scripts);
-	tcase_add_test(tests, test_good);
-	tcase_add_test(tests, test_cuts);
-	tcase_add_test(tests, test_servers_that_were_away);
-	tcase_add_test(tests, test_mutants);
-	tcase_add_test(tests, test_attempts);
-	tcase_add_test(tests, test_strict);
+	tcase_add_test(tests, test_scripts_give_expected_verdicts);
+	tcase_add_test(tests, test_valid_histories);
+	tcase_add_test(tests, test_truncated_log_causes_no_false_violation);
+	tcase_add_test(tests, test_servers_that_missed_epochs);
+	tcase_add_test(tests, test_mutants_are_detected);
+	tcase_add_test(tests, test_attempts_are_reported);
+	tcase_add_test(tests, test_strict_mode_flags_manual_changes);
 	tcase_add_test(tests, test_dead_letters);
-	tcase_add_test(tests, test_every_session);
+	tcase_add_test(tests, test_finished_client_sessions);
 	tcase_add_test(tests, test_lost_session);
-	tcase_add_test(tests, test_sessions_of_a_time);
-	tcase_add_test(tests, test_empty_time);
+	tcase_add_test(tests, test_sessions_in_a_time_range);
+	tcase_add_test(tests, test_empty_time_range);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

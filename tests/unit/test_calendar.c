@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Times as in crontab(5), time zones, and what comes next. tests/sim/calendar compares whole years with another
- * calculation.
+ * Tests crontab(5) expressions, time zones and the next scheduled time. tests/sim/calendar compares whole years with an
+ * independent calculation.
  */
 #include <check.h>
 #include <inttypes.h>
@@ -127,7 +127,7 @@ START_TEST(test_fields)
 }
 END_TEST
 
-START_TEST(test_wrong)
+START_TEST(test_invalid_expressions)
 {
 #define CHECK_DATE " cannot be expressed; let the command check the date, as in \"Other dialects\" in zkq-cron(1)"
 #define FIVE \
@@ -196,8 +196,8 @@ START_TEST(test_wrong)
 }
 END_TEST
 
-/* Which numbers stands in no record: another one after an upgrade would change when people's schedules run. */
-START_TEST(test_drawn)
+/* The chosen values are not stored, so different values after an upgrade would change when schedules run. */
+START_TEST(test_random_fields_are_stable)
 {
 	const struct cron_expr nightly = times_of("~ ~ ~ ~ *", "nightly"), backup = times_of("~ ~ ~ ~ *", "backup");
 	uint64_t minutes = 0, days = 0, part = 0;
@@ -226,7 +226,7 @@ END_TEST
 
 /* ---- zones ---- */
 
-START_TEST(test_rules)
+START_TEST(test_zone_rules)
 {
 	/* since: hours since the clock was changed, -1 = never */
 	static const struct {
@@ -274,7 +274,7 @@ START_TEST(test_rules)
 }
 END_TEST
 
-START_TEST(test_wrong_rules)
+START_TEST(test_invalid_zone_rules)
 {
 	static const char *const rules[] = {
 		"",
@@ -305,7 +305,7 @@ START_TEST(test_wrong_rules)
 }
 END_TEST
 
-START_TEST(test_exceptions)
+START_TEST(test_zone_exceptions)
 {
 	struct zone zone = zone_of("<+01>-1");
 
@@ -354,7 +354,7 @@ START_TEST(test_clock_changes)
 }
 END_TEST
 
-START_TEST(test_days)
+START_TEST(test_day_fields)
 {
 	follows("UTC0", "0 0 1 * 1", "2026-12-01T00:00", "00:00 +6 00:00 +7 00:00 +7 00:00 +7 00:00 +4 00:00");
 	follows("UTC0", "0 0 */10 * 1", "2026-12-01T00:00", "+20 00:00 +21 00:00");
@@ -363,7 +363,7 @@ START_TEST(test_days)
 }
 END_TEST
 
-START_TEST(test_far)
+START_TEST(test_distant_dates)
 {
 	const struct zone zone = zone_of(BERLIN), constant = zone_of("UTC0");
 	const struct cron_expr leap = times_of("0 12 29 2 */7", "x"), none = times_of("* 2 31 3 */7", "x");
@@ -444,7 +444,7 @@ read_made(char version, int leaps, int changes, const char *end, struct zone *zo
 	return zone_file_read(bytes, (size_t)(p - bytes) + strlen(end), zone);
 }
 
-START_TEST(test_made_files)
+START_TEST(test_synthetic_zone_files)
 {
 	static const char damaged[] = "is not a valid time zone file";
 	struct zone zone;
@@ -499,16 +499,16 @@ main(void)
 	TCase *tcase = tcase_create("calendar");
 
 	tcase_add_test(tcase, test_fields);
-	tcase_add_test(tcase, test_wrong);
-	tcase_add_test(tcase, test_drawn);
-	tcase_add_test(tcase, test_rules);
-	tcase_add_test(tcase, test_wrong_rules);
-	tcase_add_test(tcase, test_exceptions);
+	tcase_add_test(tcase, test_invalid_expressions);
+	tcase_add_test(tcase, test_random_fields_are_stable);
+	tcase_add_test(tcase, test_zone_rules);
+	tcase_add_test(tcase, test_invalid_zone_rules);
+	tcase_add_test(tcase, test_zone_exceptions);
 	tcase_add_test(tcase, test_clock_changes);
-	tcase_add_test(tcase, test_days);
-	tcase_add_test(tcase, test_far);
+	tcase_add_test(tcase, test_day_fields);
+	tcase_add_test(tcase, test_distant_dates);
 	tcase_add_test(tcase, test_dates);
-	tcase_add_test(tcase, test_made_files);
+	tcase_add_test(tcase, test_synthetic_zone_files);
 	tcase_add_test(tcase, test_zone_files);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a worker is configured to have: lists as people write them, and what is refused. */
+/* Tests the parsing and validation of a worker's configured resources and labels. */
 #include <check.h>
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@ read_lists(const char *resources, const char *more, const char *labels)
 	option_list_free(&lists[1]);
 }
 
-START_TEST(reads)
+START_TEST(reads_resources_and_labels)
 {
 	read_lists("gpu[0,GPU-7a:1],licence(0.25)", "licence(2.5),disk(1000000)", "zone=eu,ssd,zone=us");
 
@@ -146,7 +146,7 @@ main(void)
 	TCase *tcase = tcase_create("capacity");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(tcase, reads);
+	tcase_add_test(tcase, reads_resources_and_labels);
 	tcase_add_loop_test(tcase, adds_detected_gpus, 0, sizeof gpu_cases / sizeof *gpu_cases);
 	tcase_add_loop_test(tcase, refuses_resources, 0, sizeof bad_resources / sizeof *bad_resources);
 	tcase_add_loop_test(tcase, refuses_labels, 0, sizeof bad_labels / sizeof *bad_labels);

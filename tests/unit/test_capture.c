@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What becomes of a task's output: files, quota, end, failures. No processes: the test writes into the pipes itself. */
+/* Tests the capture of task output: files, quota, tail and failures. The test writes to the pipes itself. */
 #include "config.h"
 
 #include <check.h>
@@ -73,7 +73,7 @@ content(const char *name, char *buffer, size_t size)
 	return (int)len;
 }
 
-START_TEST(silent)
+START_TEST(no_output)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -121,10 +121,10 @@ START_TEST(both_streams)
 END_TEST
 
 /*
- * Who comes late reads what was written in its order all the same: line by line, or much by one write; else the first
- * stream first.
+ * A late reader still gets the output in the order written, for single lines and for one large write. Otherwise the
+ * first stream comes first.
  */
-START_TEST(read_late)
+START_TEST(late_reader_sees_write_order)
 {
 	static const struct {
 		const char *writes[6], *read; /* to stdout; to stderr with a ! before */
@@ -181,7 +181,7 @@ read(int fd, void *buffer, size_t size)
 	return got;
 }
 
-START_TEST(written_meanwhile)
+START_TEST(output_written_during_a_read)
 {
 	conf.tail_bytes = 100;
 	for (int i = 0; i < 16; i++) {
@@ -207,7 +207,7 @@ START_TEST(written_meanwhile)
 }
 END_TEST
 
-START_TEST(quota)
+START_TEST(output_beyond_quota_is_dropped)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -233,8 +233,8 @@ START_TEST(quota)
 }
 END_TEST
 
-/* What fits into head and end together is whole, without a mark. */
-START_TEST(just_fits)
+/* Output that fits into head and tail together is complete, and has no truncation marker. */
+START_TEST(output_that_just_fits_is_complete)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -251,8 +251,8 @@ START_TEST(just_fits)
 }
 END_TEST
 
-/* What is there already, of an earlier run or whoever put it there, is replaced, never written to. */
-START_TEST(replaces)
+/* An existing file, from an earlier run or another user, is replaced and never written to. */
+START_TEST(existing_file_is_replaced)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -270,8 +270,8 @@ START_TEST(replaces)
 }
 END_TEST
 
-/* A file that cannot be made: the log is given up, the end of the output is kept. */
-START_TEST(given_up)
+/* If the file cannot be created, the log is abandoned but the tail of the output is kept. */
+START_TEST(tail_is_kept_without_a_log_file)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -328,8 +328,8 @@ between(int64_t time, int64_t first, int64_t last)
 	return time >= first - 10 && time <= last + 10;
 }
 
-/* When each byte came: without a file of marks, and with it; read while it grows. */
-START_TEST(times)
+/* Checks the arrival time of each byte, with and without a file of time marks, while the output grows. */
+START_TEST(records_arrival_times)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -370,8 +370,8 @@ START_TEST(times)
 }
 END_TEST
 
-/* The kept end: what is dropped takes its marks along, and the line about it has none. */
-START_TEST(times_of_the_end)
+/* Dropped output loses its time marks too, and the truncation notice has none. */
+START_TEST(timestamps_of_the_tail)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -411,8 +411,8 @@ number_of(int stream, uint64_t byte, uint64_t size)
 	return byte / size * 2 * size + (uint64_t)stream * size + byte % size;
 }
 
-/* One number runs through both streams, also through what is kept of their ends. */
-START_TEST(numbers)
+/* One sequence of numbers runs through both streams, including their tails. */
+START_TEST(sequence_numbers_span_both_streams)
 {
 	static const char *const names[] = { "1.stdout", "1.stderr" };
 	struct capture_result result;
@@ -447,8 +447,8 @@ START_TEST(numbers)
 }
 END_TEST
 
-/* More marks than there may be: no time is said then. The same when the end has more than its ring holds. */
-START_TEST(too_many_times)
+/* No time is reported if there are too many marks, or if the tail has more marks than its ring buffer holds. */
+START_TEST(too_many_time_marks)
 {
 	struct capture *capture;
 	struct capture_result result;
@@ -488,8 +488,8 @@ START_TEST(too_many_times)
 }
 END_TEST
 
-/* Where the times cannot be written nothing else is lost; and what is not known is not made up. */
-START_TEST(times_given_up)
+/* If the time marks cannot be written, no output is lost and no time is invented. */
+START_TEST(unwritable_time_marks)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct capture_result result;
@@ -516,8 +516,8 @@ START_TEST(times_given_up)
 }
 END_TEST
 
-/* The disk becomes full in the middle: a mark would hold for all that follows, so no time is known. */
-START_TEST(times_lost)
+/* The disk fills up midway. The last mark would apply to all later output, so no time is reported. */
+START_TEST(disk_full_invalidates_timestamps)
 {
 	struct capture *capture = capture_new(base, &conf);
 	struct rlimit limit = { 2 * sizeof(struct timestamp_mark), RLIM_INFINITY };
@@ -555,20 +555,20 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, silent);
+	tcase_add_test(tcase, no_output);
 	tcase_add_test(tcase, both_streams);
-	tcase_add_test(tcase, read_late);
-	tcase_add_test(tcase, written_meanwhile);
-	tcase_add_test(tcase, quota);
-	tcase_add_test(tcase, just_fits);
-	tcase_add_test(tcase, replaces);
-	tcase_add_test(tcase, given_up);
-	tcase_add_test(tcase, times);
-	tcase_add_test(tcase, times_of_the_end);
-	tcase_add_test(tcase, numbers);
-	tcase_add_test(tcase, too_many_times);
-	tcase_add_test(tcase, times_given_up);
-	tcase_add_test(tcase, times_lost);
+	tcase_add_test(tcase, late_reader_sees_write_order);
+	tcase_add_test(tcase, output_written_during_a_read);
+	tcase_add_test(tcase, output_beyond_quota_is_dropped);
+	tcase_add_test(tcase, output_that_just_fits_is_complete);
+	tcase_add_test(tcase, existing_file_is_replaced);
+	tcase_add_test(tcase, tail_is_kept_without_a_log_file);
+	tcase_add_test(tcase, records_arrival_times);
+	tcase_add_test(tcase, timestamps_of_the_tail);
+	tcase_add_test(tcase, sequence_numbers_span_both_streams);
+	tcase_add_test(tcase, too_many_time_marks);
+	tcase_add_test(tcase, unwritable_time_marks);
+	tcase_add_test(tcase, disk_full_invalidates_timestamps);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every call below a channel between two processes fails, once and for ever: a frame arrives whole and in its place or
- * its sender is told, and an interrupted call is no end of the peer.
+ * Makes every call underneath an inter-process channel fail, once and permanently. Either a frame arrives complete and
+ * in order or its sender gets an error, and an interrupted call is not mistaken for the death of the peer.
  */
 #include "config.h"
 
@@ -143,7 +143,7 @@ exchange(enum call call, bool flush)
 	return failed > 0;
 }
 
-START_TEST(every_call)
+START_TEST(survives_failure_of_every_call)
 {
 	static const struct {
 		enum call call;
@@ -175,8 +175,8 @@ never(void *context)
 	return -1;
 }
 
-/* Its process would hang for ever; ended, it is started again. */
-START_TEST(poller_that_is_not_polled)
+/* Otherwise the process would hang forever; after it exits, it is restarted. */
+START_TEST(failed_poll_registration_is_fatal)
 {
 	failing = EVENT_ADD;
 	at = 1;
@@ -184,8 +184,8 @@ START_TEST(poller_that_is_not_polled)
 }
 END_TEST
 
-/* Nor may it take a peer that lives for dead: a coordinator would kill all that its runner runs. */
-START_TEST(no_memory_for_what_comes)
+/* A live peer must not be mistaken for a dead one, or a coordinator would kill all tasks of its runner. */
+START_TEST(no_memory_for_incoming_data)
 {
 	at = 1;
 	number = ENOMEM;
@@ -204,9 +204,9 @@ main(void)
 	base = event_base_new();
 	suite_add_tcase(suite, tcase);
 	tcase_set_timeout(tcase, 30);
-	tcase_add_loop_test(tcase, every_call, 0, 2);
-	tcase_add_test_raise_signal(tcase, poller_that_is_not_polled, SIGABRT);
-	tcase_add_test_raise_signal(tcase, no_memory_for_what_comes, SIGABRT);
+	tcase_add_loop_test(tcase, survives_failure_of_every_call, 0, 2);
+	tcase_add_test_raise_signal(tcase, failed_poll_registration_is_fatal, SIGABRT);
+	tcase_add_test_raise_signal(tcase, no_memory_for_incoming_data, SIGABRT);
 	srunner_run_all(runner, CK_NORMAL);
 	int wrong = srunner_ntests_failed(runner);
 	srunner_free(runner);

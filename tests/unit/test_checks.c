@@ -163,7 +163,7 @@ expect(const char *start, const char *part)
 	    seen->text);
 }
 
-START_TEST(nothing_wrong)
+START_TEST(healthy_cluster_has_no_problems)
 {
 	const struct seen *seen = judge();
 
@@ -517,7 +517,7 @@ START_TEST(schedules)
 }
 END_TEST
 
-START_TEST(folders_and_strangers)
+START_TEST(large_parents_and_foreign_znodes)
 {
 	replace(&facts.parents, "[{'path':'/zkq/queues/default/inbox','children':30000}]");
 	expect("warning folders /zkq/queues/default/inbox: 30000 children", "CLIENT_JVMFLAGS");
@@ -560,7 +560,7 @@ START_TEST(access_table)
 }
 END_TEST
 
-START_TEST(what_is_open)
+START_TEST(open_tree_and_missing_keys)
 {
 	facts.open_path = "/zkq";
 	expect("warning open /zkq: any client", "zkq admin secure");
@@ -578,7 +578,7 @@ START_TEST(what_is_open)
 }
 END_TEST
 
-START_TEST(words)
+START_TEST(parses_four_letter_words)
 {
 	struct fact_server one = { .version = { UNKNOWN } };
 
@@ -608,7 +608,7 @@ START_TEST(words)
 }
 END_TEST
 
-START_TEST(nonsense)
+START_TEST(invalid_server_replies)
 {
 	static const char *const texts[] = { "", "\n", "Mode: ", "Mode: \n",
 		"Latency min/avg/max:", "Latency min/avg/max: \n", "Zookeeper version: x.y.z\n",
@@ -634,7 +634,7 @@ main(void)
 	Suite *suite = suite_create("checks");
 
 	tcase_add_checked_fixture(cases, setup, teardown);
-	tcase_add_test(cases, nothing_wrong);
+	tcase_add_test(cases, healthy_cluster_has_no_problems);
 	tcase_add_test(cases, quorum_ports);
 	tcase_add_test(cases, server);
 	tcase_add_test(cases, unreachable);
@@ -652,11 +652,11 @@ main(void)
 	tcase_add_test(cases, worker_on_a_server);
 	tcase_add_test(cases, queues);
 	tcase_add_test(cases, schedules);
-	tcase_add_test(cases, folders_and_strangers);
+	tcase_add_test(cases, large_parents_and_foreign_znodes);
 	tcase_add_test(cases, access_table);
-	tcase_add_test(cases, what_is_open);
-	tcase_add_test(cases, words);
-	tcase_add_test(cases, nonsense);
+	tcase_add_test(cases, open_tree_and_missing_keys);
+	tcase_add_test(cases, parses_four_letter_words);
+	tcase_add_test(cases, invalid_server_replies);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

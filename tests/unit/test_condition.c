@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a task waits for, as listings of its segment show it. */
+/* Tests how a task's conditions are derived from the listings of its segment. */
 #include <check.h>
 #include <stdlib.h>
 
@@ -10,8 +10,8 @@
 
 #define TOKEN "aaaaaaaaaaa1"
 
-/* What was there before has not changed: else its task would be decided about anew after each listing. */
-START_TEST(listed_again)
+/* An existing condition counts as unchanged; otherwise its task would be evaluated again after every listing. */
+START_TEST(repeated_listing_changes_nothing)
 {
 	struct plan plan = { 0 };
 	struct tree tree = { .plan = &plan };
@@ -49,7 +49,7 @@ main(void)
 	TCase *tests = tcase_create("all");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(tests, listed_again);
+	tcase_add_test(tests, repeated_listing_changes_nothing);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failures = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Configuration files: what is taken, in which order, and what is refused with which words; reloading. */
+/* Tests configuration files: accepted values, precedence, error messages and reloading. */
 #include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -190,7 +190,7 @@ START_TEST(takes_values)
 }
 END_TEST
 
-START_TEST(order)
+START_TEST(order_of_precedence)
 {
 	char user[128];
 
@@ -256,7 +256,7 @@ START_TEST(too_many_settings)
 }
 END_TEST
 
-START_TEST(lists_go_on)
+START_TEST(lists_continue_on_further_lines)
 {
 	write_file("[worker]\nname = a,\n   b,\n\tc\nslots = 7\n");
 	ck_assert_int_eq(PARSE("-c", path), 3);
@@ -271,7 +271,7 @@ START_TEST(lists_go_on)
 }
 END_TEST
 
-START_TEST(bad_words)
+START_TEST(syntax_errors)
 {
 	refused("slots = 4\n", ":1: 'slots' comes before the first [section]");
 	refused("[worker]\nslots\n", ":2: syntax error: expected [section] or key = value");
@@ -430,7 +430,7 @@ START_TEST(arguments)
 }
 END_TEST
 
-START_TEST(distance)
+START_TEST(edit_distance)
 {
 	ck_assert_int_eq(conf_distance("slots", "slots"), 0);
 	ck_assert_int_eq(conf_distance("solts", "slots"), 1);
@@ -448,16 +448,16 @@ main(void)
 
 	tcase_add_checked_fixture(all, setup, teardown);
 	tcase_add_test(all, takes_values);
-	tcase_add_test(all, order);
+	tcase_add_test(all, order_of_precedence);
 	tcase_add_test(all, later_file_wins);
-	tcase_add_test(all, lists_go_on);
+	tcase_add_test(all, lists_continue_on_further_lines);
 	tcase_add_test(all, too_many_settings);
-	tcase_add_test(all, bad_words);
+	tcase_add_test(all, syntax_errors);
 	tcase_add_test(all, bad_files);
 	tcase_add_test(all, reload);
 	tcase_add_test(all, shows_what_is_in_effect);
 	tcase_add_test(all, arguments);
-	tcase_add_test(all, distance);
+	tcase_add_test(all, edit_distance);
 	suite_add_tcase(suite, all);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

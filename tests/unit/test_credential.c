@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The keys that a program presents: from where, in which order, what is passed over and what is refused with which
- * words.
- */
+/* Tests how a program finds its access keys: sources, precedence, skipped files and error messages. */
 #include <check.h>
 #include <errno.h>
 #include <stdarg.h>
@@ -72,7 +69,7 @@ expect(const char *file, int code, const char *text)
 		ck_assert_msg(strstr(why, text), "%s: not in: %s", text, why);
 }
 
-START_TEST(none_is_no_failure)
+START_TEST(missing_key_is_not_an_error)
 {
 	char text[512];
 
@@ -123,8 +120,8 @@ START_TEST(every_form_of_a_key_file)
 }
 END_TEST
 
-/* Who names a file means it; who sets ZKQ_AUTH means it, too. */
-START_TEST(what_goes_first)
+/* An explicitly named key file takes precedence, and so does ZKQ_AUTH. */
+START_TEST(explicit_keys_take_precedence)
 {
 	char file[100];
 	int len;
@@ -143,7 +140,7 @@ START_TEST(what_goes_first)
 }
 END_TEST
 
-START_TEST(folders_of_key_files)
+START_TEST(directories_of_key_files)
 {
 	char folder[100], link[180];
 
@@ -180,8 +177,8 @@ START_TEST(a_hundred_files)
 }
 END_TEST
 
-/* Whoever may not read the key learns who may, and how to become one of them. */
-START_TEST(a_closed_one_beside_an_open_one)
+/* A user who cannot read a key file is shown who can, and how to get that permission. */
+START_TEST(unreadable_key_beside_a_readable_one)
 {
 	char text[512];
 
@@ -218,12 +215,12 @@ main(void)
 
 	suite_add_tcase(suite, tcase);
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, none_is_no_failure);
+	tcase_add_test(tcase, missing_key_is_not_an_error);
 	tcase_add_test(tcase, every_form_of_a_key_file);
-	tcase_add_test(tcase, what_goes_first);
-	tcase_add_test(tcase, folders_of_key_files);
+	tcase_add_test(tcase, explicit_keys_take_precedence);
+	tcase_add_test(tcase, directories_of_key_files);
 	tcase_add_test(tcase, a_hundred_files);
-	tcase_add_test(tcase, a_closed_one_beside_an_open_one);
+	tcase_add_test(tcase, unreadable_key_beside_a_readable_one);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);
 	srunner_free(runner);

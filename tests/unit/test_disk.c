@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every system call that captures a task's output or keeps a daemon's small files fails, once and for ever, with each
- * error that it may give: what the task wrote is counted to the byte, its end is kept, files are whole or said not to
- * be, and a small file is the old one or the new one.
+ * Makes every system call used for task output and for a daemon's small files fail, once and permanently, with each
+ * possible error. The output must be counted exactly and its tail kept, each file must be complete or reported as
+ * incomplete, and a small file must have either its old or its new content.
  */
 #include "config.h"
 
@@ -334,7 +334,7 @@ each_failure(bool (*try)(bool variant), bool variant)
 	ck_assert_int_gt(failures, 0);
 }
 
-START_TEST(output)
+START_TEST(output_capture_survives_failures)
 {
 	each_failure(capture_with, _i);
 	printf("output: %ld calls failed\n", failures);
@@ -390,7 +390,7 @@ replace(bool leftover)
 	return failed > 0;
 }
 
-START_TEST(small_file)
+START_TEST(small_file_is_replaced_atomically)
 {
 	each_failure(replace, _i);
 	printf("small file: %ld calls failed\n", failures);
@@ -432,7 +432,7 @@ folders(bool there)
 	return failed > 0;
 }
 
-START_TEST(folder)
+START_TEST(directory_operations_survive_failures)
 {
 	each_failure(folders, _i);
 	printf("folders: %ld calls failed\n", failures);
@@ -482,7 +482,7 @@ times(bool with_marks)
 	return failed > 0;
 }
 
-START_TEST(times_of_output)
+START_TEST(timestamps_survive_failures)
 {
 	each_failure(times, _i);
 	printf("times: %ld calls failed\n", failures);
@@ -499,10 +499,10 @@ main(void)
 	suite_add_tcase(suite, tcase);
 	tcase_set_timeout(tcase, 30);
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_loop_test(tcase, output, 0, 2);
-	tcase_add_loop_test(tcase, small_file, 0, 2);
-	tcase_add_loop_test(tcase, folder, 0, 2);
-	tcase_add_loop_test(tcase, times_of_output, 0, 2);
+	tcase_add_loop_test(tcase, output_capture_survives_failures, 0, 2);
+	tcase_add_loop_test(tcase, small_file_is_replaced_atomically, 0, 2);
+	tcase_add_loop_test(tcase, directory_operations_survive_failures, 0, 2);
+	tcase_add_loop_test(tcase, timestamps_survive_failures, 0, 2);
 	srunner_run_all(runner, CK_NORMAL);
 	int wrong = srunner_ntests_failed(runner);
 	srunner_free(runner);

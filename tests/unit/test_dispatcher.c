@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The dispatcher's step function on a simulated ensemble, with workers and users played by hand. */
+/* Tests the dispatcher's step function on a simulated ensemble. The test acts as the workers and users. */
 #include <check.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -491,7 +491,7 @@ look(const struct driver *driver)
 
 #define CANCEL "{\"v\":1,\"end\":\"cancelled\"}"
 
-START_TEST(test_tree)
+START_TEST(test_creates_the_tree)
 {
 	look(d1);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
@@ -518,8 +518,8 @@ delete_all(const char *path)
 }
 
 /*
- * Who may not make the tree ends where there is none, and creates nothing; in one that is there it works as others do,
- * and when somebody deletes it, it waits for the next.
+ * A dispatcher that may not create the tree exits if there is none, and creates nothing. It works normally in an
+ * existing tree, and waits for a new one if that is deleted.
  */
 START_TEST(test_no_tree)
 {
@@ -553,10 +553,8 @@ START_TEST(test_no_tree)
 }
 END_TEST
 
-/*
- * What somebody deletes of it is made again while the same dispatcher leads: without R/workers no worker can register.
- */
-START_TEST(test_part_deleted)
+/* The current leader recreates deleted parts of the tree; without R/workers, no worker could register. */
+START_TEST(test_deleted_znodes_are_recreated)
 {
 	static const char *const parts[] = { "workers", "logkeys", "assign", "retired", "drain", "limits" };
 
@@ -606,10 +604,8 @@ classes_there(int count)
 	return there;
 }
 
-/*
- * Too many kinds of tasks were submitted once: the classes that no task names go, and a queue takes new ones for ever.
- */
-START_TEST(test_unused_classes)
+/* After too many classes were submitted, those that no task uses are deleted, so the queue keeps accepting new ones. */
+START_TEST(test_unused_classes_are_deleted)
 {
 	const struct znode *folder = tree_find(ensemble_tree(ensemble), QUEUE "/classes");
 	char text[64];
@@ -634,8 +630,8 @@ START_TEST(test_unused_classes)
 }
 END_TEST
 
-/* A leader has died half way: the next one makes the classes of tasks usable again, and deletes the others. */
-START_TEST(test_unused_classes_half_done)
+/* A leader died during the cleanup. The next one reopens the classes that are in use, and deletes the others. */
+START_TEST(test_class_cleanup_resumes_after_failover)
 {
 	const struct znode *folder = tree_find(ensemble_tree(ensemble), QUEUE "/classes");
 	char text[64];
@@ -671,8 +667,8 @@ leads_alone(void)
 }
 
 /*
- * Servers that never restore a session: a leader does not wait behind its own former candidate, whether it has heard
- * the name of that or not. What the old session still had under way is refused.
+ * With servers that never restore a session, a leader does not wait behind its own former candidate, whether or not it
+ * learned that znode's name. Requests still in flight from the old session fail.
  */
 START_TEST(test_session_not_restored)
 {
@@ -704,10 +700,10 @@ START_TEST(test_session_not_restored)
 END_TEST
 
 /*
- * Who takes the place of a killed dispatcher removes its candidate, without a look at any process: so the next in line
+ * The replacement of a killed dispatcher removes its candidate without inspecting any process, so the next in line
  * leads.
  */
-START_TEST(test_place_taken)
+START_TEST(test_replacement_removes_old_candidate)
 {
 	struct driver *d2 = driver_on("d2", NULL), *again;
 
@@ -726,8 +722,8 @@ START_TEST(test_place_taken)
 }
 END_TEST
 
-/* A dispatcher that is started again does not wait for the session of its dead predecessor; nobody else is touched. */
-START_TEST(test_predecessor)
+/* A restarted dispatcher does not wait for its dead predecessor's session, and leaves other candidates alone. */
+START_TEST(test_restart_does_not_wait_for_predecessor)
 {
 	struct driver *d2 = driver_new("d2"), *away, *again;
 
@@ -755,8 +751,8 @@ START_TEST(test_predecessor)
 }
 END_TEST
 
-/* A candidate that no session owns would never go away, and nobody behind it could lead. */
-START_TEST(test_candidate_of_nobody)
+/* A candidate that no session owns would never disappear, and would block all candidates behind it. */
+START_TEST(test_candidate_without_a_session)
 {
 	struct driver *d2;
 
@@ -771,10 +767,8 @@ START_TEST(test_candidate_of_nobody)
 }
 END_TEST
 
-/*
- * The folder of a worker that never was, with a report that names no registration: who takes over does not wait for it.
- */
-START_TEST(test_folder_of_nobody)
+/* A new leader does not wait for a worker that never existed and whose report names no registration. */
+START_TEST(test_worker_znode_without_registration)
 {
 	op(OP_CREATE, 0, "{\"v\":1,\"lost_after\":1.0}", ROOT "/assign/ghost.aaaaaaab");
 	ck_assert_int_eq(do_ops(hand), RC_OK);
@@ -790,8 +784,8 @@ START_TEST(test_folder_of_nobody)
 }
 END_TEST
 
-/* What nobody may read may hold claims; what is empty has none. A server need not tell how many children it has. */
-START_TEST(test_folder_that_nobody_may_read)
+/* An unreadable znode may hold claims unless it is empty. A server does not always report the number of children. */
+START_TEST(test_unreadable_worker_znode)
 {
 	op(OP_CREATE, 0, "{}", ROOT "/assign/hidden.aaaaaaab");
 	op(OP_CREATE, 0, "", ROOT "/assign/hidden.aaaaaaab/child");
@@ -815,7 +809,7 @@ START_TEST(test_folder_that_nobody_may_read)
 }
 END_TEST
 
-START_TEST(test_assign_finish)
+START_TEST(test_assign_and_finish)
 {
 	register_class();
 	register_worker(2, 0);
@@ -859,8 +853,8 @@ own_says(const char *text)
 	return strstr(data_of(path), text) != NULL;
 }
 
-/* A leader that hangs keeps its session: the next in line removes it, and leaves one alone that has nothing to do. */
-START_TEST(test_leader_hangs)
+/* A hung leader keeps its session, so the next in line removes it. A leader that is merely idle is left alone. */
+START_TEST(test_hung_leader_is_removed)
 {
 	register_class();
 	register_worker(2, 0);
@@ -888,7 +882,7 @@ START_TEST(test_leader_hangs)
 END_TEST
 
 /* The next in line hangs, too. */
-START_TEST(test_two_hang)
+START_TEST(test_leader_and_standby_hang)
 {
 	register_class();
 	register_worker(2, 0);
@@ -963,8 +957,8 @@ START_TEST(test_closed_segment_at_takeover)
 }
 END_TEST
 
-/* A report that cannot be gives its worker nothing until a good one comes. */
-START_TEST(test_report_beyond_belief)
+/* A worker with an implausible report gets no tasks until it sends a valid one. */
+START_TEST(test_implausible_report)
 {
 	static const struct {
 		const char *text;
@@ -1002,8 +996,8 @@ START_TEST(test_report_beyond_belief)
 END_TEST
 
 /*
- * The report that ends the task fires a watch that the leader never hears, and what it hears next is newer: no watch
- * tells it again after the reconnect.
+ * The leader misses the watch event of the report that ends a task, and then sees a newer zxid. So no watch repeats the
+ * event after the reconnect.
  */
 START_TEST(test_watch_lost)
 {
@@ -1036,10 +1030,10 @@ START_TEST(test_watch_lost)
 END_TEST
 
 /*
- * Somebody else says that a queue is deleted, at each moment of its deletion: also while the multi that was to say so,
- * or one that removes what is left, is out. What comes of that finds nothing freed (seen by the sanitizer).
+ * Another client marks a queue as deleted at each step of its deletion, including while the leader's own marking or
+ * cleanup multi is in flight. The replies must not touch freed memory, which the sanitizer checks.
  */
-START_TEST(test_deleted_by_another)
+START_TEST(test_queue_marked_deleted_by_another_client)
 {
 	op(OP_SET, 0, "{\"v\":1,\"deleting\":true}", QUEUE);
 	ck_assert_int_eq(do_ops(hand), RC_OK);
@@ -1059,7 +1053,7 @@ START_TEST(test_deleted_by_another)
 }
 END_TEST
 
-/* A hold that was made by hand while the task ran: its claim is revoked all the same, and the task stays held. */
+/* A running task was held manually. Its claim is still revoked, and the task stays held. */
 START_TEST(test_revoke_and_hold)
 {
 	static const char text[] = "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"hold\",\"crash_limit\":5}";
@@ -1087,7 +1081,7 @@ START_TEST(test_revoke_and_hold)
 }
 END_TEST
 
-/* What must not run twice is lost with its worker, also when its new leader could not read the class at first. */
+/* An at-most-once task is lost with its worker, even if the new leader could not read its class at first. */
 START_TEST(test_revoke_of_an_unreadable_class)
 {
 	static const char text[] = "{\"v\":1,\"mode\":\"at-most-once\",\"on_lost\":\"requeue\",\"crash_limit\":5}";
@@ -1163,8 +1157,8 @@ queue_of(const struct driver *driver)
 	return queue;
 }
 
-/* What is counted is what happened under this leader; another one begins at 0. */
-START_TEST(test_counts)
+/* The counters cover only what happened under this leader; the next leader starts at 0. */
+START_TEST(test_counters_restart_with_each_leader)
 {
 	struct driver *d2 = driver_new("d2");
 	struct queue_view queue;
@@ -1246,8 +1240,8 @@ ask(const char *wanted, const char *name)
 	run_ms(100);
 }
 
-/* Held, released, and all at once; the request is gone when it is so. */
-START_TEST(test_requests)
+/* Tasks are held, released, and both at once. Each request is deleted once it has been applied. */
+START_TEST(test_hold_and_release_requests)
 {
 	register_class();
 	submit(5, "aaaaaaaaaaa1");
@@ -1313,10 +1307,10 @@ ends(const char *token, const char *state)
 }
 
 /*
- * Each goes on when that is so which it waits for, or is skipped with everything behind it. A new leader finds what
- * ended meanwhile.
+ * A task proceeds when its dependencies are met, or is skipped with all its dependents. A new leader finds the tasks
+ * that ended meanwhile.
  */
-START_TEST(test_after)
+START_TEST(test_dependencies)
 {
 	static const struct {
 		const char *end, *left, *results;
@@ -1387,7 +1381,7 @@ START_TEST(test_after_in_closed_segment)
 }
 END_TEST
 
-/* Sixty tasks that wait for a hundred others each can never start: what ends them does not fit into one transaction. */
+/* Sixty tasks with a hundred dependencies each can never start. Ending them needs more than one transaction. */
 START_TEST(test_many_conditions)
 {
 	register_class();
@@ -1410,8 +1404,8 @@ START_TEST(test_many_conditions)
 }
 END_TEST
 
-/* A stranger's znode below one condition stops that task, and no other. */
-START_TEST(test_condition_that_stays)
+/* A foreign znode under a condition blocks that task, and no other. */
+START_TEST(test_undeletable_condition_blocks_only_its_task)
 {
 	register_class();
 	submit(5, "aaaaaaaaaaa1");
@@ -1454,8 +1448,8 @@ submit_waiting(const char *const conditions_of_others[4])
 #define AFTER_1 "after.default.0.aaaaaaaaaaa1"
 #define ANY_1 "after-any.default.0.aaaaaaaaaaa1"
 
-/* Tasks come all the time, so there is always a change of the segment that the leader has not read. */
-START_TEST(test_after_busy)
+/* Tasks keep arriving, so the segment always has a change that the leader has not read yet. */
+START_TEST(test_after_in_a_busy_segment)
 {
 	submit_waiting((const char *[4]){ ANY_1 });
 	must_be_so("aaaaaaaaaaa3", "after-any.default.0.zzzzzzzzzzz1");
@@ -1470,8 +1464,8 @@ START_TEST(test_after_busy)
 }
 END_TEST
 
-/* Whether it was applied is not known: a listing tells. */
-START_TEST(test_after_unknown)
+/* The outcome of the transaction is unknown, and a listing resolves it. */
+START_TEST(test_after_with_unknown_outcome)
 {
 	const struct raw_reply unknown = { .rc = RC_UNKNOWN, .failed_op = -1 };
 
@@ -1489,8 +1483,8 @@ START_TEST(test_after_unknown)
 }
 END_TEST
 
-/* Two kinds of one task can never both be met. Another task is held meanwhile, and one is cancelled. */
-START_TEST(test_after_and_more)
+/* A task has two conditions that can never both be met. Meanwhile another task is held, and a third is cancelled. */
+START_TEST(test_after_with_other_conditions)
 {
 	submit_waiting((const char *[4]){ AFTER_1, AFTER_1, ANY_1, ANY_1 });
 	must_be_so("aaaaaaaaaaa2", "after-fail.default.0.aaaaaaaaaaa1");
@@ -1513,10 +1507,10 @@ START_TEST(test_after_and_more)
 END_TEST
 
 /*
- * What a new leader has not read yet is not removed: here it is to keep one result, and tasks wait for what many more
- * say.
+ * Retention does not remove results that a new leader has yet to read. The limit is one result, and tasks depend on
+ * many.
  */
-START_TEST(test_after_retention)
+START_TEST(test_retention_keeps_unread_dependencies)
 {
 	const int count = 90;
 
@@ -1550,7 +1544,10 @@ START_TEST(test_after_retention)
 }
 END_TEST
 
-/* A queue that is deleted with all its tasks: who waits for them elsewhere is told. What had been done counts. */
+/*
+ * When a queue is deleted with its tasks, their dependents in other queues are resolved. Completed tasks still count as
+ * done.
+ */
 START_TEST(test_after_deleted_queue)
 {
 	static const char *const parts[] = { "", "/tasks", "/classes", "/inbox", "/moved", "/retry", "/done", "/dead",
@@ -1601,8 +1598,8 @@ was_set(const char *wanted)
 	return set;
 }
 
-/* Who asked for the end of many tasks reads no results if the request goes as it was made. */
-START_TEST(test_cancelled_all)
+/* A client that cancels many tasks need not read their results if the request is deleted unchanged. */
+START_TEST(test_bulk_cancel_needs_no_result_reads)
 {
 	register_class();
 	for (int i = 1; i < 6; i++) {
@@ -1629,7 +1626,10 @@ said(const char *words)
 	return count;
 }
 
-/* The leader does not hear whether it has set the request, while it already ends the task that came back meanwhile. */
+/*
+ * The leader loses the reply to its update of a request while it is already ending the task, which was returned
+ * meanwhile.
+ */
 START_TEST(test_outcome_of_setting_a_request)
 {
 	const struct raw_reply unknown = { .rc = RC_UNKNOWN, .failed_op = -1 };
@@ -1657,10 +1657,8 @@ START_TEST(test_outcome_of_setting_a_request)
 }
 END_TEST
 
-/*
- * What this version does not know must not be overlooked, and nothing that is misspelled, either: nobody gets the task.
- */
-START_TEST(test_requests_not_understood)
+/* A request that this version does not know, or that is malformed, must not be ignored: the task is not assigned. */
+START_TEST(test_unknown_requests_block_the_task)
 {
 	register_class();
 	register_worker(4, 0);
@@ -1700,8 +1698,8 @@ START_TEST(test_requests_not_understood)
 }
 END_TEST
 
-/* It stays as it was written when some of its tasks have ended: a new leader must find it not valid, too. */
-START_TEST(test_wrong_request_stays)
+/* An invalid request is not rewritten when some of its tasks end, because a new leader must also find it invalid. */
+START_TEST(test_invalid_request_is_kept_unchanged)
 {
 	static const char wrong[] = "{\"end\":\"canceled\",\"tasks\":[\"aaaaaaaaaaa1\",\"aaaaaaaaaaa2\"]}";
 
@@ -1720,7 +1718,7 @@ START_TEST(test_wrong_request_stays)
 }
 END_TEST
 
-/* While nobody leads people change their minds: the last word counts, whatever the names of the requests. */
+/* Users send conflicting requests while there is no leader. The latest wins, regardless of the requests' names. */
 START_TEST(test_requests_in_order)
 {
 	register_class();
@@ -1743,7 +1741,7 @@ START_TEST(test_requests_in_order)
 END_TEST
 
 /* A retry record asks for a hold while a cancel request is pending: the task is cancelled. */
-START_TEST(test_end_of_what_is_to_be_held)
+START_TEST(test_cancel_overrides_a_pending_hold)
 {
 	register_class();
 	op(OP_CREATE, CREATE_SEQUENCE, "{\"v\":1,\"argv\":[\"true\"]}", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1-",
@@ -1759,8 +1757,8 @@ START_TEST(test_end_of_what_is_to_be_held)
 }
 END_TEST
 
-/* A task for one worker goes to no other; it may, when that one has been gone for long. */
-START_TEST(test_to_a_worker)
+/* A task that is bound to a worker goes to no other, unless that worker has been absent for a long time. */
+START_TEST(test_move_to_a_worker)
 {
 	register_class();
 	register_worker(4, 0);
@@ -1789,7 +1787,7 @@ leader_ends(const char *token, enum task_state state, const char *reason)
 	run_ms(500);
 }
 
-/* The leader itself ends tasks that can never start; what a worker has goes on. */
+/* The leader itself ends tasks that can never start. Tasks that are already on a worker continue. */
 START_TEST(test_end_without_a_request)
 {
 	register_class();
@@ -1845,8 +1843,8 @@ claimed(void)
 	return (int)view.claimed;
 }
 
-/* A task starts at its time: by the servers' clock, whoever leads then, and whatever the machines' clocks say. */
-START_TEST(test_at)
+/* A task starts at its time by the servers' clock, regardless of the leader and of the machines' clocks. */
+START_TEST(test_start_time)
 {
 	register_class();
 	register_worker(4, 0);
@@ -1885,9 +1883,10 @@ START_TEST(test_at)
 END_TEST
 
 /*
- * What has not been begun in time ends, also if it is held, delayed, or its queue is paused. What a worker has goes on.
+ * A task that misses its start deadline ends, even if it is held or delayed or its queue is paused. Tasks that are
+ * already on a worker continue.
  */
-START_TEST(test_start_by)
+START_TEST(test_start_deadline)
 {
 	register_class();
 	submit_with("aaaaaaaaaaa1", "start-by", in_ms(10000));
@@ -1924,10 +1923,9 @@ START_TEST(test_start_by)
 END_TEST
 
 /*
- * Tasks submitted together have one claim. What of them is over is no claim of the next leader's; the rest is revoked
- * at once.
+ * Tasks submitted together share one claim. The next leader ignores its finished tasks and revokes the rest together.
  */
-START_TEST(test_claim_of_many)
+START_TEST(test_range_claim)
 {
 	struct driver *d2 = driver_new("d2");
 	char claim[256];
@@ -2060,7 +2058,7 @@ START_TEST(test_schedule)
 }
 END_TEST
 
-/* Nobody leads for a while, and the answer to a transaction is lost: each instant is settled all the same, and once. */
+/* There is no leader for a while, and the reply to a transaction is lost. Each run is still handled exactly once. */
 START_TEST(test_schedule_taken_over)
 {
 	const struct raw_reply unknown = { .rc = RC_UNKNOWN, .failed_op = -1 };
@@ -2087,8 +2085,8 @@ START_TEST(test_schedule_taken_over)
 }
 END_TEST
 
-/* Whatever a hand has written: it is said once, and the others go on. */
-START_TEST(test_schedules_not_valid)
+/* An invalid, manually written schedule is reported once, and the other schedules continue. */
+START_TEST(test_invalid_schedules)
 {
 	static const char *const wrong[] = { "", "{\"v\":1}",
 		"{\"v\":1,\"times\":\"@never\",\"task\":{\"argv\":[\"true\"]}}",
@@ -2119,7 +2117,7 @@ START_TEST(test_schedules_not_valid)
 }
 END_TEST
 
-START_TEST(test_stranger_beyond_tail)
+START_TEST(test_foreign_segment_beyond_the_tail)
 {
 	register_class();
 	op(OP_CREATE, 0, "", QUEUE "/tasks/99");
@@ -2140,8 +2138,7 @@ START_TEST(test_stranger_beyond_tail)
 END_TEST
 
 /*
- * Names with a sequence that ZooKeeper did not give, one far ahead and one that a real task will get: neither hides
- * one.
+ * Two names have forged sequence numbers: one far ahead, and one that a real task will get. Neither hides a real task.
  */
 START_TEST(test_forged_sequence)
 {
@@ -2179,8 +2176,8 @@ START_TEST(test_repeated_token)
 }
 END_TEST
 
-/* No task is larger than 64 KiB; the dead letter keeps its beginning. */
-START_TEST(test_inbox_large)
+/* A task is limited to 64 KiB. The dead letter keeps the beginning of a larger one. */
+START_TEST(test_oversized_inbox_task)
 {
 	static char large[PAYLOAD_DEFAULT_MAX + 2];
 
@@ -2249,7 +2246,7 @@ submit_and_cancel(bool keep_first)
 }
 
 /* Retention removes the older results. */
-START_TEST(test_segments)
+START_TEST(test_retention_of_segments)
 {
 	submit_and_cancel(false);
 	ck_assert_int_eq(view.segments, 1);
@@ -2266,9 +2263,9 @@ START_TEST(test_segments)
 END_TEST
 
 /*
- * A task that waits for long keeps its segment, but not the results of its neighbours. Its own stays when it has ended.
+ * A task that waits for long keeps its segment, but not the other tasks' results. Its own result is kept after it ends.
  */
-START_TEST(test_segment_that_lingers)
+START_TEST(test_long_lived_segment)
 {
 	char name[200];
 
@@ -2316,20 +2313,20 @@ stays_for(const char *stranger)
 	ck_assert_str_eq(children(QUEUE "/tasks"), "1 ");
 }
 
-START_TEST(test_stranger_in_segment)
+START_TEST(test_foreign_znode_in_segment)
 {
 	stays_for(QUEUE "/tasks/0/left-here");
 }
 END_TEST
 
-START_TEST(test_stranger_in_retry)
+START_TEST(test_foreign_znode_among_retry_records)
 {
 	stays_for(QUEUE "/retry/0/left-here");
 }
 END_TEST
 
-/* A batch that is over but has a stranger's child: not every listing of the segment tries to delete it. */
-START_TEST(test_stranger_in_batch)
+/* A finished batch has a foreign child. The leader does not retry its deletion after every listing of the segment. */
+START_TEST(test_foreign_znode_in_batch)
 {
 	op(OP_CREATE, 0, "[]", QUEUE "/tasks/0/b.cccccccccccc");
 	op(OP_CREATE, 0, "", QUEUE "/tasks/0/b.cccccccccccc/left-here");
@@ -2363,7 +2360,7 @@ END_TEST
  * retention period of a week is slow, so by default the leader runs only for the last six hours of it, and
  * gets a checkpoint as if other leaders had run before.
  */
-START_TEST(test_old_keys)
+START_TEST(test_expired_idempotency_keys)
 {
 	const char *all = getenv("ZKQ_TEST_ALL");
 	const int64_t hour_ms = 3600 * 1000;
@@ -2422,7 +2419,7 @@ long_story(void)
 	client_close(worker);
 }
 
-START_TEST(test_long_story)
+START_TEST(test_long_scenario)
 {
 	long_story();
 }
@@ -2435,64 +2432,64 @@ main(void)
 	TCase *tcase = tcase_create("steps");
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, test_tree);
+	tcase_add_test(tcase, test_creates_the_tree);
 	tcase_add_test(tcase, test_no_tree);
-	tcase_add_test(tcase, test_part_deleted);
-	tcase_add_test(tcase, test_unused_classes);
-	tcase_add_test(tcase, test_unused_classes_half_done);
+	tcase_add_test(tcase, test_deleted_znodes_are_recreated);
+	tcase_add_test(tcase, test_unused_classes_are_deleted);
+	tcase_add_test(tcase, test_class_cleanup_resumes_after_failover);
 	tcase_add_test(tcase, test_session_not_restored);
-	tcase_add_test(tcase, test_place_taken);
-	tcase_add_test(tcase, test_predecessor);
-	tcase_add_test(tcase, test_candidate_of_nobody);
-	tcase_add_test(tcase, test_folder_of_nobody);
-	tcase_add_test(tcase, test_folder_that_nobody_may_read);
-	tcase_add_loop_test(tcase, test_report_beyond_belief, 0, 6);
-	tcase_add_test(tcase, test_assign_finish);
+	tcase_add_test(tcase, test_replacement_removes_old_candidate);
+	tcase_add_test(tcase, test_restart_does_not_wait_for_predecessor);
+	tcase_add_test(tcase, test_candidate_without_a_session);
+	tcase_add_test(tcase, test_worker_znode_without_registration);
+	tcase_add_test(tcase, test_unreadable_worker_znode);
+	tcase_add_loop_test(tcase, test_implausible_report, 0, 6);
+	tcase_add_test(tcase, test_assign_and_finish);
 	tcase_add_test(tcase, test_watch_lost);
-	tcase_add_test(tcase, test_counts);
+	tcase_add_test(tcase, test_counters_restart_with_each_leader);
 	tcase_add_test(tcase, test_revoke_and_hold);
 	tcase_add_test(tcase, test_revoke_of_an_unreadable_class);
-	tcase_add_loop_test(tcase, test_deleted_by_another, 0, 60);
+	tcase_add_loop_test(tcase, test_queue_marked_deleted_by_another_client, 0, 60);
 	tcase_add_test(tcase, test_take_over);
-	tcase_add_test(tcase, test_requests);
-	tcase_add_loop_test(tcase, test_after, 0, 4);
+	tcase_add_test(tcase, test_hold_and_release_requests);
+	tcase_add_loop_test(tcase, test_dependencies, 0, 4);
 	tcase_add_test(tcase, test_after_in_closed_segment);
 	tcase_add_test(tcase, test_many_conditions);
-	tcase_add_test(tcase, test_condition_that_stays);
-	tcase_add_test(tcase, test_after_busy);
-	tcase_add_test(tcase, test_after_unknown);
-	tcase_add_test(tcase, test_after_and_more);
-	tcase_add_test(tcase, test_after_retention);
+	tcase_add_test(tcase, test_undeletable_condition_blocks_only_its_task);
+	tcase_add_test(tcase, test_after_in_a_busy_segment);
+	tcase_add_test(tcase, test_after_with_unknown_outcome);
+	tcase_add_test(tcase, test_after_with_other_conditions);
+	tcase_add_test(tcase, test_retention_keeps_unread_dependencies);
 	tcase_add_test(tcase, test_after_deleted_queue);
-	tcase_add_test(tcase, test_cancelled_all);
+	tcase_add_test(tcase, test_bulk_cancel_needs_no_result_reads);
 	tcase_add_test(tcase, test_outcome_of_setting_a_request);
-	tcase_add_test(tcase, test_requests_not_understood);
-	tcase_add_test(tcase, test_wrong_request_stays);
+	tcase_add_test(tcase, test_unknown_requests_block_the_task);
+	tcase_add_test(tcase, test_invalid_request_is_kept_unchanged);
 	tcase_add_test(tcase, test_requests_in_order);
-	tcase_add_test(tcase, test_leader_hangs);
-	tcase_add_test(tcase, test_two_hang);
+	tcase_add_test(tcase, test_hung_leader_is_removed);
+	tcase_add_test(tcase, test_leader_and_standby_hang);
 	tcase_add_loop_test(tcase, test_closed_segment_at_takeover, 0, 6);
-	tcase_add_test(tcase, test_end_of_what_is_to_be_held);
-	tcase_add_test(tcase, test_to_a_worker);
-	tcase_add_test(tcase, test_at);
-	tcase_add_test(tcase, test_start_by);
+	tcase_add_test(tcase, test_cancel_overrides_a_pending_hold);
+	tcase_add_test(tcase, test_move_to_a_worker);
+	tcase_add_test(tcase, test_start_time);
+	tcase_add_test(tcase, test_start_deadline);
 	tcase_add_test(tcase, test_end_without_a_request);
-	tcase_add_test(tcase, test_claim_of_many);
+	tcase_add_test(tcase, test_range_claim);
 	tcase_add_test(tcase, test_inbox);
 	tcase_add_test(tcase, test_schedule);
 	tcase_add_test(tcase, test_schedule_taken_over);
-	tcase_add_test(tcase, test_schedules_not_valid);
-	tcase_add_test(tcase, test_stranger_beyond_tail);
+	tcase_add_test(tcase, test_invalid_schedules);
+	tcase_add_test(tcase, test_foreign_segment_beyond_the_tail);
 	tcase_add_test(tcase, test_forged_sequence);
 	tcase_add_test(tcase, test_repeated_token);
-	tcase_add_test(tcase, test_inbox_large);
-	tcase_add_test(tcase, test_segments);
-	tcase_add_test(tcase, test_segment_that_lingers);
-	tcase_add_test(tcase, test_stranger_in_segment);
-	tcase_add_test(tcase, test_stranger_in_retry);
-	tcase_add_test(tcase, test_stranger_in_batch);
-	tcase_add_test(tcase, test_old_keys);
-	tcase_add_test(tcase, test_long_story);
+	tcase_add_test(tcase, test_oversized_inbox_task);
+	tcase_add_test(tcase, test_retention_of_segments);
+	tcase_add_test(tcase, test_long_lived_segment);
+	tcase_add_test(tcase, test_foreign_znode_in_segment);
+	tcase_add_test(tcase, test_foreign_znode_among_retry_records);
+	tcase_add_test(tcase, test_foreign_znode_in_batch);
+	tcase_add_test(tcase, test_expired_idempotency_keys);
+	tcase_add_test(tcase, test_long_scenario);
 	tcase_set_timeout(tcase, 300); /* under the sanitizers */
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lengths of time and sizes: what is read, what is refused with which phrase, what is written. */
+/* Tests the parsing and formatting of durations, timestamps and sizes, including the error messages. */
 #include <check.h>
 #include <stdlib.h>
 #include <time.h>
@@ -8,7 +8,7 @@
 #include "base/size.h"
 #include "base/timestamp.h"
 
-START_TEST(reads)
+START_TEST(parses_durations)
 {
 	static const struct {
 		const char *text;
@@ -43,7 +43,7 @@ START_TEST(reads)
 END_TEST
 
 /* Now is Saturday, 2026-11-21 10:00:00 UTC, and 11:00:00 in the time zone of the test. */
-START_TEST(reads_moments)
+START_TEST(parses_timestamps)
 {
 	static const struct {
 		const char *text;
@@ -92,7 +92,7 @@ START_TEST(reads_moments)
 }
 END_TEST
 
-START_TEST(reads_coming_moments)
+START_TEST(parses_future_timestamps)
 {
 	static const struct {
 		const char *text;
@@ -142,7 +142,7 @@ START_TEST(reads_coming_moments)
 }
 END_TEST
 
-START_TEST(refuses)
+START_TEST(rejects_invalid_durations)
 {
 	static const char *const rows[] = {
 		"",
@@ -192,7 +192,7 @@ START_TEST(refuses)
 }
 END_TEST
 
-START_TEST(writes)
+START_TEST(formats_durations)
 {
 	char b[DURATION_SIZE];
 
@@ -215,7 +215,7 @@ START_TEST(writes)
 }
 END_TEST
 
-/* What is written exactly is read back as the same. */
+/* A duration that is formatted exactly is parsed back to the same value. */
 START_TEST(round_trip)
 {
 	for (int64_t ms = 0; ms < 400000000; ms = ms * 3 / 2 + 1) {
@@ -285,11 +285,11 @@ main(void)
 	Suite *suite = suite_create("duration");
 	TCase *tcase = tcase_create("all");
 
-	tcase_add_test(tcase, reads);
-	tcase_add_test(tcase, refuses);
-	tcase_add_test(tcase, reads_moments);
-	tcase_add_test(tcase, reads_coming_moments);
-	tcase_add_test(tcase, writes);
+	tcase_add_test(tcase, parses_durations);
+	tcase_add_test(tcase, rejects_invalid_durations);
+	tcase_add_test(tcase, parses_timestamps);
+	tcase_add_test(tcase, parses_future_timestamps);
+	tcase_add_test(tcase, formats_durations);
 	tcase_add_test(tcase, round_trip);
 	tcase_add_test(tcase, sizes);
 	suite_add_tcase(suite, tcase);

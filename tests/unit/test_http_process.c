@@ -206,8 +206,8 @@ frames_within(struct event_base *base, int wanted, int ms)
 	return frames;
 }
 
-/* However often it asked meanwhile, it gets one answer; and what it does not read is not added to. */
-START_TEST(questions)
+/* Several pending requests get one snapshot, and no more is sent while the last one is unread. */
+START_TEST(snapshot_requests_are_coalesced)
 {
 	static const struct http_process_conf conf = {
 		.owner = "test", .arguments = arguments, .collect = collect, .asked = on_asked
@@ -271,7 +271,7 @@ turns_until_replaced(int64_t late_ms, int most)
 	return turns;
 }
 
-START_TEST(hangs)
+START_TEST(hung_process_is_replaced)
 {
 	ck_assert_int_eq(turns_until_replaced(0, 100), HTTP_PROCESS_STUCK_MS / HTTP_PROCESS_EVERY_MS);
 	ck_assert_int_eq(turns_until_replaced(2 * HTTP_PROCESS_LATE_MS, 100), 100);
@@ -289,8 +289,8 @@ main(void)
 	setenv("ZKQ_AUTH", "digest:a:b", 1);
 	tcase_set_timeout(tcase, 60);
 	tcase_add_test(tcase, settings_then_snapshots);
-	tcase_add_test(tcase, questions);
-	tcase_add_test(tcase, hangs);
+	tcase_add_test(tcase, snapshot_requests_are_coalesced);
+	tcase_add_test(tcase, hung_process_is_replaced);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* test_invariants: what zkq admin fsck makes of the parts of a queue, while it lasts and while it is being deleted. */
+/* Tests how zkq admin fsck evaluates the znodes of a queue, while the queue exists and while it is being deleted. */
 #include <check.h>
 #include <stdio.h>
 #include <string.h>
@@ -74,7 +74,7 @@ check(void)
 	return seen;
 }
 
-START_TEST(lasting)
+START_TEST(parts_of_a_live_queue)
 {
 	queue("{\"v\":1}", ALL, true, 0);
 	ck_assert_str_eq(check(), "");
@@ -88,8 +88,8 @@ START_TEST(lasting)
 }
 END_TEST
 
-/* It follows from the last segment, if that is open. */
-START_TEST(lost_tail)
+/* The tail can be derived from the last segment, if that is open. */
+START_TEST(missing_tail_record)
 {
 	struct violation_list broken;
 
@@ -120,8 +120,8 @@ START_TEST(lost_tail)
 }
 END_TEST
 
-/* Sealed: the inbox is gone and the tail closed; all else must be there until the last task has ended. */
-START_TEST(deleting)
+/* A sealed queue has no inbox and a closed tail. All other parts must exist until its last task has ended. */
+START_TEST(queue_being_deleted)
 {
 	queue("{\"v\":1,\"deleting\":true}", ALL, true, 0);
 	ck_assert_str_eq(check(), "");
@@ -133,8 +133,8 @@ START_TEST(deleting)
 }
 END_TEST
 
-/* Its parts go one after the other, and none of them is missed; what is not of a tree of zkq is told of as ever. */
-START_TEST(deleted)
+/* The parts are removed one by one, and none is reported as missing. Foreign znodes are still reported. */
+START_TEST(deleted_queue)
 {
 	for (int parts = 0; parts <= 12; parts++) {
 		queue("{\"v\":1,\"deleted\":true,\"next\":1}", parts, parts % 2, 1);
@@ -179,8 +179,8 @@ check_claims(void)
 	return seen;
 }
 
-/* It claims those of its tasks that are live, and is there as long as one is. */
-START_TEST(claims_of_many)
+/* A range claim covers its unfinished tasks, and exists as long as there is one. */
+START_TEST(range_claim)
 {
 	queue("{\"v\":1}", ALL, true, 0);
 	add(FOLDER, "{\"v\":1,\"r\":1}", 0);
@@ -209,8 +209,8 @@ END_TEST
 #define REQUEST "/zkq/queues/q/requests/0.aaaaaaaaaaaa"
 #define CONDITION "/zkq/queues/q/tasks/0/c.aaaaaaaaaaaa."
 
-/* What is left of requests and conditions when their task has ended, and one that says nothing. */
-START_TEST(requests)
+/* Covers requests and conditions that remain after their task has ended, and an empty request. */
+START_TEST(stale_requests_and_conditions)
 {
 	queue("{\"v\":1}", ALL, true, 0);
 	add(REQUEST, "{\"v\":1,\"worker\":\"w2\"}", 0);
@@ -228,7 +228,7 @@ START_TEST(requests)
 }
 END_TEST
 
-START_TEST(words_of_later_versions)
+START_TEST(unknown_requests_and_conditions)
 {
 	queue("{\"v\":1}", ALL, true, 0);
 	add("/zkq/queues/q/tasks/0/" CLASS "aaaaaaaaaaaa-0000000000", "{\"argv\":[\"x\"]}", 0);
@@ -252,13 +252,13 @@ main(void)
 	Suite *suite = suite_create("invariants");
 	TCase *test = tcase_create("all");
 
-	tcase_add_test(test, lasting);
-	tcase_add_loop_test(test, lost_tail, 0, 2);
-	tcase_add_test(test, deleting);
-	tcase_add_test(test, deleted);
-	tcase_add_test(test, claims_of_many);
-	tcase_add_test(test, requests);
-	tcase_add_test(test, words_of_later_versions);
+	tcase_add_test(test, parts_of_a_live_queue);
+	tcase_add_loop_test(test, missing_tail_record, 0, 2);
+	tcase_add_test(test, queue_being_deleted);
+	tcase_add_test(test, deleted_queue);
+	tcase_add_test(test, range_claim);
+	tcase_add_test(test, stale_requests_and_conditions);
+	tcase_add_test(test, unknown_requests_and_conditions);
 	suite_add_tcase(suite, test);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records as JSON: what is written is read back; what strangers write breaks nothing. */
+/* Tests the JSON encoding of records: every record round-trips, and untrusted input is handled safely. */
 #include <check.h>
 #include <errno.h>
 #include <jansson.h>
@@ -146,7 +146,7 @@ START_TEST(results_of_every_state)
 }
 END_TEST
 
-START_TEST(ends_of_output)
+START_TEST(output_tails)
 {
 	static const struct {
 		const char *bytes;
@@ -243,7 +243,7 @@ static const struct rec_attempt two_attempts[] = {
 	"\"reason\":\"worker lost\"," \
 	"\"ended\":\"2026-11-20T08:31:07.114Z\",\"run_seconds\":0.0}]"
 
-START_TEST(records_tell_of_earlier_attempts)
+START_TEST(records_list_earlier_attempts)
 {
 	struct record again,
 	    result = { .kind = REC_RESULT,
@@ -390,7 +390,7 @@ START_TEST(reports)
 }
 END_TEST
 
-/* A machine that lacks a program fails whatever kinds of tasks there are. */
+/* A machine that lacks a program fails the tasks of every class. */
 START_TEST(reports_name_many_classes_that_fail)
 {
 	struct streak streaks[32];
@@ -464,7 +464,7 @@ START_TEST(bad_reports)
 }
 END_TEST
 
-START_TEST(what_only_a_leader_knows)
+START_TEST(leader_state_in_the_candidate_record)
 {
 	static const char strange[] = "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,"
 				      "\"excluded\":{\"w1.abcdefgh\":7,\"w2.abcdefgh\":\"why\"},\"reserved\":{\"w1."
@@ -650,8 +650,8 @@ START_TEST(requests)
 }
 END_TEST
 
-/* Such a request asks for nothing, and says why. Its tasks are known as far as they can be read. */
-START_TEST(wrong_requests)
+/* An invalid request asks for nothing and carries the reason. Its tasks are decoded as far as possible. */
+START_TEST(invalid_requests)
 {
 	static const struct {
 		const char *text, *why;
@@ -691,8 +691,8 @@ START_TEST(wrong_requests)
 }
 END_TEST
 
-/* In JSON arrays, elsewhere one text. */
-START_TEST(waits_for_others)
+/* Dependencies are arrays in JSON, and a single string elsewhere. */
+START_TEST(dependencies_round_trip)
 {
 	struct task_spec spec = { .noop = true,
 		.priority = -1,
@@ -821,7 +821,7 @@ START_TEST(task_gets_another_time_limit)
 }
 END_TEST
 
-START_TEST(queue_configuration_keeps_what_it_does_not_know)
+START_TEST(queue_configuration_keeps_unknown_members)
 {
 	struct record record;
 	const char *why, *text = "{\"future\":{\"a\":[1,2.5]},\"retain_age\":3600}";
@@ -959,7 +959,7 @@ decode_ends(const char *list, struct end_set *set)
 	return true;
 }
 
-START_TEST(tasks_say_what_a_failure_means)
+START_TEST(task_retry_options)
 {
 	struct outcome exits = { .state = STATE_FAILED, .has_exit = true }, killed = { .state = STATE_FAILED };
 	struct outcome timeout = { .state = STATE_TIMEOUT, .signal = 15 };
@@ -1010,7 +1010,7 @@ START_TEST(tasks_say_what_a_failure_means)
 }
 END_TEST
 
-START_TEST(a_policy_is_spelled_again)
+START_TEST(retry_policy_round_trips)
 {
 	struct task_spec spec = { .argv = (const char *const[]){ "a", NULL },
 		.kill_grace_ms = -1,
@@ -1042,7 +1042,7 @@ START_TEST(a_policy_is_spelled_again)
 }
 END_TEST
 
-START_TEST(tasks_say_their_class)
+START_TEST(class_is_derived_from_the_task)
 {
 	struct rec_task task = read_task("{\"argv\":[\"a\"],\"mode\":\"exclusive\",\"on_lost\":\"requeue\"}");
 
@@ -1060,8 +1060,8 @@ END_TEST
 
 #define PLAIN "{\"v\":1,\"mode\":\"exclusive\",\"on_lost\":\"requeue\",\"crash_limit\":5"
 
-/* Tasks that ask for the same are of one class, however they say it. */
-START_TEST(tasks_say_where_they_run)
+/* Tasks with the same requirements have the same class, however the requirements are written. */
+START_TEST(placement_options_are_normalized)
 {
 	static const struct {
 		const char *task, *class;
@@ -1110,7 +1110,7 @@ START_TEST(tasks_say_where_they_run)
 }
 END_TEST
 
-START_TEST(bad_places)
+START_TEST(invalid_placement_options)
 {
 	static const struct {
 		const char *field, *why;
@@ -1348,7 +1348,7 @@ START_TEST(bad_tasks)
 }
 END_TEST
 
-START_TEST(whole_tasks)
+START_TEST(complete_tasks_round_trip)
 {
 	static const char *const argv[] = { "./frame.sh", "17", "", NULL },
 				 *const raw_argv[] = { "ls", "\xff\x01", NULL };
@@ -1437,7 +1437,7 @@ START_TEST(batches)
 }
 END_TEST
 
-/* Whatever stands in a znode, a record is read or refused with a phrase. */
+/* Whatever a znode contains, the record is either decoded or rejected with a reason. */
 START_TEST(garbage)
 {
 	size_t size = 1 << 20;
@@ -1569,30 +1569,30 @@ main(void)
 	tcase_add_loop_test_raise_signal(cases, parser_without_memory_aborts, SIGABRT, 0, 10);
 	tcase_add_test(cases, results);
 	tcase_add_test(cases, results_of_every_state);
-	tcase_add_test(cases, ends_of_output);
+	tcase_add_test(cases, output_tails);
 	tcase_add_test(cases, dead_letters_carry_their_task);
-	tcase_add_test(cases, records_tell_of_earlier_attempts);
+	tcase_add_test(cases, records_list_earlier_attempts);
 	tcase_add_test(cases, reports);
 	tcase_add_test(cases, reports_name_many_classes_that_fail);
 	tcase_add_test(cases, bad_reports);
-	tcase_add_test(cases, what_only_a_leader_knows);
+	tcase_add_test(cases, leader_state_in_the_candidate_record);
 	tcase_add_test(cases, other_records);
 	tcase_add_test(cases, requests);
-	tcase_add_test(cases, wrong_requests);
+	tcase_add_test(cases, invalid_requests);
 	tcase_add_test(cases, classes);
 	tcase_add_test(cases, schedules);
-	tcase_add_test(cases, waits_for_others);
+	tcase_add_test(cases, dependencies_round_trip);
 	tcase_add_test(cases, task_gets_another_time_limit);
-	tcase_add_test(cases, queue_configuration_keeps_what_it_does_not_know);
+	tcase_add_test(cases, queue_configuration_keeps_unknown_members);
 	tcase_add_test(cases, times);
 	tcase_add_test(cases, good_tasks);
-	tcase_add_test(cases, tasks_say_what_a_failure_means);
-	tcase_add_test(cases, a_policy_is_spelled_again);
-	tcase_add_test(cases, tasks_say_their_class);
-	tcase_add_test(cases, tasks_say_where_they_run);
-	tcase_add_test(cases, bad_places);
+	tcase_add_test(cases, task_retry_options);
+	tcase_add_test(cases, retry_policy_round_trips);
+	tcase_add_test(cases, class_is_derived_from_the_task);
+	tcase_add_test(cases, placement_options_are_normalized);
+	tcase_add_test(cases, invalid_placement_options);
 	tcase_add_test(cases, bad_tasks);
-	tcase_add_test(cases, whole_tasks);
+	tcase_add_test(cases, complete_tasks_round_trip);
 	tcase_add_test(cases, batches);
 	tcase_add_test(cases, garbage);
 	tcase_add_test(cases, changed_bytes);

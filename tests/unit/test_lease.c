@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lease: what is proved by whom, and for how long (zkq-znodes(7), "Two copies never run at once"). */
+/* Tests the start, renewal and expiry of a lease; see "Two copies never run at once" in zkq-znodes(7). */
 #include <check.h>
 #include <stdlib.h>
 
@@ -20,7 +20,7 @@ START_TEST(ends_before_the_leader_may_revoke)
 }
 END_TEST
 
-START_TEST(smallest_is_the_smallest)
+START_TEST(minimum_lost_after_is_tight)
 {
 	int64_t least_ms = lease_smallest_lost_after();
 
@@ -29,7 +29,7 @@ START_TEST(smallest_is_the_smallest)
 }
 END_TEST
 
-START_TEST(only_moves_on)
+START_TEST(lease_never_moves_back)
 {
 	struct lease lease = { 0 };
 
@@ -52,8 +52,8 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_test(tests, ends_before_the_leader_may_revoke);
-	tcase_add_test(tests, smallest_is_the_smallest);
-	tcase_add_test(tests, only_moves_on);
+	tcase_add_test(tests, minimum_lost_after_is_tight);
+	tcase_add_test(tests, lease_never_moves_back);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

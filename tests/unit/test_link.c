@@ -330,13 +330,13 @@ check_live(int requests)
 	ck_assert_str_eq(why, "");
 }
 
-START_TEST(more_than_the_window)
+START_TEST(more_requests_than_the_window)
 {
 	check_live(MANY);
 }
 END_TEST
 
-START_TEST(descriptors)
+START_TEST(out_of_descriptors)
 {
 	static const struct zk_conf conf = { .hosts = "a,b" };
 
@@ -346,7 +346,7 @@ START_TEST(descriptors)
 }
 END_TEST
 
-START_TEST(threads)
+START_TEST(out_of_threads)
 {
 	no_threads = 5;
 	check_live(7);
@@ -363,9 +363,9 @@ main(void)
 
 	suite_add_tcase(suite, tcase);
 	tcase_set_timeout(tcase, 60);
-	tcase_add_test(tcase, more_than_the_window);
-	tcase_add_test(tcase, descriptors);
-	tcase_add_test(tcase, threads);
+	tcase_add_test(tcase, more_requests_than_the_window);
+	tcase_add_test(tcase, out_of_descriptors);
+	tcase_add_test(tcase, out_of_threads);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);
 	srunner_free(runner);

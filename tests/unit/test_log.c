@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The three forms of log lines: for people, for the journal, as JSON; and readers that do not read. */
+/* Tests the three log formats (text, journal and JSON), and logging to a reader that has stalled. */
 #include <check.h>
 #include <fcntl.h>
 #include <pty.h>
@@ -55,7 +55,7 @@ is_stamped(const char *text, const char *rest)
 	ck_assert_str_eq(text + used, rest);
 }
 
-START_TEST(for_people)
+START_TEST(text_format)
 {
 	write_log(LOG_TEXT, false, LEVEL_INFO, "worker w1: starts");
 	is_stamped(line, " zkq-test: worker w1: starts\n");
@@ -66,7 +66,7 @@ START_TEST(for_people)
 }
 END_TEST
 
-START_TEST(for_the_journal)
+START_TEST(journal_format)
 {
 	write_log(LOG_TEXT, true, LEVEL_ERROR, "worker w1: breaks");
 	ck_assert_str_eq(line, "<3>worker w1: breaks\n");
@@ -77,7 +77,7 @@ START_TEST(for_the_journal)
 }
 END_TEST
 
-START_TEST(as_json)
+START_TEST(json_format)
 {
 	char wanted[256];
 
@@ -91,7 +91,7 @@ START_TEST(as_json)
 }
 END_TEST
 
-START_TEST(longest)
+START_TEST(overlong_line_is_truncated)
 {
 	char text[4000];
 
@@ -155,7 +155,7 @@ read_many(FILE *in)
 	ck_assert_int_eq(errors, 1);
 }
 
-START_TEST(nobody_reads_the_pipe)
+START_TEST(unread_pipe_does_not_block)
 {
 	int ends[2];
 
@@ -186,7 +186,7 @@ START_TEST(terminal_is_stopped)
 }
 END_TEST
 
-/* Another program that shares the pipe made it non-blocking: nothing is lost for that. */
+/* Another program that shares the pipe has made it non-blocking, which must not lose any lines. */
 START_TEST(pipe_is_not_blocking)
 {
 	int ends[2], lines = 0;
@@ -223,8 +223,8 @@ START_TEST(disk_is_full)
 }
 END_TEST
 
-/* The end of a process does not wait for a reader, and takes its last words along when there is one. */
-START_TEST(process_ends)
+/* An exiting process does not wait for a stalled reader, but flushes its last lines if the reader is active. */
+START_TEST(exit_flushes_without_blocking)
 {
 	int ends[2], status;
 	char last[4096];
@@ -260,16 +260,16 @@ main(void)
 	Suite *suite = suite_create("log");
 	TCase *all = tcase_create("all");
 
-	tcase_add_test(all, for_people);
-	tcase_add_test(all, for_the_journal);
-	tcase_add_test(all, as_json);
-	tcase_add_test(all, longest);
+	tcase_add_test(all, text_format);
+	tcase_add_test(all, journal_format);
+	tcase_add_test(all, json_format);
+	tcase_add_test(all, overlong_line_is_truncated);
 	tcase_add_test(all, formats);
-	tcase_add_test(all, nobody_reads_the_pipe);
+	tcase_add_test(all, unread_pipe_does_not_block);
 	tcase_add_test(all, terminal_is_stopped);
 	tcase_add_test(all, pipe_is_not_blocking);
 	tcase_add_test(all, disk_is_full);
-	tcase_add_test(all, process_ends);
+	tcase_add_test(all, exit_flushes_without_blocking);
 	suite_add_tcase(suite, all);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

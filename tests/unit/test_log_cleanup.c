@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What becomes of old output: by age, by size, for want of room, oldest first, and never of a running task. */
+/* Tests the removal of old output by age, size and free space: oldest first, and never that of a running task. */
 #include "config.h"
 
 #include <check.h>
@@ -149,8 +149,8 @@ START_TEST(by_size)
 }
 END_TEST
 
-/* A disk that is smaller than what may be kept: bytes, then inodes, folders included. */
-START_TEST(by_room)
+/* The disk is smaller than the retention limit: first in bytes, then in inodes, including directories. */
+START_TEST(by_free_space)
 {
 	put_many();
 	run((struct log_cleanup){ .bytes_max = 1 << 30, .free_bytes = 80 * size_of("t0") });
@@ -163,8 +163,8 @@ START_TEST(by_room)
 }
 END_TEST
 
-/* For want of memory or descriptors: what cannot be read may be young. */
-START_TEST(unread)
+/* Logs that cannot be examined for lack of memory or descriptors may be recent. */
+START_TEST(unreadable_logs_are_kept)
 {
 	put("young", 4096, DAY);
 	for (int n = 1; n < 8; n++) {
@@ -187,8 +187,8 @@ main(void)
 	tcase_add_checked_fixture(tcase, setup, teardown);
 	tcase_add_test(tcase, by_age);
 	tcase_add_test(tcase, by_size);
-	tcase_add_test(tcase, by_room);
-	tcase_add_test(tcase, unread);
+	tcase_add_test(tcase, by_free_space);
+	tcase_add_test(tcase, unreadable_logs_are_kept);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

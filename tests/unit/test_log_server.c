@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The log server as a process of its own, asked over HTTP; the test is in the runner's place. */
+/* Tests the log server over HTTP as a separate process. The test acts as the runner. */
 #include "config.h"
 
 #include <check.h>
@@ -243,7 +243,7 @@ append(const char *file, const char *text)
 	fclose(log);
 }
 
-START_TEST(refuses)
+START_TEST(rejects_invalid_requests)
 {
 	char body[256];
 
@@ -266,7 +266,7 @@ START_TEST(refuses)
 }
 END_TEST
 
-START_TEST(serves)
+START_TEST(serves_output)
 {
 	char body[256];
 
@@ -283,7 +283,7 @@ START_TEST(serves)
 }
 END_TEST
 
-/* The last lines of a file, and where they begin. */
+/* The server returns the last lines of a file and the offset at which they begin. */
 START_TEST(last_lines)
 {
 	static char big[5 * 1024 * 1024 + 1];
@@ -344,8 +344,8 @@ append_mark(const char *file, uint64_t at, int64_t wall_ms)
 #define T2 "2026-11-20T08:31:03.000Z "
 #define NO "-                        "
 
-/* The time before each line and at the begin of the answer. A line has the time of its first byte. */
-START_TEST(times_of_lines)
+/* A timestamp precedes each line and the start of the response. A line has the time of its first byte. */
+START_TEST(line_timestamps)
 {
 	static char big[200 * 1024];
 	char *body = malloc(sizeof big), path[64];
@@ -454,7 +454,7 @@ wait_known(void)
 	}
 }
 
-START_TEST(follows)
+START_TEST(follows_growing_output)
 {
 	char body[256];
 
@@ -481,8 +481,7 @@ START_TEST(follows)
 }
 END_TEST
 
-/* Readers who leave in the middle do no harm. */
-START_TEST(leavers)
+START_TEST(readers_disconnect_midway)
 {
 	char body[256];
 
@@ -518,8 +517,8 @@ breaks_off(const char *path)
 	close(connection.fd);
 }
 
-/* What cannot be read was told as the end of the output, or as output that nobody has. */
-START_TEST(unreadable)
+/* A read error must not look like the end of the output, or like missing output. */
+START_TEST(read_error_is_reported)
 {
 	static char big[READABLE + 1000];
 	char body[256];
@@ -554,22 +553,22 @@ main(void)
 	signal(SIGPIPE, SIG_IGN);
 	tcase_set_timeout(tcase, 60);
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, refuses);
-	tcase_add_test(tcase, serves);
+	tcase_add_test(tcase, rejects_invalid_requests);
+	tcase_add_test(tcase, serves_output);
 	tcase_add_test(tcase, last_lines);
-	tcase_add_test(tcase, times_of_lines);
+	tcase_add_test(tcase, line_timestamps);
 	tcase_add_test(tcase, both_streams);
-	tcase_add_test(tcase, follows);
-	tcase_add_test(tcase, leavers);
+	tcase_add_test(tcase, follows_growing_output);
+	tcase_add_test(tcase, readers_disconnect_midway);
 	suite_add_tcase(suite, tcase);
 	tcase_add_checked_fixture(none, setup_without_inotify, teardown);
-	tcase_add_test(none, follows);
+	tcase_add_test(none, follows_growing_output);
 	suite_add_tcase(suite, none);
 	tcase_add_checked_fixture(full, setup_without_watches, teardown);
-	tcase_add_test(full, follows);
+	tcase_add_test(full, follows_growing_output);
 	suite_add_tcase(suite, full);
 	tcase_add_checked_fixture(bad, setup_with_bad_disk, teardown);
-	tcase_add_test(bad, unreadable);
+	tcase_add_test(bad, read_error_is_reported);
 	suite_add_tcase(suite, bad);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages from many threads to one: none lost, none twice, in the order of each sender. */
+/* Tests messages from many threads to one: none is lost or duplicated, and each sender's order is kept. */
 #include <check.h>
 #include <poll.h>
 #include <stdatomic.h>
@@ -87,7 +87,7 @@ START_TEST(many_senders)
 }
 END_TEST
 
-START_TEST(descriptor)
+START_TEST(descriptor_signals_pending_messages)
 {
 	struct mailbox *box = mailbox_new();
 	struct note notes[3] = { { .number = 0 } };
@@ -128,7 +128,7 @@ dispose(struct message *message)
 		abort();
 }
 
-/* A thread that is still at work when its box is freed cleans up after itself. */
+/* A thread that is still running when its mailbox is freed releases its own resources. */
 START_TEST(freed_while_a_thread_works)
 {
 	struct mailbox *box = mailbox_new();
@@ -153,7 +153,7 @@ main(void)
 
 	tcase_set_timeout(cases, 60);
 	tcase_add_test(cases, many_senders);
-	tcase_add_test(cases, descriptor);
+	tcase_add_test(cases, descriptor_signals_pending_messages);
 	tcase_add_test(cases, freed_while_a_thread_works);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);

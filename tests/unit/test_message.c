@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages between a worker's processes: what goes in comes out, and no cut or forged one is taken for a message. */
+/* Tests the messages between a worker's processes: each round-trips, and truncated or forged ones are rejected. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -74,7 +74,7 @@ same_claim(const struct node *a, const struct node *b)
 	ck_assert_uint_eq(a->fence.counter, b->fence.counter);
 }
 
-START_TEST(start)
+START_TEST(start_round_trips)
 {
 	static const char *const argv[] = { "sh", "-c", "", NULL }, *const env[] = { "A=b=c", "E=", NULL };
 	struct message message = { .kind = MSG_START };
@@ -116,7 +116,7 @@ START_TEST(start)
 }
 END_TEST
 
-START_TEST(hello)
+START_TEST(hello_round_trips)
 {
 	struct held_attempt held[2] = { { .claim = claim(1) }, { .claim = claim(2), .ended = true } };
 	struct message message = { .kind = MSG_HELLO };
@@ -156,7 +156,7 @@ START_TEST(hello)
 }
 END_TEST
 
-START_TEST(others)
+START_TEST(other_messages_round_trip)
 {
 	struct message message = { .kind = MSG_KILL };
 
@@ -215,8 +215,8 @@ is_accepted(const struct message *message)
 	return message_decode(&arena, data, len, &back);
 }
 
-/* The runner is root, and makes paths and system calls from what a coordinator sends. */
-START_TEST(forged)
+/* The runner is root, and builds paths and system calls from what a coordinator sends. */
+START_TEST(forged_messages_are_rejected)
 {
 	static const char *const empty[] = { NULL }, *const no_value[] = { "PATH", NULL };
 	const struct message good = { .kind = MSG_START, .start.claim = claim(1) };
@@ -241,8 +241,8 @@ START_TEST(forged)
 }
 END_TEST
 
-/* Random bytes are refused or decoded, never more. */
-START_TEST(noise)
+/* Random bytes are either rejected or decoded, with no other effect. */
+START_TEST(random_bytes)
 {
 	unsigned state = 12345;
 
@@ -270,11 +270,11 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	tcase_add_checked_fixture(tcase, NULL, teardown);
-	tcase_add_test(tcase, start);
-	tcase_add_test(tcase, hello);
-	tcase_add_test(tcase, others);
-	tcase_add_test(tcase, forged);
-	tcase_add_test(tcase, noise);
+	tcase_add_test(tcase, start_round_trips);
+	tcase_add_test(tcase, hello_round_trips);
+	tcase_add_test(tcase, other_messages_round_trip);
+	tcase_add_test(tcase, forged_messages_are_rejected);
+	tcase_add_test(tcase, random_bytes);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The text for Prometheus, snapshots on their way to the HTTP process, and the manual's tables of metrics. */
+/* Tests the Prometheus text format, the snapshots sent to the HTTP process, and the manuals' tables of metrics. */
 #include "config.h"
 
 #include <check.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the service manager is told, and addresses that are none. */
+/* Tests notifications to the service manager, including invalid socket addresses. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,7 +50,7 @@ hears(int fd, const char *wanted)
 	ck_assert_str_eq(buffer, wanted);
 }
 
-START_TEST(speaks)
+START_TEST(sends_notifications)
 {
 	char directory[] = "/tmp/zkq-notify-XXXXXX", name[2][64];
 
@@ -72,7 +72,7 @@ START_TEST(speaks)
 }
 END_TEST
 
-START_TEST(garbage)
+START_TEST(invalid_socket_address)
 {
 	char too_long[300];
 
@@ -164,8 +164,8 @@ main(void)
 	Suite *suite = suite_create("notify");
 	TCase *all = tcase_create("all");
 
-	tcase_add_test(all, speaks);
-	tcase_add_test(all, garbage);
+	tcase_add_test(all, sends_notifications);
+	tcase_add_test(all, invalid_socket_address);
 	tcase_add_test(all, longest_address);
 	tcase_add_test(all, watchdog);
 	suite_add_tcase(suite, all);

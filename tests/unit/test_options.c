@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Command lines: what is taken, in which order of precedence, and what is refused with which words. */
+/* Tests command-line parsing: accepted values, precedence, error messages and help. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -126,8 +126,11 @@ START_TEST(takes_values)
 }
 END_TEST
 
-/* A command has an option of its own in place of one that all have, and one that the hints know from elsewhere. */
-START_TEST(takes_the_first_of_a_name)
+/*
+ * A command's own option overrides a common option of the same name, and one that the hints attribute to another
+ * command.
+ */
+START_TEST(first_definition_of_a_name_wins)
 {
 	static const char *own, *late;
 	static const struct option_row first[] = {
@@ -147,8 +150,8 @@ START_TEST(takes_the_first_of_a_name)
 }
 END_TEST
 
-/* The argument of such an option may be the word behind it, if that is a time in every letter. */
-START_TEST(takes_a_time_that_may_be_missing)
+/* The next word is taken as the optional argument only if all of it is a valid duration. */
+START_TEST(optional_duration_argument)
 {
 	static const struct {
 		char *argument[3];
@@ -177,7 +180,7 @@ START_TEST(takes_a_time_that_may_be_missing)
 }
 END_TEST
 
-START_TEST(environment_is_between)
+START_TEST(environment_ranks_below_the_command_line)
 {
 	setenv("TEST_OPTIONS_TEXT", "from env", 1);
 	PARSE("x");
@@ -191,7 +194,7 @@ START_TEST(environment_is_between)
 }
 END_TEST
 
-START_TEST(refuses)
+START_TEST(rejects_invalid_options)
 {
 	static const struct {
 		const char *argument[3], *message;
@@ -334,10 +337,10 @@ main(void)
 	TCase *tcase = tcase_create("all");
 
 	tcase_add_test(tcase, takes_values);
-	tcase_add_test(tcase, takes_the_first_of_a_name);
-	tcase_add_test(tcase, takes_a_time_that_may_be_missing);
-	tcase_add_test(tcase, environment_is_between);
-	tcase_add_test(tcase, refuses);
+	tcase_add_test(tcase, first_definition_of_a_name_wins);
+	tcase_add_test(tcase, optional_duration_argument);
+	tcase_add_test(tcase, environment_ranks_below_the_command_line);
+	tcase_add_test(tcase, rejects_invalid_options);
 	tcase_add_test(tcase, takes_a_long_table);
 	tcase_add_test(tcase, help_shows_each_option_with_its_default);
 	tcase_add_test(tcase, short_help_shows_only_the_everyday_options);

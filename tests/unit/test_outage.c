@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests when a ZooKeeper outage, its reason and its end are logged. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +8,7 @@
 
 static char line[512];
 
-START_TEST(short_outages_are_no_news)
+START_TEST(short_outages_are_not_logged)
 {
 	struct outage outage;
 
@@ -19,7 +20,7 @@ START_TEST(short_outages_are_no_news)
 }
 END_TEST
 
-START_TEST(long_ones_are_said_again_and_their_end_too)
+START_TEST(long_outages_and_their_end_are_logged)
 {
 	struct outage outage;
 
@@ -39,7 +40,7 @@ START_TEST(long_ones_are_said_again_and_their_end_too)
 }
 END_TEST
 
-START_TEST(a_reason_that_shows_later_is_news)
+START_TEST(a_new_reason_is_logged)
 {
 	struct outage outage;
 
@@ -79,9 +80,9 @@ main(void)
 	TCase *tests = tcase_create("all");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(tests, short_outages_are_no_news);
-	tcase_add_test(tests, long_ones_are_said_again_and_their_end_too);
-	tcase_add_test(tests, a_reason_that_shows_later_is_news);
+	tcase_add_test(tests, short_outages_are_not_logged);
+	tcase_add_test(tests, long_outages_and_their_end_are_logged);
+	tcase_add_test(tests, a_new_reason_is_logged);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

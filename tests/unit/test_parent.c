@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parent process of zkq-dispatcher: what it does when a dispatcher ends, and with signals. */
+/* Tests how the parent process of zkq-dispatcher handles signals and the exit of a dispatcher. */
 #include "config.h"
 
 #include <check.h>
@@ -64,7 +64,7 @@ ends_by_itself(void)
 	_exit(7);
 }
 
-START_TEST(exit_code)
+START_TEST(passes_on_the_exit_code)
 {
 	int status = end_of(begin(ends_by_itself));
 
@@ -84,8 +84,8 @@ is_killed_twice(void)
 	raise(SIGKILL);
 }
 
-/* The next one is told the candidate of the one before; and it does not start again and again without a pause. */
-START_TEST(killed)
+/* The new dispatcher is given its predecessor's candidate, and repeated restarts are delayed. */
+START_TEST(killed_dispatcher_is_restarted)
 {
 	const int64_t begun_ms = clock_boot_ms();
 	int status = end_of(begin(is_killed_twice));
@@ -106,7 +106,7 @@ heeds_signals(void)
 		pause();
 }
 
-START_TEST(signals)
+START_TEST(forwards_signals)
 {
 	pid_t pid = begin(heeds_signals);
 
@@ -119,7 +119,7 @@ START_TEST(signals)
 }
 END_TEST
 
-/* Nobody would control the dispatcher any more: it leaves in good order. */
+/* Without its parent the dispatcher would be unsupervised, so it shuts down cleanly. */
 START_TEST(parent_killed)
 {
 	pid_t pid = begin(heeds_signals);
@@ -139,7 +139,7 @@ heeds_nothing(void)
 		pause();
 }
 
-/* One that does not handle the signal yet is ended by it, and not started again. */
+/* A dispatcher that has no signal handler yet is terminated by the signal, and is not restarted. */
 START_TEST(ended_by_signal)
 {
 	pid_t pid = begin(heeds_nothing);
@@ -158,9 +158,9 @@ main(void)
 	Suite *suite = suite_create("parent");
 	TCase *all = tcase_create("all");
 
-	tcase_add_test(all, exit_code);
-	tcase_add_test(all, killed);
-	tcase_add_test(all, signals);
+	tcase_add_test(all, passes_on_the_exit_code);
+	tcase_add_test(all, killed_dispatcher_is_restarted);
+	tcase_add_test(all, forwards_signals);
 	tcase_add_test(all, parent_killed);
 	tcase_add_test(all, ended_by_signal);
 	suite_add_tcase(suite, all);

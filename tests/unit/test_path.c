@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The spelling of paths, names and ids: what is written is read back, and nothing else is read. */
+/* Tests the encoding of paths, names and ids: every valid one round-trips, and no other text is accepted. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -144,7 +144,7 @@ START_TEST(fields_are_read)
 }
 END_TEST
 
-/* Of a condition that we do not know it must be known of which task it is: that one does not start. */
+/* The task of an unknown kind of condition must still be recognized, so that it does not start. */
 START_TEST(conditions)
 {
 	static const struct {
@@ -190,7 +190,7 @@ START_TEST(conditions)
 }
 END_TEST
 
-START_TEST(claims_of_many)
+START_TEST(range_claims)
 {
 	char path[PATH_BUFFER];
 	struct node znode, before;
@@ -218,8 +218,8 @@ START_TEST(claims_of_many)
 }
 END_TEST
 
-/* Whatever is cut off or added, a path is refused or read as what it then says. */
-START_TEST(cut_and_changed_names)
+/* A truncated or extended path is either rejected or parsed as exactly what it then contains. */
+START_TEST(truncated_and_changed_names)
 {
 	char text[PATH_BUFFER], again[PATH_BUFFER];
 
@@ -240,7 +240,7 @@ START_TEST(cut_and_changed_names)
 }
 END_TEST
 
-START_TEST(strangers)
+START_TEST(foreign_names)
 {
 	static const struct {
 		enum node_kind folder;
@@ -405,7 +405,7 @@ START_TEST(every_size_of_buffer)
 }
 END_TEST
 
-START_TEST(grammar)
+START_TEST(name_syntax)
 {
 	ck_assert(queue_name_ok("a") && queue_name_ok("0_-z") && queue_name_ok("abcdefghijklmnopqrstuvwxyz012345"));
 	ck_assert(!queue_name_ok("") && !queue_name_ok("_a") && !queue_name_ok("a.b") && !queue_name_ok("\xc3\xbc") &&
@@ -494,7 +494,7 @@ START_TEST(connect_strings)
 }
 END_TEST
 
-/* The longest name that there is, with the longest port behind it. */
+/* The longest possible host name, followed by the longest port. */
 START_TEST(connect_long_name)
 {
 	char connect[300], hosts[300], root[ROOT_MAX + 1];
@@ -516,15 +516,15 @@ main(void)
 	TCase *cases = tcase_create("path");
 
 	tcase_add_test(cases, conditions);
-	tcase_add_test(cases, claims_of_many);
+	tcase_add_test(cases, range_claims);
 	tcase_add_test(cases, every_kind_round_trips);
 	tcase_add_test(cases, fields_are_read);
-	tcase_add_test(cases, cut_and_changed_names);
-	tcase_add_test(cases, strangers);
+	tcase_add_test(cases, truncated_and_changed_names);
+	tcase_add_test(cases, foreign_names);
 	tcase_add_test(cases, sequences_leave_out_the_digits);
 	tcase_add_test(cases, bad_nodes_are_not_written);
 	tcase_add_test(cases, every_size_of_buffer);
-	tcase_add_test(cases, grammar);
+	tcase_add_test(cases, name_syntax);
 	tcase_add_test(cases, ids);
 	tcase_add_test(cases, fences);
 	tcase_add_test(cases, connect_strings);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a worker takes a task of some class, and if not, why: each refusal, and what counts as room. */
+/* Tests whether a worker can accept a task of a given class: each reason for refusal, and the free capacity. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,7 +37,7 @@ expect(enum refusal refusal, const char *about, bool suspect)
 	ck_assert_pstr_eq(what, about);
 }
 
-START_TEST(test_room)
+START_TEST(test_free_capacity)
 {
 	worker.held[2] = 9 * UNIT;
 	worker.held[5] = 1 * UNIT;
@@ -53,7 +53,7 @@ START_TEST(test_room)
 }
 END_TEST
 
-START_TEST(test_never)
+START_TEST(test_permanent_refusals)
 {
 	expect(REFUSAL_NONE, NULL, false);
 	class.queue = "other";
@@ -84,7 +84,7 @@ START_TEST(test_features)
 }
 END_TEST
 
-START_TEST(test_now)
+START_TEST(test_temporary_refusals)
 {
 	worker.unfit = true;
 	expect(REFUSAL_UNFIT, NULL, false);
@@ -113,7 +113,7 @@ count_room(const struct place_kind *kind)
 	return count;
 }
 
-/* What is taken cannot be taken again, to the thousandth; what is given back can. */
+/* Amounts are accounted to the thousandth: allocated amounts are unavailable, and released ones are available again. */
 START_TEST(test_amounts)
 {
 	const struct place_kind kind = { &class, 5, false };
@@ -152,10 +152,9 @@ refuse_gpu(int64_t amount)
 }
 
 /*
- * Of two GPUs three tasks cannot have 0.6 each, though that is less than two: what is left of one is not added to
- * another.
+ * Three tasks cannot have 0.6 each of two GPUs, although the sum is below two: remainders of devices are not combined.
  */
-START_TEST(test_single_things)
+START_TEST(test_indexed_resources)
 {
 	const struct place_kind kind = { &class, 5, false };
 
@@ -181,8 +180,8 @@ START_TEST(test_single_things)
 }
 END_TEST
 
-/* Only what needs nothing but a slot may wait at a worker. */
-START_TEST(test_ahead)
+/* Only tasks that need nothing but a slot may be prefetched. */
+START_TEST(test_prefetch_needs_only_slots)
 {
 	const struct place_kind kind = { &class, 5, false };
 
@@ -198,7 +197,10 @@ START_TEST(test_ahead)
 }
 END_TEST
 
-/* A suspect gets a worker for itself, whatever its slots; and who has one, or is kept for one, takes nothing else. */
+/*
+ * A suspect gets a whole worker, regardless of its slots. A worker that runs a suspect or is reserved for one takes no
+ * other task.
+ */
 START_TEST(test_suspect_is_alone)
 {
 	expect(REFUSAL_NONE, NULL, true);
@@ -218,7 +220,7 @@ START_TEST(test_suspect_is_alone)
 }
 END_TEST
 
-START_TEST(test_kept)
+START_TEST(test_reserved_slots)
 {
 	struct place_class other = class;
 
@@ -278,15 +280,15 @@ main(void)
 	TCase *tcase = tcase_create("place");
 
 	tcase_add_checked_fixture(tcase, setup, NULL);
-	tcase_add_test(tcase, test_room);
-	tcase_add_test(tcase, test_never);
+	tcase_add_test(tcase, test_free_capacity);
+	tcase_add_test(tcase, test_permanent_refusals);
 	tcase_add_test(tcase, test_features);
-	tcase_add_test(tcase, test_now);
+	tcase_add_test(tcase, test_temporary_refusals);
 	tcase_add_test(tcase, test_amounts);
-	tcase_add_test(tcase, test_single_things);
-	tcase_add_test(tcase, test_ahead);
+	tcase_add_test(tcase, test_indexed_resources);
+	tcase_add_test(tcase, test_prefetch_needs_only_slots);
 	tcase_add_test(tcase, test_suspect_is_alone);
-	tcase_add_test(tcase, test_kept);
+	tcase_add_test(tcase, test_reserved_slots);
 	tcase_add_test(tcase, test_spread);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

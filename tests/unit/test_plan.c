@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The vocabulary of the core: arenas, nodes, plans, reports, the generator. */
+/* Tests the basic types of the core: arenas, nodes, plans, reports and the random generator. */
 #include <check.h>
 #include <signal.h>
 #include <stdint.h>
@@ -13,7 +13,7 @@
 #include "core/util/arena.h"
 #include "core/util/rng.h"
 
-START_TEST(arena_keeps_what_it_gave_until_reset)
+START_TEST(arena_memory_is_valid_until_reset)
 {
 	struct arena arena = { 0 };
 	char *small[1000];
@@ -56,7 +56,7 @@ START_TEST(tasks_start_by_priority_then_age)
 }
 END_TEST
 
-START_TEST(batch_tokens_are_told_apart)
+START_TEST(batch_tokens_are_recognized)
 {
 	char batch[TOKEN_MAX + 1];
 	uint32_t index = 99;
@@ -134,7 +134,7 @@ START_TEST(the_earliest_wake_wins)
 }
 END_TEST
 
-START_TEST(a_report_tells_resolved_and_returned)
+START_TEST(report_lists_resolved_and_returned_claims)
 {
 	const struct range done[] = { { 15, 20 }, { 23, 23 } };
 	const uint64_t last[] = { 7, 18 };
@@ -160,7 +160,7 @@ START_TEST(a_report_tells_resolved_and_returned)
 }
 END_TEST
 
-START_TEST(long_folders_are_listed_less_often)
+START_TEST(large_parents_are_listed_less_often)
 {
 	ck_assert_int_eq(list_pause_ms(0), LIST_PAUSE_MIN_MS);
 	ck_assert_int_eq(list_pause_ms(LIST_PAUSE_NAMES), LIST_PAUSE_MIN_MS);
@@ -186,7 +186,7 @@ START_TEST(one_seed_gives_one_sequence)
 }
 END_TEST
 
-START_TEST(every_code_has_a_word)
+START_TEST(every_code_has_a_name)
 {
 	for (int rc = 0; rc < RCS; rc++)
 		ck_assert_ptr_nonnull(rc_word(rc));
@@ -203,18 +203,18 @@ main(void)
 	TCase *cases = tcase_create("all");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(cases, arena_keeps_what_it_gave_until_reset);
+	tcase_add_test(cases, arena_memory_is_valid_until_reset);
 	tcase_add_test_raise_signal(cases, arena_aborts_on_an_impossible_size, SIGABRT);
 	tcase_add_test(cases, tasks_start_by_priority_then_age);
-	tcase_add_test(cases, batch_tokens_are_told_apart);
+	tcase_add_test(cases, batch_tokens_are_recognized);
 	tcase_add_test(cases, inbox_names_have_a_shard);
 	tcase_add_test(cases, a_multi_grows);
 	tcase_add_test(cases, a_plan_owns_the_text_of_its_nodes);
 	tcase_add_test(cases, the_earliest_wake_wins);
-	tcase_add_test(cases, a_report_tells_resolved_and_returned);
-	tcase_add_test(cases, long_folders_are_listed_less_often);
+	tcase_add_test(cases, report_lists_resolved_and_returned_claims);
+	tcase_add_test(cases, large_parents_are_listed_less_often);
 	tcase_add_test(cases, one_seed_gives_one_sequence);
-	tcase_add_test(cases, every_code_has_a_word);
+	tcase_add_test(cases, every_code_has_a_name);
 	suite_add_tcase(suite, cases);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What each policy promises (core/placement/policy.c), over many seeds where lots are drawn. */
+/* Tests the guarantees of each policy (core/placement/policy.c), with many seeds for the randomized ones. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -101,8 +101,8 @@ least(int count)
 	return min;
 }
 
-/* Whatever the policy: every slot is filled, none twice, in choices of any length, while tasks end. */
-START_TEST(test_all_is_filled)
+/* Every policy fills each slot exactly once, for any number of tasks per choice, while tasks end. */
+START_TEST(test_every_slot_is_filled_once)
 {
 	for (int seed = 0; seed < SEEDS; seed++) {
 		int count = 1 + seed * 3, room = 0;
@@ -130,8 +130,8 @@ START_TEST(test_all_is_filled)
 }
 END_TEST
 
-/* Chi-squared of 99 degrees of freedom: 99 on average, 14 the standard deviation. */
-START_TEST(test_random)
+/* The chi-squared statistic has 99 degrees of freedom, so its mean is 99 and its standard deviation 14. */
+START_TEST(test_random_is_uniform)
 {
 	double sum = 0;
 
@@ -167,7 +167,7 @@ START_TEST(test_round_robin)
 }
 END_TEST
 
-/* Whoever is dropped, next or not: the others keep their order. */
+/* Dropping any worker, including the next one, keeps the order of the others. */
 START_TEST(test_drop_keeps_order)
 {
 	for (int seed = 0; seed < SEEDS; seed++) {
@@ -212,7 +212,7 @@ START_TEST(test_weighted_order)
 }
 END_TEST
 
-/* After so many tasks as the weights sum up to, everybody has got as many as its weight; wherever choices begin. */
+/* After as many tasks as the sum of the weights, each worker has received its weight, wherever the choices begin. */
 START_TEST(test_weighted_share)
 {
 	for (int seed = 0; seed < SEEDS; seed++) {
@@ -249,7 +249,7 @@ START_TEST(test_weighted_headroom)
 }
 END_TEST
 
-/* 10 tasks for each worker: drawn at random, the luckiest of 1,000 has 22 or so. */
+/* There are 10 tasks per worker. With random assignment, the busiest of 1,000 workers would get about 22. */
 START_TEST(test_least_loaded)
 {
 	for (int seed = 0; seed < SEEDS; seed++) {
@@ -284,8 +284,8 @@ START_TEST(test_least_loaded_old_report)
 }
 END_TEST
 
-/* One looks idle while all others look busy, and its report does not change: it is in 2 of 100 draws, no more. */
-START_TEST(test_least_loaded_herds_not)
+/* One worker keeps reporting that it is idle while all others look busy. It is sampled in only 2 of 100 draws. */
+START_TEST(test_least_loaded_avoids_herding)
 {
 	struct choice choice;
 	int to_idle = 0;
@@ -377,8 +377,8 @@ homes(int count, int keys, int home[])
 	}
 }
 
-/* One more worker: it takes its part of the keys, and no other key moves. */
-START_TEST(test_hash_moves_little)
+/* A new worker takes over its share of the affinity keys, and no other key moves. */
+START_TEST(test_hash_moves_few_keys)
 {
 	static int before[3000], after[3000];
 	double sum = 0;
@@ -422,7 +422,7 @@ START_TEST(test_hash_is_bounded)
 }
 END_TEST
 
-/* Keys go where slots are. */
+/* Affinity keys are distributed in proportion to slots. */
 START_TEST(test_hash_shares)
 {
 	static int home[20000];
@@ -461,7 +461,7 @@ START_TEST(test_pack)
 }
 END_TEST
 
-START_TEST(test_words)
+START_TEST(test_policy_names)
 {
 	enum policy policy;
 
@@ -480,23 +480,23 @@ main(void)
 	TCase *tcase = tcase_create("policy");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_loop_test(tcase, test_all_is_filled, POLICY_UNSAID, POLICIES);
-	tcase_add_test(tcase, test_random);
+	tcase_add_loop_test(tcase, test_every_slot_is_filled_once, POLICY_UNSAID, POLICIES);
+	tcase_add_test(tcase, test_random_is_uniform);
 	tcase_add_test(tcase, test_round_robin);
 	tcase_add_test(tcase, test_drop_keeps_order);
 	tcase_add_test(tcase, test_weighted_order);
 	tcase_add_test(tcase, test_weighted_share);
 	tcase_add_test(tcase, test_weighted_headroom);
 	tcase_add_test(tcase, test_least_loaded);
-	tcase_add_test(tcase, test_least_loaded_herds_not);
+	tcase_add_test(tcase, test_least_loaded_avoids_herding);
 	tcase_add_test(tcase, test_least_loaded_old_report);
 	tcase_add_test(tcase, test_nearest);
 	tcase_add_test(tcase, test_location);
-	tcase_add_test(tcase, test_hash_moves_little);
+	tcase_add_test(tcase, test_hash_moves_few_keys);
 	tcase_add_test(tcase, test_hash_is_bounded);
 	tcase_add_test(tcase, test_hash_shares);
 	tcase_add_test(tcase, test_pack);
-	tcase_add_test(tcase, test_words);
+	tcase_add_test(tcase, test_policy_names);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

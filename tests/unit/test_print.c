@@ -77,7 +77,10 @@ START_TEST(aligns_tables)
 }
 END_TEST
 
-/* What says why is read first: on a narrow terminal others go, or get shorter, unless somebody has chosen them. */
+/*
+ * The reason column matters most. On a narrow terminal, other columns are dropped or shortened unless the user chose
+ * them.
+ */
 START_TEST(makes_room_for_the_last_column)
 {
 	static const struct table_column columns[] = { { .title = "ID", .least = 5, .whole = true, .field = "id" },

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What proves that another process is gone, and what does not: that we cannot see it. And what a dead life has left is
- * found.
+ * Tests the proof that a process has exited (being invisible is not enough), and the search for the orphaned processes
+ * of a dead incarnation.
  */
 #include "config.h"
 
@@ -51,7 +51,7 @@ in_child(int (*looks)(void))
 	return WEXITSTATUS(status);
 }
 
-START_TEST(ended)
+START_TEST(ended_process_is_gone)
 {
 	struct process child;
 	siginfo_t info;
@@ -80,7 +80,7 @@ stay(void *context)
 	return NULL;
 }
 
-/* Its first thread is a zombie, another works on. */
+/* The process's first thread is a zombie, but another thread is still running. */
 START_TEST(first_thread_ended)
 {
 	struct process child = { .state = 'R' };
@@ -121,7 +121,7 @@ behind_hidepid(void)
 	return process_gone(parent.pid, parent.start);
 }
 
-START_TEST(hidden)
+START_TEST(invisible_process_is_not_gone)
 {
 	ck_assert_int_eq(in_child(without_descriptors), 0);
 	int code = in_child(behind_hidepid);
@@ -165,7 +165,7 @@ other_time(void)
 	return unshare(CLONE_NEWTIME) == 0 ? in_child(first_in_time) : SKIPPED;
 }
 
-START_TEST(container_of_its_own)
+START_TEST(container_has_its_own_boot_id)
 {
 	char again[BOOT_ID_SIZE];
 
@@ -221,7 +221,7 @@ sweeps(void)
 	return none.found * 100 + found.refused * 10 + found.found;
 }
 
-START_TEST(left_overs)
+START_TEST(finds_orphaned_processes)
 {
 	char dir[] = "/tmp/zkq-process-XXXXXX", program[sizeof dir + 8], command[256], mark[64];
 	siginfo_t info;
@@ -260,11 +260,11 @@ main(void)
 	TCase *tcase = tcase_create("process");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(tcase, ended);
+	tcase_add_test(tcase, ended_process_is_gone);
 	tcase_add_test(tcase, first_thread_ended);
-	tcase_add_test(tcase, hidden);
-	tcase_add_test(tcase, container_of_its_own);
-	tcase_add_test(tcase, left_overs);
+	tcase_add_test(tcase, invisible_process_is_not_gone);
+	tcase_add_test(tcase, container_has_its_own_boot_id);
+	tcase_add_test(tcase, finds_orphaned_processes);
 	suite_add_tcase(suite, tcase);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

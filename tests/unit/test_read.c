@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The order in which the tree asks for what it wants to know. */
+/* Tests the order in which the core's tree issues its reads. */
 #include <check.h>
 #include <stdlib.h>
 
@@ -24,8 +24,8 @@ read_of(struct tree *tree, const char *queue, bool late)
 	return read;
 }
 
-/* Sizes of thousands of znodes are asked for after all that a new leader needs, whenever it comes to want that. */
-START_TEST(late_ones_last)
+/* The sizes of thousands of znodes are read after everything that a new leader needs, whenever that need arises. */
+START_TEST(low_priority_reads_come_last)
 {
 	struct plan plan = { 0 };
 	struct tree tree = { .plan = &plan, .connected = true, .reads_max = 10 };
@@ -57,7 +57,7 @@ main(void)
 	TCase *tests = tcase_create("all");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_test(tests, late_ones_last);
+	tcase_add_test(tests, low_priority_reads_come_last);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failures = srunner_ntests_failed(runner);

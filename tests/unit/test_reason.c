@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Why a task waits: each reason has a word of its own, and says what would have to change. */
+/* Tests that each reason why a task waits has a unique code and a remedy. */
 #include <check.h>
 #include <stdlib.h>
 
 #include "core/placement/reason.h"
 
-START_TEST(test_words)
+START_TEST(test_every_reason_has_a_code_and_a_remedy)
 {
 	for (int i = 0; i < REASON_NONE; i++) {
 		ck_assert_ptr_nonnull(reason_word((enum reason)i));
@@ -22,7 +22,7 @@ main(void)
 	Suite *suite = suite_create("reason");
 	TCase *tcase = tcase_create("reason");
 
-	tcase_add_test(tcase, test_words);
+	tcase_add_test(tcase, test_every_reason_has_a_code_and_a_remedy);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_ENV);

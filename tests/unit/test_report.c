@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a report never forgets: resolved and returned claim numbers; and how much work is wanted ahead. */
+/* Tests how a worker's report tracks resolved and returned claim numbers, and how many tasks it asks to prefetch. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,8 +35,8 @@ same(const struct resolved *resolved, const bool *table, uint64_t from)
 	return true;
 }
 
-/* In random order. */
-START_TEST(ranges_say_what_a_table_says)
+/* The numbers are added in random order. */
+START_TEST(ranges_match_a_reference_table)
 {
 	struct rng rng;
 
@@ -114,7 +114,7 @@ START_TEST(many_returned_at_once)
 }
 END_TEST
 
-START_TEST(ahead_follows_run_time)
+START_TEST(prefetch_follows_run_time)
 {
 	ck_assert_int_eq(report_ahead(4, 5, 0), 0);   /* nothing measured */
 	ck_assert_int_eq(report_ahead(4, 5, 1.0), 0); /* long tasks wait for nobody */
@@ -132,10 +132,10 @@ main(void)
 	TCase *tests = tcase_create("all");
 	SRunner *runner = srunner_create(suite);
 
-	tcase_add_loop_test(tests, ranges_say_what_a_table_says, 0, 8);
+	tcase_add_loop_test(tests, ranges_match_a_reference_table, 0, 8);
 	tcase_add_test(tests, returned_numbers_are_the_last_ones_and_a_total);
 	tcase_add_test(tests, many_returned_at_once);
-	tcase_add_test(tests, ahead_follows_run_time);
+	tcase_add_test(tests, prefetch_follows_run_time);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);
 	int failed = srunner_ntests_failed(runner);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* test_restore: what an import makes of an export, case by case; and lines of an export, there and back. */
+/* Tests how an import transforms an export, case by case, and the encoding of export lines. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,7 +110,7 @@ START_TEST(segments)
 }
 END_TEST
 
-START_TEST(segment_that_was_stamped_meanwhile)
+START_TEST(segment_stamped_during_export)
 {
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
 	znodes[5].stat.version = 1; /* done/2 */
@@ -122,7 +122,7 @@ START_TEST(segment_that_was_stamped_meanwhile)
 }
 END_TEST
 
-START_TEST(segment_made_meanwhile)
+START_TEST(segment_created_during_export)
 {
 	add("queues/default/done/9", NULL, 0);
 	add("queues/default/done/9/bbbbbbbbbbbb", "{}", 0);
@@ -161,8 +161,8 @@ END_TEST
 #define NAME_B "5.00000000deadbeef.-.bbbbbbbbbbbb-0000000001"
 #define REQUESTS "queues/default/requests/2."
 
-/* All that was asked of a task is one request, as znodes that are made together have no order. */
-START_TEST(requests_are_joined)
+/* All requests for a task become one, because znodes that are created together have no order. */
+START_TEST(requests_are_merged)
 {
 	add("queues/default/tasks/2/" NAME_A, "{}", 0);
 	add("queues/default/tasks/2/" NAME_B, "{}", 0);
@@ -187,7 +187,7 @@ START_TEST(requests_are_joined)
 }
 END_TEST
 
-/* What this version does not know, or is not valid, must keep its task from starting in the new tree, too. */
+/* A condition or request that is unknown or invalid must also keep its task from starting in the new tree. */
 START_TEST(unknown_conditions_and_requests)
 {
 	static const char *const strange[] = { "{\"v\":1,\"nice\":5}", "hold it" };
@@ -217,8 +217,8 @@ START_TEST(claims)
 }
 END_TEST
 
-/* Of many tasks: each that is live had been assigned. */
-START_TEST(claims_of_many)
+/* Every unfinished task of a range claim counts as assigned. */
+START_TEST(range_claims)
 {
 	static const char many[] =
 	    "assign/w1.aaaaaaaa/7-9:default:2:5.00000000deadbeef.-.bbbbbbbbbbbbx9-0000000005:1:" FENCE;
@@ -260,8 +260,8 @@ START_TEST(at_most_once)
 }
 END_TEST
 
-/* Moved after the tasks had been read: its new place is not in the export. */
-START_TEST(inbox)
+/* The task was moved after the segments had been read, so the export lacks its new location. */
+START_TEST(inbox_task_moved_during_export)
 {
 	add("queues/default/inbox/mine", "{}", 0);
 	add("queues/default/moved/x", NULL, 0);
@@ -284,8 +284,8 @@ START_TEST(inbox)
 }
 END_TEST
 
-/* The new inbox gives the same numbers again: who asks for the id of its task must not get that of an old one. */
-START_TEST(numbers_of_the_inbox)
+/* The new inbox reuses sequence numbers, so a client that looks up its task's id must not get that of an old task. */
+START_TEST(inbox_numbers_are_reused)
 {
 	add("queues/default/moved/0", NULL, 0);
 	add("queues/default/moved/0/t-0000000000", "{\"v\":1,\"id\":\"default.2.aaaaaaaaaaaa\"}", 0);
@@ -294,7 +294,7 @@ START_TEST(numbers_of_the_inbox)
 }
 END_TEST
 
-/* What a later version keeps in folders and below them. */
+/* Covers znodes that a later version stores in and below the known parent znodes. */
 START_TEST(unknown_records)
 {
 	add("drain", "{\"v\":1,\"number\":7}", 3);
@@ -305,7 +305,7 @@ START_TEST(unknown_records)
 }
 END_TEST
 
-START_TEST(left_out)
+START_TEST(ephemeral_and_foreign_znodes_are_omitted)
 {
 	add("workers/w1", "{}", 0)->stat.owner = 1;
 	add("assign/w1.aaaaaaaa", "{}", 0);
@@ -322,8 +322,8 @@ START_TEST(left_out)
 }
 END_TEST
 
-/* What people want of workers and limits outlives a move to another ensemble. */
-START_TEST(wanted)
+/* Operators' settings for workers and limits survive a move to another ensemble. */
+START_TEST(operator_settings_are_kept)
 {
 	add("drain/w1", "{\"v\":1,\"mode\":\"finish\"}", 0);
 	add("limits/db", "{\"v\":1,\"max\":5}", 0);
@@ -345,7 +345,7 @@ START_TEST(no_root)
 }
 END_TEST
 
-START_TEST(lines)
+START_TEST(export_lines_round_trip)
 {
 	static const char *const datas[] = { "", "{\"a\":\"\\u00e9\"}", "\xff\x00z", "a\"b\\c\n\x01", "\xe2\x80\xae" };
 	static const size_t lens[] = { 0, 14, 3, 7, 3 };
@@ -379,7 +379,7 @@ START_TEST(lines)
 }
 END_TEST
 
-START_TEST(wrong_lines)
+START_TEST(invalid_export_lines)
 {
 	static const char *const texts[] = { "", "{", "[]", "{}", "{\"path\":1}", "{\"path\":\"/x\"}",
 		"{\"path\":\"x\",\"data\":5}", "{\"path\":\"x\",\"data_base64\":\"*\"}",
@@ -405,22 +405,22 @@ main(void)
 
 	tcase_add_checked_fixture(cases, setup, teardown);
 	tcase_add_test(cases, segments);
-	tcase_add_test(cases, segment_that_was_stamped_meanwhile);
-	tcase_add_test(cases, segment_made_meanwhile);
+	tcase_add_test(cases, segment_stamped_during_export);
+	tcase_add_test(cases, segment_created_during_export);
 	tcase_add_test(cases, task_in_two_places);
-	tcase_add_test(cases, requests_are_joined);
+	tcase_add_test(cases, requests_are_merged);
 	tcase_add_loop_test(cases, unknown_conditions_and_requests, 0, 2);
 	tcase_add_test(cases, claims);
-	tcase_add_test(cases, claims_of_many);
+	tcase_add_test(cases, range_claims);
 	tcase_add_test(cases, at_most_once);
-	tcase_add_test(cases, inbox);
-	tcase_add_test(cases, numbers_of_the_inbox);
+	tcase_add_test(cases, inbox_task_moved_during_export);
+	tcase_add_test(cases, inbox_numbers_are_reused);
 	tcase_add_test(cases, unknown_records);
-	tcase_add_test(cases, left_out);
+	tcase_add_test(cases, ephemeral_and_foreign_znodes_are_omitted);
 	tcase_add_test(cases, no_root);
-	tcase_add_test(cases, wanted);
-	tcase_add_test(cases, lines);
-	tcase_add_test(cases, wrong_lines);
+	tcase_add_test(cases, operator_settings_are_kept);
+	tcase_add_test(cases, export_lines_round_trip);
+	tcase_add_test(cases, invalid_export_lines);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
 	srunner_run_all(runner, CK_NORMAL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the end of an attempt means for its task. */
+/* Tests the decision that follows the end of an attempt: result, retry or dead letter. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +23,7 @@ verdict(const struct retry_policy *policy, uint32_t failures, const struct outco
 	return retry_decide(policy, &past, outcome, &rng).verdict;
 }
 
-START_TEST(without_a_policy_the_end_is_the_end)
+START_TEST(without_a_policy_the_first_attempt_is_final)
 {
 	struct retry_policy none = { 0 };
 
@@ -76,7 +76,7 @@ START_TEST(some_ends_are_excluded)
 }
 END_TEST
 
-START_TEST(delays_double_and_scatter)
+START_TEST(delays_double_with_jitter)
 {
 	struct retry_policy many = policy(1000);
 	static const int64_t want[] = { 1000, 2000, 4000, 8000, 10000, 10000 };
@@ -157,8 +157,8 @@ START_TEST(the_first_and_the_last_attempts_are_kept)
 }
 END_TEST
 
-/* All that a loss can mean, once for each rule, and that the first one counts. */
-START_TEST(a_lost_worker)
+/* Covers each rule for a lost attempt, and checks that the first matching rule wins. */
+START_TEST(outcomes_of_a_lost_worker)
 {
 	static const struct {
 		struct rec_class class;
@@ -215,13 +215,13 @@ main(void)
 	SRunner *runner = srunner_create(suite);
 
 	rng_seed(&rng, 1);
-	tcase_add_test(tests, without_a_policy_the_end_is_the_end);
+	tcase_add_test(tests, without_a_policy_the_first_attempt_is_final);
 	tcase_add_test(tests, retries_are_used_up);
 	tcase_add_test(tests, some_ends_are_excluded);
-	tcase_add_test(tests, delays_double_and_scatter);
+	tcase_add_test(tests, delays_double_with_jitter);
 	tcase_add_test(tests, snoozes_use_no_retry_until_there_are_too_many);
 	tcase_add_test(tests, the_first_and_the_last_attempts_are_kept);
-	tcase_add_test(tests, a_lost_worker);
+	tcase_add_test(tests, outcomes_of_a_lost_worker);
 	tcase_add_test(tests, a_service_stays_bounded);
 	suite_add_tcase(suite, tests);
 	srunner_run_all(runner, CK_ENV);

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The leader's rounds on invented work: who goes first, who shares, what is never exceeded, how well workers are
- * filled.
- */
+/* Tests the leader's scheduling rounds on synthetic workloads: order, fair shares, limits and worker utilization. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,8 +111,8 @@ START_TEST(test_priority)
 }
 END_TEST
 
-/* Of one queue in the order of arrival, whatever the class. */
-START_TEST(test_order)
+/* Tasks of one queue start in arrival order, regardless of their class. */
+START_TEST(test_arrival_order)
 {
 	for (int i = 0; i < 100; i++)
 		add(i % 3 ? 2 : 0, 5, 0, 1000);
@@ -125,7 +122,7 @@ START_TEST(test_order)
 }
 END_TEST
 
-START_TEST(test_nobody_is_blocked)
+START_TEST(test_unplaceable_tasks_block_no_others)
 {
 	classes[0].placing.need.slots = 5 * UNIT;
 	for (int i = 0; i < 10; i++)
@@ -138,7 +135,7 @@ START_TEST(test_nobody_is_blocked)
 }
 END_TEST
 
-/* Weights hold over any stretch of starts, also when one slot at a time gets free, and for smaller tasks. */
+/* Weights hold over any sequence of starts, also when slots become free one at a time, and for smaller tasks. */
 START_TEST(test_weights)
 {
 	queues[0].weight = 3;
@@ -253,7 +250,7 @@ START_TEST(test_spread)
 }
 END_TEST
 
-/* A round costs by worker and by task, never by the product of workers with themselves and tasks: that took it 8 s. */
+/* A round is linear in workers and in tasks. An algorithm that multiplies workers, workers and tasks needs 8 s here. */
 START_TEST(test_spread_costs_little)
 {
 	static struct simulate_worker many[1000];
@@ -355,7 +352,8 @@ count_looks(int waiting, int *full, int *one)
 }
 
 /*
- * Tasks of a class are interchangeable: a round looks at the first of each, and at who follows one that was assigned.
+ * Tasks of a class are interchangeable, so a round examines only the first of each class and the successors of assigned
+ * tasks.
  */
 START_TEST(test_waiting_costs_nothing)
 {
@@ -381,7 +379,7 @@ count_worker(void *context, int task, int worker, int64_t now_ms)
 	tasks_of[worker]++;
 }
 
-/* Tasks of two classes in turn for many idle workers: not all of these are asked about each task. That took it 5 s. */
+/* Tasks of two alternating classes go to many idle workers. Examining every worker for every task would take 5 s. */
 START_TEST(test_idle_workers_cost_little)
 {
 	static struct simulate_worker many[5000];
@@ -413,7 +411,7 @@ START_TEST(test_idle_workers_cost_little)
 }
 END_TEST
 
-/* A task that wants all slots, in an endless stream of small ones: after five minutes a worker is kept for it. */
+/* A task needs all slots while small tasks keep arriving. After five minutes a worker is reserved for it. */
 START_TEST(test_reservation)
 {
 	classes[0].placing.need.slots = 4 * UNIT;
@@ -428,8 +426,8 @@ START_TEST(test_reservation)
 }
 END_TEST
 
-/* A fast worker, and tasks that come one after the other: no order is faster than the bound, nor is this one slower. */
-START_TEST(test_bound)
+/* With a fast worker and tasks that arrive one by one, no order beats the lower bound, and this one reaches it. */
+START_TEST(test_makespan_equals_the_lower_bound)
 {
 	workers[0].speed = 2;
 	add(0, 5, 0, 100000);
@@ -443,7 +441,7 @@ START_TEST(test_bound)
 }
 END_TEST
 
-/* What starves for a thing, or for another place, keeps no slot idle. */
+/* A task that starves for a resource or for another location keeps no slot idle. */
 START_TEST(test_reservation_idles_nothing)
 {
 	const int64_t hours_ms = 2 * 3600 * 1000;
@@ -469,8 +467,8 @@ START_TEST(test_reservation_idles_nothing)
 END_TEST
 
 /*
- * Of two workers the one is kept where only slots are missing, not the emptier one whose GPU is taken for hours; beside
- * what is kept others run.
+ * The reserved worker is the one that lacks only slots, not the emptier one whose GPU is busy for hours. Other tasks
+ * run beside the reservation.
  */
 START_TEST(test_reservation_where_it_helps)
 {
@@ -501,8 +499,8 @@ START_TEST(test_reservation_where_it_helps)
 END_TEST
 
 /*
- * One slot is never kept idle, as its task starts at once: so who waits for one on a worker that is busy for hours
- * leaves it to a larger task to have slots kept elsewhere.
+ * A single slot is never held idle, because its task would start at once. So a task that waits for one slot on a
+ * long-busy worker does not prevent a reservation elsewhere for a larger task.
  */
 START_TEST(test_reservation_of_one_slot)
 {
@@ -526,7 +524,7 @@ START_TEST(test_reservation_of_one_slot)
 }
 END_TEST
 
-/* A larger task does not wait for all that need one slot of a certain worker each, though they came before it. */
+/* A larger task does not wait for all earlier tasks that each need one slot on a specific worker. */
 START_TEST(test_reservation_before_many)
 {
 	strcpy(classes[0].placing.spread, "worker");
@@ -541,10 +539,10 @@ START_TEST(test_reservation_before_many)
 END_TEST
 
 /*
- * A row of larger tasks has the only worker, which is kept for the next one each time: a small one between them gets
+ * A series of larger tasks occupies the only worker, each reserving it in turn. A small task between them still gets
  * its turn.
  */
-START_TEST(test_reservation_between)
+START_TEST(test_small_task_between_reservations)
 {
 	strcpy(classes[0].placing.spread, _i ? "worker" : "");
 	classes[0].placing.spread_max = _i ? 4 : 0;
@@ -557,7 +555,7 @@ START_TEST(test_reservation_between)
 }
 END_TEST
 
-/* Who waits for what never gets free takes nobody else's turn. */
+/* A task that waits for something that never becomes free does not take another class's turn. */
 START_TEST(test_reservation_of_each_class)
 {
 	input.worker_count = 2;
@@ -583,7 +581,7 @@ START_TEST(test_reservation_of_each_class)
 }
 END_TEST
 
-/* What the manual promises of the default policy: zkq-queue(1). */
+/* Checks what zkq-queue(1) promises for the default policy. */
 START_TEST(test_makespan)
 {
 	int64_t worst[WORKLOADS] = { 0 };
@@ -614,8 +612,8 @@ main(void)
 	tcase_set_timeout(tcase, 60);
 	tcase_add_checked_fixture(tcase, setup, NULL);
 	tcase_add_test(tcase, test_priority);
-	tcase_add_test(tcase, test_order);
-	tcase_add_test(tcase, test_nobody_is_blocked);
+	tcase_add_test(tcase, test_arrival_order);
+	tcase_add_test(tcase, test_unplaceable_tasks_block_no_others);
 	tcase_add_test(tcase, test_weights);
 	tcase_add_test(tcase, test_groups);
 	tcase_add_test(tcase, test_limits);
@@ -625,13 +623,13 @@ main(void)
 	tcase_add_test(tcase, test_waiting_costs_nothing);
 	tcase_add_loop_test(tcase, test_idle_workers_cost_little, POLICY_RANDOM, POLICIES);
 	tcase_add_test(tcase, test_reservation);
-	tcase_add_test(tcase, test_bound);
+	tcase_add_test(tcase, test_makespan_equals_the_lower_bound);
 	tcase_add_loop_test(tcase, test_reservation_idles_nothing, 0, 2);
 	tcase_add_test(tcase, test_reservation_where_it_helps);
 	tcase_add_test(tcase, test_reservation_of_each_class);
 	tcase_add_test(tcase, test_reservation_of_one_slot);
 	tcase_add_test(tcase, test_reservation_before_many);
-	tcase_add_loop_test(tcase, test_reservation_between, 0, 2);
+	tcase_add_loop_test(tcase, test_small_task_between_reservations, 0, 2);
 	tcase_add_test(tcase, test_makespan);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The runner, driven through its socket by a test in the coordinator's place: how attempts start, what they find, how
- * they end, and that nothing of them is left. The runner is a process of its own, as in life.
+ * Tests the runner as a separate process, with the test acting as coordinator on its socket. Covers how attempts start,
+ * their environment, how they end, and that they leave no processes behind.
  */
 #include "config.h"
 
@@ -421,7 +421,7 @@ renew_lease(int64_t duration_ms)
 
 /* ---- tests ---- */
 
-START_TEST(exits)
+START_TEST(exit_statuses)
 {
 	struct outcome outcome = run("exit 0");
 
@@ -443,11 +443,8 @@ START_TEST(exits)
 }
 END_TEST
 
-/*
- * Who is told of it sits elsewhere: it must say which file, in which directory, on which worker, and what is wrong with
- * it.
- */
-START_TEST(not_started)
+/* The user is on another machine, so the message must name the file, the directory, the worker and the problem. */
+START_TEST(start_failure_is_explained)
 {
 	static const struct {
 		const char *program, *text, *cwd; /* text: of the file that is made; NULL = none */
@@ -508,8 +505,11 @@ START_TEST(not_started)
 }
 END_TEST
 
-/* The machine refuses another process: the task is not to blame, and the machine is not pressed. */
-START_TEST(no_process)
+/*
+ * The machine refuses to create a process. The task is not blamed, and the runner does not overload the machine with
+ * retries.
+ */
+START_TEST(fork_failure)
 {
 	struct message message = task("exit 0");
 
@@ -527,7 +527,7 @@ START_TEST(no_process)
 }
 END_TEST
 
-START_TEST(nothing_to_start)
+START_TEST(noop_starts_no_process)
 {
 	struct message message = task(""), answer;
 
@@ -546,8 +546,8 @@ START_TEST(nothing_to_start)
 }
 END_TEST
 
-/* What a task finds: nothing of ours but what is named. */
-START_TEST(surroundings)
+/* A task inherits nothing from the runner except what is documented. */
+START_TEST(task_environment)
 {
 	struct message message =
 	    task("env | sort; umask; ulimit -c; ls /proc/self/fd | tr '\\n' ' '; pwd; cat;"
@@ -606,7 +606,10 @@ START_TEST(surroundings)
 }
 END_TEST
 
-/* One that takes more memory than it asked for ends, and no other; where a control group can limit it, this is said. */
+/*
+ * A task that exceeds its memory request ends, and no other. Where a control group enforces the limit, the outcome
+ * reports it.
+ */
 START_TEST(too_much_memory)
 {
 	struct message message = task("dd if=/dev/zero of=/dev/null count=1 bs=160M");
@@ -647,7 +650,7 @@ START_TEST(large_message_file_is_truncated)
 }
 END_TEST
 
-/* Its processes would bear a mark that the keeper does not look for. */
+/* The processes of such a claim would carry a marker that the keeper does not look for. */
 START_TEST(claim_of_another_incarnation)
 {
 	struct message message = task("exit 0");
@@ -658,8 +661,8 @@ START_TEST(claim_of_another_incarnation)
 }
 END_TEST
 
-/* What it says in its file is told while it runs, to each coordinator, and stands in its outcome. */
-START_TEST(progress)
+/* The content of the message file is reported to each coordinator while the task runs, and is part of the outcome. */
+START_TEST(progress_messages)
 {
 	struct message message = task("mkfifo fifo; echo '  one of two ' > $ZKQ_MESSAGE_FILE; read x < fifo;"
 				      " echo two > $ZKQ_MESSAGE_FILE; read x < fifo; echo three >"
@@ -717,7 +720,7 @@ static const struct {
 	{ "printf 'a\\033[31m' > $F", "a\033[31m", 0 },
 };
 
-START_TEST(said_by_strange_files)
+START_TEST(unusual_message_files)
 {
 	char script[256];
 	struct message answer;
@@ -741,8 +744,8 @@ START_TEST(said_by_strange_files)
 }
 END_TEST
 
-/* Whatever it says, no task runs but as the user whom the worker's file names for its queue. */
-START_TEST(coordinator_lies)
+/* Whatever the coordinator sends, a task runs only as the user that the worker's configuration names for its queue. */
+START_TEST(malicious_coordinator)
 {
 	static const char *const queues[] = { "default", "root", "defaul", "default2",
 		"nobody" }; /* invalid names: test_message.c */
@@ -866,8 +869,8 @@ START_TEST(warning)
 }
 END_TEST
 
-/* Because the worker drains, or because it was ordered. */
-START_TEST(warning_from_outside)
+/* The warning is sent because the worker drains, or because of an order. */
+START_TEST(warning_on_request)
 {
 	static const char script[] = "trap 'exit 3' USR1; echo $$ > ready; while :; do sleep 0.01; done";
 	int64_t left[] = { 0, 20000, 60050 };
@@ -995,7 +998,7 @@ static const struct {
 	{ SAVES "; echo end", 10 * DEADLINE_MS, SIGUSR1, STATE_FAILED },
 };
 
-START_TEST(grace)
+START_TEST(kill_grace)
 {
 	struct message message = task(graces[_i].script), stop = { .kind = MSG_KILL };
 	char path[256];
@@ -1110,7 +1113,7 @@ static const char *const daemons[] = {
 	"(setsid sh -c 'trap \"\" TERM HUP; echo $$ > left; kill -STOP $$' &) ; while ! [ -s left ]; do :; done",
 };
 
-START_TEST(left_overs)
+START_TEST(orphans_are_killed)
 {
 	char path[256];
 
@@ -1141,7 +1144,7 @@ START_TEST(left_overs)
 }
 END_TEST
 
-START_TEST(much_output)
+START_TEST(large_output)
 {
 	struct message message = task("head -c 100000000 /dev/zero | tr '\\0' x; echo; echo end");
 	char path[256];
@@ -1167,7 +1170,7 @@ START_TEST(held_pipe)
 }
 END_TEST
 
-START_TEST(lease)
+START_TEST(lease_expiry)
 {
 	struct message message = task("setsid sleep 1000 & echo $! > ready; wait"), answer;
 
@@ -1546,7 +1549,7 @@ START_TEST(killed_while_paused)
 }
 END_TEST
 
-/* The coordinator dies and comes back: it finds the incarnation, the registration and the attempts again. */
+/* A restarted coordinator recovers the incarnation, the registration and the attempts from the runner. */
 START_TEST(reattach)
 {
 	struct message hello = attach();
@@ -1595,7 +1598,7 @@ START_TEST(reattach)
 }
 END_TEST
 
-/* Somebody removes the worker's cgroup: tasks go on to be run, and what they leave is still found. */
+/* After the worker's cgroup is removed, tasks still run and their orphans are still found. */
 START_TEST(cgroup_removed)
 {
 	char group[32];
@@ -1633,7 +1636,7 @@ START_TEST(cgroup_reuse)
 }
 END_TEST
 
-/* No runner, no task: the kernel kills the main process. */
+/* When the runner dies, the kernel kills the main process of each task. */
 START_TEST(runner_dies)
 {
 	struct message message = task("echo $$ > main; sleep 1000");
@@ -1738,37 +1741,37 @@ main(int argc, char **argv)
 
 	/* An unreadable directory in the inherited PATH would turn "not found" into "permission denied". */
 	setenv("PATH", "/usr/bin:/bin", 1);
-	tcase_add_test(tcase, exits);
-	tcase_add_test(tcase, not_started);
-	tcase_add_test(tcase, nothing_to_start);
-	tcase_add_test(tcase, surroundings);
+	tcase_add_test(tcase, exit_statuses);
+	tcase_add_test(tcase, start_failure_is_explained);
+	tcase_add_test(tcase, noop_starts_no_process);
+	tcase_add_test(tcase, task_environment);
 	tcase_add_test(tcase, too_much_memory);
 	tcase_add_test(tcase, large_message_file_is_truncated);
 	tcase_add_test(tcase, claim_of_another_incarnation);
-	tcase_add_test(tcase, progress);
-	tcase_add_loop_test(tcase, said_by_strange_files, 0, sizeof files / sizeof *files);
-	tcase_add_test(tcase, much_output);
+	tcase_add_test(tcase, progress_messages);
+	tcase_add_loop_test(tcase, unusual_message_files, 0, sizeof files / sizeof *files);
+	tcase_add_test(tcase, large_output);
 	tcase_add_test(tcase, held_pipe);
 	tcase_add_test(tcase, reattach);
 	tcase_add_test(tcase, cgroup_removed);
 	tcase_add_test(tcase, runner_dies);
-	tcase_add_test(timers, no_process);
+	tcase_add_test(timers, fork_failure);
 	tcase_add_test(timers, time_limit);
 	tcase_add_test(timers, time_limit_kept);
 	tcase_add_test(timers, warning);
-	tcase_add_test(timers, warning_from_outside);
-	tcase_add_test(timers, lease);
+	tcase_add_test(timers, warning_on_request);
+	tcase_add_test(timers, lease_expiry);
 	tcase_add_test(stop, stopped_after_warning);
 	tcase_add_test(stop, stopped);
-	tcase_add_loop_test(stop, grace, 0, sizeof graces / sizeof *graces);
-	tcase_add_loop_test(stop, left_overs, 0, daemon_count);
-	tcase_add_loop_test(bare, left_overs, 0, daemon_count);
-	tcase_add_loop_test(bare, grace, 0, sizeof graces / sizeof *graces);
+	tcase_add_loop_test(stop, kill_grace, 0, sizeof graces / sizeof *graces);
+	tcase_add_loop_test(stop, orphans_are_killed, 0, daemon_count);
+	tcase_add_loop_test(bare, orphans_are_killed, 0, daemon_count);
+	tcase_add_loop_test(bare, kill_grace, 0, sizeof graces / sizeof *graces);
 	tcase_add_test(bare, grace_ends);
 	tcase_add_test(bare, grace_ends_with_lease);
 	tcase_add_test(bare, grace_ends_with_runner);
 	tcase_add_test(bare, held_pipe);
-	tcase_add_test(bare, lease);
+	tcase_add_test(bare, lease_expiry);
 	tcase_add_test(bare, unmarked_orphan);
 	for (int i = 0; i < 2; i++) {
 		TCase *both = i ? bare_faults : faults;
@@ -1787,7 +1790,7 @@ main(int argc, char **argv)
 		print_skipped("cgroup_reuse, pause_and_thaw, killed_while_paused", "needs a writable cgroup v2");
 	}
 	if (can_switch_user())
-		tcase_add_test(others, coordinator_lies);
+		tcase_add_test(others, malicious_coordinator);
 	else
 		print_skipped("coordinator_lies", "needs root with CAP_SETUID and CAP_SETGID");
 	tcase_add_test(disk, full_disk);

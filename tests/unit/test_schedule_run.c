@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What becomes of the instants of a schedule: core/time/schedule_run.c. */
+/* Tests whether each run of a schedule is created, skipped or missed (core/time/schedule_run.c). */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -62,7 +62,7 @@ look_at(int64_t now_s)
 	} while (0)
 #define LAST decided.cursor.last[decided.cursor.last_count - 1]
 
-START_TEST(test_one_after_the_other)
+START_TEST(test_consecutive_runs)
 {
 	look_at(7);
 	ck_assert(decided.changed); /* it counts from its creation on */
@@ -106,7 +106,7 @@ START_TEST(test_one_after_the_other)
 }
 END_TEST
 
-/* Nobody led for a while. */
+/* Runs were missed while there was no leader. */
 START_TEST(test_catch_up)
 {
 	look_at(10);
@@ -140,7 +140,7 @@ START_TEST(test_catch_up)
 }
 END_TEST
 
-/* No instant is skipped because of an outage, and the overlap policy applies again once the backlog is gone. */
+/* No run is skipped because of an outage, and the overlap policy applies again once the backlog is gone. */
 START_TEST(test_backlog)
 {
 	schedule.catch_up = CATCH_UP_ALL;
@@ -198,7 +198,7 @@ START_TEST(test_replace)
 }
 END_TEST
 
-/* A late task that never ends is replaced at the next instant. */
+/* A late task that never ends is replaced at the next scheduled time. */
 START_TEST(test_replace_in_backlog)
 {
 	schedule.overlap = OVERLAP_REPLACE;
@@ -215,8 +215,11 @@ START_TEST(test_replace_in_backlog)
 }
 END_TEST
 
-/* It was paused while nobody led: what was due before that is made all the same, and nothing behind it. */
-START_TEST(test_paused_while_nobody_led)
+/*
+ * The schedule was paused while there was no leader. Runs due before the pause are still created, and later ones are
+ * not.
+ */
+START_TEST(test_paused_without_a_leader)
 {
 	look_at(10);
 	facts.paused_ms = 30000;
@@ -232,7 +235,7 @@ START_TEST(test_paused_while_nobody_led)
 }
 END_TEST
 
-START_TEST(test_changed)
+START_TEST(test_schedule_is_changed)
 {
 	char why[CRON_EXPR_WHY_SIZE];
 
@@ -269,8 +272,8 @@ START_TEST(test_clock_set_back)
 }
 END_TEST
 
-/* Whatever happens, each instant is counted once, in order, and none before its time. */
-START_TEST(test_each_once)
+/* Each run is counted exactly once, in order, and not before its time. */
+START_TEST(test_each_run_is_counted_once)
 {
 	struct rng rng;
 	int64_t now_s = 5, last_s = 0, jump_s;
@@ -304,7 +307,7 @@ START_TEST(test_each_once)
 }
 END_TEST
 
-/* Minutes since 1970, in UTC. done: when a task was last done; paused: the last instant in a pause. */
+/* Times are minutes since 1970 in UTC. done is the last success, and paused the last scheduled time within a pause. */
 START_TEST(test_overdue)
 {
 	static const struct {
@@ -332,16 +335,16 @@ main(void)
 	TCase *tcase = tcase_create("instant");
 
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, test_one_after_the_other);
+	tcase_add_test(tcase, test_consecutive_runs);
 	tcase_add_test(tcase, test_catch_up);
 	tcase_add_test(tcase, test_backlog);
 	tcase_add_loop_test(tcase, test_catch_up_all_waits_for_room, 0, 2);
 	tcase_add_test(tcase, test_replace);
 	tcase_add_test(tcase, test_replace_in_backlog);
-	tcase_add_test(tcase, test_paused_while_nobody_led);
-	tcase_add_test(tcase, test_changed);
+	tcase_add_test(tcase, test_paused_without_a_leader);
+	tcase_add_test(tcase, test_schedule_is_changed);
 	tcase_add_test(tcase, test_clock_set_back);
-	tcase_add_loop_test(tcase, test_each_once, 0, 4);
+	tcase_add_loop_test(tcase, test_each_run_is_counted_once, 0, 4);
 	tcase_add_loop_test(tcase, test_overdue, 0, 5);
 	suite_add_tcase(suite, tcase);
 	SRunner *runner = srunner_create(suite);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What zk/session.c makes of each answer of the client library, which this test plays: every error code in every kind
- * of answer. A request is answered whatever happens.
+ * Tests how zk/session.c handles every error code in every kind of reply, with the test acting as the client library.
+ * Every request must be answered.
  */
 #include "config.h"
 
@@ -299,8 +299,8 @@ check_multi(const struct flight *flight, enum rc rc)
 	}
 }
 
-/* Also those that the next library will have. */
-START_TEST(every_code)
+/* This includes codes that a future version of the library may add. */
+START_TEST(every_error_code)
 {
 	for (int code = 0; code >= -200; code--) {
 		enum rc rc = RC_OTHER;
@@ -326,8 +326,8 @@ START_TEST(every_code)
 }
 END_TEST
 
-/* What the library says when it does not take a request. */
-START_TEST(every_refusal)
+/* Covers the codes that the library returns when it does not accept a request. */
+START_TEST(every_rejected_request)
 {
 	for (size_t i = 1; i < sizeof codes / sizeof *codes; i++)
 		for (int kind = 0; kind < KINDS; kind++) {
@@ -356,7 +356,7 @@ expect_acl(const struct raw_request *request, const char *want)
 	session_free_flight((struct flight *)mailbox_take(box));
 }
 
-START_TEST(keys_of_the_root)
+START_TEST(acl_follows_the_root)
 {
 	struct raw_op create = { .kind = OP_CREATE, .path = "/zkq/x", .acl = NODE_QUEUE };
 	struct raw_request multi = { .kind = REQ_MULTI, .ops = &create, .op_count = 1 };
@@ -387,7 +387,7 @@ END_TEST
 
 /* ---- what its log tells ---- */
 
-START_TEST(trouble)
+START_TEST(connection_error_is_reported)
 {
 	const char *reset =
 	    "2026-01-01 00:00:00,000:1(0x1):ZOO_ERROR@f@1: Socket 127.0.0.1:2181 zk retcode=-4, errno=104"
@@ -407,7 +407,10 @@ START_TEST(trouble)
 }
 END_TEST
 
-/* As they stand in a file; what the library cannot take now it gets with the next connection, and nothing twice. */
+/*
+ * The access keys come as in a key file. Those that the library cannot accept now are added on the next connection,
+ * each once.
+ */
 START_TEST(several_keys)
 {
 	presented[0] = '\0';
@@ -436,10 +439,10 @@ main(void)
 
 	suite_add_tcase(suite, tcase);
 	tcase_add_checked_fixture(tcase, setup, teardown);
-	tcase_add_test(tcase, every_code);
-	tcase_add_test(tcase, every_refusal);
-	tcase_add_test(tcase, keys_of_the_root);
-	tcase_add_test(tcase, trouble);
+	tcase_add_test(tcase, every_error_code);
+	tcase_add_test(tcase, every_rejected_request);
+	tcase_add_test(tcase, acl_follows_the_root);
+	tcase_add_test(tcase, connection_error_is_reported);
 	tcase_add_test(tcase, several_keys);
 	srunner_run_all(runner, CK_NORMAL);
 	int failed = srunner_ntests_failed(runner);

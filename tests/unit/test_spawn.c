@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every call of the C library on the way from spawn() to the new program fails, once and for ever, with each error that
- * it may give: the caller is told at which stage and why, in the parent or through the child's message, and no place
- * for a child's message is lost.
+ * Makes every C library call between spawn() and the new program fail, once and permanently, with each possible error.
+ * The caller must learn the stage and the cause, from the parent or through the child's message, and no message slot
+ * may leak.
  */
 #include "config.h"
 
@@ -246,7 +246,7 @@ each(enum call call, enum spawn_stage stage, int error, bool for_ever)
 	}
 }
 
-START_TEST(test_stages)
+START_TEST(test_failure_at_each_stage)
 {
 	for (size_t i = 0; i < sizeof stages / sizeof *stages - !privileged; i++)
 		for (int e = 0; e < 6 && stages[i].errors[e]; e++)
@@ -255,8 +255,8 @@ START_TEST(test_stages)
 }
 END_TEST
 
-/* More failures than there are places for children's messages. */
-START_TEST(test_no_place_is_lost)
+/* There are more failures than slots for the children's messages. */
+START_TEST(test_message_slots_are_not_leaked)
 {
 	int told, status;
 
@@ -289,7 +289,7 @@ START_TEST(test_late_start)
 }
 END_TEST
 
-/* Each of them would wait for ever; we do not, nor does the next one. */
+/* Each of these children would block forever. Neither the parent nor the next child waits for it. */
 START_TEST(test_stuck_before_exec)
 {
 	static const char *const argv[] = { "/stuck", NULL };
@@ -313,8 +313,8 @@ START_TEST(test_stuck_before_exec)
 }
 END_TEST
 
-/* Before it can say that it is there; and the next one is not taken for it. */
-START_TEST(test_killed_at_birth)
+/* The child dies before it reports that it exists, and the next child is not mistaken for it. */
+START_TEST(test_child_killed_before_reporting)
 {
 	int told, status;
 
@@ -351,8 +351,8 @@ begin(const char *line, bool no_new_privileges, int out)
 	return pid;
 }
 
-/* Nothing of root is left in it; sudo(8) works unless it is told not to. */
-START_TEST(test_identity)
+/* The child keeps no root privileges. sudo(8) works unless that is disabled. */
+START_TEST(test_privileges_are_dropped)
 {
 	static const char line[] =
 	    "while read name rest; do case $name in Uid:|Gid:|Groups:|NoNewPrivs:) echo -n $rest '';;"
@@ -382,7 +382,7 @@ START_TEST(test_identity)
 }
 END_TEST
 
-/* What its user may not have is refused before it starts. */
+/* A niceness that the user may not set is refused before the task starts. */
 START_TEST(test_niceness)
 {
 	static const char *const argv[] = { "/bin/sh", "-c", "[ $(nice) = 7 ]", NULL },
@@ -410,7 +410,7 @@ START_TEST(test_niceness)
 }
 END_TEST
 
-/* Until it is another program the child shares our memory; its user's other processes must not get at that. */
+/* Until exec, the child shares the parent's memory, which other processes of its user must not be able to read. */
 START_TEST(test_memory_is_guarded)
 {
 	static const char *const argv[] = { "/stuck", NULL };
@@ -444,8 +444,8 @@ START_TEST(test_memory_is_guarded)
 }
 END_TEST
 
-/* The kernel forgets the request to die with a parent when the user changes. */
-START_TEST(test_other_user_dies_with_us)
+/* The kernel clears the parent-death signal when the user changes. */
+START_TEST(test_child_of_another_user_dies_with_parent)
 {
 	int ends[2];
 	char byte;
@@ -498,18 +498,18 @@ main(void)
 
 	if (spawn_init() != 0)
 		return 1;
-	tcase_add_test(tcase, test_stages);
-	tcase_add_test(tcase, test_no_place_is_lost);
+	tcase_add_test(tcase, test_failure_at_each_stage);
+	tcase_add_test(tcase, test_message_slots_are_not_leaked);
 	tcase_add_test(tcase, test_late_start);
 	tcase_add_test(tcase, test_stuck_before_exec);
-	tcase_add_test(tcase, test_killed_at_birth);
+	tcase_add_test(tcase, test_child_killed_before_reporting);
 	tcase_add_test(tcase, test_input);
 	tcase_add_test(tcase, test_niceness);
 	privileged = can_switch_user();
 	if (privileged) {
-		tcase_add_test(tcase, test_identity);
+		tcase_add_test(tcase, test_privileges_are_dropped);
 		tcase_add_test(tcase, test_memory_is_guarded);
-		tcase_add_test(tcase, test_other_user_dies_with_us);
+		tcase_add_test(tcase, test_child_of_another_user_dies_with_parent);
 	} else {
 		print_skipped("tests that run as another user", "needs root with CAP_SETUID and CAP_SETGID");
 	}

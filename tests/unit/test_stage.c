@@ -109,7 +109,7 @@ START_TEST(numbers_are_read_and_written)
 }
 END_TEST
 
-START_TEST(names_have_one_spelling)
+START_TEST(names_have_one_encoding)
 {
 	static const char *const right[] = { "jobs/" JOB, "jobs/" JOB ".data", "tasks/4/b." JOB "_250",
 		"tasks/4/5j.878c2267bd76dfe7.-." JOB "-0000000017", "tasks/4/c." JOB "_17.needs.0-9,12",
@@ -256,7 +256,7 @@ main(void)
 	tcase_add_checked_fixture(tests, NULL, free_arena);
 	tcase_set_timeout(tests, 60);
 	tcase_add_test(tests, numbers_are_read_and_written);
-	tcase_add_test(tests, names_have_one_spelling);
+	tcase_add_test(tests, names_have_one_encoding);
 	tcase_add_test(tests, consecutive_members_share_a_mark);
 	tcase_add_test(tests, an_array_stores_its_template_once_per_block);
 	tcase_add_test(tests, large_items_get_their_own_texts);

@@ -382,7 +382,10 @@ START_TEST(class_registered)
 }
 END_TEST
 
-/* A refusal that no rule foresees (a quota, a server that sheds load) is told; it is not asked for again and again. */
+/*
+ * An unexpected error (a quota, or a server that sheds load) is reported to the caller instead of being retried
+ * forever.
+ */
 START_TEST(class_refused)
 {
 	struct zk_request multi = first_multi(1, false);
@@ -397,8 +400,8 @@ START_TEST(class_refused)
 }
 END_TEST
 
-/* Whoever gives each held task a group or a size of its own must not keep others from asking for less. */
-START_TEST(class_room)
+/* A client that gives each held task its own group or size must not block clients with simpler requirements. */
+START_TEST(class_limit_leaves_room_for_others)
 {
 	ck_assert(class_has_room("{\"v\":1,\"group\":\"a\"}", CLASSES_MAX - 1));
 	ck_assert(!class_has_room("{\"v\":1,\"group\":\"a\"}", CLASSES_MAX));
@@ -411,7 +414,7 @@ START_TEST(class_room)
 }
 END_TEST
 
-START_TEST(class_too_many)
+START_TEST(too_many_classes)
 {
 	struct zk_request multi = first_multi(1, false);
 
@@ -427,7 +430,7 @@ START_TEST(class_too_many)
 }
 END_TEST
 
-START_TEST(key_folder_refused)
+START_TEST(key_parent_refused)
 {
 	connect_session(1, true);
 	call_submit_key(10, 1, false, "mine");
@@ -451,7 +454,7 @@ START_TEST(quota_used_up)
 }
 END_TEST
 
-START_TEST(odd_answers_are_not_asked_for_at_once)
+START_TEST(unexpected_errors_are_retried_with_a_delay)
 {
 	struct task_id id = { .queue = "default", .seg = 4, .token = "aaaaaaaaaaaa" };
 
@@ -496,7 +499,7 @@ START_TEST(rolls_when_full)
 END_TEST
 
 /* Two submitters roll at once: the second gets BADVERSION and goes on in the next segment, without a read. */
-START_TEST(late_roller)
+START_TEST(concurrent_roll)
 {
 	struct zk_request multi = first_multi(1, false);
 
@@ -514,9 +517,10 @@ START_TEST(late_roller)
 END_TEST
 
 /*
- * The next segment is supposed once; when it is closed too, or is not there, or the tail was read long ago, it is read.
+ * The submitter guesses the next segment once. It reads the tail if that segment is closed or missing, or its last read
+ * is old.
  */
-START_TEST(supposed_tail)
+START_TEST(guessed_tail)
 {
 	struct zk_request multi = first_multi(1, false);
 
@@ -533,7 +537,7 @@ START_TEST(supposed_tail)
 }
 END_TEST
 
-/* Somebody has deleted the open segment: the refusal says who knows more. */
+/* The open segment was deleted manually. The error points the user to more information. */
 START_TEST(tail_without_segment)
 {
 	struct zk_request multi = first_multi(1, false);
@@ -551,8 +555,8 @@ START_TEST(tail_without_segment)
 }
 END_TEST
 
-/* The segment was closed while two groups were on their way: both are sent again, in order. */
-START_TEST(late_submitter)
+/* The segment was closed while two groups were in flight. Both are sent again, in order. */
+START_TEST(segment_closed_in_flight)
 {
 	struct zk_request a = first_multi(500, false), b = want(REQ_MULTI, 0);
 	struct op check = b.ops[0]; /* the plan is gone when it is refused */
@@ -600,7 +604,7 @@ START_TEST(no_queue)
 }
 END_TEST
 
-/* 400 segments stand, at most 200,000 tasks; counted, they are only 400 long-running ones. */
+/* There are 400 segments, which could hold 200,000 tasks. Counting shows that they hold only 400 long-running ones. */
 START_TEST(queue_full)
 {
 	static struct node segments[400];
@@ -636,7 +640,7 @@ START_TEST(queue_full)
 }
 END_TEST
 
-/* A small limit holds inside one segment, too: what we put there ourselves counts. */
+/* A small limit also applies within one segment, because the submitter counts its own tasks. */
 START_TEST(small_queue)
 {
 	static const struct node segment = { .kind = NODE_SEGMENT, .queue = "default" };
@@ -711,7 +715,10 @@ START_TEST(unknown_found_in_tasks)
 }
 END_TEST
 
-/* Not found: version 0 or 1 of done/<seg> = sent again by itself with the same token; 2 or gone = nobody knows. */
+/*
+ * The task is not found. If done/<seg> has version 0 or 1, it is sent again with the same token. If the version is 2 or
+ * the znode is gone, the outcome stays unknown.
+ */
 START_TEST(unknown_not_found)
 {
 	struct zk_request multi = first_multi(1, false);
@@ -742,7 +749,7 @@ START_TEST(unknown_not_found)
 }
 END_TEST
 
-/* The session is over and its request may still be on its way: the segment is closed before anything is believed. */
+/* A request of the expired session may still be in flight, so the segment is closed before the lookup is trusted. */
 START_TEST(unknown_in_an_old_session)
 {
 	struct zk_request multi = first_multi(1, false);
@@ -770,7 +777,7 @@ START_TEST(unknown_in_an_old_session)
 }
 END_TEST
 
-/* While the outcome in the old segment is unknown nothing goes to another one. */
+/* While an outcome in the old segment is unknown, no task is sent to another segment. */
 START_TEST(unknown_keeps_order)
 {
 	struct zk_request a = first_multi(500, false), b = want(REQ_MULTI, 0);
@@ -803,7 +810,7 @@ START_TEST(not_sent)
 }
 END_TEST
 
-START_TEST(forgotten)
+START_TEST(abandoned_call)
 {
 	call_submit(10, 1, false); /* before any session */
 	want_end();
@@ -825,7 +832,7 @@ START_TEST(forgotten)
 END_TEST
 
 /* A caller that was told "unknown" may have submitted the task again. Other tasks of the transaction must go on. */
-START_TEST(forgotten_is_not_sent_again)
+START_TEST(abandoned_task_is_not_sent_again)
 {
 	struct call call = { .kind = CALL_FORGET, .id = 10 };
 
@@ -886,7 +893,7 @@ START_TEST(key_exists)
 }
 END_TEST
 
-START_TEST(key_decides_unknown)
+START_TEST(key_resolves_unknown_outcome)
 {
 	connect_session(1, true);
 	call_submit_key(10, 1, false, "nightly");
@@ -950,7 +957,7 @@ START_TEST(wait_for_one)
 }
 END_TEST
 
-START_TEST(wait_for_no_task)
+START_TEST(wait_for_missing_task)
 {
 	connect_session(1, true);
 	call_ids(CALL_WAIT, 20, &id, 1);
@@ -1111,8 +1118,8 @@ START_TEST(cancel_live)
 }
 END_TEST
 
-/* The second look finds the other task: it gets a request of its own. */
-START_TEST(request_twice)
+/* The second lookup finds the other task, which gets a separate request. */
+START_TEST(second_lookup_gets_its_own_request)
 {
 	struct task_id ids[] = { id, id };
 	struct node tasks[] = { live(id.token), live("z3v9q7xa2m4t") };
@@ -1151,7 +1158,7 @@ START_TEST(request_twice)
 }
 END_TEST
 
-/* One listing and one write for all of a segment; who has ended, or was never there, is told so. */
+/* All tasks of a segment share one listing and one write. Finished and missing tasks are reported as such. */
 START_TEST(request_for_many)
 {
 	const struct task_id *ids = some_ids(600);
@@ -1196,7 +1203,7 @@ START_TEST(request_for_many)
 }
 END_TEST
 
-/* The same task twice, and another segment: each id has its answer. */
+/* The call names one task twice, and a task of another segment. Each id gets an answer. */
 START_TEST(request_by_segment)
 {
 	struct task_id ids[] = { id, id, id };
@@ -1219,7 +1226,7 @@ START_TEST(request_by_segment)
 }
 END_TEST
 
-/* Daemons have to write, too. */
+/* The requests must leave write capacity for the daemons. */
 START_TEST(requests_take_turns)
 {
 	static struct task_id ids[1000];
@@ -1264,8 +1271,8 @@ START_TEST(few_watches)
 }
 END_TEST
 
-/* What is not held is told without a write, unless something is about to hold it. */
-START_TEST(release_free)
+/* The answer needs no write, unless a hold on the task is pending. */
+START_TEST(release_of_a_task_that_is_not_held)
 {
 	static const struct {
 		enum {
@@ -1323,8 +1330,8 @@ START_TEST(release_free)
 }
 END_TEST
 
-/* Whoever gives up is told whether the request was sent. */
-START_TEST(cancel_forgotten)
+/* A caller that gives up learns whether the request was sent. */
+START_TEST(abandoned_cancel)
 {
 	struct call call = { .kind = CALL_FORGET, .id = 30 };
 	struct core_event event = { .kind = EV_CALL, .call = &call };
@@ -1346,10 +1353,9 @@ START_TEST(cancel_forgotten)
 END_TEST
 
 /*
- * The leader deletes a request as it was written only if it has cancelled all its tasks while they waited. Then no
- * result is read.
+ * The leader deletes a request unchanged only if it cancelled all its tasks while they waited. No result is read then.
  */
-START_TEST(cancelled)
+START_TEST(confirmed_cancel_reads_no_result)
 {
 	const struct task_id *ids = some_ids(3);
 
@@ -1380,7 +1386,7 @@ START_TEST(cancelled)
 }
 END_TEST
 
-START_TEST(cancelled_perhaps)
+START_TEST(unconfirmed_cancel)
 {
 	enum {
 		GONE,
@@ -1432,8 +1438,11 @@ START_TEST(cancelled_perhaps)
 }
 END_TEST
 
-/* One watch for all tasks of a request. The leader has held some and names those in it that run; at last it is gone. */
-START_TEST(held)
+/*
+ * One watch covers all tasks of a request. The leader holds some, leaves the running ones in the request, and finally
+ * deletes it.
+ */
+START_TEST(hold_is_confirmed)
 {
 	const struct task_id *ids = some_ids(3);
 	struct node children[] = { live(ids[0].token), live(ids[1].token), live(ids[2].token),
@@ -1472,10 +1481,10 @@ START_TEST(held)
 END_TEST
 
 /*
- * The request is gone. The task waits for its worker as long as that stands beside it; other tasks come and go there,
- * too.
+ * The request is gone. The task waits for its worker as long as its condition exists, while other tasks come and go
+ * there.
  */
-START_TEST(moved)
+START_TEST(move_is_confirmed)
 {
 	struct node children[] = { live(id.token), node_to("default", 4, id.token, "w1") };
 
@@ -1503,8 +1512,8 @@ START_TEST(moved)
 }
 END_TEST
 
-/* Once the request is gone nobody looks what became of the task: it may have run and ended since. */
-START_TEST(released)
+/* Once the request is gone, the task's state is not checked: the task may have run and ended since. */
+START_TEST(release_is_confirmed)
 {
 	connect_session(1, true);
 	call_request(CALL_RELEASED, &id, 1, id.token);
@@ -1520,8 +1529,8 @@ START_TEST(released)
 }
 END_TEST
 
-/* The request is gone: the leader has been there. What the task is like now tells whether it did anything. */
-START_TEST(settled)
+/* The leader has processed and deleted the request. The task's current state shows whether it had an effect. */
+START_TEST(task_state_shows_the_effect_of_a_request)
 {
 	static const struct {
 		int priority;
@@ -1598,7 +1607,7 @@ want_discard(int op_count)
 	return discard;
 }
 
-START_TEST(discarded)
+START_TEST(discard_dead_letter)
 {
 	struct task_id ids[] = { id, id };
 
@@ -1622,7 +1631,7 @@ START_TEST(discarded)
 }
 END_TEST
 
-/* One that cannot be read goes, too. Whoever gives up meanwhile is told that it may have gone. */
+/* An unreadable dead letter is deleted too. A caller that gives up meanwhile learns that it may have been deleted. */
 START_TEST(discard_unreadable)
 {
 	struct call call = { .kind = CALL_FORGET, .id = 30 };
@@ -1645,8 +1654,8 @@ START_TEST(discard_unreadable)
 }
 END_TEST
 
-/* The answer was lost: what is there now tells what became of it. */
-START_TEST(discard_doubted)
+/* The current state of the tree shows the outcome. */
+START_TEST(discard_with_a_lost_reply)
 {
 	connect_session(1, true);
 	call_request(CALL_DISCARD, &id, 1, NULL);
@@ -1680,8 +1689,8 @@ START_TEST(discard_doubted)
 }
 END_TEST
 
-/* Somebody else was faster, or there never was one. */
-START_TEST(discard_nothing)
+/* Another client was faster, or the dead letter never existed. */
+START_TEST(discard_missing_dead_letter)
 {
 	struct node task = live(id.token);
 
@@ -1766,16 +1775,16 @@ main(void)
 	tcase_add_test(tc, singles_share_a_multi);
 	tcase_add_test(tc, class_registered);
 	tcase_add_test(tc, class_refused);
-	tcase_add_test(tc, class_room);
-	tcase_add_test(tc, class_too_many);
-	tcase_add_test(tc, key_folder_refused);
+	tcase_add_test(tc, class_limit_leaves_room_for_others);
+	tcase_add_test(tc, too_many_classes);
+	tcase_add_test(tc, key_parent_refused);
 	tcase_add_test(tc, quota_used_up);
-	tcase_add_test(tc, odd_answers_are_not_asked_for_at_once);
+	tcase_add_test(tc, unexpected_errors_are_retried_with_a_delay);
 	tcase_add_test(tc, rolls_when_full);
-	tcase_add_test(tc, late_roller);
-	tcase_add_loop_test(tc, supposed_tail, 0, 3);
+	tcase_add_test(tc, concurrent_roll);
+	tcase_add_loop_test(tc, guessed_tail, 0, 3);
 	tcase_add_test(tc, tail_without_segment);
-	tcase_add_test(tc, late_submitter);
+	tcase_add_test(tc, segment_closed_in_flight);
 	tcase_add_loop_test(tc, no_queue, 0, 2);
 	tcase_add_loop_test(tc, queue_full, 0, 2);
 	tcase_add_test(tc, small_queue);
@@ -1784,32 +1793,32 @@ main(void)
 	tcase_add_loop_test(tc, unknown_in_an_old_session, 0, 3);
 	tcase_add_test(tc, unknown_keeps_order);
 	tcase_add_test(tc, not_sent);
-	tcase_add_test(tc, forgotten);
-	tcase_add_loop_test(tc, forgotten_is_not_sent_again, 0, 2);
+	tcase_add_test(tc, abandoned_call);
+	tcase_add_loop_test(tc, abandoned_task_is_not_sent_again, 0, 2);
 	tcase_add_loop_test(tc, key_exists, 0, 2);
-	tcase_add_loop_test(tc, key_decides_unknown, 0, 3);
+	tcase_add_loop_test(tc, key_resolves_unknown_outcome, 0, 3);
 	tcase_add_test(tc, wait_for_one);
-	tcase_add_loop_test(tc, wait_for_no_task, 0, 2);
+	tcase_add_loop_test(tc, wait_for_missing_task, 0, 2);
 	tcase_add_test(tc, wait_for_many);
 	tcase_add_test(tc, wait_over_a_new_session);
 	tcase_add_loop_test(tc, cancel_live, 0, 2);
-	tcase_add_loop_test(tc, request_twice, 0, 2);
+	tcase_add_loop_test(tc, second_lookup_gets_its_own_request, 0, 2);
 	tcase_add_test(tc, request_for_many);
 	tcase_add_test(tc, request_by_segment);
 	tcase_add_test(tc, requests_take_turns);
 	tcase_add_test(tc, few_watches);
-	tcase_add_loop_test(tc, release_free, 0, 11);
-	tcase_add_loop_test(tc, cancel_forgotten, 0, 2);
-	tcase_add_loop_test(tc, cancelled, 0, 2);
-	tcase_add_loop_test(tc, cancelled_perhaps, 0, 6);
-	tcase_add_test(tc, held);
-	tcase_add_test(tc, moved);
-	tcase_add_test(tc, released);
-	tcase_add_loop_test(tc, settled, 0, 8);
-	tcase_add_loop_test(tc, discarded, 0, 2);
-	tcase_add_loop_test(tc, discard_doubted, 0, 4);
+	tcase_add_loop_test(tc, release_of_a_task_that_is_not_held, 0, 11);
+	tcase_add_loop_test(tc, abandoned_cancel, 0, 2);
+	tcase_add_loop_test(tc, confirmed_cancel_reads_no_result, 0, 2);
+	tcase_add_loop_test(tc, unconfirmed_cancel, 0, 6);
+	tcase_add_test(tc, hold_is_confirmed);
+	tcase_add_test(tc, move_is_confirmed);
+	tcase_add_test(tc, release_is_confirmed);
+	tcase_add_loop_test(tc, task_state_shows_the_effect_of_a_request, 0, 8);
+	tcase_add_loop_test(tc, discard_dead_letter, 0, 2);
+	tcase_add_loop_test(tc, discard_with_a_lost_reply, 0, 4);
 	tcase_add_test(tc, discard_unreadable);
-	tcase_add_loop_test(tc, discard_nothing, 0, 2);
+	tcase_add_loop_test(tc, discard_missing_dead_letter, 0, 2);
 	tcase_add_test(tc, submitted_held);
 	tcase_add_test(tc, cancel_missing_task);
 	suite_add_tcase(suite, tc);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text of others on its way to a terminal. */
+/* Tests the sanitizing of untrusted text for terminals. */
 #include <check.h>
 #include <locale.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@ safe(const char *text)
 	return buffer;
 }
 
-START_TEST(shows_what_is_harmless)
+START_TEST(keeps_harmless_text)
 {
 	ck_assert_str_eq(safe("plain text"), "plain text");
 	ck_assert_str_eq(safe("Grüße, 世界 ☃"), "Grüße, 世界 ☃");
@@ -27,7 +27,7 @@ START_TEST(shows_what_is_harmless)
 }
 END_TEST
 
-START_TEST(escapes_the_rest)
+START_TEST(escapes_control_characters)
 {
 	static const struct {
 		const char *text, *shown;
@@ -63,7 +63,7 @@ START_TEST(escapes_the_rest)
 }
 END_TEST
 
-START_TEST(leaves_out_what_does_not_fit_whole)
+START_TEST(truncates_at_character_boundaries)
 {
 	char buffer[8];
 
@@ -131,7 +131,7 @@ streams_as(const char *text, const char *shown)
 	}
 }
 
-/* Progress bars and colours can be read; what else programs can do to a terminal is shown and does nothing. */
+/* Progress bars and colours pass through. All other control sequences are displayed in escaped form. */
 START_TEST(streams_colours_only)
 {
 	static const char *const pass[] = { "10%\r20%\x1b[K\r\x1b[2K30%\r\n", "\x1b[1;31mred\x1b[0m",
@@ -223,9 +223,9 @@ main(void)
 	Suite *suite = suite_create("terminal");
 	TCase *tcase = tcase_create("all");
 
-	tcase_add_test(tcase, shows_what_is_harmless);
-	tcase_add_test(tcase, escapes_the_rest);
-	tcase_add_test(tcase, leaves_out_what_does_not_fit_whole);
+	tcase_add_test(tcase, keeps_harmless_text);
+	tcase_add_test(tcase, escapes_control_characters);
+	tcase_add_test(tcase, truncates_at_character_boundaries);
 	tcase_add_test(tcase, cuts_to_a_width);
 	tcase_add_test(tcase, streams_in_pieces);
 	tcase_add_test(tcase, streams_colours_only);

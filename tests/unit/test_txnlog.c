@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The reader of ZooKeeper's transaction log, on files that are whole, cut, damaged, doubled and missing. */
+/* Tests the reader of ZooKeeper's transaction log on complete, truncated, damaged, duplicated and missing files. */
 #include "config.h"
 
 #include <check.h>
@@ -126,7 +126,7 @@ audited(void)
 	return server;
 }
 
-START_TEST(test_whole)
+START_TEST(test_complete_log)
 {
 	put("log.1", good, good_len);
 	struct told told = read_all();
@@ -143,7 +143,7 @@ START_TEST(test_whole)
 }
 END_TEST
 
-START_TEST(test_zeros)
+START_TEST(test_zero_padding)
 {
 	size_t len = good_len + 65536;
 	unsigned char *padded = xcalloc(1, len);
@@ -189,7 +189,7 @@ judged_from(int from)
 	return verdict;
 }
 
-START_TEST(test_not_empty)
+START_TEST(test_log_starts_with_a_populated_tree)
 {
 	put("log.1", good, good_len);
 	for (int from = 0; from < 60; from++) {
@@ -201,7 +201,7 @@ START_TEST(test_not_empty)
 }
 END_TEST
 
-START_TEST(test_torn)
+START_TEST(test_truncated_last_record)
 {
 	const size_t last = record_at(59);
 
@@ -215,7 +215,7 @@ START_TEST(test_torn)
 }
 END_TEST
 
-START_TEST(test_damaged)
+START_TEST(test_checksum_mismatch)
 {
 	good[record_at(30) + 40] ^= 1;
 	put("log.1", good, good_len);
@@ -233,7 +233,7 @@ START_TEST(test_damaged)
 }
 END_TEST
 
-START_TEST(test_no_log)
+START_TEST(test_no_log_files)
 {
 	const char *folders[] = { folder };
 	char *why = NULL;
@@ -272,7 +272,7 @@ START_TEST(test_gap)
 }
 END_TEST
 
-/* The server cut its log back and began a new file: what the old one holds beyond that never was. */
+/* The server truncated its log and began a new file. Later records in the old file were never committed. */
 START_TEST(test_superseded)
 {
 	unsigned char *other = xcalloc(1, good_len);
@@ -290,7 +290,7 @@ START_TEST(test_superseded)
 }
 END_TEST
 
-/* A server that comes back writes what it knows already once more, into the same file. */
+/* A restarted server writes transactions that it already has into the same file again. */
 START_TEST(test_repeated)
 {
 	const size_t from = record_at(20), to = record_at(40), len = good_len + (to - from);
@@ -318,8 +318,8 @@ START_TEST(test_repeated)
 }
 END_TEST
 
-/* Files were purged: what was there before is not known. */
-START_TEST(test_began_before)
+/* Earlier files were purged, so the initial state is unknown. */
+START_TEST(test_purged_files)
 {
 	unsigned char *other = xcalloc(1, good_len);
 	const size_t from = record_at(30);
@@ -336,8 +336,8 @@ START_TEST(test_began_before)
 }
 END_TEST
 
-/* A transaction that the ensemble never committed: its checksum is right, and the tree is not the server's. */
-START_TEST(test_phantom)
+/* The ensemble never committed this transaction: its checksum is valid, but the tree differs from the server's. */
+START_TEST(test_uncommitted_transaction)
 {
 	unsigned char *data = NULL, *body;
 	size_t at = 0, len = 0;
@@ -412,8 +412,8 @@ add_record(int64_t session, int64_t zxid, bool end, const char *ephemeral, bool 
 }
 
 /*
- * A leader that had lost the others ended sessions, and nobody but its own log ever knew; they went on under the next
- * leader. What is known to have been committed still counts.
+ * A partitioned leader expired sessions, which only its own log records; they continued under the next leader.
+ * Transactions that are known to be committed still count.
  */
 START_TEST(test_end_of_epoch)
 {
@@ -447,8 +447,8 @@ START_TEST(test_end_of_epoch)
 END_TEST
 
 /*
- * Servers that form an ensemble for the first time snapshot what is there then: nothing, or what one of them had
- * before.
+ * Servers that form an ensemble for the first time take a snapshot of their state: empty, or the earlier data of one of
+ * them.
  */
 START_TEST(test_first_epoch)
 {
@@ -509,9 +509,10 @@ END_TEST
 int
 main(void)
 {
-	const TTest *const tests[] = { test_whole, test_not_empty, test_zeros, test_torn, test_damaged, test_no_log,
-		test_gap, test_superseded, test_repeated, test_began_before, test_phantom, test_end_of_epoch,
-		test_first_epoch, test_short_bodies, test_bounds };
+	const TTest *const tests[] = { test_complete_log, test_log_starts_with_a_populated_tree, test_zero_padding,
+		test_truncated_last_record, test_checksum_mismatch, test_no_log_files, test_gap, test_superseded,
+		test_repeated, test_purged_files, test_uncommitted_transaction, test_end_of_epoch, test_first_epoch,
+		test_short_bodies, test_bounds };
 	Suite *suite = suite_create("txnlog");
 	TCase *cases = tcase_create("txnlog");
 	SRunner *runner = srunner_create(suite);

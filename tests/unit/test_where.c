@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expressions over labels: what holds, the one spelling, what is wrong and where. */
+/* Tests label expressions: evaluation, the canonical form, and errors with their positions. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +29,7 @@ holds(const char *text)
 	return where_holds(&where, &labels);
 }
 
-START_TEST(test_holds)
+START_TEST(test_evaluation)
 {
 	static const char *const right[] = {
 		"",
@@ -88,7 +88,7 @@ START_TEST(test_holds)
 }
 END_TEST
 
-START_TEST(test_spelling)
+START_TEST(test_canonical_form)
 {
 	static const char *const pairs[][2] = {
 		{ "", "" },
@@ -115,8 +115,8 @@ START_TEST(test_spelling)
 }
 END_TEST
 
-/* Short as it was written, too long with its spaces. */
-START_TEST(test_spelling_too_long)
+/* The expression fits as written, but not with the spaces of its canonical form. */
+START_TEST(test_canonical_form_too_long)
 {
 	struct where where;
 	char text[WHERE_MAX + 1], spelled[WHERE_MAX + 1];
@@ -132,7 +132,7 @@ START_TEST(test_spelling_too_long)
 }
 END_TEST
 
-START_TEST(test_wrong)
+START_TEST(test_syntax_errors)
 {
 	static const struct {
 		const char *text;
@@ -170,7 +170,7 @@ START_TEST(test_wrong)
 }
 END_TEST
 
-START_TEST(test_too_much)
+START_TEST(test_size_limits)
 {
 	char text[WHERE_MAX + 2];
 	struct where where;
@@ -244,11 +244,11 @@ main(void)
 	Suite *suite = suite_create("where");
 	TCase *tcase = tcase_create("where");
 
-	tcase_add_test(tcase, test_holds);
-	tcase_add_test(tcase, test_spelling);
-	tcase_add_test(tcase, test_spelling_too_long);
-	tcase_add_test(tcase, test_wrong);
-	tcase_add_test(tcase, test_too_much);
+	tcase_add_test(tcase, test_evaluation);
+	tcase_add_test(tcase, test_canonical_form);
+	tcase_add_test(tcase, test_canonical_form_too_long);
+	tcase_add_test(tcase, test_syntax_errors);
+	tcase_add_test(tcase, test_size_limits);
 	tcase_add_test(tcase, test_labels);
 	tcase_add_test(tcase, test_pinned);
 	suite_add_tcase(suite, tcase);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The core's requests as paths and bytes, and raw replies as the core's. */
+/* Tests the encoding of the core's requests as paths and bytes, and the decoding of raw replies. */
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +30,7 @@ teardown(void)
 
 static const struct task_name task = { .priority = 5, .class_hash = 0xab, .token = "k3v9q7xa2m4t", .seq = 17 };
 
-START_TEST(a_multi)
+START_TEST(encodes_a_multi)
 {
 	struct record text = { .kind = REC_TASK, .task = { .text = "{\"noop\":true}", .len = 13 } };
 	struct raw_request raw;
@@ -58,7 +58,7 @@ START_TEST(a_multi)
 }
 END_TEST
 
-START_TEST(reads)
+START_TEST(encodes_reads)
 {
 	struct raw_request raw;
 
@@ -253,8 +253,8 @@ main(void)
 	TCase *cases = tcase_create("wire");
 
 	tcase_add_checked_fixture(cases, setup, teardown);
-	tcase_add_test(cases, a_multi);
-	tcase_add_test(cases, reads);
+	tcase_add_test(cases, encodes_a_multi);
+	tcase_add_test(cases, encodes_reads);
 	tcase_add_test(cases, refused_before_sending);
 	tcase_add_test(cases, replies_to_get);
 	tcase_add_test(cases, replies_to_list);

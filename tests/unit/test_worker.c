@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker's coordinator, answered by hand: what it asks for, in which order, and what it makes of each answer. */
+/* Tests a worker's coordinator with scripted replies: its requests, their order, and its reaction to each reply. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -440,8 +440,10 @@ START_TEST(hooks_of_the_queue)
 }
 END_TEST
 
-/* Somebody deletes the claim of a running task. The leader is told, or the task would hang: it does not list the
- * folder. But only when nothing of the attempt runs any more, as the task is then assigned again. */
+/*
+ * An operator deletes the claim of a running task. The worker must report that, because the leader does not list its
+ * claims and the task would hang. It reports only after the attempt has stopped, because the task is then reassigned.
+ */
 START_TEST(claim_deleted_by_hand)
 {
 	struct node children[] = { live(1) };
@@ -465,8 +467,9 @@ START_TEST(claim_deleted_by_hand)
 }
 END_TEST
 
-/* One listing that was answered late, as the servers stood still for a while: the next one does not wait ten times
- * as long again. */
+/*
+ * One listing is answered late because the servers stalled. The next listing is not delayed by ten times that duration.
+ */
 START_TEST(late_listing)
 {
 	struct node children[] = { live(1) };
@@ -484,8 +487,8 @@ START_TEST(late_listing)
 }
 END_TEST
 
-/* A claim that was said to be gone is there all the same: it goes, and its task is not started again. */
-START_TEST(claim_left_by_a_lie)
+/* A claim that was reported as deleted still exists. The worker deletes it and does not start its task again. */
+START_TEST(claim_wrongly_reported_as_deleted)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
@@ -503,10 +506,10 @@ START_TEST(claim_left_by_a_lie)
 END_TEST
 
 /*
- * Many short tasks: a multi for each would cost the ensemble more than they do. Where nothing else waits, nothing is
- * held back.
+ * One multi per short task would cost the ensemble more than the task itself. If no other task waits, no result is
+ * delayed.
  */
-START_TEST(what_ends_while_others_wait_leaves_together)
+START_TEST(results_are_batched_while_tasks_wait)
 {
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(2, "bbbbbbbbbbbb", 5, 1),
 		claim(3, "cccccccccccc", 5, 1), claim(4, "dddddddddddd", 5, 1), claim(5, "eeeeeeeeeeee", 5, 1),
@@ -537,7 +540,7 @@ START_TEST(what_ends_while_others_wait_leaves_together)
 }
 END_TEST
 
-/* The reply of a finish batch is lost; the report in the folder tells that it was applied. */
+/* The reply to a finish batch is lost. The report in the worker's znode shows that it was applied. */
 START_TEST(lost_finish_that_was_applied)
 {
 	register_first();
@@ -583,7 +586,10 @@ START_TEST(lost_finish_that_was_not_applied)
 }
 END_TEST
 
-/* The session is lost; on return the claim is not there any more: what runs is stopped, its end is dropped. */
+/*
+ * The session is lost, and the claim is gone when the worker reconnects. The attempt is stopped and its outcome
+ * discarded.
+ */
 START_TEST(session_lost_and_claim_revoked)
 {
 	register_first();
@@ -614,7 +620,7 @@ START_TEST(session_lost_and_claim_revoked)
 }
 END_TEST
 
-START_TEST(what_a_finish_answers_to_each_code)
+START_TEST(finish_handles_each_error_code)
 {
 	register_first();
 	/* The claim is gone: the result counts for nothing. */
@@ -711,7 +717,7 @@ exits(uint64_t n, int exit_code)
 	step(&event);
 }
 
-START_TEST(a_failure_is_tried_again)
+START_TEST(a_failure_is_retried)
 {
 	register_first();
 	run_asking(1, "aaaaaaaaaaaa", NULL, ON_LOST_REQUEUE);
@@ -746,7 +752,7 @@ START_TEST(a_failure_is_tried_again)
 }
 END_TEST
 
-/* Refused, the same is sent again: with the same delay, set or created as the tree wants it. */
+/* A rejected retry record is sent again with the same delay, as a set or a create, whichever the tree requires. */
 START_TEST(a_retry_record_is_refused)
 {
 	register_first();
@@ -775,8 +781,8 @@ START_TEST(a_retry_record_is_refused)
 }
 END_TEST
 
-/* What cannot be known of earlier runs is taken for the worse: no endless retries of what nobody can count. */
-START_TEST(an_unreadable_past_is_a_bad_one)
+/* If earlier attempts cannot be counted, the worker assumes the worst, which prevents endless retries. */
+START_TEST(unreadable_retry_record_is_treated_as_the_worst_case)
 {
 	register_first();
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 2) };
@@ -793,7 +799,10 @@ START_TEST(an_unreadable_past_is_a_bad_one)
 }
 END_TEST
 
-/* Where no process can be started it is no fault of the task's; but it must not come back at once, for ever. */
+/*
+ * A task is not blamed when no process can be created, but it must not bounce back to this worker forever without a
+ * delay.
+ */
 START_TEST(cannot_be_started_here)
 {
 	static const enum end_reason reasons[] = { END_SPAWN_FAILED, END_UNAVAILABLE };
@@ -812,10 +821,10 @@ START_TEST(cannot_be_started_here)
 END_TEST
 
 /*
- * A worker holds nothing itself: the retry record asks the leader to. Other ends of an attempt do not, and what the
- * record asked for already it goes on asking for.
+ * A worker never holds a task itself; the retry record asks the leader to. Other outcomes do not request a hold, but
+ * keep a request that the record already has.
  */
-START_TEST(a_lapsed_lease_holds)
+START_TEST(expired_lease_requests_a_hold)
 {
 	static const struct {
 		enum end_reason reason;
@@ -840,9 +849,11 @@ START_TEST(a_lapsed_lease_holds)
 }
 END_TEST
 
-/* A stranger has put znodes below a task: they are deleted, then the result is recorded. Where one cannot be
- * deleted the result is kept here, with an alarm, and tried again. */
-START_TEST(strangers_below_a_task)
+/*
+ * Foreign znodes under a task are deleted before the result is recorded. If one cannot be deleted, the worker keeps the
+ * result, raises an alarm and retries.
+ */
+START_TEST(foreign_znodes_under_a_task)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
@@ -895,7 +906,7 @@ START_TEST(failure_is_logged)
 }
 END_TEST
 
-/* Another coordinator of this incarnation has registered: this one ends. */
+/* Another coordinator of this incarnation has registered, so this one exits. */
 START_TEST(second_coordinator)
 {
 	register_first();
@@ -930,10 +941,10 @@ START_TEST(starts_by_priority)
 END_TEST
 
 /*
- * Both slots are taken for long: people are told at once that a third task waits here. What starts at once costs no
+ * Both slots are busy for long, so the worker reports at once that a third task waits. An immediate start costs no
  * report.
  */
-START_TEST(who_waits_here_is_told)
+START_TEST(waiting_claim_is_reported)
 {
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(2, "bbbbbbbbbbbb", 5, 1),
 		claim(3, "cccccccccccc", 5, 1), claim(4, "dddddddddddd", 5, 1) };
@@ -964,10 +975,9 @@ START_TEST(who_waits_here_is_told)
 END_TEST
 
 /*
- * Of two claims the one that can start at once leaves the free slot to the more urgent one, whose task must still be
- * read; but not for long.
+ * A task that could start leaves the free slot to a more urgent one whose data is still being read, but only briefly.
  */
-START_TEST(urgent_one_is_read)
+START_TEST(free_slot_waits_for_the_urgent_task)
 {
 	register_first();
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 2, 1), claim(2, "bbbbbbbbbbbb", 9, 1),
@@ -992,7 +1002,8 @@ START_TEST(urgent_one_is_read)
 END_TEST
 
 /*
- * Number 2 of an assign that was refused, or of a claim that vanished before it was seen: reported as returned, once.
+ * Claim number 2 belongs to a failed assignment, or vanished before the worker saw it. It is reported as returned,
+ * once.
  */
 START_TEST(gaps_are_returned)
 {
@@ -1016,7 +1027,7 @@ START_TEST(gaps_are_returned)
 }
 END_TEST
 
-/* A new leader numbers claims from far above; what lies between is no work that came back. */
+/* A new leader starts its claim numbers much higher. The numbers in between do not count as returned tasks. */
 START_TEST(gap_between_leaders)
 {
 	uint64_t first = CLAIMS_PER_LEADER + 1;
@@ -1080,7 +1091,10 @@ count_effects(enum effect_kind kind)
 	return count;
 }
 
-/* On two slots five start at once beside a process. What has ended at once is heard first, then told in one request. */
+/*
+ * With two slots, five no-ops start at once beside a process. Their immediate ends are collected and written in one
+ * request.
+ */
 START_TEST(no_ops_take_no_slot)
 {
 	static const char noop[] = "{\"noop\":true}", process[] = "{\"argv\":[\"true\"]}";
@@ -1169,8 +1183,8 @@ claims_in(const struct zk_request *multi)
 	return text;
 }
 
-/* Their end alone takes tasks out of the znode; the last one deletes it. */
-START_TEST(ends_of_many)
+/* Finishing a task suffices to remove it from the range claim. The last task deletes the znode. */
+START_TEST(range_claim_is_deleted_with_its_last_task)
 {
 	run_five();
 	ended(2, STATE_DONE, END_NONE, 0);
@@ -1187,8 +1201,8 @@ START_TEST(ends_of_many)
 }
 END_TEST
 
-/* What goes back, and what has something to say, leaves the others, who get another znode. */
-START_TEST(many_part)
+/* A task that is returned or has a message leaves the range claim, and the other tasks get a new znode. */
+START_TEST(range_claim_is_split)
 {
 	struct core_event event;
 
@@ -1219,10 +1233,10 @@ START_TEST(many_part)
 END_TEST
 
 /*
- * The znode is not what we thought: nothing is sent before the folder has been listed. What is claimed by another znode
- * then leaves that one, what is claimed by none was revoked.
+ * The znode has changed unexpectedly, so nothing is sent until the claims have been listed. A task that another znode
+ * now claims is removed from that one; a task without a claim was revoked.
  */
-START_TEST(znode_of_many_is_gone)
+START_TEST(range_claim_is_gone)
 {
 	run_five();
 	ended(1, STATE_DONE, END_NONE, 0);
@@ -1243,7 +1257,7 @@ START_TEST(znode_of_many_is_gone)
 }
 END_TEST
 
-/* A server that sheds load refuses to read the task: that says nothing about the task, which is read again, later. */
+/* An overloaded server refuses to read the task. That implies nothing about the task, so it is read again later. */
 START_TEST(read_is_refused)
 {
 	register_first();
@@ -1263,8 +1277,7 @@ START_TEST(read_is_refused)
 END_TEST
 
 /*
- * A mark that is refused for an odd reason (a quota) is tried again later: neither at once nor after a new
- * registration.
+ * A start mark that fails unexpectedly (a quota) is retried after a delay, not at once, and needs no new registration.
  */
 START_TEST(mark_is_refused)
 {
@@ -1289,7 +1302,7 @@ START_TEST(mark_is_refused)
 }
 END_TEST
 
-/* A suspect is marked before it starts; the lost reply of the mark shows as BADVERSION. */
+/* A suspect is marked before it starts. If the reply is lost, the repeated mark fails with BADVERSION. */
 START_TEST(suspect_is_marked_first)
 {
 	register_first();
@@ -1318,8 +1331,7 @@ START_TEST(suspect_is_marked_first)
 END_TEST
 
 /*
- * Nothing exclusive starts when the lease is too old; a proof is sent, then it starts. The idle worker sends nothing
- * but a report a minute.
+ * An exclusive task starts only after an old lease has been renewed. An idle worker sends only one report per minute.
  */
 START_TEST(lease_is_renewed_before_a_start)
 {
@@ -1413,8 +1425,8 @@ answer_report(int64_t mtime_ms)
 }
 
 /*
- * What waits here for a slot until it is too late to start ends. One that has run before does not, nor does what runs.
- * The servers' clock counts: before a report has told of it nothing starts, and nothing ends.
+ * A task that misses its start deadline while it waits for a slot ends, unless it has run before. Running tasks are
+ * unaffected. The servers' clock applies, so nothing starts or ends until a report has revealed that clock.
  */
 START_TEST(too_late_to_start)
 {
@@ -1456,10 +1468,10 @@ START_TEST(too_late_to_start)
 END_TEST
 
 /*
- * An order without a claim goes in the next multi. When that is refused because of something else, the order is looked
- * for again: nothing else might ever make the worker list its folder.
+ * An order without a claim is deleted in the next multi. If that fails for another reason, the worker looks for the
+ * order again, because nothing else might ever trigger a listing.
  */
-START_TEST(orphan_beside_a_refusal)
+START_TEST(stale_order_survives_a_failed_multi)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
@@ -1487,8 +1499,8 @@ START_TEST(orphan_beside_a_refusal)
 }
 END_TEST
 
-/* What tasks say goes into their claims: together, seldom, and never for what does not run. */
-START_TEST(said)
+/* Messages are written in batches, infrequently, and only for running tasks. */
+START_TEST(task_messages_are_written_to_claims)
 {
 	register_first();
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(2, "bbbbbbbbbbbb", 5, 1),
@@ -1576,8 +1588,8 @@ load_disk(uint64_t free_bytes)
 }
 
 /*
- * Without room for output: what runs goes on, what has not started goes back, and nothing new is started before there
- * is clearly room again.
+ * Without space for output, running tasks continue and unstarted ones are returned. Nothing starts until there is
+ * clearly enough space again.
  */
 START_TEST(disk_full)
 {
@@ -1659,8 +1671,8 @@ start_of(uint64_t n)
 	return NULL;
 }
 
-/* A task of two slots waits for both. Smaller ones of lower priority pass it meanwhile, but not for ever. */
-START_TEST(a_large_task_is_passed_for_a_while)
+/* A two-slot task waits for both slots. Smaller tasks of lower priority overtake it, but only for a limited time. */
+START_TEST(a_large_task_is_overtaken_for_a_while)
 {
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
@@ -1692,10 +1704,10 @@ START_TEST(a_large_task_is_passed_for_a_while)
 END_TEST
 
 /*
- * A task of another class was given its turn: older tasks that come after it do not start before it. Those of its own
- * class do.
+ * The leader gave a task of another class its turn. Older tasks assigned after it do not overtake it, unless they are
+ * of its own class.
  */
-START_TEST(older_ones_of_another_class_come_later)
+START_TEST(older_tasks_of_another_class_start_later)
 {
 	struct node children[] = { live(1), claim_of(1, 11, 5), claim_of(2, 11, 5), claim_of(3, 12, 5),
 		claim_of(4, 11, 5), claim_of(5, 12, 5) };
@@ -1719,9 +1731,10 @@ START_TEST(older_ones_of_another_class_come_later)
 END_TEST
 
 /*
- * Half a slot each, and parts of one thing; a task that wants whole ones waits for them. What it got is what was free.
+ * Tasks take half a slot and a fraction of one device each. A task that needs whole devices waits, and gets only free
+ * ones.
  */
-START_TEST(single_things_are_chosen)
+START_TEST(indexed_resources_are_allocated)
 {
 	register_first();
 	struct node children[] = { live(1), claim_of(1, 12, 5), claim_of(2, 12, 5), claim_of(3, 13, 5),
@@ -1754,10 +1767,10 @@ START_TEST(single_things_are_chosen)
 END_TEST
 
 /*
- * Each thing is shared by somebody: what wants more than is left of any goes back after a while, as another worker may
- * have it.
+ * Every device is partly in use. A task that needs more than any has left is returned after a while, so that another
+ * worker can run it.
  */
-START_TEST(what_finds_only_parts_goes_back)
+START_TEST(task_without_a_free_device_is_returned)
 {
 	register_first();
 	struct node children[] = { live(1), claim_of(1, 12, 5), claim_of(2, 12, 5), claim_of(3, 12, 5) };
@@ -1782,7 +1795,7 @@ START_TEST(what_finds_only_parts_goes_back)
 }
 END_TEST
 
-/* What an earlier coordinator gave to attempts is theirs until they end. */
+/* Resources that an earlier coordinator granted to attempts stay allocated until those attempts end. */
 START_TEST(grants_survive_a_restart)
 {
 	struct grant grant = { .need.slots = UNIT + UNIT / 2, .things = { "b" } };
@@ -1815,8 +1828,8 @@ START_TEST(grants_survive_a_restart)
 }
 END_TEST
 
-/* A task that needs more than there is, or what there is not, is not held. */
-START_TEST(what_can_never_fit_goes_back)
+/* The task needs more than the worker has, or a resource that it lacks. */
+START_TEST(task_that_can_never_fit_is_returned)
 {
 	register_first();
 	struct node children[] = { live(1), claim_of(1, 12, 5), claim_of(2, 13, 5), claim_of(3, 14, 5) };
@@ -1901,8 +1914,8 @@ START_TEST(signal_order)
 END_TEST
 
 /*
- * A task is to run elsewhere: one that waits goes back at once; one that runs is warned and stopped, and its run, which
- * is in the record, counts for nothing. Somebody who cancels it meanwhile does not wait for that.
+ * A task must move: if it waits, it is returned at once; if it runs, it is warned and stopped, and the recorded attempt
+ * does not count. A cancellation meanwhile does not wait for the move.
  */
 START_TEST(requeue_order)
 {
@@ -1953,8 +1966,8 @@ START_TEST(requeue_order)
 }
 END_TEST
 
-/* SIGTERM: what has not started goes back, what runs finishes, then the worker leaves. */
-START_TEST(drains)
+/* Unstarted tasks are returned, running ones finish, and then the worker deregisters. */
+START_TEST(sigterm_drains_the_worker)
 {
 	register_first();
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(2, "bbbbbbbbbbbb", 5, 1),
@@ -2002,8 +2015,8 @@ START_TEST(drains)
 }
 END_TEST
 
-/* What was given to it while it left goes back, to the last one. */
-START_TEST(claims_that_come_while_it_leaves)
+/* Every task that is assigned while the worker deregisters is returned. */
+START_TEST(claims_during_shutdown_are_returned)
 {
 	const struct node first = claim(2, "aaaaaaaaaaaax0", 5, 1);
 	const struct node late[] = { claim(1, "bbbbbbbbbbbb", 5, 1), claim_of_many(&first, 5) };
@@ -2082,8 +2095,8 @@ kills(int64_t grace_ms, bool warn)
 }
 
 /*
- * What runs may end, until the deadline, which counts from the writing; the worker stays, and takes tasks again
- * afterwards.
+ * Running tasks may finish until the deadline, which counts from when the drain was written. The worker stays up, and
+ * accepts tasks again afterwards.
  */
 START_TEST(drained_and_resumed)
 {
@@ -2124,8 +2137,8 @@ START_TEST(drained_and_resumed)
 }
 END_TEST
 
-/* Stopped with a warning, or at once. */
-START_TEST(drained_of_what_runs)
+/* The tasks are stopped after a warning, or at once. */
+START_TEST(drain_stops_running_tasks)
 {
 	run_two_of_three();
 	drain_changed();
@@ -2143,10 +2156,10 @@ START_TEST(drained_of_what_runs)
 END_TEST
 
 /*
- * It begins while that stands: nothing is started, and it goes again, with the exit code that no service manager
- * answers with another start.
+ * The worker starts while a drain exists. It starts no task, and exits with the code that service managers do not
+ * restart.
  */
-START_TEST(drained_before_it_began)
+START_TEST(drained_before_startup)
 {
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 
@@ -2194,8 +2207,11 @@ load(double load1, uint64_t memory_mib, uint64_t disk_mib)
 	step(&event);
 }
 
-/* Beyond a limit it takes nothing, which the leader is told at once, and until it is well back. */
-START_TEST(beyond_limits)
+/*
+ * Above a limit, the worker accepts no tasks and reports that at once. It recovers only when it is well below the
+ * limit.
+ */
+START_TEST(unhealthy_beyond_limits)
 {
 	register_first();
 	load(9.0, 1000, 5000);
@@ -2238,8 +2254,8 @@ START_TEST(beyond_limits)
 }
 END_TEST
 
-/* It stays unfit, but why is another thing now: who looks is to see that, too. */
-START_TEST(another_reason)
+/* The worker stays unhealthy for a different reason, which must be visible too. */
+START_TEST(changed_health_reason_is_reported)
 {
 	static const char why[] = "health command: fan stands still";
 
@@ -2296,8 +2312,8 @@ START_TEST(health_is_reported_without_watchdog)
 }
 END_TEST
 
-/* A machine that may be sick takes nothing before its health command has said that it is not. */
-START_TEST(not_yet_examined)
+/* The worker accepts no tasks until its health command has succeeded. */
+START_TEST(no_tasks_before_the_first_health_check)
 {
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 	const char *why = "its health command has not finished yet";
@@ -2325,7 +2341,7 @@ START_TEST(not_yet_examined)
 }
 END_TEST
 
-/* A clock that is ahead makes no report one from the future for longer than it takes to see that. */
+/* A fast clock dates reports in the future only until the worker has detected the offset. */
 START_TEST(clock_ahead)
 {
 	register_first();
@@ -2341,8 +2357,8 @@ START_TEST(clock_ahead)
 }
 END_TEST
 
-/* Who has spoilt its entry has taken it off the list of workers: it is made anew. */
-START_TEST(entry_changed)
+/* A damaged entry removes the worker from the list of workers, so the worker recreates it. */
+START_TEST(damaged_entry_is_recreated)
 {
 	struct core_event event = { .kind = EV_WATCH,
 		.watch = { .kind = WATCH_CHANGED, .node = node_of_worker(NODE_WORKER, "w1") } };
@@ -2378,7 +2394,7 @@ report_all(void)
 		answer(REQ_MULTI, NODE_FOLDER, RC_OK);
 }
 
-/* A dead mount that only some tasks name does not keep the others from the worker. */
+/* A dead mount that only some tasks use does not keep other tasks off the worker. */
 START_TEST(cannot_start_some_tasks)
 {
 	register_first();
@@ -2462,8 +2478,8 @@ START_TEST(restarted_coordinator)
 }
 END_TEST
 
-/* What runs goes on; in the same session the worker is registered anew. */
-START_TEST(other_queues)
+/* Running tasks continue, and the worker registers again in the same session. */
+START_TEST(changed_queues)
 {
 	static const char *const names[] = { "default", "render", NULL };
 	struct core_event event = { .kind = EV_QUEUES,
@@ -2495,7 +2511,7 @@ START_TEST(other_queues)
 }
 END_TEST
 
-/* Nothing is registered before the runner has said what can be served. */
+/* The worker does not register until the runner has reported which queues it can serve. */
 START_TEST(queues_unknown)
 {
 	static const char *const names[] = { NULL };
@@ -2525,8 +2541,8 @@ probed(bool dead)
 	step(&event);
 }
 
-/* An earlier life of this worker is dead: its name is taken over and its claims are given back. */
-START_TEST(dead_life)
+/* An earlier incarnation of this worker is dead. The worker takes over its name and returns its claims. */
+START_TEST(dead_incarnation)
 {
 	static const struct range waiting = { 6, 7 };
 	struct record holder = { .kind = REC_WORKER }, report = { .kind = REC_REPORT };
@@ -2596,9 +2612,11 @@ START_TEST(dead_life)
 }
 END_TEST
 
-/* A host name with another boot id may be another machine of that name: its worker is not taken for dead, and
- * its claims are not given back. */
-START_TEST(namesake_machine)
+/*
+ * The same host name with another boot id may be another machine. Its worker is not considered dead, and its claims are
+ * not returned.
+ */
+START_TEST(machine_with_the_same_host_name)
 {
 	struct record holder = { .kind = REC_WORKER }, report = { .kind = REC_REPORT };
 
@@ -2632,7 +2650,7 @@ START_TEST(namesake_machine)
 }
 END_TEST
 
-/* Another worker has the name: said once, and waited for. */
+/* Another worker has this name. The worker logs that once, and waits. */
 START_TEST(name_is_taken)
 {
 	struct record holder = { .kind = REC_WORKER };
@@ -2670,7 +2688,7 @@ START_TEST(second_stop_grants_the_kill_grace)
 }
 END_TEST
 
-/* A second SIGTERM while ZooKeeper is away: it does not wait for ever. */
+/* After a second SIGTERM, the worker does not wait forever for an unreachable ZooKeeper. */
 START_TEST(stops_without_zookeeper)
 {
 	register_first();
@@ -2742,64 +2760,64 @@ main(void)
 	tcase_add_test(tests, lost_finish_that_was_applied);
 	tcase_add_test(tests, lost_finish_that_was_not_applied);
 	tcase_add_test(tests, session_lost_and_claim_revoked);
-	tcase_add_test(tests, what_a_finish_answers_to_each_code);
-	tcase_add_test(tests, a_failure_is_tried_again);
+	tcase_add_test(tests, finish_handles_each_error_code);
+	tcase_add_test(tests, a_failure_is_retried);
 	tcase_add_test(tests, a_retry_record_is_refused);
-	tcase_add_test(tests, an_unreadable_past_is_a_bad_one);
+	tcase_add_test(tests, unreadable_retry_record_is_treated_as_the_worst_case);
 	tcase_add_loop_test(tests, cannot_be_started_here, 0, 2);
-	tcase_add_loop_test(tests, a_lapsed_lease_holds, 0, 4);
-	tcase_add_test(tests, strangers_below_a_task);
+	tcase_add_loop_test(tests, expired_lease_requests_a_hold, 0, 4);
+	tcase_add_test(tests, foreign_znodes_under_a_task);
 	tcase_add_test(tests, second_coordinator);
 	tcase_add_test(tests, failure_is_logged);
 	tcase_add_test(tests, starts_by_priority);
-	tcase_add_test(tests, who_waits_here_is_told);
-	tcase_add_test(tests, urgent_one_is_read);
-	tcase_add_test(tests, claim_left_by_a_lie);
+	tcase_add_test(tests, waiting_claim_is_reported);
+	tcase_add_test(tests, free_slot_waits_for_the_urgent_task);
+	tcase_add_test(tests, claim_wrongly_reported_as_deleted);
 	tcase_add_test(tests, gaps_are_returned);
 	tcase_add_test(tests, gap_between_leaders);
 	tcase_add_test(tests, batch_is_read_once);
 	tcase_add_test(tests, no_ops_take_no_slot);
-	tcase_add_test(tests, ends_of_many);
-	tcase_add_test(tests, many_part);
-	tcase_add_test(tests, znode_of_many_is_gone);
+	tcase_add_test(tests, range_claim_is_deleted_with_its_last_task);
+	tcase_add_test(tests, range_claim_is_split);
+	tcase_add_test(tests, range_claim_is_gone);
 	tcase_add_test(tests, suspect_is_marked_first);
 	tcase_add_test(tests, mark_is_refused);
 	tcase_add_test(tests, read_is_refused);
 	tcase_add_test(tests, lease_is_renewed_before_a_start);
 	tcase_add_test(tests, orders);
 	tcase_add_test(tests, too_late_to_start);
-	tcase_add_test(tests, orphan_beside_a_refusal);
+	tcase_add_test(tests, stale_order_survives_a_failed_multi);
 	tcase_add_test(tests, signal_order);
 	tcase_add_test(tests, requeue_order);
 	tcase_add_test(tests, disk_full);
-	tcase_add_test(tests, a_large_task_is_passed_for_a_while);
-	tcase_add_test(tests, older_ones_of_another_class_come_later);
-	tcase_add_test(tests, single_things_are_chosen);
-	tcase_add_test(tests, what_finds_only_parts_goes_back);
+	tcase_add_test(tests, a_large_task_is_overtaken_for_a_while);
+	tcase_add_test(tests, older_tasks_of_another_class_start_later);
+	tcase_add_test(tests, indexed_resources_are_allocated);
+	tcase_add_test(tests, task_without_a_free_device_is_returned);
 	tcase_add_test(tests, grants_survive_a_restart);
-	tcase_add_test(tests, what_can_never_fit_goes_back);
-	tcase_add_test(tests, said);
-	tcase_add_test(tests, drains);
-	tcase_add_test(tests, claims_that_come_while_it_leaves);
+	tcase_add_test(tests, task_that_can_never_fit_is_returned);
+	tcase_add_test(tests, task_messages_are_written_to_claims);
+	tcase_add_test(tests, sigterm_drains_the_worker);
+	tcase_add_test(tests, claims_during_shutdown_are_returned);
 	tcase_add_test(tests, drained_and_resumed);
-	tcase_add_test(tests, drained_of_what_runs);
-	tcase_add_test(tests, drained_before_it_began);
-	tcase_add_test(tests, beyond_limits);
-	tcase_add_test(tests, another_reason);
+	tcase_add_test(tests, drain_stops_running_tasks);
+	tcase_add_test(tests, drained_before_startup);
+	tcase_add_test(tests, unhealthy_beyond_limits);
+	tcase_add_test(tests, changed_health_reason_is_reported);
 	tcase_add_test(tests, health_is_reported_without_watchdog);
-	tcase_add_test(tests, not_yet_examined);
+	tcase_add_test(tests, no_tasks_before_the_first_health_check);
 	tcase_add_test(tests, clock_ahead);
-	tcase_add_test(tests, entry_changed);
+	tcase_add_test(tests, damaged_entry_is_recreated);
 	tcase_add_test(tests, cannot_start_tasks);
 	tcase_add_test(tests, cannot_start_some_tasks);
 	tcase_add_test(tests, restarted_coordinator);
 	tcase_add_test(tests, claim_deleted_by_hand);
 	tcase_add_test(tests, late_listing);
-	tcase_add_test(tests, what_ends_while_others_wait_leaves_together);
-	tcase_add_test(tests, other_queues);
+	tcase_add_test(tests, results_are_batched_while_tasks_wait);
+	tcase_add_test(tests, changed_queues);
 	tcase_add_test(tests, queues_unknown);
-	tcase_add_test(tests, dead_life);
-	tcase_add_test(tests, namesake_machine);
+	tcase_add_test(tests, dead_incarnation);
+	tcase_add_test(tests, machine_with_the_same_host_name);
 	tcase_add_test(tests, name_is_taken);
 	tcase_add_test(tests, second_stop_grants_the_kill_grace);
 	tcase_add_test(tests, stops_without_zookeeper);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life of a handle (zk/zk.c) over a client library that this test plays: whatever that does or leaves
- * undone, each request is answered once, and the owner is told in order.
+ * Tests the lifecycle of a handle (zk/zk.c), with the test acting as the client library. Whatever the library does or
+ * omits, each request is answered once and the owner gets its events in order.
  */
 #include <check.h>
 #include <poll.h>
@@ -335,7 +335,7 @@ end(const char *want)
 
 /* ---- stories ---- */
 
-START_TEST(loss_and_return)
+START_TEST(disconnect_and_reconnect)
 {
 	begin();
 	for (int i = 0; i < 3; i++)
@@ -357,7 +357,7 @@ START_TEST(loss_and_return)
 }
 END_TEST
 
-/* The library does not always say that it lost the connection: only that it is connected again. */
+/* The library does not always report a lost connection; sometimes it reports only the reconnection. */
 START_TEST(unannounced_loss)
 {
 	begin();
@@ -403,7 +403,7 @@ expire(void)
 	return pause;
 }
 
-/* Each that ends early makes the pause before the next one longer, until one lasts. */
+/* Each session that ends early lengthens the delay before the next, until one lasts. */
 START_TEST(short_sessions)
 {
 	int longest = 0;
@@ -425,7 +425,7 @@ START_TEST(short_sessions)
 }
 END_TEST
 
-/* Servers that never restore a session are not taken for busy ones. */
+/* Servers that never restore a session are not mistaken for overloaded ones. */
 START_TEST(sessions_never_restored)
 {
 	begin();
@@ -450,7 +450,7 @@ START_TEST(replies_that_came_before_the_end_count)
 }
 END_TEST
 
-START_TEST(new_session_on_order)
+START_TEST(new_session_on_request)
 {
 	begin();
 	send_get();
@@ -478,7 +478,7 @@ START_TEST(credential_refused)
 }
 END_TEST
 
-/* Neither answered nor lost: the library forgot it. */
+/* The library neither answers the request nor reports it as lost. */
 START_TEST(a_request_that_is_never_answered)
 {
 	begin();
@@ -493,7 +493,7 @@ START_TEST(a_request_that_is_never_answered)
 }
 END_TEST
 
-/* The library says that it is connected but never told us. */
+/* The library's state is connected, but it never sent the event. */
 START_TEST(a_connection_that_is_never_announced)
 {
 	begin();
@@ -525,7 +525,7 @@ START_TEST(half_sent)
 }
 END_TEST
 
-START_TEST(the_window)
+START_TEST(requests_in_flight_are_limited)
 {
 	begin();
 	for (int i = 0; i < REQUESTS_IN_FLIGHT_MAX + 3; i++)
@@ -557,7 +557,7 @@ START_TEST(the_window)
 }
 END_TEST
 
-START_TEST(a_bounded_turn)
+START_TEST(dispatch_is_bounded)
 {
 	begin();
 	for (int round = 0; round < 2; round++) {
@@ -612,10 +612,9 @@ START_TEST(sent_from_callbacks)
 END_TEST
 
 /*
- * An overloaded server threw a request away unread: who asked may ask again, after a pause, and the connection is as
- * good as ever.
+ * An overloaded server discarded a request unread. The caller may retry after a delay, and the connection stays usable.
  */
-START_TEST(thrown_away)
+START_TEST(throttled_request)
 {
 	begin();
 	send_get();
@@ -724,7 +723,7 @@ START_TEST(held_requests_do_not_reach_an_unchecked_tree)
 }
 END_TEST
 
-/* Nothing is created in it, also if it is looked at again. */
+/* Nothing is created in such a tree, even after it is checked again. */
 START_TEST(tree_of_another_format)
 {
 	root = "/zkq";
@@ -765,7 +764,7 @@ START_TEST(no_write_to_another_format)
 }
 END_TEST
 
-START_TEST(keys_of_a_living_session)
+START_TEST(keys_of_an_open_session)
 {
 	begin();
 	ck_assert_int_eq(zk_set_auth(zk, ""), 0);
@@ -782,7 +781,7 @@ START_TEST(keys_of_a_living_session)
 }
 END_TEST
 
-START_TEST(literals)
+START_TEST(address_literals)
 {
 	resolves("127.0.0.1", "127.0.0.1:2181");
 	resolves("127.0.0.1:1,127.0.0.2:2", "127.0.0.1:1,127.0.0.2:2,127.0.0.1:1");
@@ -844,28 +843,28 @@ main(void)
 
 	tcase_add_checked_fixture(cases, setup, NULL);
 	tcase_set_timeout(cases, 60);
-	tcase_add_test(cases, loss_and_return);
+	tcase_add_test(cases, disconnect_and_reconnect);
 	tcase_add_test(cases, unannounced_loss);
 	tcase_add_test(cases, expiry);
 	tcase_add_test(cases, short_sessions);
 	tcase_add_test(cases, sessions_never_restored);
 	tcase_add_test(cases, replies_that_came_before_the_end_count);
-	tcase_add_test(cases, new_session_on_order);
+	tcase_add_test(cases, new_session_on_request);
 	tcase_add_test(cases, credential_refused);
 	tcase_add_test(cases, a_request_that_is_never_answered);
 	tcase_add_test(cases, a_connection_that_is_never_announced);
 	tcase_add_test(cases, half_sent);
-	tcase_add_test(cases, the_window);
-	tcase_add_test(cases, a_bounded_turn);
+	tcase_add_test(cases, requests_in_flight_are_limited);
+	tcase_add_test(cases, dispatch_is_bounded);
 	tcase_add_test(cases, creates_wait_for_the_keys);
 	tcase_add_test(cases, held_requests_do_not_reach_an_unchecked_tree);
 	tcase_add_test(cases, tree_of_another_format);
 	tcase_add_test(cases, no_write_to_another_format);
-	tcase_add_test(cases, keys_of_a_living_session);
+	tcase_add_test(cases, keys_of_an_open_session);
 	tcase_add_test(cases, freed_with_requests);
 	tcase_add_test(cases, sent_from_callbacks);
-	tcase_add_test(cases, thrown_away);
-	tcase_add_test(cases, literals);
+	tcase_add_test(cases, throttled_request);
+	tcase_add_test(cases, address_literals);
 	tcase_add_test(cases, requests_measured_and_copied);
 	suite_add_tcase(suite, cases);
 	SRunner *runner = srunner_create(suite);
