@@ -46,7 +46,6 @@ function resolveTime(text) {
 
 /** The request of task.list for the filters that get(name) returns. */
 export const listRequest = (get, count) => ({
-	summary: true, // names the queues that may not be read, instead of failing
 	scope: 'all',
 	newest_first: true,
 	fields: FIELDS,
@@ -108,17 +107,24 @@ function filters() {
 	);
 }
 
-export function render({ list, overview }) {
+/** The list of all queues fails if one of them may not be read, so the others are offered one by one. */
+const readableQueues = ({ queues }) =>
+	h(
+		'p.inline',
+		S.chooseQueue,
+		queues.filter(queue => !queue.unreadable).map(({ name }) => link(amend({ queue: name }), name)),
+	);
+
+export function render({ list, overview, errors }) {
+	if (errors.list && overview?.queues.some(queue => queue.unreadable)) return readableQueues(overview);
 	if (!list) return null;
 	const items = list.items.filter(item => !item.error);
 	const depth = Number(param('depth')) || MAX_EXAMINED;
-	const unreadable = Object.keys(list.unreadable ?? {});
 	const total = list.matching ?? (Number(param('from')) || 0) + items.length + (list.truncated ? 1 : 0);
 	return [
 		headline(
 			S.title(total, list.unexamined || list.truncated, param('state') || FILTERS.some(param)),
 			overview && T.overview.totals(overview.summary),
-			unreadable.length > 0 && ' ' + T.state.unreadable(unreadable)[1],
 		),
 		filters(),
 		table(

@@ -161,7 +161,7 @@ function footer(isOpen, end) {
 	if (!log.attempt) return S.notStarted;
 	if (end?.incomplete) return h('span.amber', end.source === 'tail' && S.tailOnly, end.incomplete.message);
 	if (!log.following) return h('button.link', { onclick: resume }, isOpen ? S.resume : S.toEnd);
-	return isOpen ? h('span', h('span.dot.blue'), S.following) : end && !log.last ? S.empty : S.complete;
+	return isOpen ? h('span', h('span.dot.blue'), S.following) : !end ? T.loading : log.last ? S.complete : S.empty;
 }
 
 /** attempts: latest first. end: the reply of task.output, once the output has ended. */
@@ -215,7 +215,9 @@ export function outputPane(task, attempt, attempts, end) {
 				'aria-label': S.title,
 			},
 			windowNumbers().map(number => lineRow(number, shown?.started ?? shown?.claimed)),
-			isOpen && log.top >= lastWindow() && h('span.cursor'),
+			attempt && !end && !log.last
+				? h('p.second', S.waiting)
+				: isOpen && log.top >= lastWindow() && h('span.cursor'),
 		),
 		h('div.inline', footer(isOpen, end)),
 	);

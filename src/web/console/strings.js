@@ -110,8 +110,7 @@ export const T = {
 		],
 		unreadable: names => [
 			`Permission denied for ${count(names.length, 'queue')}.`,
-			`All lists and totals omit ${list(names)}. ` +
-				'Start zkq web with another access key to see more.',
+			`All figures omit ${list(names)}. ` + 'Start zkq web with another access key to see more.',
 		],
 		zookeeperLost: time => [
 			'ZooKeeper is not responding.',
@@ -225,6 +224,7 @@ export const T = {
 				: capitalize(atLeast(more, count(n, 'job or task', 'jobs and tasks'))) +
 					(filtered ? ' found.' : '.'),
 		all: 'all',
+		chooseQueue: 'Choose a queue that you may read:',
 		removeFilter: 'Remove this filter',
 		hint: 'For more filters, press / and type queue:etl since:2h',
 	},
@@ -345,6 +345,7 @@ export const T = {
 		following: 'Following the output. Scroll up to stop.',
 		resume: 'Follow the output',
 		toEnd: 'Go to the end',
+		waiting: 'Waiting for output…',
 		notStarted: 'The task has not started.',
 		empty: 'This attempt wrote no output.',
 		complete: 'End of the output.',
