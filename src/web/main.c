@@ -19,6 +19,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/notify.h"
+#include "base/output.h"
 #include "core/util/alloc.h"
 #include "io/listener.h"
 #include "io/loop.h"
@@ -287,10 +288,7 @@ write_link(const char *port, const char *key)
 		printf("https://%s/#key=%s\n", host, key);
 	else
 		printf("%s://%s:%s/#key=%s\n", settings.tls_cert ? "https" : "http", host, port, key);
-	if (fflush(stdout) == 0)
-		return EXIT_OK;
-	log_error("cannot write the link to standard output");
-	return EXIT_IO;
+	return output_lost() ? EXIT_IO : EXIT_OK;
 }
 
 /* ---- serving ---- */
@@ -377,8 +375,8 @@ serve(int fd, const char *key)
 	return code;
 }
 
-int
-main(int argc, char **argv)
+static int
+run_server(int argc, char **argv)
 {
 	const int operand = options_parse(&options, argc, argv);
 	const struct passwd *user = getpwuid(geteuid());
@@ -395,7 +393,6 @@ main(int argc, char **argv)
 	if (complete_address() != EXIT_OK)
 		return EXIT_USAGE;
 	json_set_alloc_funcs(xmalloc, free);
-	signal(SIGPIPE, SIG_IGN);
 	log_open(options.program, log_level);
 	log_set_format(log_format);
 	notify_open();
@@ -415,4 +412,11 @@ main(int argc, char **argv)
 	if (fd < 0)
 		log_error("cannot listen on %s: %s; choose another address with --http-address", settings.address, why);
 	return fd < 0 ? EXIT_SYSTEM : serve(fd, key);
+}
+
+int
+main(int argc, char **argv)
+{
+	output_open();
+	return output_close(options.program, run_server(argc, argv), EXIT_IO);
 }

@@ -448,7 +448,7 @@ for text in ("", "x", "1.5", "0x1", "99999999999999999999", "1000000001"):
     Command("a limit of %r" % text, ["$ZKQ", "limit", "set", "db", text], 64, "must be a number from 0 to 1000000000")
 for text in ("", "0", "-1", "1001", "x"):
     Command("weight %r" % text, ["$ZKQ", "queue", "set", "--weight=" + text, "default"], 64, "must be a number from 1 to 1000")
-Command("a wrong task where no server is", ["$ZKQ", "submit", "--zk=127.0.0.1:1", "--where=((", "true"], 64, "option '--where': the name of a label")
+Command("a wrong task where no server is", ["$ZKQ", "submit", "--zk=127.0.0.1:1", "--where=((", "true"], 64, "option '--where': expected a label name")
 Command("all that can be said of places", ["$ZKQ", "submit", "--dry-run", "--cpus=0.50", "--mem=1G", "--res=gpu", "--res=disk=1.5", "--where=ssd&&zone==eu",
         "--not-on=w2,w1", "--not-on=w1", "--spread=zone:2", "--group=a b", "--limit=db:3", "--mutex=api", "--policy=nearest", "--near=48.85,2.35",
         "--preemptible", "true"], 0, None,
