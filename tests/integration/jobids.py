@@ -49,7 +49,7 @@ class JobIds(unittest.TestCase):
         self.cluster.wait(lambda: len(ledger.lines()) == 2, 30, "two members run")
         self.assertEqual(zkq("cancel", "--signal=USR1", job).stdout, job + "  2 members signalled\n")
         self.cluster.wait(lambda: len(ledger.lines()) == 4, 30, "both have received the signal")
-        self.assertIn("6 members changed; 2 not", zkq("update", "-p", "7", job).stdout)
+        self.assertIn("6 members changed; 2 unchanged", zkq("update", "-p", "7", job).stdout)
         self.assertEqual([item["priority"] for item in self.items("status", job + "[2-3]")], [5, 7])
         self.assertEqual(zkq("cancel", "last[8]").stdout, job + "[8]  cancelled\n")
         self.assertIn("5 members have not started yet", zkq("logs", job, code=1).stderr)

@@ -322,6 +322,6 @@ job_options_warn_left_out(const json_t *reply)
 		    get_string(worker, "name"));
 	}
 	json_object_foreach (groups, reason, names)
-		cli_message("warning: workers skipped (%s): %s", reason, json_string_value(names));
+		cli_message("warning: skipping workers that are %s: %s", reason, json_string_value(names));
 	json_decref(groups);
 }
