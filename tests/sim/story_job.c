@@ -272,6 +272,26 @@ START_TEST(a_job_expires_unless_it_has_started)
 }
 END_TEST
 
+/*
+ * The second member expires while it waits for the first, so it has no place under the limit. The first one becomes
+ * ready 1 to 4 ms later, while the leader writes that failure or has not counted it yet. It must not start.
+ */
+START_TEST(an_expired_member_stops_its_job_at_once)
+{
+	char job[300], at[25], by[25];
+
+	begin(1, 4, 1);
+	time_write(ensemble_time_ms(cluster->ensemble) + 5000, by);
+	time_write(ensemble_time_ms(cluster->ensemble) + 5001 + _i / 2, at);
+	snprintf(job, sizeof job,
+	    "{'max_running':1,'max_fails':0,'stages':[{'numbers':'1','task':{'start_at':'%s'," SUCCEEDS "}},"
+	    "{'numbers':'2','task':{'start_by':'%s',%s}}]}",
+	    at, by, _i % 2 ? "'final':true" : "'needs':'1'");
+	user_submit_job(s1, job);
+	end_with("failed skipped expired");
+}
+END_TEST
+
 /* The parent of the marks has been deleted by hand: the worker, or the leader that cancels, creates it again. */
 START_TEST(marks_get_their_parent_back)
 {
@@ -310,6 +330,7 @@ story_job(void)
 	tcase_add_test(tcase, a_job_that_never_started_is_cancelled_with_its_final_task);
 	tcase_add_loop_test(tcase, jobs_wait_for_each_other, 0, 3);
 	tcase_add_loop_test(tcase, a_job_expires_unless_it_has_started, 0, 2);
+	tcase_add_loop_test(tcase, an_expired_member_stops_its_job_at_once, 0, 8);
 	tcase_add_loop_test(tcase, marks_get_their_parent_back, 0, 2);
 	tcase_set_timeout(tcase, 60);
 	suite_add_tcase(suite, tcase);

@@ -207,6 +207,8 @@ start_task_change(struct dispatcher *d, struct request_item *asked, const struct
 	asked->request->out++;
 	asked->request->queue->requests.out++;
 	asked->request->queue->requests.preparing++;
+	if (work == &end_work && task->job && !task->is_job)
+		job_set_failing(d->tree, task, task_state_is_failure(asked->request->end));
 	if (reads)
 		task_payload_read(d->tree, asked->text, task, on_text_read, asked);
 	else

@@ -89,7 +89,7 @@ job_free(struct tree *tree, struct job *job)
 {
 	struct barrier *barrier, *next;
 
-	assert(!job->entry && !job->live && !job->unsettled && !job->admitted);
+	assert(!job->entry && !job->live && !job->unsettled && !job->admitted && !job->failing);
 	for (int i = 0; i < job->pinned_count; i++) {
 		struct segment *segment = segment_find(job->queue, job->pinned[i]);
 
@@ -132,6 +132,16 @@ job_failures(const struct job *job)
 	for (unsigned state = STATE_FAILED; state < STATES; state++)
 		failures += task_state_is_failure(state) ? job->marks[state] : 0;
 	return failures;
+}
+
+void
+job_set_failing(struct tree *tree, struct task *task, bool failing)
+{
+	if (task->failing == failing)
+		return;
+	task->job->failing += failing - task->failing;
+	task->failing = failing;
+	job_changed(tree, task->job);
 }
 
 struct rec_job
@@ -384,6 +394,7 @@ job_marks_listed(struct tree *tree, struct segment *segment, const struct zk_rep
 
 		job->unsettled--;
 		job->admitted -= gone->admitted;
+		job->failing -= gone->failing;
 		if (block_of(job, gone->number)->ends[gone->number % MULTI_TASKS_MAX] == MEMBER_UNSETTLED)
 			set_end(tree, job, gone->number, MEMBER_DONE);
 		job_changed(tree, job);
@@ -414,9 +425,10 @@ await_mark(struct tree *tree, const struct task *task)
 	struct job *job = task->job;
 
 	*(struct member_exit *)array_add(&segment->exits, &segment->exit_count, &segment->exit_room,
-	    sizeof *segment->exits) = (struct member_exit){ job, task->number, task->admitted };
+	    sizeof *segment->exits) = (struct member_exit){ job, task->number, task->admitted, task->failing };
 	job->unsettled++;
 	job->admitted += task->admitted;
+	job->failing += task->failing;
 	block_of(job, task->number)->ends[task->number % MULTI_TASKS_MAX] = MEMBER_UNSETTLED;
 	if (segment->gone) {
 		job_marks_listed(tree, segment, NULL, false);
@@ -475,6 +487,7 @@ job_task_count(struct tree *tree, struct task *task, int more)
 			job->first_gated = task->number / MULTI_TASKS_MAX;
 	} else if (task->phase == TASK_CLAIMED) {
 		job->claimed += more;
+		job_set_failing(tree, task, false); /* it was assigned after all, so the leader does not end it */
 	}
 	if (task->is_job || more < 0 || task->phase == TASK_UNREAD || task->phase == TASK_DOUBT ||
 	    task->phase == TASK_ENDING)
@@ -505,4 +518,5 @@ job_task_gone(struct tree *tree, struct task *task, bool ended)
 	if (ended && task->segment->retries_listed)
 		await_mark(tree, task);
 	job_admit(tree, task, false);
+	job_set_failing(tree, task, false);
 }

@@ -71,6 +71,7 @@ struct job {
 	uint32_t block_count;
 	int live, unsettled, gated, claimed;
 	int admitted;      /* members that count against the limit: admitted ones, even while unsettled */
+	int failing;       /* members that the leader is ending as failed, until they are settled */
 	int marks[STATES]; /* number of end marks per state */
 	uint32_t *pinned;  /* segments that hold the job's end marks, and must be kept */
 	int pinned_count, pinned_room;
@@ -90,7 +91,7 @@ struct job {
 struct member_exit {
 	struct job *job;
 	uint32_t number;
-	bool admitted;
+	bool admitted, failing;
 };
 
 /* Returns the job that a token, or the token of a member, belongs to; NULL if it is not known. */
@@ -107,6 +108,11 @@ struct task *job_first_member(const struct job *job);
 int job_setting(const struct job *job, enum condition_kind kind, int absent);
 /* Returns how many members count against max-fails. */
 int job_failures(const struct job *job);
+/*
+ * Sets task->failing of a member and updates the job's count. The leader must set it before it writes a failure of an
+ * unclaimed member, because such a member may have no place under the limit that would hold back the others.
+ */
+void job_set_failing(struct tree *tree, struct task *task, bool failing);
 /* Returns the size, counts, start time and limits of a known job. Running members are not counted. */
 struct rec_job job_summary(const struct job *job);
 /* Returns whether all members have ended and their final states are known. */

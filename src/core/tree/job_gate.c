@@ -95,6 +95,18 @@ choose_stop(const struct job *job, const struct request *end, bool open)
 	return (struct job_stop){ .state = STATE_WAITING };
 }
 
+/*
+ * Returns whether the job will exceed max-fails once the failures that the leader is writing have been counted. It is
+ * too early to skip members then, because the transaction may still fail, but too late to assign them.
+ */
+static bool
+is_about_to_stop(const struct job *job)
+{
+	const int tolerated = job_setting(job, CONDITION_MAX_FAILS, INT_MAX) - job_failures(job);
+
+	return tolerated >= 0 && job->failing > tolerated;
+}
+
 /* ---- members ---- */
 
 /* Takes members out of the ready lists, the highest numbers first, until no more than "most" are admitted. */
@@ -131,7 +143,7 @@ update_gate(struct tree *tree, struct job *job)
 {
 	struct task *entry = job->entry;
 	const int64_t by_ms = job->known && entry ? condition_start_by_ms(entry) : 0;
-	int limit = job_setting(job, CONDITION_MAX_RUNNING, INT_MAX);
+	int limit = is_about_to_stop(job) ? 0 : job_setting(job, CONDITION_MAX_RUNNING, INT_MAX);
 	bool open = job->known && entry && !condition_holds(entry) && !condition_blocks(entry) &&
 	    !condition_start_ms(tree, entry);
 

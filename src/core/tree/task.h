@@ -58,6 +58,7 @@ struct task {
 	bool whole : 1;           /* as in struct task_name */
 	bool is_job : 1;          /* the entry task of a job */
 	bool admitted : 1;        /* counts against the limit of its job */
+	bool failing : 1;         /* a member that the leader is ending as failed; counted in job.failing */
 	bool quarantine_said : 1; /* the quarantine has been logged */
 	bool awaited : 1;         /* other tasks depend on this one (awaited.h) */
 	bool aged : 1;            /* the creation time has been requested (age.h) */

@@ -59,7 +59,7 @@ struct job {
 	int counts[STATES]; /* number of members in each state */
 	int live_ordinary;  /* live members that are not final */
 	int claimed;        /* members that have a claim */
-	int failed_claims;  /* members that failed with a claim, or because their worker was down */
+	int failed;         /* members that count towards max-fails */
 	uint8_t *states;    /* by member number; retention may remove the results before the job ends */
 	uint32_t room;
 	char *met; /* cache of the last "needs" condition found to be met; a whole stage shares it */
@@ -268,9 +268,9 @@ check_limits(struct step *step, const struct job *job, const struct task *task)
 		finding_fault(step, "J3", "member %s is assigned while %d others have a claim; the limit is %ld",
 		    audit_task_words(task), job->claimed, max_running);
 	else if (max_fails >= 0 && job->complete && !task->final &&
-	    job->failed_claims + job->claimed >= max_fails + max_running)
+	    job->failed + job->claimed >= max_fails + max_running)
 		finding_fault(step, "J3", "member %s is assigned after %d members have failed; the limit is %ld",
-		    audit_task_words(task), job->failed_claims, max_fails);
+		    audit_task_words(task), job->failed, max_fails);
 }
 
 /* Returns the first member in ranges such as "0-9,12" that has not ended as the condition requires, or -1. */
@@ -376,7 +376,7 @@ member_deleted(struct step *step, struct job *job, const struct task *task, uint
 		    audit_task_words(task));
 	if (member_state(job, number) == LIVE_MEMBER)
 		job->live_ordinary -= !task->final;
-	job->failed_claims += state == STATE_LOST || (task->takes_place && state >= STATE_FAILED);
+	job->failed += state >= STATE_FAILED;
 	job->changed_ms = step->txn->wall_ms;
 	set_member_state(job, number, state);
 }
