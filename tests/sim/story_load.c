@@ -317,8 +317,7 @@ START_TEST(trivial_tasks_do_not_hide_failures)
 
 	story_cluster(story)->conf.broken_us = 1200000;
 	story_cluster(story)->conf.trivial_ppm = 250000;
-	/* The bound depends on which tasks are trivial, so that must not change with the requests of the start-up. */
-	rng_seed(&story_cluster(story)->agenda.rng, 1);
+	rng_seed(&story_cluster(story)->agenda.rng, (uint64_t)_i);
 	story_cluster(story)->conf.task_min_us = story_cluster(story)->conf.task_max_us = 20 * SECOND_US;
 	user_submit(story_actor(story, "s1"), 250, true, PRIORITY_DEFAULT, CLASS_EXCLUSIVE);
 	story_run_ms(story, 120000);
@@ -516,7 +515,7 @@ story_load(void)
 	tcase_add_test(tcase, finished_batches_delay_no_task);
 	tcase_add_loop_test(tcase, worker_that_fails_all_tasks_is_avoided, 0, 2);
 	tcase_add_loop_test(tcase, worker_that_fails_slowly_is_avoided, 0, 3);
-	tcase_add_test(tcase, trivial_tasks_do_not_hide_failures);
+	tcase_add_loop_test(tcase, trivial_tasks_do_not_hide_failures, 0, 16);
 	tcase_add_test(tcase, all_fail_slowly_everywhere);
 	tcase_add_loop_test(tcase, urgent_task_leaves_a_stalled_worker, 0, 4);
 	tcase_add_test(tcase, healthy_worker_is_busy);

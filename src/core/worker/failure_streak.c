@@ -26,30 +26,32 @@ is_failing(const struct cached_class *class)
 }
 
 /*
- * Returns whether a success is ignored. A task that ends long before the point at which others fail is no evidence that
- * the problem is gone. Such successes end a streak only if they outnumber its failures, as they do where a few tasks
- * reach their time limit.
+ * Returns whether a successful task ended long before the point at which others fail. That is weak evidence that the
+ * problem is gone, so such successes end a streak only if more of them come in a row than it has failures, as they do
+ * where a few tasks reach their time limit.
  */
 static bool
 is_inconclusive(const struct class_streak *streak, int64_t run_ms)
 {
-	return streak->ignored < streak->failed && streak->run_ms >= SETTLED_MS && run_ms < streak->run_ms / 2;
+	return streak->run_ms >= SETTLED_MS && run_ms < streak->run_ms / 2;
 }
 
 static void
 record_success(struct worker *worker, struct cached_class *class, int64_t run_ms)
 {
 	struct class_streak *streak = &class->streak;
+	const bool inconclusive = is_inconclusive(streak, run_ms);
 
-	if (is_inconclusive(streak, run_ms)) {
+	if (inconclusive && streak->ignored < streak->failed) {
 		streak->ignored++;
 		return;
 	}
 	if (is_failing(class))
 		plan_note(worker->plan, NOTICE, "worker %s: tasks of class %016llx of queue %s succeed here again",
 		    worker->name, (unsigned long long)class->hash, class->queue);
+	/* A worst streak of STREAK_MIN turns the detection off, which one lucky run of short tasks must not do. */
 	if (streak->failed > streak->worst)
-		streak->worst = streak->failed;
+		streak->worst = inconclusive ? streak->worst + 1 : streak->failed;
 	streak->failed = streak->ignored = 0;
 	streak->pause_ms = 0;
 	streak->well_ms = worker->now_ms;
@@ -74,6 +76,7 @@ record_failure(struct worker *worker, struct cached_class *class)
 	struct class_streak *streak = &class->streak;
 	bool before = is_failing(class);
 
+	streak->ignored = 0;
 	if (streak->failed < STREAK_MAX)
 		streak->failed++;
 	if (before || !is_failing(class))

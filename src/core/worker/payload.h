@@ -53,7 +53,7 @@ struct cached_class {
 	uint32_t passed; /* the last start round in which the class was skipped */
 	struct class_streak {
 		int failed, worst;          /* as in struct streak */
-		int ignored;                /* short successes that did not end the streak */
+		int ignored;                /* short successes since the last failure */
 		unsigned well;              /* successes counted since worst became nonzero */
 		int64_t well_ms;            /* time of the last success; 0 = none */
 		int64_t run_ms;             /* run time of the last failed task */
