@@ -81,9 +81,20 @@ thread_call_new(struct event_base *base, void (*run)(void *context), void (*back
 		.run = run,
 		.back = back,
 		.context = context };
-	if (call->request_fd < 0 || call->done_fd < 0 || loop_readable(base, call->done_fd, on_completed, call) != 0)
-		return NULL;
-	return thread_start(thread_main, call, THREAD_STACK) ? call : NULL;
+	if (call->request_fd >= 0 && call->done_fd >= 0 &&
+	    loop_readable(base, call->done_fd, on_completed, call) == 0 &&
+	    thread_start(thread_main, call, THREAD_STACK))
+		return call;
+	const int error = errno;
+	if (call->request_fd >= 0)
+		close(call->request_fd);
+	if (call->done_fd >= 0) {
+		loop_forget(base, call->done_fd);
+		close(call->done_fd);
+	}
+	free(call);
+	errno = error;
+	return NULL;
 }
 
 void

@@ -41,8 +41,7 @@
  */
 #define SPACE_BYTES (64ULL * 1024 * 1024)
 #define SPACE_INODES 2000
-#define WHY_SIZE 300
-#define FAULT_SIZE (WHY_SIZE + 180)
+#define WHY_SIZE (DIRECTORY_FAULT_SIZE - 180) /* leaves room for the path and the rest of the message */
 
 struct directories {
 	struct directories_conf conf;
@@ -57,7 +56,7 @@ struct directories {
 	bool test_write, renewed;
 	bool writable; /* an earlier check could write to the work directory */
 	struct directory_space space;
-	char fault[FAULT_SIZE];
+	char fault[DIRECTORY_FAULT_SIZE];
 	/* Owned by the cleaner thread while a cleanup runs. */
 	struct log_cleanup old;
 	struct arena names;
@@ -448,7 +447,7 @@ static void
 on_timer(void *context)
 {
 	struct directories *dirs = context;
-	char fault[FAULT_SIZE];
+	char fault[DIRECTORY_FAULT_SIZE];
 
 	if (!dirs->checking) {
 		directories_check(dirs, true);

@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define DIRECTORY_FAULT_SIZE 480 /* buffer size for an error message, which may contain two paths */
+
 struct event_base;
 struct directories;
 struct owner;

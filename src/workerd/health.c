@@ -25,12 +25,13 @@
 #include "workerd/options.h"
 #include "workerd/runner.h"
 
-#define FAULT_SIZE 256
+#define COMMAND_FAULT_SIZE 256
 
 static struct runner *runner;
 static struct directories *dirs;
-static struct health_command *checker;                              /* NULL = there is no health command */
-static char directory_fault[FAULT_SIZE], command_fault[FAULT_SIZE]; /* error messages; "" = healthy */
+static struct health_command *checker; /* NULL = there is no health command */
+/* Error messages; "" = healthy. A directory error is stored in full, so that the next one can be compared with it. */
+static char directory_fault[DIRECTORY_FAULT_SIZE], command_fault[COMMAND_FAULT_SIZE];
 static bool command_has_run;
 static uint64_t free_bytes, total_bytes; /* disk space for task output */
 

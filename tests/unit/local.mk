@@ -15,6 +15,7 @@ UNIT_TESTS = \
 	%D%/test_dispatcher \
 	%D%/test_duration \
 	%D%/test_error_line \
+	%D%/test_health \
 	%D%/test_http_process \
 	%D%/test_invariants \
 	%D%/test_json \
@@ -53,6 +54,7 @@ UNIT_TESTS = \
 	%D%/test_stage \
 	%D%/test_submitter \
 	%D%/test_terminal \
+	%D%/test_thread_call \
 	%D%/test_trust \
 	%D%/test_trusted_path \
 	%D%/test_txnlog \
@@ -73,6 +75,7 @@ EXTRA_DIST += %D%/support.h
 	tests/audit/script.h
 %C%_test_conf_SOURCES = %D%/test_conf.c src/base/conf.c
 %C%_test_dispatcher_SOURCES = %D%/test_dispatcher.c %D%/end_task.c %D%/end_task.h
+%C%_test_health_SOURCES = %D%/test_health.c src/workerd/health.c
 %C%_test_parent_SOURCES = %D%/test_parent.c src/dispatcher/parent.c
 %C%_test_patch_SOURCES = %D%/test_patch.c src/web/patch.c
 %C%_test_round_SOURCES = %D%/test_round.c tests/bench/workload.c tests/bench/workload.h
@@ -88,6 +91,7 @@ EXTRA_DIST += %D%/support.h
 %C%_test_disk_LDFLAGS = -Wl,--wrap=close,--wrap=fcntl,--wrap=ftruncate \
 	-Wl,--wrap=mkdir,--wrap=mkdirat,--wrap=open,--wrap=openat,--wrap=pipe2,--wrap=pread \
 	-Wl,--wrap=read,--wrap=renameat,--wrap=statx,--wrap=unlinkat,--wrap=write
+%C%_test_health_LDFLAGS = -Wl,--wrap=directories_open,--wrap=runner_send
 %C%_test_http_process_LDFLAGS = -Wl,--wrap=clock_boot_ms,--wrap=event_add \
 	-Wl,--wrap=kill,--wrap=spawn,--wrap=spawn_forget
 %C%_test_link_LDFLAGS = -Wl,--wrap=clock_gettime,--wrap=eventfd,--wrap=freeaddrinfo,--wrap=getaddrinfo,--wrap=pthread_create
@@ -97,4 +101,5 @@ EXTRA_DIST += %D%/support.h
 %C%_test_spawn_LDFLAGS = -Wl,--wrap=chdir,--wrap=clone,--wrap=close_range,--wrap=dup2 \
 	-Wl,--wrap=execve,--wrap=fcntl,--wrap=memfd_create,--wrap=open,--wrap=prctl,--wrap=setrlimit \
 	-Wl,--wrap=setsid,--wrap=syscall,--wrap=write
+%C%_test_thread_call_LDFLAGS = -Wl,--wrap=pthread_create
 %C%_test_zk_LDFLAGS = -Wl,--wrap=clock_gettime
