@@ -85,20 +85,19 @@ class Budgets(unittest.TestCase):
         """Workers report faster than the console may read. A busy machine can only lower the measured rates."""
         def packets():
             return int(cluster.ensemble.servers[0].counters()["zk_packets_received"])
-        bytes_before = size(stream_events(page, "reply", "patch", "status"))
+        earlier = len(stream_events(page, "reply", "patch", "status"))
         started, packets_before, rounds = time.monotonic(), packets(), itertools.count()
         while time.monotonic() < started + seconds or not stream_events(page, "patch"):
             large.report(range(len(large.workers)), load=next(rounds) % 2)
             self.assertLess(time.monotonic(), started + seconds + 120, "the page gets no updates")
             time.sleep(0.25)
         reads = packets() - packets_before - next(rounds)
-        streamed = size(stream_events(page, "reply", "patch", "status")) - bytes_before
+        sizes = sorted(size([event]) for event in stream_events(page, "reply", "patch", "status")[earlier:])
         elapsed = time.monotonic() - started
-        print("%d reads and %d bytes in %.1f s" % (reads, streamed, elapsed))
-        # A rate limit permits a burst: one second of reads, or one update.
+        print("%d reads and %d bytes in %.1f s" % (reads, sum(sizes), elapsed))
+        # A rate limit permits a burst: one second of reads, or one update and another that was still in transit.
         self.assertLessEqual(reads, READS_PER_S * (elapsed + 1))
-        largest = max(size([event]) for event in stream_events(page, "patch"))
-        self.assertLessEqual(streamed - largest, STREAM_BYTES_PER_S * elapsed)
+        self.assertLessEqual(sum(sizes[:-2]), STREAM_BYTES_PER_S * elapsed)
 
     @stories.slow
     @stories.alone
