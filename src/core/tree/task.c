@@ -410,7 +410,6 @@ task_proceed(struct tree *tree, struct task *task)
 		    read_start(tree, REQ_GET, task_retry_node(task), REC_RETRY, false, on_retry_read, task);
 		return;
 	}
-	const bool was_admitted = task->admitted;
 	enum phase job_phase = TASK_UNREAD;
 
 	if (task->is_job)
@@ -422,11 +421,9 @@ task_proceed(struct tree *tree, struct task *task)
 	if (missed_ms)
 		request_queue_end(task, STATE_EXPIRED, start_rule_expired(&tree->plan->arena, missed_ms));
 	set_start(tree, task);
-	if (request_queue_add_first(task)) {
-		/* The request decides. It may end a member as lost, so the next one must not take its place yet. */
-		if (was_admitted && job_phase == TASK_UNREAD)
-			job_admit(tree, task, true);
-	} else if (condition_holds(task)) {
+	if (request_queue_add_first(task))
+		return; /* the request decides */
+	if (condition_holds(task)) {
 		park_task(tree, task, TASK_HELD);
 	} else if (condition_blocks(task)) {
 		park_task(tree, task, TASK_BLOCKED);
