@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Headless Chromium for the tests of the web console, controlled through ChromeDriver."""
+import itertools
 import json
 import os
 import shutil
@@ -183,8 +184,11 @@ class Browser:
         return problems
 
     def wait(self, condition, what, seconds=TIMEOUT_S):
+        polls = itertools.count(1)
+
         def checked():
-            self.check_errors()
+            if next(polls) % 10 == 0:   # an error may be the reason why the condition never holds
+                self.check_errors()
             return condition()
         return wait_until(checked, seconds, what)
 

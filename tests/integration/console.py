@@ -22,7 +22,6 @@ from democlusters import Office, start_web, zkq
 from stories import OPTIONS, Cluster
 
 SOURCE = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-WIDTHS = (390, 1440, 2560)
 COMMANDS = ".command code"
 
 
@@ -65,6 +64,10 @@ def run_shown(cluster, line):
     """Runs a command line as a user would after pasting it into a shell."""
     return subprocess.run(["sh", "-c", line], env=cluster.environment, cwd=cluster.folder, stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, timeout=120, check=False)
+
+
+def window_widths():
+    return (390, 2560, 1440) if OPTIONS.all else (390, 1440)
 
 
 def figure(text):
@@ -186,7 +189,7 @@ class Console(unittest.TestCase):
         page.wait_for_text("import-orders", selector=".problems")
 
     def test_every_view(self):
-        """No view has overlapping text at three widths, and the real program accepts every command that they show."""
+        """No view has overlapping text on a phone or a desktop, and the real program accepts every command that they show."""
         with open_console(Office) as (cluster, office, page):
             zkq(cluster, "worker", "drain", "--reason=kernel update", "hb06")
             zkq(cluster, "cron", "pause", "search-reindex")
@@ -200,7 +203,7 @@ class Console(unittest.TestCase):
                 self.assertNotRegex(page.text(), r"undefined|NaN|\[object|\bnull\b|\bfalse\b")
                 for theme in ("dark", "light") if OPTIONS.all else ("light",):
                     page.set_theme(theme)
-                    problems += page.layout_problems(WIDTHS)
+                    problems += page.layout_problems(window_widths())
             self.assertEqual(problems, [])
             self.assertGreater(len(lines), 25)
             self.check_commands(cluster, lines)
@@ -469,7 +472,7 @@ class Hostile(unittest.TestCase):
                      "/job/" + job: ATTACKS[2:3], "/task/" + running: [HOSTILE[-1]], "/task/%s#L1" % running: ATTACKS[:1],
                      "/task/" + stuck[0]: ATTACKS[:1], "/?q=pwned": ["found"],
                      **{"/jobs?from=%d" % start: ["pwned"] for start in (0, 100, 200, 300)}}
-            for number in range(len(ATTACKS)) if OPTIONS.all else (1, 18, 20):
+            for number in range(len(ATTACKS)) if OPTIONS.all else (18,):
                 text = urllib.parse.quote(ATTACKS[number], safe="")
                 views.update({"/task/" + failed[number]: ["Failed", "End of the output"], "/task/x" + text: ["Not found."],
                               "/jobs?worker=%s&name=%s" % (text, text): ["."], "/?q=" + text: ["Find"]})

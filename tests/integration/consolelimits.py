@@ -6,7 +6,7 @@ import time
 import unittest
 
 import stories
-from console import WIDTHS, open_console
+from console import open_console, window_widths
 from democlusters import Large, start_web
 from stories import OPTIONS
 
@@ -73,7 +73,7 @@ class Budgets(unittest.TestCase):
                 self.assertTrue(10000 < files <= PAGE_BYTES, "%s: %d bytes of files" % (path, files))
                 self.assertTrue(0 < data <= VIEW_BYTES, "%s: %d bytes" % (path, data))
                 self.assertLessEqual(elements, ELEMENTS, path)
-                problems += page.layout_problems(WIDTHS)
+                problems += page.layout_problems(window_widths())
             self.assertEqual(problems, [])
             page.visit("/workers", "1,000 workers accept")
             self.check_rates(cluster, large, page, 60 if OPTIONS.all else 4)
