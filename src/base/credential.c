@@ -56,7 +56,7 @@ append_key(struct credential *credential, const char *key, size_t len, const cha
 	if (credential->count == CREDENTIAL_KEYS_MAX || used + len + 2 > sizeof credential->keys)
 		return false;
 	snprintf(credential->keys + used, sizeof credential->keys - used, "%s%.*s", used ? "\n" : "", (int)len, key);
-	snprintf(credential->from[credential->count++], CREDENTIAL_FROM, "%s", from);
+	snprintf(credential->from[credential->count++], CREDENTIAL_SOURCE_SIZE, "%s", from);
 	return true;
 }
 

@@ -11,17 +11,18 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#define CREDENTIAL_SIZE 4096  /* total bytes of all access keys; far above any realistic secret */
-#define CREDENTIAL_KEYS_MAX 8 /* each access key costs one request when a session starts */
-#define CREDENTIAL_FROM 256   /* longer source names are truncated */
+#define CREDENTIAL_SIZE 4096       /* total bytes of all access keys; far above any realistic secret */
+#define CREDENTIAL_KEYS_MAX 8      /* each access key costs one request when a session starts */
+#define CREDENTIAL_SOURCE_SIZE 256 /* longer source names are truncated */
 
 struct credential {
 	char keys[CREDENTIAL_SIZE]; /* one per line, as in zkq_options.auth and zk_conf.auth; "" = none */
 	int count;
-	char from[CREDENTIAL_KEYS_MAX][CREDENTIAL_FROM]; /* the source of each access key: a file name or "ZKQ_AUTH" */
-	char closed[CREDENTIAL_FROM]; /* the first key file that exists but is unreadable; "" = none */
-	int left_out;                 /* number of access keys ignored because of the limits above */
-	const char *const *folders;   /* the directories that were searched (borrowed); NULL = none */
+	char from[CREDENTIAL_KEYS_MAX]
+		 [CREDENTIAL_SOURCE_SIZE];   /* the source of each access key: a file name or "ZKQ_AUTH" */
+	char closed[CREDENTIAL_SOURCE_SIZE]; /* the first key file that exists but is unreadable; "" = none */
+	int left_out;                        /* number of access keys ignored because of the limits above */
+	const char *const *folders;          /* the directories that were searched (borrowed); NULL = none */
 };
 
 /*

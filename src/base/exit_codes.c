@@ -20,7 +20,7 @@ task_exit_code(const json_t *task)
 	if (has_string(task, "state", "done"))
 		return EXIT_OK;
 	if (!state || !has_word("failed timeout cancelled expired skipped dead unknown", state))
-		return EXIT_OURS;
+		return EXIT_ZKQ_ERROR;
 	if (json_object_get(task, "job") && has_string(task, "state", "failed"))
 		return EXIT_NO;
 	if (signal > 0)
@@ -28,5 +28,5 @@ task_exit_code(const json_t *task)
 	if (code > 0)
 		return code;
 	/* A task that exits with 0 after it was told to stop has not succeeded. */
-	return has_string(task, "state", "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_OURS;
+	return has_string(task, "state", "timeout") ? EXIT_SIGNAL + SIGTERM : EXIT_ZKQ_ERROR;
 }

@@ -20,8 +20,8 @@ enum {
 	EXIT_CONFIG = 78, /* invalid configuration or installation, or no tree at this root */
 
 	/* For the commands that pass on a task's exit code: wait, run, submit --wait. */
-	EXIT_WAITED = 124, /* waiting timed out; the task continues */
-	EXIT_OURS = 125,   /* zkq itself failed, or the task ended without an exit code */
+	EXIT_WAIT_TIMEOUT = 124, /* waiting timed out; the task continues */
+	EXIT_ZKQ_ERROR = 125,    /* zkq itself failed, or the task ended without an exit code */
 	EXIT_NOT_EXECUTABLE = 126,
 	EXIT_NOT_FOUND = 127,
 	EXIT_SIGNAL = 128, /* plus the signal number */
@@ -29,5 +29,5 @@ enum {
 
 struct json_t;
 
-/* Returns the exit code of a command that exits as the task did, or EXIT_OURS if the task has none or is NULL. */
+/* Returns the exit code of a command that exits as the task did, or EXIT_ZKQ_ERROR if the task has none or is NULL. */
 int task_exit_code(const struct json_t *task);

@@ -23,4 +23,4 @@ int64_t notify_watchdog_ms(void);
  * After this time a daemon reports readiness even without a ZooKeeper session. systemctl and package upgrades wait for
  * readiness, so they would otherwise hang for the whole outage, or forever if the upgrade itself stopped ZooKeeper.
  */
-#define NOTIFY_PATIENCE_MS 15000
+#define NOTIFY_READY_TIMEOUT_MS 15000

@@ -43,9 +43,9 @@ write_keys(struct text *text, const void *record)
 	if (!root->key_count)
 		return;
 	text_key(text, "keys");
-	text_words(text, "{");
+	text_append(text, "{");
 	text_strings(text, "admin", root->keys, root->key_count);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 static void
@@ -260,12 +260,12 @@ static const char *
 encode_batch(struct text *text, const struct rec_batch *batch, size_t *len)
 {
 	text->len = 0;
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < batch->count; i++) {
-		text_words(text, i ? "," : "");
+		text_append(text, i ? "," : "");
 		text_raw(text, batch->tasks[i].text, batch->tasks[i].len);
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 	*len = text->len;
 	return text->data;
 }
@@ -305,7 +305,7 @@ record_encode(struct arena *arena, const struct record *record, size_t *len)
 		if (record->task.hook_task)
 			return encode_hook_task(arena, record->task.hook_task, len);
 		if (record->task.set_time_limit || record->task.schedule)
-			return encode_changed(arena, &record->task, len);
+			return encode_changed_task(arena, &record->task, len);
 		*len = record->task.len;
 		return arena_copy(arena, record->task.text, record->task.len);
 	case REC_BATCH:

@@ -116,7 +116,7 @@ bool task_decode_strict(struct arena *arena, const char *data, size_t len, struc
  * Returns the JSON, in arena, of a task that retries the task id. It has no idempotency key, and when, by and
  * at_wall_ms replace the old values. NULL if text is not a JSON object.
  */
-const char *task_text_again(struct arena *arena, const char *text, size_t len, const char *id,
+const char *task_text_for_retry(struct arena *arena, const char *text, size_t len, const char *id,
     const struct start_rule *when, const char *by, int64_t at_wall_ms, size_t *new_len);
 /*
  * Returns a hash of a decoded task that ignores its JSON formatting, its submitter and its start times, which differ
@@ -179,7 +179,7 @@ const char *queue_text_deleting(struct arena *arena, const char *text, bool forc
 /*
  * Like queue_text_paused(), but applies the weight, limit, policy, retention and hooks in settings.
  *
- * These values keep the old setting: weight 0, limit -1, POLICY_UNSAID, retain_age_ms 0, a NULL hook command and
+ * These values keep the old setting: weight 0, limit -1, POLICY_UNSET, retain_age_ms 0, a NULL hook command and
  * notify_count -1. These remove it: limit 0, an empty hook command and notify_count 0. Setting retain_age_ms also lifts
  * the limits on the number and size of results.
  */

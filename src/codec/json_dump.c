@@ -18,7 +18,7 @@ add_acl(struct text *text, const struct dump *dump)
 	static const char letters[] = "rwcda";
 
 	text_key(text, "acl");
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < dump->acl_count; i++) {
 		char perms[sizeof letters] = "";
 		size_t len = 0;
@@ -26,9 +26,9 @@ add_acl(struct text *text, const struct dump *dump)
 		for (int bit = 0; letters[bit]; bit++)
 			if (dump->acl[i].perms & 1 << bit)
 				perms[len++] = letters[bit];
-		text_words(text, i ? ",\"" : "\"");
-		text_words(text, perms);
-		text_words(text, " ");
+		text_append(text, i ? ",\"" : "\"");
+		text_append(text, perms);
+		text_append(text, " ");
 		char entry[512];
 		int most = snprintf(entry, sizeof entry, "%s:%s", dump->acl[i].scheme, dump->acl[i].id);
 		for (int k = 0; k < most && k < (int)sizeof entry - 1; k++) {
@@ -37,9 +37,9 @@ add_acl(struct text *text, const struct dump *dump)
 
 			text_raw(text, plain ? &entry[k] : "?", 1);
 		}
-		text_words(text, "\"");
+		text_append(text, "\"");
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 static void

@@ -30,7 +30,7 @@ void text_open(struct text *text, struct arena *arena, int version);
 /* Appends the closing brace. Returns the text and sets *len. */
 const char *text_close(struct text *text, size_t *len);
 void text_raw(struct text *text, const char *bytes, size_t len);
-void text_words(struct text *text, const char *string);
+void text_append(struct text *text, const char *string);
 /* Appends "key": to an object, preceded by a comma if necessary. */
 void text_key(struct text *text, const char *key);
 /* Appends len bytes as a quoted JSON string. Invalid UTF-8 becomes U+FFFD. */
@@ -85,7 +85,7 @@ void reader_reject_unknown(struct reader *reader, const char *page);
  * Returns a reader of the same object that only marks fields as known. It starts in the failed state, so it reports no
  * errors.
  */
-struct reader reader_that_asks(const struct reader *reader);
+struct reader reader_for_marking(const struct reader *reader);
 /* Returns the value of a field as a borrowed reference, or NULL if it is absent or null. */
 struct json_t *read_field(struct reader *reader, const char *key);
 const char *read_string(struct reader *reader, const char *key);
@@ -144,7 +144,7 @@ bool is_object(struct arena *arena, const char *text, size_t len);
 /* ---- field tables ---- */
 
 enum field_type {
-	FIELD_OWN, /* handled by custom functions; the default type of a row */
+	FIELD_CUSTOM, /* handled by custom functions; the default type of a row */
 	FIELD_END,
 	FIELD_BOOL,
 	FIELD_INT,
@@ -228,7 +228,7 @@ struct field {
 	}
 #define OWN(writes, reads) \
 	{ \
-		.type = FIELD_OWN, .write = writes, .read = reads \
+		.type = FIELD_CUSTOM, .write = writes, .read = reads \
 	}
 #define END \
 	{ \
@@ -267,15 +267,15 @@ void decode_policy(struct reader *reader, struct retry_policy *policy);
  * Validates the placement policy: "near" requires the policy nearest, and an affinity key requires hash. Sets the
  * required policy if none was given, and rejects any other.
  */
-void decode_aim(struct reader *reader, struct placing *placing, const char *affinity);
+void validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity);
 /* Marks every field that a task may have as known. */
-void request_task_fields(const struct reader *reader);
+void mark_task_fields_known(const struct reader *reader);
 /* Returns the text of a task without its sent files. Such a task is invalid, so it cannot run without them. */
 const char *task_text_without_files(struct arena *arena, const char *text);
 /* Decodes a task into *task, allocating in arena. An invalid task sets task->invalid instead of failing. */
 void decode_task(struct arena *arena, const char *data, size_t len, struct rec_task *task);
 /* Returns the task's JSON with its changed time limit and the fields of its schedule applied, in arena. */
-const char *encode_changed(struct arena *arena, const struct rec_task *task, size_t *len);
+const char *encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len);
 const char *encode_hook_task(struct arena *arena, const struct hook_task *task, size_t *len);
 bool decode_batch(struct arena *arena, const char *data, size_t len, struct rec_batch *batch, const char **why);
 /* Expands a block of a job into its member tasks. Positions that the block does not define are marked invalid. */

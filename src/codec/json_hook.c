@@ -131,20 +131,20 @@ write_ended(struct text *text, const struct rec_hook *hook)
 	job.data.part_count = job.has_members = 0;
 	result.job = result.job ? &job : NULL;
 	result.task = result.schedule = NULL; /* the event has the schedule already */
-	text_words(text, "{");
+	text_append(text, "{");
 	text_string(text, "event", "ended");
 	text_string(text, "queue", result.id.queue);
 	text_string(text, "schedule", hook->schedule);
 	fields_write(text, result_fields, &result);
 	if (task && result.outcome.state != STATE_DEAD && task_text_without_files(text->arena, task) != task)
 		text_bool(text, "files_removed", true);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 static void
 write_missed(struct text *text, const struct missed_runs *missed)
 {
-	text_words(text, "{");
+	text_append(text, "{");
 	text_string(text, "event", "missed");
 	text_string(text, "queue", missed->queue);
 	text_string(text, "schedule", missed->schedule);
@@ -152,7 +152,7 @@ write_missed(struct text *text, const struct missed_runs *missed)
 	text_time(text, "instant", missed->last.at_ms);
 	text_string(text, "reason_code", no_task_code(missed->last.reason));
 	text_string(text, "reason", missed->last.why);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 static void
@@ -161,16 +161,16 @@ write_events(struct text *text, const void *record)
 	const struct rec_hook *hook = record;
 
 	text_key(text, "events");
-	text_words(text, "[");
+	text_append(text, "[");
 	if (hook->result)
 		write_ended(text, hook);
 	if (hook->missed)
 		write_missed(text, hook->missed);
 	for (const char *line = hook->events, *end; line && (end = strchr(line, '\n')); line = end + 1) {
 		text_raw(text, line, (size_t)(end - line));
-		text_words(text, end[1] ? "," : "");
+		text_append(text, end[1] ? "," : "");
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 static const char *
@@ -198,7 +198,7 @@ read_events(struct reader *reader, void *record)
 	text_open(&lines, reader->arena, 1);
 	lines.len = 0;
 	json_array_foreach (array, i, event)
-		text_words(&lines, format_line(reader->arena, event));
+		text_append(&lines, format_line(reader->arena, event));
 	hook->events = lines.data;
 	hook->event_count = (int)json_array_size(array);
 	hook->subject = id ? arena_string(reader->arena, id) : arena_printf(reader->arena, "schedule %s", schedule);

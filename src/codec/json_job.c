@@ -16,7 +16,7 @@ write_json(struct text *text, const char *key, const char *json)
 	if (!json)
 		return;
 	text_key(text, key);
-	text_words(text, json);
+	text_append(text, json);
 }
 
 static void
@@ -25,11 +25,11 @@ write_data(struct text *text, const void *record)
 	const struct rec_job_data *data = record;
 
 	text_key(text, "parts");
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < data->part_count; i++)
-		text_words(text,
+		text_append(text,
 		    arena_printf(text->arena, "%s[%u,%u]", i ? "," : "", data->parts[i].seg, data->parts[i].first));
-	text_words(text, "]");
+	text_append(text, "]");
 	write_json(text, "shared", data->shared);
 	write_json(text, "stages", data->stages);
 	write_json(text, "outline", data->outline);
@@ -79,11 +79,11 @@ write_counts(struct text *text, const void *record)
 	const struct rec_job *job = record;
 
 	text_key(text, "counts");
-	text_words(text, "{");
+	text_append(text, "{");
 	for (unsigned state = 0; state < STATES; state++)
 		if (job->counts[state])
 			text_int(text, task_state_word(state), job->counts[state]);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 static void
@@ -123,10 +123,10 @@ static void
 write_members(struct text *text, const struct rec_job *job)
 {
 	text_key(text, "members");
-	text_words(text, "{");
+	text_append(text, "{");
 	for (unsigned state = 0; state < STATES; state++)
 		text_string(text, task_state_word(state), job->members[state]);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 void
@@ -137,17 +137,17 @@ encode_job_result(struct text *text, const void *record)
 	if (!job)
 		return;
 	text_key(text, "job");
-	text_words(text, "{");
+	text_append(text, "{");
 	write_summary(text, job);
 	if (job->has_members)
 		write_members(text, job);
 	if (job->data.part_count) {
 		text_key(text, "data");
-		text_words(text, "{");
+		text_append(text, "{");
 		write_data(text, &job->data);
-		text_words(text, "}");
+		text_append(text, "}");
 	}
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 void

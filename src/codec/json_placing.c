@@ -16,7 +16,7 @@ void
 encode_amounts(struct text *text, const char *key, const struct amounts *amounts)
 {
 	text_key(text, key);
-	text_words(text, "{");
+	text_append(text, "{");
 	for (int i = 0; i < amounts->count; i++) {
 		const struct amount *one = &amounts->list[i];
 
@@ -27,17 +27,17 @@ encode_amounts(struct text *text, const char *key, const struct amounts *amounts
 		else
 			text_thousandths(text, one->name, one->amount);
 	}
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 void
 encode_labels(struct text *text, const struct labels *labels)
 {
 	text_key(text, "labels");
-	text_words(text, "{");
+	text_append(text, "{");
 	for (int i = 0; i < labels->count; i++)
 		text_string(text, labels->list[i].name, labels->list[i].value);
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 /* Appends a string field unless value is empty, which means unset. */
@@ -63,17 +63,17 @@ encode_placing(struct text *text, const struct placing *placing)
 		text_strings(text, "not_on", not_on, placing->not_on_count);
 	if (placing->spread_max) {
 		text_key(text, "spread");
-		text_words(text, "{");
+		text_append(text, "{");
 		text_int(text, placing->spread, placing->spread_max);
-		text_words(text, "}");
+		text_append(text, "}");
 	}
 	add_if_set(text, "group", placing->group);
 	if (placing->limit_count) {
 		text_key(text, "limits");
-		text_words(text, "{");
+		text_append(text, "{");
 		for (int i = 0; i < placing->limit_count; i++)
 			text_int(text, placing->limits[i].name, placing->limits[i].max);
-		text_words(text, "}");
+		text_append(text, "}");
 	}
 	text_string(text, "policy", policy_word(placing->policy));
 	add_if_set(text, "near", placing->near);
@@ -181,14 +181,14 @@ read_mutexes(struct reader *reader, struct placing *placing)
 }
 
 void
-decode_aim(struct reader *reader, struct placing *placing, const char *affinity)
+validate_placement_policy(struct reader *reader, struct placing *placing, const char *affinity)
 {
 	bool near = placing->near[0];
 	enum policy required = near ? POLICY_NEAREST : POLICY_HASH;
 
 	if (near && affinity)
 		reader_fail(reader, "affinity", "cannot be combined with near; omit one of the two");
-	else if ((near || affinity) && placing->policy == POLICY_UNSAID)
+	else if ((near || affinity) && placing->policy == POLICY_UNSET)
 		placing->policy = required;
 	else if ((near || affinity) && placing->policy != required)
 		reader_fail(reader, near ? "near" : "affinity",

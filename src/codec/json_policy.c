@@ -92,7 +92,7 @@ write_ends(struct text *text, const char *key, const struct end_set *set)
 	if (!set->given)
 		return;
 	text_key(text, key);
-	text_words(text, "[");
+	text_append(text, "[");
 	const char *comma = "";
 	for (int code = 1, last; code <= EXIT_CODE_MAX; code++) {
 		if (!has_exit(set, code))
@@ -102,7 +102,7 @@ write_ends(struct text *text, const char *key, const struct end_set *set)
 		if (last == code && code > SIGNAL_CODE && set->signals >> (code - SIGNAL_CODE - 1) & 1)
 			continue; /* written as a signal name below */
 		snprintf(item, sizeof item, last > code ? "%s\"%d-%d\"" : "%s\"%d\"", comma, code, last);
-		text_words(text, item);
+		text_append(text, item);
 		comma = ",";
 		code = last;
 	}
@@ -110,14 +110,14 @@ write_ends(struct text *text, const char *key, const struct end_set *set)
 		if (!(set->signals >> (number - 1) & 1))
 			continue;
 		snprintf(item, sizeof item, "%s\"SIG%s\"", comma, signal_word(number));
-		text_words(text, item);
+		text_append(text, item);
 		comma = ",";
 	}
 	if (set->timeout) {
-		text_words(text, comma);
-		text_words(text, "\"" TIMEOUT_WORD "\"");
+		text_append(text, comma);
+		text_append(text, "\"" TIMEOUT_WORD "\"");
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 void
@@ -134,12 +134,12 @@ encode_policy(struct text *text, const struct retry_policy *policy)
 	if (!policy->snooze_count)
 		return;
 	text_key(text, "snooze_on");
-	text_words(text, "{");
+	text_append(text, "{");
 	for (int i = 0; i < policy->snooze_count; i++) {
 		snprintf(code, sizeof code, "%d", policy->snoozes[i].exit_code);
 		text_seconds(text, code, policy->snoozes[i].ms);
 	}
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 /* ---- reading ---- */

@@ -313,7 +313,7 @@ queue_text_set(struct arena *arena, const char *text, const struct rec_queue *se
 		json_object_del(object, "limit");
 	else if (settings->limit > 0)
 		jansson_set(object, "limit", json_integer(settings->limit));
-	if (settings->policy != POLICY_UNSAID)
+	if (settings->policy != POLICY_UNSET)
 		put_string(object, "policy", policy_word(settings->policy));
 	if (settings->retain_age_ms != 0) {
 		put_seconds(object, "retain_age", settings->retain_age_ms);

@@ -127,7 +127,7 @@ reader_close(struct reader *reader)
 }
 
 struct reader
-reader_that_asks(const struct reader *reader)
+reader_for_marking(const struct reader *reader)
 {
 	return (struct reader){
 		.arena = reader->arena, .object = reader->object, .asked = reader->asked, .why = "not read"

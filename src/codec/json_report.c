@@ -24,31 +24,31 @@
 
 /* ---- candidates ---- */
 
-/* Field name for each enum known_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
-static const char *const known_keys[KNOWN_AS] = { "excluded", "doubted", "unreadable", "reserved", "cleared" };
+/* Field name for each enum leader_fact_kind. Each field is an object keyed by worker, as in {"w1.k3v9q7xa":"TEXT"}. */
+static const char *const known_keys[KNOWN_KINDS] = { "excluded", "doubted", "unreadable", "reserved", "cleared" };
 
 static void
 write_known(struct text *text, const void *record)
 {
 	const struct rec_candidate *candidate = record;
 
-	for (enum known_kind as = 0; as < KNOWN_AS; as++) {
+	for (enum leader_fact_kind as = 0; as < KNOWN_KINDS; as++) {
 		int count = 0;
 
 		for (int i = 0; i < candidate->known_count; i++) {
-			const struct rec_known *one = &candidate->known[i];
+			const struct rec_leader_fact *one = &candidate->known[i];
 
 			if (one->as != as)
 				continue;
 			if (!count)
 				text_key(text, known_keys[as]);
-			text_words(text, count++ ? "," : "{");
+			text_append(text, count++ ? "," : "{");
 			text_quoted(text, one->of, strlen(one->of));
-			text_words(text, ":");
+			text_append(text, ":");
 			text_quoted(text, one->text, strlen(one->text));
 		}
 		if (count)
-			text_words(text, "}");
+			text_append(text, "}");
 	}
 }
 
@@ -56,22 +56,22 @@ static void
 read_known(struct reader *reader, void *record)
 {
 	struct rec_candidate *candidate = record;
-	struct rec_known *list;
-	json_t *objects[KNOWN_AS], *item;
+	struct rec_leader_fact *list;
+	json_t *objects[KNOWN_KINDS], *item;
 	const char *worker;
 	struct task_id id;
 	size_t count = 0;
 
-	for (enum known_kind as = 0; as < KNOWN_AS; as++) {
+	for (enum leader_fact_kind as = 0; as < KNOWN_KINDS; as++) {
 		objects[as] = read_field(reader, known_keys[as]);
 		count += json_object_size(objects[as]);
 	}
 	list = arena_alloc(reader->arena, (count + 1) * sizeof *list);
-	for (enum known_kind as = 0; as < KNOWN_AS; as++)
+	for (enum leader_fact_kind as = 0; as < KNOWN_KINDS; as++)
 		json_object_foreach (objects[as], worker, item)
 			if (json_is_string(item) && (as < KNOWN_RESERVED || id_parse(json_string_value(item), &id)))
 				list[candidate->known_count++] =
-				    (struct rec_known){ arena_string(reader->arena, worker), as,
+				    (struct rec_leader_fact){ arena_string(reader->arena, worker), as,
 					    arena_string(reader->arena, json_string_value(item)) };
 	candidate->known = list;
 }
@@ -196,7 +196,7 @@ write_ranges(struct text *text, const char *key, const struct range *ranges, int
 	char buffer[48];
 
 	text_key(text, key);
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < count; i++) {
 		const char *comma = i ? "," : "";
 
@@ -205,9 +205,9 @@ write_ranges(struct text *text, const char *key, const struct range *ranges, int
 		else
 			snprintf(buffer, sizeof buffer, "%s\"%" PRIu64 "-%" PRIu64 "\"", comma, ranges[i].from,
 			    ranges[i].to);
-		text_words(text, buffer);
+		text_append(text, buffer);
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 /* Parses a positive claim number without leading zeros and advances *text. Returns false if there is none. */
@@ -273,12 +273,12 @@ write_last(struct text *text, const void *record)
 	char buffer[24];
 
 	text_key(text, "last");
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < report->returned_count; i++) {
 		snprintf(buffer, sizeof buffer, "%s%" PRIu64, i ? "," : "", report->returned_last[i]);
-		text_words(text, buffer);
+		text_append(text, buffer);
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 static void
@@ -328,17 +328,17 @@ write_counts(struct text *text, const void *record)
 	const struct rec_report *report = record;
 
 	text_key(text, "counts");
-	text_words(text, "{");
+	text_append(text, "{");
 	for (int i = 0; i < report->counts_count; i++) {
 		text_key(text, report->counts[i].queue);
-		text_words(text, "{");
+		text_append(text, "{");
 		text_uint(text, "done", report->counts[i].done);
 		text_uint(text, "failed", report->counts[i].failed);
 		if (report->counts[i].cancelled)
 			text_uint(text, "cancelled", report->counts[i].cancelled);
-		text_words(text, "}");
+		text_append(text, "}");
 	}
-	text_words(text, "}");
+	text_append(text, "}");
 }
 
 static void

@@ -187,14 +187,14 @@ write_task(struct text *text, const void *record)
 			.set_time_limit = true,
 			.time_limit_ms = result->outcome.limit.time_limit_ms };
 		const char *task =
-		    result->outcome.limit.applied ? encode_changed(text->arena, &changed, &len) : result->task;
+		    result->outcome.limit.applied ? encode_changed_task(text->arena, &changed, &len) : result->task;
 
 		task = one_line(text->arena, task, len);
 		/* A dead letter keeps its sent files, because it may still be run. */
 		if (result->outcome.state != STATE_DEAD)
 			task = task_text_without_files(text->arena, task);
 		text_key(text, "task");
-		text_words(text, task);
+		text_append(text, task);
 	} else {
 		text_key(text, "task_base64");
 		text_base64(text, result->task, len);

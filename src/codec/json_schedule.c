@@ -57,7 +57,7 @@ write_template(struct text *text, const void *record)
 
 	text_key(text, schedule->job_text ? "job" : "task");
 	if (schedule->job_text)
-		text_words(text, schedule->job_text);
+		text_append(text, schedule->job_text);
 	else
 		text_raw(text, schedule->task.text, schedule->task.len);
 }
@@ -118,9 +118,9 @@ const struct field schedule_fields[] = { FIELD(rec_schedule, "times", times, .re
 	FIELD(rec_schedule, "removed", removed), FIELD(rec_schedule, "by", by), TIME(rec_schedule, "at", at_wall_ms),
 	END };
 
-static const struct field instant_fields[] = { TIME(rec_instant, "at", at_ms), FIELD(rec_instant, "id", id),
-	FIELD(rec_instant, "why", why),
-	WORD(rec_instant, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
+static const struct field instant_fields[] = { TIME(rec_run, "at", at_ms), FIELD(rec_run, "id", id),
+	FIELD(rec_run, "why", why),
+	WORD(rec_run, "reason_code", reason, no_task_code, NO_TASK_REASONS - 1, .lenient = true), END };
 
 static void
 write_last_made(struct text *text, const void *record)

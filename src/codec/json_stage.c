@@ -158,8 +158,8 @@ join_columns(struct arena *arena, const json_t *item)
 
 	read_item(arena, item, &values);
 	for (int i = 0; i < values.column_count; i++) {
-		text_words(&joined, i ? " " : "");
-		text_words(&joined, values.columns[i]);
+		text_append(&joined, i ? " " : "");
+		text_append(&joined, values.columns[i]);
 	}
 	return joined.data;
 }
@@ -264,20 +264,20 @@ close_stage(struct compiler *c)
 {
 	if (!c->stage)
 		return;
-	text_words(&c->text, c->text.data[c->text.len - 1] == '[' ? "{" : ",{");
+	text_append(&c->text, c->text.data[c->text.len - 1] == '[' ? "{" : ",{");
 	text_string(&c->text, "numbers", c->numbers.text);
 	if (c->stage->expand)
 		text_bool(&c->text, "expand", true);
 	if (c->stage->offset)
 		text_int(&c->text, "offset", c->stage->offset);
 	text_key(&c->text, "task");
-	text_words(&c->text, c->stage->text);
+	text_append(&c->text, c->stage->text);
 	if (c->items.len) {
 		text_key(&c->text, "items");
-		text_words(&c->text, c->items.data);
-		text_words(&c->text, "]");
+		text_append(&c->text, c->items.data);
+		text_append(&c->text, "]");
 	}
-	text_words(&c->text, "}");
+	text_append(&c->text, "}");
 	c->stage = NULL;
 	c->numbers = (struct number_list){ 0 };
 	c->items.len = 0;
@@ -310,7 +310,7 @@ close_unit(struct compiler *c)
 		return;
 	if (c->text.data) {
 		close_stage(c);
-		text_words(&c->text, "]");
+		text_append(&c->text, "]");
 		c->blocks[c->block_count++] = (struct job_block){ (uint32_t)c->block, text_close(&c->text, &len) };
 		c->unit.block_count = 1;
 		c->text.data = NULL;
@@ -360,8 +360,8 @@ add_to_block(struct compiler *c, const struct stage *stage, const struct job_mem
 	c->stage = stage;
 	numbers_add(c->arena, &c->numbers, member->number, member->number);
 	if (item) {
-		text_words(&c->items, c->items.len ? "," : "[");
-		text_words(&c->items, item);
+		text_append(&c->items, c->items.len ? "," : "[");
+		text_append(&c->items, item);
 	}
 	c->unit = join_parts(c->unit, &size);
 	return true;
@@ -404,7 +404,7 @@ add_member(struct compiler *c, const struct stage *stage, const struct job_stage
 		close_unit(c);
 		c->block = number - number % MULTI_TASKS_MAX;
 		text_open(&c->text, c->arena, 1);
-		text_words(&c->text, ",\"stages\":[");
+		text_append(&c->text, ",\"stages\":[");
 	}
 	/* A block cannot be split across znodes, so once it is full, its remaining members get their own JSON. */
 	if (!c->text.data || !add_to_block(c, stage, &member, item)) {

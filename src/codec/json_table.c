@@ -46,11 +46,11 @@ write_list(struct text *text, const struct field *field, const char *items, int 
 		return;
 	text_key(text, field->key);
 	for (int i = 0; i < count; i++) {
-		text_words(text, i ? ",{" : "[{");
+		text_append(text, i ? ",{" : "[{");
 		fields_write(text, field->fields, items + (size_t)i * field->size);
-		text_words(text, "}");
+		text_append(text, "}");
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 static void
@@ -60,7 +60,7 @@ write_field(struct text *text, const struct field *field, const char *record)
 	const int count = field->count_at ? *(const int *)(record + field->count_at) : 0;
 
 	switch (field->type) {
-	case FIELD_OWN:
+	case FIELD_CUSTOM:
 		if (field->write)
 			field->write(text, record);
 		break;
@@ -83,9 +83,9 @@ write_field(struct text *text, const struct field *field, const char *record)
 		break;
 	case FIELD_OBJECT:
 		text_key(text, field->key);
-		text_words(text, "{");
+		text_append(text, "{");
 		fields_write(text, field->fields, record);
-		text_words(text, "}");
+		text_append(text, "}");
 		break;
 	case FIELD_LIST:
 		write_list(text, field, *(const char *const *)at, count);
@@ -174,7 +174,7 @@ read_row(struct reader *reader, const struct field *field, char *record)
 	if (field->required && !read_field(reader, field->key))
 		reader_fail(reader, field->key, "missing");
 	switch (field->type) {
-	case FIELD_OWN:
+	case FIELD_CUSTOM:
 		if (field->read)
 			field->read(reader, record);
 		break;

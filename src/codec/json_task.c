@@ -160,10 +160,10 @@ write_argv(struct text *text, const void *record)
 	}
 	text_key(text, "argv_base64");
 	for (int i = 0; i < count; i++) {
-		text_words(text, i ? "," : "[");
+		text_append(text, i ? "," : "[");
 		text_base64(text, argv[i], strlen(argv[i]));
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 /* Encodes the environment as an object. If a name occurs twice, the later value wins, as in env(1). */
@@ -182,17 +182,17 @@ write_env(struct text *text, const void *record)
 		if (json_object_setn_new_nocheck(object, env[i], strcspn(env[i], "="), json_integer(i)) != 0)
 			out_of_memory();
 	text_key(text, "env");
-	text_words(text, "{");
+	text_append(text, "{");
 	json_object_foreach (object, name, which) {
 		const char *value = env[json_integer_value(which)] + strlen(name);
 
-		text_words(text, first ? "" : ",");
+		text_append(text, first ? "" : ",");
 		first = false;
 		text_quoted(text, name, strlen(name));
-		text_words(text, ":");
+		text_append(text, ":");
 		text_quoted(text, *value ? value + 1 : "", *value ? strlen(value + 1) : 0);
 	}
-	text_words(text, "}");
+	text_append(text, "}");
 	json_decref(object);
 }
 
@@ -275,11 +275,11 @@ write_after(struct text *text, const void *record)
 			continue;
 		text_key(text, after_fields[i].key);
 		for (const char *end = ids; *end; ids = end + 1) {
-			text_words(text, end == ids ? "[" : ",");
+			text_append(text, end == ids ? "[" : ",");
 			end = ids + strcspn(ids, ",");
 			text_quoted(text, ids, (size_t)(end - ids));
 		}
-		text_words(text, "]");
+		text_append(text, "]");
 	}
 }
 
@@ -701,13 +701,13 @@ read_task(struct reader *reader, struct task_spec *spec)
 		reader_fail(reader, "drain", "requires on, the name of the worker to drain");
 	if (spec->mode == MODE_AT_MOST_ONCE)
 		check_at_most_once(reader, spec);
-	decode_aim(reader, &spec->placing, spec->affinity);
+	validate_placement_policy(reader, &spec->placing, spec->affinity);
 }
 
 void
-request_task_fields(const struct reader *reader)
+mark_task_fields_known(const struct reader *reader)
 {
-	struct reader asking = reader_that_asks(reader);
+	struct reader asking = reader_for_marking(reader);
 	struct task_spec unused = { .noop = false };
 
 	read_task(&asking, &unused);
@@ -772,11 +772,11 @@ task_command(struct arena *arena, const char *const *argv)
 	for (; argv && *argv && line.len <= COMMAND_BYTES; argv++) {
 		const char *quote = !**argv || strpbrk(*argv, " \t\n\"'`\\$&|;<>()[]{}*?#~!") ? "'" : "";
 
-		text_words(&line, line.len ? " " : "");
-		text_words(&line, quote);
+		text_append(&line, line.len ? " " : "");
+		text_append(&line, quote);
 		for (const char *at = *argv; *at && line.len <= COMMAND_BYTES; at++)
 			text_raw(&line, *at == '\'' ? "'\\''" : at, *at == '\'' ? 4 : 1);
-		text_words(&line, quote);
+		text_append(&line, quote);
 	}
 	if (!line.data || (line.len <= COMMAND_BYTES && utf8_ok(line.data, line.len)))
 		return line.data;
@@ -879,7 +879,7 @@ apply_changes(json_t *object, const struct rec_task *task)
 
 /* Text that is not a JSON object is returned unchanged; such a task never runs. */
 const char *
-encode_changed(struct arena *arena, const struct rec_task *task, size_t *len)
+encode_changed_task(struct arena *arena, const struct rec_task *task, size_t *len)
 {
 	json_t *object = json_read_parse(arena, task->text, task->len, NULL);
 	const char *text;
@@ -930,7 +930,7 @@ retry_fields_of(struct arena *arena, const char *id, const struct start_rule *wh
 }
 
 const char *
-task_text_again(struct arena *arena, const char *text, size_t len, const char *id, const struct start_rule *when,
+task_text_for_retry(struct arena *arena, const char *text, size_t len, const char *id, const struct start_rule *when,
     const char *by, int64_t at_wall_ms, size_t *new_len)
 {
 	const char *again = NULL;

@@ -40,7 +40,7 @@ text_raw(struct text *text, const char *bytes, size_t len)
 }
 
 void
-text_words(struct text *text, const char *string)
+text_append(struct text *text, const char *string)
 {
 	text_raw(text, string, strlen(string));
 }
@@ -66,7 +66,7 @@ text_open(struct text *text, struct arena *arena, int version)
 const char *
 text_close(struct text *text, size_t *len)
 {
-	text_words(text, "}");
+	text_append(text, "}");
 	*len = text->len;
 	return text->data;
 }
@@ -97,7 +97,7 @@ text_quoted(struct text *text, const char *bytes, size_t len)
 	const unsigned char *data = (const unsigned char *)bytes;
 	size_t plain = 0; /* offset of the first byte not yet copied */
 
-	text_words(text, "\"");
+	text_append(text, "\"");
 	for (size_t i = 0, step; i < len; i += step) {
 		uint32_t code = 0;
 
@@ -107,7 +107,7 @@ text_quoted(struct text *text, const char *bytes, size_t len)
 		text_raw(text, bytes + plain, i - plain);
 		if (step == 0) {
 			step = 1;
-			text_words(text, "\\ufffd");
+			text_append(text, "\\ufffd");
 		} else if (escape_of(data[i])) {
 			text_format(text, "\\%c", escape_of(data[i]));
 		} else {
@@ -116,7 +116,7 @@ text_quoted(struct text *text, const char *bytes, size_t len)
 		plain = i + step;
 	}
 	text_raw(text, bytes + plain, len - plain);
-	text_words(text, "\"");
+	text_append(text, "\"");
 }
 
 size_t
@@ -145,9 +145,9 @@ text_key(struct text *text, const char *key)
 	char last = text->len ? text->data[text->len - 1] : '\0';
 
 	if (last != '{' && last != '[' && last != '\0')
-		text_words(text, ",");
+		text_append(text, ",");
 	text_quoted(text, key, strlen(key));
-	text_words(text, ":");
+	text_append(text, ":");
 }
 
 void
@@ -163,12 +163,12 @@ void
 text_strings(struct text *text, const char *key, const char *const *strings, int count)
 {
 	text_key(text, key);
-	text_words(text, "[");
+	text_append(text, "[");
 	for (int i = 0; i < count; i++) {
-		text_words(text, i ? "," : "");
+		text_append(text, i ? "," : "");
 		text_quoted(text, strings[i], strlen(strings[i]));
 	}
-	text_words(text, "]");
+	text_append(text, "]");
 }
 
 void
@@ -198,14 +198,14 @@ void
 text_bool(struct text *text, const char *key, bool value)
 {
 	text_key(text, key);
-	text_words(text, value ? "true" : "false");
+	text_append(text, value ? "true" : "false");
 }
 
 void
 text_null(struct text *text, const char *key)
 {
 	text_key(text, key);
-	text_words(text, "null");
+	text_append(text, "null");
 }
 
 /* Appends value / 1000 as a decimal number. decimals, 0 or 1, is the minimum number of decimal places. */
@@ -269,9 +269,9 @@ text_time(struct text *text, const char *key, int64_t wall_ms)
 void
 text_base64(struct text *text, const char *bytes, size_t len)
 {
-	text_words(text, "\"");
+	text_append(text, "\"");
 	reserve(text, BASE64_ENCODE_RAW_LENGTH(len));
 	base64_encode_raw(text->data + text->len, len, (const uint8_t *)bytes);
 	text->len += BASE64_ENCODE_RAW_LENGTH(len);
-	text_words(text, "\"");
+	text_append(text, "\"");
 }

@@ -782,7 +782,7 @@ read_text(struct in in, struct node *node)
 #define SEGMENTS_BELOW(parent) (parent), NULL, write_segment, read_segment
 
 /*
- * The layout of the tree, in the order of core/model/node.h. Every kind but NODE_ROOT and NODE_STRANGER has a parent.
+ * The layout of the tree, in the order of core/model/node.h. Every kind but NODE_ROOT and NODE_FOREIGN has a parent.
  */
 static const struct {
 	enum node_kind parent;
@@ -797,10 +797,10 @@ static const struct {
 	[NODE_LOGKEYS] = { NODE_ROOT, "logkeys", NULL, NULL },
 	[NODE_LOGKEY] = { NODE_LOGKEYS, NULL, write_worker, read_worker },
 	[NODE_ASSIGN] = { NODE_ROOT, "assign", NULL, NULL },
-	[NODE_FOLDER] = { NODE_ASSIGN, NULL, write_dir, read_dir },
-	[NODE_LIVE] = { NODE_FOLDER, NULL, write_live, read_live },
-	[NODE_CLAIM] = { NODE_FOLDER, NULL, write_claim, read_claim },
-	[NODE_ORDER] = { NODE_FOLDER, NULL, write_order, read_order },
+	[NODE_ASSIGNMENT] = { NODE_ASSIGN, NULL, write_dir, read_dir },
+	[NODE_LIVE] = { NODE_ASSIGNMENT, NULL, write_live, read_live },
+	[NODE_CLAIM] = { NODE_ASSIGNMENT, NULL, write_claim, read_claim },
+	[NODE_ORDER] = { NODE_ASSIGNMENT, NULL, write_order, read_order },
 	[NODE_QUEUES] = { NODE_ROOT, "queues", NULL, NULL },
 	[NODE_QUEUE] = { NODE_QUEUES, NULL, write_queue, read_queue },
 	[NODE_CLASSES] = { NODE_QUEUE, "classes", NULL, NULL },
@@ -877,7 +877,7 @@ path_write(const char *root, const struct node *node, bool sequence, char *buffe
 	buffer[0] = '\0';
 	if (sequence && node->kind != NODE_TASK && node->kind != NODE_CANDIDATE)
 		return -1;
-	if (node->kind == NODE_STRANGER || node->kind >= NODE_KINDS) /* an unrecognized znode has no known parent */
+	if (node->kind == NODE_FOREIGN || node->kind >= NODE_KINDS) /* an unrecognized znode has no known parent */
 		return -1;
 	out_word(&out, root);
 	out_path(&out, node->kind, node);
@@ -903,7 +903,7 @@ parse_child(const struct node *parent, struct in in, struct node *node)
 		if (tree[kind].word ? in_is(in, tree[kind].word) : tree[kind].read(in, node))
 			return;
 	}
-	*node = node_plain(NODE_STRANGER);
+	*node = node_plain(NODE_FOREIGN);
 	node->text = in.text;
 }
 
@@ -928,7 +928,7 @@ path_parse(const char *root, const char *path, struct node *node)
 		size_t part = strcspn(path, "/");
 		parent = *node;
 		parse_child(&parent, (struct in){ path, part }, node);
-		if (node->kind == NODE_STRANGER)
+		if (node->kind == NODE_FOREIGN)
 			return false;
 		path += part;
 	}

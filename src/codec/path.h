@@ -27,7 +27,7 @@ int path_write(const char *root, const struct node *node, bool sequence, char *b
 bool path_parse(const char *root, const char *path, struct node *node);
 
 /*
- * Parses the name of a child of the znode parent. Never fails: a name that is not valid there yields NODE_STRANGER.
+ * Parses the name of a child of the znode parent. Never fails: a name that is not valid there yields NODE_FOREIGN.
  * node->text points into name.
  */
 void name_parse(const struct node *parent, const char *name, struct node *node);

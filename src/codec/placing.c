@@ -26,7 +26,7 @@ placing_is_plain(const struct placing *placing)
 {
 	return (placing->need.slots == UNIT || placing->need.slots == 0) && !placing->need.resources.count &&
 	    !placing->where[0] && !placing->not_on_count && !placing->spread_max && !placing->group[0] &&
-	    !placing->limit_count && placing->policy == POLICY_UNSAID && !placing->near[0] && !placing->preemptible &&
+	    !placing->limit_count && placing->policy == POLICY_UNSET && !placing->near[0] && !placing->preemptible &&
 	    !placing->features[0];
 }
 

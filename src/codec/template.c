@@ -248,11 +248,11 @@ append_reference(struct expansion *expansion, struct text *out, const char *valu
 	if (is_unexpanded(quoting))
 		expansion->why = "argv: the shell cannot insert the item into $'...' or a here-document with a quoted "
 				 "delimiter; remove these quotes, or pass the item as an argument";
-	text_words(&expansion->assignments, arena_printf(expansion->arena, "%s='", name));
+	text_append(&expansion->assignments, arena_printf(expansion->arena, "%s='", name));
 	for (; *value; value++)
 		text_raw(&expansion->assignments, *value == '\'' ? "'\\''" : value, *value == '\'' ? 4 : 1);
-	text_words(&expansion->assignments, "'; ");
-	text_words(out, arena_printf(expansion->arena, "%s${%s+\"$%s\"}%s", quote, name, name, quote));
+	text_append(&expansion->assignments, "'; ");
+	text_append(out, arena_printf(expansion->arena, "%s${%s+\"$%s\"}%s", quote, name, name, quote));
 }
 
 static bool
@@ -342,10 +342,10 @@ append_escaped(struct expansion *expansion, struct text *out, const char *value,
 				 "use a script that takes the item as an argument and quotes it";
 	for (; *value; value++) {
 		if (syntax == SYNTAX_GLOB && strchr("*?[\\", *value))
-			text_words(out, "\\");
+			text_append(out, "\\");
 		text_raw(out, value, 1);
 		if (syntax == SYNTAX_OUTPUT_PATH && strchr("{%", *value))
-			text_words(out, *value == '{' ? "{}" : "%");
+			text_append(out, *value == '{' ? "{}" : "%");
 	}
 }
 
@@ -371,7 +371,7 @@ append_replacement(struct expansion *expansion, struct text *out, const struct r
 		const char *value =
 		    use_value(expansion, found->number ? expansion->index : expansion->columns[i], found);
 
-		text_words(out, i > first ? " " : "");
+		text_append(out, i > first ? " " : "");
 		if (syntax == SYNTAX_SCRIPT && !is_number)
 			append_reference(expansion, out, value, quoting);
 		else
@@ -389,7 +389,7 @@ expand_text(struct expansion *expansion, const char *text, enum syntax syntax)
 	if (!strpbrk(text, "{%"))
 		return text;
 	expansion->assignments = out;
-	text_words(&out, "");
+	text_append(&out, "");
 	for (const char *at = text; *at && !expansion->why;) {
 		struct replacement found = parse_replacement(expansion, text, at);
 		size_t len = is_path && strncmp(at, "%%", 2) == 0 ? 2 : 1;

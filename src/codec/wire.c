@@ -193,7 +193,7 @@ parse_results(struct arena *arena, const char *root, const struct wire_pending *
 		results[i].item = i < pending->op_count ? pending->ops[i].item : -1;
 		const char *created = arena_string(arena, raw->results[i].created);
 		if (created && !path_parse(root, created, &results[i].created))
-			results[i].created = (struct node){ .kind = NODE_STRANGER };
+			results[i].created = (struct node){ .kind = NODE_FOREIGN };
 	}
 	reply->results = results;
 	reply->result_count = raw->result_count;

@@ -98,7 +98,7 @@ find_exceptions(const struct transitions *transitions, struct zone *zone)
 			const struct zone_period period = zone_at(zone, at_s);
 			const int64_t next_s = period.until_s < until_s ? period.until_s : until_s;
 
-			if (period.offset_s != offset_s && !zone_except(zone, at_s, next_s, offset_s))
+			if (period.offset_s != offset_s && !zone_add_exception(zone, at_s, next_s, offset_s))
 				return "has too many irregular future transitions";
 			at_s = next_s;
 		}

@@ -5,13 +5,13 @@
  */
 #pragma once
 
-#define SIGN_OF_LIFE_MS 30000 /* heartbeat: a leader rewrites its candidate znode at least this often */
+#define HEARTBEAT_MS 30000 /* heartbeat: a leader rewrites its candidate znode at least this often */
 
 /* Names. The grammars are in codec/path.h. */
 #define QUEUE_NAME_MAX 32    /* [a-z0-9][a-z0-9_-]* ; leaves room for id and claim names */
 #define SCHEDULES_MAX 1000   /* per queue; a new leader reads two records for each schedule */
 #define SCHEDULE_NAME_MAX 64 /* same as for worker names */
-#define INSTANTS_KEPT 50     /* recent scheduled times kept in a schedule's history, about 5 KB */
+#define RUNS_KEPT 50         /* recent scheduled times kept in a schedule's history, about 5 KB */
 #define WORKER_NAME_MAX 64   /* a host name label, possibly with a suffix */
 #define INC_MAX 8            /* incarnation id: exactly 8 of [a-z0-9], 41 bits, unique per worker name */
 #define TOKEN_LEN 12         /* token of a single task: 12 of [a-z0-9], 62 bits */
@@ -36,9 +36,9 @@
 /* Tasks per finish transaction. Each costs two writes, and all other requests to the ensemble wait meanwhile. */
 #define FINISH_TASKS_MAX 250
 
-#ifndef TOGETHER_MIN /* tests/sim uses a lower value */
+#ifndef CLAIM_RANGE_MIN /* tests/sim uses a lower value */
 /* Minimum number of claims that share a znode. Fewer are cheap, and easier to inspect and undo individually. */
-#define TOGETHER_MIN 10
+#define CLAIM_RANGE_MIN 10
 #endif
 
 /* Flow control. */
@@ -70,7 +70,7 @@
 #define QUEUE_BYTES (TREE_BYTES * 7 / 10) /* share for the tasks and dead letters of one queue */
 /* Classes per queue, because scheduling time grows with their number. class_has_room() admits more simple classes. */
 #define CLASSES_MAX 1000
-#define CLASSES_TEXT \
+#define TOO_MANY_CLASSES_MESSAGE \
 	"too many classes (%lld distinct sets of task requirements); use the same resources, constraints, " \
 	"groups and limits for many tasks, or another queue"
 #ifndef CLASSES_KEPT     /* tests/sim uses a lower value */
@@ -87,7 +87,7 @@
 #define RESOURCES_MAX 16     /* per task and per worker */
 #define INDICES_MAX 256      /* units of one indexed resource of a worker, such as GPUs */
 #define LABELS_MAX 32        /* configured labels per worker */
-#define LABELS_ALWAYS 5      /* built-in labels of every worker (core/placement/where.h) */
+#define LABELS_BUILTIN 5     /* built-in labels of every worker (core/placement/where.h) */
 #define LABEL_VALUE_MAX 64
 #define SECRETS_MAX 16 /* per task; the class lists their names */
 #define SECRET_NAME_MAX 64
@@ -99,10 +99,10 @@
 #define GROUP_MAX 64
 #define REMARK_MAX 256 /* user name or reason in a request; each of 100,000 held tasks may store one */
 #define LOCATION_MAX 128
-#define KEYS_MAX 4        /* access keys per role: two during a rotation, and two stale ones */
-#define KEY_MARKS_MAX 256 /* bytes in a daemon's list of access key fingerprints */
-#define KEY_ID_MAX 128    /* an access key id, "NAME:HASH" */
-#define WEIGHT_MAX 1000   /* largest weight of a queue or worker */
+#define KEYS_MAX 4               /* access keys per role: two during a rotation, and two stale ones */
+#define KEY_FINGERPRINTS_MAX 256 /* bytes in a daemon's list of access key fingerprints */
+#define KEY_ID_MAX 128           /* an access key id, "NAME:HASH" */
+#define WEIGHT_MAX 1000          /* largest weight of a queue or worker */
 
 /* Hooks. Their text is stored with each task that has them. */
 #define HOOK_COMMAND_MAX 4096
@@ -186,6 +186,6 @@
 #define STREAK_MAX 12  /* streaks are not counted beyond this length */
 #define STREAKS_MAX 32 /* classes whose failure streaks a report lists, about 2 KB */
 /* Prefetched claims per worker. With half as many, the ensemble is idle between two placement rounds. */
-#define AHEAD_MAX 1000
-#define UNSTARTED_MAX 50   /* ranges of unstarted claims that a report lists, for display */
-#define AHEAD_WORK_MS 1000 /* a worker prefetches at most this much work */
+#define PREFETCH_MAX 1000
+#define UNSTARTED_MAX 50      /* ranges of unstarted claims that a report lists, for display */
+#define PREFETCH_WORK_MS 1000 /* a worker prefetches at most this much work */

@@ -56,7 +56,7 @@ on_outage_timer(void *context)
 	struct connectivity *connectivity = context;
 	char line[LINE_SIZE];
 
-	outage_trouble(&connectivity->outage, zk_trouble(link_zk(connectivity->link)), clock_boot_ms());
+	outage_set_cause(&connectivity->outage, zk_connect_error(link_zk(connectivity->link)), clock_boot_ms());
 	if (outage_due(&connectivity->outage, connectivity->hosts, clock_boot_ms(), line, sizeof line))
 		log_warning("%s", line);
 	schedule_warning(connectivity);

@@ -22,7 +22,7 @@
 #include "zk/link.h"
 
 void
-driver_answer(struct driver *driver, const struct core_event *event)
+driver_defer_event(struct driver *driver, const struct core_event *event)
 {
 	if (driver->answer_count == ANSWERS_MAX)
 		return;
@@ -39,7 +39,7 @@ driver_probe(struct driver *driver, const struct effect *effect)
 
 	event.probed.dead = process->host && process->boot && boot && strcmp(process->host, host) == 0 &&
 	    strcmp(process->boot, boot) == 0 && process->pid > 0 && process_gone((pid_t)process->pid, process->start);
-	driver_answer(driver, &event);
+	driver_defer_event(driver, &event);
 }
 
 static void
@@ -77,7 +77,7 @@ driver_step(struct driver *driver, struct core_event *event)
 	driver->conf.step(driver->conf.context, event, &driver->plan);
 	for (int i = 0; i < driver->plan.count && !driver->ending; i++)
 		execute_effect(driver, &driver->plan.effects[i]);
-	driver->undriven = event->more;
+	driver->decisions_pending = event->more;
 	if (event->more)
 		return;
 	alarm_set(driver->alarm, driver->plan.wake_ms);
@@ -210,11 +210,11 @@ driver_end(struct driver *driver, int exit_code)
 }
 
 bool
-driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_MARKS_MAX])
+driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_FINGERPRINTS_MAX])
 {
 	bool changed = link_set_auth(driver->link, keys);
 
 	zk_set_accept(link_zk(driver->link), accepted_trees());
-	acl_key_marks(keys, marks, KEY_MARKS_MAX);
+	acl_key_fingerprints(keys, marks, KEY_FINGERPRINTS_MAX);
 	return changed;
 }

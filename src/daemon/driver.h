@@ -40,8 +40,8 @@ struct driver {
 	struct timer *soon; /* fires to deliver the deferred events in answers */
 	struct core_event answers[ANSWERS_MAX];
 	int answer_count;
-	bool undriven; /* the last event had "more" set, so the step function has postponed its decisions */
-	bool ending;   /* driver_end() was called; no further steps run */
+	bool decisions_pending; /* the last event had "more" set, so the step function has postponed its decisions */
+	bool ending;            /* driver_end() was called; no further steps run */
 	int exit_code;
 	enum tree_trust refusal; /* last logged value of zk_refusal() */
 };
@@ -58,16 +58,16 @@ int driver_run(struct driver *driver);
 void driver_end(struct driver *driver, int exit_code);
 /*
  * Stamps event with the current time, passes it to the step function, and executes the resulting plan. Must not be
- * called from within a step; use driver_answer() there.
+ * called from within a step; use driver_defer_event() there.
  */
 void driver_step(struct driver *driver, struct core_event *event);
 /*
  * Copies event and passes it to driver_step() later, from the event loop. Use this for the results of effects while a
  * plan is being executed. If ANSWERS_MAX events are already queued, the event is dropped.
  */
-void driver_answer(struct driver *driver, const struct core_event *event);
+void driver_defer_event(struct driver *driver, const struct core_event *event);
 /*
  * Authenticates to ZooKeeper with these access keys from now on, and applies daemon_options.open. Stores the keys'
- * identifiers in marks (see acl_key_marks()). Returns true if the keys have changed.
+ * identifiers in marks (see acl_key_fingerprints()). Returns true if the keys have changed.
  */
-bool driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_MARKS_MAX]);
+bool driver_set_keys(struct driver *driver, const char *keys, char marks[KEY_FINGERPRINTS_MAX]);

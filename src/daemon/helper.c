@@ -142,7 +142,7 @@ helper_free(struct helper *helper)
 	if (!helper)
 		return;
 	timer_free(helper->timer);
-	spawn_forget(helper->error);
+	spawn_release(helper->error);
 	free(helper);
 }
 
@@ -157,7 +157,7 @@ helper_ended(struct helper *helper, int status)
 {
 	const char *owner = helper->conf.owner, *name = helper->conf.name;
 	bool failed = !helper->leaving;
-	char why[SPAWN_WHY];
+	char why[SPAWN_ERROR_TEXT_SIZE];
 
 	helper->pid = 0;
 	if (failed && helper->error->error)
@@ -166,7 +166,7 @@ helper_ended(struct helper *helper, int status)
 		log_error("%s: the %s was killed by signal %d; restarting it", owner, name, WTERMSIG(status));
 	else if (failed)
 		log_error("%s: the %s exited with code %d; restarting it", owner, name, WEXITSTATUS(status));
-	spawn_forget(helper->error);
+	spawn_release(helper->error);
 	helper->error = NULL;
 	if (helper->leaving)
 		return;
@@ -176,7 +176,7 @@ helper_ended(struct helper *helper, int status)
 }
 
 void
-helper_leave(struct helper *helper)
+helper_disable_restart(struct helper *helper)
 {
 	if (helper)
 		helper->leaving = true;

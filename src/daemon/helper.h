@@ -36,10 +36,11 @@ struct helper *helper_new(struct event_base *base, const struct helper_conf *con
 void helper_free(struct helper *helper);
 pid_t helper_pid(const struct helper *helper); /* 0 = not running */
 /*
- * Call this after waitpid() has returned the process with status. Schedules a restart unless helper_leave() was called.
+ * Call this after waitpid() has returned the process with status. Schedules a restart unless helper_disable_restart()
+ * was called.
  */
 void helper_ended(struct helper *helper, int status);
 /* Disables restarts. The running process is not affected. */
-void helper_leave(struct helper *helper);
+void helper_disable_restart(struct helper *helper);
 /* Sends SIGKILL to the process, which is then restarted as after any other exit. */
 void helper_kill(struct helper *helper);

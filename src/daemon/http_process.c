@@ -42,7 +42,7 @@ close_channel(void *context)
 	process->asked = false;
 }
 
-/* Adds the resource usage of this process. The HTTP process is not permitted to read it; see self_confine(). */
+/* Adds the resource usage of this process. The HTTP process is not permitted to read it; see self_drop_privileges(). */
 static void
 add_process_metrics(struct metrics *metrics)
 {
@@ -100,7 +100,7 @@ on_frame(void *context, const char *data, size_t len)
 	struct http_process *process = context;
 
 	process->unread_ms = 0;
-	process->asked = process->asked || (len > 0 && data[0] == HTTP_PROCESS_ASKS[0]);
+	process->asked = process->asked || (len > 0 && data[0] == HTTP_PROCESS_REQUEST[0]);
 }
 
 /* Called when all pending frames have been read, so that one snapshot answers all accumulated requests. */
@@ -124,8 +124,8 @@ on_timer(void *context)
 	int64_t now_ms = clock_boot_ms(), lag_ms = now_ms - process->due_ms;
 
 	histogram_add(&process->lag, lag_ms);
-	process->due_ms = now_ms + HTTP_PROCESS_EVERY_MS;
-	timer_set(process->timer, HTTP_PROCESS_EVERY_MS);
+	process->due_ms = now_ms + HTTP_PROCESS_PING_MS;
+	timer_set(process->timer, HTTP_PROCESS_PING_MS);
 	if (!process->channel)
 		return;
 	if (!process->unread_ms) {
@@ -189,8 +189,8 @@ http_process_new(struct event_base *base, const struct http_process_conf *conf)
 	};
 	process->timer = timer_new(base, on_timer, process);
 	process->helper = helper_new(base, &helper);
-	process->due_ms = clock_boot_ms() + HTTP_PROCESS_EVERY_MS;
-	timer_set(process->timer, HTTP_PROCESS_EVERY_MS);
+	process->due_ms = clock_boot_ms() + HTTP_PROCESS_PING_MS;
+	timer_set(process->timer, HTTP_PROCESS_PING_MS);
 	return process;
 }
 
@@ -219,10 +219,10 @@ http_process_ended(struct http_process *process, int status)
 }
 
 void
-http_process_leave(struct http_process *process)
+http_process_disable_restart(struct http_process *process)
 {
 	if (process)
-		helper_leave(process->helper);
+		helper_disable_restart(process->helper);
 }
 
 struct channel *

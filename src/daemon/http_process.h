@@ -4,7 +4,7 @@
  * HTTP process is restarted when it exits or hangs. It is sent a snapshot on request, and also periodically to verify
  * that it still reads its input.
  *
- * The HTTP process sends two messages: HTTP_PROCESS_READ acknowledges a snapshot, and HTTP_PROCESS_ASKS requests one.
+ * The HTTP process sends two messages: HTTP_PROCESS_ACK acknowledges a snapshot, and HTTP_PROCESS_REQUEST requests one.
  */
 #pragma once
 
@@ -13,10 +13,10 @@
 
 #define HELPER_HTTP "--http-server"
 
-#define HTTP_PROCESS_READ "r"
-#define HTTP_PROCESS_ASKS "?"
+#define HTTP_PROCESS_ACK "r"
+#define HTTP_PROCESS_REQUEST "?"
 
-#define HTTP_PROCESS_EVERY_MS 15000 /* interval of unrequested snapshots; each wakes both processes */
+#define HTTP_PROCESS_PING_MS 15000  /* interval of unrequested snapshots; each wakes both processes */
 #define HTTP_PROCESS_STUCK_MS 30000 /* restart the process if a snapshot stays unacknowledged this long */
 /*
  * If the main loop's own timer is this late, the machine was suspended or is overloaded. A missing acknowledgement then
@@ -53,7 +53,7 @@ pid_t http_process_pid(const struct http_process *process); /* 0 = not running *
 /* Call this after waitpid() has returned the HTTP process with status. */
 void http_process_ended(struct http_process *process, int status);
 /* Disables restarts. The running process is not affected. */
-void http_process_leave(struct http_process *process);
+void http_process_disable_restart(struct http_process *process);
 /* Sends a snapshot immediately, for example because the log settings that it carries have changed. */
 void http_process_send_snapshot(struct http_process *process);
 /* Returns the channel to the HTTP process, for other messages, or NULL if the process is not connected. */

@@ -168,7 +168,7 @@ daemon_options_parse(const struct options *command, int argc, char **argv)
 		return EXIT_USAGE;
 	}
 	log_open(command->program, LEVEL_INFO);
-	loop_on_trouble(on_libevent);
+	loop_set_log_callback(on_libevent);
 	out_of_memory_set_handler(on_out_of_memory);
 	jansson_use_xmalloc();
 	apply_log_settings();
@@ -249,9 +249,9 @@ daemon_options_read(const struct options *command, const char *who, bool with_cr
 		return -1;
 	if (!daemon_keys_read(who))
 		return EXIT_CONFIG;
-	if (self_files() < FILES_MIN) {
+	if (self_max_open_files() < FILES_MIN) {
 		log_error("%s: the open file limit is %d, but at least %d is needed: raise ulimit -n or LimitNOFILE=",
-		    who, self_files(), FILES_MIN);
+		    who, self_max_open_files(), FILES_MIN);
 		return EXIT_SYSTEM;
 	}
 	return -1;

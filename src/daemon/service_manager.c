@@ -42,7 +42,7 @@ void
 service_manager_connecting(void)
 {
 	notify_send("STATUS=connecting to ZooKeeper");
-	timer_set(connect_timer, NOTIFY_PATIENCE_MS);
+	timer_set(connect_timer, NOTIFY_READY_TIMEOUT_MS);
 }
 
 void

@@ -13,7 +13,7 @@ struct event_base;
 /* Starts sending watchdog keep-alives from the event loop, if the service manager expects them. Call this first. */
 void service_manager_begin(struct event_base *base);
 /*
- * Reports that the daemon is connecting to ZooKeeper. If that takes longer than NOTIFY_PATIENCE_MS, the daemon is
+ * Reports that the daemon is connecting to ZooKeeper. If that takes longer than NOTIFY_READY_TIMEOUT_MS, the daemon is
  * reported as ready anyway.
  */
 void service_manager_connecting(void);

@@ -85,7 +85,7 @@ silent_ms(const struct web *web, int source)
 static bool
 is_responsive(const struct web *web, int source)
 {
-	return silent_ms(web, source) <= WEB_SILENT_MS;
+	return silent_ms(web, source) <= WEB_TIMEOUT_MS;
 }
 
 static void
@@ -235,7 +235,7 @@ request_snapshots(struct web *web, const struct page *page)
 	if (!any || (web->asked_ms && now_ms - web->asked_ms < WEB_FRESH_MS))
 		return;
 	web->asked_ms = now_ms;
-	channel_send(web->conf.channel, HTTP_PROCESS_ASKS, 1);
+	channel_send(web->conf.channel, HTTP_PROCESS_REQUEST, 1);
 }
 
 /* Returns true if the page can be served: each of its sources has a fresh snapshot or has timed out. */
@@ -252,10 +252,10 @@ can_serve(const struct web *web, const struct page *page)
 static void
 set_late_timer(struct web *web)
 {
-	int64_t in_ms = WEB_SILENT_MS;
+	int64_t in_ms = WEB_TIMEOUT_MS;
 
 	for (int i = 0; i < WEB_SOURCES; i++) {
-		int64_t left_ms = WEB_SILENT_MS - silent_ms(web, i);
+		int64_t left_ms = WEB_TIMEOUT_MS - silent_ms(web, i);
 		if (left_ms >= 0 && left_ms < in_ms)
 			in_ms = left_ms;
 	}
@@ -423,7 +423,7 @@ web_receive_snapshot(struct web *web, enum web_source source, const char *data, 
 	struct snapshot snapshot;
 
 	if (web->conf.channel && source == WEB_MAIN)
-		channel_send(web->conf.channel, HTTP_PROCESS_READ, 1);
+		channel_send(web->conf.channel, HTTP_PROCESS_ACK, 1);
 	if (!snapshot_decode(&snapshot, data, len))
 		return;
 	snapshot_free(&into->snapshot);
@@ -487,7 +487,7 @@ web_run(const char *program, int fd, int listener)
 
 	web_confine();
 #ifndef SANDBOX_DISABLED
-	if (!self_confine("nobody", false))
+	if (!self_drop_privileges("nobody", false))
 		log_info("HTTP process: running as root, because it cannot become the user nobody: %s",
 		    strerror(errno));
 #endif

@@ -15,7 +15,7 @@
 #include <stddef.h>
 
 #define WEB_FRESH_MS 1000   /* a snapshot this recent is reused */
-#define WEB_SILENT_MS 5000  /* a process that does not send a requested snapshot in this time is unresponsive */
+#define WEB_TIMEOUT_MS 5000 /* a process that does not send a requested snapshot in this time is unresponsive */
 #define WEB_WAITING_MAX 256 /* limit on requests that wait for a snapshot; equals the connection limit */
 
 struct channel;

@@ -65,7 +65,7 @@ check_name(const char *text)
 static const char *
 check_http(const char *text)
 {
-	return strcmp(text, NO_HTTP) == 0 ? NULL : listener_fault(text);
+	return strcmp(text, NO_HTTP) == 0 ? NULL : listener_validate(text);
 }
 
 static const struct option_row rows[] = {
@@ -161,7 +161,7 @@ execute_effect(void *context, const struct effect *effect)
 	if (effect->kind == FX_EXIT)
 		driver_end(&daemon->driver, effect->exit_code);
 	else if (effect->kind == FX_CANDIDATE)
-		parent_keep(effect->candidate);
+		parent_save_candidate(effect->candidate);
 }
 
 static void
@@ -230,7 +230,7 @@ static void
 apply_keys(struct daemon *daemon)
 {
 	struct dispatcher_view view;
-	char marks[KEY_MARKS_MAX];
+	char marks[KEY_FINGERPRINTS_MAX];
 
 	if (!driver_set_keys(&daemon->driver, daemon_options.credential.keys, marks))
 		return;
@@ -392,14 +392,14 @@ static int
 dispatcher_serve(int argc, char **argv)
 {
 	struct daemon daemon = { .argc = argc, .argv = argv };
-	char host[256], name[300], boot[BOOT_ID_SIZE], http[ADDRESS_SIZE], marks[KEY_MARKS_MAX],
+	char host[256], name[300], boot[BOOT_ID_SIZE], http[ADDRESS_SIZE], marks[KEY_FINGERPRINTS_MAX],
 	    no_tree[1024 + ROOT_MAX];
 	struct process self;
 
 	self_host(host, sizeof host);
 	bool known = process_boot_id(boot) && process_read(getpid(), &self);
 	snprintf(name, sizeof name, "%s:%d", host, (int)getpid());
-	acl_key_marks(daemon_options.credential.keys, marks, sizeof marks);
+	acl_key_fingerprints(daemon_options.credential.keys, marks, sizeof marks);
 	struct dispatcher_conf conf = {
 		.keys = marks,
 		.name = settings.name ? settings.name : name,
@@ -415,7 +415,7 @@ dispatcher_serve(int argc, char **argv)
 		.waits_for_tree = daemon_options.credential.count > 0,
 	};
 	daemon.creates_tree = !conf.no_tree;
-	parent_notify();
+	parent_log_restart();
 	int listener = listen_http(conf.name);
 	if (listener >= 0 && listener_address(listener, host, http)) {
 		conf.http = http;

@@ -129,14 +129,14 @@ parent_candidate(void)
 }
 
 void
-parent_keep(const char *name)
+parent_save_candidate(const char *name)
 {
 	/* A kill during this write leaves a name that matches no znode, which is harmless. */
 	snprintf(candidate, CANDIDATE_SIZE, "%s", name);
 }
 
 void
-parent_notify(void)
+parent_log_restart(void)
 {
 	if (killed_by)
 		log_warning("dispatcher: restarted after being killed by signal %d", killed_by);

@@ -15,10 +15,10 @@ int parent_run(void);
 
 /*
  * In a dispatcher, returns the name of the killed predecessor's candidate znode, to be deleted when joining the
- * election, or NULL if there is none. The string is valid until parent_keep() is called.
+ * election, or NULL if there is none. The string is valid until parent_save_candidate() is called.
  */
 const char *parent_candidate(void);
 /* In a dispatcher, saves the name of its candidate znode for its successor. */
-void parent_keep(const char *candidate);
+void parent_save_candidate(const char *candidate);
 /* Logs the signal that killed the previous dispatcher, if any. */
-void parent_notify(void);
+void parent_log_restart(void);

@@ -81,7 +81,7 @@ capture_create_file(const struct capture *capture, const char *word, const char 
 	const struct capture_conf *conf = &capture->conf;
 	int flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC | O_APPEND;
 	char name[64], times[80];
-	int folder = conf->logs_fd < 0 ? -1 : directory_given(conf->logs_fd, conf->folder, conf->owner);
+	int folder = conf->logs_fd < 0 ? -1 : directory_open_for_owner(conf->logs_fd, conf->folder, conf->owner);
 
 	if (folder < 0)
 		return -1;
@@ -230,7 +230,7 @@ capture_free(struct capture *capture)
 int
 capture_fd(const struct capture *capture, enum capture_stream stream)
 {
-	return pipes_end(capture->pipes, (int)stream);
+	return pipes_write_fd(capture->pipes, (int)stream);
 }
 
 /* Appends the buffered end of the stream to its file, after a notice of any dropped bytes, and closes the file. */

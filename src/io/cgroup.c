@@ -45,11 +45,11 @@ struct cgroup {
 };
 
 static char proc_file[32] = "/proc/self/cgroup";
-/* cached path of our own group; still needed after the process of cgroup_of() has died */
+/* cached path of our own group; still needed after the process of cgroup_use_process() has died */
 static char cached_group[PATH_MAX];
 
 void
-cgroup_of(pid_t pid)
+cgroup_use_process(pid_t pid)
 {
 	if (pid)
 		snprintf(proc_file, sizeof proc_file, "/proc/%d/cgroup", (int)pid);
@@ -311,7 +311,7 @@ cgroup_forbid_port(struct cgroup *cgroup, int port)
 }
 
 int
-cgroup_make(struct cgroup *cgroup, const char *child)
+cgroup_create_child(struct cgroup *cgroup, const char *child)
 {
 	if (mkdirat(cgroup->fd, child, 0755) != 0 && errno != EEXIST)
 		return -1;

@@ -14,7 +14,7 @@
 struct cgroup;
 
 /* Makes this module use the cgroup of process pid as "our own group". 0 has no effect. */
-void cgroup_of(pid_t pid);
+void cgroup_use_process(pid_t pid);
 /* Return the limits of our own group: whole CPUs (at least 1) and bytes of memory. 0 = unlimited. */
 uint64_t cgroup_cpus(void);
 uint64_t cgroup_memory(void);
@@ -40,7 +40,7 @@ bool cgroup_is_unused(const struct cgroup *cgroup, const char *child);
 /* Keeps an unused sub-group for reuse, or removes it. The caller must not use the sub-group afterwards. */
 void cgroup_release(struct cgroup *cgroup, uint64_t number, bool reuse);
 /* Creates a sub-group if necessary. Returns a descriptor for spawn.cgroup_fd, which the caller closes, or -1. */
-int cgroup_make(struct cgroup *cgroup, const char *child);
+int cgroup_create_child(struct cgroup *cgroup, const char *child);
 /*
  * Sets the limits of a sub-group: total memory (0 = unlimited; exceeding it kills all its processes), CPU weight under
  * contention (cpus is in thousandths of a CPU), and the number of processes. Returns false if the memory limit cannot

@@ -59,7 +59,7 @@ directory_set_owner(int fd, const struct owner *owner)
 }
 
 int
-directory_given(int fd, const char *name, const struct owner *owner)
+directory_open_for_owner(int fd, const char *name, const struct owner *owner)
 {
 	int folder = directory_open_below(fd, name);
 

@@ -28,7 +28,7 @@ int directory_set_owner(int fd, const struct owner *owner);
  * Like directory_open_below(), for a directory whose files will belong to owner. We keep ownership of the directory, so
  * that no other user can place a link in it. The owner's group may list it, and all users may access its files by name.
  */
-int directory_given(int fd, const char *name, const struct owner *owner);
+int directory_open_for_owner(int fd, const char *name, const struct owner *owner);
 /*
  * Opens the file folder/name below fd for reading, without following symbolic links or blocking on a FIFO. Returns a
  * descriptor, or -1 with errno.

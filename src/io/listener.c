@@ -90,7 +90,7 @@ open_one(const struct addrinfo *info)
 }
 
 const char *
-listener_fault(const char *address)
+listener_validate(const char *address)
 {
 	const char *host, *port;
 	char copy[ADDRESS_TEXT_MAX];

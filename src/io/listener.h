@@ -10,7 +10,7 @@
 #define ADDRESS_SIZE 80 /* buffer size for "[ipv6%scope]:port" */
 
 /* Checks the syntax of a listen address without resolving it. Returns NULL if valid, otherwise a static error text. */
-const char *listener_fault(const char *address);
+const char *listener_validate(const char *address);
 /*
  * Listens on "host", "host:port", "[ipv6]:port" or ":port". A missing port or 0 selects any free port, and a missing
  * host means all addresses. May block during a DNS lookup. Returns a non-blocking socket, or -1 with an error text in

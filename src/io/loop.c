@@ -28,7 +28,7 @@ on_libevent_log(int severity, const char *text)
 }
 
 void
-loop_on_trouble(void (*on_message)(bool fatal, const char *text))
+loop_set_log_callback(void (*on_message)(bool fatal, const char *text))
 {
 	log_callback = on_message;
 	event_set_log_callback(on_libevent_log);
@@ -127,7 +127,7 @@ loop_readable(struct event_base *base, int fd, void (*on_readable)(void *context
 }
 
 void
-loop_forget(struct event_base *base, int fd)
+loop_remove_readable(struct event_base *base, int fd)
 {
 	for (const struct watcher *watcher = watchers; watcher; watcher = watcher->next) {
 		if (watcher->base == base && watcher->on_readable && event_get_fd(watcher->event) == fd)

@@ -13,7 +13,7 @@ struct event_base; /* libevent's event loop */
  * Redirects libevent's own log messages, for all loops, from stderr to a callback. If fatal is true, the process exits
  * when the callback returns.
  */
-void loop_on_trouble(void (*on_message)(bool fatal, const char *text));
+void loop_set_log_callback(void (*on_message)(bool fatal, const char *text));
 struct event_base *loop_new(void);
 void loop_free(struct event_base *base);
 /* Runs the loop until loop_stop(). Returns 0, or -1 on a system error. */
@@ -28,4 +28,4 @@ int loop_signal(struct event_base *base, int number, void (*on_signal)(void *con
 /* Calls on_readable from the loop whenever fd is readable, until loop_free(). Returns 0, or -1 on failure. */
 int loop_readable(struct event_base *base, int fd, void (*on_readable)(void *context, int fd), void *context);
 /* Stops the callbacks that loop_readable() registered for fd. */
-void loop_forget(struct event_base *base, int fd);
+void loop_remove_readable(struct event_base *base, int fd);

@@ -55,7 +55,7 @@ close_pipe(struct pipe *pipe)
 		event_free(pipe->event);
 	pipe->event = NULL;
 	if (pipe->read_fd >= 0) {
-		write_order_forget(pipe->read_fd);
+		write_order_unwatch(pipe->read_fd);
 		close(pipe->read_fd);
 	}
 	pipe->read_fd = -1;
@@ -118,7 +118,7 @@ set_order_tracking(struct pipes *pipes, bool wanted)
 		if (pipes->both[i].read_fd >= 0 && wanted)
 			write_order_watch(pipes->both[i].read_fd);
 		else if (pipes->both[i].read_fd >= 0)
-			write_order_forget(pipes->both[i].read_fd);
+			write_order_unwatch(pipes->both[i].read_fd);
 	}
 }
 
@@ -321,7 +321,7 @@ pipes_new(struct event_base *base, void (*take)(void *context, int pipe, const c
 }
 
 int
-pipes_end(const struct pipes *pipes, int pipe)
+pipes_write_fd(const struct pipes *pipes, int pipe)
 {
 	return pipes->both[pipe].write_fd;
 }

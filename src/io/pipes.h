@@ -20,7 +20,7 @@ struct pipes;
 struct pipes *pipes_new(struct event_base *base, void (*take)(void *context, int pipe, const char *data, size_t len),
     void *context);
 /* Returns the write end of pipe 0 or 1, or -1 after pipes_close_ends(). */
-int pipes_end(const struct pipes *pipes, int pipe);
+int pipes_write_fd(const struct pipes *pipes, int pipe);
 void pipes_close_ends(struct pipes *pipes);
 /* Delivers the data now in the pipes, stopping once about max bytes have been read. Does not wait for more data. */
 void pipes_drain(struct pipes *pipes, size_t max);

@@ -200,7 +200,7 @@ process_mark(const char *incarnation, uint64_t number)
 }
 
 bool
-process_is_of(uint64_t mark, const char *incarnation)
+process_mark_matches(uint64_t mark, const char *incarnation)
 {
 	return mark >> NUMBER_BITS == process_mark(incarnation, 0) >> NUMBER_BITS;
 }
@@ -236,7 +236,7 @@ read_locks_limit(pid_t pid, uint64_t *mark)
 }
 
 bool
-process_marked(pid_t pid, uint64_t *mark)
+process_read_mark(pid_t pid, uint64_t *mark)
 {
 	static const char name[] = PROCESS_MARK_NAME "=";
 	char text[ENVIRON_MAX];
@@ -259,7 +259,7 @@ process_marked(pid_t pid, uint64_t *mark)
 }
 
 bool
-process_hides(void)
+process_others_hidden(void)
 {
 	return access("/proc/1/limits", R_OK) != 0;
 }
@@ -277,9 +277,10 @@ process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uin
 	while (proc && (entry = readdir(proc))) {
 		if (!is_numeric(entry->d_name, &pid))
 			continue;
-		if (!process_marked(pid, &mark))
+		if (!process_read_mark(pid, &mark))
 			all = all && errno != EMFILE && errno != ENFILE && errno != ENOMEM;
-		else if (process_is_of(mark, incarnation) && !(process_read(pid, &process) && process_ended(&process)))
+		else if (process_mark_matches(mark, incarnation) &&
+		    !(process_read(pid, &process) && process_ended(&process)))
 			each(context, pid, mark);
 	}
 	if (proc)
@@ -297,7 +298,7 @@ process_signal(pid_t pid, uint64_t mark, int number)
 	int fd = (int)syscall(SYS_pidfd_open, pid, 0);
 	if (fd < 0)
 		return errno == ENOSYS ? kill(pid, number) : -1; /* valgrind does not support pidfd_open */
-	if (process_marked(pid, &now) && now != mark)
+	if (process_read_mark(pid, &now) && now != mark)
 		error = ESRCH;
 	else if (syscall(SYS_pidfd_send_signal, fd, number, NULL, 0) != 0)
 		error = errno;

@@ -45,21 +45,21 @@ int process_children(pid_t *pids, int max);
  * stored as the soft limit RLIMIT_LOCKS, which children inherit and which Linux has not enforced since 2.4. It is also
  * stored in the environment, for processes whose limits were reset.
  *
- * process_mark() builds a mark from a worker incarnation and a claim number. process_is_of() tests whether a mark
- * belongs to an incarnation.
+ * process_mark() builds a mark from a worker incarnation and a claim number. process_mark_matches() tests whether a
+ * mark belongs to an incarnation.
  */
 #define PROCESS_MARK_NAME "ZKQ_MARK"
 uint64_t process_mark(const char *incarnation, uint64_t number);
-bool process_is_of(uint64_t mark, const char *incarnation);
+bool process_mark_matches(uint64_t mark, const char *incarnation);
 /* Returns true if our hard RLIMIT_LOCKS is unlimited, which is required to set marks. */
 bool process_can_mark(void);
 /*
  * Reads the mark of a process; an unmarked process yields a value that is not a valid mark. Returns false with errno on
  * failure. Reading the environment needs 300 KiB of stack, and blocks while the process holds its address space lock.
  */
-bool process_marked(pid_t pid, uint64_t *mark);
+bool process_read_mark(pid_t pid, uint64_t *mark);
 /* Returns true if /proc hides the processes of other users. Tasks must then be prevented from changing their user. */
-bool process_hides(void);
+bool process_others_hidden(void);
 /* Calls each for every live process marked with the incarnation. Returns false if the scan was incomplete. */
 bool process_each(const char *incarnation, void (*each)(void *context, pid_t pid, uint64_t mark), void *context);
 /*

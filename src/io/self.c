@@ -50,7 +50,7 @@ self_outdated(const char *path)
 }
 
 void
-self_hide(void)
+self_set_undumpable(void)
 {
 	prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
@@ -70,13 +70,13 @@ switch_user(const char *user, bool with_groups)
 }
 
 bool
-self_confine(const char *user, bool with_groups)
+self_drop_privileges(const char *user, bool with_groups)
 {
 	bool done = geteuid() != 0 || switch_user(user, with_groups);
 	int error = errno;
 
 	prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-	self_hide();
+	self_set_undumpable();
 	errno = error;
 	return done;
 }
@@ -101,7 +101,7 @@ self_host(char *buffer, size_t size)
 }
 
 int
-self_files(void)
+self_max_open_files(void)
 {
 	struct rlimit limit;
 
@@ -111,10 +111,10 @@ self_files(void)
 static pid_t owner; /* the process whose limits are reported; 0 = this one */
 
 void
-self_stands_for(pid_t pid)
+self_use_limits_of(pid_t pid)
 {
 	owner = pid;
-	cgroup_of(pid);
+	cgroup_use_process(pid);
 }
 
 int

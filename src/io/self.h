@@ -16,13 +16,13 @@ const char *self_program(void);
  */
 bool self_outdated(const char *path);
 /* Makes the process non-dumpable, so that only root can inspect its memory, environment and descriptors. */
-void self_hide(void);
+void self_set_undumpable(void);
 /*
- * Drops privileges: does self_hide(), sets no_new_privs, and if running as root switches permanently to user.
+ * Drops privileges: does self_set_undumpable(), sets no_new_privs, and if running as root switches permanently to user.
  * with_groups keeps the user's supplementary groups, which may be needed to read an access key. Returns false with
  * errno if the process remains root; ENOENT means that the user does not exist.
  */
-bool self_confine(const char *user, bool with_groups);
+bool self_drop_privileges(const char *user, bool with_groups);
 /*
  * Sets the process name shown by ps(1) and top(1), at most 15 characters. A process started through self_program()
  * would otherwise be called "exe".
@@ -34,12 +34,12 @@ void self_set_name(const char *name);
  */
 void self_host(char *buffer, size_t size);
 /* Returns the maximum number of open files of this process. */
-int self_files(void);
+int self_max_open_files(void);
 /*
  * Makes self_cpus() and self_memory() report the limits of process pid. Used for the runner, whose limits tasks
  * inherit.
  */
-void self_stands_for(pid_t pid);
+void self_use_limits_of(pid_t pid);
 /* Returns the number of usable CPUs (at least 1), considering the CPU affinity and the cgroup v2 quota. */
 int self_cpus(void);
 /* Returns the usable memory in bytes: the smaller of physical memory and the cgroup limit, or 0 if unknown. */

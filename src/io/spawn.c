@@ -57,7 +57,7 @@ spawn_init(void)
 		return -1;
 	struct rlimit raised = { original_file_limit.rlim_max, original_file_limit.rlim_max };
 	setrlimit(RLIMIT_NOFILE, &raised);
-	proc_hides_users = process_hides();
+	proc_hides_users = process_others_hidden();
 	unused = xcalloc(CHILDREN_MAX, sizeof *unused);
 	errors = mmap(NULL, CHILDREN_MAX * sizeof *errors, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (errors == MAP_FAILED) {
@@ -86,7 +86,7 @@ spawn_guards_memory(void)
 }
 
 void
-spawn_forget(struct spawn_error *error)
+spawn_release(struct spawn_error *error)
 {
 	if (!error)
 		return;
@@ -463,7 +463,7 @@ spawn(const struct spawn *wanted, struct spawn_error **error)
 	pid_t pid = vfork_run(wanted->cgroup_fd, run_child, request);
 	if (pid < 0) {
 		int number = errno;
-		spawn_forget(*error);
+		spawn_release(*error);
 		*error = NULL;
 		errno = number;
 	}
@@ -498,7 +498,7 @@ exec_failure_reason(const struct spawn_error *error, char text[REASON_SIZE])
 }
 
 const char *
-spawn_error_text(const struct spawn_error *error, const char *where, char text[SPAWN_WHY])
+spawn_error_text(const struct spawn_error *error, const char *where, char text[SPAWN_ERROR_TEXT_SIZE])
 {
 	const struct spawn *spawn = &requests[error - errors]->spawn;
 	const char *program = program_of(spawn), *why = strerror(error->error);
@@ -508,23 +508,25 @@ spawn_error_text(const struct spawn_error *error, const char *where, char text[S
 	char room[REASON_SIZE];
 
 	if (error->stage == SPAWN_CHDIR)
-		snprintf(text, SPAWN_WHY, "cannot enter directory %.300s%s: %s", cwd, where, why);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "cannot enter directory %.300s%s: %s", cwd, where, why);
 	else if (error->stage == SPAWN_OUTPUT)
-		snprintf(text, SPAWN_WHY, "cannot create the output file %.300s%s: %s",
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "cannot create the output file %.300s%s: %s",
 		    spawn->output_paths[error->stream != 0], where, why);
 	else if (error->stage == SPAWN_NICE)
-		snprintf(text, SPAWN_WHY, "cannot set niceness %d%s: %s", spawn->nice, where, why);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "cannot set niceness %d%s: %s", spawn->nice, where, why);
 	else if (error->stage != SPAWN_EXEC)
-		snprintf(text, SPAWN_WHY, "%.120s: %s%s: %s", program, spawn_stage_word(error->stage), where, why);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.120s: %s%s: %s", program, spawn_stage_word(error->stage),
+		    where, why);
 	else if (error->there || error->error != ENOENT)
-		snprintf(text, SPAWN_WHY, "%.160s%s%.160s%s: %s", program, relative ? " in " : "", relative ? cwd : "",
-		    where, exec_failure_reason(error, room));
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.160s%s%.160s%s: %s", program, relative ? " in " : "",
+		    relative ? cwd : "", where, exec_failure_reason(error, room));
 	else if (program[0] == '/')
-		snprintf(text, SPAWN_WHY, "%.300s: No such file%s", program, where);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.300s: No such file%s", program, where);
 	else if (relative || !spawn->path)
-		snprintf(text, SPAWN_WHY, "%.160s: No such file in %.160s%s", program, cwd, where);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.160s: No such file in %.160s%s", program, cwd, where);
 	else
-		snprintf(text, SPAWN_WHY, "%.160s: No such file%s in PATH=%.120s", program, where, spawn->path);
+		snprintf(text, SPAWN_ERROR_TEXT_SIZE, "%.160s: No such file%s in PATH=%.120s", program, where,
+		    spawn->path);
 	return text;
 }
 

@@ -80,10 +80,10 @@ struct spawn {
 int spawn_init(void);
 /*
  * Starts a child. Returns its pid, or -1 with errno. On success, *error points to the child's error slot, which the
- * caller releases with spawn_forget() after reaping the child.
+ * caller releases with spawn_release() after reaping the child.
  */
 pid_t spawn(const struct spawn *spawn, struct spawn_error **error);
-void spawn_forget(struct spawn_error *error);
+void spawn_release(struct spawn_error *error);
 /*
  * Returns true if a child that has switched user, but still shares our memory, is protected from inspection by that
  * user's other processes. This is not the case if fs.suid_dumpable is 1.
@@ -94,8 +94,8 @@ bool spawn_guards_memory(void);
  * node02", and returns text. where is a suffix such as " on node02", or "". error must describe a failure and must not
  * have been released.
  */
-#define SPAWN_WHY 768
-const char *spawn_error_text(const struct spawn_error *error, const char *where, char text[SPAWN_WHY]);
+#define SPAWN_ERROR_TEXT_SIZE 768
+const char *spawn_error_text(const struct spawn_error *error, const char *where, char text[SPAWN_ERROR_TEXT_SIZE]);
 #define SPAWN_CARRIAGE_RETURN \
 	"its lines end in a carriage return, as in files from Windows: remove it with sed -i 's/\\r$//'"
 /*

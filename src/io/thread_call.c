@@ -89,7 +89,7 @@ thread_call_new(struct event_base *base, void (*run)(void *context), void (*back
 	if (call->request_fd >= 0)
 		close(call->request_fd);
 	if (call->done_fd >= 0) {
-		loop_forget(base, call->done_fd);
+		loop_remove_readable(base, call->done_fd);
 		close(call->done_fd);
 	}
 	free(call);

@@ -65,7 +65,7 @@ write_order_watch(int fd)
 }
 
 void
-write_order_forget(int fd)
+write_order_unwatch(int fd)
 {
 	unsigned char order[WRITE_ORDER_MAX];
 

@@ -11,7 +11,7 @@
 /* Starts recording writes to the pipe whose non-blocking read end is fd. Does nothing if the system lacks support. */
 void write_order_watch(int fd);
 /* Stops recording writes to the pipe and discards its pending events. Must be called before fd is closed. */
-void write_order_forget(int fd);
+void write_order_unwatch(int fd);
 /*
  * Removes the recorded writes to two pipes and stores them in order, oldest first: 0 for descriptor one, 1 for
  * descriptor other. Returns their number.

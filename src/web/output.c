@@ -122,7 +122,7 @@ on_task_end(struct exchange *exchange, json_t *reply)
 	const char *reason = get_string(task, "reason");
 	/* As for zkq run, success includes the complete output. A job has none of its own. */
 	const bool output_lost = incomplete && !json_object_get(task, "job");
-	const int code = output_lost && task_exit_code(task) == EXIT_OK ? EXIT_OURS : task_exit_code(task);
+	const int code = output_lost && task_exit_code(task) == EXIT_OK ? EXIT_ZKQ_ERROR : task_exit_code(task);
 
 	if (output_lost)
 		send_line(exchange, "%s", get_string(incomplete, "message"));

@@ -67,7 +67,7 @@ connect_to_runner(const struct sockaddr_un *address)
 
 /* ---- runner ---- */
 
-/* The uid of USERS_OWN if the runner is root. It is looked up only once, because the user database may be slow. */
+/* The uid of WORKER_USER if the runner is root. It is looked up only once, because the user database may be slow. */
 static uid_t allowed_uid = (uid_t)-1;
 static int peer_pidfd = -1; /* pidfd of the coordinator that attached last */
 
@@ -88,7 +88,7 @@ attach_listen(const char *path, const char **why)
 	static char reason[1024];
 	struct sockaddr_un address;
 	struct stat old;
-	const struct passwd *user = geteuid() == 0 ? getpwnam(USERS_OWN) : NULL;
+	const struct passwd *user = geteuid() == 0 ? getpwnam(WORKER_USER) : NULL;
 
 	if (!check_socket_directory(path, reason, sizeof reason)) {
 		*why = reason;
@@ -152,7 +152,7 @@ attach_accept(int listener, const char *refusal, const int sockets[ATTACH_SOCKET
 		return -1;
 	if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
 	    (peer_cred.uid != 0 && peer_cred.uid != geteuid() && peer_cred.uid != allowed_uid))
-		refusal = "only root and the user " USERS_OWN " may attach";
+		refusal = "only root and the user " WORKER_USER " may attach";
 	if (!refusal && send_program(fd, sockets)) {
 		*peer = peer_cred.pid;
 		if (peer_pidfd >= 0)

@@ -21,7 +21,7 @@
  */
 int attach_listen(const char *path, const char **why);
 /*
- * Accepts a connection from a coordinator that runs as root, as the runner's user or as USERS_OWN, and passes the
+ * Accepts a connection from a coordinator that runs as root, as the runner's user or as WORKER_USER, and passes the
  * executable and the sockets to it. If refusal is not NULL, that text is sent instead and the connection is closed.
  * Returns the connected socket and sets *peer to the coordinator's pid, or returns -1.
  */

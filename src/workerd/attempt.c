@@ -471,7 +471,7 @@ record_spawn_error(struct attempt *attempt)
 	struct outcome *outcome = &attempt->outcome;
 	const struct spawn_error *error = attempt->error;
 	const char *hint = spawn_error_hint(attempt, error);
-	char where[WORKER_NAME_MAX + 8], why[SPAWN_WHY], text[sizeof attempt->reason];
+	char where[WORKER_NAME_MAX + 8], why[SPAWN_ERROR_TEXT_SIZE], text[sizeof attempt->reason];
 
 	snprintf(where, sizeof where, " on %s", attempt->claim.worker);
 	snprintf(text, sizeof text, "%s%s", spawn_error_text(error, where, why), hint);
@@ -592,7 +592,7 @@ end_when_finished(struct attempt *attempt)
 		apply_return_error(attempt);
 	}
 	arena_free(&attempt->spec_arena);
-	spawn_forget(attempt->error);
+	spawn_release(attempt->error);
 	attempt->error = NULL;
 	outcome->ended_wall_ms = clock_wall_ms();
 	outcome->run_seconds -= outcome->paused_seconds < outcome->run_seconds ? outcome->paused_seconds : 0;
@@ -681,7 +681,7 @@ attempt_main_ended(struct attempt *attempt, bool success)
 }
 
 void
-attempt_waited(struct attempt *attempt, int status, const struct rusage *usage)
+attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage)
 {
 	attempt->phase = ATTEMPT_CLEARING;
 	attempt->status = status;
@@ -925,7 +925,7 @@ create_cgroup(struct attempt *attempt, struct spawn *request)
 	attempt->default_group = !amount_of(&need->resources, MEMORY) && need->slots == UNIT && request->nice == 0;
 	attempt->group_number = cgroup_next_number(attempt->host->cgroup, attempt->default_group);
 	snprintf(attempt->group, sizeof attempt->group, "%llu", (unsigned long long)attempt->group_number);
-	request->cgroup_fd = cgroup_make(attempt->host->cgroup, attempt->group);
+	request->cgroup_fd = cgroup_create_child(attempt->host->cgroup, attempt->group);
 	/* The task can run without a cgroup. Its orphaned processes are then found by their mark. */
 	if (request->cgroup_fd < 0) {
 		log_warning("task %s: cannot create its cgroup: %s", attempt->id, strerror(errno));
@@ -1041,7 +1041,7 @@ find_user(struct attempt *attempt, const struct user **user)
 	const char *why;
 
 	*user = NULL;
-	if (!attempt->host->users || users_of(attempt->host->users, attempt->claim.queue, user, &why))
+	if (!attempt->host->users || users_get_for_queue(attempt->host->users, attempt->claim.queue, user, &why))
 		return true;
 	/* The queue cannot be served here: the leader's data is stale, or the claim was written by hand. */
 	log_warning("task %s: not started, queue %s: %s", attempt->id, attempt->claim.queue, why);
@@ -1126,7 +1126,7 @@ start_process(struct attempt *attempt)
 		((const char **)spec->argv)[0] =
 		    arena_printf(&attempt->spec_arena, "%s/%s", setup->directory, spec->argv[0]);
 	const char *const *environment =
-	    environment_of(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &path);
+	    environment_build(&attempt->spec_arena, &attempt->claim, &attempt->grant, spec, user, setup, &path);
 	attempt->hint = not_found_hint(spec->argv[0]);
 	if (!apply_features(attempt, &environment))
 		return;
@@ -1334,7 +1334,7 @@ attempt_free(struct attempt *attempt)
 	abort_transfer(attempt);
 	task_io_abandon(attempt->io);
 	termination_end(attempt->termination);
-	spawn_forget(attempt->error);
+	spawn_release(attempt->error);
 	arena_free(&attempt->spec_arena);
 	arena_free(&attempt->arena);
 	free(attempt->message);

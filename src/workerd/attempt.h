@@ -152,7 +152,7 @@ struct attempt {
 	uint64_t process_memory_max; /* per-process memory limit in bytes, used without a cgroup limit; 0 = none */
 	bool out_of_memory;          /* the kernel's OOM killer has killed a process in the attempt's cgroup */
 	int left_overs;              /* processes that outlived the main one and had to be killed */
-	char reason[SPAWN_WHY + 40];
+	char reason[SPAWN_ERROR_TEXT_SIZE + 40];
 	struct outcome outcome; /* valid when ENDED; its strings are owned by this struct */
 
 	UT_hash_handle hh;           /* by claim.n */
@@ -214,7 +214,7 @@ void attempt_main_ended(struct attempt *attempt, bool success);
 /*
  * Call this after reaping the main process, with the results of wait4(2). Moves the attempt from RUNNING to CLEARING.
  */
-void attempt_waited(struct attempt *attempt, int status, const struct rusage *usage);
+void attempt_reaped(struct attempt *attempt, int status, const struct rusage *usage);
 /*
  * Checks a CLEARING attempt, after the host has set orphans to the number of its processes outside its cgroup. Returns
  * true if no process is left: then it is FINISHING, and NEWS_ENDED follows from the loop.

@@ -200,7 +200,7 @@ kill_orphan(pid_t pid, const struct attempt *owner)
 static void
 check_unknown_orphan(struct attempts *attempts, pid_t pid, uint64_t mark)
 {
-	const bool ours = process_is_of(mark, attempts->host.inc);
+	const bool ours = process_mark_matches(mark, attempts->host.inc);
 	const uid_t uid = process_user(pid);
 	struct process process;
 	struct attempt *attempt;
@@ -241,7 +241,7 @@ check_orphan(struct attempts *attempts, pid_t pid)
 	    attempts->is_helper(attempts->context, pid) || transfer_has_child(pid) || is_zombie(pid) ||
 	    (attempts->host.cgroup && cgroup_contains(attempts->host.cgroup, pid)))
 		return;
-	process_marked(pid, &mark);
+	process_read_mark(pid, &mark);
 	owner = owner_of(attempts, mark);
 	if (!owner) {
 		check_unknown_orphan(attempts, pid, mark);
@@ -291,7 +291,7 @@ child_ended(struct attempts *attempts, pid_t pid, bool success)
 		return;
 	if (attempt) {
 		HASH_DELETE(hh_pid, attempts->running, attempt);
-		attempt_waited(attempt, status, &usage);
+		attempt_reaped(attempt, status, &usage);
 		DL_APPEND(attempts->clearing, attempt);
 	} else if (pid == watchdog_client_pid(attempts->host.watchdog)) {
 		watchdog_client_reaped(attempts->host.watchdog, status);

@@ -224,7 +224,7 @@ read_labels(const char *text, struct capacity *capacity)
 			memcpy(label.name, text, name);
 		if (!resource_name_ok(label.name))
 			return BAD_NAME;
-		if (label_is_always(label.name))
+		if (label_is_builtin(label.name))
 			return "worker, host, cores, mem and version are built-in labels and cannot be set";
 		if (name < len) {
 			if (len - name - 1 > LABEL_VALUE_MAX ||

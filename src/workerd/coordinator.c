@@ -246,7 +246,7 @@ on_sweep(void *context)
 	}
 	c->sweeping = false;
 	memcpy(event.swept.inc, c->sweep_inc, sizeof event.swept.inc);
-	driver_answer(&c->driver, &event);
+	driver_defer_event(&c->driver, &event);
 }
 
 static void
@@ -388,7 +388,7 @@ read_byte(const struct coordinator *c, int fd)
 	ssize_t got = recv(fd, &byte, 1, MSG_DONTWAIT);
 
 	if (got == 0)
-		loop_forget(c->base, fd);
+		loop_remove_readable(c->base, fd);
 	return got == 1;
 }
 
@@ -727,9 +727,9 @@ create_worker(struct coordinator *c, const struct message *hello)
 		.health_command = options->health_command != NULL,
 	};
 	struct core_event event = { .kind = EV_RUNNER_HELLO };
-	char marks[KEY_MARKS_MAX];
+	char marks[KEY_FINGERPRINTS_MAX];
 
-	acl_key_marks(daemon_options.credential.keys, marks, sizeof marks);
+	acl_key_fingerprints(daemon_options.credential.keys, marks, sizeof marks);
 	conf.keys = marks;
 	process_read(getpid(), &process);
 	conf.process.host = options->host;
@@ -795,7 +795,7 @@ handle_hello(struct coordinator *c, const struct message *message)
 static void
 apply_keys(struct coordinator *c, const char *keys)
 {
-	char marks[KEY_MARKS_MAX];
+	char marks[KEY_FINGERPRINTS_MAX];
 
 	if (!driver_set_keys(&c->driver, keys, marks))
 		return;
@@ -839,7 +839,7 @@ handle_message(struct coordinator *c, const struct message *message)
 		event.attempt = message->ended;
 		break;
 	case MSG_PROGRESS:
-		event.kind = EV_RUNNER_SAID;
+		event.kind = EV_RUNNER_PROGRESS;
 		event.said = message->progress;
 		break;
 	case MSG_UNKILLABLE:
@@ -869,7 +869,7 @@ handle_message(struct coordinator *c, const struct message *message)
 	case MSG_SETTINGS:
 		apply_settings(c, message);
 		return;
-	case MSG_ASK:
+	case MSG_GET_SNAPSHOT:
 		send_snapshot(c);
 		return;
 	case MSG_STOP:
@@ -912,7 +912,7 @@ on_idle(void *context)
 {
 	struct coordinator *c = context;
 
-	if (c->driver.undriven)
+	if (c->driver.decisions_pending)
 		step_kind(c, EV_TICK);
 }
 
@@ -1042,12 +1042,12 @@ coordinator_run(int fd)
 	signal(SIGHUP, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
-	if (!self_confine(USERS_OWN, true))
+	if (!self_drop_privileges(WORKER_USER, true))
 		log_warning(
-		    "worker %s: the coordinator keeps running as root, because it cannot switch to the user " USERS_OWN
+		    "worker %s: the coordinator keeps running as root, because it cannot become the user " WORKER_USER
 		    ": %s",
 		    worker_options.name,
-		    errno == ENOENT ? "no such user; create it with useradd -r " USERS_OWN : strerror(errno));
+		    errno == ENOENT ? "no such user; create it with useradd -r " WORKER_USER : strerror(errno));
 	snprintf(c->name, sizeof c->name, "%s", worker_options.name);
 	c->drain_deadline_ms = worker_options.drain_deadline_ms;
 	if (!open_all(c, fd)) {

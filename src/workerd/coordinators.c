@@ -67,7 +67,7 @@ start_own_coordinator(void)
 
 	if (own || runner_attached(runner))
 		return;
-	if (stopping && !runner_holds(runner))
+	if (stopping && !runner_has_attempts(runner))
 		runner_abandon(runner, EXIT_OK);
 	else
 		own = helper_new(loop, &conf);
@@ -97,7 +97,7 @@ on_no_coordinator(void *context)
 {
 	(void)context;
 	is_alone = false;
-	if (leaving || own || runner_attached(runner) || !runner_holds(runner))
+	if (leaving || own || runner_attached(runner) || !runner_has_attempts(runner))
 		return;
 	log_warning("worker %s: no coordinator has attached while tasks are running; starting one with the runner's "
 		    "configuration; see systemctl status zkq-worker",
@@ -120,7 +120,7 @@ static void
 stop_own_coordinator(void)
 {
 	dismissed = true;
-	helper_leave(own);
+	helper_disable_restart(own);
 	helper_kill(own);
 	if (!helper_pid(own))
 		free_own_coordinator();
@@ -138,8 +138,8 @@ on_connection(void *context, int listener)
 	 * If a new version is installed and the runner is idle, exit. The service manager starts the new version, and
 	 * the coordinator retries with it.
 	 */
-	if (!leaving && !runner_holds(runner) && !runner_attached(runner) && self_outdated(worker_options.argv[0]) &&
-	    notify_send("STATUS=" NEW_VERSION)) {
+	if (!leaving && !runner_has_attempts(runner) && !runner_attached(runner) &&
+	    self_outdated(worker_options.argv[0]) && notify_send("STATUS=" NEW_VERSION)) {
 		log_info("worker %s: " NEW_VERSION, worker_options.name);
 		runner_abandon(runner, EXIT_TEMPORARY);
 	}
@@ -215,7 +215,7 @@ coordinators_begin(struct event_base *base, struct runner *owner, int keeper_fd,
 }
 
 void
-coordinators_heard(void)
+coordinators_on_message(void)
 {
 	heard = true;
 	if (is_alone)
@@ -231,10 +231,10 @@ coordinators_stop(void)
 }
 
 void
-coordinators_leave(void)
+coordinators_disable(void)
 {
 	leaving = true;
-	helper_leave(own);
+	helper_disable_restart(own);
 }
 
 void

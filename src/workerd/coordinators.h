@@ -32,7 +32,7 @@ struct runner;
 bool coordinators_begin(struct event_base *base, struct runner *runner, int keeper_fd, int watchdog_fd,
     void (*attached)(void));
 /* Call the first function when a message from the coordinator arrives, and the second when it disconnects. */
-void coordinators_heard(void);
+void coordinators_on_message(void);
 void coordinators_detached(void *context);
 /* Call this when the worker must stop. If there is no coordinator, the runner starts one to drain the worker. */
 void coordinators_stop(void);
@@ -40,7 +40,7 @@ void coordinators_stop(void);
  * Call this when no task is left. No further coordinator is started or accepted. The current one may still be closing
  * its ZooKeeper session.
  */
-void coordinators_leave(void);
+void coordinators_disable(void);
 /* Sends SIGKILL to the coordinator if it is a child of the runner. */
 void coordinators_kill(void);
 /* Returns the pid of the coordinator that the runner has started, or 0 if there is none. */

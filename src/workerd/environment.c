@@ -80,8 +80,8 @@ format_resource(struct arena *arena, const struct amount *amount, const char *th
 }
 
 const char *const *
-environment_of(struct arena *arena, const struct node *claim, const struct grant *grant, const struct task_spec *spec,
-    const struct user *user, const struct task_io_setup *files, const char **path)
+environment_build(struct arena *arena, const struct node *claim, const struct grant *grant,
+    const struct task_spec *spec, const struct user *user, const struct task_io_setup *files, const char **path)
 {
 	const char *name = user ? user->name : NULL;
 	const char *const of_user[] = { user ? user->home : NULL, name, name, user ? user->shell : NULL };

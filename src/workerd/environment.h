@@ -17,7 +17,7 @@ struct user;
  * USER, LOGNAME and SHELL are those of user, or the worker's own if user is NULL. The ZKQ_ variables that identify the
  * task's processes come first.
  */
-const char *const *environment_of(struct arena *arena, const struct node *claim, const struct grant *grant,
+const char *const *environment_build(struct arena *arena, const struct node *claim, const struct grant *grant,
     const struct task_spec *spec, const struct user *user, const struct task_io_setup *files, const char **path);
 /*
  * Returns a copy of environment, in arena, in which the "NAME=VALUE" entries replace variables of the same name. Both

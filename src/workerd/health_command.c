@@ -75,7 +75,7 @@ evaluate_exit(struct health_command *checker, int status)
 		snprintf(text, sizeof text, "timed out after %d s", TIMEOUT_MS / 1000);
 		set_failure(checker, text);
 	} else if (checker->error->error) {
-		char why[SPAWN_WHY];
+		char why[SPAWN_ERROR_TEXT_SIZE];
 
 		set_failure(checker, spawn_error_text(checker->error, "", why));
 	} else if (WIFEXITED(status) && WEXITSTATUS(status) == 0) {
@@ -169,7 +169,7 @@ health_command_free(struct health_command *checker)
 	if (checker->pid) {
 		kill(-checker->pid, SIGKILL);
 		close(checker->output);
-		spawn_forget(checker->error);
+		spawn_release(checker->error);
 	}
 	timer_free(checker->timer);
 	free(checker);
@@ -193,7 +193,7 @@ health_command_ended(struct health_command *checker, int status)
 {
 	evaluate_exit(checker, status);
 	close(checker->output);
-	spawn_forget(checker->error);
+	spawn_release(checker->error);
 	checker->pid = 0;
 	timer_set(checker->timer, INTERVAL_MS);
 }

@@ -78,7 +78,7 @@ static void
 on_request(void *context)
 {
 	(void)context;
-	runner_send(runner, &(struct message){ .kind = MSG_ASK });
+	runner_send(runner, &(struct message){ .kind = MSG_GET_SNAPSHOT });
 }
 
 static int

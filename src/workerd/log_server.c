@@ -727,8 +727,9 @@ log_server_run(const char *state_dir, int fd, int listener)
 	server->logs_fd = -1;
 	/* Open the output directory before dropping privileges, because its path may be accessible only to root. */
 	open_logs(server);
-	if (!self_confine(USERS_OWN, false))
-		log_info("HTTP process: keeps running as root, because it cannot switch to the user " USERS_OWN ": %s",
+	if (!self_drop_privileges(WORKER_USER, false))
+		log_info("HTTP process: keeps running as root, because it cannot switch to the user " WORKER_USER
+			 ": %s",
 		    strerror(errno));
 	server->base = loop_new();
 	if (!server->base || !(web.channel = channel_new(server->base, fd, &callbacks, server)) ||

@@ -52,7 +52,7 @@ start_worker(int argc, char **argv)
 	}
 	if (attached)
 		/* the default slots and memory come from the runner's limits */
-		self_stands_for(attach_peer(HELPER_SOCKET));
+		self_use_limits_of(attach_peer(HELPER_SOCKET));
 	/* Helpers read no configuration files. The runner passes its settings as options; see daemon/helper.c. */
 	if ((code = worker_options_read(argc, argv, !coordinator && !http, !http)) >= 0)
 		return code;

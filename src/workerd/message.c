@@ -378,7 +378,7 @@ walk_message(struct walk *walk, struct message *message)
 		FIELD(walk, message->disk.free_bytes);
 		FIELD(walk, message->disk.total_bytes);
 		break;
-	case MSG_ASK:
+	case MSG_GET_SNAPSHOT:
 		break;
 	case MSG_HELLO:
 		walk_hello(walk, message);

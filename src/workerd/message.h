@@ -37,7 +37,7 @@ enum message_kind {
 	MSG_HELLO,      /* hello */
 	MSG_STARTED,    /* number: the claim whose process has started */
 	MSG_ENDED,      /* ended */
-	MSG_PROGRESS,   /* progress: EV_RUNNER_SAID */
+	MSG_PROGRESS,   /* progress: EV_RUNNER_PROGRESS */
 	MSG_PAUSED,     /* number: EV_RUNNER_PAUSED of that claim */
 	MSG_UNKILLABLE, /* unkillable: EV_RUNNER_UNKILLABLE */
 	MSG_HEALTH,     /* text: EV_HEALTH */
@@ -49,7 +49,7 @@ enum message_kind {
 	 * stop immediately.
 	 */
 	MSG_STOP,
-	MSG_ASK, /* requests metrics and health for the HTTP process; answered by MSG_SNAPSHOT */
+	MSG_GET_SNAPSHOT, /* requests metrics and health for the HTTP process; answered by MSG_SNAPSHOT */
 	/* coordinator to runner, and runner to HTTP process */
 	MSG_SNAPSHOT, /* snapshot */
 	/* runner to HTTP process */

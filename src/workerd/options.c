@@ -73,7 +73,7 @@ check_queues(const char *text)
 static const char *
 check_user(const char *text)
 {
-	if (strcmp(text, USERS_OWN) == 0)
+	if (strcmp(text, WORKER_USER) == 0)
 		return "is the worker's own user, which can read all task output; choose another user";
 	if (!*text || text[0] == '-' || strpbrk(text, ":/ \t\n"))
 		return "must be the name of a user";
@@ -280,7 +280,7 @@ static const struct option_row rows[] = {
 	    .kind = OPTION_TEXT,
 	    .into = &worker_options.http_address,
 	    .section = "worker",
-	    .check = listener_fault,
+	    .check = listener_validate,
 	    .help = "address for task output, metrics and health checks, HOST[:PORT] (default: the address used to "
 		    "reach ZooKeeper, with port 9797, or a free port if that is in use)" },
 	{ .name = "runner",

@@ -501,7 +501,7 @@ runner_attached(const struct runner *runner)
 }
 
 bool
-runner_holds(const struct runner *runner)
+runner_has_attempts(const struct runner *runner)
 {
 	return runner->attempts.all != NULL;
 }
@@ -576,7 +576,7 @@ runner_new(struct event_base *base, const struct runner_conf *conf)
 	bool known = process_boot_id(runner->boot);
 	if (!known && errno == ENXIO)
 		log_error("runner: /proc belongs to another PID namespace; mount it again (mount -t proc proc /proc)");
-	if (process_hides())
+	if (process_others_hidden())
 		log_info("runner: /proc hides the processes of other users: in tasks, set-user-ID programs run as this "
 			 "user");
 	if (!process_can_mark())

@@ -68,7 +68,7 @@ int runner_attach(struct runner *runner, int fd);
 void runner_detach(struct runner *runner);
 bool runner_attached(const struct runner *runner);
 /* Returns whether the runner has an attempt, running or ended, that a coordinator has yet to record. */
-bool runner_holds(const struct runner *runner);
+bool runner_has_attempts(const struct runner *runner);
 /* Forwards a stop request to the current coordinator, and to every coordinator that attaches later. */
 void runner_stop(struct runner *runner);
 /* Passes a message on to the coordinator, if there is one. */

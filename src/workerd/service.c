@@ -96,7 +96,7 @@ static void
 on_coordinator_message(void *context)
 {
 	(void)context;
-	coordinators_heard();
+	coordinators_on_message();
 	directories_check(dirs, false);
 }
 
@@ -141,9 +141,9 @@ on_finished(void *context, int code)
 	(void)context;
 	leaving = true;
 	exit_code = code;
-	coordinators_leave();
-	helper_leave(keeper);
-	http_process_leave(log_feed_process());
+	coordinators_disable();
+	helper_disable_restart(keeper);
+	http_process_disable_restart(log_feed_process());
 	if (!coordinators_pid())
 		loop_stop(loop);
 	/*
@@ -376,7 +376,7 @@ service_run(void)
 	char log_token[33], scratch[sizeof worker_options.state_dir + 8], scratch_path[PATH_MAX];
 	int code = EXIT_SYSTEM;
 
-	self_hide();
+	self_set_undumpable();
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGXFSZ, SIG_IGN); /* treat the file size limit like a full disk */
 	if (!(dirs = worker_health_open()) || !check_users())

@@ -82,7 +82,7 @@ transfer_run(char **patterns)
 {
 	struct tarball_report report = { 0 };
 
-	self_hide();
+	self_set_undumpable();
 	signal(SIGXFSZ, SIG_IGN);
 	setlocale(LC_CTYPE, "C.UTF-8"); /* the client checks the names against the patterns in this locale */
 	if (patterns[0])
@@ -175,7 +175,7 @@ transfer_has_child(pid_t pid)
 static void
 read_report(const struct transfer *transfer, int status, struct tarball_report *report)
 {
-	char why[SPAWN_WHY];
+	char why[SPAWN_ERROR_TEXT_SIZE];
 
 	/* Validate the report, because other processes of the task's user could have tampered with the child. */
 	if (status == 0 && pread(transfer->report_fd, report, sizeof *report, 0) == sizeof *report &&
@@ -203,7 +203,7 @@ transfer_reaped(pid_t pid, int status)
 		return;
 	LL_DELETE(transfers, transfer);
 	read_report(transfer, status, &report);
-	spawn_forget(transfer->error);
+	spawn_release(transfer->error);
 	close(transfer->report_fd);
 	if (transfer->on_done)
 		transfer->on_done(transfer->context, &report);

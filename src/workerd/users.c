@@ -51,7 +51,7 @@ struct users {
 	struct timer *timer; /* starts the next lookup, or is the timeout of the current one */
 	struct served served[QUEUES_MAX];
 	int count;
-	struct user_entry entries[QUEUES_MAX + 1]; /* the users that served names, and USERS_OWN */
+	struct user_entry entries[QUEUES_MAX + 1]; /* the users that served names, and WORKER_USER */
 	int entry_count;
 	bool resolved; /* a lookup of all configured users has finished, or none is needed */
 	bool guarded;  /* the last result of spawn_guards_memory() */
@@ -255,7 +255,7 @@ users_ended(struct users *users, int status)
 		log_warning("worker: user lookup (getpwnam) failed; using the cached result");
 	users->guarded = spawn_guards_memory();
 	close(users->output);
-	spawn_forget(users->error);
+	spawn_release(users->error);
 	users->error = NULL;
 	users->pid = 0;
 	if (users->again)
@@ -295,7 +295,7 @@ static bool
 validate_user(struct users *users, const struct served *served, const struct user **user)
 {
 	const bool root = geteuid() == 0;
-	const struct user_entry *own = find_entry(users, USERS_OWN);
+	const struct user_entry *own = find_entry(users, WORKER_USER);
 	struct user_entry *entry = served->user ? find_entry(users, served->user) : NULL;
 	char *why = users->why;
 
@@ -335,7 +335,7 @@ users_settings(const struct users *users, const char *queue)
 }
 
 bool
-users_of(struct users *users, const char *queue, const struct user **user, const char **why)
+users_get_for_queue(struct users *users, const char *queue, const struct user **user, const char **why)
 {
 	const struct served *served = users_settings(users, queue);
 
@@ -402,7 +402,7 @@ users_free(struct users *users)
 	if (users->pid) {
 		kill(users->pid, SIGKILL);
 		close(users->output);
-		spawn_forget(users->error);
+		spawn_release(users->error);
 	}
 	free_served(users);
 	while (users->entry_count > 0)
@@ -443,7 +443,7 @@ users_serve(struct users *users, const struct served *list, int count)
 		users->again = users->pid != 0;
 		if (!users->pid)
 			timer_set(users->timer, 0);
-		add_user(users, USERS_OWN);
+		add_user(users, WORKER_USER);
 		return;
 	}
 	finish_lookup(users);

@@ -20,7 +20,7 @@ struct users;
 #define QUEUES_MAX 64 /* maximum number of queues that one worker serves */
 #define HELPER_USERS "--users"
 /* the user of the network-facing processes. It can read all output, so tasks must not run as it. */
-#define USERS_OWN "zkq-worker"
+#define WORKER_USER "zkq-worker"
 
 /* The settings of a queue. NULL = not set; a worker that is not root needs no user. */
 struct served {
@@ -50,7 +50,7 @@ void users_serve(struct users *users, const struct served *list, int count);
  * Sets *user to the user that the tasks of queue run as, or to NULL if they run as this process's user. Returns false
  * and sets *why if they must not run on this worker. Both results are valid until the loop runs again.
  */
-bool users_of(struct users *users, const char *queue, const struct user **user, const char **why);
+bool users_get_for_queue(struct users *users, const char *queue, const struct user **user, const char **why);
 /*
  * Returns the NULL-terminated list of queues that can be served, or NULL until the first lookup has finished. Sets
  * *unserved to the reasons why other queues cannot be served, or to NULL. Sets *names to the comma-separated users of

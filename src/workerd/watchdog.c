@@ -304,7 +304,7 @@ watchdog_run(const char *inc, int runner, int coordinator, int keeper)
 	/* The keeper kills the tasks if this process dies while the runner cannot react. */
 	const uint64_t pid = (uint64_t)getpid();
 	send(watchdog.keeper, &pid, sizeof pid, MSG_DONTWAIT | MSG_NOSIGNAL);
-	self_hide();
+	self_set_undumpable();
 	/* Ctrl-Z in the worker's terminal must not stop the watchdog. */
 	setsid();
 	signal(SIGTERM, SIG_IGN);

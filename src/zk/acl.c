@@ -51,13 +51,13 @@ acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1])
 }
 
 int
-acl_key_mark(const char *id, char *mark, size_t size)
+acl_key_fingerprint(const char *id, char *mark, size_t size)
 {
 	return snprintf(mark, size, "%.*s", (int)strcspn(id, ":") + 1 + FINGERPRINT_CHARS, id);
 }
 
 void
-acl_key_marks(const char *keys, char *marks, size_t size)
+acl_key_fingerprints(const char *keys, char *marks, size_t size)
 {
 	char id[KEY_ID_MAX + 1], mark[KEY_ID_MAX + 1];
 	size_t used = 0;
@@ -66,14 +66,14 @@ acl_key_marks(const char *keys, char *marks, size_t size)
 	while (*keys) {
 		size_t len = strcspn(keys, "\r\n");
 
-		if (acl_key_id(keys, len, id) && used + (size_t)acl_key_mark(id, mark, sizeof mark) + 2 <= size)
+		if (acl_key_id(keys, len, id) && used + (size_t)acl_key_fingerprint(id, mark, sizeof mark) + 2 <= size)
 			used += (size_t)sprintf(marks + used, "%s%s", used ? " " : "", mark);
 		keys += len + (keys[len] != '\0');
 	}
 }
 
 bool
-acl_key_presented(const char *keys, const char *id)
+acl_keys_contain(const char *keys, const char *id)
 {
 	char own[KEY_ID_MAX + 1];
 

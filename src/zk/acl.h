@@ -32,11 +32,11 @@ void acl_read_keys(struct keys *keys, const char *data, size_t len);
  */
 bool acl_key_id(const char *key, size_t len, char id[KEY_ID_MAX + 1]);
 /* Writes the fingerprint of an access key: a prefix of its id, for display. Returns the length as snprintf() does. */
-int acl_key_mark(const char *id, char *mark, size_t size);
+int acl_key_fingerprint(const char *id, char *mark, size_t size);
 /* Writes the fingerprints of keys (one access key per line), separated by spaces. Omits those that do not fit. */
-void acl_key_marks(const char *keys, char *marks, size_t size);
+void acl_key_fingerprints(const char *keys, char *marks, size_t size);
 /* Returns true if keys (one access key per line) contains the access key with the given id. */
-bool acl_key_presented(const char *keys, const char *id);
+bool acl_keys_contain(const char *keys, const char *id);
 /* Returns true if the ACL grants all permissions to every client. */
 bool acl_is_open(const struct raw_acl *acl, int count);
 /*

@@ -11,7 +11,7 @@
 #define FOUR_LETTER_CLOSED_AT_ONCE \
 	"the server closes connections immediately: maxClientCnxns reached for this host, or no quorum"
 /* Variant for a client that has had a session: a server also rejects a client that has seen a newer zxid. */
-#define FOUR_LETTER_CLOSED_AGAIN FOUR_LETTER_CLOSED_AT_ONCE ", or the ensemble has lost its data"
+#define FOUR_LETTER_CLOSED_ON_RECONNECT FOUR_LETTER_CLOSED_AT_ONCE ", or the ensemble has lost its data"
 
 enum four_letter_command {
 	FOUR_LETTER_SRVR,

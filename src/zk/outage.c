@@ -38,7 +38,7 @@ outage_state(struct outage *outage, enum zk_state state, const char *detail, int
 }
 
 void
-outage_trouble(struct outage *outage, const char *why, int64_t now_ms)
+outage_set_cause(struct outage *outage, const char *why, int64_t now_ms)
 {
 	if (outage->connected || !why)
 		return;
@@ -62,7 +62,7 @@ outage_due(struct outage *outage, const char *hosts, int64_t now_ms, char *line,
 	snprintf(line, size, "ZooKeeper: cannot be reached at %s for %lld s%s%s; retrying", hosts,
 	    (long long)(now_ms - outage->since_ms) / 1000, outage->detail[0] ? ": " : "", outage->detail);
 	outage->said = true;
-	outage->due_ms = now_ms + OUTAGE_AGAIN_MS;
+	outage->due_ms = now_ms + OUTAGE_REPEAT_MS;
 	return true;
 }
 
@@ -72,5 +72,5 @@ outage_wait_ms(const struct outage *outage, int64_t now_ms)
 	if (outage->connected)
 		return -1;
 	int64_t wait_ms = outage->due_ms > now_ms ? outage->due_ms - now_ms : 0;
-	return wait_ms < OUTAGE_LOOK_MS ? wait_ms : OUTAGE_LOOK_MS;
+	return wait_ms < OUTAGE_POLL_MS ? wait_ms : OUTAGE_POLL_MS;
 }

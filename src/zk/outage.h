@@ -12,8 +12,8 @@
 #include "zk/zk.h"
 
 #define OUTAGE_FIRST_MS 3000 /* shorter outages are not logged */
-#define OUTAGE_AGAIN_MS 60000
-#define OUTAGE_LOOK_MS 3000 /* how often to check for the cause, which may become known only later */
+#define OUTAGE_REPEAT_MS 60000
+#define OUTAGE_POLL_MS 3000 /* how often to check for the cause, which may become known only later */
 
 struct outage {
 	bool connected, said, explained;
@@ -30,11 +30,11 @@ void outage_begin(struct outage *outage, int64_t now_ms);
 bool outage_state(struct outage *outage, enum zk_state state, const char *detail, int64_t now_ms, char *line,
     size_t size);
 /*
- * Records why connection attempts fail (see zk_trouble()); NULL = unknown. If the outage was already logged without a
- * specific cause, the next warning becomes due immediately.
+ * Records why connection attempts fail (see zk_connect_error()); NULL = unknown. If the outage was already logged
+ * without a specific cause, the next warning becomes due immediately.
  */
-void outage_trouble(struct outage *outage, const char *why, int64_t now_ms);
+void outage_set_cause(struct outage *outage, const char *why, int64_t now_ms);
 /* Returns true, with a message in line, if a warning about the outage is due now. */
 bool outage_due(struct outage *outage, const char *hosts, int64_t now_ms, char *line, size_t size);
-/* Returns the milliseconds until outage_trouble() and outage_due() should be called again, or -1 while connected. */
+/* Returns the milliseconds until outage_set_cause() and outage_due() should be called again, or -1 while connected. */
 int64_t outage_wait_ms(const struct outage *outage, int64_t now_ms);

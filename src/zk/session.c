@@ -66,13 +66,13 @@ on_log(const char *line)
 }
 
 const char *
-session_trouble(void)
+session_connect_error(void)
 {
 	switch (atomic_load(&connect_failure)) {
 	case FAILURE_REFUSED:
 		return FOUR_LETTER_REFUSED;
 	case FAILURE_CLOSED_AT_ONCE:
-		return atomic_load(&ever_connected) ? FOUR_LETTER_CLOSED_AGAIN : FOUR_LETTER_CLOSED_AT_ONCE;
+		return atomic_load(&ever_connected) ? FOUR_LETTER_CLOSED_ON_RECONNECT : FOUR_LETTER_CLOSED_AT_ONCE;
 	default:
 		return NULL;
 	}
@@ -398,7 +398,7 @@ session_authenticate(struct session *session)
 }
 
 void
-session_present(struct session *session, const char *more)
+session_add_auth(struct session *session, const char *more)
 {
 	char *due = xasprintf("%s\n%s", session->auth_due, more);
 
@@ -445,14 +445,14 @@ free_auth:
 }
 
 void
-session_keys(struct session *session, const char *root, const struct keys *keys)
+session_set_keys(struct session *session, const char *root, const struct keys *keys)
 {
 	session->root = root;
 	session->keys = keys;
 }
 
 int
-session_changes(struct session *session)
+session_root_changes(struct session *session)
 {
 	return atomic_load(&session->changes);
 }

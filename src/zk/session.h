@@ -92,11 +92,11 @@ struct session *session_open(const char *servers, int timeout_ms, const char *au
 /*
  * Sets the access keys from which the ACLs of new znodes are built (see acl_for()), and the path of the root znode that
  * lists them. Both must stay valid until the session is closed. Watch events for root are not posted but counted; see
- * session_changes(). Must be called before any request is sent.
+ * session_root_changes(). Must be called before any request is sent.
  */
-void session_keys(struct session *session, const char *root, const struct keys *keys);
+void session_set_keys(struct session *session, const char *root, const struct keys *keys);
 /* Returns the number of watch events for the root znode in this session. The count may increase at any moment. */
-int session_changes(struct session *session);
+int session_root_changes(struct session *session);
 /*
  * Closes the session on the server if connected, and frees the handle. No callback runs after this returns, so flights
  * not posted by then will never be posted. May block; see zk_free().
@@ -111,7 +111,7 @@ enum sent {
 /* Passes a request to the client library. The caller must have validated raw with request_bytes(). */
 enum sent session_send(struct session *session, struct flight *flight, const struct raw_request *raw);
 /* Adds access keys (one per line) to the session. They cannot be removed from it again. */
-void session_present(struct session *session, const char *more);
+void session_add_auth(struct session *session, const char *more);
 /* Sends the access keys that the library has not accepted yet. Call this after each connect. */
 void session_authenticate(struct session *session);
 /* Returns true if the client library considers itself connected, even if that event has not been delivered yet. */
@@ -123,4 +123,4 @@ bool session_server(struct session *session, char *buffer, size_t size);
  * Returns a static text explaining why connection attempts fail, or NULL if the cause is unknown. The value is shared
  * by all sessions of the process and is meaningful only while disconnected. Thread-safe.
  */
-const char *session_trouble(void);
+const char *session_connect_error(void);

@@ -141,7 +141,7 @@ trust_tree(const struct keys *keys, const char *auth, const struct raw_reply *re
 
 	assert(*auth);
 	for (int i = 0; i < keys->count; i++)
-		named |= acl_key_presented(auth, keys->ids[i]);
+		named |= acl_keys_contain(auth, keys->ids[i]);
 	if (!named)
 		return TREE_LOCKED;
 	if (acl_is_open(reply->acl, reply->acl_count))

@@ -100,7 +100,7 @@ struct zk {
 	bool freeing;
 
 	struct keys keys;
-	bool keys_known; /* keys is valid as long as session_changes() equals keys_changes */
+	bool keys_known; /* keys is valid as long as session_root_changes() equals keys_changes */
 	int keys_changes;
 	bool keys_in_flight; /* a request for the root znode is in flight */
 	bool format_ok;      /* the root has been read, and is either missing or in a supported format */
@@ -176,7 +176,7 @@ creates_znode(const struct raw_request *raw)
 static bool
 keys_current(const struct zk *zk)
 {
-	return !zk->root || (zk->keys_known && zk->keys_changes == session_changes(zk->session));
+	return !zk->root || (zk->keys_known && zk->keys_changes == session_root_changes(zk->session));
 }
 
 static void
@@ -392,7 +392,7 @@ request_keys(struct zk *zk)
 	zk->keys_known = false;
 	if (raw.kind != REQ_ACL)
 		/* Sample the counter before the read, so that any later change invalidates the result. */
-		zk->keys_changes = session_changes(zk->session);
+		zk->keys_changes = session_root_changes(zk->session);
 	send_to_library(zk, flight, &raw);
 }
 
@@ -535,7 +535,7 @@ open_session(struct zk *zk, char *servers)
 	zk->session_id = 0;
 	zk->session = session_open(servers, zk->session_timeout_ms, zk->auth, zk->box, zk->generation);
 	if (zk->session) {
-		session_keys(zk->session, zk->root, &zk->keys);
+		session_set_keys(zk->session, zk->root, &zk->keys);
 		zk->keys_known = false;
 		zk->phase = PHASE_OPEN;
 		zk->lost_ms = zk->checked_ms = zk_now_ms();
@@ -883,7 +883,7 @@ zk_set_auth(struct zk *zk, const char *auth)
 	if (gone) {
 		zk_new_session(zk);
 	} else if (added && zk->session) {
-		session_present(zk->session, more);
+		session_add_auth(zk->session, more);
 		recheck_root(zk); /* the new access keys may grant access to the root */
 	}
 	free(zk->auth);
@@ -994,7 +994,7 @@ zk_may_check_znodes(const struct zk *zk)
 }
 
 const char *
-zk_trouble(const struct zk *zk)
+zk_connect_error(const struct zk *zk)
 {
-	return zk->connected || zk->phase != PHASE_OPEN ? NULL : session_trouble();
+	return zk->connected || zk->phase != PHASE_OPEN ? NULL : session_connect_error();
 }

@@ -147,4 +147,4 @@ bool zk_may_check_znodes(const struct zk *zk);
 int zk_other_format(const struct zk *zk);
 
 /* Returns a static text explaining why there is no connection, or NULL if connected or if the cause is unknown. */
-const char *zk_trouble(const struct zk *zk);
+const char *zk_connect_error(const struct zk *zk);

@@ -142,7 +142,7 @@ anybodys(const struct script_change *change)
 	case NODE_ORDER:
 	case NODE_RETRY:
 	case NODE_MOVED_TASK:
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 	case NODE_LIVE:
 	case NODE_CANDIDATE:
 		return !changes(change);

@@ -22,7 +22,7 @@ paths(const char *text)
 static void
 names(const char *text)
 {
-	for (int kind = NODE_STRANGER; kind < NODE_KINDS; kind++) {
+	for (int kind = NODE_FOREIGN; kind < NODE_KINDS; kind++) {
 		struct node child,
 		    folder = { .kind = (enum node_kind)kind,
 			    .queue = "q",
@@ -34,8 +34,8 @@ names(const char *text)
 		char parent[PATH_BUFFER], path[PATH_BUFFER];
 
 		name_parse(&folder, text, &child);
-		MUST((child.kind == NODE_STRANGER) <= (child.text == text));
-		if (child.kind == NODE_STRANGER || path_write("/zkq", &folder, false, parent, sizeof parent) < 0)
+		MUST((child.kind == NODE_FOREIGN) <= (child.text == text));
+		if (child.kind == NODE_FOREIGN || path_write("/zkq", &folder, false, parent, sizeof parent) < 0)
 			continue;
 		MUST(path_write("/zkq", &child, false, path, sizeof path) > 0);
 		MUST(strncmp(path, parent, strlen(parent)) == 0 && path[strlen(parent)] == '/');

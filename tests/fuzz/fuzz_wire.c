@@ -50,7 +50,7 @@ check_list(const struct zk_reply *reply, const struct raw_reply *raw, const stru
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
-		if (child->kind == NODE_STRANGER) {
+		if (child->kind == NODE_FOREIGN) {
 			MUST(child->text != raw->children[i] && strcmp(child->text, raw->children[i]) == 0);
 		} else if (path_write("/zkq", folder, false, parent, sizeof parent) > 0) {
 			MUST(path_write("/zkq", child, false, path, sizeof path) > 0);
@@ -68,7 +68,7 @@ check_multi(const struct zk_reply *reply, const struct raw_reply *raw)
 	for (int i = 0; i < reply->result_count; i++) {
 		const struct node *created = &reply->results[i].created;
 
-		if (created->kind != NODE_STRANGER && path_write("/zkq", created, false, path, sizeof path) > 0)
+		if (created->kind != NODE_FOREIGN && path_write("/zkq", created, false, path, sizeof path) > 0)
 			MUST(strcmp(path, raw->results[i].created) == 0);
 	}
 }

@@ -214,7 +214,7 @@ make_worker(const char *log)
 	struct node node = node_of_worker(NODE_WORKER, "w1");
 
 	make_record(&node, &worker);
-	node = node_dir("w1", "abcdefgh");
+	node = node_assignment("w1", "abcdefgh");
 	make_record(&node, &report);
 	make("/zkq/assign/w1.abcdefgh/live-1", "");
 }
@@ -239,7 +239,7 @@ claim_of(int from, int count)
 	struct node task = find_task(ids[from]);
 	struct node first = node_claim("w1", "abcdefgh", 7 + (uint64_t)from, task.queue, task.seg, &task.task, 1,
 	    (struct fence){ 7, 1 + (uint64_t)from });
-	struct node claim = claim_of_many(&first, count);
+	struct node claim = claim_range(&first, count);
 
 	ck_assert_int_gt(path_write("/zkq", &claim, false, path, sizeof path), 0);
 	return path;

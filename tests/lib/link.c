@@ -209,7 +209,7 @@ link_zk(struct link *link)
 }
 
 const char *
-zk_trouble(const struct zk *zk)
+zk_connect_error(const struct zk *zk)
 {
 	(void)zk;
 	return NULL;

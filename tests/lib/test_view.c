@@ -88,20 +88,20 @@ make_schedule(const char *name, const char *runs)
 {
 	static int number;
 	const int count = (int)strlen(runs);
-	struct rec_instant last[10];
+	struct rec_run last[10];
 	char ids_of_runs[10][ZKQ_ID_SIZE];
 
 	ck_assert_int_eq(invoke("schedule.set", "{'name':'%s','times':'@every 1h','task':{'argv':['true']}}", name),
 	    ZKQ_OK);
 	for (int i = 0; i < count; i++) {
-		last[i] = (struct rec_instant){ .at_ms = link_wall_ms() / 1000 * 1000 - (count - i) * 60 * MINUTE_MS,
+		last[i] = (struct rec_run){ .at_ms = link_wall_ms() / 1000 * 1000 - (count - i) * 60 * MINUTE_MS,
 			.why = "late",
 			.reason = runs[i] == 'm' ? NO_TASK_LATE : NO_TASK_OVERLAP };
 		if (runs[i] == 'm' || runs[i] == 's')
 			continue;
 		make_result(++number, name, runs[i] == 'd' ? STATE_DONE : STATE_FAILED, (count - i) * 60 - 1);
 		snprintf(ids_of_runs[i], ZKQ_ID_SIZE, "default.0.%012d", number);
-		last[i] = (struct rec_instant){ .at_ms = last[i].at_ms, .id = ids_of_runs[i] };
+		last[i] = (struct rec_run){ .at_ms = last[i].at_ms, .id = ids_of_runs[i] };
 	}
 	const struct node node = node_schedule(NODE_CURSOR, "default", name);
 	make_record(&node,

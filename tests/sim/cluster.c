@@ -240,7 +240,7 @@ left_below(const struct tree *tree, const struct znode *at, FILE *stream)
 		case NODE_SEGMENT:
 			count = at->stat.version > 0;
 			break;
-		case NODE_FOLDER:
+		case NODE_ASSIGNMENT:
 			count = !at->children;
 			break;
 		default:

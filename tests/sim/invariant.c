@@ -904,7 +904,7 @@ looks_at(const struct txn *txn, const char *path)
 static void
 claim_name(const struct invariant *invariant, const struct node *claim, char path[PATH_BUFFER])
 {
-	const struct node alone = claim_of_many(claim, 1);
+	const struct node alone = claim_range(claim, 1);
 
 	path_write(invariant->root, &alone, false, path, PATH_BUFFER);
 }
@@ -917,7 +917,7 @@ static void
 look_at_claim(struct invariant *invariant, const struct change *change, const struct txn *txn, const struct node *one,
     bool from_dispatcher)
 {
-	const struct node alone = claim_of_many(one, 1);
+	const struct node alone = claim_range(one, 1);
 	struct itask *task = task_find(invariant, one->queue, one->seg, one->task.token);
 	const bool many = one->together > 1;
 	char name[PATH_BUFFER];
@@ -1401,7 +1401,7 @@ look_at_change(struct invariant *invariant, const struct change *change, const s
 			task->by_hand |= queue_says(invariant, node.queue, "\"deleted\":true");
 		}
 		break;
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 		if (delete)
 			folder_gone(invariant, &node);
 		break;

@@ -142,7 +142,7 @@ refused(struct cluster *cluster, const struct txn *txn, const struct actor *acto
 			reached(cluster, REACHED_LEADER_REFUSED);
 		else if (op->kind == OP_CHECK && node.kind == NODE_LIVE)
 			reached(cluster, REACHED_ASSIGN_REFUSED);
-		else if (op->kind == OP_CHECK && node.kind == NODE_FOLDER)
+		else if (op->kind == OP_CHECK && node.kind == NODE_ASSIGNMENT)
 			reached(cluster, REACHED_REVOKE_REFUSED);
 		break;
 	case ACTOR_WORKER:

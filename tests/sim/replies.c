@@ -119,7 +119,7 @@ static const char *
 node_word(enum node_kind kind)
 {
 	static const char *const words[NODE_KINDS] = {
-		[NODE_STRANGER] = "stranger",
+		[NODE_FOREIGN] = "stranger",
 		[NODE_ROOT] = "root",
 		[NODE_CANDIDATES] = "candidates",
 		[NODE_CANDIDATE] = "candidate",
@@ -128,7 +128,7 @@ node_word(enum node_kind kind)
 		[NODE_LOGKEYS] = "logkeys",
 		[NODE_LOGKEY] = "logkey",
 		[NODE_ASSIGN] = "assign",
-		[NODE_FOLDER] = "folder",
+		[NODE_ASSIGNMENT] = "folder",
 		[NODE_LIVE] = "live",
 		[NODE_CLAIM] = "claim",
 		[NODE_ORDER] = "order",
@@ -247,7 +247,7 @@ site_of(const struct scene *scene, const struct actor *actor, const struct zk_re
 	site->kind = request->kind;
 	/* The rest of a dispatcher's is a number of its own. */
 	site->tag = site->who == ACTOR_DISPATCHER ? request->tag & 15 : request->tag;
-	site->node = request->kind == REQ_MULTI ? NODE_STRANGER : request->node.kind;
+	site->node = request->kind == REQ_MULTI ? NODE_FOREIGN : request->node.kind;
 	for (int i = 0; request->kind == REQ_MULTI && i < request->op_count; i++)
 		if (pair_of(site, &request->ops[i]) < 0 && site->pair_count < PAIRS_MAX)
 			site->pairs[site->pair_count++] =
@@ -439,7 +439,7 @@ believed(const struct scenario *scenario, const char *why)
 	} lies[] = {
 		/* The claim was taken away: its task waits again, and nobody knows of this run. */
 		{ RC_NONODE, NODE_CLAIM },
-		{ RC_NONODE, NODE_FOLDER },
+		{ RC_NONODE, NODE_ASSIGNMENT },
 		/* "started" stands in the claim, and not by this worker: it is given back. */
 		{ RC_BADVERSION, NODE_CLAIM },
 		/*

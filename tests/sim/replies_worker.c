@@ -5,9 +5,9 @@
 
 static const char *const names[] = {
 	[TAG_SYNC] = "sync",
-	[TAG_OWN_FOLDER] = "own folder",
+	[TAG_OWN_REPORT] = "own folder",
 	[TAG_HOLDER] = "holder",
-	[TAG_HOLDER_FOLDER] = "holder's folder",
+	[TAG_HOLDER_REPORT] = "holder's folder",
 	[TAG_REGISTER] = "register",
 	[TAG_NAME] = "name",
 	[TAG_LOGKEY] = "log key",
@@ -27,7 +27,7 @@ static const char *const names[] = {
 	[TAG_CHILD] = "child",
 	[TAG_RENEW] = "renew",
 	[TAG_EARLIER] = "lives",
-	[TAG_EARLIER_FOLDER] = "life folder",
+	[TAG_EARLIER_REPORT] = "life folder",
 	[TAG_EARLIER_LIST] = "life list",
 	[TAG_EARLIER_CLAIM] = "life claim",
 	[TAG_EARLIER_RETRY] = "life retry",

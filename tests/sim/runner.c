@@ -295,7 +295,7 @@ tell_said(struct runner *runner, const struct attempt *attempt)
 {
 	struct message *message = message_new(runner);
 
-	message->event.kind = EV_RUNNER_SAID;
+	message->event.kind = EV_RUNNER_PROGRESS;
 	message->event.said.n = attempt->claim.n;
 	message->event.said.text = attempt->said;
 	message->event.said.limit = attempt->limit;

@@ -13,7 +13,7 @@ extern uint32_t sim_segment_size;
 extern int64_t sim_dead_count;
 #define RETAIN_DEAD_COUNT sim_dead_count
 #define CLASSES_KEPT (sim_segment_size < 500 ? 1 : 500)
-#define TOGETHER_MIN 3
+#define CLAIM_RANGE_MIN 3
 #define PREEMPT_AFTER_MS 20000
 #define LONG_LINE_MS(bridge_ms, lost_after_ms) (((bridge_ms) + (lost_after_ms)) / 10)
 #define ARENA_BLOCK_SIZE 0 /* one block per allocation, so that the sanitizers detect overruns */

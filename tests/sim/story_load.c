@@ -23,7 +23,7 @@ count(void *context, struct actor *actor, const struct zk_request *request, stru
 	(void)context;
 	(void)mishap;
 	requests +=
-	    actor_kind(actor) == ACTOR_WORKER || kind == NODE_FOLDER || kind == NODE_LIVE || kind == NODE_WORKER;
+	    actor_kind(actor) == ACTOR_WORKER || kind == NODE_ASSIGNMENT || kind == NODE_LIVE || kind == NODE_WORKER;
 	worker_requests += actor_kind(actor) == ACTOR_WORKER;
 }
 

@@ -100,7 +100,7 @@ spell(struct cluster *cluster, const struct change *change, char *line, size_t s
 	case NODE_WORKER:
 		snprintf(to, size, " %cworker %s", sign, node.worker);
 		break;
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 		if (sign != '=')
 			snprintf(to, size, " %cfolder %s#%d", sign, node.worker,
 			    inc_number(cluster, node.worker, node.inc));

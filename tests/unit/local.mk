@@ -93,7 +93,7 @@ EXTRA_DIST += %D%/support.h
 	-Wl,--wrap=read,--wrap=renameat,--wrap=statx,--wrap=unlinkat,--wrap=write
 %C%_test_health_LDFLAGS = -Wl,--wrap=directories_open,--wrap=runner_send
 %C%_test_http_process_LDFLAGS = -Wl,--wrap=clock_boot_ms,--wrap=event_add \
-	-Wl,--wrap=kill,--wrap=spawn,--wrap=spawn_forget
+	-Wl,--wrap=kill,--wrap=spawn,--wrap=spawn_release
 %C%_test_link_LDFLAGS = -Wl,--wrap=clock_gettime,--wrap=eventfd,--wrap=freeaddrinfo,--wrap=getaddrinfo,--wrap=pthread_create
 %C%_test_log_cleanup_LDFLAGS = -Wl,--wrap=fdopendir
 %C%_test_log_server_LDFLAGS = -Wl,--wrap=__pread_chk,--wrap=inotify_add_watch \

@@ -309,17 +309,17 @@ START_TEST(test_zone_exceptions)
 {
 	struct zone zone = zone_of("<+01>-1");
 
-	ck_assert(zone_except(&zone, 1000000, 2000000, 0) && zone_except(&zone, 2000000, 3000000, 7200));
-	ck_assert(!zone_except(&zone, 2999999, 4000000, 0) && !zone_except(&zone, 5000000, 5000000, 0));
-	ck_assert(!zone_except(&zone, 5000000, 6000000, 90000));
+	ck_assert(zone_add_exception(&zone, 1000000, 2000000, 0) && zone_add_exception(&zone, 2000000, 3000000, 7200));
+	ck_assert(!zone_add_exception(&zone, 2999999, 4000000, 0) && !zone_add_exception(&zone, 5000000, 5000000, 0));
+	ck_assert(!zone_add_exception(&zone, 5000000, 6000000, 90000));
 	ck_assert_int_eq(zone.exception_count, 2);
 	ck_assert(zone_at(&zone, 999999).offset_s == 3600 && zone_at(&zone, 999999).until_s == 1000000);
 	ck_assert(zone_at(&zone, 1000000).offset_s == 0 && zone_at(&zone, 1999999).until_s == 2000000);
 	ck_assert(zone_at(&zone, 2000000).offset_s == 7200 && zone_at(&zone, 3000000).from_s == 3000000);
 	while (zone.exception_count < ZONE_EXCEPTIONS_MAX)
-		ck_assert(zone_except(&zone, 1000000 * (zone.exception_count + 1), 1000000 * (zone.exception_count + 2),
-		    0));
-	ck_assert(!zone_except(&zone, 100000000, 100000001, 0));
+		ck_assert(zone_add_exception(&zone, 1000000 * (zone.exception_count + 1),
+		    1000000 * (zone.exception_count + 2), 0));
+	ck_assert(!zone_add_exception(&zone, 100000000, 100000001, 0));
 }
 END_TEST
 

@@ -34,7 +34,7 @@ START_TEST(repeated_listing_changes_nothing)
 	condition_all_listed(&tree, &segment, &reply);
 	reply.child_count = 1;
 	condition_all_listed(&tree, &segment, &reply);
-	ck_assert_ptr_null(condition_to(&task));
+	ck_assert_ptr_null(condition_bound_worker(&task));
 	reply.child_count = 0;
 	condition_all_listed(&tree, &segment, &reply);
 	ck_assert(!condition_holds(&task));

@@ -1931,8 +1931,8 @@ START_TEST(test_range_claim)
 	char claim[256];
 
 	register_class();
-	register_worker(1, TOGETHER_MIN);
-	for (int i = 0; i <= TOGETHER_MIN; i++)
+	register_worker(1, CLAIM_RANGE_MIN);
+	for (int i = 0; i <= CLAIM_RANGE_MIN; i++)
 		op(OP_CREATE, CREATE_SEQUENCE, "{\"v\":1,\"argv\":[\"true\"]}",
 		    QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1x%d-", (unsigned long long)class_default_hash(), i);
 	ck_assert_int_eq(do_ops(hand), RC_OK);
@@ -1942,18 +1942,18 @@ START_TEST(test_range_claim)
 	op(OP_DELETE, 0, "", QUEUE "/tasks/0/5.%016llx.-.aaaaaaaaaaa1x0-0000000000",
 	    (unsigned long long)class_default_hash());
 	op(OP_CREATE, 0, "{}", QUEUE "/done/0/aaaaaaaaaaa1x0");
-	op(OP_SET, 0, report(1, 1, TOGETHER_MIN, 1, 0), ROOT "/assign/w1.aaaaaaaa");
+	op(OP_SET, 0, report(1, 1, CLAIM_RANGE_MIN, 1, 0), ROOT "/assign/w1.aaaaaaaa");
 	ck_assert_int_eq(do_ops(worker), RC_OK);
 	client_expire(d1->client);
 	run_ms(500);
 	look(d2);
 	ck_assert_int_eq(view.role, ROLE_LEADER);
-	ck_assert_int_eq(view.claimed, TOGETHER_MIN);
+	ck_assert_int_eq(view.claimed, CLAIM_RANGE_MIN);
 	client_expire(worker);
 	run_ms(4500);
 	look(d2);
-	ck_assert_int_eq(view.revoked_total, TOGETHER_MIN);
-	ck_assert_int_eq(view.waiting, TOGETHER_MIN);
+	ck_assert_int_eq(view.revoked_total, CLAIM_RANGE_MIN);
+	ck_assert_int_eq(view.waiting, CLAIM_RANGE_MIN);
 	ck_assert_str_eq(children(ROOT "/assign"), "");
 	ck_assert_str_eq(children(QUEUE "/retry/0"),
 	    "aaaaaaaaaaa1x1 aaaaaaaaaaa1x10 aaaaaaaaaaa1x2 aaaaaaaaaaa1x3 aaaaaaaaaaa1x4 "

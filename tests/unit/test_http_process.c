@@ -58,9 +58,9 @@ __wrap_spawn(const struct spawn *wanted, struct spawn_error **error)
 	return 1 << 30;
 }
 
-void __wrap_spawn_forget(struct spawn_error *error);
+void __wrap_spawn_release(struct spawn_error *error);
 void
-__wrap_spawn_forget(struct spawn_error *error)
+__wrap_spawn_release(struct spawn_error *error)
 {
 	(void)error;
 }
@@ -152,7 +152,7 @@ play(struct event_base *base)
 				    !strcmp(snapshot.checks, "[+]test ok\n"));
 			if (frames > 1) {
 				snapshot_free(&snapshot);
-				say(HTTP_PROCESS_READ);
+				say(HTTP_PROCESS_ACK);
 			}
 		}
 	}
@@ -218,13 +218,13 @@ START_TEST(snapshot_requests_are_coalesced)
 	feed = http_process_new(base, &conf);
 	ck_assert_int_eq(frames_within(base, 1, DEADLINE_MS), 1);
 	for (int i = 0; i < 3; i++)
-		say(HTTP_PROCESS_ASKS);
+		say(HTTP_PROCESS_REQUEST);
 	ck_assert_int_eq(frames_within(base, 1, DEADLINE_MS), 1);
 	ck_assert_int_eq(count_asked(NULL, 0), 1);
 	ck_assert_int_eq(frames_within(base, 1, 20), 0);
 	http_process_send_snapshot(feed);
 	ck_assert_int_eq(frames_within(base, 1, DEADLINE_MS), 1);
-	say(HTTP_PROCESS_READ);
+	say(HTTP_PROCESS_ACK);
 	ck_assert_int_eq(frames_within(base, 1, 20), 0);
 	ck_assert_int_eq(count_asked(NULL, 0), 1);
 	http_process_free(feed);
@@ -259,7 +259,7 @@ turns_until_replaced(int64_t late_ms, int most)
 	feed = http_process_new(base, &conf);
 	ck_assert_int_eq(frames_within(base, 1, DEADLINE_MS), 1);
 	for (; !ended && turns < most; turns++) {
-		jumped_ms += HTTP_PROCESS_EVERY_MS + late_ms;
+		jumped_ms += HTTP_PROCESS_PING_MS + late_ms;
 		event_base_loop(base, EVLOOP_ONCE);
 	}
 	jumped_ms = 0;
@@ -273,7 +273,7 @@ turns_until_replaced(int64_t late_ms, int most)
 
 START_TEST(hung_process_is_replaced)
 {
-	ck_assert_int_eq(turns_until_replaced(0, 100), HTTP_PROCESS_STUCK_MS / HTTP_PROCESS_EVERY_MS);
+	ck_assert_int_eq(turns_until_replaced(0, 100), HTTP_PROCESS_STUCK_MS / HTTP_PROCESS_PING_MS);
 	ck_assert_int_eq(turns_until_replaced(2 * HTTP_PROCESS_LATE_MS, 100), 100);
 }
 END_TEST

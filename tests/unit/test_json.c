@@ -469,8 +469,8 @@ START_TEST(leader_state_in_the_candidate_record)
 	static const char strange[] = "{\"v\":1,\"name\":\"d1\",\"host\":\"h\",\"pid\":7,"
 				      "\"excluded\":{\"w1.abcdefgh\":7,\"w2.abcdefgh\":\"why\"},\"reserved\":{\"w1."
 				      "abcdefgh\":\"no id\"},\"cleared\":[]}";
-	const struct rec_known known[] = { { "w3.abcdefgh", KNOWN_DOUBTED, "why" },
-		{ "w1.abcdefgh", KNOWN_CLEARED, "default.4.k3v9q7xa2m4t" },
+	const struct rec_leader_fact known[] = { { "w3.abcdefgh", KNOWN_DOUBTED, "why" },
+		{ "w1.abcdefgh", KNOWN_PREEMPTING, "default.4.k3v9q7xa2m4t" },
 		{ "w2.abcdefgh", KNOWN_RESERVED, "default.5.k3v9q7xa2m4t" } };
 	struct record again,
 	    record = { .kind = REC_CANDIDATE,
@@ -489,7 +489,7 @@ START_TEST(leader_state_in_the_candidate_record)
 	    "k3v9q7xa2m4t\"},"
 	    "\"cleared\":{\"w1.abcdefgh\":\"default.4.k3v9q7xa2m4t\"}}");
 	ck_assert_int_eq(again.candidate.known_count, 3);
-	ck_assert_int_eq(again.candidate.known[2].as, KNOWN_CLEARED);
+	ck_assert_int_eq(again.candidate.known[2].as, KNOWN_PREEMPTING);
 	EQ(again.candidate.known[2].text, "default.4.k3v9q7xa2m4t");
 	ck_assert(record_decode(&arena, REC_CANDIDATE, strange, strlen(strange), &again, &why));
 	ck_assert_int_eq(again.candidate.known_count, 1);
@@ -729,8 +729,8 @@ END_TEST
 START_TEST(schedules)
 {
 	static const struct rec_exception exceptions[] = { { NOW, NOW + 3600000, 0 } };
-	static const struct rec_instant last[] = { { NOW - 60000, NULL, "nightly.4.k3v9q7xa2m4t still runs",
-						       NO_TASK_OVERLAP },
+	static const struct rec_run last[] = { { NOW - 60000, NULL, "nightly.4.k3v9q7xa2m4t still runs",
+						   NO_TASK_OVERLAP },
 		{ NOW, "default.4.k3v9q7xa2m4t", NULL, NO_TASK_NONE } };
 	struct record again,
 	    schedule = { .kind = REC_SCHEDULE,

@@ -177,17 +177,17 @@ answer_all(void)
 }
 
 void
-session_keys(struct session *which, const char *root, const struct keys *keys)
+session_set_keys(struct session *which, const char *root, const struct keys *keys)
 {
 	(void)which, (void)root, (void)keys;
 }
 void
-session_present(struct session *which, const char *more)
+session_add_auth(struct session *which, const char *more)
 {
 	(void)which, (void)more;
 }
 int
-session_changes(struct session *which)
+session_root_changes(struct session *which)
 {
 	(void)which;
 	return 0;
@@ -215,7 +215,7 @@ session_server(struct session *which, char *buffer, size_t size)
 	return session_local_address(which, buffer, size);
 }
 const char *
-session_trouble(void)
+session_connect_error(void)
 {
 	return NULL;
 }

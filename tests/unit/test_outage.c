@@ -31,7 +31,7 @@ START_TEST(long_outages_and_their_end_are_logged)
 	ck_assert_ptr_nonnull(strstr(line, "nosuch:2181"));
 	ck_assert_ptr_nonnull(strstr(line, "unknown name"));
 	ck_assert(!outage_due(&outage, "nosuch:2181", OUTAGE_FIRST_MS + 1, line, sizeof line));
-	ck_assert(outage_due(&outage, "nosuch:2181", OUTAGE_FIRST_MS + OUTAGE_AGAIN_MS, line, sizeof line));
+	ck_assert(outage_due(&outage, "nosuch:2181", OUTAGE_FIRST_MS + OUTAGE_REPEAT_MS, line, sizeof line));
 	ck_assert(outage_state(&outage, ZK_CONNECTED, NULL, 90000, line, sizeof line));
 	ck_assert_str_eq(line, "ZooKeeper: connected after 90 s");
 	ck_assert(!outage_state(&outage, ZK_DISCONNECTED, NULL, 100000, line, sizeof line));
@@ -45,28 +45,28 @@ START_TEST(a_new_reason_is_logged)
 	struct outage outage;
 
 	outage_begin(&outage, 0);
-	outage_trouble(&outage, NULL, OUTAGE_FIRST_MS);
+	outage_set_cause(&outage, NULL, OUTAGE_FIRST_MS);
 	ck_assert(outage_due(&outage, "zk1", OUTAGE_FIRST_MS, line, sizeof line));
-	ck_assert_int_eq(outage_wait_ms(&outage, OUTAGE_FIRST_MS), OUTAGE_LOOK_MS);
-	outage_trouble(&outage, "full", 7000);
+	ck_assert_int_eq(outage_wait_ms(&outage, OUTAGE_FIRST_MS), OUTAGE_POLL_MS);
+	outage_set_cause(&outage, "full", 7000);
 	ck_assert(outage_due(&outage, "zk1", 7000, line, sizeof line));
 	ck_assert_ptr_nonnull(strstr(line, "full"));
 	/* Once: it may come and go. */
-	outage_trouble(&outage, NULL, 8000);
-	outage_trouble(&outage, "full", 9000);
+	outage_set_cause(&outage, NULL, 8000);
+	outage_set_cause(&outage, "full", 9000);
 	ck_assert(!outage_due(&outage, "zk1", 9000, line, sizeof line));
 	/* After a plain refusal, too, which is said with the rest and is no news by itself. */
 	outage_begin(&outage, 0);
-	outage_trouble(&outage, "connection refused", 100);
+	outage_set_cause(&outage, "connection refused", 100);
 	ck_assert(outage_due(&outage, "zk1", OUTAGE_FIRST_MS, line, sizeof line));
 	ck_assert_ptr_nonnull(strstr(line, "for 3 s: connection refused; retrying"));
-	outage_trouble(&outage, "connection refused", 6000);
+	outage_set_cause(&outage, "connection refused", 6000);
 	ck_assert(!outage_due(&outage, "zk1", 6000, line, sizeof line));
-	outage_trouble(&outage, "full", 7000);
+	outage_set_cause(&outage, "full", 7000);
 	ck_assert(outage_due(&outage, "zk1", 7000, line, sizeof line));
 	/* Known in time it is said with the rest. */
 	outage_begin(&outage, 0);
-	outage_trouble(&outage, "full", 100);
+	outage_set_cause(&outage, "full", 100);
 	ck_assert(!outage_due(&outage, "zk1", 100, line, sizeof line));
 	ck_assert(outage_due(&outage, "zk1", OUTAGE_FIRST_MS, line, sizeof line));
 	ck_assert_ptr_nonnull(strstr(line, "full"));

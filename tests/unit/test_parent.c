@@ -80,7 +80,7 @@ is_killed_twice(void)
 
 	if (before && strcmp(before, "second") == 0)
 		_exit(3);
-	parent_keep(before ? "second" : "first");
+	parent_save_candidate(before ? "second" : "first");
 	raise(SIGKILL);
 }
 

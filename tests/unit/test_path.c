@@ -118,7 +118,7 @@ START_TEST(every_kind_round_trips)
 		/* and below another root */
 		ck_assert(!path_parse("/zk", paths[i].path, &node) && !path_parse("/zkqq", paths[i].path, &node));
 	}
-	for (int kind = NODE_STRANGER + 1; kind < NODE_KINDS; kind++)
+	for (int kind = NODE_FOREIGN + 1; kind < NODE_KINDS; kind++)
 		ck_assert_msg(seen[kind], "kind %d has no path here", kind);
 }
 END_TEST
@@ -198,8 +198,7 @@ START_TEST(range_claims)
 	ck_assert(path_parse(ROOT, "/zkq/assign/w1.abcdefg1/" MANY, &znode));
 	ck_assert(znode.kind == NODE_CLAIM && znode.together == 100 && znode.place == 0);
 	for (int place = 0; place < znode.together; place++) {
-		struct node claim = claim_at(&znode, place), back = claim_at(&claim, 0),
-			    alone = claim_of_many(&claim, 1);
+		struct node claim = claim_at(&znode, place), back = claim_at(&claim, 0), alone = claim_range(&claim, 1);
 
 		ck_assert(claim.n == 812 + (uint64_t)place && claim.task.seq == 17 + (uint32_t)place);
 		ck_assert(claim.fence.leader == 1 && claim.fence.counter == 2 + (uint64_t)place);
@@ -211,7 +210,7 @@ START_TEST(range_claims)
 		before = claim;
 	}
 	struct node last = claim_at(&znode, 99), rest = claim_at(&znode, 60);
-	rest = claim_of_many(&rest, 40);
+	rest = claim_range(&rest, 40);
 	ck_assert_str_eq(last.task.token, "k3v9q7xa2m4tx119");
 	ck_assert_int_gt(path_write(ROOT, &rest, false, path, sizeof path), 0);
 	ck_assert(strstr(path, "/872-911:render:4:5." CLASS ".-.k3v9q7xa2m4tx80-0000000077:1:"));
@@ -273,21 +272,21 @@ START_TEST(foreign_names)
 		{ NODE_TASKS, "-1" },
 		{ NODE_TASKS, "4294967295" },
 		{ NODE_TASKS, "99999999999999999999999999" },
-		{ NODE_FOLDER, "live-0" },
-		{ NODE_FOLDER, "live-01" },
-		{ NODE_FOLDER, "o:0:kill" },
-		{ NODE_FOLDER, "o:1:kil" },
-		{ NODE_FOLDER, "o:1:kill " },
-		{ NODE_FOLDER, "0:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "1:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:0:" FENCE },
-		{ NODE_FOLDER, "1:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE "0" },
-		{ NODE_FOLDER, "1-1:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "2-1:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:2:" FENCE },
-		{ NODE_FOLDER, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx249-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "1-251:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
-		{ NODE_FOLDER, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-2147483647:1:" FENCE },
+		{ NODE_ASSIGNMENT, "live-0" },
+		{ NODE_ASSIGNMENT, "live-01" },
+		{ NODE_ASSIGNMENT, "o:0:kill" },
+		{ NODE_ASSIGNMENT, "o:1:kil" },
+		{ NODE_ASSIGNMENT, "o:1:kill " },
+		{ NODE_ASSIGNMENT, "0:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "1:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:0:" FENCE },
+		{ NODE_ASSIGNMENT, "1:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE "0" },
+		{ NODE_ASSIGNMENT, "1-1:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "2-1:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:2:" FENCE },
+		{ NODE_ASSIGNMENT, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4t-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx249-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "1-251:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-0000000017:1:" FENCE },
+		{ NODE_ASSIGNMENT, "1-2:q:4:5." CLASS ".-.k3v9q7xa2m4tx0-2147483647:1:" FENCE },
 		{ NODE_ASSIGN, "w1" },
 		{ NODE_ASSIGN, "w1." },
 		{ NODE_ASSIGN, "w.1.abcdefgh" },
@@ -309,7 +308,7 @@ START_TEST(foreign_names)
 		struct node node, folder = { .kind = names[i].folder, .queue = "q", .worker = "w", .inc = "abcdefgh" };
 
 		name_parse(&folder, names[i].name, &node);
-		ck_assert_msg(node.kind == NODE_STRANGER, "%s", names[i].name);
+		ck_assert_msg(node.kind == NODE_FOREIGN, "%s", names[i].name);
 		ck_assert_ptr_eq(node.text, names[i].name);
 	}
 	char long_name[INBOX_NAME_MAX + 2];
@@ -317,7 +316,7 @@ START_TEST(foreign_names)
 	memset(long_name, 'a', sizeof long_name);
 	long_name[INBOX_NAME_MAX + 1] = '\0';
 	name_parse(&inbox, long_name, &node);
-	ck_assert_int_eq(node.kind, NODE_STRANGER);
+	ck_assert_int_eq(node.kind, NODE_FOREIGN);
 	name_parse(&inbox, long_name + 1, &node);
 	ck_assert_int_eq(node.kind, NODE_INBOX_TASK);
 }
@@ -349,7 +348,7 @@ START_TEST(bad_nodes_are_not_written)
 		node_of_queue(NODE_QUEUE, ""),
 		node_of_queue(NODE_QUEUE, "A"),
 		node_of_worker(NODE_WORKER, "a.b"),
-		node_dir("w", "short"),
+		node_assignment("w", "short"),
 		node_live("w", "abcdefgh", 0),
 		node_order("w", "abcdefgh", 0, VERB_KILL),
 		node_of_segment(NODE_SEGMENT, "q", UINT32_MAX),
@@ -359,7 +358,7 @@ START_TEST(bad_nodes_are_not_written)
 		with_text(NODE_INBOX_TASK, 0, ""),
 		with_text(NODE_INBOX_TASK, 0, NULL),
 		with_text(NODE_INBOX_TASK, 0, "\xed\xa0\x80"),
-		with_text(NODE_STRANGER, 0, "x"),
+		with_text(NODE_FOREIGN, 0, "x"),
 		node_batch("q", 0, "short"),
 		node_hold("q", 0, "short"),
 		node_to("q", 0, "k3v9q7xa2m4t", "a.b"),

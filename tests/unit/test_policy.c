@@ -14,7 +14,7 @@
 static struct policy_worker fleet[FLEET_MAX];
 static char names[FLEET_MAX][16];
 static int got[FLEET_MAX];
-static struct policy_past past;
+static struct policy_history past;
 static struct rng rng;
 static const char *near = "";
 
@@ -61,7 +61,7 @@ give(struct choice *choice, uint64_t key)
 		ck_abort_msg("%s has no free slot", worker->name);
 	worker->free -= UNIT;
 	got[worker - fleet]++;
-	choice_took(choice, worker);
+	choice_record_assignment(choice, worker);
 	if (worker->free < UNIT)
 		choice_drop(choice, worker);
 	return (int)(worker - fleet);
@@ -465,7 +465,7 @@ START_TEST(test_policy_names)
 {
 	enum policy policy;
 
-	for (int i = POLICY_UNSAID; i < POLICIES; i++) {
+	for (int i = POLICY_UNSET; i < POLICIES; i++) {
 		ck_assert(policy_parse(policy_word((enum policy)i), &policy));
 		ck_assert_int_eq(policy, i);
 	}
@@ -480,7 +480,7 @@ main(void)
 	TCase *tcase = tcase_create("policy");
 
 	tcase_set_timeout(tcase, 60);
-	tcase_add_loop_test(tcase, test_every_slot_is_filled_once, POLICY_UNSAID, POLICIES);
+	tcase_add_loop_test(tcase, test_every_slot_is_filled_once, POLICY_UNSET, POLICIES);
 	tcase_add_test(tcase, test_random_is_uniform);
 	tcase_add_test(tcase, test_round_robin);
 	tcase_add_test(tcase, test_drop_keeps_order);

@@ -222,7 +222,7 @@ START_TEST(test_limits_with_unread_class)
 	round_class_add(&queue, &unread[0]);
 	round_class_add(&queue, &limited);
 	round_class_add(&queue, &unread[1]);
-	ck_assert(round_class_known(&limited, &placing));
+	ck_assert(round_class_set_placing(&limited, &placing));
 	unread[0].unread = unread[1].unread = true;
 	unread[0].claims = unread[1].claims = limited.claims = 1;
 	ck_assert_int_eq(round_place(&round, &arena), 0);
@@ -297,8 +297,8 @@ look(void *context, const struct round_line *line, int priority, struct round_ta
 static void
 hand_over(void *context, struct round_line *line, int priority, struct place_worker *worker)
 {
-	round_waits(context, line->class, priority, -1);
-	round_took(line->class, priority, worker);
+	round_add_waiting(context, line->class, priority, -1);
+	round_add_claim(line->class, priority, worker);
 }
 
 /*
@@ -334,8 +334,8 @@ count_looks(int waiting, int *full, int *one)
 	round_queue_add(&round, &queue);
 	for (int i = 0; i < KINDS; i++) {
 		round_class_add(&queue, &kinds[i]);
-		ck_assert(round_class_known(&kinds[i], &placing));
-		round_waits(&round, &kinds[i], PRIORITY_DEFAULT, waiting);
+		ck_assert(round_class_set_placing(&kinds[i], &placing));
+		round_add_waiting(&round, &kinds[i], PRIORITY_DEFAULT, waiting);
 	}
 	looks = 0;
 	ck_assert_int_eq(round_place(&round, &arena), 4 * PLACES);
@@ -344,7 +344,7 @@ count_looks(int waiting, int *full, int *one)
 	struct round_class *assigned = kinds;
 	while (!assigned->claims)
 		assigned++;
-	round_released(assigned, PRIORITY_DEFAULT, &places[0]);
+	round_remove_claim(assigned, PRIORITY_DEFAULT, &places[0]);
 	looks = 0;
 	ck_assert_int_eq(round_place(&round, &arena), 1);
 	*one = looks - 1;

@@ -296,7 +296,7 @@ START_TEST(test_each_run_is_counted_once)
 		ck_assert(!decided.made_ms || (decided.made_ms > last_s * 1000 && !facts.wrong));
 		ck_assert(!decided.made_ms || !facts.paused_ms || decided.made_ms <= facts.paused_ms);
 		last_s = decided.made_ms ? decided.made_ms / 1000 : last_s;
-		ck_assert_int_le(cursor.last_count, INSTANTS_KEPT);
+		ck_assert_int_le(cursor.last_count, RUNS_KEPT);
 		struct rec_cursor copy;
 		struct arena other = { 0 };
 		schedule_run_copy(&other, &cursor, &copy); /* nothing of it belongs to an earlier one */

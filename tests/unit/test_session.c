@@ -365,7 +365,7 @@ START_TEST(acl_follows_the_root)
 	struct keys keys = { .count = 0 };
 	const char *record = "{\"format\":2,\"keys\":{\"admin\":[\"admin:a=\",\"admin:b=\"]}}";
 
-	session_keys(session, "/zkq", &keys);
+	session_set_keys(session, "/zkq", &keys);
 	expect_acl(&multi, "31 world:anyone");
 	acl_read_keys(&keys, record, strlen(record));
 	expect_acl(&multi, "31 digest:admin:a=, 31 digest:admin:b=");
@@ -376,11 +376,11 @@ START_TEST(acl_follows_the_root)
 	session = session_open("127.0.0.1:2181", 4000, "digest:a:b", box, 1);
 	expect_acl(&multi, "31 auth:");
 	/* Its changes are counted, not told. */
-	session_keys(session, "/zkq", &keys);
+	session_set_keys(session, "/zkq", &keys);
 	watcher((zhandle_t *)handle_memory, ZOO_CHANGED_EVENT, ZOO_CONNECTED_STATE, "/zkq", watcher_context);
-	ck_assert(session_changes(session) == 1 && !mailbox_take(box));
+	ck_assert(session_root_changes(session) == 1 && !mailbox_take(box));
 	watcher((zhandle_t *)handle_memory, ZOO_CHANGED_EVENT, ZOO_CONNECTED_STATE, "/zkq/x", watcher_context);
-	ck_assert_int_eq(session_changes(session), 1);
+	ck_assert_int_eq(session_root_changes(session), 1);
 	free(mailbox_take(box));
 }
 END_TEST
@@ -393,16 +393,16 @@ START_TEST(connection_error_is_reported)
 	    "2026-01-01 00:00:00,000:1(0x1):ZOO_ERROR@f@1: Socket 127.0.0.1:2181 zk retcode=-4, errno=104"
 	    "(Connection reset by peer): failed while receiving a server response";
 
-	ck_assert_ptr_null(session_trouble());
+	ck_assert_ptr_null(session_connect_error());
 	log_line(reset);
-	ck_assert_ptr_nonnull(session_trouble());
+	ck_assert_ptr_nonnull(session_connect_error());
 	log_line("2026-01-01 00:00:00,000:1(0x1):ZOO_ERROR@f@1: Socket 127.0.0.1:2181 zk retcode=-4, errno=111"
 		 "(Connection refused): server refused to accept the client");
-	ck_assert_str_eq(session_trouble(), "connection refused");
+	ck_assert_str_eq(session_connect_error(), "connection refused");
 	/* The end of a connection that stood; the state follows. */
 	log_line(reset);
 	watcher((zhandle_t *)handle_memory, ZOO_SESSION_EVENT, ZOO_CONNECTING_STATE, "", watcher_context);
-	ck_assert_ptr_null(session_trouble());
+	ck_assert_ptr_null(session_connect_error());
 	free(mailbox_take(box));
 }
 END_TEST

@@ -207,7 +207,7 @@ try(int *error_number, int *status)
 	ck_assert_int_eq(waitpid(pid, status, 0), pid);
 	enum spawn_stage stage = error->stage;
 	*error_number = error->error;
-	spawn_forget(error);
+	spawn_release(error);
 	return stage;
 }
 
@@ -285,7 +285,7 @@ START_TEST(test_late_start)
 	ck_assert_int_ne(status, 0);
 	ck_assert_int_eq(error->stage, SPAWN_SETUP);
 	ck_assert_int_eq(error->error, ETIME);
-	spawn_forget(error);
+	spawn_release(error);
 }
 END_TEST
 
@@ -306,7 +306,7 @@ START_TEST(test_stuck_before_exec)
 	for (int i = 0; i < 5; i++) {
 		kill(pids[i], SIGKILL);
 		ck_assert_int_eq(waitpid(pids[i], &status, 0), pids[i]);
-		spawn_forget(errors[i]);
+		spawn_release(errors[i]);
 	}
 	try(&told, &status);
 	ck_assert(told == 0 && status == 0);
@@ -396,17 +396,17 @@ START_TEST(test_niceness)
 		.nice = 7,
 		.identity = privileged ? &stranger : NULL };
 	struct spawn_error *error;
-	char why[SPAWN_WHY];
+	char why[SPAWN_ERROR_TEXT_SIZE];
 	int status;
 
 	fail_at(CALLS, 0, 0, false);
 	ck_assert_int_eq(waitpid(spawn(&wanted, &error), &status, 0) > 0 ? status : -1, 0);
-	spawn_forget(error);
+	spawn_release(error);
 	wanted.nice = -20;
 	ck_assert_int_gt(waitpid(spawn(&wanted, &error), &status, 0), 0);
 	ck_assert(error->stage == SPAWN_NICE && error->error == EACCES);
 	ck_assert_str_eq(spawn_error_text(error, " on w1", why), "cannot set niceness -20 on w1: Permission denied");
-	spawn_forget(error);
+	spawn_release(error);
 }
 END_TEST
 

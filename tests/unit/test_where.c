@@ -210,7 +210,7 @@ START_TEST(test_labels)
 	for (int i = 0; i < LABELS_MAX; i++)
 		full.labels.list[i] = (struct label){ { 'l', (char)('a' + i / 10), (char)('0' + i % 10) }, "x" };
 	labels_of("w1", &full, &labels);
-	ck_assert_int_eq(labels.count, LABELS_MAX + LABELS_ALWAYS);
+	ck_assert_int_eq(labels.count, LABELS_MAX + LABELS_BUILTIN);
 	ck_assert_str_eq(label_value(&labels, "ld1"), "x");
 	/* What is not known is not there. */
 	full = (struct rec_worker){ .slots = 1 };

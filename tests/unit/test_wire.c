@@ -90,7 +90,7 @@ START_TEST(refused_before_sending)
 	}
 	plan_reset(&plan);
 	multi = plan_multi(&plan, "test", 1, 2);
-	add_delete(&plan, multi, node_dir("w", "nope"), 0);
+	add_delete(&plan, multi, node_assignment("w", "nope"), 0);
 	ck_assert_int_eq(wire_request(&arena, ROOT, multi, &raw), RC_INVALID);
 }
 END_TEST
@@ -179,7 +179,7 @@ START_TEST(replies_to_list)
 	ck_assert(reply.children[0].kind == NODE_TASK && reply.children[0].seg == 4 &&
 	    reply.children[0].task.seq == 17);
 	ck_assert_int_eq(reply.children[1].kind, NODE_BATCH);
-	ck_assert_int_eq(reply.children[2].kind, NODE_STRANGER);
+	ck_assert_int_eq(reply.children[2].kind, NODE_FOREIGN);
 	ck_assert_str_eq(reply.children[2].text, "stranger");
 	raw = (struct raw_reply){ .rc = RC_OK };
 	reply = answer(&request, &raw);
@@ -198,7 +198,7 @@ START_TEST(replies_to_multi)
 	ck_assert(reply.rc == RC_OK && reply.refused.item == -1 && reply.result_count == 3);
 	ck_assert_int_eq(reply.results[1].created.kind, NODE_CANDIDATE);
 	ck_assert_str_eq(reply.results[1].created.text, UUID "-n_0000000012");
-	ck_assert_int_eq(reply.results[2].created.kind, NODE_STRANGER);
+	ck_assert_int_eq(reply.results[2].created.kind, NODE_FOREIGN);
 	raw = (struct raw_reply){ .rc = RC_BADVERSION, .results = results, .result_count = 1, .failed_op = 0 };
 	results[0].rc = RC_BADVERSION;
 	reply = answer(&request, &raw);
@@ -241,7 +241,7 @@ START_TEST(refusals_are_named)
 		raw = (struct raw_reply){ .rc = whole[i].rc, .failed_op = -1 };
 		reply = answer(multi, &raw);
 		ck_assert_int_eq(multi_outcome(&reply), whole[i].outcome);
-		ck_assert(reply.refused.node == NODE_STRANGER && reply.refused.item == -1);
+		ck_assert(reply.refused.node == NODE_FOREIGN && reply.refused.item == -1);
 	}
 }
 END_TEST

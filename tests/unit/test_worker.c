@@ -150,7 +150,7 @@ refuse(enum node_kind about, enum op_kind op, enum node_kind node, enum rc rc)
 	for (int i = of.request.op_count - 1; i >= 0; i--)
 		if (of.request.ops[i].kind == op && of.request.ops[i].node.kind == node)
 			refuse_op(&event, &of, i);
-	ck_assert_int_ne(event.reply.refused.node, NODE_STRANGER);
+	ck_assert_int_ne(event.reply.refused.node, NODE_FOREIGN);
 	step(&event);
 }
 
@@ -324,7 +324,7 @@ register_first(void)
 	ck_assert_int_eq(pending_count, 0);
 	connect_session(SESSION, true);
 	answer(REQ_SYNC, NODE_ROOT, RC_OK);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	ck_assert_ptr_nonnull(effect(FX_REGISTERED));
 	ck_assert_uint_eq(effect(FX_REGISTERED)->lease.r, 1);
@@ -333,7 +333,7 @@ register_first(void)
 	answer(REQ_EXISTS, NODE_WORKER, RC_OK);
 	answer(REQ_EXISTS, NODE_DRAIN_WORKER, RC_NONODE);
 	struct node children[] = { live(1) };
-	answer_list(NODE_FOLDER, children, 1);
+	answer_list(NODE_ASSIGNMENT, children, 1);
 	answer_list(NODE_ASSIGN, NULL, 0);
 	ck_assert_int_eq(pending_count, 0);
 }
@@ -344,9 +344,9 @@ folder_changed(void)
 	struct core_event event = { .kind = EV_WATCH };
 
 	event.watch.kind = WATCH_CHILDREN;
-	event.watch.node = node_dir("w1", "aaaaaaaa");
+	event.watch.node = node_assignment("w1", "aaaaaaaa");
 	step(&event);
-	if (open_request(REQ_LIST, NODE_FOLDER) < 0)
+	if (open_request(REQ_LIST, NODE_ASSIGNMENT) < 0)
 		tick(100); /* the pause between listings */
 }
 
@@ -364,7 +364,7 @@ run_one(uint64_t n, const char *token)
 	struct node children[] = { live(1), claim(n, token, 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	pong(); /* its last proof may be too old; it asks for one when its runner has answered */
 	if (open_request(REQ_GET, NODE_CLASS) >= 0)
 		answer_class(MODE_EXCLUSIVE);
@@ -403,7 +403,7 @@ START_TEST(registers_starts_finishes)
 	ck_assert_str_eq(result->record->result.name, "label");
 	ck_assert_str_eq(result->record->result.worker, "w1");
 	ck_assert_int_eq(result->record->result.outcome.state, STATE_DONE);
-	const struct op *report = op_of(multi, OP_SET, NODE_FOLDER);
+	const struct op *report = op_of(multi, OP_SET, NODE_ASSIGNMENT);
 	ck_assert_int_eq(report->version, 0);
 	ck_assert_uint_eq(report->record->report.low, 1);
 	ck_assert_uint_eq(report->record->report.counts[0].done, 1);
@@ -451,19 +451,19 @@ START_TEST(claim_deleted_by_hand)
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 1);
+	answer_list(NODE_ASSIGNMENT, children, 1);
 	ck_assert_int_eq(effect(FX_KILL)->kill.grace_ms, 0);
 	tick(1000);
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 	ended(1, STATE_LOST, END_REVOKED, 2.0);
-	struct pending multi = take(REQ_MULTI, NODE_FOLDER);
-	const struct rec_report *report = &op_of(&multi.request, OP_SET, NODE_FOLDER)->record->report;
+	struct pending multi = take(REQ_MULTI, NODE_ASSIGNMENT);
+	const struct rec_report *report = &op_of(&multi.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert_uint_eq(report->returned_total, 1);
 	ck_assert_uint_eq(report->low, 1);
 	struct core_event event = reply_to(&multi, RC_OK);
 	step(&event);
 	tick(1000);
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 }
 END_TEST
 
@@ -477,13 +477,13 @@ START_TEST(late_listing)
 	register_first();
 	folder_changed();
 	now += 8000;
-	answer_list(NODE_FOLDER, children, 1);
+	answer_list(NODE_ASSIGNMENT, children, 1);
 	struct core_event event = { .kind = EV_WATCH };
 	event.watch.kind = WATCH_CHILDREN;
-	event.watch.node = node_dir("w1", "aaaaaaaa");
+	event.watch.node = node_assignment("w1", "aaaaaaaa");
 	step(&event);
 	tick(1000);
-	ck_assert_int_ge(open_request(REQ_LIST, NODE_FOLDER), 0);
+	ck_assert_int_ge(open_request(REQ_LIST, NODE_ASSIGNMENT), 0);
 }
 END_TEST
 
@@ -494,11 +494,11 @@ START_TEST(claim_wrongly_reported_as_deleted)
 	run_one(1, "aaaaaaaaaaaa");
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	refuse(NODE_RESULT, OP_DELETE, NODE_CLAIM, RC_NONODE);
-	while (open_request(REQ_MULTI, NODE_FOLDER) >= 0)
-		answer(REQ_MULTI, NODE_FOLDER, RC_OK);
+	while (open_request(REQ_MULTI, NODE_ASSIGNMENT) >= 0)
+		answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
 	const struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	struct pending out = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert(op_of(&out.request, OP_DELETE, NODE_CLAIM) && !op_of(&out.request, OP_DELETE, NODE_TASK));
 	ck_assert_ptr_null(effect(FX_START));
@@ -518,7 +518,7 @@ START_TEST(results_are_batched_while_tasks_wait)
 
 	register_first();
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 7);
+	answer_list(NODE_ASSIGNMENT, children, 7);
 	pong();
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 6; i++)
@@ -554,17 +554,17 @@ START_TEST(lost_finish_that_was_applied)
 	record.report.r = 1;
 	record.report.low = 1;
 	record.report.lost_after_ms = LOST_AFTER;
-	answer_record(NODE_FOLDER, &record, 1, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 1, 0);
 	ck_assert_ptr_nonnull(effect(FX_FORGET));
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	/* The version went on: the next multi expects it. */
 	struct node children[] = { live(1) };
-	if (open_request(REQ_LIST, NODE_FOLDER) >= 0)
-		answer_list(NODE_FOLDER, children, 1);
+	if (open_request(REQ_LIST, NODE_ASSIGNMENT) >= 0)
+		answer_list(NODE_ASSIGNMENT, children, 1);
 	run_one(2, "bbbbbbbbbbbb");
 	ended(2, STATE_DONE, END_NONE, 2.0);
 	struct pending finish = take(REQ_MULTI, NODE_RESULT);
-	ck_assert_int_eq(op_of(&finish.request, OP_SET, NODE_FOLDER)->version, 1);
+	ck_assert_int_eq(op_of(&finish.request, OP_SET, NODE_ASSIGNMENT)->version, 1);
 }
 END_TEST
 
@@ -579,10 +579,10 @@ START_TEST(lost_finish_that_was_not_applied)
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 1;
 	record.report.lost_after_ms = LOST_AFTER;
-	answer_record(NODE_FOLDER, &record, 0, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 0, 0);
 	ck_assert_ptr_null(effect(FX_FORGET));
 	struct pending again = take(REQ_MULTI, NODE_RESULT);
-	ck_assert_int_eq(op_of(&again.request, OP_SET, NODE_FOLDER)->version, 0);
+	ck_assert_int_eq(op_of(&again.request, OP_SET, NODE_ASSIGNMENT)->version, 0);
 }
 END_TEST
 
@@ -600,18 +600,18 @@ START_TEST(session_lost_and_claim_revoked)
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 1;
 	record.report.lost_after_ms = LOST_AFTER;
-	answer_record(NODE_FOLDER, &record, 4, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 4, 0);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	ck_assert_uint_eq(effect(FX_REGISTERED)->lease.r, 2);
 	int place = open_request(REQ_MULTI, NODE_WORKER);
-	ck_assert_int_eq(op_of(&pending[place].request, OP_SET, NODE_FOLDER)->version, 4);
+	ck_assert_int_eq(op_of(&pending[place].request, OP_SET, NODE_ASSIGNMENT)->version, 4);
 	ck_assert_uint_eq(op_of(&pending[place].request, OP_CREATE, NODE_LIVE)->node.r, 2);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
 	ck_assert_ptr_null(effect(FX_KILL));
-	if (open_request(REQ_LIST, NODE_FOLDER) < 0)
+	if (open_request(REQ_LIST, NODE_ASSIGNMENT) < 0)
 		tick(100);
 	struct node children[] = { live(2) };
-	answer_list(NODE_FOLDER, children, 1);
+	answer_list(NODE_ASSIGNMENT, children, 1);
 	ck_assert_ptr_nonnull(effect(FX_KILL));
 	ck_assert_int_eq(effect(FX_KILL)->kill.grace_ms, 0);
 	ended(1, STATE_LOST, END_REVOKED, 2.0);
@@ -655,12 +655,12 @@ START_TEST(finish_handles_each_error_code)
 	/* The report has another version: it is read, and the batch goes again. */
 	run_one(5, "eeeeeeeeeeee");
 	ended(5, STATE_DONE, END_NONE, 2.0);
-	refuse(NODE_RESULT, OP_SET, NODE_FOLDER, RC_BADVERSION);
+	refuse(NODE_RESULT, OP_SET, NODE_ASSIGNMENT, RC_BADVERSION);
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 1;
-	answer_record(NODE_FOLDER, &record, 40, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 40, 0);
 	place = open_request(REQ_MULTI, NODE_RESULT);
-	ck_assert_int_eq(op_of(&pending[place].request, OP_SET, NODE_FOLDER)->version, 40);
+	ck_assert_int_eq(op_of(&pending[place].request, OP_SET, NODE_ASSIGNMENT)->version, 40);
 	/* The session is gone: register first, the result is kept. */
 	refuse(NODE_RESULT, OP_CHECK, NODE_LIVE, RC_NONODE);
 	ck_assert_int_ge(open_request(REQ_GET, NODE_WORKER), 0);
@@ -686,7 +686,7 @@ run_asking(uint64_t n, const char *token, const struct rec_retry *past, enum on_
 	struct record retry = { .kind = REC_RETRY };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	if (open_request(REQ_GET, NODE_CLASS) >= 0)
 		answer_record(NODE_CLASS, &class, 0, 0);
 	if (past) {
@@ -730,7 +730,7 @@ START_TEST(a_failure_is_retried)
 	ck_assert(retry->attempts[0].number == 1 && retry->attempts[0].end == ATTEMPT_FAILED &&
 	    retry->attempts[0].exit_code == 2);
 	ck_assert_ptr_null(op_of(&back.request, OP_DELETE, NODE_TASK));
-	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_FOLDER)->record->report.returned_total, 1);
+	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_ASSIGNMENT)->record->report.returned_total, 1);
 	struct core_event event = reply_to(&back, RC_OK);
 	step(&event);
 	ck_assert_ptr_nonnull(effect(FX_FORGET));
@@ -789,7 +789,7 @@ START_TEST(unreadable_retry_record_is_treated_as_the_worst_case)
 	struct record task = { .kind = REC_TASK, .task = { .text = "{}", .len = 2, .policy = &one_retry } };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	answer(REQ_GET, NODE_RETRY, RC_NOAUTH);
 	answer_record(NODE_TASK, &task, 0, 0);
@@ -912,10 +912,10 @@ START_TEST(second_coordinator)
 	register_first();
 	run_one(1, "aaaaaaaaaaaa");
 	ended(1, STATE_DONE, END_NONE, 2.0);
-	refuse(NODE_RESULT, OP_SET, NODE_FOLDER, RC_BADVERSION);
+	refuse(NODE_RESULT, OP_SET, NODE_ASSIGNMENT, RC_BADVERSION);
 	struct record record = { .kind = REC_REPORT };
 	record.report.r = 2;
-	answer_record(NODE_FOLDER, &record, 9, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 9, 0);
 	ck_assert_ptr_nonnull(effect(FX_EXIT));
 	ck_assert_int_ne(effect(FX_EXIT)->exit_code, 0);
 }
@@ -928,7 +928,7 @@ START_TEST(starts_by_priority)
 		claim(3, "cccccccccccc", 2, 1), claim(4, "dddddddddddd", 9, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_class(MODE_EXCLUSIVE);
 	/* Read in the order in which they are to start. */
 	int place = open_request(REQ_GET, NODE_TASK);
@@ -954,22 +954,22 @@ START_TEST(waiting_claim_is_reported)
 	for (int count = 3; count <= 5; count++) {
 		now += 1100;
 		folder_changed();
-		answer_list(NODE_FOLDER, children, count);
+		answer_list(NODE_ASSIGNMENT, children, count);
 		answer_task("{\"argv\":[\"true\"]}");
 		if (count == 3) {
 			ck_assert_uint_eq(effect(FX_START)->start.claim.n, 2);
-			ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+			ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 			continue;
 		}
-		struct pending multi = take(REQ_MULTI, NODE_FOLDER);
-		const struct rec_report *report = &op_of(&multi.request, OP_SET, NODE_FOLDER)->record->report;
+		struct pending multi = take(REQ_MULTI, NODE_ASSIGNMENT);
+		const struct rec_report *report = &op_of(&multi.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 		ck_assert_int_eq(report->unstarted_count, 1);
 		ck_assert_uint_eq(report->unstarted[0].from, 3);
 		ck_assert_uint_eq(report->unstarted[0].to, count - 1);
 		struct core_event event = reply_to(&multi, RC_OK);
 		step(&event);
 		tick(1100);
-		ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0); /* said once */
+		ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0); /* said once */
 	}
 }
 END_TEST
@@ -984,7 +984,7 @@ START_TEST(free_slot_waits_for_the_urgent_task)
 		claim(3, "cccccccccccc", 9, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	struct pending second = take(REQ_GET, NODE_TASK), third = take(REQ_GET, NODE_TASK);
 	answer_task("{\"argv\":[\"true\"]}");
@@ -1011,15 +1011,15 @@ START_TEST(gaps_are_returned)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(3, "cccccccccccc", 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	answer_task("{}");
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
-	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert_uint_eq(report->low, 2);
 	ck_assert_uint_eq(report->returned_total, 1);
 	ck_assert_uint_eq(report->returned_last[0], 2);
@@ -1035,13 +1035,13 @@ START_TEST(gap_between_leaders)
 	register_first();
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1), claim(first + 2, "cccccccccccc", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	answer_task("{}");
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
-	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert_uint_eq(report->low, first + 1);
 	ck_assert_uint_eq(report->returned_total, 2);
 	ck_assert_uint_eq(report->returned_last[0], first);
@@ -1058,7 +1058,7 @@ START_TEST(batch_is_read_once)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaax0", 5, 1), claim(2, "aaaaaaaaaaaax1", 5, 1),
 		claim(3, "aaaaaaaaaaaax2", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	record.batch.tasks = tasks;
 	record.batch.count = 2;
@@ -1109,7 +1109,7 @@ START_TEST(no_ops_take_no_slot)
 		tasks[i] = (struct rec_task){ .text = noop, .len = sizeof noop - 1, .noop = true };
 	register_first();
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 7);
+	answer_list(NODE_ASSIGNMENT, children, 7);
 	answer_class(MODE_EXCLUSIVE);
 	answer_record(NODE_BATCH, &record, 0, 0);
 	ck_assert_int_eq(count_effects(FX_START), 6);
@@ -1132,7 +1132,7 @@ END_TEST
 static void
 says(uint64_t n, const char *text)
 {
-	struct core_event event = { .kind = EV_RUNNER_SAID };
+	struct core_event event = { .kind = EV_RUNNER_PROGRESS };
 
 	event.said.n = n;
 	event.said.text = text;
@@ -1146,13 +1146,13 @@ run_five(void)
 	struct rec_task tasks[5];
 	struct record record = { .kind = REC_BATCH, .batch = { tasks, 5 } };
 	const struct node first = claim(1, "aaaaaaaaaaaax0", 5, 1);
-	const struct node children[] = { live(1), claim_of_many(&first, 5) };
+	const struct node children[] = { live(1), claim_range(&first, 5) };
 
 	for (int i = 0; i < 5; i++)
 		tasks[i] = (struct rec_task){ .text = "{\"noop\":true}", .len = 13, .noop = true };
 	register_first();
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	answer_record(NODE_BATCH, &record, 0, 0);
 	ck_assert_int_eq(count_effects(FX_START), 5);
@@ -1197,7 +1197,7 @@ START_TEST(range_claim_is_deleted_with_its_last_task)
 	step(&event);
 	out = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_str_eq(claims_in(&out.request), "-1-5");
-	ck_assert_uint_eq(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.low, 5);
+	ck_assert_uint_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.low, 5);
 }
 END_TEST
 
@@ -1208,7 +1208,7 @@ START_TEST(range_claim_is_split)
 
 	run_five();
 	says(3, "half");
-	struct pending out = take(REQ_MULTI, NODE_FOLDER);
+	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	ck_assert_str_eq(claims_in(&out.request), "-1-5 +1-2 +3 +4-5");
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_CLAIM), 0); /* its message waits for that */
 	event = reply_to(&out, RC_OK);
@@ -1217,16 +1217,16 @@ START_TEST(range_claim_is_split)
 	ck_assert(told.request.ops[1].kind == OP_SET && told.request.ops[1].node.n == 3 &&
 	    told.request.ops[1].node.together <= 1);
 	ended(1, STATE_LOST, END_REQUEUED, 1);
-	out = take(REQ_MULTI, NODE_FOLDER);
+	out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	ck_assert_str_eq(claims_in(&out.request), "-1-2 +2");
 	/* Nobody knows whether that was done, and it was: what it was about is found out from the folder. */
 	event = reply_to(&out, RC_UNKNOWN);
 	step(&event);
 	ended(2, STATE_DONE, END_NONE, 0);
 	struct record report = { .kind = REC_REPORT };
-	report.report = op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	report.report = op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	answer(REQ_SYNC, NODE_ROOT, RC_OK);
-	answer_record(NODE_FOLDER, &report, 2, 0);
+	answer_record(NODE_ASSIGNMENT, &report, 2, 0);
 	out = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_str_eq(claims_in(&out.request), "-2");
 }
@@ -1245,8 +1245,8 @@ START_TEST(range_claim_is_gone)
 	tick(200);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	const struct node last = claim(4, "aaaaaaaaaaaax3", 5, 1);
-	const struct node children[] = { live(1), claim_of_many(&last, 2) };
-	answer_list(NODE_FOLDER, children, 2);
+	const struct node children[] = { live(1), claim_range(&last, 2) };
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
 	ck_assert_str_eq(claims_in(&out.request), "=4-5");
 	ck_assert_uint_eq(op_of(&out.request, OP_CREATE, NODE_RESULT)->node.seg, 3);
@@ -1264,7 +1264,7 @@ START_TEST(read_is_refused)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer(REQ_GET, NODE_CLASS, RC_OTHER);
 	answer(REQ_GET, NODE_TASK, RC_OTHER);
 	ck_assert_int_lt(open_request(REQ_GET, NODE_TASK), 0);
@@ -1285,14 +1285,14 @@ START_TEST(mark_is_refused)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 3) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	struct record record = { .kind = REC_RETRY };
 	record.retry = (struct rec_retry){ .runs = 2, .suspect = true };
 	answer_record(NODE_RETRY, &record, 0, 0);
 	answer_task("{}");
 	refuse(NODE_CLAIM, OP_SET, NODE_CLAIM, RC_OTHER);
-	ck_assert_int_lt(open_request(REQ_GET, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_GET, NODE_ASSIGNMENT), 0);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_CLAIM), 0);
 	ck_assert_int_eq(effect(FX_NOTE)->note.level, NOTE_WARNING);
 	tick(2000);
@@ -1309,7 +1309,7 @@ START_TEST(suspect_is_marked_first)
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 3) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	struct record record = { .kind = REC_RETRY };
 	record.retry = (struct rec_retry){ .runs = 2, .suspect = true };
@@ -1341,7 +1341,7 @@ START_TEST(lease_is_renewed_before_a_start)
 	ck_assert_int_gt(plan->wake_ms, now + 60000 - LOST_AFTER - 100);
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	ck_assert_ptr_nonnull(effect(FX_PING)); /* a runner that hangs must lose its lease */
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
@@ -1370,12 +1370,12 @@ START_TEST(orders)
 		node_order("w1", "aaaaaaaa", 4, VERB_RELEASE), node_order("w1", "aaaaaaaa", 9, VERB_KILL) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 4; i++)
 		answer_task("{}");
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 9);
+	answer_list(NODE_ASSIGNMENT, children, 9);
 	/* Running: stopped with the grace of the task. */
 	ck_assert_uint_eq(effect(FX_KILL)->kill.n, 1);
 	ck_assert_int_eq(effect(FX_KILL)->kill.state, STATE_CANCELLED);
@@ -1390,7 +1390,7 @@ START_TEST(orders)
 	}
 	ck_assert_int_eq(claims, 1);
 	ck_assert_int_eq(order_count, 2);
-	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert_uint_eq(report->returned_total, 1);
 	ck_assert_uint_eq(report->returned_last[0], 4);
 	struct core_event event = reply_to(&out, RC_OK);
@@ -1413,8 +1413,8 @@ END_TEST
 static int64_t
 answer_report(int64_t mtime_ms)
 {
-	struct pending out = take(REQ_MULTI, NODE_FOLDER);
-	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
+	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	int64_t at_ms = report->at_wall_ms;
 	struct core_event event = reply_to(&out, RC_OK);
 
@@ -1437,7 +1437,7 @@ START_TEST(too_late_to_start)
 		.task = { .text = "{}", .len = 2, .when.by_ms = 600000 + now + 5000 } };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_class(MODE_EXCLUSIVE);
 	answer(REQ_GET, NODE_RETRY, RC_NONODE);
 	for (int i = 0; i < 4; i++)
@@ -1445,7 +1445,7 @@ START_TEST(too_late_to_start)
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_RESULT), 0);
 	ck_assert_ptr_null(effect(FX_START));
 	/* A slow reply leaves the servers' clock uncertain, which must not make a task expire early. */
-	struct pending report = take(REQ_MULTI, NODE_FOLDER);
+	struct pending report = take(REQ_MULTI, NODE_ASSIGNMENT);
 	tick(300);
 	struct core_event reply = reply_to(&report, RC_OK);
 	reply.reply.stat.mtime_ms = 600000 + now;
@@ -1480,7 +1480,7 @@ START_TEST(stale_order_survives_a_failed_multi)
 	folder_changed();
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending first = take(REQ_MULTI, NODE_RESULT); /* is out while the order is seen */
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	struct core_event event = reply_to(&first, RC_NONODE);
 	for (int i = 0; i < first.request.op_count; i++)
 		if (first.request.ops[i].node.kind == NODE_TASK)
@@ -1492,9 +1492,9 @@ START_TEST(stale_order_survives_a_failed_multi)
 		if (second.request.ops[i].node.kind == NODE_CLAIM)
 			refuse_op(&event, &second, i);
 	step(&event);
-	if (open_request(REQ_LIST, NODE_FOLDER) < 0)
+	if (open_request(REQ_LIST, NODE_ASSIGNMENT) < 0)
 		tick(100);
-	answer_list(NODE_FOLDER, (struct node[]){ live(1), children[2] }, 2);
+	answer_list(NODE_ASSIGNMENT, (struct node[]){ live(1), children[2] }, 2);
 	ck_assert_int_ge(open_request(REQ_MULTI, NODE_ORDER), 0);
 }
 END_TEST
@@ -1507,7 +1507,7 @@ START_TEST(task_messages_are_written_to_claims)
 		claim(3, "cccccccccccc", 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
@@ -1527,7 +1527,7 @@ START_TEST(task_messages_are_written_to_claims)
 	says(1, "two");
 	says(2, "half");
 	tick(1500);
-	answer(REQ_MULTI, NODE_FOLDER, RC_OK); /* a report that the third one waits here */
+	answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK); /* a report that the third one waits here */
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_CLAIM), 0);
 	struct core_event event = reply_to(&first, RC_OK);
 	step(&event);
@@ -1551,7 +1551,7 @@ START_TEST(task_messages_are_written_to_claims)
 	event = reply_to(&third, RC_NONODE);
 	refuse_op(&event, &third, 1);
 	step(&event);
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	ck_assert_uint_eq(effect(FX_KILL)->kill.n, 2);
 	tick(6000);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_CLAIM), 0);
@@ -1561,7 +1561,7 @@ START_TEST(task_messages_are_written_to_claims)
 	ck_assert_str_eq(third.request.ops[1].record->started.message, "three");
 	event = reply_to(&third, RC_OK);
 	step(&event);
-	answer(REQ_MULTI, NODE_FOLDER, RC_OK); /* the runner has been heard: a report that claims have vanished */
+	answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK); /* the runner has been heard: a report that claims have vanished */
 	says(1, NULL);
 	struct outcome outcome = {
 		.state = STATE_DONE, .has_exit = true, .started_wall_ms = 5, .ended_wall_ms = 6, .message = "the end"
@@ -1598,7 +1598,7 @@ START_TEST(disk_full)
 		claim(3, "cccccccccccc", 5, 1), claim(4, "dddddddddddd", 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
@@ -1609,7 +1609,7 @@ START_TEST(disk_full)
 	struct pending out = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_uint_eq(op_of(&out.request, OP_DELETE, NODE_CLAIM)->node.n, 3);
 	ck_assert_ptr_null(op_of(&out.request, OP_CREATE, NODE_RETRY));
-	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report;
+	const struct rec_report *report = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report;
 	ck_assert(report->disk_full && !report->draining);
 	ck_assert_int_eq(report->ahead, 0);
 	struct core_event event = reply_to(&out, RC_OK);
@@ -1619,7 +1619,7 @@ START_TEST(disk_full)
 	/* What the leader gave before it knew comes back as well. */
 	struct node more[] = { live(1), children[2], children[4] };
 	folder_changed();
-	answer_list(NODE_FOLDER, more, 3);
+	answer_list(NODE_ASSIGNMENT, more, 3);
 	ck_assert_ptr_null(effect(FX_START));
 	out = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_uint_eq(op_of(&out.request, OP_DELETE, NODE_CLAIM)->node.n, 4);
@@ -1627,10 +1627,10 @@ START_TEST(disk_full)
 	step(&event);
 	tick(2000);
 	load_disk(DISK_ROOM_BYTES - 1);
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 	load_disk(DISK_ROOM_BYTES);
-	out = take(REQ_MULTI, NODE_FOLDER);
-	ck_assert(!op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.disk_full);
+	out = take(REQ_MULTI, NODE_ASSIGNMENT);
+	ck_assert(!op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.disk_full);
 }
 END_TEST
 
@@ -1680,7 +1680,7 @@ START_TEST(a_large_task_is_overtaken_for_a_while)
 		claim_of(4, 11, 5) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_need(2 * UNIT, 0, 0);
 	answer_task("{}");
 	ck_assert_ptr_null(effect(FX_START));
@@ -1716,7 +1716,7 @@ START_TEST(older_tasks_of_another_class_start_later)
 	children[3].task.seq = 90;
 	children[5].task.seq = 80;
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 6);
+	answer_list(NODE_ASSIGNMENT, children, 6);
 	answer_need(UNIT, 0, 0);
 	answer_need(UNIT, 0, 0);
 	for (int i = 0; i < 5; i++)
@@ -1741,7 +1741,7 @@ START_TEST(indexed_resources_are_allocated)
 		claim_of(4, 14, 4) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_need(UNIT / 2, UNIT / 2, 2 * UNIT);
 	answer_need(UNIT / 2, UNIT, 0);
 	answer_need(UNIT / 2, 2 * UNIT, 0);
@@ -1756,7 +1756,7 @@ START_TEST(indexed_resources_are_allocated)
 	ck_assert_ptr_null(start_of(4));
 	ended(1, STATE_DONE, END_NONE, 2.0);
 	struct pending out = take(REQ_MULTI, NODE_RESULT);
-	const struct amounts *taken = &op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.taken;
+	const struct amounts *taken = &op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.taken;
 	ck_assert_int_eq(amount_of(taken, "gpu"), UNIT + UNIT / 2);
 	ck_assert_int_eq(amount_of(taken, "licence"), 2 * UNIT);
 	ended(3, STATE_DONE, END_NONE, 2.0);
@@ -1776,7 +1776,7 @@ START_TEST(task_without_a_free_device_is_returned)
 	struct node children[] = { live(1), claim_of(1, 12, 5), claim_of(2, 12, 5), claim_of(3, 12, 5) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_need(UNIT / 2, UNIT * 6 / 10, 0);
 	for (uint64_t n = 1; n <= 3; n++) {
 		answer_task("{}");
@@ -1804,7 +1804,7 @@ START_TEST(grants_survive_a_restart)
 	amount_add(&grant.need.resources, "gpu", UNIT);
 	hello_of(&held, 1, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	struct pending reg = take(REQ_MULTI, NODE_WORKER);
 	const struct rec_worker *self = &op_of(&reg.request, OP_CREATE, NODE_WORKER)->record->worker;
@@ -1814,7 +1814,7 @@ START_TEST(grants_survive_a_restart)
 	step(&event);
 	answer(REQ_EXISTS, NODE_DRAIN_WORKER, RC_NONODE);
 	struct node children[] = { live(1), held.claim, claim_of(2, 13, 5), claim_of(3, 14, 5) };
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_need(UNIT + UNIT / 2, UNIT, 0);
 	answer_need(UNIT / 2, UNIT, 0);
 	answer_need(UNIT / 2, 0, 0);
@@ -1835,7 +1835,7 @@ START_TEST(task_that_can_never_fit_is_returned)
 	struct node children[] = { live(1), claim_of(1, 12, 5), claim_of(2, 13, 5), claim_of(3, 14, 5) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_need(2 * UNIT + 1, 0, 0);
 	answer_need(UNIT, 2 * UNIT + 1, 0);
 	answer_need(UNIT, 0, 5 * UNIT);
@@ -1883,12 +1883,12 @@ START_TEST(signal_order)
 		node_order("w1", "aaaaaaaa", 3, VERB_SIGNAL) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 6);
+	answer_list(NODE_ASSIGNMENT, children, 6);
 	ck_assert_int_eq(warnings(), 0);
 	answer_signal_order(10, 100);
 	ck_assert_int_eq(warnings(), 1);
@@ -1898,7 +1898,7 @@ START_TEST(signal_order)
 	ck_assert_int_lt(open_request(REQ_GET, NODE_ORDER), 0);
 	/* The order is seen again before it is deleted. */
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_signal_order(10, 100);
 	ck_assert_int_eq(warnings(), 0);
 	answer(REQ_MULTI, NODE_ORDER, RC_OK);
@@ -1907,7 +1907,7 @@ START_TEST(signal_order)
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 5);
+	answer_list(NODE_ASSIGNMENT, children, 5);
 	answer_signal_order(12, 101);
 	ck_assert_int_eq(effect(FX_WARN)->warn.signal, 12);
 }
@@ -1926,12 +1926,12 @@ START_TEST(requeue_order)
 		node_order("w1", "aaaaaaaa", 2, VERB_KILL) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 7);
+	answer_list(NODE_ASSIGNMENT, children, 7);
 	int stopped = 0;
 	for (int i = 0; i < plan->count; i++) {
 		const struct effect *effect = &plan->effects[i];
@@ -1950,7 +1950,7 @@ START_TEST(requeue_order)
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	folder_changed();
-	answer_list(NODE_FOLDER,
+	answer_list(NODE_ASSIGNMENT,
 	    (struct node[]){ children[0], children[1], children[2], children[4], children[6], children[7] }, 6);
 	ck_assert_uint_eq(effect(FX_KILL)->kill.n, 2);
 	ck_assert(!effect(FX_KILL)->kill.warn);
@@ -1974,7 +1974,7 @@ START_TEST(sigterm_drains_the_worker)
 		claim(3, "cccccccccccc", 5, 1) };
 
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
@@ -1983,7 +1983,7 @@ START_TEST(sigterm_drains_the_worker)
 	ck_assert_int_eq(effect(FX_WARN)->warn.left_ms, 60000);
 	struct pending out = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_ptr_null(op_of(&out.request, OP_DELETE, NODE_TASK));
-	ck_assert(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.draining);
+	ck_assert(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.draining);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	ended(1, STATE_DONE, END_NONE, 2.0);
@@ -2000,8 +2000,8 @@ START_TEST(sigterm_drains_the_worker)
 		int renewal = open_request(REQ_MULTI, NODE_LIVE);
 		if (renewal >= 0)
 			answer(REQ_MULTI, NODE_LIVE, RC_OK);
-		else if (open_request(REQ_LIST, NODE_FOLDER) >= 0)
-			answer_list(NODE_FOLDER, children, 1);
+		else if (open_request(REQ_LIST, NODE_ASSIGNMENT) >= 0)
+			answer_list(NODE_ASSIGNMENT, children, 1);
 		else
 			tick(100);
 	}
@@ -2010,7 +2010,7 @@ START_TEST(sigterm_drains_the_worker)
 	ck_assert_ptr_nonnull(op_of(&leave.request, OP_DELETE, NODE_LIVE));
 	event = reply_to(&leave, RC_OK);
 	step(&event);
-	answer_list(NODE_FOLDER, NULL, 0);
+	answer_list(NODE_ASSIGNMENT, NULL, 0);
 	ck_assert_int_eq(effect(FX_EXIT)->exit_code, 0);
 }
 END_TEST
@@ -2019,22 +2019,22 @@ END_TEST
 START_TEST(claims_during_shutdown_are_returned)
 {
 	const struct node first = claim(2, "aaaaaaaaaaaax0", 5, 1);
-	const struct node late[] = { claim(1, "bbbbbbbbbbbb", 5, 1), claim_of_many(&first, 5) };
+	const struct node late[] = { claim(1, "bbbbbbbbbbbb", 5, 1), claim_range(&first, 5) };
 
 	register_first();
 	simple(EV_STOP);
 	for (int i = 0; i < 5 && open_request(REQ_MULTI, NODE_WORKER) < 0; i++) {
-		if (open_request(REQ_MULTI, NODE_FOLDER) >= 0)
-			answer(REQ_MULTI, NODE_FOLDER, RC_OK);
+		if (open_request(REQ_MULTI, NODE_ASSIGNMENT) >= 0)
+			answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
 		else
 			tick(100);
 	}
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
-	answer_list(NODE_FOLDER, late, 2);
+	answer_list(NODE_ASSIGNMENT, late, 2);
 	struct pending back = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_str_eq(claims_in(&back.request), "-1 -2-6");
-	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_FOLDER)->record->report.returned_total, 6);
-	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_FOLDER)->record->report.low, 6);
+	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_ASSIGNMENT)->record->report.returned_total, 6);
+	ck_assert_uint_eq(op_of(&back.request, OP_SET, NODE_ASSIGNMENT)->record->report.low, 6);
 }
 END_TEST
 
@@ -2077,7 +2077,7 @@ run_two_of_three(void)
 
 	register_first();
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 4);
+	answer_list(NODE_ASSIGNMENT, children, 4);
 	answer_class(MODE_EXCLUSIVE);
 	for (int i = 0; i < 3; i++)
 		answer_task("{}");
@@ -2110,7 +2110,7 @@ START_TEST(drained_and_resumed)
 	ck_assert_ptr_null(effect(FX_KILL));
 	struct pending out = take(REQ_MULTI, NODE_CLAIM);
 	ck_assert_uint_eq(op_of(&out.request, OP_DELETE, NODE_CLAIM)->node.n, 3);
-	ck_assert(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.draining);
+	ck_assert(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.draining);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	ended(1, STATE_DONE, END_NONE, 2.0);
@@ -2129,8 +2129,8 @@ START_TEST(drained_and_resumed)
 	drain_changed();
 	answer(REQ_EXISTS, NODE_DRAIN_WORKER, RC_NONODE);
 	simple(EV_RUNNER_PONG);
-	out = take(REQ_MULTI, NODE_FOLDER);
-	ck_assert(!op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.draining);
+	out = take(REQ_MULTI, NODE_ASSIGNMENT);
+	ck_assert(!op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.draining);
 	event = reply_to(&out, RC_OK);
 	step(&event);
 	run_one(4, "dddddddddddd");
@@ -2165,10 +2165,10 @@ START_TEST(drained_before_startup)
 
 	hello_of(NULL, 0, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	ck_assert_ptr_null(effect(FX_START));
@@ -2179,7 +2179,7 @@ START_TEST(drained_before_startup)
 	for (int i = 0; i < 20 && open_request(REQ_MULTI, NODE_WORKER) < 0; i++)
 		tick(100);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
-	answer_list(NODE_FOLDER, NULL, 0);
+	answer_list(NODE_ASSIGNMENT, NULL, 0);
 	ck_assert_int_eq(effect(FX_EXIT)->exit_code, 0);
 }
 END_TEST
@@ -2218,13 +2218,13 @@ START_TEST(unhealthy_beyond_limits)
 	ck_assert_str_eq(unfit(), "");
 	load(9.1, 4000, 9000);
 	ck_assert_str_eq(unfit(), "load 9.1 above 9.0");
-	struct pending out = take(REQ_MULTI, NODE_FOLDER);
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.unfit, "load 9.1 above 9.0");
+	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, "load 9.1 above 9.0");
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	struct node children[] = { live(1), claim(1, "aaaaaaaaaaaa", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	ck_assert_int_ge(open_request(REQ_MULTI, NODE_CLAIM), 0); /* given back */
 	load(7.3, 4000, 9000);
 	ck_assert_str_eq(unfit(), "load 9.1 above 9.0");
@@ -2261,20 +2261,20 @@ START_TEST(changed_health_reason_is_reported)
 
 	register_first();
 	load(9.1, 4000, 9000);
-	struct pending out = take(REQ_MULTI, NODE_FOLDER);
+	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	event = (struct core_event){ .kind = EV_HEALTH, .health = why };
 	step(&event);
-	for (int i = 0; i < 20 && open_request(REQ_MULTI, NODE_FOLDER) < 0; i++)
+	for (int i = 0; i < 20 && open_request(REQ_MULTI, NODE_ASSIGNMENT) < 0; i++)
 		tick(100);
-	out = take(REQ_MULTI, NODE_FOLDER);
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.unfit, why);
+	out = take(REQ_MULTI, NODE_ASSIGNMENT);
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, why);
 	event = reply_to(&out, RC_OK);
 	step(&event);
 	for (int i = 0; i < 20; i++)
 		tick(100);
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0); /* once is enough */
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0); /* once is enough */
 }
 END_TEST
 
@@ -2282,10 +2282,10 @@ END_TEST
 static void
 expect_report_without_lease(const char *why)
 {
-	struct pending out = take(REQ_MULTI, NODE_FOLDER);
+	struct pending out = take(REQ_MULTI, NODE_ASSIGNMENT);
 	struct core_event event = reply_to(&out, RC_OK);
 
-	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_FOLDER)->record->report.unfit, why);
+	ck_assert_str_eq(op_of(&out.request, OP_SET, NODE_ASSIGNMENT)->record->report.unfit, why);
 	step(&event);
 	ck_assert_ptr_null(effect(FX_LEASE));
 	ck_assert_int_eq(pending_count, 0);
@@ -2307,7 +2307,7 @@ START_TEST(health_is_reported_without_watchdog)
 	expect_report_without_lease("its watchdog is not responding");
 	simple(EV_RUNNER_PONG);
 	ck_assert_str_eq(unfit(), "");
-	answer(REQ_MULTI, NODE_FOLDER, RC_OK);
+	answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
 	ck_assert_ptr_nonnull(effect(FX_LEASE));
 }
 END_TEST
@@ -2324,14 +2324,14 @@ START_TEST(no_tasks_before_the_first_health_check)
 	health_command = false;
 	hello_of(NULL, 0, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	struct pending out = take(REQ_MULTI, NODE_WORKER);
-	ck_assert_str_eq(op_of(&out.request, OP_CREATE, NODE_FOLDER)->record->report.unfit, why);
+	ck_assert_str_eq(op_of(&out.request, OP_CREATE, NODE_ASSIGNMENT)->record->report.unfit, why);
 	struct core_event event = reply_to(&out, RC_OK);
 	step(&event);
 	answer(REQ_EXISTS, NODE_DRAIN_WORKER, RC_NONODE);
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	answer_class(MODE_EXCLUSIVE);
 	ck_assert_ptr_null(effect(FX_START));
 	ck_assert_str_eq(unfit(), why);
@@ -2348,10 +2348,10 @@ START_TEST(clock_ahead)
 	load(9.1, 4000, 9000);
 	ck_assert_int_eq(answer_report(600000 + now), 1000000 + now);
 	ck_assert_int_eq(answer_report(600000 + now), 600000 + now);
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 	load(0.1, 4000, 9000);
 	ck_assert_int_eq(answer_report(1000000 + now), 600000 + now); /* it has been put right */
-	ck_assert_int_lt(open_request(REQ_MULTI, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_MULTI, NODE_ASSIGNMENT), 0);
 	load(9.1, 4000, 9000);
 	ck_assert_int_eq(answer_report(1000000 + now), 1000000 + now);
 }
@@ -2369,7 +2369,7 @@ START_TEST(damaged_entry_is_recreated)
 	event = reply_to(&look, RC_OK);
 	event.reply.stat.version = 1;
 	step(&event);
-	ck_assert_int_ge(open_request(REQ_GET, NODE_FOLDER), 0);
+	ck_assert_int_ge(open_request(REQ_GET, NODE_ASSIGNMENT), 0);
 }
 END_TEST
 
@@ -2390,8 +2390,8 @@ static void
 report_all(void)
 {
 	simple(EV_RUNNER_PONG);
-	while (open_request(REQ_MULTI, NODE_FOLDER) >= 0)
-		answer(REQ_MULTI, NODE_FOLDER, RC_OK);
+	while (open_request(REQ_MULTI, NODE_ASSIGNMENT) >= 0)
+		answer(REQ_MULTI, NODE_ASSIGNMENT, RC_OK);
 }
 
 /* A dead mount that only some tasks use does not keep other tasks off the worker. */
@@ -2425,7 +2425,7 @@ START_TEST(cannot_start_tasks)
 	report_all();
 	struct node children[] = { live(1), claim(5, "eeeeeeeeeeee", 5, 1), claim(6, "ffffffffffff", 5, 1) };
 	folder_changed();
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	answer(REQ_MULTI, NODE_LIVE, RC_OK); /* the report of its health has not renewed the lease */
 	answer_task("{}");
 	ck_assert_uint_eq(effect(FX_START)->start.claim.n, 5);
@@ -2452,7 +2452,7 @@ START_TEST(restarted_coordinator)
 	connect_session(SESSION, true);
 	struct record record = { .kind = REC_REPORT };
 	record.report = (struct rec_report){ .lost_after_ms = LOST_AFTER, .r = 4, .returned_total = 7 };
-	answer_record(NODE_FOLDER, &record, 12, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 12, 0);
 	record = (struct record){ .kind = REC_WORKER };
 	strcpy(record.worker.inc, "aaaaaaaa");
 	record.worker.r = 4;
@@ -2462,11 +2462,11 @@ START_TEST(restarted_coordinator)
 	ck_assert_uint_eq(op_of(&reg.request, OP_DELETE, NODE_LIVE)->node.r, 4);
 	ck_assert_uint_eq(op_of(&reg.request, OP_CREATE, NODE_LIVE)->node.r, 5);
 	ck_assert_ptr_nonnull(op_of(&reg.request, OP_DELETE, NODE_WORKER));
-	ck_assert_uint_eq(op_of(&reg.request, OP_SET, NODE_FOLDER)->record->report.returned_total, 7);
+	ck_assert_uint_eq(op_of(&reg.request, OP_SET, NODE_ASSIGNMENT)->record->report.returned_total, 7);
 	struct core_event event = reply_to(&reg, RC_OK);
 	step(&event);
 	struct node children[] = { live(5), held[0].claim, held[1].claim };
-	answer_list(NODE_FOLDER, children, 3);
+	answer_list(NODE_ASSIGNMENT, children, 3);
 	answer_class(MODE_EXCLUSIVE);
 	answer_task("{}");
 	answer_task("{}");
@@ -2490,7 +2490,7 @@ START_TEST(changed_queues)
 	run_one(1, "aaaaaaaaaaaa");
 	step(&event);
 	ck_assert_ptr_null(effect(FX_KILL));
-	answer_record(NODE_FOLDER, &record, 0, 0);
+	answer_record(NODE_ASSIGNMENT, &record, 0, 0);
 	record = (struct record){ .kind = REC_WORKER, .worker = { .inc = "aaaaaaaa", .r = 1 } };
 	answer_record(NODE_WORKER, &record, 0, SESSION);
 	struct pending reg = take(REQ_MULTI, NODE_WORKER);
@@ -2503,7 +2503,7 @@ START_TEST(changed_queues)
 	struct core_event done = reply_to(&reg, RC_OK);
 	step(&done);
 	struct node children[] = { live(2), claim(1, "aaaaaaaaaaaa", 5, 1) };
-	answer_list(NODE_FOLDER, children, 2);
+	answer_list(NODE_ASSIGNMENT, children, 2);
 	step(&event); /* nothing new */
 	ck_assert_int_lt(open_request(REQ_GET, NODE_WORKER), 0);
 	ck_assert_ptr_null(effect(FX_KILL));
@@ -2559,9 +2559,9 @@ START_TEST(dead_incarnation)
 		.unstarted_count = 1 };
 	hello_of(NULL, 0, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer_record(NODE_WORKER, &holder, 0, SESSION - 1);
-	answer_record(NODE_FOLDER, &report, 3, 0);
+	answer_record(NODE_ASSIGNMENT, &report, 3, 0);
 	ck_assert_int_eq(effect(FX_PROBE)->probe.process.pid, 89); /* the runner: its life is the incarnation's */
 	probed(true);
 	struct pending reg = take(REQ_MULTI, NODE_WORKER);
@@ -2569,17 +2569,18 @@ START_TEST(dead_incarnation)
 	struct core_event event = reply_to(&reg, RC_OK);
 	step(&event);
 	struct node own[] = { live(1) };
-	answer_list(NODE_FOLDER, own, 1);
-	struct node lives[] = { node_dir("w1", "aaaaaaaa"), node_dir("w1", "bbbbbbbb"), node_dir("w2", "cccccccc") };
+	answer_list(NODE_ASSIGNMENT, own, 1);
+	struct node lives[] = { node_assignment("w1", "aaaaaaaa"), node_assignment("w1", "bbbbbbbb"),
+		node_assignment("w2", "cccccccc") };
 	answer_list(NODE_ASSIGN, lives, 3);
-	answer_record(NODE_FOLDER, &report, 3, 0);
+	answer_record(NODE_ASSIGNMENT, &report, 3, 0);
 	probed(true);
 	ck_assert_str_eq(effect(FX_SWEEP)->sweep.inc, "bbbbbbbb");
 	event = (struct core_event){ .kind = EV_SWEPT };
 	strcpy(event.swept.inc, "bbbbbbbb");
 	step(&event);
 	struct node old[] = { claim(6, "aaaaaaaaaaaa", 5, 1), claim(7, "bbbbbbbbbbbb", 5, 2) };
-	answer_list(NODE_FOLDER, old, 2);
+	answer_list(NODE_ASSIGNMENT, old, 2);
 	struct pending one = take(REQ_EXISTS, NODE_CLAIM), two = take(REQ_EXISTS, NODE_CLAIM);
 	event = reply_to(&one, RC_OK);
 	event.reply.stat.version = 2; /* it said something: as no suspect it is not blamed */
@@ -2602,7 +2603,7 @@ START_TEST(dead_incarnation)
 	ck_assert_uint_eq(second->runs, 2);
 	ck_assert_uint_eq(second->crashes, 2);
 	ck_assert(second->suspect);
-	const struct op *set = op_of(&back.request, OP_SET, NODE_FOLDER);
+	const struct op *set = op_of(&back.request, OP_SET, NODE_ASSIGNMENT);
 	ck_assert_str_eq(set->node.inc, "bbbbbbbb");
 	ck_assert_int_eq(set->version, 3);
 	ck_assert_uint_eq(set->record->report.returned_total, 2);
@@ -2627,26 +2628,26 @@ START_TEST(machine_with_the_same_host_name)
 	    (struct rec_report){ .lost_after_ms = LOST_AFTER, .r = 2, .process = { "h1", "boot9", 89, 899 } };
 	hello_of(NULL, 0, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer_record(NODE_WORKER, &holder, 0, SESSION - 1);
 	ck_assert_int_eq(effect(FX_NOTE)->note.level, NOTE_ERROR);
 	ck_assert_int_lt(open_request(REQ_MULTI, NODE_WORKER), 0);
-	ck_assert_int_lt(open_request(REQ_GET, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_GET, NODE_ASSIGNMENT), 0);
 	struct core_event event = { .kind = EV_WATCH };
 	event.watch.kind = WATCH_DELETED;
 	event.watch.node = node_of_worker(NODE_WORKER, "w1");
 	step(&event);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
 	struct node own[] = { live(1) };
-	answer_list(NODE_FOLDER, own, 1);
-	struct node lives[] = { node_dir("w1", "aaaaaaaa"), node_dir("w1", "bbbbbbbb") };
+	answer_list(NODE_ASSIGNMENT, own, 1);
+	struct node lives[] = { node_assignment("w1", "aaaaaaaa"), node_assignment("w1", "bbbbbbbb") };
 	answer_list(NODE_ASSIGN, lives, 2);
-	answer_record(NODE_FOLDER, &report, 3, 0);
+	answer_record(NODE_ASSIGNMENT, &report, 3, 0);
 	ck_assert_ptr_null(effect(FX_PROBE));
 	ck_assert_ptr_null(effect(FX_SWEEP));
-	ck_assert_int_lt(open_request(REQ_LIST, NODE_FOLDER), 0);
+	ck_assert_int_lt(open_request(REQ_LIST, NODE_ASSIGNMENT), 0);
 }
 END_TEST
 
@@ -2660,7 +2661,7 @@ START_TEST(name_is_taken)
 	holder.worker.process = (struct process_id){ "h2", "boot9", 90, 900 };
 	hello_of(NULL, 0, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer_record(NODE_WORKER, &holder, 0, 5);
 	ck_assert_int_eq(effect(FX_NOTE)->note.level, NOTE_ERROR);
 	ck_assert_ptr_nonnull(strstr(effect(FX_NOTE)->note.text, "--name"));
@@ -2669,7 +2670,7 @@ START_TEST(name_is_taken)
 	event.watch.kind = WATCH_DELETED;
 	event.watch.node = node_of_worker(NODE_WORKER, "w1");
 	step(&event);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	ck_assert_int_ge(open_request(REQ_MULTI, NODE_WORKER), 0);
 }
@@ -2715,12 +2716,12 @@ long_story(void)
 
 	hello_of(&held, 1, 0);
 	connect_session(SESSION, true);
-	answer(REQ_GET, NODE_FOLDER, RC_NONODE);
+	answer(REQ_GET, NODE_ASSIGNMENT, RC_NONODE);
 	answer(REQ_GET, NODE_WORKER, RC_NONODE);
 	answer(REQ_MULTI, NODE_WORKER, RC_OK);
 	struct node children[] = { live(1), held.claim, claim(2, "bbbbbbbbbbbb", 5, 2), claim(3, "cccccccccccc", 5, 1),
 		claim(4, "ddddddddddddx0", 4, 1), node_order("w1", "aaaaaaaa", 3, VERB_KILL) };
-	answer_list(NODE_FOLDER, children, 6);
+	answer_list(NODE_ASSIGNMENT, children, 6);
 	answer_list(NODE_ASSIGN, NULL, 0);
 	answer_class(MODE_EXCLUSIVE);
 	answer_record(NODE_RETRY, &record, 0, 0);

@@ -109,7 +109,7 @@ session_send(struct session *to, struct flight *flight, const struct raw_request
 static int root_changes;
 
 void
-session_keys(struct session *which, const char *root, const struct keys *keys)
+session_set_keys(struct session *which, const char *root, const struct keys *keys)
 {
 	(void)which;
 	(void)root;
@@ -119,7 +119,7 @@ session_keys(struct session *which, const char *root, const struct keys *keys)
 static int presented;
 
 void
-session_present(struct session *which, const char *more)
+session_add_auth(struct session *which, const char *more)
 {
 	(void)which;
 	ck_assert_str_eq(more, "digest:b:2\n");
@@ -127,7 +127,7 @@ session_present(struct session *which, const char *more)
 }
 
 int
-session_changes(struct session *which)
+session_root_changes(struct session *which)
 {
 	(void)which;
 	return root_changes;
@@ -162,7 +162,7 @@ session_server(struct session *which, char *buffer, size_t size)
 }
 
 const char *
-session_trouble(void)
+session_connect_error(void)
 {
 	return "closed";
 }

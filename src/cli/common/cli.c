@@ -160,7 +160,7 @@ cli_catch_signals(void (*on_signal)(int number))
 int
 cli_own(int code)
 {
-	return code != EXIT_OK && as_task ? EXIT_OURS : code;
+	return code != EXIT_OK && as_task ? EXIT_ZKQ_ERROR : code;
 }
 
 void
@@ -274,9 +274,9 @@ cli_fail_timeout(const char *id, const char *format, ...)
 	va_start(list, format);
 	char *text = print_message(format, list);
 	va_end(list);
-	print_error(EXIT_WAITED, "WaitTimeout", id, true, text);
+	print_error(EXIT_WAIT_TIMEOUT, "WaitTimeout", id, true, text);
 	free(text);
-	return EXIT_WAITED;
+	return EXIT_WAIT_TIMEOUT;
 }
 
 const char *

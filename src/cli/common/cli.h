@@ -29,7 +29,7 @@ struct command {
 	const struct option_hint *more_hints;  /* see struct options */
 	bool runs;    /* The operands are the user's command, so option parsing stops at the first one. */
 	bool named;   /* A name may come before or between the options. */
-	bool as_task; /* The command exits with the task's exit code, so its own errors become EXIT_OURS. */
+	bool as_task; /* The command exits with the task's exit code, so its own errors become EXIT_ZKQ_ERROR. */
 	/* Predicts as_task from unparsed arguments, so that usage errors get the right exit code. May be NULL. */
 	bool (*as_task_by)(char **argv);
 	/* the kind of its single operand, such as "queue"; "" = none; NULL = run() checks the operands */
@@ -104,7 +104,7 @@ bool cli_has_accepted(void);
 bool cli_only_reads(void);
 /* Returns a new reply with the schema zkq.error/1. id may be NULL. */
 struct json_t *cli_error_reply(const char *code, const char *id, bool retry_safe, const char *message);
-/* Like cli_fail() for a wait that has timed out. Returns EXIT_WAITED. */
+/* Like cli_fail() for a wait that has timed out. Returns EXIT_WAIT_TIMEOUT. */
 int cli_fail_timeout(const char *id, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /*
  * Like cli_fail(), with the message "cannot WHAT NAME" and errno. code is EXIT_NO_INPUT if the file cannot be opened,
@@ -114,7 +114,7 @@ int cli_fail_file(int code, const char *what, const char *name);
 #define CLI_NO_TASK "no such task, or its result was removed by retention"
 /* Advice to append to an error about an unknown id, if the text may be a task name; else "". Static. */
 const char *cli_name_hint(const char *text);
-/* Returns the exit code for an error of zkq itself: code, or EXIT_OURS if the command exits like its task. */
+/* Returns the exit code for an error of zkq itself: code, or EXIT_ZKQ_ERROR if the command exits like its task. */
 int cli_own(int code);
 /* Makes the command exit with the task's exit code from now on, as submit does with --wait. */
 void cli_set_as_task(void);

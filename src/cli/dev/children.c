@@ -47,7 +47,7 @@ set_up_child(pid_t parent)
 	sigprocmask(SIG_SETMASK, &original_mask, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() != parent)
-		_exit(EXIT_OURS);
+		_exit(EXIT_ZKQ_ERROR);
 }
 
 struct child_process *

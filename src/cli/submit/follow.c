@@ -86,7 +86,7 @@ on_alarm(int signal_number)
 {
 	write_message("zkq: the ",
 	    " has not ended: it will be cancelled when a dispatcher and its worker are available\n");
-	_exit(EXIT_OURS);
+	_exit(EXIT_ZKQ_ERROR);
 }
 
 static void
@@ -163,7 +163,7 @@ follow_report_end(const json_t *task)
 	const bool has_reason = get_string(task, "reason") != NULL;
 	/* Without the message of the shell, a user would take this code for a problem on the local machine. */
 	const bool not_executed = (code == EXIT_NOT_FOUND || code == EXIT_NOT_EXECUTABLE) && !bytes_shown();
-	const bool unusual = code == EXIT_OURS || get_int(task, "signal", 0) || has_reason ||
+	const bool unusual = code == EXIT_ZKQ_ERROR || get_int(task, "signal", 0) || has_reason ||
 	    has_string(task, "state", "timeout") || not_executed;
 
 	if (!settings.quiet && (unusual || settings.verbose))
@@ -261,7 +261,7 @@ follow_end(int error, json_t *reply)
 	put_string(json_object_get(reply, "error"), "id", id);
 	cli_report(reply);
 	cli_message("the %s continues; to wait for it: zkq wait %s", state.noun, id);
-	return EXIT_OURS;
+	return EXIT_ZKQ_ERROR;
 }
 
 /* ---- one task ---- */
@@ -321,10 +321,10 @@ check_output(const json_t *reply, int code)
 	if (missing && state.interrupted)
 		cli_message("%s: the output is incomplete: %s", id, missing);
 	else if (missing)
-		code = cli_fail(EXIT_OURS, "OutputIncomplete", id, false,
+		code = cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", id, false,
 		    "%s: the task ended with exit status %d, but its output is incomplete: %s", id, code, missing);
 	else if (state.mixed && !state.interrupted)
-		code = cli_fail(EXIT_OURS, "OutputMixed", id, false,
+		code = cli_fail(EXIT_ZKQ_ERROR, "OutputMixed", id, false,
 		    "%s: standard output also holds the output of an earlier attempt; 'zkq logs %s' prints only the "
 		    "last attempt, and 'zkq wait %s' returns its exit status",
 		    id, id, id);
@@ -341,14 +341,14 @@ report_result(const json_t *task)
 	const json_t *error = json_object_get(task, "error");
 
 	if (error)
-		return cli_fail(EXIT_OURS, get_string(error, "code"), state.id, true, "%s: %s", state.id,
+		return cli_fail(EXIT_ZKQ_ERROR, get_string(error, "code"), state.id, true, "%s: %s", state.id,
 		    get_string(error, "message"));
 	if (settings.json)
 		cli_print_item("task.wait", task);
 	follow_warn_of_orphans(task);
 	follow_report_end(task);
 	/* A local command that is interrupted exits with the code of the signal, too. */
-	if (state.interrupted && task_exit_code(task) == EXIT_OURS && has_string(task, "state", "cancelled"))
+	if (state.interrupted && task_exit_code(task) == EXIT_ZKQ_ERROR && has_string(task, "state", "cancelled"))
 		return EXIT_SIGNAL + state.interrupted;
 	return task_exit_code(task);
 }
@@ -370,7 +370,7 @@ receive_files(const json_t *task, int code)
 	if (count > NAMES_SHOWN)
 		cli_message("received %zu files in all", count);
 	json_decref(names);
-	return failure ? EXIT_OURS : code;
+	return failure ? EXIT_ZKQ_ERROR : code;
 }
 
 static int

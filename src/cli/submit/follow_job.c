@@ -277,7 +277,7 @@ report_job(bool bar)
 	const size_t files = json_object_size(state.received);
 
 	if (error)
-		return cli_fail(EXIT_OURS, get_string(error, "code"), state.id, false, "%s: %s", state.id,
+		return cli_fail(EXIT_ZKQ_ERROR, get_string(error, "code"), state.id, false, "%s: %s", state.id,
 		    get_string(error, "message"));
 	if (settings.json)
 		cli_print_item("task.wait", state.job);
@@ -288,10 +288,10 @@ report_job(bool bar)
 	if (follow_interrupted() && has_string(state.job, "state", "cancelled"))
 		return EXIT_SIGNAL + follow_interrupted();
 	if (state.incomplete)
-		return cli_fail(EXIT_OURS, "OutputIncomplete", state.id, false,
+		return cli_fail(EXIT_ZKQ_ERROR, "OutputIncomplete", state.id, false,
 		    "%s: the job ended with exit status %d, but the output or files of %d members are incomplete",
 		    state.id, code, state.incomplete);
-	return state.collided && code == EXIT_OK ? EXIT_OURS : code;
+	return state.collided && code == EXIT_OK ? EXIT_ZKQ_ERROR : code;
 }
 
 int

@@ -240,7 +240,7 @@ report_end(bool ids_given)
 		return cli_fail(EXIT_NO, "NotFound", NULL, true, "no task matches");
 	if (state.selected == 0 && !settings.quiet)
 		cli_message("no task matches");
-	return json_object_get(state.counts, "unknown") ? EXIT_OURS : state.code;
+	return json_object_get(state.counts, "unknown") ? EXIT_ZKQ_ERROR : state.code;
 }
 
 static int

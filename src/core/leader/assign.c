@@ -37,8 +37,8 @@ may_share_znode(const struct claim *claim)
 {
 	const struct class *class = claim->task->class;
 
-	return claim->worker->place.ahead + claim->worker->place.bridge >= TOGETHER_MIN * UNIT &&
-	    class->phase == CLASS_KNOWN && !class_wants_mark(class->mode, class->on_lost);
+	return claim->worker->place.ahead + claim->worker->place.bridge >= CLAIM_RANGE_MIN * UNIT &&
+	    class->phase == CLASS_KNOWN && !class_needs_start_mark(class->mode, class->on_lost);
 }
 
 /* ---- replies ---- */
@@ -163,9 +163,9 @@ add_claims(struct txn *txn)
 				break;
 			last = next;
 		}
-		if (to - from < TOGETHER_MIN)
+		if (to - from < CLAIM_RANGE_MIN)
 			to = from + 1;
-		txn_create(txn, claim_of_many(&node, to - from), NULL);
+		txn_create(txn, claim_range(&node, to - from), NULL);
 		for (int i = from; i < to && to - from > 1; i++) {
 			struct claim *claim = txn->items[i];
 
@@ -258,7 +258,7 @@ make_ranges_consecutive(struct dispatcher *d)
 		workers += worker->picked_count > 0;
 		count += worker->picked_count;
 	}
-	if (workers < 2 || count < 2 * TOGETHER_MIN)
+	if (workers < 2 || count < 2 * CLAIM_RANGE_MIN)
 		return;
 	struct claim **claims = arena_alloc(&d->plan->arena, (size_t)count * sizeof *claims);
 	struct task **tasks = arena_alloc(&d->plan->arena, (size_t)count * sizeof *tasks);

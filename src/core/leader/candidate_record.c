@@ -88,7 +88,7 @@ exclusion_reason(const struct dispatcher *d, const struct worker *worker)
 /* The list of unreadable items while it is being built. */
 struct unreadable_list {
 	struct arena *arena;
-	struct rec_known *list;
+	struct rec_leader_fact *list;
 	int count;
 };
 
@@ -96,7 +96,7 @@ static void
 add_unreadable(struct unreadable_list *all, const char *of, const char *what)
 {
 	assert(all->count < UNREADABLE_MAX);
-	all->list[all->count++] = (struct rec_known){ of, KNOWN_UNREADABLE, what };
+	all->list[all->count++] = (struct rec_leader_fact){ of, KNOWN_UNREADABLE, what };
 }
 
 static void
@@ -120,7 +120,7 @@ add_unreadable_tasks(struct unreadable_list *all, const struct tree *tree, const
 
 /* Stores up to UNREADABLE_MAX items that the leader cannot read in list, and returns their number. */
 static int
-list_unreadable(struct dispatcher *d, struct rec_known *list)
+list_unreadable(struct dispatcher *d, struct rec_leader_fact *list)
 {
 	const struct tree *tree = d->tree;
 	struct unreadable_list all = { &d->plan->arena, list, 0 };
@@ -147,7 +147,8 @@ static void
 add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 {
 	struct arena *arena = &d->plan->arena;
-	struct rec_known *list = arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
+	struct rec_leader_fact *list =
+	    arena_alloc(arena, (EXCLUDED_MAX + UNREADABLE_MAX + RESERVED_MAX) * sizeof *list);
 
 	assert(record->known_count == 0);
 	assert(d->rules.candidate_record.reserved_count <= RESERVED_MAX);
@@ -156,15 +157,15 @@ add_leader_facts(struct dispatcher *d, struct rec_candidate *record)
 		const char *why = exclusion_reason(d, worker);
 
 		if (why)
-			list[record->known_count++] = (struct rec_known){ arena_string(arena, worker->key),
+			list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, worker->key),
 				worker->doubted ? KNOWN_DOUBTED : KNOWN_EXCLUDED, why };
 	}
 	record->known_count += list_unreadable(d, list + record->known_count);
 	for (int i = 0; i < d->rules.candidate_record.reserved_count; i++) {
 		const struct announced_reservation *announced = &d->rules.candidate_record.reserved[i];
 
-		list[record->known_count++] = (struct rec_known){ arena_string(arena, announced->worker),
-			announced->cleared ? KNOWN_CLEARED : KNOWN_RESERVED,
+		list[record->known_count++] = (struct rec_leader_fact){ arena_string(arena, announced->worker),
+			announced->cleared ? KNOWN_PREEMPTING : KNOWN_RESERVED,
 			arena_printf(arena, "%s.%u.%s", announced->task.queue, (unsigned)announced->task.seg,
 			    announced->task.token) };
 	}
@@ -208,7 +209,7 @@ candidate_record_run(struct dispatcher *d)
 	if (d->now_ms >= d->rules.candidate_record.heartbeat_ms) {
 		/* Also run a placement round, as a safeguard against a missed trigger. */
 		d->tree->record_due = d->tree->place_due = true;
-		d->rules.candidate_record.heartbeat_ms = d->now_ms + SIGN_OF_LIFE_MS;
+		d->rules.candidate_record.heartbeat_ms = d->now_ms + HEARTBEAT_MS;
 	}
 	plan_wake(d->plan, d->rules.candidate_record.heartbeat_ms);
 	if (d->tree->known_due && d->now_ms >= d->rules.candidate_record.known_at_ms)

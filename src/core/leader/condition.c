@@ -19,7 +19,7 @@
 #include "core/tree/request_queue.h"
 
 struct condition_diff {
-	struct node hold;           /* the hold condition to create or delete; NODE_STRANGER = no change */
+	struct node hold;           /* the hold condition to create or delete; NODE_FOREIGN = no change */
 	bool held;                  /* the task is held now, so a change means deleting the condition */
 	struct node old[3], new[3]; /* the other conditions to delete and to create */
 	int old_count, new_count;
@@ -162,9 +162,9 @@ on_conditions_changed(struct dispatcher *d, struct request_item *asked)
 		const char *held = asked->request->past ? "held: its worker was lost" : "held";
 
 		plan_note(d->plan, asked->request->past ? NOTE_WARNING : NOTE_INFO, "task %s: %s",
-		    task_words(d->tree, task), difference.held ? "released" : held);
+		    task_id_text(d->tree, task), difference.held ? "released" : held);
 	}
-	request_queue_over(asked);
+	request_queue_complete(asked);
 	if (task->phase != TASK_CLAIMED)
 		task_proceed(d->tree, task);
 }

@@ -62,7 +62,7 @@ create_prepare(struct dispatcher *d, struct queue *queue, uint64_t hash, const c
 	}
 	const long long others = HASH_COUNT(queue->classes) - 1;
 	if (!class_has_room(text, others)) {
-		*why = arena_printf(&d->plan->arena, CLASSES_TEXT, others);
+		*why = arena_printf(&d->plan->arena, TOO_MANY_CLASSES_MESSAGE, others);
 		if (!class->tasks)
 			class_free(d->tree, class);
 		return CREATE_NO_ROOM;

@@ -170,7 +170,7 @@ continue_resolving(struct dispatcher *d, struct conditions *conditions, const st
 		/* the condition was deleted by hand, or by a transaction whose reply was lost */
 		read_want(d->tree, segment->list);
 	}
-	condition_tidy(d->tree, conditions);
+	condition_free_if_empty(d->tree, conditions);
 	if (reply->rc == RC_OK && parked)
 		task_proceed(d->tree, task);
 	else if (refused && parked && reply->rc != RC_NONODE)
@@ -253,7 +253,7 @@ resolve_task(struct dispatcher *d, struct txn **txn, struct conditions *conditio
 	const struct condition_znode *unsatisfiable = find_action(conditions, group, ACTION_SKIP);
 	struct task *task = conditions->task;
 
-	if (!task || !task_is_parked(task) || request_queue_left(task) || conditions->settling || queue->burying ||
+	if (!task || !task_is_parked(task) || request_queue_pending(task) || conditions->settling || queue->burying ||
 	    queue->delete_force)
 		return true;
 	if (!unsatisfiable)
@@ -261,7 +261,7 @@ resolve_task(struct dispatcher *d, struct txn **txn, struct conditions *conditio
 		    delete_met_conditions(d, txn, conditions, group);
 	const char *why = skip_reason(d, unsatisfiable);
 	task_end(d->tree, task, STATE_SKIPPED, why);
-	awaited_never(d->tree, task, why);
+	awaited_mark_unstartable(d->tree, task, why);
 	return true;
 }
 

@@ -326,7 +326,7 @@ on_ranked(struct dispatcher *d, const struct zk_reply *reply)
 		replace_string(&d->first, first);
 		d->lower = lower;
 		set_phase(d, STAND_BEHIND);
-		d->look_ms = d->now_ms + RIGHTS_MS;
+		d->look_ms = d->now_ms + PERMISSION_POLL_MS;
 		d->before_new = d->before_new || changed; /* logged once its record has provided the name */
 		read_predecessors(d, reply, before);
 	}
@@ -349,7 +349,7 @@ election_leave(struct dispatcher *d)
 	if (!d->tree->refused)
 		d->refused_ms = 0;
 	else if (!d->refused_said)
-		d->refused_ms = RIGHTS_MS;
+		d->refused_ms = PERMISSION_POLL_MS;
 	else
 		d->refused_ms = d->refused_ms * 2 < DENIED_BACKOFF_MAX_MS ? d->refused_ms * 2 : DENIED_BACKOFF_MAX_MS;
 	d->refused_said |= d->tree->refused;
@@ -504,7 +504,7 @@ election_tick(struct dispatcher *d)
 	if (d->standing == STAND_BEHIND && d->tree->connected) {
 		plan_wake(d->plan, d->look_ms);
 		if (d->now_ms >= d->look_ms) {
-			d->look_ms = d->now_ms + RIGHTS_MS;
+			d->look_ms = d->now_ms + PERMISSION_POLL_MS;
 			plan_list(d->plan, make_tag(d), ASK_RANK, node_plain(NODE_CANDIDATES), false);
 		}
 	}

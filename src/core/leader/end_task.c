@@ -106,7 +106,7 @@ end_add(struct dispatcher *d, struct txn *txn, const struct request_item *asked)
 {
 	const struct task *task = asked->task;
 	struct segment *segment = task->segment;
-	struct task_ending end = { .source = task_node(task), .has_retry = task->retry_there };
+	struct task_ending end = { .source = task_node(task), .has_retry = task->retry_exists };
 	struct rec_result result;
 
 	assert(asked->out);
@@ -137,9 +137,9 @@ on_task_ended(struct dispatcher *d, struct request_item *asked)
 	struct task *task = asked->task;
 
 	if (task->is_job)
-		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_words(d->tree, task), task_state_word(state));
+		plan_note(d->plan, NOTE_INFO, "job %s: %s", task_id_text(d->tree, task), task_state_word(state));
 	else if (!task->job) /* members are not logged, because a job may have a million */
-		plan_note(d->plan, NOTE_INFO, "task %s: %s while waiting", task_words(d->tree, task),
+		plan_note(d->plan, NOTE_INFO, "task %s: %s while waiting", task_id_text(d->tree, task),
 		    task_state_word(state));
 	counters_end(d->tree, counter_for_state(&task->segment->queue->counts, state));
 	if (!task->is_job && task_state_is_failure(state) && state != STATE_DISCARDED)

@@ -40,7 +40,7 @@ on_root_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	if (reply->rc != RC_OK || reply->bad) {
 		plan_note(d->plan, NOTE_ERROR, "tree: cannot read the root znode: %s; no tasks are assigned",
 		    reply->bad ? "it does not belong to zkq" : rc_word(reply->rc));
-		read_want_at(d->tree, read, d->now_ms + CLASS_PAUSE_MS);
+		read_want_at(d->tree, read, d->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	txn = txn_new(d, "lead", on_number_stored, NULL);

@@ -200,7 +200,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		else
 			plan_note(d->plan, NOTE_WARNING, "queue %s: its hooks cannot be listed: %s", hooks->queue->name,
 			    rc_word(reply->rc));
-		read_want_at(tree, read, d->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : CLASS_PAUSE_MS));
+		read_want_at(tree, read, d->now_ms + (reply->rc == RC_NONODE ? RETRY_PAUSE_MS : REREAD_DELAY_MS));
 		return;
 	}
 	if (hooks->sending || !reply->child_count)
@@ -209,7 +209,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	    (struct node *)arena_copy(&d->plan->arena, reply->children, (size_t)reply->child_count * sizeof *children);
 	qsort(children, (size_t)reply->child_count, sizeof *children, compare_by_segment);
 	for (const struct node *child = children; child < children + reply->child_count; child++)
-		if (child->kind != NODE_STRANGER && !find_entry(d, hooks, child))
+		if (child->kind != NODE_FOREIGN && !find_entry(d, hooks, child))
 			move_entry(add_entry(d, hooks, child), child->kind == NODE_HOOK ? &hooks->unread : NULL);
 }
 
@@ -568,7 +568,7 @@ prepare_class(struct dispatcher *d, struct pending_hooks *hooks)
 	if (why) {
 		plan_note(d->plan, NOTE_WARNING, "queue %s: hook tasks cannot be created: %s; see 'zkq admin fsck'",
 		    hooks->queue->name, why);
-		hooks->not_before_ms = d->now_ms + CLASS_PAUSE_MS;
+		hooks->not_before_ms = d->now_ms + REREAD_DELAY_MS;
 		plan_wake(d->plan, hooks->not_before_ms);
 	}
 	return false;
@@ -638,7 +638,7 @@ hook_end(struct dispatcher *d, struct queue *queue)
 
 	if (!hooks)
 		return;
-	if (queue->to_bury && (hooks->unread || hooks->page))
+	if (queue->needs_cleanup && (hooks->unread || hooks->page))
 		plan_note(d->plan, NOTE_WARNING, "queue %s: deleted; its pending hooks will not run", queue->name);
 	txn_disown(d, hooks);
 	forget_records(d, hooks, false);

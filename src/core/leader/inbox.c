@@ -65,10 +65,10 @@ struct inbox_task {
 	struct queue *queue;
 	enum inbox_phase phase;
 	bool in_tree;
-	bool quarantine_said; /* the quarantine has been logged */
-	bool moved_exists;    /* moved/<shard>/<name> exists from an earlier task with this name, so overwrite it */
-	bool changed;         /* the znode was modified after its creation */
-	bool refused;         /* rejected because the queue is full */
+	bool quarantine_logged; /* the quarantine has been logged */
+	bool moved_exists;      /* moved/<shard>/<name> exists from an earlier task with this name, so overwrite it */
+	bool changed;           /* the znode was modified after its creation */
+	bool refused;           /* rejected because the queue is full */
 	struct read *fetch;
 	char *text;
 	size_t len;
@@ -181,10 +181,10 @@ quarantine_task(struct dispatcher *d, struct inbox_task *task, const char *why)
 	task->phase = INBOX_QUARANTINED;
 	d->tree->quarantined++;
 	quarantine_begin(d->tree);
-	if (!task->quarantine_said)
+	if (!task->quarantine_logged)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: '%s' in the inbox is quarantined: %s", task->queue->name,
 		    task->name, why);
-	task->quarantine_said = true;
+	task->quarantine_logged = true;
 }
 
 void
@@ -610,7 +610,7 @@ inbox_count(const struct queue *queue)
 int64_t
 inbox_bytes(const struct queue *queue)
 {
-	const int64_t mean = queue->inbox_looked ? queue->inbox_bytes / queue->inbox_looked : 0;
+	const int64_t mean = queue->inbox_sampled ? queue->inbox_bytes / queue->inbox_sampled : 0;
 
 	return inbox_count(queue) * (ZNODE_BYTES + mean);
 }
@@ -740,7 +740,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		else
 			plan_note(d->plan, NOTE_WARNING, "queue %s: its inbox cannot be listed: %s", queue->name,
 			    rc_word(reply->rc));
-		read_want_at(d->tree, read, d->now_ms + CLASS_PAUSE_MS);
+		read_want_at(d->tree, read, d->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	const struct node **fresh = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *fresh);

@@ -103,7 +103,7 @@ retry_unreadable(struct dispatcher *d)
 	for (struct queue *queue = d->tree->queues; queue; queue = queue->hh.next)
 		if (!queue->gone && !queue->deleted) {
 			inbox_again(d, queue);
-			task_try_again(d->tree, queue);
+			task_retry_quarantined(d->tree, queue);
 		}
 }
 

@@ -92,7 +92,7 @@ enum candidacy {
 
 struct dispatcher {
 	char *name, *host, *boot, *http, *by, *no_tree;
-	char keys[KEY_MARKS_MAX];
+	char keys[KEY_FINGERPRINTS_MAX];
 	int64_t pid;
 	uint64_t start;
 	int max_rate;       /* tasks assigned per second; 0 = no limit */

@@ -39,7 +39,7 @@ segment_bytes(const struct segment *segment)
 	bytes += (segment->condition_count + (segment->pins ? segment->mark_count : 0)) *
 	    (int64_t)(ZNODE_BYTES + CONDITION_BYTES);
 	return bytes + segment->retry_bytes + segment->task_count * (int64_t)ZNODE_BYTES +
-	    (segment->task_count - shared) * mean(segment->looked_bytes, segment->looked);
+	    (segment->task_count - shared) * mean(segment->sampled_bytes, segment->looked);
 }
 
 /*
@@ -85,7 +85,7 @@ on_published(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply
 	queue->rules->memory_budget.publishing = false;
 	d->tree->size_changed = true;
 	if (reply->rc == RC_OK) {
-		queue->told_full = txn->flag;
+		queue->marked_full = txn->flag;
 		plan_note(d->plan, NOTICE,
 		    txn->flag ? "queue %s: full: tasks use %lld MB of each ZooKeeper server's memory; rejecting new "
 				"tasks"
@@ -137,7 +137,7 @@ memory_budget_run(struct dispatcher *d)
 		    is_full(all, limit, queue->rules->memory_budget.full);
 		if (queue->ready && !queue->gone && !queue->deleting && !queue->deleted &&
 		    !queue->rules->memory_budget.publishing && !queue->rules->segment_roll.pending &&
-		    queue->rules->memory_budget.full != queue->told_full)
+		    queue->rules->memory_budget.full != queue->marked_full)
 			publish_state(d, queue);
 	}
 }

@@ -52,13 +52,13 @@ on_ended(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 			conditions->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 			d->rules.migrate.check_ms = 0;
 			read_want(d->tree, segment->list); /* the condition may have been deleted or replaced */
-			condition_tidy(d->tree, conditions);
+			condition_free_if_empty(d->tree, conditions);
 		} else if (conditions->moves) { /* otherwise a listing has already removed the condition */
 			const struct node to = move_node(conditions);
 
 			condition_remove(d->tree, segment, &to);
 		} else {
-			condition_tidy(d->tree, conditions);
+			condition_free_if_empty(d->tree, conditions);
 		}
 		if (task && task->phase == TASK_BOUND)
 			task_proceed(d->tree, task);
@@ -93,7 +93,7 @@ static const char *
 move_end_reason(struct dispatcher *d, struct conditions *conditions)
 {
 	const struct task *task = conditions->task;
-	const char *name = condition_to(task);
+	const char *name = condition_bound_worker(task);
 	const struct worker *to = match_worker(d->tree, name);
 	const struct claim *claim = task->phase == TASK_CLAIMED ? task->aux.claim : NULL;
 	const char *what = NULL;
@@ -140,7 +140,7 @@ migrate_run(struct dispatcher *d)
 		if (!why)
 			continue;
 		plan_note(d->plan, NOTE_INFO, "task %s: migration to worker %s %s",
-		    task_words(d->tree, conditions->task), condition_to(conditions->task), why);
+		    task_id_text(d->tree, conditions->task), condition_bound_worker(conditions->task), why);
 		migrate_end(d, conditions);
 	}
 	plan_wake(d->plan, d->rules.migrate.check_ms);

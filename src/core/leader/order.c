@@ -23,7 +23,7 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 	bool gone = reply_refused(reply, OP_CHECK, NODE_CLAIM, RC_NONODE);
 	bool moved = gone && claim->together > 1; /* a split of the range may have moved the claim to another znode */
 
-	claim_ordered(claim, verb, false);
+	claim_set_order(claim, verb, false);
 	if (moved)
 		worker_settle(d->tree, worker);
 	if (claim->task->asked && (moved || multi_outcome(reply) == MULTI_UNKNOWN || reply->rc == RC_NOTSENT))
@@ -32,7 +32,7 @@ handle_refused(struct dispatcher *d, struct claim *claim, enum verb verb, const 
 		read_want(d->tree, worker->report);
 	else
 		plan_note(d->plan, NOTE_WARNING, "task %s: cannot order worker %s to %s: %s",
-		    task_words(d->tree, claim->task), worker->name, verb_words[verb], rc_word(reply->rc));
+		    task_id_text(d->tree, claim->task), worker->name, verb_words[verb], rc_word(reply->rc));
 }
 
 static void
@@ -44,7 +44,7 @@ on_order_reply(struct dispatcher *d, struct txn *txn, const struct zk_reply *rep
 
 	assert(txn->item_count == 2);
 	if (claim && reply->rc == RC_OK)
-		plan_note(d->plan, NOTE_INFO, "task %s: ordered worker %s to %s", task_words(d->tree, claim->task),
+		plan_note(d->plan, NOTE_INFO, "task %s: ordered worker %s to %s", task_id_text(d->tree, claim->task),
 		    worker->name, verb_words[verb]);
 	else if (claim && !reply_refused(reply, OP_CREATE, NODE_ORDER, RC_NODEEXISTS))
 		handle_refused(d, claim, verb, reply);
@@ -78,7 +78,7 @@ order_claim_for(struct dispatcher *d, struct claim *claim, enum verb verb, const
 	txn_item(txn, (void *)(uintptr_t)claim->n);
 	txn_check(txn, claim_node(claim), ANY_VERSION);
 	txn_create(txn, node_order(worker->name, worker->inc, claim->n, verb), &record);
-	claim_ordered(claim, verb, true);
+	claim_set_order(claim, verb, true);
 	worker->refs++;
 }
 
@@ -104,7 +104,7 @@ add_order(struct dispatcher *d, struct txn *txn, const struct request_item *aske
 	record.request.at_wall_ms = d->wall_ms;
 	txn_check(txn, claim_node(claim), ANY_VERSION);
 	txn_create(txn, node_order(claim->worker->name, claim->worker->inc, claim->n, verb), &record);
-	claim_ordered(claim, verb, true);
+	claim_set_order(claim, verb, true);
 }
 
 static void

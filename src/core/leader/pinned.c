@@ -38,7 +38,7 @@ on_drain_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		drain->after_failure = reply->record.drain.after_failure;
 		strncpy(drain->tag, reply->record.drain.tag ? reply->record.drain.tag : "", WORKER_NAME_MAX);
 	} else if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	read_free(tree, worker->drain_result); /* the result being read may belong to a previous drain's task */
 	worker->drain_result = NULL;
@@ -160,7 +160,7 @@ follow_drain(struct dispatcher *d, struct worker *worker)
 static void
 create_drain(struct dispatcher *d, struct worker *worker, const struct task *task, const char *tag)
 {
-	const char *id = task_words(d->tree, task);
+	const char *id = task_id_text(d->tree, task);
 	const struct record record = { .kind = REC_DRAIN,
 		.drain = { .by = d->by,
 		    .reason = arena_printf(&d->plan->arena, "until task %s succeeds", id),
@@ -200,7 +200,7 @@ check_task(struct dispatcher *d, struct conditions *conditions, bool may_drain)
 {
 	struct task *task = conditions->task;
 	const struct condition *drain = condition_find(conditions, CONDITION_DRAIN);
-	struct worker *worker = match_worker(d->tree, condition_to(task));
+	struct worker *worker = match_worker(d->tree, condition_bound_worker(task));
 	const struct round_class *class = &task->class->round;
 	const char *mismatch = NULL;
 
@@ -216,7 +216,7 @@ check_task(struct dispatcher *d, struct conditions *conditions, bool may_drain)
 		return;
 	task_end(d->tree, task, STATE_LOST,
 	    worker ? arena_printf(&d->plan->arena, "not started: worker %s does not match (%s)", worker->name, mismatch)
-		   : arena_printf(&d->plan->arena, "not started: worker %s is down", condition_to(task)));
+		   : arena_printf(&d->plan->arena, "not started: worker %s is down", condition_bound_worker(task)));
 	plan_wake(d->plan, d->now_ms);
 }
 
@@ -230,14 +230,14 @@ pinned_run(struct dispatcher *d)
 		return;
 	/* A rolling run drains the next worker only after the previous one is back in service. */
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
-		returning |= !worker->gone && worker->live == LIVE_THERE && follow_drain(d, worker);
+		returning |= !worker->gone && worker->live == LIVE_PRESENT && follow_drain(d, worker);
 	if (!d->tree->pinned)
 		return;
 	if (d->tree->place_due || d->now_ms >= d->rules.pinned.check_ms) {
 		d->rules.pinned.check_ms = d->now_ms + CHECK_EVERY_MS;
 		DL_FOREACH (d->tree->pinned, conditions)
 			if (conditions->task && conditions->task->phase == TASK_BOUND &&
-			    !request_queue_left(conditions->task))
+			    !request_queue_pending(conditions->task))
 				check_task(d, conditions, !returning);
 			else
 				conditions->gone_ms = conditions->drained = 0;

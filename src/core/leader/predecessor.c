@@ -43,10 +43,10 @@ remove_candidate(struct dispatcher *d, const char *name, int32_t version)
 
 /*
  * Returns whether the leader has missed too many heartbeats, although its session is alive. reply is a read of the
- * leader's candidate, which happens at least every RIGHTS_MS. Longer gaps between reads are not counted: either the
- * servers were down, so that the leader could not write, or this machine was suspended. An import, which holds the
- * leadership without heartbeats, is exempt. The timeout grows with this dispatcher's position in the election, because
- * the candidates before it may hang too.
+ * leader's candidate, which happens at least every PERMISSION_POLL_MS. Longer gaps between reads are not counted:
+ * either the servers were down, so that the leader could not write, or this machine was suspended. An import, which
+ * holds the leadership without heartbeats, is exempt. The timeout grows with this dispatcher's position in the
+ * election, because the candidates before it may hang too.
  */
 static bool
 leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
@@ -60,9 +60,9 @@ leader_hangs(struct dispatcher *d, const struct zk_reply *reply)
 		d->sign_mzxid = reply->stat.mzxid;
 		d->silent_ms = 0;
 	} else {
-		d->silent_ms += since_ms < 2 * RIGHTS_MS ? since_ms : 0;
+		d->silent_ms += since_ms < 2 * PERMISSION_POLL_MS ? since_ms : 0;
 	}
-	return d->silent_ms >= (int64_t)d->lower * HEARTBEATS_MISSED * SIGN_OF_LIFE_MS;
+	return d->silent_ms >= (int64_t)d->lower * HEARTBEATS_MISSED * HEARTBEAT_MS;
 }
 
 /*

@@ -26,7 +26,7 @@ is_preemptible(const struct claim *claim)
 	const struct class *class = claim->task->class;
 
 	return claim->phase == CLAIM_HELD && class->round.known &&
-	    class_yields(&class->round.place.placing, class->mode);
+	    class_is_preemptible(&class->round.place.placing, class->mode);
 }
 
 static bool
@@ -44,7 +44,7 @@ static bool
 is_in_progress(const struct dispatcher *d)
 {
 	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
-		for (const struct claim *claim = worker->live == LIVE_THERE ? worker->claims : NULL; claim;
+		for (const struct claim *claim = worker->live == LIVE_PRESENT ? worker->claims : NULL; claim;
 		     claim = claim->hh.next)
 			if (is_preemptible(claim) && claim->orders & 1 << VERB_REQUEUE)
 				return true;
@@ -104,7 +104,7 @@ make_room(struct dispatcher *d, struct worker *worker, struct claim **claims, in
     int priority)
 {
 	assert(count > 0);
-	assert(worker->live == LIVE_THERE);
+	assert(worker->live == LIVE_PRESENT);
 	assert(is_preemptible(claims[0]) && claims[0]->task->priority < priority);
 	plan_note(d->plan, NOTICE, "worker %s: preempting %d tasks for a long-waiting task of priority %d in queue %s",
 	    worker->name, count, priority, class->queue->name);
@@ -126,14 +126,14 @@ find_room(struct dispatcher *d, struct round_class *class, int priority)
 	int count = 0;
 
 	assert(class->known && class->waiting[priority] > 0);
-	round_survey(&d->tree->round, class);
+	round_count_spread(&d->tree->round, class);
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		struct claim **victims = arena_alloc(&d->plan->arena, (worker->unresolved + 1) * sizeof *victims);
 
 		if (fits(&kind, &worker->place))
 			return false;
 		int needed =
-		    worker->live == LIVE_THERE && !worker->unsettled ? choose_victims(worker, &kind, victims) : 0;
+		    worker->live == LIVE_PRESENT && !worker->unsettled ? choose_victims(worker, &kind, victims) : 0;
 		if (needed && (!best || needed < count)) {
 			best = worker;
 			claims = victims;

@@ -50,7 +50,7 @@ next_class(const struct dispatcher *d, int *at)
 				next = class;
 				*at = priority;
 			}
-	if (!next || !place_may_wait(&next->round.place) || next->queue->round.limit || d->tree->moves ||
+	if (!next || !place_may_prefetch(&next->round.place) || next->queue->round.limit || d->tree->moves ||
 	    d->tree->bound || d->max_rate)
 		return NULL;
 	return next;
@@ -59,7 +59,7 @@ next_class(const struct dispatcher *d, int *at)
 static bool
 has_short_tasks(const struct worker *worker)
 {
-	return worker->live == LIVE_THERE && worker->run_seconds > 0 && worker->run_seconds * 1000 < AHEAD_WORK_MS;
+	return worker->live == LIVE_PRESENT && worker->run_seconds > 0 && worker->run_seconds * 1000 < PREFETCH_WORK_MS;
 }
 
 /* Returns how much work the worker completes in ms, as the sum of the tasks' slots in thousandths (UNIT). */
@@ -100,7 +100,7 @@ slots_at_work(const struct dispatcher *d)
 	int slots = 0;
 
 	for (const struct worker *worker = d->tree->workers; worker; worker = worker->hh.next)
-		if (worker->live == LIVE_THERE && !worker->draining && !worker->unfit)
+		if (worker->live == LIVE_PRESENT && !worker->draining && !worker->unfit)
 			slots += worker->slots;
 	return slots;
 }
@@ -126,16 +126,16 @@ extend_prefetch(struct dispatcher *d, struct worker *worker, const struct class 
     int64_t failover_ms)
 {
 	struct place_worker *place = &worker->place;
-	const int64_t all = prefetch_limit(work_in(worker, failover_ms), AHEAD_MAX * UNIT - place->ahead);
-	const int64_t step = prefetch_limit(work_in(worker, AHEAD_WORK_MS), all), has = surplus(worker);
-	const int64_t before = place->bridge_priority == priority ? place->bridge : 0;
+	const int64_t all = prefetch_limit(work_in(worker, failover_ms), PREFETCH_MAX * UNIT - place->ahead);
+	const int64_t step = prefetch_limit(work_in(worker, PREFETCH_WORK_MS), all), has = surplus(worker);
+	const int64_t before = place->prefetch_priority == priority ? place->bridge : 0;
 	const bool has_room = has + step <= all;
 
 	assert(has_short_tasks(worker) && !worker->rules->recall.surplus);
-	assert(class->round.known && place_may_wait(&class->round.place));
+	assert(class->round.known && place_may_prefetch(&class->round.place));
 	place->bridge = has_room ? has + step : 0;
-	place->bridge_of = &class->round.place;
-	place->bridge_priority = priority; /* lower priorities of this class must not overtake other classes */
+	place->prefetch_class = &class->round.place;
+	place->prefetch_priority = priority; /* lower priorities of this class must not overtake other classes */
 	place->keeps = has_room ? has + step : has;
 	worker->rules->prefetch.active = true;
 	d->tree->place_due |= place->bridge > before;

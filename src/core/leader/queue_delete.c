@@ -248,7 +248,7 @@ mark_deleted(struct dispatcher *d, struct queue *queue)
 	queue_delete_leave(d, queue);
 	request_end(d->tree, queue);
 	queue_forget(d->tree, queue);
-	queue->to_bury = queue->burying = false;
+	queue->needs_cleanup = queue->burying = false;
 	plan_note(d->plan, NOTICE, "queue %s: deleted; removing its znodes", queue->name);
 }
 
@@ -271,7 +271,7 @@ on_marked_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *
 	deletion->acting = false;
 	if (reply->rc == RC_OK) {
 		queue->next = queue->tail_seg + 1;
-		queue->to_bury = true;
+		queue->needs_cleanup = true;
 		mark_deleted(d, queue);
 		return;
 	}
@@ -526,11 +526,11 @@ queue_delete_run(struct dispatcher *d, struct queue *queue)
 	struct deletion *deletion = queue->rules->queue_delete;
 
 	/* The record is no longer marked as deleted. A removal can be pending here only if it was edited by hand. */
-	if (queue->to_revive && !(deletion && deletion->acting)) {
+	if (queue->needs_reload && !(deletion && deletion->acting)) {
 		queue_delete_end(d, queue);
 		queue_revive(d->tree, queue);
 	}
-	if (queue->to_bury)
+	if (queue->needs_cleanup)
 		mark_deleted(d, queue);
 	if (!queue->deleted && (!queue->deleting || !queue->ready)) {
 		queue->burying = false;

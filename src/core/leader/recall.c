@@ -17,8 +17,8 @@
 #include "core/tree/task.h"
 #include "core/tree/worker.h"
 
-#define RELEASES_MAX 100        /* orders in one transaction */
-#define BEHIND_MS AHEAD_WORK_MS /* a prefetched claim that waits longer than this is considered late */
+#define RELEASES_MAX 100           /* orders in one transaction */
+#define BEHIND_MS PREFETCH_WORK_MS /* a prefetched claim that waits longer than this is considered late */
 #define CHECK_INTERVAL_MS \
 	100 /* the minimum interval between searches for late claims, each of which visits every claim */
 
@@ -40,7 +40,7 @@ on_ordered(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 			continue;
 		moved |= why && gone && claim->together > 1;
 		if (!(why && there))
-			claim_ordered(claim, VERB_RELEASE, false);
+			claim_set_order(claim, VERB_RELEASE, false);
 	}
 	if (multi_outcome(reply) == MULTI_UNKNOWN || moved)
 		worker_settle(d->tree, worker);
@@ -84,7 +84,7 @@ recall_claims(struct dispatcher *d, struct worker *worker, struct claim **claims
 		txn_item(txn, (void *)(uintptr_t)n);
 		assert(claims[i]->worker == worker && claims[i]->phase == CLAIM_HELD);
 		assert(!(claims[i]->orders & (1 << VERB_RELEASE | 1 << VERB_KILL)));
-		claim_ordered(claims[i], VERB_RELEASE, true);
+		claim_set_order(claims[i], VERB_RELEASE, true);
 		txn_check(txn, claim_node(claims[i]), ANY_VERSION);
 		txn_create(txn, node_order(worker->name, worker->inc, n, VERB_RELEASE), &record);
 	}
@@ -95,7 +95,7 @@ recall_claims(struct dispatcher *d, struct worker *worker, struct claim **claims
 static bool
 may_recall(const struct worker *worker)
 {
-	return !worker->rules->recall.pending && worker->live == LIVE_THERE && !worker->unsettled && !worker->gone;
+	return !worker->rules->recall.pending && worker->live == LIVE_PRESENT && !worker->unsettled && !worker->gone;
 }
 
 void
@@ -131,7 +131,7 @@ fits_elsewhere(struct dispatcher *d, const struct claim *claim)
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
 		struct place_worker *place = &worker->place;
 
-		if (worker == claim->worker || !worker->read_once || worker->gone || worker->live != LIVE_THERE ||
+		if (worker == claim->worker || !worker->read_once || worker->gone || worker->live != LIVE_PRESENT ||
 		    worker->draining || worker->unfit || worker->rules->recall.promised >= place->load.free / UNIT ||
 		    place_refusal(&kind, place, true, NULL) != REFUSAL_NONE)
 			continue;
@@ -203,7 +203,7 @@ static bool
 is_stalled(const struct dispatcher *d, const struct worker *worker)
 {
 	return d->tree->waiting && worker->unstarted_count && !worker->rules->prefetch.active &&
-	    worker->run_seconds * 1000 >= AHEAD_WORK_MS && worker->place.load.free < 0;
+	    worker->run_seconds * 1000 >= PREFETCH_WORK_MS && worker->place.load.free < 0;
 }
 
 static void
@@ -246,7 +246,7 @@ recall_run(struct dispatcher *d)
 			recall_prefetched(d, worker);
 		if (is_stalled(d, worker) && may_recall(worker))
 			recall_stalled(d, worker);
-		idle |= worker->place.load.free >= UNIT && worker->live == LIVE_THERE;
+		idle |= worker->place.load.free >= UNIT && worker->live == LIVE_PRESENT;
 		behind |= worker->place.load.free < 0;
 	}
 	if (!idle || !behind || (d->tree->waiting && d->tree->place_due))

@@ -46,8 +46,8 @@ repair_tree_run(struct dispatcher *d)
 {
 	enum node_kind missing = d->tree->missing;
 
-	d->tree->missing = NODE_STRANGER;
-	for (int i = 0; missing != NODE_STRANGER && i < TREE_PARTS; i++)
+	d->tree->missing = NODE_FOREIGN;
+	for (int i = 0; missing != NODE_FOREIGN && i < TREE_PARTS; i++)
 		if (tree_part(i).kind == missing && d->rules.repair_tree.parts[i]) {
 			d->rules.repair_tree.parts[i]->not_before_ms = 0;
 			read_want(d->tree, d->rules.repair_tree.parts[i]);

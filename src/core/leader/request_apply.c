@@ -40,7 +40,7 @@ clear_in_flight(struct dispatcher *d, struct request_item *asked)
 {
 	assert(asked->out);
 	assert(asked->request->out > 0 && asked->request->queue->requests.out > 0);
-	request_forget_text(d->tree, asked);
+	request_free_payload(d->tree, asked);
 	asked->out = false;
 	asked->request->out--;
 	asked->request->queue->requests.out--;
@@ -74,8 +74,8 @@ handle_task_reply(struct dispatcher *d, struct request_item *asked, const struct
 	}
 	if (refused && !stale && asked->work->refused(d, asked, reply))
 		return;
-	if (stale && asked->request->past && asked->stage != ASKED_OVER)
-		request_queue_over(asked); /* the retry record is read again */
+	if (stale && asked->request->past && asked->stage != ITEM_COMPLETE)
+		request_queue_complete(asked); /* the retry record is read again */
 	if (claimed || multi_outcome(reply) == MULTI_NOT_APPLIED)
 		asked->not_before_ms = d->now_ms + RETRY_PAUSE_MS;
 	if (claimed && refused && reply->refused.node == NODE_CLAIM)
@@ -181,7 +181,7 @@ on_text_read(struct tree *tree, struct task_payload *text)
 	if (obstacle) {
 		struct task *task = asked->task;
 
-		plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_words(tree, task), obstacle);
+		plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_id_text(tree, task), obstacle);
 		asked->request->queue->requests.preparing--;
 		clear_in_flight(d, asked);
 		task_move(tree, task, TASK_UNREAD);
@@ -262,7 +262,7 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 		/* the pending reply queues the item again */
 		return claim->phase == CLAIM_SENDING || claim->phase == CLAIM_FROZEN;
 	if (wanted->cancel && asked->request->own) { /* the task has started after all, or its worker is returning it */
-		request_queue_over(asked);
+		request_queue_complete(asked);
 		task_check_requests(d->tree, claim->task);
 		return true;
 	}
@@ -276,7 +276,7 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 		}
 	} else if (wants_change(asked)) {
 		plan_note(d->plan, NOTE_INFO, "task %s: not updated: already assigned to worker %s",
-		    task_words(d->tree, claim->task), claim->worker->name);
+		    task_id_text(d->tree, claim->task), claim->worker->name);
 		asked->changed = true;
 		return apply_to_claimed(d, asked, claim);
 	} else if (wanted->signal && !asked->ordered) {
@@ -288,11 +288,11 @@ apply_to_claimed(struct dispatcher *d, struct request_item *asked, struct claim 
 		start_task_change(d, asked, &condition_work);
 		return true;
 	} else if (!wanted->wrong) {
-		request_queue_over(asked);
+		request_queue_complete(asked);
 		task_check_requests(d->tree, claim->task);
 		return true;
 	}
-	request_queue_stand(asked);
+	request_queue_block(asked);
 	if (request_queue_first(claim->task) != asked) /* the next request was waiting for this one */
 		request_queue_add_first(claim->task);
 	return true;
@@ -306,7 +306,7 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 	if (!acquire_task(d, task))
 		return;
 	if (wanted->wrong || (wanted->cancel && task->is_job && task->job && !job_is_drained(task->job))) {
-		request_queue_stand(asked); /* a job ends only after all its members */
+		request_queue_block(asked); /* a job ends only after all its members */
 	} else if (wanted->cancel) {
 		start_task_change(d, asked, &end_work);
 	} else if (wants_change(asked)) {
@@ -314,7 +314,7 @@ apply_to_waiting(struct dispatcher *d, struct request_item *asked, struct task *
 	} else if (condition_wanted(asked)) {
 		start_task_change(d, asked, &condition_work);
 	} else {
-		request_queue_over(asked);
+		request_queue_complete(asked);
 		task_proceed(d->tree, task);
 	}
 }
@@ -328,7 +328,7 @@ apply_request(struct dispatcher *d, struct request_item *asked)
 	struct task *task = asked->task;
 
 	if (request_queue_first(task) != asked)
-		request_queue_stand(asked); /* wait until the earlier request is complete */
+		request_queue_block(asked); /* wait until the earlier request is complete */
 	else if (task->phase == TASK_CLAIMED)
 		return apply_to_claimed(d, asked, task->aux.claim);
 	else
@@ -348,7 +348,7 @@ drop_finished_tasks(struct dispatcher *d, struct request *request)
 	for (int i = 0; i < request->count; i++) {
 		struct task *task = request->asked[i].task;
 
-		if (!task || request->asked[i].stage != ASKED_OVER)
+		if (!task || request->asked[i].stage != ITEM_COMPLETE)
 			continue;
 		request_queue_detach(&request->asked[i]);
 		task_check_requests(d->tree, task);
@@ -397,7 +397,7 @@ add_remaining_tasks(struct dispatcher *d, struct txn *txn, const struct request 
 	const char **tokens = arena_alloc(&d->plan->arena, ((size_t)request->left + 1) * sizeof *tokens);
 
 	for (int i = 0; i < request->count; i++)
-		if (request->asked[i].stage != ASKED_OVER)
+		if (request->asked[i].stage != ITEM_COMPLETE)
 			tokens[record.request.task_count++] = arena_string(&d->plan->arena, request->asked[i].token);
 	record.request.tasks = tokens;
 	txn_set(txn, request_node(request), request->version, &record);

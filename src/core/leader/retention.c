@@ -815,7 +815,7 @@ void
 retention_start(struct dispatcher *d, struct queue *queue)
 {
 	static const enum node_kind kinds[SIDES] = { NODE_MOVED, NODE_DEAD_ALL, NODE_KEYS };
-	static read_got *const callbacks[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
+	static read_callback *const callbacks[SIDES] = { on_moved_listed, on_dead_listed, on_keys_listed };
 	struct retention *retention = xcalloc(1, sizeof *retention);
 
 	assert(!queue->rules->retention.state);

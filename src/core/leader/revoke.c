@@ -83,7 +83,7 @@ suspect_after(const struct claim *claim)
 static bool
 wants_mark(const struct class *class)
 {
-	return class->phase == CLASS_KNOWN && class_wants_mark(class->mode, class->on_lost);
+	return class->phase == CLASS_KNOWN && class_needs_start_mark(class->mode, class->on_lost);
 }
 
 static enum loss_action
@@ -114,7 +114,7 @@ decide_outcome(struct dispatcher *d, struct claim *claim)
 	    (class->phase == CLASS_BAD && class->there))
 		return false;
 	if (claim->run > 1 && !claim->past) {
-		claim_learn(d->tree, claim);
+		claim_read_retry(d->tree, claim);
 		return false;
 	}
 	if (claim->started == STARTED_UNKNOWN && (wants_mark(class) || history_of(claim->past)->suspect)) {
@@ -180,7 +180,7 @@ add_end(struct dispatcher *d, struct txn *txn, struct claim *claim)
 {
 	struct task *task = claim->task;
 	const bool dead = claim->fate == FATE_DEAD;
-	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_there;
+	const bool has_retry = claim->run > 1 && !claim->retry_gone && task->retry_exists;
 	struct rec_result result = task_payload_result(d->tree, &claim->text, task);
 
 	assert(dead || (claim->fate == FATE_LOST && claim->started == STARTED_YES));
@@ -211,7 +211,7 @@ add_claim(struct dispatcher *d, struct txn *txn, struct claim *claim, bool same_
 	assert(claim->phase == CLAIM_REVOKING);
 	if (!same_znode)
 		txn_delete(txn, claim_node(claim), unmarked ? 0 : ANY_VERSION);
-	if (claim->retry_folder)
+	if (claim->retry_create_parent)
 		txn_create(txn, segment_dir(claim->task->segment, NODE_RETRY_SEG), NULL);
 	if (claim->fate == FATE_REQUEUE || claim->fate == FATE_HOLD)
 		add_retry(d, txn, claim);
@@ -242,21 +242,21 @@ handle_revoked(struct dispatcher *d, struct claim *claim)
 	if (fate == FATE_REQUEUE || fate == FATE_HOLD) {
 		counts->worker_lost++;
 		task->runs = claim->run;
-		task->retry_known = task->retry_there = true;
+		task->retry_known = task->retry_exists = true;
 		task->suspect = suspect_after(claim);
 		if (fate == FATE_HOLD)
 			plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it is held",
-			    task_words(d->tree, task), claim->worker->name);
+			    task_id_text(d->tree, task), claim->worker->name);
 	} else if (fate == FATE_DEAD) {
 		counters_end(d->tree, &counts->dead);
 		counters_failed(task->segment->queue);
 		plan_note(d->plan, NOTE_WARNING,
 		    "task %s: is now a dead letter: its worker was lost %u times while the task ran there alone",
-		    task_words(d->tree, task), crashes_after(claim));
+		    task_id_text(d->tree, task), crashes_after(claim));
 	} else if (fate == FATE_LOST) {
 		counters_end(d->tree, &counts->lost);
 		counters_failed(task->segment->queue);
-		plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it %s", task_words(d->tree, task),
+		plan_note(d->plan, NOTE_WARNING, "task %s: lost with worker %s; it %s", task_id_text(d->tree, task),
 		    claim->worker->name,
 		    task->class->mode == MODE_AT_MOST_ONCE ? "may start only once"
 							   : "is not retried, because of its on_lost setting");
@@ -292,21 +292,21 @@ handle_refused_claim(struct dispatcher *d, struct claim *claim, const struct zk_
 		claim->retry_gone = true;
 	else if (reply_refused(reply, OP_CREATE, NODE_RETRY, RC_NONODE) ||
 	    reply_refused(reply, OP_CREATE, NODE_MARK, RC_NONODE))
-		claim->retry_folder = true;
+		claim->retry_create_parent = true;
 	else if (reply_refused(reply, OP_SET, NODE_RETRY, RC_NONODE)) {
 		claim->retry_create = true;
 		claim->retry_set = false;
 	} else if (reply_refused(reply, OP_CREATE, NODE_RETRY_SEG, RC_NODEEXISTS))
-		claim->retry_folder = false;
+		claim->retry_create_parent = false;
 	else if (reply_refused(reply, OP_CREATE, NODE_CONDITION, RC_NODEEXISTS))
 		/* the hold was created by hand; the listing will show it */
 		read_want(d->tree, claim->task->segment->list);
 	else if (reply_refused(reply, OP_DELETE, NODE_TASK, RC_NONODE))
 		claim->task_missing = true;
 	else if (reply_refused(reply, OP_DELETE, NODE_ORDER, RC_NONODE))
-		claim_ordered(claim, reply->refused.verb, false);
+		claim_set_order(claim, reply->refused.verb, false);
 	else
-		revoke_later(d, claim->worker, reply, task_words(d->tree, claim->task));
+		revoke_later(d, claim->worker, reply, task_id_text(d->tree, claim->task));
 }
 
 static void
@@ -333,9 +333,9 @@ on_revoked(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 		    (long long)(d->now_ms - worker->lost_since_ms), txn->item_count);
 	} else if (multi_outcome(reply) == MULTI_UNKNOWN) {
 		worker_settle(d->tree, worker);
-	} else if (reply_refused(reply, OP_CHECK, NODE_FOLDER, RC_BADVERSION)) {
+	} else if (reply_refused(reply, OP_CHECK, NODE_ASSIGNMENT, RC_BADVERSION)) {
 		worker_reread(d->tree, worker);
-	} else if (reply_refused(reply, OP_CHECK, NODE_FOLDER, RC_NONODE)) {
+	} else if (reply_refused(reply, OP_CHECK, NODE_ASSIGNMENT, RC_NONODE)) {
 		read_want(d->tree, d->tree->worker_list);
 		worker_reread(d->tree, worker);
 	} else if (multi_outcome(reply) == MULTI_NOT_APPLIED && reply->rc != RC_NOTSENT) {
@@ -374,7 +374,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	struct claim *picked[REVOKES_MAX + MULTI_TASKS_MAX];
 	int count = 0;
 
-	assert(worker->live == LIVE_MISSING && worker->loss_seen && !worker->sight_stale);
+	assert(worker->live == LIVE_MISSING && worker->loss_seen && !worker->lost_version_stale);
 	assert(!worker->rules->revoke.revoking && !worker->assigning);
 	assert(!worker->unsettled);
 	assert(!due || d->now_ms >= worker->lost_since_ms + worker->lost_after_ms);
@@ -390,7 +390,7 @@ revoke_claims(struct dispatcher *d, struct worker *worker, bool due)
 	struct txn *txn = txn_new(d, "revoke", on_revoked, worker);
 	worker->rules->revoke.revoking = true;
 	worker->refs++;
-	txn_check(txn, node_dir(worker->name, worker->inc), worker->lost_version);
+	txn_check(txn, node_assignment(worker->name, worker->inc), worker->lost_version);
 	size_t bytes = 0;
 	struct node before = { .together = 0 };
 	for (int i = 0; i < count; i++) {
@@ -416,7 +416,7 @@ static void
 on_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
-	bool on_assignment = reply->refused.node == NODE_FOLDER;
+	bool on_assignment = reply->refused.node == NODE_ASSIGNMENT;
 
 	assert(worker->rules->revoke.deleting);
 	worker->rules->revoke.deleting = worker->rules->revoke.listing = false;
@@ -460,7 +460,7 @@ delete_assignment(struct dispatcher *d, struct worker *worker)
 	struct txn *txn = txn_new(d, "delete-worker", on_deleted, worker);
 	for (int i = 0; i < worker->stray_count && i < STRAYS_MAX; i++)
 		txn_delete(txn, worker->strays[i], ANY_VERSION);
-	txn_delete(txn, node_dir(worker->name, worker->inc), worker->lost_version);
+	txn_delete(txn, node_assignment(worker->name, worker->inc), worker->lost_version);
 	worker->rules->revoke.deleting = true;
 	worker->refs++;
 }
@@ -471,12 +471,12 @@ static void
 on_unlistable_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply *reply)
 {
 	struct worker *worker = txn->owner;
-	const bool gone = reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_FOLDER, RC_NONODE);
+	const bool gone = reply->rc == RC_OK || reply_refused(reply, OP_DELETE, NODE_ASSIGNMENT, RC_NONODE);
 
 	assert(worker->rules->revoke.deleting);
 	worker->rules->revoke.deleting = worker->closed = false;
-	if ((gone || reply->refused.node == NODE_FOLDER) && !worker->bad_said) {
-		worker->bad_said = true;
+	if ((gone || reply->refused.node == NODE_ASSIGNMENT) && !worker->error_logged) {
+		worker->error_logged = true;
 		plan_note(d->plan, NOTE_ERROR,
 		    "worker %s: not allowed to list the assignment znode of incarnation %s: %s", worker->name,
 		    worker->inc,
@@ -500,7 +500,7 @@ delete_unlistable(struct dispatcher *d, struct worker *worker)
 
 	struct txn *txn = txn_new(d, "delete-worker", on_unlistable_deleted, worker);
 
-	txn_delete(txn, node_dir(worker->name, worker->inc), ANY_VERSION);
+	txn_delete(txn, node_assignment(worker->name, worker->inc), ANY_VERSION);
 	worker->rules->revoke.deleting = true;
 	worker->refs++;
 }
@@ -513,7 +513,7 @@ process_lost_worker(struct dispatcher *d, struct worker *worker)
 
 	assert(d->tree->workers_ready);
 	if (worker->rules->revoke.revoking || worker->rules->revoke.deleting || worker->unsettled ||
-	    worker->assigning || worker->sight_stale)
+	    worker->assigning || worker->lost_version_stale)
 		return;
 	if (d->now_ms < worker->rules->revoke.retry_ms) {
 		plan_wake(d->plan, worker->rules->revoke.retry_ms);

@@ -143,7 +143,7 @@ roster_run(struct dispatcher *d)
 	if (!d->tree->ready)
 		return;
 	for (struct worker *worker = d->tree->workers; worker; worker = worker->hh.next) {
-		const uint32_t r = worker->live == LIVE_THERE ? worker->r : 0;
+		const uint32_t r = worker->live == LIVE_PRESENT ? worker->r : 0;
 
 		if (worker->rules->roster.r != r)
 			add_name(d, worker->name);

@@ -147,7 +147,7 @@ handle_refused(struct dispatcher *d, struct schedule *schedule, uint64_t class_h
 	const bool race = reply->rc == RC_NONODE || reply->rc == RC_NODEEXISTS || reply->rc == RC_BADVERSION;
 
 	if (reply->rc == RC_INVALID || (multi_outcome(reply) == MULTI_REFUSED && !race)) {
-		suspend_schedule(d, schedule, d->now_ms + CLASS_PAUSE_MS, rc_word(reply->rc));
+		suspend_schedule(d, schedule, d->now_ms + REREAD_DELAY_MS, rc_word(reply->rc));
 		return;
 	}
 	if (reply->refused.node == NODE_SEGMENT)
@@ -761,7 +761,7 @@ on_schedules_listed(struct tree *tree, struct read *read, const struct zk_reply 
 		else
 			plan_note(d->plan, NOTE_WARNING, "queue %s: its schedules cannot be listed: %s", queue->name,
 			    rc_word(reply->rc));
-		read_want_at(tree, read, d->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, d->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	HASH_ITER (hh, schedules->all, schedule, next)

@@ -60,7 +60,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 			use->there = false;
 		} else if (refused) {
 			use->stuck = true;
-			if (!segment->closing.stuck_said)
+			if (!segment->closing.stuck_logged)
 				plan_note(d->plan, NOTE_WARNING,
 				    "queue %s: batch %s in segment %u cannot be deleted: %s", segment->queue->name,
 				    use->batch, segment->seg, rc_word(reply->rc));
@@ -79,7 +79,7 @@ on_batches_deleted(struct dispatcher *d, struct txn *txn, const struct zk_reply 
 		if (why)
 			segment->closing.at_ms = d->now_ms + STRANGER_PAUSE_MS;
 		/* a listing may have shown meanwhile that the conditions are gone */
-		condition_tidy(d->tree, conditions);
+		condition_free_if_empty(d->tree, conditions);
 	}
 	if (reply->rc != RC_OK && reply->refused.item < 0)
 		segment->closing.at_ms = d->now_ms + RETRY_PAUSE_MS;
@@ -173,10 +173,10 @@ retry_after(struct dispatcher *d, struct segment *segment, int64_t pause_ms)
 static void
 report_stuck(struct dispatcher *d, struct segment *segment, const char *why)
 {
-	if (!segment->closing.stuck_said)
+	if (!segment->closing.stuck_logged)
 		plan_note(d->plan, NOTE_WARNING, "queue %s: segment %u cannot be deleted: %s; trying again every %d s",
 		    segment->queue->name, segment->seg, why, STRANGER_PAUSE_MS / 1000);
-	segment->closing.stuck_said = true;
+	segment->closing.stuck_logged = true;
 	for (uint32_t i = 0; i < segment->batch_count; i++)
 		segment->batches[i].stuck = false;
 	count_batches(segment);

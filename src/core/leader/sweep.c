@@ -208,7 +208,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	}
 	struct node *nodes = arena_alloc(&d->plan->arena, ((size_t)reply->child_count + 1) * sizeof *nodes);
 	for (int i = 0; i < reply->child_count; i++)
-		if (reply->children[i].kind != NODE_STRANGER)
+		if (reply->children[i].kind != NODE_FOREIGN)
 			nodes[count++] = reply->children[i];
 	sweep->total = count;
 	sweep->foreign = reply->child_count - count;

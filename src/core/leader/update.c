@@ -86,7 +86,7 @@ on_changed(struct dispatcher *d, struct request_item *asked)
 	task->priority = name.priority;
 	task->whole = name.whole;
 	asked->changed = true;
-	plan_note(d->plan, NOTE_INFO, "task %s: updated: priority %d%s", task_words(d->tree, task), task->priority,
+	plan_note(d->plan, NOTE_INFO, "task %s: updated: priority %d%s", task_id_text(d->tree, task), task->priority,
 	    asked->request->wanted.time_limit_ms >= 0 ? ", new time limit" : "");
 	task_proceed(d->tree, task); /* the rest of the request is applied next */
 }
@@ -94,7 +94,7 @@ on_changed(struct dispatcher *d, struct request_item *asked)
 static bool
 update_refused(struct dispatcher *d, struct request_item *asked, const struct zk_reply *reply)
 {
-	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_words(d->tree, asked->task),
+	plan_note(d->plan, NOTE_WARNING, "task %s: cannot be updated: %s", task_id_text(d->tree, asked->task),
 	    rc_word(reply->rc));
 	asked->changed = true; /* give up on this part of the request */
 	return false;

@@ -83,9 +83,9 @@ node_hour(int64_t time_ms)
 }
 
 struct node
-node_dir(const char *worker, const char *inc)
+node_assignment(const char *worker, const char *inc)
 {
-	struct node node = node_of_worker(NODE_FOLDER, worker);
+	struct node node = node_of_worker(NODE_ASSIGNMENT, worker);
 
 	COPY_STRING(node.inc, inc);
 	return node;
@@ -94,7 +94,7 @@ node_dir(const char *worker, const char *inc)
 struct node
 node_live(const char *worker, const char *inc, uint32_t r)
 {
-	struct node node = node_dir(worker, inc);
+	struct node node = node_assignment(worker, inc);
 
 	node.kind = NODE_LIVE;
 	node.r = r;
@@ -104,7 +104,7 @@ node_live(const char *worker, const char *inc, uint32_t r)
 struct node
 node_order(const char *worker, const char *inc, uint64_t n, enum verb verb)
 {
-	struct node node = node_dir(worker, inc);
+	struct node node = node_assignment(worker, inc);
 
 	node.kind = NODE_ORDER;
 	node.n = n;
@@ -116,7 +116,7 @@ struct node
 node_claim(const char *worker, const char *inc, uint64_t n, const char *queue, uint32_t seg,
     const struct task_name *task, uint32_t run, struct fence fence)
 {
-	struct node node = node_dir(worker, inc);
+	struct node node = node_assignment(worker, inc);
 
 	node.kind = NODE_CLAIM;
 	node.n = n;
@@ -168,7 +168,7 @@ claim_at(const struct node *claim, int place)
 }
 
 struct node
-claim_of_many(const struct node *first, int count)
+claim_range(const struct node *first, int count)
 {
 	struct node node = *first;
 

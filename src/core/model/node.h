@@ -11,7 +11,7 @@
 #include "core/limits.h"
 
 enum node_kind {
-	NODE_STRANGER,   /* a child whose name zkq does not recognize; the name is in text */
+	NODE_FOREIGN,    /* a child whose name zkq does not recognize; the name is in text */
 	NODE_ROOT,       /* R */
 	NODE_CANDIDATES, /* R/candidates: data = the checkpoints of core/tree/clock.h */
 	NODE_CANDIDATE,  /* R/candidates/<uuid>-n_<seq>: text is the whole child name */
@@ -20,7 +20,7 @@ enum node_kind {
 	NODE_LOGKEYS,    /* R/logkeys */
 	NODE_LOGKEY,     /* R/logkeys/<worker> */
 	NODE_ASSIGN,     /* R/assign */
-	NODE_FOLDER,     /* R/assign/<worker>.<inc>: the assignment znode; data = the worker's report */
+	NODE_ASSIGNMENT, /* R/assign/<worker>.<inc>: the assignment znode; data = the worker's report */
 	NODE_LIVE,       /* R/assign/<worker>.<inc>/live-<r> */
 	/* R/assign/<worker>.<inc>/<n>:<queue>:<seg>:<task name>:<run>:<fence>, or <n>-<m>:... for a range of tasks */
 	NODE_CLAIM,
@@ -200,7 +200,7 @@ bool task_id_is(const struct task_id *id, const char *queue, uint32_t seg, const
 /* ROOT CANDIDATES WORKERS LOGKEYS ASSIGN QUEUES RETIRED_ALL DRAIN LIMITS ROSTER HISTORY */
 struct node node_plain(enum node_kind kind);
 struct node node_of_worker(enum node_kind kind, const char *worker); /* WORKER LOGKEY DRAIN_WORKER ROSTER_WORKER */
-struct node node_dir(const char *worker, const char *inc);
+struct node node_assignment(const char *worker, const char *inc);
 struct node node_hour(int64_t time_ms); /* the NODE_HOUR that contains this time */
 struct node node_live(const char *worker, const char *inc, uint32_t r);
 struct node node_order(const char *worker, const char *inc, uint64_t n, enum verb verb);
@@ -216,7 +216,7 @@ bool claim_follows(const struct node *a, const struct node *b);
 /* Returns the claim at index place (less than claim->together) in the same znode as claim. */
 struct node claim_at(const struct node *claim, int place);
 /* Returns first as the claim at index 0 of a range of count consecutive claims. */
-struct node claim_of_many(const struct node *first, int count);
+struct node claim_range(const struct node *first, int count);
 /* Returns the number of claims in the claim's znode, at least 1. */
 int claim_count(const struct node *claim);
 /* Returns whether two claims of the same incarnation are in the same range znode. */

@@ -274,7 +274,7 @@ multi_outcome(const struct zk_reply *reply)
 		return MULTI_APPLIED;
 	if (reply->rc == RC_UNKNOWN)
 		return MULTI_UNKNOWN;
-	return reply->refused.node == NODE_STRANGER ? MULTI_NOT_APPLIED : MULTI_REFUSED;
+	return reply->refused.node == NODE_FOREIGN ? MULTI_NOT_APPLIED : MULTI_REFUSED;
 }
 
 bool

@@ -69,7 +69,7 @@ struct op {
 /* Identifies an operation in the reply to a transaction by its action and its kind of znode, as zkq-znodes(7) does. */
 struct op_name {
 	enum op_kind op;
-	enum node_kind node; /* NODE_STRANGER = no operation */
+	enum node_kind node; /* NODE_FOREIGN = no operation */
 	enum verb verb;      /* NODE_ORDER */
 	int item;            /* see struct zk_request */
 };
@@ -130,7 +130,7 @@ struct zk_reply {
 	struct record record;   /* GET on RC_OK; undecodable data is returned as REC_BYTES with bad set */
 	bool bad;               /* GET: the data cannot be decoded as record_kind; record.bytes holds it */
 	bool unprotected; /* GET: the znode would become RC_UNTRUSTED if it were set, so it must be replaced instead */
-	const struct node *children; /* LIST: unordered; unrecognized names are NODE_STRANGER */
+	const struct node *children; /* LIST: unordered; unrecognized names are NODE_FOREIGN */
 	int child_count;
 	const struct op_result *results; /* MULTI: one per operation; NULL unless applied or definitely rejected */
 	int result_count;
@@ -175,7 +175,7 @@ enum event_kind {
 	EV_RUNNER_STARTED, /* attempt.n has been forked */
 	EV_RUNNER_ENDED,   /* attempt.n has ended and has no processes left; see attempt.outcome */
 	/* Attempt said.n has a new progress message or was resumed. Repeated after EV_RUNNER_HELLO. */
-	EV_RUNNER_SAID,
+	EV_RUNNER_PROGRESS,
 	/* Attempt unkillable.n has survived SIGKILL for a long time. EV_RUNNER_ENDED still follows when it ends. */
 	EV_RUNNER_UNKILLABLE,
 	/*
@@ -292,7 +292,7 @@ enum effect_kind {
 	FX_START,      /* start.*: fork an attempt; refused with END_LEASE_EXPIRED if the lease has ended */
 	FX_KILL,       /* kill.*: stop an attempt */
 	FX_WARN,       /* warn.*: send the task's warning signal, if it has one, ahead of a stop */
-	FX_LIMIT,      /* limit.*: change the time limit of an attempt; the outcome arrives as EV_RUNNER_SAID */
+	FX_LIMIT,      /* limit.*: change the time limit of an attempt; the outcome arrives as EV_RUNNER_PROGRESS */
 	FX_FORGET,     /* kill.n: the attempt's result is recorded or void, so discard its state */
 	FX_PING,       /* answer with EV_RUNNER_PONG */
 	/* Worker, to the driver: */

@@ -106,7 +106,7 @@ class_has_room(const char *text, int64_t count)
 }
 
 bool
-class_yields(const struct placing *placing, enum class_mode mode)
+class_is_preemptible(const struct placing *placing, enum class_mode mode)
 {
 	return placing->preemptible && mode != MODE_AT_MOST_ONCE;
 }
@@ -142,7 +142,7 @@ lost_is_suspect(uint32_t losses)
 }
 
 bool
-class_wants_mark(enum class_mode mode, enum on_lost on_lost)
+class_needs_start_mark(enum class_mode mode, enum on_lost on_lost)
 {
 	return mode == MODE_AT_MOST_ONCE || on_lost != ON_LOST_REQUEUE;
 }

@@ -26,7 +26,7 @@ enum record_kind {
 	REC_RESULT,    /* NODE_RESULT, NODE_DEAD */
 	REC_CANDIDATE, /* NODE_CANDIDATE */
 	REC_WORKER,    /* NODE_WORKER */
-	REC_REPORT,    /* NODE_FOLDER */
+	REC_REPORT,    /* NODE_ASSIGNMENT */
 	REC_STARTED,   /* NODE_CLAIM that is marked as started; an unmarked claim has no data */
 	REC_RETRY,     /* NODE_RETRY */
 	REC_TAIL,      /* NODE_TASKS, NODE_RETIRED */
@@ -263,24 +263,24 @@ struct rec_result {
 };
 
 /* Facts that only the leader knows, and that it publishes in its candidate znode. */
-enum known_kind {
+enum leader_fact_kind {
 	KNOWN_EXCLUDED,   /* a worker gets no assignments; text: the reason */
 	KNOWN_DOUBTED,    /* like KNOWN_EXCLUDED, and the claim numbers in the worker's report are ignored */
 	KNOWN_UNREADABLE, /* some tasks are not assigned because a znode is unreadable; text: which znode */
 	KNOWN_RESERVED,   /* capacity on a worker is reserved for a long-waiting task; text: the task id */
-	KNOWN_CLEARED,    /* like KNOWN_RESERVED, and running tasks are preempted for that task */
-	KNOWN_AS
+	KNOWN_PREEMPTING, /* like KNOWN_RESERVED, and running tasks are preempted for that task */
+	KNOWN_KINDS
 };
 
 #define UNREADABLE_ALL "*"
 
-struct rec_known {
+struct rec_leader_fact {
 	/*
 	 * The subject: "<worker>.<inc>", or for unreadable tasks UNREADABLE_ALL, "<queue>", "<queue>.<seg>" or a task
 	 * id.
 	 */
 	const char *of;
-	enum known_kind as;
+	enum leader_fact_kind as;
 	const char *text;
 };
 
@@ -296,7 +296,7 @@ struct rec_candidate {
 	/* Set by a leader: */
 	bool leads;   /* the leader has read the tree and is assigning tasks */
 	int max_rate; /* maximum number of assignments per second; 0 = no limit */
-	const struct rec_known *known;
+	const struct rec_leader_fact *known;
 	int known_count;
 	bool importing;   /* this candidate is an import, which keeps dispatchers from leading while it runs */
 	const char *keys; /* fingerprints of the access keys in use: "admin:zJ3vQ8kx admin:9kQxW2ab"; NULL = none */
@@ -318,7 +318,7 @@ struct label {
 
 /* Labels sorted by name, without duplicates. */
 struct labels {
-	struct label list[LABELS_MAX + LABELS_ALWAYS];
+	struct label list[LABELS_MAX + LABELS_BUILTIN];
 	int count;
 };
 
@@ -373,8 +373,8 @@ struct streak {
 int streak_limit(int worst);
 
 /*
- * A worker's report, which is the data of its assignment znode (NODE_FOLDER). Every report contains the complete state,
- * so the leader may miss one without harm.
+ * A worker's report, which is the data of its assignment znode (NODE_ASSIGNMENT). Every report contains the complete
+ * state, so the leader may miss one without harm.
  */
 struct rec_report {
 	int64_t lost_after_ms;     /* constant during the incarnation */
@@ -441,7 +441,7 @@ struct rec_tail {
 
 /* Placement policies, which choose among the eligible workers (core/placement/policy.h). */
 enum policy {
-	POLICY_UNSAID,
+	POLICY_UNSET,
 	POLICY_RANDOM,
 	POLICY_ROUND_ROBIN,
 	POLICY_WEIGHTED,
@@ -460,7 +460,7 @@ struct rec_queue {
 	int64_t waiting_max;
 	int64_t limit;      /* maximum number of tasks assigned to workers at once; 0 = no limit */
 	int weight;         /* share of the workers relative to other queues; 1 if absent */
-	enum policy policy; /* POLICY_UNSAID = the default */
+	enum policy policy; /* POLICY_UNSET = the default */
 	struct hooks hooks; /* fire for each task of the queue, in addition to its own */
 	bool deleting;      /* new tasks are rejected; the queue is deleted when its tasks have ended */
 	bool delete_force;  /* with deleting: do not wait for the remaining tasks */
@@ -511,7 +511,7 @@ struct placing {
 	char group[GROUP_MAX + 1];       /* the groups of a queue take turns; "" = the default group */
 	struct limit limits[LIMITS_MAX]; /* sorted by name */
 	int limit_count;
-	enum policy policy;           /* POLICY_UNSAID = use the queue's policy */
+	enum policy policy;           /* POLICY_UNSET = use the queue's policy */
 	char near[LOCATION_MAX + 1];  /* for POLICY_NEAREST */
 	bool preemptible;             /* may be stopped for tasks of a higher priority */
 	bool hook;                    /* a hook task, to which the queue's pause and limit do not apply */
@@ -715,7 +715,7 @@ enum no_task_reason {
 const char *no_task_code(enum no_task_reason reason);
 
 /* The history entry for one scheduled time. */
-struct rec_instant {
+struct rec_run {
 	int64_t at_ms;
 	const char *id;  /* id of the created task, or NULL */
 	const char *why; /* if id is NULL: why no task was created */
@@ -731,10 +731,10 @@ struct rec_cursor {
 	int64_t late_ms;          /* scheduled times up to this one are caught up one at a time; 0 = none so far */
 	/* Time of the last successful task, server clock; 0 = unknown. The value may lag behind. */
 	int64_t done_ms;
-	int64_t paused_ms;              /* last scheduled time that was skipped because of a pause; 0 = none */
-	int64_t made, skipped, missed;  /* counts of scheduled times since the schedule was created */
-	int64_t missed_since;           /* scheduled times missed since the last task was created */
-	const struct rec_instant *last; /* history, oldest first; at most INSTANTS_KEPT entries */
+	int64_t paused_ms;             /* last scheduled time that was skipped because of a pause; 0 = none */
+	int64_t made, skipped, missed; /* counts of scheduled times since the schedule was created */
+	int64_t missed_since;          /* scheduled times missed since the last task was created */
+	const struct rec_run *last;    /* history, oldest first; at most RUNS_KEPT entries */
 	int last_count;
 };
 
@@ -752,7 +752,7 @@ struct rec_hook {
 	const struct missed_runs {
 		const char *queue, *schedule;
 		int64_t count;
-		struct rec_instant last;
+		struct rec_run last;
 	} * missed;
 	/* Decoded only: */
 	int event_count;
@@ -833,7 +833,7 @@ bool lost_is_suspect(uint32_t losses);
  * Returns whether the handling of a lost task depends on whether it had started. If so, the worker must mark the claim
  * as started before each start.
  */
-bool class_wants_mark(enum class_mode mode, enum on_lost on_lost);
+bool class_needs_start_mark(enum class_mode mode, enum on_lost on_lost);
 /*
  * Returns the token of the request's task number i (from 0), or NULL after the last task. own is the token in the name
  * of the request's znode.
@@ -847,7 +847,7 @@ bool report_returned(const struct rec_report *report, uint64_t n);
 /*
  * Returns whether running tasks of a class may be preempted. At-most-once tasks may not, as they could not run again.
  */
-bool class_yields(const struct placing *placing, enum class_mode mode);
+bool class_is_preemptible(const struct placing *placing, enum class_mode mode);
 /* Returns whether a queue that has count classes may add the class whose canonical JSON is text. */
 bool class_has_room(const char *text, int64_t count);
 /* Returns whether claim number n had not started when the report was written. */

@@ -121,7 +121,7 @@ loss_limit_reached(uint32_t crashes, uint32_t limit)
 enum loss_action
 loss_outcome(const struct rec_class *class, const struct rec_retry *past, bool started)
 {
-	const bool start_matters = started && class && class_wants_mark(class->mode, class->on_lost);
+	const bool start_matters = started && class && class_needs_start_mark(class->mode, class->on_lost);
 	const uint32_t limit = class && class->crash_limit ? class->crash_limit : CRASH_LIMIT;
 
 	if (class && class->service)

@@ -76,10 +76,10 @@ add_task_end(struct plan *plan, struct zk_request *multi, const struct task_endi
 {
 	const struct node *source = &end->source;
 
-	assert(source->kind == NODE_TASK || source->kind == NODE_DEAD || source->kind == NODE_STRANGER);
+	assert(source->kind == NODE_TASK || source->kind == NODE_DEAD || source->kind == NODE_FOREIGN);
 	assert(source->kind == NODE_TASK || !end->has_retry);
-	assert(source->kind != NODE_STRANGER || end->result);
-	if (source->kind != NODE_STRANGER)
+	assert(source->kind != NODE_FOREIGN || end->result);
+	if (source->kind != NODE_FOREIGN)
 		add_delete(plan, multi, *source, ANY_VERSION);
 	if (end->has_retry)
 		add_delete(plan, multi, node_of_token(NODE_RETRY, source->queue, source->seg, source->task.token),

@@ -12,7 +12,7 @@
 
 struct task_ending {
 	/*
-	 * The znode that holds the task until now, NODE_TASK or NODE_DEAD. NODE_STRANGER if the task ends before it has
+	 * The znode that holds the task until now, NODE_TASK or NODE_DEAD. NODE_FOREIGN if the task ends before it has
 	 * such a znode: in the inbox, or in an import.
 	 */
 	struct node source;

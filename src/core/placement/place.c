@@ -52,7 +52,7 @@ place_class_init(struct place_class *class, const char *queue, const struct plac
 }
 
 bool
-place_may_wait(const struct place_class *class)
+place_may_prefetch(const struct place_class *class)
 {
 	const struct placing *placing = &class->placing;
 
@@ -154,7 +154,7 @@ place_match(const struct place_class *class, const struct place_worker *worker, 
 		return refusal;
 	if (placing->need.slots > worker->load.slots)
 		return record_refusal(REFUSAL_TOO_SMALL, "cpus", what);
-	const char *misses = need_misses(&placing->need, worker->all, &none);
+	const char *misses = need_missing_resource(&placing->need, worker->all, &none);
 	return record_refusal(misses ? REFUSAL_TOO_SMALL : REFUSAL_NONE, misses, what);
 }
 
@@ -171,7 +171,7 @@ fits_beside_reserved(const struct placing *placing, const struct place_worker *w
 	if (worker->reserved_need.slots && worker->load.free - worker->reserved_need.slots < placing->need.slots)
 		return false;
 	return !placing->need.resources.count ||
-	    (need_take(&worker->reserved_need, &taken) && !need_misses(&placing->need, worker->all, &taken));
+	    (need_take(&worker->reserved_need, &taken) && !need_missing_resource(&placing->need, worker->all, &taken));
 }
 
 static bool
@@ -190,13 +190,14 @@ place_fits(const struct place_class *class, const struct place_worker *worker)
 }
 
 const char *
-place_misses(const struct place_class *class, const struct place_worker *worker)
+place_missing_resource(const struct place_class *class, const struct place_worker *worker)
 {
 	const struct need *need = &class->placing.need;
-	const char *misses = need->resources.count ? need_misses(need, worker->all, &worker->taken) : NULL;
+	const char *misses = need->resources.count ? need_missing_resource(need, worker->all, &worker->taken) : NULL;
 
-	return misses || !need->resources.count ? misses
-						: fractions_miss(&worker->fractions, need, worker->all, &worker->taken);
+	return misses || !need->resources.count
+	    ? misses
+	    : fractions_missing_resource(&worker->fractions, need, worker->all, &worker->taken);
 }
 
 const struct streak *
@@ -297,7 +298,7 @@ enum refusal
 place_now(const struct place_kind *kind, const struct place_worker *worker, bool idle, const char **what)
 {
 	const struct placing *placing = &kind->class->placing;
-	bool waits = !idle && place_may_wait(kind->class);
+	bool waits = !idle && place_may_prefetch(kind->class);
 
 	if (worker->barred_count && place_barred(worker, kind->class))
 		return REFUSAL_FAILING;
@@ -313,11 +314,11 @@ place_now(const struct place_kind *kind, const struct place_worker *worker, bool
 	if (is_reserved_against(kind, worker))
 		return worker->reserved_suspect ? REFUSAL_ALONE : REFUSAL_RESERVED;
 	int64_t room = place_room(worker, kind->priority, waits);
-	if (waits && (kind->class != worker->bridge_of || kind->priority != worker->bridge_priority))
+	if (waits && (kind->class != worker->prefetch_class || kind->priority != worker->prefetch_priority))
 		room -= worker->bridge;
 	if (worker->closed || room < placing->need.slots || (idle && worker->load.free < placing->need.slots))
 		return REFUSAL_NO_SLOT;
-	const char *misses = place_misses(kind->class, worker);
+	const char *misses = place_missing_resource(kind->class, worker);
 	return record_refusal(misses ? REFUSAL_RESOURCE : REFUSAL_NONE, misses, what);
 }
 
@@ -329,7 +330,7 @@ static enum refusal
 refine_refusal(enum refusal refusal, const struct place_kind *kind, const struct place_worker *worker,
     const char **what)
 {
-	const char *misses = refusal > REFUSAL_SUSPECT ? place_misses(kind->class, worker) : NULL;
+	const char *misses = refusal > REFUSAL_SUSPECT ? place_missing_resource(kind->class, worker) : NULL;
 
 	if (misses)
 		return record_refusal(REFUSAL_RESOURCE, misses, what);

@@ -57,9 +57,9 @@ struct place_kind {
 struct place_worker {
 	struct policy_worker load; /* must be first; load.free = slots not taken by claims, and may be < 0 */
 	int64_t ahead;             /* slots' worth of unstarted claims that the worker has asked to prefetch */
-	int64_t bridge; /* further prefetch that the leader grants for the class bridge_of (leader/prefetch.c) */
-	const struct place_class *bridge_of;
-	int bridge_priority;
+	int64_t bridge; /* further prefetch that the leader grants for the class prefetch_class (leader/prefetch.c) */
+	const struct place_class *prefetch_class;
+	int prefetch_priority;
 	int64_t keeps; /* the part of that further prefetch that is not recalled */
 	int claims;
 	bool alone; /* the worker has a suspect, and gets no other task */
@@ -97,7 +97,7 @@ bool place_class_init(struct place_class *class, const char *queue, const struct
  * Returns whether tasks of the class may be prefetched, that is, wait on a busy worker. This applies to tasks that need
  * at most one slot and have no resources, spread or named limits, because many of them may run per second.
  */
-bool place_may_wait(const struct place_class *class);
+bool place_may_prefetch(const struct place_class *class);
 /*
  * Returns how many slots the worker can still be assigned at this priority; the result may be negative. Claims of lower
  * priority count only as far as they may be running, because the worker returns the unstarted ones. If waiting is set,
@@ -125,7 +125,7 @@ enum refusal place_now(const struct place_kind *kind, const struct place_worker 
 /* Returns whether the worker has enough free slots for one more task, ignoring all other constraints. */
 bool place_fits(const struct place_class *class, const struct place_worker *worker);
 /* Returns the name of a resource, other than slots, that the worker lacks for one more task, or NULL. */
-const char *place_misses(const struct place_class *class, const struct place_worker *worker);
+const char *place_missing_resource(const struct place_class *class, const struct place_worker *worker);
 /*
  * place_bar() bars workers on which a class keeps failing, so that they get no more of its tasks while another worker
  * could do better. Another worker counts if it has capacity for such a task, is running one, or is "well" (the last

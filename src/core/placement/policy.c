@@ -57,13 +57,13 @@ policy_word(enum policy policy)
 bool
 policy_parse(const char *word, enum policy *policy)
 {
-	*policy = POLICY_UNSAID;
+	*policy = POLICY_UNSET;
 	if (!word)
 		return true;
-	for (int i = POLICY_UNSAID + 1; i < POLICIES; i++)
+	for (int i = POLICY_UNSET + 1; i < POLICIES; i++)
 		if (strcmp(words[i], word) == 0)
 			*policy = (enum policy)i;
-	return *policy != POLICY_UNSAID;
+	return *policy != POLICY_UNSET;
 }
 
 /* ---- load and rank of a worker ---- */
@@ -205,7 +205,7 @@ policy_for(enum policy policy, const char *near, uint64_t key)
 {
 	struct location location;
 
-	if (policy == POLICY_UNSAID || (policy == POLICY_NEAREST && location_parse(near, &location)) ||
+	if (policy == POLICY_UNSET || (policy == POLICY_NEAREST && location_parse(near, &location)) ||
 	    (policy == POLICY_HASH && !key))
 		return POLICY_DEFAULT;
 	return policy;
@@ -213,13 +213,13 @@ policy_for(enum policy policy, const char *near, uint64_t key)
 
 void
 choice_begin(struct choice *choice, enum policy policy, struct policy_worker **workers, int count, const char *near,
-    struct policy_past *past, struct rng *rng)
+    struct policy_history *past, struct rng *rng)
 {
 	struct location location = { 0 };
 
 	assert(policy < POLICIES);
 	assert(count >= 0);
-	if (policy == POLICY_UNSAID || (policy == POLICY_NEAREST && location_parse(near, &location)))
+	if (policy == POLICY_UNSET || (policy == POLICY_NEAREST && location_parse(near, &location)))
 		policy = POLICY_DEFAULT;
 	choice->policy = policy;
 	choice->workers = workers;
@@ -273,7 +273,7 @@ choice_next(struct choice *choice, uint64_t key)
 }
 
 void
-choice_took(struct choice *choice, struct policy_worker *worker)
+choice_record_assignment(struct choice *choice, struct policy_worker *worker)
 {
 	assert(!is_heap(choice) || choice->workers[worker->at] == worker);
 	worker->served = worker->turn = ++choice->past->served;
@@ -322,7 +322,7 @@ choice_drop(struct choice *choice, struct policy_worker *worker)
 }
 
 void
-choice_back(struct choice *choice, struct policy_worker *worker)
+choice_restore(struct choice *choice, struct policy_worker *worker)
 {
 	assert(!choice->ring);
 	heap_set(choice, choice->count++, worker);

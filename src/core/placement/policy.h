@@ -30,7 +30,7 @@ struct policy_worker {
 	const char *location; /* NULL = none */
 	/* Private to the policies; zero for a new worker: */
 	double credit;   /* weighted: progress towards the worker's next turn, -0.5 to 0.5 */
-	uint64_t served; /* value of policy_past.served when the worker last got a task */
+	uint64_t served; /* value of policy_history.served when the worker last got a task */
 	uint64_t point;  /* hash: position on the ring */
 	/* Valid only during a choice: */
 	int at;
@@ -40,7 +40,7 @@ struct policy_worker {
 };
 
 /* State that persists between choices, initially zero. All queues that share workers must share one instance. */
-struct policy_past {
+struct policy_history {
 	uint64_t served;
 };
 
@@ -49,7 +49,7 @@ struct choice {
 	enum policy policy;
 	struct policy_worker **workers; /* the caller's array, which is reordered */
 	int count;                      /* the first count workers are still candidates */
-	struct policy_past *past;
+	struct policy_history *past;
 	struct rng *rng;
 	double now; /* weighted: the current virtual time */
 	/* State of POLICY_HASH (core/placement/hash_ring.h): */
@@ -60,22 +60,22 @@ struct choice {
 
 /*
  * Starts a choice among workers that can each take a task of the class now. near is the location for POLICY_NEAREST, or
- * "". POLICY_UNSAID selects the default. The array and the workers must stay valid until choice_end(). The call takes
+ * "". POLICY_UNSET selects the default. The array and the workers must stay valid until choice_end(). The call takes
  * time linear in the number of workers, and each later selection at most logarithmic time.
  */
 void choice_begin(struct choice *choice, enum policy policy, struct policy_worker **workers, int count,
-    const char *near, struct policy_past *past, struct rng *rng);
+    const char *near, struct policy_history *past, struct rng *rng);
 /* Returns the worker for the next task, or NULL if none is left. key is the hash of its affinity key, or 0. */
 struct policy_worker *choice_next(struct choice *choice, uint64_t key);
 /* Records that the worker got the task. The caller must already have reduced worker->free. */
-void choice_took(struct choice *choice, struct policy_worker *worker);
+void choice_record_assignment(struct choice *choice, struct policy_worker *worker);
 /* Removes a worker that cannot take another task from the choice. */
 void choice_drop(struct choice *choice, struct policy_worker *worker);
 /*
  * Undoes the latest choice_drop() that has not been undone yet. Only other drops may have happened since then. Not
  * allowed for POLICY_HASH.
  */
-void choice_back(struct choice *choice, struct policy_worker *worker);
+void choice_restore(struct choice *choice, struct policy_worker *worker);
 /* Ends a choice, and saves the state for the next one in the workers. Every choice must be ended. */
 void choice_end(struct choice *choice);
 
@@ -89,7 +89,7 @@ enum policy policy_for(enum policy policy, const char *near, uint64_t key);
 /* Returns the one of two workers that POLICY_LEAST_LOADED prefers. */
 struct policy_worker *policy_less_loaded(struct policy_worker *a, struct policy_worker *b);
 
-/* Returns the name of a policy, such as "round-robin", or NULL for POLICY_UNSAID. */
+/* Returns the name of a policy, such as "round-robin", or NULL for POLICY_UNSET. */
 const char *policy_word(enum policy policy);
-/* Parses a policy name; NULL gives POLICY_UNSAID. Returns false if the name is unknown. */
+/* Parses a policy name; NULL gives POLICY_UNSET. Returns false if the name is unknown. */
 bool policy_parse(const char *word, enum policy *policy);

@@ -76,7 +76,7 @@ find_amount(const struct amounts *amounts, const struct amount *wanted)
 }
 
 const char *
-need_misses(const struct need *need, const struct amounts *all, const struct amounts *used)
+need_missing_resource(const struct need *need, const struct amounts *all, const struct amounts *used)
 {
 	for (int i = 0; i < need->resources.count; i++) {
 		const struct amount *one = &need->resources.list[i];
@@ -205,7 +205,7 @@ has_enough_units(const struct fractions *fractions, uint32_t of, int64_t units, 
 }
 
 const char *
-fractions_miss(const struct fractions *fractions, const struct need *need, const struct amounts *all,
+fractions_missing_resource(const struct fractions *fractions, const struct need *need, const struct amounts *all,
     const struct amounts *used)
 {
 	struct fractions after;

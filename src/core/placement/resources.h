@@ -74,7 +74,7 @@ bool amount_add(struct amounts *amounts, const char *name, int64_t amount);
  * Returns the name of the first resource for which all minus used is less than the need, or NULL if the need fits.
  * Slots are not checked.
  */
-const char *need_misses(const struct need *need, const struct amounts *all, const struct amounts *used);
+const char *need_missing_resource(const struct need *need, const struct amounts *all, const struct amounts *used);
 /* Add the resources of one task to used, or subtract them. need_take() returns false if used has too many names. */
 bool need_take(const struct need *need, struct amounts *used);
 void need_release(const struct need *need, struct amounts *used);
@@ -84,8 +84,8 @@ void amount_index(struct amounts *amounts, const char *name);
 void fractions_count(struct fractions *fractions, const struct need *need, int more);
 /*
  * Returns the first indexed resource for which one more task would find no suitable unit, or NULL. This mirrors the
- * allocation in core/worker/capacity.c. Call it after need_misses(), with the same arguments. The result is optimistic:
- * tasks that have ended may have left the units fragmented, so the worker may still find none.
+ * allocation in core/worker/capacity.c. Call it after need_missing_resource(), with the same arguments. The result is
+ * optimistic: tasks that have ended may have left the units fragmented, so the worker may still find none.
  */
-const char *fractions_miss(const struct fractions *fractions, const struct need *need, const struct amounts *all,
-    const struct amounts *used);
+const char *fractions_missing_resource(const struct fractions *fractions, const struct need *need,
+    const struct amounts *all, const struct amounts *used);

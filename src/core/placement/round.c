@@ -103,7 +103,7 @@ round_class_remove(struct round_class *class)
 }
 
 bool
-round_class_known(struct round_class *class, const struct placing *placing)
+round_class_set_placing(struct round_class *class, const struct placing *placing)
 {
 	struct place_class place;
 
@@ -129,7 +129,7 @@ round_class_open(const struct round_class *class)
 }
 
 void
-round_took(struct round_class *class, int priority, struct place_worker *worker)
+round_add_claim(struct round_class *class, int priority, struct place_worker *worker)
 {
 	place_take(worker, &class->place, priority);
 	class->claims++;
@@ -139,7 +139,7 @@ round_took(struct round_class *class, int priority, struct place_worker *worker)
 }
 
 void
-round_released(struct round_class *class, int priority, struct place_worker *worker)
+round_remove_claim(struct round_class *class, int priority, struct place_worker *worker)
 {
 	assert(class->claims > 0 && class->queue->claims >= class->claims);
 	place_release(worker, &class->place, priority);
@@ -148,7 +148,7 @@ round_released(struct round_class *class, int priority, struct place_worker *wor
 }
 
 void
-round_waits(struct round *round, struct round_class *class, int priority, int more)
+round_add_waiting(struct round *round, struct round_class *class, int priority, int more)
 {
 	assert(priority >= PRIORITY_MIN && priority <= PRIORITY_MAX);
 	class->waiting[priority] += more;
@@ -239,7 +239,7 @@ round_use_limits(struct round *round, const struct round_class *class, int64_t c
 /* ---- barred and eligible workers ---- */
 
 void
-round_survey(struct round *round, const struct round_class *class)
+round_count_spread(struct round *round, const struct round_class *class)
 {
 	if (!class->place.placing.spread_max)
 		return;
@@ -256,7 +256,7 @@ round_ended(struct round_class *class, const struct place_worker *worker, int64_
 	if (streak && streak->failed)
 		return;
 	class->well = worker;
-	class->well_ms = now_ms;
+	class->last_success_ms = now_ms;
 	class->try_ms = 0;
 }
 
@@ -273,7 +273,8 @@ find_streak_class(const struct round *round, const struct streak *streak)
 
 /*
  * Lets trial tasks through to barred workers if no other worker has tried the class. The others may stay busy for
- * hours, and the tasks rather than the barred workers may be at fault. The number of trial tasks doubles every TRY_MS.
+ * hours, and the tasks rather than the barred workers may be at fault. The number of trial tasks doubles every
+ * TRIAL_INTERVAL_MS.
  */
 static void
 allow_trial_tasks(struct round *round, struct round_class *class)
@@ -289,10 +290,10 @@ allow_trial_tasks(struct round *round, struct round_class *class)
 	}
 	if (!class->try_ms) {
 		class->tried = 0;
-		class->try_ms = round->now_ms + TRY_MS;
+		class->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
 	} else if (round->now_ms >= class->try_ms && !class->place.tries) {
 		class->place.tries = class->tried = class->tried ? 2 * class->tried : 1;
-		class->try_ms = round->now_ms + TRY_MS;
+		class->try_ms = round->now_ms + TRIAL_INTERVAL_MS;
 	}
 	if (class->try_ms > round->now_ms && (!round->again_ms || class->try_ms < round->again_ms))
 		round->again_ms = class->try_ms;
@@ -315,7 +316,7 @@ bar_failing_classes(struct round *round, bool busy)
 			for (int j = 0; j < round->worker_count; j++)
 				round->workers[j]->of_class = round->count(round->context, class, round->workers[j]);
 			class->bar = place_bar(&class->place, class->hash, round->workers, round->worker_count,
-			    round->now_ms < class->well_ms + WELL_MS ? class->well : NULL, busy);
+			    round->now_ms < class->last_success_ms + RECENT_SUCCESS_MS ? class->well : NULL, busy);
 			if (busy || class->bar != BAR_NONE)
 				allow_trial_tasks(round, class);
 		}
@@ -347,11 +348,11 @@ begin_choice(struct round *round, struct round_line *line, int priority)
 	const struct place_kind kind = { &line->class->place, priority, line->suspect };
 	const struct placing *placing = &kind.class->placing;
 	struct policy_worker **workers = round->offered;
-	enum policy policy = placing->policy != POLICY_UNSAID ? placing->policy : line->class->queue->policy;
+	enum policy policy = placing->policy != POLICY_UNSET ? placing->policy : line->class->queue->policy;
 	bool idle = line->stage == LINE_IDLE;
 	int count = 0;
 
-	round_survey(round, line->class);
+	round_count_spread(round, line->class);
 	for (int i = 0; i < round->eligible_count && (placing->need.slots <= round->most_free || !idle);) {
 		struct place_worker *worker = round->eligible[i];
 		int64_t free = worker->load.free;
@@ -454,7 +455,7 @@ next_worker(struct round *round, const struct round_line *line, const struct pla
 			aside[count++] = next;
 	}
 	while (count)
-		choice_back(&round->choice, aside[--count]);
+		choice_restore(&round->choice, aside[--count]);
 	return found;
 }
 
@@ -467,7 +468,7 @@ static struct place_worker *
 sample_workers(struct round *round, const struct round_line *line, const struct place_kind *kind)
 {
 	const struct placing *placing = &kind->class->placing;
-	enum policy policy = policy_for(placing->policy != POLICY_UNSAID ? placing->policy : line->class->queue->policy,
+	enum policy policy = policy_for(placing->policy != POLICY_UNSET ? placing->policy : line->class->queue->policy,
 	    placing->near, line->first.key);
 
 	if (line->stage != LINE_IDLE || placing->spread_max || round->eligible_count <= FEW_ELIGIBLE)
@@ -521,10 +522,10 @@ find_worker(struct round *round, struct round_line *line, int priority)
 
 		chosen = chosen ? find_alternative(&round->choice, chosen, line->first.avoid) : NULL;
 		if (!chosen) {
-			line->stage = line->stage == LINE_IDLE && !line->suspect && place_may_wait(kind.class)
-			    ? LINE_AHEAD
+			line->stage = line->stage == LINE_IDLE && !line->suspect && place_may_prefetch(kind.class)
+			    ? LINE_PREFETCH
 			    : LINE_FULL;
-			if (line->stage == LINE_AHEAD)
+			if (line->stage == LINE_PREFETCH)
 				begin_choice(round, line, priority);
 		} else if (place_now(&kind, (struct place_worker *)chosen, line->stage == LINE_IDLE, NULL) ==
 		    REFUSAL_NONE) {
@@ -672,7 +673,7 @@ assign_task(struct round *round, struct round_group *group, int priority, struct
 	round_use_limits(round, class, 1);
 	round->give(round->context, line, priority, worker);
 	worker->alone |= line->suspect;
-	choice_took(&round->choice, &worker->load);
+	choice_record_assignment(&round->choice, &worker->load);
 	if (class->place.placing.spread_max)
 		place_spread_one(worker);
 	drop_first(group);
@@ -780,7 +781,7 @@ gets_next_free_slot(const struct round *round, const struct round_line *line)
 {
 	int matching = 0;
 
-	if (line->suspect || !place_may_wait(&line->class->place))
+	if (line->suspect || !place_may_prefetch(&line->class->place))
 		return false;
 	for (int i = 0; i < round->worker_count && matching < 2; i++)
 		matching += !round->workers[i]->lost && !round->workers[i]->draining && !round->workers[i]->unfit &&
@@ -890,7 +891,7 @@ compute_outlook(const struct round_line *line, const struct place_worker *worker
 
 	if (line->suspect)
 		return worker->claims ? OUTLOOK_SLOTS : OUTLOOK_NOW;
-	if (place_misses(&line->class->place, worker))
+	if (place_missing_resource(&line->class->place, worker))
 		return OUTLOOK_RESOURCES;
 	return worker->load.free < need->slots ? OUTLOOK_SLOTS : OUTLOOK_NOW;
 }
@@ -917,7 +918,7 @@ choose_reserved_worker(struct round *round, const struct starving *one)
 	const struct placing *placing = &line->class->place.placing;
 	struct place_worker *best = NULL;
 
-	round_survey(round, line->class);
+	round_count_spread(round, line->class);
 	for (int i = 0; i < round->worker_count; i++) {
 		struct place_worker *worker = round->workers[i];
 		const bool unavailable =
@@ -1064,7 +1065,7 @@ place_bound(struct round *round)
 		assert(bound->class->known && round_class_open(bound->class));
 		bound->booked = false;
 		worker->reserved = false; /* reserve_workers() decides again afterwards */
-		round_survey(round, bound->class);
+		round_count_spread(round, bound->class);
 		if (worker->lost || (worker->draining && !bound->drains) || worker->unfit ||
 		    place_match(kind.class, worker, NULL) != REFUSAL_NONE)
 			continue;

@@ -41,7 +41,7 @@ struct round_line {
 	/* Progress in the current round and priority: filling idle slots, prefetching, or finished. */
 	enum {
 		LINE_IDLE,
-		LINE_AHEAD,
+		LINE_PREFETCH,
 		LINE_FULL
 	} stage;
 	struct round_task first;
@@ -53,7 +53,7 @@ struct round_class {
 	uint64_t hash; /* identifies the class in worker reports; 0 = none */
 	struct round_queue *queue;
 	struct round_class *next; /* next class of the queue */
-	bool known;               /* round_class_known() has set place; until then, no task is assigned */
+	bool known;               /* round_class_set_placing() has set place; until then, no task is assigned */
 	bool unread; /* still being read; if the class has claims, the free capacity of workers is unknown */
 	int claims;  /* tasks that are assigned to workers */
 	int waiting[PRIORITY_MAX + 1]; /* waiting tasks per priority, including suspects */
@@ -64,7 +64,7 @@ struct round_class {
 	struct round_group *visit;       /* the group's heap at the current priority */
 	int uses[LIMITS_MAX];            /* index in round.uses of each named limit */
 	const struct place_worker *well; /* last worker that completed a task of the class; never dereferenced */
-	int64_t well_ms;                 /* when that happened */
+	int64_t last_success_ms;         /* when that happened */
 	uint32_t barred_round;           /* the last pass in which place_bar() was called for the class */
 	enum bar bar;                    /* the result of that call */
 	int tried;                       /* size of the last batch of trial tasks for barred workers */
@@ -141,7 +141,7 @@ struct round {
 	void *context;
 	/* Stores the first task of the line at this priority in *first. Returns false if the line is empty. */
 	bool (*first)(void *context, const struct round_line *line, int priority, struct round_task *first);
-	/* Assigns the first task of the line to the worker. Must call round_waits() and round_took(). */
+	/* Assigns the first task of the line to the worker. Must call round_add_waiting() and round_add_claim(). */
 	void (*give)(void *context, struct round_line *line, int priority, struct place_worker *worker);
 	/*
 	 * Called when a bound task fits on its worker. Assigns it like give(), or, if it is away, recalls it from the
@@ -152,7 +152,7 @@ struct round {
 	int (*count)(void *context, const struct round_class *class, const struct place_worker *worker);
 	/* Private to round.c: */
 	struct round_queue *turn[PRIORITY_MAX + 1];
-	struct policy_past past;
+	struct policy_history past;
 	struct choice choice;       /* the current choice of workers */
 	struct round_line *chooser; /* the line that choice is for; NULL = no choice is in progress */
 	struct round_line anybody;  /* placeholder chooser for a choice that all classes share */
@@ -171,9 +171,9 @@ struct round {
 };
 
 /* A worker counts as healthy for a class for this long after a success, even while it is busy. */
-#define WELL_MS (10 * 60 * 1000)
+#define RECENT_SUCCESS_MS (10 * 60 * 1000)
 /* If the other workers are busy, trial tasks go to barred workers at this interval. */
-#define TRY_MS 30000
+#define TRIAL_INTERVAL_MS 30000
 #define RESERVE_AFTER_MS (5 * 60 * 1000) /* waiting time after which capacity is reserved for a task */
 #ifndef PREEMPT_AFTER_MS
 #define PREEMPT_AFTER_MS (3 * 60 * 1000) /* waiting time after which preemptible tasks are stopped for it */
@@ -185,10 +185,10 @@ void round_queue_remove(struct round *round, struct round_queue *queue);
 void round_class_add(struct round_queue *queue, struct round_class *class);
 void round_class_remove(struct round_class *class);
 /*
- * Sets the requirements of a class. The caller must call round_released() for each of its claims before, and
- * round_took() afterwards. Returns false and leaves the class unchanged if the requirements are invalid.
+ * Sets the requirements of a class. The caller must call round_remove_claim() for each of its claims before, and
+ * round_add_claim() afterwards. Returns false and leaves the class unchanged if the requirements are invalid.
  */
-bool round_class_known(struct round_class *class, const struct placing *placing);
+bool round_class_set_placing(struct round_class *class, const struct placing *placing);
 
 /* Returns whether the state of the queue allows tasks of the class to be assigned. */
 bool round_class_open(const struct round_class *class);
@@ -197,12 +197,12 @@ bool round_class_open(const struct round_class *class);
  * Record that a task was assigned to the worker, or that its claim has ended. While the class is not known, each task
  * counts as one slot.
  */
-void round_took(struct round_class *class, int priority, struct place_worker *worker);
-void round_released(struct round_class *class, int priority, struct place_worker *worker);
+void round_add_claim(struct round_class *class, int priority, struct place_worker *worker);
+void round_remove_claim(struct round_class *class, int priority, struct place_worker *worker);
 /* Records that a task has ended on the worker. This counts as a success unless the worker reports a failure streak. */
 void round_ended(struct round_class *class, const struct place_worker *worker, int64_t now_ms);
 /* Adds "more", which may be negative, to the number of waiting tasks. */
-void round_waits(struct round *round, struct round_class *class, int priority, int more);
+void round_add_waiting(struct round *round, struct round_class *class, int priority, int more);
 
 /*
  * Counts the claims against each named limit, in round->arena. Returns false if a class with claims is still being
@@ -221,7 +221,7 @@ void round_use_limits(struct round *round, const struct round_class *class, int6
 /* Returns whether the limits allow one more task of the class. After a round, the round's arena must still be valid. */
 bool round_within_limits(const struct round *round, const struct round_class *class);
 /* If the class has a spread limit, sets of_class and beside of every worker for it. */
-void round_survey(struct round *round, const struct round_class *class);
+void round_count_spread(struct round *round, const struct round_class *class);
 /*
  * Reserves the worker for the first task of the class, however long that has waited, because tasks there are being
  * preempted for it.

@@ -172,17 +172,17 @@ label_is_number(const char *name)
 static bool
 parse_comparison(struct parser *parser)
 {
-	struct where_term term = { .op = WHERE_MARK };
+	struct where_term term = { .op = WHERE_EXISTS };
 	double number;
 
 	if (!parse_name(parser, term.label.name))
 		return false;
-	for (int i = 0; i < COMPARISONS && term.op == WHERE_MARK; i++)
+	for (int i = 0; i < COMPARISONS && term.op == WHERE_EXISTS; i++)
 		if (accept_token(parser, comparisons[i].symbol))
 			term.op = comparisons[i].op;
-	if (term.op == WHERE_MARK && *parser->p == '=')
+	if (term.op == WHERE_EXISTS && *parser->p == '=')
 		return parse_error(parser, "use == to test for equality");
-	if (term.op != WHERE_MARK) {
+	if (term.op != WHERE_EXISTS) {
 		const char *value = parser->p;
 
 		if (!parse_value(parser, term.label.value))
@@ -325,7 +325,7 @@ put_expression(struct formatter *formatter, int end, enum where_op parent)
 {
 	const struct where_term *term = &formatter->where->terms[end];
 	bool brackets =
-	    (parent == WHERE_NOT && term->op != WHERE_MARK) || (parent == WHERE_AND && term->op == WHERE_OR);
+	    (parent == WHERE_NOT && term->op != WHERE_EXISTS) || (parent == WHERE_AND && term->op == WHERE_OR);
 
 	if (brackets)
 		append_text(formatter, "(");
@@ -340,7 +340,7 @@ put_expression(struct formatter *formatter, int end, enum where_op parent)
 		append_text(formatter, "!");
 		put_expression(formatter, end - 1, WHERE_NOT);
 		break;
-	case WHERE_MARK:
+	case WHERE_EXISTS:
 		append_text(formatter, term->label.name);
 		break;
 	default:
@@ -416,7 +416,7 @@ compare_values(enum where_op op, const char *has, const char *wanted)
 		return order > 0;
 	case WHERE_GE:
 		return order >= 0;
-	default: /* WHERE_MARK: the label exists */
+	default: /* WHERE_EXISTS: the label exists */
 		return true;
 	}
 }
@@ -479,11 +479,11 @@ label_value(const struct labels *labels, const char *name)
 }
 
 bool
-label_is_always(const char *name)
+label_is_builtin(const char *name)
 {
-	static const char *const always[LABELS_ALWAYS] = { "worker", "host", "cores", MEMORY, "version" };
+	static const char *const always[LABELS_BUILTIN] = { "worker", "host", "cores", MEMORY, "version" };
 
-	for (int i = 0; i < LABELS_ALWAYS; i++)
+	for (int i = 0; i < LABELS_BUILTIN; i++)
 		if (strcmp(always[i], name) == 0)
 			return true;
 	return false;
@@ -494,7 +494,7 @@ add_label(struct labels *labels, const char *name, const char *value)
 {
 	struct label *label = &labels->list[labels->count];
 
-	if (!value || label_value(labels, name) || labels->count == LABELS_MAX + LABELS_ALWAYS)
+	if (!value || label_value(labels, name) || labels->count == LABELS_MAX + LABELS_BUILTIN)
 		return;
 	snprintf(label->name, sizeof label->name, "%s", name);
 	snprintf(label->value, sizeof label->value, "%s", value);

@@ -16,7 +16,7 @@ enum where_op {
 	WHERE_OR,
 	WHERE_AND,
 	WHERE_NOT,
-	WHERE_MARK,
+	WHERE_EXISTS,
 	WHERE_EQ,
 	WHERE_NE,
 	WHERE_LT,
@@ -27,7 +27,7 @@ enum where_op {
 
 struct where_term {
 	enum where_op op;
-	struct label label; /* operands of a comparison; WHERE_MARK (label exists) uses only the name */
+	struct label label; /* operands of a comparison; WHERE_EXISTS (label exists) uses only the name */
 };
 
 /* An expression in postfix order. An empty one matches every worker. */
@@ -56,6 +56,6 @@ bool where_is_pinned(const struct where *where);
  */
 void labels_of(const char *name, const struct rec_worker *worker, struct labels *labels);
 /* Returns whether name is that of a built-in label. */
-bool label_is_always(const char *name);
+bool label_is_builtin(const char *name);
 /* Returns the value of the named label, or NULL if it is absent. */
 const char *label_value(const struct labels *labels, const char *name);

@@ -387,7 +387,7 @@ static void
 create_parent(struct submitter *s, struct group *group, struct node parent, struct plan *plan)
 {
 	group_begin(s, group, GROUP_KEY);
-	add_create(plan, plan_multi(plan, "create-folder", TAG_KEY_FOLDER, group->series), parent, 0, NULL);
+	add_create(plan, plan_multi(plan, "create-folder", TAG_CREATE_PARENT, group->series), parent, 0, NULL);
 }
 
 static void
@@ -460,7 +460,7 @@ on_submit_refused(struct submitter *s, struct group *group, const struct core_ev
 		submit_queue_closed(group->queue, group->seg, event);
 	} else if (reply_refused(reply, OP_CHECK, NODE_SEGMENT, RC_NONODE)) {
 		group_set_state(s, group, GROUP_WAITING);
-		submit_queue_outdated(group->queue);
+		submit_queue_invalidate(group->queue);
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_BADVERSION)) {
 		handle_class_deleted(s, group, event, plan);
 	} else if (reply_refused(reply, OP_CHECK, NODE_CLASS, RC_NONODE)) {
@@ -535,7 +535,7 @@ on_prerequisite_reply(struct submitter *s, struct group *group, const struct cor
 	if (rc == RC_OK || rc == RC_NODEEXISTS)
 		return;
 	if (rc == RC_NONODE)
-		submit_queue_outdated(group->queue); /* the parent znode is gone, and perhaps the whole queue */
+		submit_queue_invalidate(group->queue); /* the parent znode is gone, and perhaps the whole queue */
 	else if (!series_unanswered(s, event))
 		refuse_with_error(s, group, rc, refusal, plan);
 }
@@ -552,7 +552,8 @@ on_class_reply(struct submitter *s, struct group *group, const struct core_event
 			create_class(s, group, plan);
 		else
 			group_refuse(s, group, REFUSED_CLASSES,
-			    arena_printf(&plan->arena, CLASSES_TEXT, (long long)reply->stat.children), plan);
+			    arena_printf(&plan->arena, TOO_MANY_CLASSES_MESSAGE, (long long)reply->stat.children),
+			    plan);
 	} else if (reply->tag == TAG_CLASS_CREATE && reply->rc == RC_NODEEXISTS) {
 		group_begin(s, group, GROUP_CLASS);
 		plan_get(plan, TAG_CLASS_GET, group->series, node_of_hash(NODE_CLASS, group->queue->name, class->hash),

@@ -40,7 +40,7 @@ on_close_reply(struct submitter *s, struct group *group, const struct core_event
 		group->settled = true;
 	else
 		group->settled_ms = event->now_ms + 2 * (int64_t)s->session_timeout_ms;
-	submit_queue_outdated(group->queue);
+	submit_queue_invalidate(group->queue);
 }
 
 /*
@@ -80,7 +80,7 @@ read_outcome(struct submitter *s, struct group *group, struct plan *plan)
 	 * Check last that results of the segment are still retained; otherwise finding nothing proves nothing. This
 	 * also applies to idempotency keys, because deleting a queue removes its keys after its results.
 	 */
-	plan_exists(plan, TAG_LOOK_FOLDER, group->series, node_of_segment(NODE_DONE_SEG, queue, group->seg), false);
+	plan_exists(plan, TAG_LOOK_PARENT, group->series, node_of_segment(NODE_DONE_SEG, queue, group->seg), false);
 	group->lookup_pending = plan->count - before;
 }
 
@@ -133,7 +133,7 @@ on_lookup_reply(struct submitter *s, struct group *group, const struct core_even
 		group->lookup_found |= lists_token(reply, group->items[0]->token);
 	} else if (reply->tag == TAG_LOOK_RESULT && reply->rc == RC_OK) {
 		group->lookup_found = true;
-	} else if (reply->tag == TAG_LOOK_FOLDER) {
+	} else if (reply->tag == TAG_LOOK_PARENT) {
 		/* Up to version 1, the results are complete. Version 2 means that removal has begun. */
 		group->lookup_results_gone = reply->rc != RC_OK || reply->stat.version >= 2;
 	} else if (reply->tag != TAG_LOOK_SYNC && reply->rc != RC_OK && reply->rc != RC_NONODE) {

@@ -31,7 +31,7 @@ refuse_waiting(struct submitter *s, struct submit_queue *queue, struct plan *pla
 		submission_answer(s, item, ANSWER_REFUSED, 0, code, queue->refused_text, plan);
 	}
 	queue->last = &queue->first;
-	queue->fruitless = 0;
+	queue->consecutive_failures = 0;
 	queue->refused = REFUSED_NONE;
 }
 

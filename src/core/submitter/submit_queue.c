@@ -68,11 +68,11 @@ set_state(struct submit_queue *queue, enum tail_state state, uint64_t series)
 bool
 submit_queue_count_failure(struct submit_queue *queue)
 {
-	return ++queue->fruitless > FAILURES_MAX;
+	return ++queue->consecutive_failures > FAILURES_MAX;
 }
 
 void
-submit_queue_outdated(struct submit_queue *queue)
+submit_queue_invalidate(struct submit_queue *queue)
 {
 	queue->roll = false;
 	queue->sync = true;
@@ -105,7 +105,7 @@ submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_
 	if (seg != queue->tail || queue->state != TAIL_KNOWN)
 		return; /* the cached tail has already moved on, or is about to be read */
 	if (queue->supposed || event->now_ms >= queue->read_ms + CACHE_VALID_MS)
-		submit_queue_outdated(queue);
+		submit_queue_invalidate(queue);
 	else
 		next_tail(queue, true);
 }
@@ -114,7 +114,7 @@ void
 submit_queue_accepted(struct submit_queue *queue, uint32_t seg, int tasks, size_t bytes, uint32_t last_seq)
 {
 	assert(tasks >= 0 && tasks <= MULTI_TASKS_MAX);
-	queue->fruitless = 0;
+	queue->consecutive_failures = 0;
 	queue->accepted += tasks;
 	queue->sent_bytes += (int64_t)bytes;
 	if (seg != queue->tail)
@@ -186,12 +186,12 @@ check_queue_exists(struct submitter *s, struct submit_queue *queue, struct plan 
 {
 	set_state(queue, TAIL_MISSING, series_new(s));
 	queue->left = 2;
-	plan_exists(plan, TAG_QUEUE_THERE, queue->series, node_of_queue(NODE_QUEUE, queue->name), false);
+	plan_exists(plan, TAG_QUEUE_EXISTS, queue->series, node_of_queue(NODE_QUEUE, queue->name), false);
 	plan_exists(plan, TAG_QUEUE_ROOT, queue->series, node_plain(NODE_ROOT), false);
 }
 
 static void
-refuse_for(struct submit_queue *queue, enum tail_trouble trouble)
+refuse_for(struct submit_queue *queue, enum tail_error trouble)
 {
 	static const struct {
 		enum refused_code code;
@@ -254,7 +254,7 @@ accept_tail(struct submit_queue *queue, const struct core_event *event)
 static void
 finish_reading(struct submitter *s, struct submit_queue *queue, const struct core_event *event, struct plan *plan)
 {
-	const enum tail_trouble trouble = queue->trouble;
+	const enum tail_error trouble = queue->trouble;
 	const bool checked_existence = queue->state == TAIL_MISSING;
 
 	assert(queue->left == 0);
@@ -291,7 +291,7 @@ on_roll_reply(struct submitter *s, struct submit_queue *queue, const struct core
 		submit_queue_closed(queue, queue->tail, event);
 	} else {
 		series_unanswered(s, event);
-		submit_queue_outdated(queue);
+		submit_queue_invalidate(queue);
 	}
 }
 
@@ -307,7 +307,7 @@ on_leader_reply(struct submitter *s, struct submit_queue *queue, const struct co
 	if (series_unanswered(s, event))
 		return;
 	queue->alone = event->reply.rc == RC_OK && !event->reply.child_count;
-	queue->led_until_ms = event->now_ms + CACHE_VALID_MS;
+	queue->leader_checked_until_ms = event->now_ms + CACHE_VALID_MS;
 	if (!queue->alone)
 		return;
 	set_state(queue, TAIL_UNKNOWN, 0);
@@ -315,7 +315,7 @@ on_leader_reply(struct submitter *s, struct submit_queue *queue, const struct co
 }
 
 static void
-set_trouble(struct submit_queue *queue, enum tail_trouble trouble)
+set_trouble(struct submit_queue *queue, enum tail_error trouble)
 {
 	if (trouble > queue->trouble)
 		queue->trouble = trouble;
@@ -367,7 +367,7 @@ on_read_reply(struct submitter *s, struct submit_queue *queue, const struct core
 		count_segments(queue, reply, plan);
 	else if (reply->tag == TAG_QUEUE_COUNT && reply->rc == RC_OK)
 		queue->count += reply->stat.children;
-	else if (reply->tag == TAG_QUEUE_THERE && reply->rc == RC_NONODE)
+	else if (reply->tag == TAG_QUEUE_EXISTS && reply->rc == RC_NONODE)
 		set_trouble(queue, TROUBLE_NO_QUEUE);
 	else if (reply->tag == TAG_QUEUE_ROOT && reply->rc == RC_NONODE)
 		set_trouble(queue, TROUBLE_NO_ROOT);
@@ -430,7 +430,7 @@ submit_queue_has_room(struct submitter *s, struct submit_queue *queue, const str
 	     full = queue->full || exceeds_waiting_max(queue, live_estimate(queue));
 
 	assert(queue->state == TAIL_KNOWN && queue->first);
-	if (!full && over_budget && event->now_ms >= queue->led_until_ms) {
+	if (!full && over_budget && event->now_ms >= queue->leader_checked_until_ms) {
 		set_state(queue, TAIL_READING, series_new(s));
 		plan_list(plan, TAG_QUEUE_LEADER, queue->series, node_plain(NODE_CANDIDATES), false);
 	} else if (!full && queue->sent_bytes >= ROOM_RECHECK_BYTES) {

@@ -16,7 +16,7 @@ enum tail_state {
 };
 
 /* Reasons why reading the tail failed. If several apply, the one listed last takes precedence. */
-enum tail_trouble {
+enum tail_error {
 	TROUBLE_NONE,
 	TROUBLE_UNREADABLE,
 	TROUBLE_FORBIDDEN,
@@ -35,9 +35,9 @@ struct submit_queue {
 
 	enum tail_state state; /* in READING, MISSING and ROLLING, the requests of series are in flight */
 	uint64_t series;
-	int left;                  /* number of outstanding replies of the series */
-	enum tail_trouble trouble; /* most significant error in the replies so far */
-	bool sync;                 /* sync before the next read, because the server may be lagging */
+	int left;                /* number of outstanding replies of the series */
+	enum tail_error trouble; /* most significant error in the replies so far */
+	bool sync;               /* sync before the next read, because the server may be lagging */
 
 	uint32_t tail;        /* number of the open segment */
 	int32_t tail_version; /* znode version of the tail record */
@@ -45,15 +45,15 @@ struct submit_queue {
 	bool supposed;        /* tail was not read, but inferred from the closing of the previous segment */
 	bool roll;            /* the open segment is full and should be closed */
 	bool may_not_roll;
-	int fruitless; /* consecutive failures; see submit_queue_count_failure() */
+	int consecutive_failures; /* consecutive failures; see submit_queue_count_failure() */
 
 	int64_t waiting_max;
-	bool full;            /* the leader has marked the queue as full in the tail record */
-	int64_t sent_bytes;   /* payload submitted by this client since the tail record was read */
-	int64_t led_until_ms; /* time until which the last check for a leader remains valid */
-	bool alone;           /* the last check found no dispatcher, so no leader enforces the memory budget */
-	bool counted;         /* count and count_tail are valid */
-	int64_t count;        /* upper bound on the live tasks at the time when the tail was count_tail */
+	bool full;                       /* the leader has marked the queue as full in the tail record */
+	int64_t sent_bytes;              /* payload submitted by this client since the tail record was read */
+	int64_t leader_checked_until_ms; /* time until which the last check for a leader remains valid */
+	bool alone;    /* the last check found no dispatcher, so no leader enforces the memory budget */
+	bool counted;  /* count and count_tail are valid */
+	int64_t count; /* upper bound on the live tasks at the time when the tail was count_tail */
 	uint32_t count_tail;
 	int64_t accepted; /* tasks of this client accepted since count was taken */
 	int64_t full_until_ms;
@@ -93,7 +93,7 @@ bool submit_queue_count_failure(struct submit_queue *queue);
 /* Handles the discovery that another client or the leader has closed segment seg. */
 void submit_queue_closed(struct submit_queue *queue, uint32_t seg, const struct core_event *event);
 /* Invalidates the cached tail, so that it is read again after a sync. Counts as a failure. */
-void submit_queue_outdated(struct submit_queue *queue);
+void submit_queue_invalidate(struct submit_queue *queue);
 
 /*
  * Adds the "roll" transaction of zkq-znodes(7), which closes segment seg and opens the next one. version is the

@@ -388,7 +388,7 @@ on_parent_reply(struct submitter *s, struct wait_segment *segment, const struct 
 	parent->not_before_ms = event->now_ms + list_pause_ms(reply->child_count);
 	if (reply->rc == RC_NOAUTH) {
 		handle_forbidden(s, segment, plan);
-	} else if (reply->tag == TAG_WAIT_FOLDER) {
+	} else if (reply->tag == TAG_WAIT_PARENT) {
 		/* on RC_OK the znode has just been created and must be listed */
 		parent->armed = reply->rc == RC_NONODE;
 		parent->missing = reply->rc == RC_NONODE;
@@ -511,7 +511,7 @@ pump_parent(struct wait_segment *segment, struct watched_parent *parent, const s
 	}
 	parent->asked = true;
 	if (parent->missing)
-		plan_exists(plan, TAG_WAIT_FOLDER, 0, node_of_segment(parent->kind, segment->queue, segment->seg),
+		plan_exists(plan, TAG_WAIT_PARENT, 0, node_of_segment(parent->kind, segment->queue, segment->seg),
 		    true);
 	else
 		plan_list(plan, TAG_WAIT_LIST, 0, node_of_segment(parent->kind, segment->queue, segment->seg), true);

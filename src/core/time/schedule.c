@@ -29,7 +29,7 @@ schedule_calendar(const struct rec_schedule *schedule, const char *name, struct 
 	for (int i = 0; !error && i < schedule->exception_count; i++) {
 		const struct rec_exception *one = &schedule->exceptions[i];
 
-		if (!zone_except(zone, one->from_ms / 1000, one->until_ms / 1000, one->offset_s))
+		if (!zone_add_exception(zone, one->from_ms / 1000, one->until_ms / 1000, one->offset_s))
 			error = "the time zone has too many exceptions, or they are out of order";
 	}
 	if (error)

@@ -17,15 +17,15 @@
 static void
 begin_cursor(struct arena *arena, const struct schedule_run_input *input, struct schedule_run_decision *decision)
 {
-	struct rec_instant *last = arena_alloc(arena, INSTANTS_KEPT * sizeof *last);
+	struct rec_run *last = arena_alloc(arena, RUNS_KEPT * sizeof *last);
 	struct rec_cursor *cursor = &decision->cursor;
 
 	*decision = (struct schedule_run_decision){ .next_ms = NEVER };
 	if (input->cursor)
 		*cursor = *input->cursor;
-	if (cursor->last_count > INSTANTS_KEPT) {
-		cursor->last += cursor->last_count - INSTANTS_KEPT;
-		cursor->last_count = INSTANTS_KEPT;
+	if (cursor->last_count > RUNS_KEPT) {
+		cursor->last += cursor->last_count - RUNS_KEPT;
+		cursor->last_count = RUNS_KEPT;
 	}
 	if (cursor->last_count)
 		memcpy(last, cursor->last, (size_t)cursor->last_count * sizeof *last);
@@ -33,12 +33,12 @@ begin_cursor(struct arena *arena, const struct schedule_run_input *input, struct
 }
 
 static void
-record_run(struct schedule_run_decision *decision, struct rec_instant run)
+record_run(struct schedule_run_decision *decision, struct rec_run run)
 {
-	struct rec_instant *last = (struct rec_instant *)decision->cursor.last; /* allocated by begin_cursor() */
+	struct rec_run *last = (struct rec_run *)decision->cursor.last; /* allocated by begin_cursor() */
 
-	assert(decision->cursor.last_count >= 0 && decision->cursor.last_count <= INSTANTS_KEPT);
-	if (decision->cursor.last_count == INSTANTS_KEPT)
+	assert(decision->cursor.last_count >= 0 && decision->cursor.last_count <= RUNS_KEPT);
+	if (decision->cursor.last_count == RUNS_KEPT)
 		memmove(last, last + 1, (size_t)--decision->cursor.last_count * sizeof *last);
 	last[decision->cursor.last_count++] = run;
 	decision->changed = true;
@@ -47,7 +47,7 @@ record_run(struct schedule_run_decision *decision, struct rec_instant run)
 static void
 record_no_task(struct schedule_run_decision *decision, int64_t at_ms, enum no_task_reason reason, const char *why)
 {
-	record_run(decision, (struct rec_instant){ .at_ms = at_ms, .why = why, .reason = reason });
+	record_run(decision, (struct rec_run){ .at_ms = at_ms, .why = why, .reason = reason });
 }
 
 /* Sets the time after which runs count, which is reset when the schedule has changed or the clock was set back. */
@@ -243,7 +243,7 @@ decide_due(struct arena *arena, const struct schedule_run_input *input, struct s
 	assert(at < count && decision->made_ms == 0);
 	const struct task_id *id = &input->next;
 	const char *id_text = arena_printf(arena, "%s.%u.%s", id->queue, (unsigned)id->seg, id->token);
-	record_run(decision, (struct rec_instant){ .at_ms = due[at] * 1000, .id = id_text });
+	record_run(decision, (struct rec_run){ .at_ms = due[at] * 1000, .id = id_text });
 	decision->made_ms = due[at] * 1000;
 	decision->missed = cursor->missed_since;
 	cursor->before = behind ? *input->lives : (struct task_id){ 0 };
@@ -286,13 +286,13 @@ schedule_run_decide(struct arena *arena, const struct schedule_run_input *input,
 void
 schedule_run_copy(struct arena *arena, const struct rec_cursor *cursor, struct rec_cursor *copy)
 {
-	struct rec_instant *last = arena_alloc(arena, ((size_t)cursor->last_count + 1) * sizeof *last);
+	struct rec_run *last = arena_alloc(arena, ((size_t)cursor->last_count + 1) * sizeof *last);
 
 	*copy = *cursor;
 	copy->times = arena_string(arena, cursor->times);
 	copy->zone = arena_string(arena, cursor->zone);
 	copy->last = last;
 	for (int i = 0; i < cursor->last_count; i++)
-		last[i] = (struct rec_instant){ cursor->last[i].at_ms, arena_string(arena, cursor->last[i].id),
+		last[i] = (struct rec_run){ cursor->last[i].at_ms, arena_string(arena, cursor->last[i].id),
 			arena_string(arena, cursor->last[i].why), cursor->last[i].reason };
 }

@@ -38,12 +38,12 @@ struct schedule_run_input {
 
 struct schedule_run_decision {
 	struct rec_cursor cursor;
-	bool changed;                   /* the cursor has changed and must be written */
-	int64_t made_ms;                /* scheduled time for which to create a task; 0 = none */
-	int64_t missed;                 /* runs that were missed before that one */
-	int newly_missed;               /* runs that this decision counts as missed */
-	struct rec_instant last_missed; /* the last of those runs */
-	int64_t next_ms;                /* time of the next decision, which may be now; NEVER = none */
+	bool changed;               /* the cursor has changed and must be written */
+	int64_t made_ms;            /* scheduled time for which to create a task; 0 = none */
+	int64_t missed;             /* runs that were missed before that one */
+	int newly_missed;           /* runs that this decision counts as missed */
+	struct rec_run last_missed; /* the last of those runs */
+	int64_t next_ms;            /* time of the next decision, which may be now; NEVER = none */
 	/* If > 0, a late run waits for the previous task, and only the end of that task matters before this time. */
 	int64_t waits_until_ms;
 	bool ahead; /* the cursor is far in the future, so the caller must determine set_back */

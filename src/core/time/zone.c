@@ -108,10 +108,10 @@ zone_parse(const char *rule, struct zone *zone)
 	if (!skip_abbreviation(&p))
 		return "invalid DST name after the UTC offset";
 	zone->summer = true;
-	zone->summer_s = -zone->standard_s - HOUR_S;
-	if (*p && *p != ',' && !read_clock(&p, OFFSET_HOURS_MAX, &zone->summer_s))
+	zone->dst_s = -zone->standard_s - HOUR_S;
+	if (*p && *p != ',' && !read_clock(&p, OFFSET_HOURS_MAX, &zone->dst_s))
 		return "invalid UTC offset after the DST name";
-	zone->summer_s = -zone->summer_s;
+	zone->dst_s = -zone->dst_s;
 	if (!accept_char(&p, ',') || !read_date(&p, &zone->begin) || !accept_char(&p, ',') ||
 	    !read_date(&p, &zone->end) || *p)
 		return "expected the start and end of DST, such as ,M3.5.0,M10.5.0/3";
@@ -119,7 +119,7 @@ zone_parse(const char *rule, struct zone *zone)
 }
 
 bool
-zone_except(struct zone *zone, int64_t from_s, int64_t until_s, int offset_s)
+zone_add_exception(struct zone *zone, int64_t from_s, int64_t until_s, int offset_s)
 {
 	int64_t last_s = zone->exception_count > 0 ? zone->exceptions[zone->exception_count - 1].until_s : 0;
 
@@ -170,16 +170,16 @@ rule_at(const struct zone *zone, int64_t at_s)
 	 */
 	for (int64_t y = year - 2; y <= year + 2; y++) {
 		const int64_t begin_s = transition_time(&zone->begin, y, zone->standard_s);
-		int64_t end_s = transition_time(&zone->end, y, zone->summer_s);
+		int64_t end_s = transition_time(&zone->end, y, zone->dst_s);
 
 		if (end_s < begin_s)
-			end_s = transition_time(&zone->end, y + 1, zone->summer_s);
+			end_s = transition_time(&zone->end, y + 1, zone->dst_s);
 		if (at_s < begin_s) {
 			period.until_s = begin_s;
 			break;
 		}
 		if (at_s < end_s)
-			return (struct zone_period){ begin_s, end_s, zone->summer_s };
+			return (struct zone_period){ begin_s, end_s, zone->dst_s };
 		period.from_s = end_s;
 	}
 	return period;

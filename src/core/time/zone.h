@@ -31,7 +31,7 @@ struct zone_exception {
 /* A time zone. Offsets are seconds ahead of UTC: 3600 for Berlin in winter. */
 struct zone {
 	char rule[ZONE_RULE_MAX + 1]; /* the text that was parsed */
-	int standard_s, summer_s;
+	int standard_s, dst_s;
 	bool summer; /* daylight saving time applies from begin to end, which may be in the next year */
 	struct zone_date begin, end;
 	struct zone_exception exceptions[ZONE_EXCEPTIONS_MAX]; /* sorted by time */
@@ -50,6 +50,6 @@ const char *zone_parse(const char *rule, struct zone *zone);
  * Appends an exception. Returns false and adds nothing if it is out of order, there are too many, or the offset is
  * invalid.
  */
-bool zone_except(struct zone *zone, int64_t from_s, int64_t until_s, int offset_s);
+bool zone_add_exception(struct zone *zone, int64_t from_s, int64_t until_s, int offset_s);
 /* Returns the period that contains at_s (seconds since 1970, UTC). */
 struct zone_period zone_at(const struct zone *zone, int64_t at_s);

@@ -50,7 +50,7 @@ read_age(struct tree *tree, struct class *class)
 	for (int priority = PRIORITY_MAX; priority >= PRIORITY_MIN && !class->age; priority--) {
 		struct task *task = class->round.waiting[priority] ? heap_first(&class->ready[priority][false]) : NULL;
 
-		if (!task || task->aged || task->retry_there || task->seen_ms > tree->ready_ms ||
+		if (!task || task->aged || task->retry_exists || task->seen_ms > tree->ready_ms ||
 		    (task->seen_ms > tree->now_ms - SCAN_INTERVAL_MS && !tree->once))
 			continue;
 		task->aged = true;

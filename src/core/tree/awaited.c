@@ -18,7 +18,7 @@
 #include "core/util/alloc.h"
 
 struct task_id
-awaited_task(const char *id)
+task_id_from_text(const char *id)
 {
 	const char *seg = strchr(id, '.') + 1, *token = strchr(seg, '.') + 1;
 	char queue[QUEUE_NAME_MAX + 1] = "";
@@ -35,8 +35,8 @@ list_of(struct tree *tree, const struct awaited *awaited)
 	switch (awaited->phase) {
 	case AWAITED_NEW:
 		return &tree->awaited_new;
-	case AWAITED_SOUGHT:
-		return &tree->awaited_sought;
+	case AWAITED_READING_RESULT:
+		return &tree->awaited_reading_result;
 	case AWAITED_ENDED:
 		return &tree->awaited_ended;
 	default:
@@ -89,7 +89,7 @@ awaited_remove(struct tree *tree, struct condition_znode *znode)
 	znode->awaited = NULL;
 	if (awaited->waiting)
 		return;
-	awaited_move(tree, awaited, AWAITED_LIVES); /* removes the entry from its list */
+	awaited_move(tree, awaited, AWAITED_LIVE); /* removes the entry from its list */
 	read_free(tree, awaited->result);
 	HASH_DEL(tree->awaited, awaited);
 	free(awaited->why);
@@ -125,7 +125,7 @@ inspect_all(struct tree *tree, const struct awaited *awaited)
 void
 awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end)
 {
-	assert(awaited->phase == AWAITED_SOUGHT);
+	assert(awaited->phase == AWAITED_READING_RESULT);
 	read_free(tree, awaited->result);
 	awaited->result = NULL;
 	awaited->end = end;
@@ -147,7 +147,7 @@ awaited_find(const struct tree *tree, const struct segment *segment, const char 
 static void
 look_up_again(struct tree *tree, struct awaited *awaited, bool known_gone)
 {
-	if (!awaited || awaited->phase != AWAITED_LIVES)
+	if (!awaited || awaited->phase != AWAITED_LIVE)
 		return;
 	awaited->known_gone = known_gone;
 	awaited->mark = 0;
@@ -168,7 +168,7 @@ awaited_gone(struct tree *tree, const struct task *task)
 }
 
 void
-awaited_never(struct tree *tree, const struct task *task, const char *why)
+awaited_mark_unstartable(struct tree *tree, const struct task *task, const char *why)
 {
 	struct awaited *awaited = task->awaited ? awaited_find(tree, task->segment, task->token) : NULL;
 
@@ -194,13 +194,13 @@ needs_result(const struct awaited *awaited)
 bool
 awaited_needs(const struct tree *tree, const struct queue *queue, int64_t seg)
 {
-	const struct awaited *const lists[] = { tree->awaited_new, tree->awaited_sought, tree->awaited_ended };
+	const struct awaited *const lists[] = { tree->awaited_new, tree->awaited_reading_result, tree->awaited_ended };
 
 	if (!tree->ready)
 		return true; /* not all conditions have been read */
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
 		for (const struct awaited *awaited = lists[i]; awaited; awaited = awaited->next) {
-			const struct task_id id = awaited_task(awaited->id);
+			const struct task_id id = task_id_from_text(awaited->id);
 
 			if (!strcmp(id.queue, queue->name) && (seg < 0 || id.seg == seg) && needs_result(awaited))
 				return true;

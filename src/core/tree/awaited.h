@@ -19,8 +19,8 @@ struct task;
 
 enum awaited_phase {
 	AWAITED_NEW,
-	AWAITED_LIVES,
-	AWAITED_SOUGHT,
+	AWAITED_LIVE,
+	AWAITED_READING_RESULT,
 	AWAITED_ENDED
 };
 
@@ -39,14 +39,14 @@ struct awaited {
 };
 
 /* Parses a task id such as "default.4.k3v9q7xa2m4t", which must be well-formed. */
-struct task_id awaited_task(const char *id);
+struct task_id task_id_from_text(const char *id);
 /* Register or unregister a dependency condition. The entry of a task exists while at least one condition names it. */
 void awaited_add(struct tree *tree, struct condition_znode *znode);
 void awaited_remove(struct tree *tree, struct condition_znode *znode);
 /* Records that the task has left the tree, so that its result is looked up. */
 void awaited_gone(struct tree *tree, const struct task *task);
 /* Records that the task can never start and will be ended. why is copied to awaited.why. */
-void awaited_never(struct tree *tree, const struct task *task, const char *why);
+void awaited_mark_unstartable(struct tree *tree, const struct task *task, const char *why);
 /* For awaited_lookup.c: change the phase, or record the final state. */
 void awaited_move(struct tree *tree, struct awaited *awaited, enum awaited_phase phase);
 void awaited_ended(struct tree *tree, struct awaited *awaited, enum task_state end);

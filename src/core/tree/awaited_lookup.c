@@ -29,11 +29,11 @@ on_result_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	struct awaited *awaited = read->owner;
 	struct node node = read->node;
 
-	assert(awaited->phase == AWAITED_SOUGHT);
+	assert(awaited->phase == AWAITED_READING_RESULT);
 	assert(awaited->result == read);
 	assert(awaited->looks < (int)(sizeof places / sizeof *places));
 	if (reply->rc != RC_OK && reply->rc != RC_NONODE) {
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	if (reply->rc == RC_OK || ++awaited->looks == sizeof places / sizeof *places) {
@@ -52,7 +52,7 @@ look_up_result(struct tree *tree, struct awaited *awaited, const struct task_id 
 	assert(awaited->phase == AWAITED_NEW);
 	assert(!awaited->result);
 	awaited->looks = 0;
-	awaited_move(tree, awaited, AWAITED_SOUGHT);
+	awaited_move(tree, awaited, AWAITED_READING_RESULT);
 	awaited->result = read_new(tree, REQ_GET, node_of_token(NODE_RESULT, id->queue, id->seg, id->token), REC_RESULT,
 	    false, on_result_read, awaited);
 	awaited->result->late = !awaited->known_gone; /* a new leader may have many of these lookups */
@@ -107,7 +107,7 @@ find_live(const struct segment *segment, const char *token)
 static void
 look_up_task(struct tree *tree, struct awaited *awaited)
 {
-	const struct task_id id = awaited_task(awaited->id);
+	const struct task_id id = task_id_from_text(awaited->id);
 	const struct queue *queue = queue_find(tree, id.queue);
 	const bool queue_exists = queue && !queue->gone && !queue->deleted;
 	const struct segment *segment = queue_exists ? segment_find(queue, id.seg) : NULL;
@@ -120,7 +120,7 @@ look_up_task(struct tree *tree, struct awaited *awaited)
 
 		if (task) {
 			task->awaited = true;
-			awaited_move(tree, awaited, AWAITED_LIVES);
+			awaited_move(tree, awaited, AWAITED_LIVE);
 			return;
 		}
 		if (is_stale(tree->queue_list) ||

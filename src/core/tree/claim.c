@@ -46,7 +46,7 @@ claim_new(struct tree *tree, struct worker *worker, uint64_t n, struct task *tas
 	task_move(tree, task, TASK_CLAIMED);
 	task->aux.claim = claim;
 	worker->unresolved++;
-	round_took(&task->class->round, task->priority, &worker->place);
+	round_add_claim(&task->class->round, task->priority, &worker->place);
 	return claim;
 }
 
@@ -62,12 +62,12 @@ claim_free(struct tree *tree, struct claim *claim)
 	assert(claim->phase != CLAIM_FROZEN || tree->frozen > 0);
 	HASH_DEL(worker->claims, claim);
 	worker->unresolved--;
-	round_released(&task->class->round, task->priority, &worker->place);
+	round_remove_claim(&task->class->round, task->priority, &worker->place);
 	if (claim->phase == CLAIM_HELD)
 		task->seen_ms = tree->now_ms; /* if the task is requeued, its waiting time starts now */
 	if (claim->phase == CLAIM_FROZEN)
 		tree->frozen--;
-	claim_ordered(claim, VERB_RELEASE, false);
+	claim_set_order(claim, VERB_RELEASE, false);
 	task_move(tree, task, TASK_UNREAD);
 	read_free(tree, claim->fetch);
 	task_payload_free(tree, &claim->text);
@@ -107,7 +107,7 @@ claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase)
 }
 
 void
-claim_ordered(struct claim *claim, enum verb verb, bool there)
+claim_set_order(struct claim *claim, enum verb verb, bool there)
 {
 	bool before = claim->orders & 1 << verb;
 
@@ -142,15 +142,15 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	}
 	claim->past = history_new(reply->rc == RC_OK && !reply->bad ? &reply->record.retry : NULL);
 	task->retry_known = true;
-	task->retry_there = reply->rc == RC_OK;
-	claim->retry_create = !task->retry_there;
+	task->retry_exists = reply->rc == RC_OK;
+	claim->retry_create = !task->retry_exists;
 	task->suspect = claim->past->retry.suspect;
 	claim_fetched(tree, claim);
 	tree->place_due = true;
 }
 
 void
-claim_learn(struct tree *tree, struct claim *claim)
+claim_read_retry(struct tree *tree, struct claim *claim)
 {
 	assert(claim->task->phase == TASK_CLAIMED);
 	if (claim->fetch)

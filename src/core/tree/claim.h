@@ -41,12 +41,12 @@ struct claim {
 	struct task_payload text; /* payload of the task, if the revocation ends it */
 	uint8_t fate;
 	/* Facts that leader/revoke.c has learned from failed transactions: */
-	bool retry_create; /* the retry record must be created, although run > 1 */
-	bool retry_set;    /* the retry record already exists, although run is 1 */
-	bool retry_folder; /* the parent znode of the retry record must be created */
-	bool retry_gone;   /* there is no retry record to delete */
-	bool hold_unknown; /* a revocation may have held the task; a segment listing decides */
-	bool task_missing; /* the task's znode was deleted by hand, so delete only the claim */
+	bool retry_create;        /* the retry record must be created, although run > 1 */
+	bool retry_set;           /* the retry record already exists, although run is 1 */
+	bool retry_create_parent; /* the parent znode of the retry record must be created */
+	bool retry_gone;          /* there is no retry record to delete */
+	bool hold_unknown;        /* a revocation may have held the task; a segment listing decides */
+	bool task_missing;        /* the task's znode was deleted by hand, so delete only the claim */
 };
 
 /* Creates claim number n of the worker in phase CLAIM_SENDING, and moves the task to TASK_CLAIMED. */
@@ -61,8 +61,8 @@ int claim_compare_urgency(const void *a, const void *b);
 /* Changes the phase of a claim and updates tree.frozen. */
 void claim_set_phase(struct tree *tree, struct claim *claim, enum claim_phase phase);
 /* Records whether an order with this verb exists for the claim. */
-void claim_ordered(struct claim *claim, enum verb verb, bool there);
+void claim_set_order(struct claim *claim, enum verb verb, bool there);
 /* Starts reading the task's retry record into claim->past. When the reply arrives, a placement round is requested. */
-void claim_learn(struct tree *tree, struct claim *claim);
+void claim_read_retry(struct tree *tree, struct claim *claim);
 /* Frees claim->fetch once its reply has been handled. */
 void claim_fetched(struct tree *tree, struct claim *claim);

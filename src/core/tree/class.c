@@ -18,7 +18,7 @@
 static void
 count_claims(struct tree *tree, struct class *class, void (*count)(struct round_class *, int, struct place_worker *))
 {
-	if (!class->round.claims && count == round_released)
+	if (!class->round.claims && count == round_remove_claim)
 		return;
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next)
 		for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
@@ -29,9 +29,9 @@ count_claims(struct tree *tree, struct class *class, void (*count)(struct round_
 static bool
 apply_placing(struct tree *tree, struct class *class, const struct placing *placing)
 {
-	count_claims(tree, class, round_released);
-	bool known = round_class_known(&class->round, placing);
-	count_claims(tree, class, round_took);
+	count_claims(tree, class, round_remove_claim);
+	bool known = round_class_set_placing(&class->round, placing);
+	count_claims(tree, class, round_add_claim);
 	return known;
 }
 
@@ -68,7 +68,7 @@ on_class_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 		    class->queue->name, (unsigned long long)class->hash, describe_error(reply));
 	class->said = class->said || class->tasks;
 	if (class->tasks)
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }
 
 struct class *

@@ -144,7 +144,7 @@ clock_learn_exact(struct tree *tree, const struct znode_stat *stat)
 }
 
 void
-clock_learn_most(struct tree *tree, struct read *read, const struct zk_reply *reply)
+clock_learn_upper_bound(struct tree *tree, struct read *read, const struct zk_reply *reply)
 {
 	int64_t upper_bound_ms = reply->stat.mtime_ms - read->looked_ms;
 

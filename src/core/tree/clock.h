@@ -41,7 +41,7 @@ void clock_learn(struct tree *tree, const struct znode_stat *stat);
  * Detects a backward jump from the reply to a GET. If the znode has changed, it was written after the previous GET was
  * sent, which gives an upper bound for the server time.
  */
-void clock_learn_most(struct tree *tree, struct read *read, const struct zk_reply *reply);
+void clock_learn_upper_bound(struct tree *tree, struct read *read, const struct zk_reply *reply);
 /* Returns the server time in ms since 1970, or 0 if it is not known. */
 int64_t clock_now(const struct tree *tree);
 /* Like clock_now(), but accepts a forward jump after a minute instead of an hour. Use it for start times. */

@@ -157,7 +157,7 @@ condition_free(struct tree *tree, struct conditions *conditions)
 }
 
 void
-condition_tidy(struct tree *tree, struct conditions *conditions)
+condition_free_if_empty(struct tree *tree, struct conditions *conditions)
 {
 	if (!conditions->znodes && !conditions->out && !conditions->ending && !conditions->settling)
 		condition_free(tree, conditions);
@@ -170,7 +170,7 @@ condition_forget(struct tree *tree, struct conditions *conditions)
 		return;
 	while (conditions->znodes)
 		remove_znode(tree, conditions, &conditions->znodes);
-	condition_tidy(tree, conditions);
+	condition_free_if_empty(tree, conditions);
 }
 
 static struct conditions *
@@ -218,7 +218,7 @@ condition_remove(struct tree *tree, struct segment *segment, const struct node *
 		return;
 	if (*at)
 		remove_znode(tree, conditions, at);
-	condition_tidy(tree, conditions);
+	condition_free_if_empty(tree, conditions);
 }
 
 /* ---- queries ---- */
@@ -246,7 +246,7 @@ condition_pins(const struct task *task)
 }
 
 const char *
-condition_to(const struct task *task)
+condition_bound_worker(const struct task *task)
 {
 	const struct condition *to =
 	    condition_find(task->conditions, condition_pins(task) ? CONDITION_ON : CONDITION_TO);
@@ -339,7 +339,7 @@ condition_all_listed(struct tree *tree, struct segment *segment, const struct zk
 			remove_znode(tree, conditions, at);
 		}
 		if (!conditions->task || !conditions->changed)
-			condition_tidy(tree, conditions);
+			condition_free_if_empty(tree, conditions);
 	}
 }
 

@@ -63,7 +63,7 @@ bool condition_holds(const struct task *task);
 /* Returns whether the task depends on another task. */
 bool condition_blocks(const struct task *task);
 /* Returns the name of the worker that the task is bound to, or NULL. */
-const char *condition_to(const struct task *task);
+const char *condition_bound_worker(const struct task *task);
 /* Returns whether the task is bound to that worker permanently (CONDITION_ON). */
 bool condition_pins(const struct task *task);
 /* Returns the task's future start time on the server clock, or 0 if it may start now or has run before. */
@@ -80,7 +80,7 @@ struct task *condition_next_due(struct tree *tree);
 /* Updates the conditions from a listing of the segment. Call it before creating the listing's new tasks. */
 void condition_all_listed(struct tree *tree, struct segment *segment, const struct zk_reply *reply);
 /* Frees the struct if it has no znodes and no transaction refers to it. */
-void condition_tidy(struct tree *tree, struct conditions *conditions);
+void condition_free_if_empty(struct tree *tree, struct conditions *conditions);
 /* Link a new task to its conditions, or unlink a task that has ended. */
 void condition_task_known(struct task *task);
 void condition_task_ended(struct task *task);

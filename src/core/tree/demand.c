@@ -37,7 +37,7 @@ copy_workers(struct demand *demand, struct arena *arena)
 		copy->closed = false;
 		copy->alone = worker->unresolved == 1 && worker->claims->task->suspect;
 		demand->copies[demand->count++] = copy;
-		if (worker->live == LIVE_THERE && worker->record_known && !worker->gone && !worker->draining &&
+		if (worker->live == LIVE_PRESENT && worker->record_known && !worker->gone && !worker->draining &&
 		    !worker->unfit && worker->refused == RC_OK && copy->load.free > 0)
 			demand->idle[demand->idle_count++] = copy;
 	}
@@ -91,13 +91,13 @@ add_prefetched(struct demand *demand, const struct worker *worker)
 {
 	int64_t free = worker->place.load.slots;
 
-	if (worker->live != LIVE_THERE || worker->place.load.free >= 0)
+	if (worker->live != LIVE_PRESENT || worker->place.load.free >= 0)
 		return;
 	for (const struct claim *claim = worker->claims; claim; claim = claim->hh.next) {
 		const struct task *task = claim->task;
 
 		free -= task->class->round.place.placing.need.slots;
-		if (free < 0 && may_start(task->class) && !condition_to(task))
+		if (free < 0 && may_start(task->class) && !condition_bound_worker(task))
 			add_tasks(demand, task->class, task->priority, false, 1);
 	}
 }

@@ -52,7 +52,7 @@ on_record_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 	} else {
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: job %s waits, because its record cannot be read: %s",
 		    job->queue->name, job->token, reply->rc == RC_OK ? "it is not valid" : rc_word(reply->rc));
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	job_changed(tree, job);
 }

@@ -14,7 +14,7 @@
 #include "core/model/numbers.h"
 #include "core/tree/task.h"
 
-enum job_standing {
+enum job_status {
 	JOB_UNREAD,
 	JOB_SUBMITTING, /* the job's record is still ephemeral */
 	JOB_ACCEPTED,
@@ -62,7 +62,7 @@ struct job {
 	struct job *prev, *next; /* tree.jobs_due */
 	bool due;
 	struct read *read; /* read of the job's record */
-	enum job_standing standing;
+	enum job_status standing;
 	struct rec_job record; /* as last read or written */
 	struct task *entry;    /* NULL = not seen yet, or ended */
 	int64_t started_ms;    /* as in struct rec_job */

@@ -56,7 +56,7 @@ read_requests(const struct task *entry, bool *open, int *limit)
 	for (const struct request_item *asked = entry->asked; asked; asked = asked->later) {
 		const struct rec_request *wanted = &asked->request->wanted;
 
-		if (asked->stage == ASKED_OVER)
+		if (asked->stage == ITEM_COMPLETE)
 			continue;
 		if (wanted->hold > 0 || wanted->start_at_ms > 0 || wanted->wrong)
 			*open = false;
@@ -247,7 +247,7 @@ end_entry(struct tree *tree, struct job *job)
 {
 	const struct request_item *first = request_queue_first(job->entry);
 
-	if (!first || !first->request->wanted.cancel || first->stage == ASKED_OVER)
+	if (!first || !first->request->wanted.cancel || first->stage == ITEM_COMPLETE)
 		task_end(tree, job->entry, final_state(job), NULL);
 	else if (first->standing)
 		request_queue_add_first(job->entry);

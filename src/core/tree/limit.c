@@ -63,7 +63,7 @@ on_limit_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 	plan_note(tree->plan, NOTE_WARNING, "limit %s: ignored: %s; the values in the tasks apply", limit->name,
 	    describe_error(reply));
 	if (reply->rc != RC_OK)
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }
 
 static struct limit_set *
@@ -87,7 +87,7 @@ on_limits_listed(struct tree *tree, struct read *read, const struct zk_reply *re
 		/* The parent znode is missing or unreadable. Do not block assignment; retry later. */
 		tree->limits_listed = true;
 		tree->place_due = true;
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	HASH_ITER (hh, tree->limits, limit, next)

@@ -93,7 +93,7 @@ inspect_conditions(struct tree *tree, struct segment *segment)
 		if (!task && (task = segment_by_token(segment, conditions->token)))
 			condition_task_known(task);
 		conditions->changed = false;
-		condition_tidy(tree, conditions);
+		condition_free_if_empty(tree, conditions);
 		if (task && (task->phase == TASK_WAITING || task->phase == TASK_DELAYED || task_is_parked(task)))
 			task_proceed(tree, task);
 	}
@@ -192,7 +192,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: segment %u cannot be listed: %s", queue->name,
 		    segment->seg, rc_word(reply->rc));
 		queue->broken = reply->rc; /* other queues must not wait for this one */
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 		return;
 	}
 	segment_names_of(&names, &tree->plan->arena, reply);
@@ -216,7 +216,7 @@ on_retries_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	for (uint32_t i = 0; i < segment->task_count; i++)
 		if (segment->tasks[i]->phase == TASK_UNREAD) {
 			segment->tasks[i]->retry_known = true;
-			segment->tasks[i]->retry_there = false;
+			segment->tasks[i]->retry_exists = false;
 		}
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		struct task *task = reply->children[i].kind == NODE_RETRY

@@ -25,8 +25,8 @@
 struct worker *
 match_worker(const struct tree *tree, const char *name)
 {
-	for (struct worker *worker = worker_named(tree, name); worker; worker = worker->namesake)
-		if (worker->live == LIVE_THERE && worker->reported && worker->record_known && !worker->gone)
+	for (struct worker *worker = worker_find_by_name(tree, name); worker; worker = worker->namesake)
+		if (worker->live == LIVE_PRESENT && worker->reported && worker->record_known && !worker->gone)
 			return worker;
 	return NULL;
 }
@@ -50,7 +50,7 @@ has_suspect(struct tree *tree, const struct worker *worker)
 	if (worker->unresolved != 1)
 		return false;
 	if (lost_is_suspect(claim->run - 1) && !claim->task->retry_known) {
-		claim_learn(tree, claim);
+		claim_read_retry(tree, claim);
 		return true;
 	}
 	return claim->task->suspect;
@@ -68,7 +68,7 @@ match_inspect(struct tree *tree, struct worker *worker)
 	 * The capabilities of a worker are unknown if it is lost or its record belongs to another incarnation. A worker
 	 * without a report is closed or unfit instead.
 	 */
-	place->lost = worker->live == LIVE_MISSING || (worker->live == LIVE_THERE && !worker->record_known);
+	place->lost = worker->live == LIVE_MISSING || (worker->live == LIVE_PRESENT && !worker->record_known);
 	place->closed = !takes_tasks(tree, worker);
 }
 
@@ -78,7 +78,7 @@ pick_task(struct tree *tree, struct worker *worker, struct task *task)
 {
 	assert(tree->workers_ready); /* otherwise the task might have a claim that has not been read */
 	assert(task->phase == TASK_WAITING || task->phase == TASK_BOUND);
-	assert(task->retry_known && !request_queue_left(task));
+	assert(task->retry_known && !request_queue_pending(task));
 	assert(task->class->round.known && round_class_open(&task->class->round));
 	assert(worker->live != LIVE_MISSING && takes_tasks(tree, worker));
 	assert(worker->picked_count < MULTI_TASKS_MAX);
@@ -160,7 +160,7 @@ is_on_other_worker(const struct task *task, const struct worker *to)
 
 	if (!claim)
 		return task->phase == TASK_READING || task->phase == TASK_UNREAD;
-	return claim->phase == CLAIM_HELD && claim->worker != to && claim->worker->live == LIVE_THERE &&
+	return claim->phase == CLAIM_HELD && claim->worker != to && claim->worker->live == LIVE_PRESENT &&
 	    !claim->worker->unsettled;
 }
 
@@ -204,7 +204,7 @@ add_bound(struct tree *tree, const struct conditions *conditions)
 	    condition_holds(task) || condition_blocks(task) || !round_class_open(&task->class->round) ||
 	    !task->class->round.known)
 		return;
-	struct worker *to = match_worker(tree, condition_to(task));
+	struct worker *to = match_worker(tree, condition_bound_worker(task));
 	const bool drains = conditions->pinned && condition_find(conditions, CONDITION_DRAIN);
 	if (!to || (task->phase != TASK_BOUND && !is_on_other_worker(task, to)))
 		return;

@@ -71,13 +71,13 @@ exclude_workers(struct observer *observer)
 		worker->unfit |= worker_excluded(&observer->tree, worker) != NULL;
 }
 
-static const struct rec_known *
+static const struct rec_leader_fact *
 copy_known(struct arena *arena, const struct rec_candidate *record)
 {
-	struct rec_known *list = arena_alloc(arena, ((size_t)record->known_count + 1) * sizeof *list);
+	struct rec_leader_fact *list = arena_alloc(arena, ((size_t)record->known_count + 1) * sizeof *list);
 
 	for (int i = 0; i < record->known_count; i++)
-		list[i] = (struct rec_known){ arena_string(arena, record->known[i].of), record->known[i].as,
+		list[i] = (struct rec_leader_fact){ arena_string(arena, record->known[i].of), record->known[i].as,
 			arena_string(arena, record->known[i].text) };
 	return list;
 }
@@ -228,7 +228,7 @@ is_partial(const struct tree *tree)
 static struct task *
 task_named(const struct tree *tree, const char *text)
 {
-	const struct task_id id = awaited_task(text);
+	const struct task_id id = task_id_from_text(text);
 	const struct queue *queue = queue_find(tree, id.queue);
 	const struct segment *segment = queue ? segment_find(queue, id.seg) : NULL;
 
@@ -243,16 +243,16 @@ reserve_as_leader(struct tree *tree)
 
 	round->reserved_count = 0;
 	for (int i = 0; i < tree->leads.known_count && round->reserved_count < RESERVED_MAX; i++) {
-		const struct rec_known *known = &tree->leads.known[i];
+		const struct rec_leader_fact *known = &tree->leads.known[i];
 		const struct task *task = known->as >= KNOWN_RESERVED ? task_named(tree, known->text) : NULL;
-		const struct worker *worker = task ? worker_keyed(tree, known->of) : NULL;
+		const struct worker *worker = task ? worker_find_by_key(tree, known->of) : NULL;
 
 		if (worker)
 			round->reserved[round->reserved_count++] =
 			    (struct round_reserved){ .line = &task->class->round.lines[task->suspect],
 				    .priority = task->priority,
 				    .worker = &worker->place,
-				    .hurried = known->as == KNOWN_CLEARED,
+				    .hurried = known->as == KNOWN_PREEMPTING,
 				    .seg = task->segment->seg,
 				    .seq = task->seq };
 	}

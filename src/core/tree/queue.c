@@ -34,7 +34,7 @@ set_defaults(struct queue *queue)
 	queue->retain_bytes = RETAIN_BYTES;
 	queue->round.limit = 0;
 	queue->round.weight = 1;
-	queue->round.policy = POLICY_UNSAID;
+	queue->round.policy = POLICY_UNSET;
 	queue->hooks = NULL;
 	arena_free(&queue->hooks_arena);
 }
@@ -80,7 +80,7 @@ forget_contents(struct tree *tree, struct queue *queue)
 void
 queue_forget(struct tree *tree, struct queue *queue)
 {
-	assert(queue->to_bury);
+	assert(queue->needs_cleanup);
 	forget_contents(tree, queue);
 	queue->tail = queue->tail_data = NULL;
 	queue->strays = queue->unproven = NULL;
@@ -143,7 +143,7 @@ set_pause_end(struct tree *tree, struct queue *queue, const struct rec_queue *re
 static bool
 apply_deletion(struct queue *queue, const struct rec_queue *record)
 {
-	queue->to_bury = record->deleted && !queue->deleted;
+	queue->needs_cleanup = record->deleted && !queue->deleted;
 	queue->deleting = record->deleting || record->deleted;
 	queue->delete_force = record->deleted || (record->deleting && record->delete_force);
 	if (record->deleted && !queue->deleted)
@@ -168,7 +168,7 @@ handle_config_denied(struct tree *tree, struct queue *queue, enum rc rc)
 		plan_note(tree->plan, NOTE_WARNING,
 		    "queue %s: its record cannot be read: %s; none of its tasks is assigned", queue->name, rc_word(rc));
 	queue->config_read = false;
-	read_want_at(tree, queue->config, tree->now_ms + CLASS_PAUSE_MS);
+	read_want_at(tree, queue->config, tree->now_ms + REREAD_DELAY_MS);
 }
 
 static void
@@ -193,8 +193,8 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		queue->ours = true;
 		queue->records_read++;
 		queue->config_version = reply->stat.version;
-		queue->to_revive = queue->deleted && !record->deleted;
-		if (queue->to_revive || !read_same(tree, read, reply) || apply_deletion(queue, record))
+		queue->needs_reload = queue->deleted && !record->deleted;
+		if (queue->needs_reload || !read_same(tree, read, reply) || apply_deletion(queue, record))
 			return;
 		if (reply->stat.mzxid != queue->config_mzxid)
 			set_pause_end(tree, queue, record, reply->stat.mtime_ms);
@@ -215,7 +215,7 @@ on_config_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 			    reply->rc == RC_OK ? "not a configuration record" : rc_word(reply->rc));
 		queue->ours = false;
 		if (reply->rc != RC_OK)
-			read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+			read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	if (queue->config_read && paused != queue->paused)
 		plan_note(tree->plan, NOTICE, "queue %s: %s", queue->name, queue->paused ? "paused" : "resumed");
@@ -287,7 +287,7 @@ report_broken(struct tree *tree, struct queue *queue, struct read *read, enum rc
 		plan_note(tree->plan, NOTE_WARNING, "queue %s: its segments cannot be listed: %s; it is ignored",
 		    queue->name, rc_word(rc));
 	queue->broken = rc;
-	read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+	read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 }
 
 static bool
@@ -318,7 +318,7 @@ apply_segments(struct tree *tree, struct queue *queue, const uint32_t *numbers, 
 	for (uint32_t i = 0; i < count && numbers[i] <= queue->tail_seg; i++) {
 		segment = segment_of(tree, queue, numbers[i]);
 		if (segment->gone) {
-			read_remade(tree, queue->name);
+			read_queue_recreated(tree, queue->name);
 			return;
 		}
 		segment->in_tree = true;
@@ -357,7 +357,7 @@ on_tail_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		report_broken(tree, queue, read, reply->rc);
 		return;
 	}
-	queue->told_full = !reply->bad && reply->record.tail.full;
+	queue->marked_full = !reply->bad && reply->record.tail.full;
 	if (read->sent <= queue->unproven_mark || !numbers)
 		return; /* requested before the listing; a newer reply will follow */
 	uint32_t tail = numbers[count - 1];
@@ -463,7 +463,7 @@ queue_revive(struct tree *tree, struct queue *queue)
 	assert(queue->deleted);
 	assert(queue->config);
 	queue->config_read = queue->tail_read = queue->ready = queue->gone = queue->deleted = queue->deleting =
-	    queue->delete_force = queue->burying = queue->to_bury = queue->to_revive = false;
+	    queue->delete_force = queue->burying = queue->needs_cleanup = queue->needs_reload = false;
 	queue->config->czxid = 0;
 	if (queue->tail)
 		queue->tail->czxid = 0;
@@ -476,7 +476,7 @@ mark_listed(struct tree *tree, struct queue *queue)
 {
 	queue->listed = true;
 	if (queue->gone && !queue->deleted)
-		read_remade(tree, queue->name);
+		read_queue_recreated(tree, queue->name);
 	else if (queue->gone)
 		queue_revive(tree, queue);
 	else if (!queue->deleted)

@@ -33,10 +33,10 @@ struct queue {
 	const struct hooks *hooks; /* in hooks_arena; NULL = none */
 	struct arena hooks_arena;
 	bool deleting, delete_force;
-	bool to_bury;   /* the record is marked as deleted, but the contents are still in memory */
-	bool deleted;   /* queue_forget() has discarded the contents */
-	bool to_revive; /* a deleted queue has been created again */
-	uint32_t next;  /* if deleted: the first segment number of a later queue with this name */
+	bool needs_cleanup; /* the record is marked as deleted, but the contents are still in memory */
+	bool deleted;       /* queue_forget() has discarded the contents */
+	bool needs_reload;  /* a deleted queue has been created again */
+	uint32_t next;      /* if deleted: the first segment number of a later queue with this name */
 	/* Segments: */
 	struct read *tail;      /* listing of tasks/ */
 	struct read *tail_data; /* data of tasks/, which names the tail segment */
@@ -64,9 +64,9 @@ struct queue {
 		int64_t slots;  /* thousandths */
 	} demand;               /* private to demand.c */
 	/* Samples for estimating the use of server memory (size.h): */
-	int64_t inbox_bytes; /* total size of the inbox_looked sampled inbox tasks */
-	uint32_t inbox_looked;
-	bool told_full; /* the tail record marks the queue as full */
+	int64_t inbox_bytes; /* total size of the inbox_sampled sampled inbox tasks */
+	uint32_t inbox_sampled;
+	bool marked_full; /* the tail record marks the queue as full */
 	/*
 	 * The transaction that marks the queue as deleted is pending, or its outcome is unknown. No other work on the
 	 * queue may start.

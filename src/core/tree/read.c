@@ -12,7 +12,7 @@
 
 struct read *
 read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
-    read_got *got, void *owner)
+    read_callback *got, void *owner)
 {
 	struct read *read = xcalloc(1, sizeof *read);
 
@@ -117,7 +117,7 @@ read_want(struct tree *tree, struct read *read)
 
 struct read *
 read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind, bool watch,
-    read_got *got, void *owner)
+    read_callback *got, void *owner)
 {
 	struct read *read = read_new(tree, kind, node, record_kind, watch, got, owner);
 
@@ -220,7 +220,7 @@ read_reply(struct tree *tree, const struct zk_reply *reply)
 	if (read->kind == REQ_LIST && !tree->once)
 		read->not_before_ms = tree->now_ms + list_pause_ms(reply->child_count);
 	if (read->kind == REQ_GET && reply->rc == RC_OK)
-		clock_learn_most(tree, read, reply);
+		clock_learn_upper_bound(tree, read, reply);
 	read->answered = read->sent;
 	set_denied(tree, read, reply->rc == RC_NOAUTH || (reply->rc == RC_UNTRUSTED && read->node.kind == NODE_QUEUE));
 	read->got(tree, read, reply);
@@ -246,7 +246,7 @@ read_denied(struct tree *tree, const char *what)
 }
 
 void
-read_remade(struct tree *tree, const char *queue)
+read_queue_recreated(struct tree *tree, const char *queue)
 {
 	read_abandon(tree,
 	    arena_printf(&tree->plan->arena,
@@ -261,6 +261,6 @@ read_same(struct tree *tree, struct read *read, const struct zk_reply *reply)
 	assert(reply->rc == RC_OK);
 	read->czxid = reply->stat.czxid;
 	if (!same)
-		read_remade(tree, read->node.queue);
+		read_queue_recreated(tree, read->node.queue);
 	return same;
 }

@@ -14,7 +14,7 @@
 #define LATE_READS_MAX 16       /* limit for low-priority reads, of which a new leader may have thousands */
 
 /* Callback for a conclusive reply, which may be an error. The callback may free the read. */
-typedef void read_got(struct tree *tree, struct read *read, const struct zk_reply *reply);
+typedef void read_callback(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 struct read {
 	uint64_t id;
@@ -34,16 +34,16 @@ struct read {
 	enum record_kind record_kind;
 	bool watch;
 	const char *must; /* if not NULL, the read is essential, and NOAUTH calls read_denied() with this text */
-	read_got *got;
+	read_callback *got;
 	void *owner;
 };
 
 /* Creates a read without sending it. node.text is copied. */
 struct read *read_new(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
-    bool watch, read_got *got, void *owner);
+    bool watch, read_callback *got, void *owner);
 /* Like read_new(), followed by read_want(). */
 struct read *read_start(struct tree *tree, enum zk_request_kind kind, struct node node, enum record_kind record_kind,
-    bool watch, read_got *got, void *owner);
+    bool watch, read_callback *got, void *owner);
 void read_free(struct tree *tree, struct read *read);
 void read_free_all(struct tree *tree);
 /* Requests one more read at the end of this step, even if an earlier request is in flight. read may be NULL. */
@@ -62,13 +62,13 @@ void read_run(struct tree *tree);
 void read_reply(struct tree *tree, const struct zk_reply *reply);
 /*
  * Returns whether the reply is from the same znode as earlier replies. If the znode was deleted and recreated, old
- * names and numbers may have been reused, so the function also calls read_remade().
+ * names and numbers may have been reused, so the function also calls read_queue_recreated().
  */
 bool read_same(struct tree *tree, struct read *read, const struct zk_reply *reply);
 
 /* Discards the known state, which must be read again in a new session. why must live as long as the plan. */
 void read_abandon(struct tree *tree, const char *why);
 /* Calls read_abandon() because a part of the queue was deleted by hand and created again. */
-void read_remade(struct tree *tree, const char *queue);
+void read_queue_recreated(struct tree *tree, const char *queue);
 /* Calls read_abandon() because a permission is missing. what names the denied action, such as "list the queues". */
 void read_denied(struct tree *tree, const char *what);

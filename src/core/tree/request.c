@@ -27,7 +27,7 @@ request_node(const struct request *request)
 /* ---- freeing requests ---- */
 
 void
-request_forget_text(struct tree *tree, struct request_item *asked)
+request_free_payload(struct tree *tree, struct request_item *asked)
 {
 	if (asked->text)
 		task_payload_free(tree, asked->text);
@@ -40,9 +40,9 @@ set_stage(struct request_item *asked, enum stage stage)
 {
 	int *unfound = &asked->request->queue->requests.unfound;
 
-	*unfound -= asked->stage == ASKED_TAIL || asked->stage == ASKED_LIST;
+	*unfound -= asked->stage == ITEM_AWAITS_TAIL || asked->stage == ITEM_AWAITS_LISTING;
 	asked->stage = stage;
-	*unfound += asked->stage == ASKED_TAIL || asked->stage == ASKED_LIST;
+	*unfound += asked->stage == ITEM_AWAITS_TAIL || asked->stage == ITEM_AWAITS_LISTING;
 	assert(*unfound >= 0);
 }
 
@@ -54,9 +54,9 @@ free_items(struct tree *tree, struct request *request)
 		struct task *task = asked->task;
 
 		assert(!asked->out);
-		if (asked->stage != ASKED_OVER) {
-			set_stage(asked, ASKED_TASK);
-			request_queue_over(asked);
+		if (asked->stage != ITEM_COMPLETE) {
+			set_stage(asked, ITEM_ATTACHED);
+			request_queue_complete(asked);
 		}
 		request_queue_detach(asked);
 		if (task)
@@ -114,7 +114,7 @@ abandon_reads(struct tree *tree, struct request *request)
 {
 	for (int i = 0; i < request->count; i++) {
 		request->asked[i].out = false;
-		request_forget_text(tree, &request->asked[i]);
+		request_free_payload(tree, &request->asked[i]);
 	}
 	request_free(tree, request);
 }
@@ -144,24 +144,24 @@ find_task(struct tree *tree, struct request_item *asked)
 	struct segment *segment = segment_find(queue, asked->request->key.seg);
 	struct task *task = segment && !segment->gone ? segment_by_token(segment, asked->token) : NULL;
 
-	assert(!asked->task && asked->stage != ASKED_OVER);
+	assert(!asked->task && asked->stage != ITEM_COMPLETE);
 	assert(queue->tail);
 	if (task) {
-		set_stage(asked, ASKED_TASK);
+		set_stage(asked, ITEM_ATTACHED);
 		request_queue_attach(asked, task);
 		if (task->is_job && task->job)
 			job_changed(tree, task->job);
 		/* The task must not be assigned while its request is queued; task_proceed() returns to the request. */
 		if (task->phase == TASK_WAITING)
 			task_move(tree, task, TASK_UNREAD);
-		if (asked->stage != ASKED_OVER) /* a later request may already have superseded the item */
+		if (asked->stage != ITEM_COMPLETE) /* a later request may already have superseded the item */
 			request_queue_add(asked);
 	} else if (segment && !segment->gone && segment->list) {
-		set_stage(asked, ASKED_LIST);
+		set_stage(asked, ITEM_AWAITS_LISTING);
 		asked->mark = segment->list->sent;
 		read_want(tree, segment->list);
 	} else {
-		set_stage(asked, ASKED_TAIL);
+		set_stage(asked, ITEM_AWAITS_TAIL);
 		asked->mark = queue->tail->sent;
 		/* otherwise the segment is deliberately not read, and no listing would help */
 		if (!segment || !queue->partial)
@@ -178,9 +178,9 @@ recheck(struct tree *tree, struct request *request)
 
 	for (int i = 0; i < request->count; i++) {
 		struct request_item *asked = &request->asked[i];
-		const bool in_list = asked->stage == ASKED_LIST;
+		const bool in_list = asked->stage == ITEM_AWAITS_LISTING;
 
-		if (!in_list && asked->stage != ASKED_TAIL)
+		if (!in_list && asked->stage != ITEM_AWAITS_TAIL)
 			continue;
 		const struct read *segment_list = segment ? segment->list : NULL;
 		const struct read *listing = in_list ? segment_list : queue->tail;
@@ -188,8 +188,8 @@ recheck(struct tree *tree, struct request *request)
 		if (segment && !segment->gone && (!in_list || segment_by_token(segment, asked->token))) {
 			find_task(tree, asked);
 		} else if (decided || (in_list && segment->gone)) {
-			set_stage(asked, ASKED_TASK);
-			request_queue_over(asked);
+			set_stage(asked, ITEM_ATTACHED);
+			request_queue_complete(asked);
 		}
 	}
 }
@@ -248,7 +248,7 @@ store_request(struct tree *tree, struct request *request, const struct rec_reque
 		struct request_item *asked = &request->asked[i];
 
 		*asked = (struct request_item){
-			.request = request, .stage = ASKED_TASK, .token = arena_string(&request->arena, token)
+			.request = request, .stage = ITEM_ATTACHED, .token = arena_string(&request->arena, token)
 		};
 		find_task(tree, asked);
 	}
@@ -292,7 +292,7 @@ on_request_read(struct tree *tree, struct read *read, const struct zk_reply *rep
 			plan_note(tree->plan, NOTE_WARNING, "queue %s: request %u.%s cannot be read: %s",
 			    request->queue->name, request->key.seg, request->key.token, rc_word(reply->rc));
 		request->said = true;
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	mark_known(tree, request);
 }
@@ -355,7 +355,7 @@ on_requests_listed(struct tree *tree, struct read *read, const struct zk_reply *
 		else
 			plan_note(tree->plan, NOTE_WARNING, "queue %s: its requests cannot be listed: %s", queue->name,
 			    rc_word(reply->rc));
-		read_want_at(tree, read, tree->now_ms + CLASS_PAUSE_MS);
+		read_want_at(tree, read, tree->now_ms + REREAD_DELAY_MS);
 	}
 	HASH_ITER (hh, requests->all, request, next)
 		request->in_tree = reply->rc != RC_OK && reply->rc != RC_NONODE;

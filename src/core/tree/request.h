@@ -17,10 +17,10 @@
 #include "core/util/arena.h"
 
 enum stage {
-	ASKED_TAIL, /* the segment is unknown: waiting for a listing of tasks/ */
-	ASKED_LIST, /* the task is unknown: waiting for a listing of the segment */
-	ASKED_TASK, /* the task is known */
-	ASKED_OVER, /* the request was applied, or the task has ended */
+	ITEM_AWAITS_TAIL,    /* the segment is unknown: waiting for a listing of tasks/ */
+	ITEM_AWAITS_LISTING, /* the task is unknown: waiting for a listing of the segment */
+	ITEM_ATTACHED,       /* the task is known */
+	ITEM_COMPLETE,       /* the request was applied, or the task has ended */
 };
 
 /* The part of a request that concerns one task. */
@@ -33,7 +33,7 @@ struct request_item {
 	enum stage stage;
 	uint32_t mark; /* only a listing with a higher send count is conclusive */
 	bool due;      /* in requests.due, for the leader to process */
-	bool standing; /* blocked until something else happens; see request_queue_stand() */
+	bool standing; /* blocked until something else happens; see request_queue_block() */
 	bool out;      /* a read or transaction for this item is pending */
 	bool ordered;  /* the worker has been ordered to send the signal or to change the time limit */
 	bool changed;  /* the priority and time limit have been applied, or cannot be */
@@ -57,7 +57,7 @@ struct request {
 	struct rec_request wanted;
 	char max_running[12];       /* wanted.max_running as the text of a condition */
 	struct request_item *asked; /* array with one item per task */
-	int count, left;            /* left: items that are not in ASKED_OVER */
+	int count, left;            /* left: items that are not in ITEM_COMPLETE */
 	int standing;               /* items that wait for a worker to return the task, or for an earlier request */
 	int out;                    /* items with a pending read or transaction */
 	int written;                /* number of tasks that the znode currently names */
@@ -110,7 +110,7 @@ void request_notify(struct tree *tree, struct queue *queue, const struct node *n
 struct node request_node(const struct request *request);
 /* Frees a request that has been deleted or is complete, and lets its tasks proceed. */
 void request_free(struct tree *tree, struct request *request);
-void request_forget_text(struct tree *tree, struct request_item *asked);
+void request_free_payload(struct tree *tree, struct request_item *asked);
 /*
  * Marks a request as unread and reads it again. Use this if the znode may have been deleted and recreated with the same
  * name and version; the leader does not act on it until the reply arrives.

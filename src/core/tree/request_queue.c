@@ -53,7 +53,7 @@ request_queue_remove(struct request_item *asked)
 }
 
 void
-request_queue_stand(struct request_item *asked)
+request_queue_block(struct request_item *asked)
 {
 	request_queue_remove(asked);
 	set_standing(asked, true);
@@ -90,8 +90,8 @@ request_queue_attach(struct request_item *asked, struct task *task)
 	asked->task = task;
 	for (struct request_item *earlier = task->asked; earlier; earlier = earlier->later)
 		for (struct request_item *later = earlier->later; later; later = later->later)
-			if (earlier->stage != ASKED_OVER && !earlier->out && replaces(later, earlier))
-				request_queue_over(earlier);
+			if (earlier->stage != ITEM_COMPLETE && !earlier->out && replaces(later, earlier))
+				request_queue_complete(earlier);
 }
 
 void
@@ -108,13 +108,13 @@ request_queue_detach(struct request_item *asked)
 }
 
 void
-request_queue_over(struct request_item *asked)
+request_queue_complete(struct request_item *asked)
 {
-	assert(asked->stage != ASKED_OVER);
+	assert(asked->stage != ITEM_COMPLETE);
 	assert(asked->request->left > 0);
 	request_queue_remove(asked);
 	set_standing(asked, false);
-	asked->stage = ASKED_OVER;
+	asked->stage = ITEM_COMPLETE;
 	asked->request->left--;
 	request_queue_touch(asked->request);
 }
@@ -147,7 +147,7 @@ request_queue_first(const struct task *task)
 	struct request_item *first = task->asked;
 
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->wanted.cancel && asked->stage != ASKED_OVER)
+		if (asked->request->wanted.cancel && asked->stage != ITEM_COMPLETE)
 			return asked;
 	for (struct request_item *asked = task->asked; asked && asked->later && awaits_return(asked);
 	     asked = asked->later)
@@ -157,11 +157,11 @@ request_queue_first(const struct task *task)
 }
 
 bool
-request_queue_left(const struct task *task)
+request_queue_pending(const struct task *task)
 {
 	const struct request_item *asked = task->asked;
 
-	while (asked && asked->stage == ASKED_OVER)
+	while (asked && asked->stage == ITEM_COMPLETE)
 		asked = asked->later;
 	return asked != NULL;
 }
@@ -171,9 +171,9 @@ request_queue_add_first(struct task *task)
 {
 	struct request_item *asked = request_queue_first(task);
 
-	if (asked && asked->stage != ASKED_OVER)
+	if (asked && asked->stage != ITEM_COMPLETE)
 		request_queue_add(asked);
-	return request_queue_left(task);
+	return request_queue_pending(task);
 }
 
 void
@@ -182,8 +182,8 @@ request_queue_ended(struct task *task)
 	while (task->asked) {
 		struct request_item *asked = task->asked;
 
-		if (asked->stage != ASKED_OVER)
-			request_queue_over(asked);
+		if (asked->stage != ITEM_COMPLETE)
+			request_queue_complete(asked);
 		request_queue_detach(asked);
 	}
 }
@@ -205,7 +205,7 @@ own_request(const struct task *task)
 		.left = 1,
 		.wanted = REQUEST_NOTHING };
 	strcpy(request->key.token, task->token);
-	*asked = (struct request_item){ .request = request, .token = request->key.token, .stage = ASKED_TASK };
+	*asked = (struct request_item){ .request = request, .token = request->key.token, .stage = ITEM_ATTACHED };
 	DL_APPEND2(request->queue->requests.own, request, own_prev, own_next);
 	return request;
 }
@@ -216,7 +216,7 @@ request_queue_hold(struct task *task, const struct rec_retry *retry, int32_t ver
 	assert(retry->hold);
 	assert(task->phase == TASK_READING);
 	for (struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->past && asked->stage != ASKED_OVER)
+		if (asked->request->past && asked->stage != ITEM_COMPLETE)
 			return; /* a hold is already pending */
 	struct request *request = own_request(task);
 	request->past = history_new(retry);
@@ -232,7 +232,7 @@ request_queue_end(struct task *task, enum task_state state, const char *reason)
 	if (task->segment->queue->requests.over)
 		return;
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->own && asked->request->wanted.cancel && asked->stage != ASKED_OVER)
+		if (asked->request->own && asked->request->wanted.cancel && asked->stage != ITEM_COMPLETE)
 			return; /* an end is already pending */
 	struct request *request = own_request(task);
 	request->end = state;

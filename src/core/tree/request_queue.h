@@ -13,7 +13,7 @@ struct task;
 void request_queue_add(struct request_item *asked);
 void request_queue_remove(struct request_item *asked);
 /* Marks the item as blocked until a worker returns the task or an earlier request is complete. */
-void request_queue_stand(struct request_item *asked);
+void request_queue_block(struct request_item *asked);
 /* Queues a request whose items have changed, so that the leader checks whether it is complete. */
 void request_queue_touch(struct request *request);
 /* Attaches the item to its task, in order of creation. Earlier items that a later one supersedes are completed. */
@@ -24,14 +24,14 @@ void request_queue_detach(struct request_item *asked);
  * Marks the item as complete, whether it was applied or cannot be. Later requests for the task still wait until this
  * request is deleted; otherwise a new leader would apply it again and undo them.
  */
-void request_queue_over(struct request_item *asked);
+void request_queue_complete(struct request_item *asked);
 /*
  * Returns the task's item to process next, which may already be complete, or NULL if there is none. A cancellation goes
  * first, and the others in request order, except that a hold that waits for the worker blocks nothing.
  */
 struct request_item *request_queue_first(const struct task *task);
 /* Returns whether the task has an incomplete item. */
-bool request_queue_left(const struct task *task);
+bool request_queue_pending(const struct task *task);
 /* Makes the task's first item due. Returns whether the task has an incomplete item. */
 bool request_queue_add_first(struct task *task);
 /* Completes and detaches all items of a task that has ended. */

@@ -30,7 +30,7 @@ struct closing {
 	bool under_way;
 	bool done_missing, dead_missing, retry_missing, keep_dead;
 	int32_t done_version; /* version of done/<seg> when its results were listed */
-	bool stuck_said;
+	bool stuck_logged;
 	struct read *results;
 	struct read *samples[SAMPLES_MAX];
 	int sample_count, samples_left, samples_ok;
@@ -50,11 +50,11 @@ struct segment {
 	bool listed, retries_listed, final;
 	bool relisted; /* a new listing has arrived; request_run() must check again */
 	bool gone;
-	bool in_tree;         /* present in the listing of tasks/ that is being processed */
-	bool counted;         /* counted in queue->unread */
-	uint32_t unused_mark; /* only a listing with a higher send count proves that a class is unused */
-	int64_t retry_bytes;  /* server memory used by the retry records of the tasks */
-	int64_t looked_bytes; /* total size of the "looked" sampled tasks that hold their own payload (size.h) */
+	bool in_tree;          /* present in the listing of tasks/ that is being processed */
+	bool counted;          /* counted in queue->unread */
+	uint32_t unused_mark;  /* only a listing with a higher send count proves that a class is unused */
+	int64_t retry_bytes;   /* server memory used by the retry records of the tasks */
+	int64_t sampled_bytes; /* total size of the "looked" sampled tasks that hold their own payload (size.h) */
 	uint32_t looked;
 	uint32_t doubts;     /* number of tasks in TASK_DOUBT */
 	struct task **tasks; /* sorted by segment_order() */

@@ -25,13 +25,13 @@ on_sampled(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		return;
 	tree->size_changed = true;
 	if (reply->node.kind == NODE_INBOX_TASK) {
-		queue->inbox_looked++;
+		queue->inbox_sampled++;
 		queue->inbox_bytes += reply->stat.length;
 	} else if (segment && reply->node.kind == NODE_BATCH) {
 		segment_batch_size(segment, reply->node.batch, reply->stat.length);
 	} else if (segment) {
 		segment->looked++;
-		segment->looked_bytes += reply->stat.length;
+		segment->sampled_bytes += reply->stat.length;
 	}
 }
 

@@ -51,7 +51,7 @@ task_retry_node(const struct task *task)
 }
 
 const char *
-task_words(struct tree *tree, const struct task *task)
+task_id_text(struct tree *tree, const struct task *task)
 {
 	return arena_printf(&tree->plan->arena, "%s.%u.%s", task->segment->queue->name, task->segment->seg,
 	    task->token);
@@ -100,7 +100,7 @@ count_task(struct tree *tree, struct task *task, int more)
 		assert(more > 0 || (queue->waiting > 0 && tree->waiting >= queue->waiting));
 		queue->waiting += (uint32_t)more;
 		tree->waiting += (uint64_t)more;
-		round_waits(&tree->round, &task->class->round, task->priority, more);
+		round_add_waiting(&tree->round, &task->class->round, task->priority, more);
 		break;
 	case TASK_DELAYED:
 		assert(more > 0 || queue->delayed > 0);
@@ -163,7 +163,7 @@ leave_phase(struct tree *tree, struct task *task)
 void
 task_move(struct tree *tree, struct task *task, enum phase phase)
 {
-	assert(phase != TASK_WAITING || (task->retry_known && !request_queue_left(task)));
+	assert(phase != TASK_WAITING || (task->retry_known && !request_queue_pending(task)));
 	assert(phase != TASK_WAITING || !task->segment->gone);
 	assert(phase != TASK_DELAYED || task_is_early(tree, task));
 	leave_phase(tree, task);
@@ -297,7 +297,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 
 	assert(task->phase == TASK_READING && task->aux.fetch == read);
 	if (reply->rc == RC_OK) {
-		task->retry_there = tree->size_changed = true;
+		task->retry_exists = tree->size_changed = true;
 		segment_retry_size(task, reply->stat.length);
 		if (task->back && !reply->bad)
 			count_returned(task->segment->queue, &reply->record.retry, task->runs + 1);
@@ -309,7 +309,7 @@ on_retry_read(struct tree *tree, struct read *read, const struct zk_reply *reply
 			read_delay(tree, task, &reply->record.retry, reply->stat.mtime_ms);
 		}
 	} else if (reply->rc == RC_NONODE) {
-		task->retry_there = task->suspect = false;
+		task->retry_exists = task->suspect = false;
 		task->runs = 0;
 		segment_retry_size(task, 0);
 	} else {
@@ -435,7 +435,7 @@ task_proceed(struct tree *tree, struct task *task)
 		plan_wake(tree->plan, task->seen_ms);
 	} else if (job_phase != TASK_UNREAD) {
 		task_move(tree, task, job_phase);
-	} else if (condition_to(task)) {
+	} else if (condition_bound_worker(task)) {
 		park_task(tree, task, TASK_BOUND);
 	} else {
 		task_move(tree, task, TASK_WAITING);
@@ -452,7 +452,7 @@ task_is_parked(const struct task *task)
 void
 task_check_requests(struct tree *tree, struct task *task)
 {
-	tree->place_due |= condition_to(task) != NULL;
+	tree->place_due |= condition_bound_worker(task) != NULL;
 	if (!request_queue_add_first(task) && (task->phase == TASK_UNREAD || task_is_parked(task)))
 		task_proceed(tree, task);
 }
@@ -506,14 +506,14 @@ task_quarantine(struct tree *tree, struct task *task, const char *why)
 	assert(task->phase != TASK_CLAIMED);
 	task_move(tree, task, TASK_QUARANTINED);
 	quarantine_begin(tree);
-	if (!task->quarantine_said)
-		plan_note(tree->plan, NOTE_WARNING, "task %s: quarantined: %s", task_words(tree, task),
+	if (!task->quarantine_logged)
+		plan_note(tree->plan, NOTE_WARNING, "task %s: quarantined: %s", task_id_text(tree, task),
 		    why ? why : "it cannot be read");
-	task->quarantine_said = true;
+	task->quarantine_logged = true;
 }
 
 void
-task_try_again(struct tree *tree, struct queue *queue)
+task_retry_quarantined(struct tree *tree, struct queue *queue)
 {
 	struct segment *segment, *next;
 

@@ -51,17 +51,17 @@ struct task {
 	uint16_t retry_size; /* server memory used by the retry record */
 	uint8_t priority;
 	uint8_t phase;
-	bool retry_known : 1; /* runs, suspect and the delay match the retry record */
-	bool retry_there : 1; /* a retry record exists; valid if retry_known */
+	bool retry_known : 1;  /* runs, suspect and the delay match the retry record */
+	bool retry_exists : 1; /* a retry record exists; valid if retry_known */
 	bool suspect : 1;
-	bool back : 1;            /* just returned by a worker; the attempt is counted when the record is read */
-	bool whole : 1;           /* as in struct task_name */
-	bool is_job : 1;          /* the entry task of a job */
-	bool admitted : 1;        /* counts against the limit of its job */
-	bool failing : 1;         /* a member that the leader is ending as failed; counted in job.failing */
-	bool quarantine_said : 1; /* the quarantine has been logged */
-	bool awaited : 1;         /* other tasks depend on this one (awaited.h) */
-	bool aged : 1;            /* the creation time has been requested (age.h) */
+	bool back : 1;              /* just returned by a worker; the attempt is counted when the record is read */
+	bool whole : 1;             /* as in struct task_name */
+	bool is_job : 1;            /* the entry task of a job */
+	bool admitted : 1;          /* counts against the limit of its job */
+	bool failing : 1;           /* a member that the leader is ending as failed; counted in job.failing */
+	bool quarantine_logged : 1; /* the quarantine has been logged */
+	bool awaited : 1;           /* other tasks depend on this one (awaited.h) */
+	bool aged : 1;              /* the creation time has been requested (age.h) */
 	char token[TOKEN_MAX + 1];
 	struct request_item *asked;    /* list of the requests for this task (request_queue.h) */
 	struct conditions *conditions; /* start conditions; NULL = none */
@@ -108,10 +108,10 @@ void task_doubt(struct tree *tree, struct task *task);
 void task_quarantine(struct tree *tree, struct task *task, const char *why);
 
 /* Retries all quarantined tasks of the queue. */
-void task_try_again(struct tree *tree, struct queue *queue);
+void task_retry_quarantined(struct tree *tree, struct queue *queue);
 
 struct task_name task_name_of(const struct task *task);
 struct node task_node(const struct task *task);
 struct node task_retry_node(const struct task *task);
 /* Returns the task's id as text, such as "render.4.k3v9q7xa2m4t", in the plan's arena. */
-const char *task_words(struct tree *tree, const struct task *task);
+const char *task_id_text(struct tree *tree, const struct task *task);

@@ -74,7 +74,7 @@ keep_payload(struct tree *tree, struct task_payload *text, enum rc rc, const str
 		    on_job_data_read, text);
 		return;
 	}
-	if (rc == RC_NONODE || !text->task->retry_there) {
+	if (rc == RC_NONODE || !text->task->retry_exists) {
 		notify_owner(tree, text);
 		return;
 	}

@@ -38,7 +38,7 @@ tree_start(struct tree *tree)
 	tree->worker_list->must = "list the assignment znodes of workers";
 	tree->queue_list->must = "list the queues";
 	read_want(tree, tree->worker_list);
-	tree->look_ms = tree->now_ms + RIGHTS_MS;
+	tree->look_ms = tree->now_ms + PERMISSION_POLL_MS;
 }
 
 /* Starts reading the queues once all workers have been read. */
@@ -128,7 +128,7 @@ tree_notify(struct tree *tree, const struct node *node)
 	case NODE_ASSIGN:
 		read_want(tree, tree->worker_list);
 		break;
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 	case NODE_LIVE:
 	case NODE_WORKER:
 	case NODE_DRAIN_WORKER:
@@ -161,7 +161,7 @@ check_permissions(struct tree *tree)
 	if (tree->once)
 		return;
 	if (tree->now_ms >= tree->look_ms) {
-		tree->look_ms = tree->now_ms + RIGHTS_MS;
+		tree->look_ms = tree->now_ms + PERMISSION_POLL_MS;
 		read_want(tree, tree->worker_list);
 		if (tree->workers_ready)
 			read_want(tree, tree->queue_list);

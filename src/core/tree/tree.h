@@ -27,12 +27,12 @@
 #include "core/util/alloc.h"
 #include "core/util/histogram.h"
 
-#define RETRY_PAUSE_MS 1000  /* delay before a request that failed unexpectedly is retried */
-#define CLASS_PAUSE_MS 10000 /* delay before an unreadable znode is read again */
+#define RETRY_PAUSE_MS 1000   /* delay before a request that failed unexpectedly is retried */
+#define REREAD_DELAY_MS 10000 /* delay before an unreadable znode is read again */
 /*
  * Polling interval for lost permissions. ZooKeeper sends no watch events to a client that may no longer read a znode.
  */
-#define RIGHTS_MS 10000
+#define PERMISSION_POLL_MS 10000
 
 struct limit_set;
 struct awaited;
@@ -80,7 +80,7 @@ struct tree {
 	struct conditions *moves;  /* list of tasks that are to move to a worker (condition.h) */
 	struct conditions *pinned; /* list of tasks that may run on only one worker */
 	struct awaited *awaited;   /* hash by id of the tasks that others depend on */
-	struct awaited *awaited_new, *awaited_sought, *awaited_ended; /* awaited tasks by phase */
+	struct awaited *awaited_new, *awaited_reading_result, *awaited_ended; /* awaited tasks by phase */
 	struct conditions *unsettled; /* list of conditions whose dependencies must be re-evaluated */
 	struct job *jobs_due;         /* list of jobs that have changed (job.h) */
 	uint32_t job_count;
@@ -95,7 +95,7 @@ struct tree {
 	bool queues_listed, limits_listed;
 	bool ready; /* the initial read was completed, at ready_ms */
 	int64_t ready_ms;
-	int64_t look_ms; /* time of the next permission check (RIGHTS_MS) */
+	int64_t look_ms; /* time of the next permission check (PERMISSION_POLL_MS) */
 	/* Changes that the leader has yet to act on: */
 	struct segment *changed; /* list; see segment_changed() */
 	bool place_due;          /* tasks or workers have changed, so a placement round is due */
@@ -108,7 +108,7 @@ struct tree {
 	bool aged;              /* a task has waited longer than was known */
 	bool job_recall_due;    /* a job needs some of its assigned members to be recalled */
 	bool no_queue;          /* the tree has no queue at all */
-	enum node_kind missing; /* a top-level znode that was found missing; NODE_STRANGER = none */
+	enum node_kind missing; /* a top-level znode that was found missing; NODE_FOREIGN = none */
 	const char *over;       /* if not NULL, why the state is invalid and must be reread in a new session */
 	bool refused;           /* "over" names an action for which permission was denied */
 	/* The state of the current leader: */
@@ -117,7 +117,7 @@ struct tree {
 		bool reading; /* the leader is still reading the tree, and assigns nothing */
 		int max_rate; /* maximum number of assignments per second; 0 = no limit */
 		/* Facts that the leader has published: worker_excluded(), unreadable_reported() and reservations. */
-		const struct rec_known *known;
+		const struct rec_leader_fact *known;
 		int known_count;
 	} leads;
 	/* Placement, and the reasons for which tasks wait: */

@@ -14,7 +14,7 @@ struct tree;
 
 /* Returns a description of the part of the queue that this client was denied, or NULL if there is none. */
 const char *unreadable_part(const struct tree *tree, const struct queue *queue);
-/* Returns the leader's description of what it cannot read for a name as in rec_known.of, or NULL. */
+/* Returns the leader's description of what it cannot read for a name as in rec_leader_fact.of, or NULL. */
 const char *unreadable_reported(const struct tree *tree, const char *name);
 /* Like unreadable_reported(), for the whole tree or the task's queue, segment or id, whichever is reported. */
 const char *unreadable_of_task(const struct tree *tree, const struct task *task);

@@ -83,7 +83,7 @@ nearest_reason(const struct tree *tree, const struct place_kind *kind)
 static int64_t
 room_for(const struct place_class *class, const struct place_worker *worker)
 {
-	return class->placing.need.slots + (place_may_wait(class) ? 0 : worker->ahead);
+	return class->placing.need.slots + (place_may_prefetch(class) ? 0 : worker->ahead);
 }
 
 /*
@@ -96,7 +96,7 @@ add_next(struct tree *tree, struct class *class, int priority)
 	const struct place_kind kind = { &class->round.place, priority, false };
 
 	assert(class->round.known);
-	round_survey(&tree->round, &class->round);
+	round_count_spread(&tree->round, &class->round);
 	for (struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const struct place_worker *place = &worker->place;
 		const bool reserved =
@@ -158,7 +158,7 @@ is_outranked(struct tree *tree, const struct class *class, const struct place_ki
 		return false;
 	assert(kind->priority < PRIORITY_MAX);
 	find_next(tree);
-	round_survey(&tree->round, &class->round);
+	round_count_spread(&tree->round, &class->round);
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
 		const int64_t room = room_for(kind->class, &worker->place);
 
@@ -198,7 +198,7 @@ find_reason(struct tree *tree, struct class *class, int priority, bool suspect)
 
 	if (!class->round.known)
 		return class_reason(class);
-	round_survey(&tree->round, &class->round);
+	round_count_spread(&tree->round, &class->round);
 	const enum reason reason = reason_or_limit(tree, class, nearest_reason(tree, &kind));
 	return reason == REASON_NO_SLOT && is_outranked(tree, class, &kind) ? REASON_PRIORITY : reason;
 }
@@ -233,7 +233,7 @@ find_booked(const struct round *round, const struct task *task)
 static enum reason
 bound_reason(struct tree *tree, const struct task *task)
 {
-	struct worker *to = match_worker(tree, condition_to(task));
+	struct worker *to = match_worker(tree, condition_bound_worker(task));
 	struct round_class *class = &task->class->round;
 	const struct place_kind kind = { &class->place, task->priority, task->suspect };
 
@@ -243,7 +243,7 @@ bound_reason(struct tree *tree, const struct task *task)
 	if (!to)
 		return REASON_NO_WORKER;
 	const struct round_bound *booked = find_booked(&tree->round, task);
-	round_survey(&tree->round, class);
+	round_count_spread(&tree->round, class);
 	if (booked)
 		place_release(&to->place, kind.class, task->priority);
 	const enum reason reason = reason_at_worker(tree, &kind, to);
@@ -256,7 +256,7 @@ static bool
 is_cancelled(const struct task *task)
 {
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->request->wanted.cancel && !asked->request->own && asked->stage != ASKED_OVER)
+		if (asked->request->wanted.cancel && !asked->request->own && asked->stage != ITEM_COMPLETE)
 			return true;
 	if (task->job && !task->is_job && job_stops(task) && task->job->stop.state == STATE_CANCELLED)
 		return true;
@@ -275,7 +275,7 @@ static bool
 is_held(const struct task *task)
 {
 	for (const struct request_item *asked = task->asked; asked; asked = asked->later)
-		if (asked->stage != ASKED_OVER && (asked->request->past || asked->request->wanted.wrong))
+		if (asked->stage != ITEM_COMPLETE && (asked->request->past || asked->request->wanted.wrong))
 			return true;
 	return condition_holds(task);
 }
@@ -321,7 +321,7 @@ claimed_reason(const struct tree *tree, const struct task *task)
 
 	assert(task->phase == TASK_CLAIMED);
 	if (waiting_is_next(task))
-		return tree->leads.max_rate && !condition_to(task) ? REASON_RATE : REASON_READY;
+		return tree->leads.max_rate && !condition_bound_worker(task) ? REASON_RATE : REASON_READY;
 	return claim->worker->live == LIVE_MISSING ? REASON_WORKER_LOST : REASON_NONE;
 }
 
@@ -363,7 +363,7 @@ waiting_reason(struct tree *tree, const struct task *task)
 		return REASON_UNREADABLE;
 	if (queue->paused && !task->class->round.place.placing.hook)
 		return REASON_QUEUE_PAUSED;
-	if (request_queue_left(task))
+	if (request_queue_pending(task))
 		return REASON_READY; /* the leader applies a request for the task first */
 	switch ((enum phase)task->phase) {
 	case TASK_CLAIMED:

@@ -54,7 +54,7 @@ worker_reports_unstarted(const struct claim *claim)
 }
 
 struct worker *
-worker_named(const struct tree *tree, const char *name)
+worker_find_by_name(const struct tree *tree, const char *name)
 {
 	struct worker *worker;
 
@@ -66,7 +66,7 @@ worker_named(const struct tree *tree, const char *name)
 static void
 index_name(struct tree *tree, struct worker *worker, bool add)
 {
-	struct worker *first = worker_named(tree, worker->name);
+	struct worker *first = worker_find_by_name(tree, worker->name);
 
 	if (first)
 		HASH_DELETE(by_name, tree->workers_by_name, first);
@@ -174,7 +174,7 @@ worker_settle(struct tree *tree, struct worker *worker)
 void
 worker_reread(struct tree *tree, struct worker *worker)
 {
-	worker->sight_stale = true;
+	worker->lost_version_stale = true;
 	read_want(tree, worker->report);
 }
 
@@ -197,7 +197,7 @@ adopt_claim(struct tree *tree, struct worker *worker, const struct node *node)
 		return;
 	if (task->phase == TASK_CLAIMED || task->phase == TASK_ENDING) {
 		plan_note(tree->plan, NOTE_ERROR, "task %s: has a second claim, %llu of worker %s; it is ignored",
-		    task_words(tree, task), (unsigned long long)node->n, worker->name);
+		    task_id_text(tree, task), (unsigned long long)node->n, worker->name);
 		return;
 	}
 	struct claim *claim = claim_new(tree, worker, node->n, task, node->run, node->fence);
@@ -261,7 +261,7 @@ orders_listed(struct worker *worker, const struct zk_reply *reply)
 			continue;
 		struct claim *claim = claim_numbered(worker, node->n);
 		if (claim) {
-			claim_ordered(claim, node->verb, true);
+			claim_set_order(claim, node->verb, true);
 			continue;
 		}
 		worker->strays = xreallocarray(worker->strays, (size_t)worker->stray_count + 1, sizeof *worker->strays);
@@ -273,13 +273,13 @@ orders_listed(struct worker *worker, const struct zk_reply *reply)
 static void
 handle_denied(struct tree *tree, struct worker *worker)
 {
-	if (worker->listed && !worker->bad_said) {
+	if (worker->listed && !worker->error_logged) {
 		plan_note(tree->plan, NOTE_WARNING, "worker %s: its claims can no longer be listed: not allowed",
 		    worker->name);
-		worker->bad_said = true;
+		worker->error_logged = true;
 	}
 	worker->closed = !worker->listed;
-	read_want_at(tree, worker->list, tree->now_ms + CLASS_PAUSE_MS);
+	read_want_at(tree, worker->list, tree->now_ms + REREAD_DELAY_MS);
 }
 
 static void
@@ -311,7 +311,7 @@ on_listed(struct tree *tree, struct read *read, const struct zk_reply *reply)
 			worker->r_listed = reply->children[i].r;
 		else if (reply->children[i].kind == NODE_CLAIM)
 			znode_listed(tree, worker, &reply->children[i]);
-		else if (reply->children[i].kind == NODE_STRANGER && !worker->listed)
+		else if (reply->children[i].kind == NODE_FOREIGN && !worker->listed)
 			plan_note(tree->plan, NOTE_WARNING,
 			    "worker %s: ignoring '%s' in its assignment znode, which is not a claim", worker->name,
 			    reply->children[i].text);
@@ -347,7 +347,7 @@ static bool
 update_capacity(struct worker *worker, const struct rec_report *report, bool future)
 {
 	struct place_worker *place = &worker->place;
-	int64_t ahead = (report->ahead < AHEAD_MAX ? report->ahead : AHEAD_MAX) * UNIT;
+	int64_t ahead = (report->ahead < PREFETCH_MAX ? report->ahead : PREFETCH_MAX) * UNIT;
 	bool unfit = report->unfit || report->disk_full || future;
 	bool changed = worker->slots != report->slots || place->ahead != ahead ||
 	    worker->draining != report->draining || worker->unfit != unfit;
@@ -426,7 +426,7 @@ apply_report(struct tree *tree, struct worker *worker, const struct rec_report *
 static void
 avoid_worker(struct task *task, const struct worker *worker)
 {
-	if (!task->class->round.known || place_may_wait(&task->class->round.place))
+	if (!task->class->round.known || place_may_prefetch(&task->class->round.place))
 		return;
 	free(task->avoid);
 	task->avoid = xstrdup(worker->name);
@@ -469,7 +469,7 @@ resolve_claim(struct tree *tree, struct claim *claim, const struct rec_report *r
 		task_gone(tree, task);
 }
 
-static const struct rec_known *
+static const struct rec_leader_fact *
 find_excluded(const struct tree *tree, const struct worker *worker)
 {
 	for (int i = 0; i < tree->leads.known_count; i++)
@@ -481,7 +481,7 @@ find_excluded(const struct tree *tree, const struct worker *worker)
 const char *
 worker_excluded(const struct tree *tree, const struct worker *worker)
 {
-	const struct rec_known *excluded = find_excluded(tree, worker);
+	const struct rec_leader_fact *excluded = find_excluded(tree, worker);
 
 	return excluded ? excluded->text : NULL;
 }
@@ -489,7 +489,7 @@ worker_excluded(const struct tree *tree, const struct worker *worker)
 static void
 end_reported_claims(struct tree *tree, struct worker *worker)
 {
-	const struct rec_known *excluded = find_excluded(tree, worker);
+	const struct rec_leader_fact *excluded = find_excluded(tree, worker);
 	struct rec_report report = report_view(worker);
 	bool jumped = worker->returned_total - worker->returned_base > (uint64_t)worker->returned_count;
 	bool skipped = false;
@@ -562,8 +562,8 @@ on_live_read(struct tree *tree, struct read *read, const struct zk_reply *reply)
 		if (worker->read_once && worker->live == LIVE_MISSING)
 			plan_note(tree->plan, NOTICE, "worker %s: reconnected, registration %u", worker->name,
 			    worker->r);
-		worker->live = LIVE_THERE;
-		worker->loss_seen = worker->lost_said = false;
+		worker->live = LIVE_PRESENT;
+		worker->loss_seen = worker->loss_logged = false;
 		tree->place_due = true;
 		if (!worker->record_known)
 			read_want(tree, worker->record);
@@ -579,13 +579,13 @@ worker_missing(struct tree *tree, struct worker *worker)
 {
 	worker->live = LIVE_MISSING;
 	worker->loss_seen = false;
-	worker->sight_mark = worker->report->sent;
+	worker->loss_mark = worker->report->sent;
 	for (struct claim *claim = worker->claims; claim; claim = claim->hh.next)
 		claim->started = STARTED_UNKNOWN; /* the claim may have been marked since it was last read */
-	if (worker->read_once && !worker->lost_said) {
+	if (worker->read_once && !worker->loss_logged) {
 		plan_note(tree->plan, worker->unresolved ? NOTE_WARNING : NOTICE,
 		    "worker %s: its ZooKeeper session has ended, %u claims", worker->name, worker->unresolved);
-		worker->lost_said = true;
+		worker->loss_logged = true;
 	}
 	read_want(tree, worker->report);
 }
@@ -604,10 +604,10 @@ watch_live(struct tree *tree, struct worker *worker, uint32_t r)
 static void
 handle_bad_report(struct tree *tree, struct worker *worker, const struct zk_reply *reply)
 {
-	if (!worker->bad_said)
+	if (!worker->error_logged)
 		plan_note(tree->plan, NOTE_ERROR, "worker %s: its report cannot be read: %s; it gets no tasks",
 		    worker->name, reply->rc == RC_OK ? "not a report" : rc_word(reply->rc));
-	worker->bad_said = true;
+	worker->error_logged = true;
 	worker->unfit = true;
 	worker->read_once = true;
 	if (!worker->live_read && worker->r_listed)
@@ -638,15 +638,15 @@ on_report_read(struct tree *tree, struct read *read, const struct zk_reply *repl
 		handle_bad_report(tree, worker, reply);
 		return;
 	}
-	worker->bad_said = false;
+	worker->error_logged = false;
 	apply_report(tree, worker, report, reply->stat.mtime_ms);
 	worker->version = reply->stat.version;
-	worker->sight_stale = false;
+	worker->lost_version_stale = false;
 	worker->reported = true;
 	if (report->r != worker->r || !worker->live_read) {
 		watch_live(tree, worker, report->r);
 		worker->loss_seen = false;
-	} else if (worker->live == LIVE_MISSING && (worker->loss_seen || read->sent > worker->sight_mark)) {
+	} else if (worker->live == LIVE_MISSING && (worker->loss_seen || read->sent > worker->loss_mark)) {
 		if (!worker->loss_seen)
 			worker->lost_since_ms = tree->now_ms;
 		worker->loss_seen = true;
@@ -721,7 +721,7 @@ new_worker(struct tree *tree, const struct node *node)
 	struct worker *worker = xcalloc(1, sizeof *worker + tree->worker_rules_size);
 	struct lost_numbers *lost;
 
-	assert(node->kind == NODE_FOLDER);
+	assert(node->kind == NODE_ASSIGNMENT);
 	worker->rules = (void *)(worker + 1);
 	strcpy(worker->name, node->worker);
 	strcpy(worker->inc, node->inc);
@@ -742,7 +742,7 @@ new_worker(struct tree *tree, const struct node *node)
 }
 
 struct worker *
-worker_keyed(const struct tree *tree, const char *key)
+worker_find_by_key(const struct tree *tree, const char *key)
 {
 	struct worker *worker;
 
@@ -756,7 +756,7 @@ find_worker(struct tree *tree, const struct node *node)
 	char key[sizeof((struct worker *)0)->key];
 
 	snprintf(key, sizeof key, "%s.%s", node->worker, node->inc);
-	return worker_keyed(tree, key);
+	return worker_find_by_key(tree, key);
 }
 
 void
@@ -779,7 +779,7 @@ worker_all_listed(struct tree *tree, struct read *read, const struct zk_reply *r
 	for (int i = 0; i < reply->child_count; i++) {
 		struct node node = reply->children[i];
 
-		if (node.kind != NODE_FOLDER)
+		if (node.kind != NODE_ASSIGNMENT)
 			continue;
 		worker = find_worker(tree, &node);
 		if (!worker)
@@ -799,15 +799,15 @@ worker_notify(struct tree *tree, const struct node *node)
 	struct worker *worker;
 
 	if (node->kind == NODE_WORKER || node->kind == NODE_DRAIN_WORKER) {
-		for (worker = worker_named(tree, node->worker); worker; worker = worker->namesake)
+		for (worker = worker_find_by_name(tree, node->worker); worker; worker = worker->namesake)
 			read_want(tree, node->kind == NODE_WORKER ? worker->record : worker->drain);
 		return;
 	}
-	assert(node->kind == NODE_FOLDER || node->kind == NODE_LIVE);
+	assert(node->kind == NODE_ASSIGNMENT || node->kind == NODE_LIVE);
 	worker = find_worker(tree, node);
 	if (!worker)
 		return;
-	if (node->kind == NODE_FOLDER)
+	if (node->kind == NODE_ASSIGNMENT)
 		read_want(tree, worker->report);
 	else if (node->r == worker->r)
 		read_want(tree, worker->live_read);

@@ -16,7 +16,7 @@ struct worker_rules;
 
 enum live {
 	LIVE_UNREAD,
-	LIVE_THERE,
+	LIVE_PRESENT,
 	LIVE_MISSING
 };
 
@@ -33,7 +33,7 @@ struct worker {
 	bool listed, reported;             /* the listing and the report have each been read at least once */
 	bool read_once;                    /* the initial read is complete */
 	bool closed;                       /* permission to list the claims is denied, and they were never listed */
-	bool record_read, bad_said, gone;
+	bool record_read, error_logged, gone;
 	/* From the report: */
 	int32_t version;
 	int64_t lost_after_ms;
@@ -59,12 +59,12 @@ struct worker {
 	int tally_count;
 	/* The session: */
 	enum live live;
-	bool loss_seen;   /* the report was reread, at lost_version, after the live znode was found missing */
-	bool sight_stale; /* a transaction failed on lost_version, so the report must be reread */
+	bool loss_seen;          /* the report was reread, at lost_version, after the live znode was found missing */
+	bool lost_version_stale; /* a transaction failed on lost_version, so the report must be reread */
 	int32_t lost_version;
 	int64_t lost_since_ms;
-	uint32_t sight_mark; /* report->sent when live- was found missing */
-	bool lost_said;
+	uint32_t loss_mark; /* report->sent when live- was found missing */
+	bool loss_logged;
 	/* From the record: */
 	bool record_known; /* the record has been read and belongs to this incarnation */
 	char (*queues)[QUEUE_NAME_MAX + 1];
@@ -114,7 +114,7 @@ void worker_notify(struct tree *tree, const struct node *node);
  * Resolves the unknown outcome of a transaction on the worker's claims, by rereading the listing and then the report.
  */
 void worker_settle(struct tree *tree, struct worker *worker);
-/* ZooKeeper has refused lost_version. Sets sight_stale until the report has been read again. */
+/* ZooKeeper has refused lost_version. Sets lost_version_stale until the report has been read again. */
 void worker_reread(struct tree *tree, struct worker *worker);
 /*
  * Drops the reference of a completed transaction, and ends the claims that were reported as resolved meanwhile. Frees
@@ -122,9 +122,9 @@ void worker_reread(struct tree *tree, struct worker *worker);
  */
 void worker_release(struct tree *tree, struct worker *worker);
 /* Returns an incarnation of the worker with this name, or NULL. worker.namesake links the others. */
-struct worker *worker_named(const struct tree *tree, const char *name);
+struct worker *worker_find_by_name(const struct tree *tree, const char *name);
 /* Returns the worker with the key "<worker>.<inc>", or NULL. */
-struct worker *worker_keyed(const struct tree *tree, const char *key);
+struct worker *worker_find_by_key(const struct tree *tree, const char *key);
 /*
  * For observers: returns the reason that the leader has published for giving the worker no tasks, or NULL. The leader
  * publishes only reasons that the worker's own znodes do not show.

@@ -152,7 +152,8 @@ capacity_suffices(const struct worker *worker, const struct need *need)
 {
 	const struct amounts none = { 0 };
 
-	if (need->slots > (int64_t)worker->self.slots * UNIT || need_misses(need, &worker->self.resources, &none))
+	if (need->slots > (int64_t)worker->self.slots * UNIT ||
+	    need_missing_resource(need, &worker->self.resources, &none))
 		return false;
 	for (int i = 0; i < need->resources.count; i++) {
 		const struct stock *stock = units_of(worker, need->resources.list[i].name);
@@ -167,7 +168,7 @@ static bool
 fits_in_total(const struct worker *worker, const struct need *need, const struct need *taken)
 {
 	return taken->slots + need->slots <= (int64_t)worker->self.slots * UNIT &&
-	    !need_misses(need, &worker->self.resources, &taken->resources);
+	    !need_missing_resource(need, &worker->self.resources, &taken->resources);
 }
 
 bool

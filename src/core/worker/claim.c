@@ -57,7 +57,7 @@ claim_add(struct worker *worker, const struct node *node, enum claim_state state
 	claim->seen_ms = worker->now_ms;
 	claim->state = state;
 	claim->has_retry = node->run > 1;
-	claim->retry = node->run > 1 ? READ_NOT : READ_HAVE;
+	claim->retry = node->run > 1 ? READ_NOT : READ_COMPLETE;
 	memmove(claims->list + place + 1, claims->list + place,
 	    (size_t)(claims->count - 1 - place) * sizeof(struct claim *));
 	claims->list[place] = claim;

@@ -44,11 +44,11 @@ enum leave {
 
 /* Why a claim is returned to the leader (LEAVE_RETURN). */
 enum return_reason {
-	BACK_UNUSED,  /* the task did not run, so nothing is recorded */
-	BACK_STOPPED, /* the worker stopped it or could not start it; no retry is used up */
-	BACK_FAILED,  /* the attempt failed, and is retried */
-	BACK_SNOOZED, /* the task asked to run again later */
-	BACK_RESTART, /* the task is a service, which is always restarted */
+	RETURN_UNUSED,  /* the task did not run, so nothing is recorded */
+	RETURN_STOPPED, /* the worker stopped it or could not start it; no retry is used up */
+	RETURN_FAILED,  /* the attempt failed, and is retried */
+	RETURN_SNOOZED, /* the task asked to run again later */
+	RETURN_RESTART, /* the task is a service, which is always restarted */
 };
 
 struct claim {
@@ -102,7 +102,7 @@ struct claim {
 	bool decided;            /* outcome_leave() has set leave, back and delay_ms */
 	enum return_reason back; /* for LEAVE_RETURN: why the claim is returned */
 	int64_t delay_ms;        /* for LEAVE_RETURN: minimum delay before the next attempt */
-	uint32_t backoff;        /* for BACK_RESTART: the backoff level for the retry record */
+	uint32_t backoff;        /* for RETURN_RESTART: the backoff level for the retry record */
 	bool hold;               /* for LEAVE_RETURN: the leader must hold the task */
 	int children;            /* foreign child znodes of the task whose deletion is in flight */
 	bool children_stay;      /* some of those children could not be deleted */
@@ -199,7 +199,7 @@ void pause_begin(struct worker *worker, uint64_t n); /* handles EV_RUNNER_PAUSED
 void pause_drive(struct worker *worker);
 
 /* ---- progress.c ---- */
-void progress_received(struct worker *worker, const struct ev_progress *progress); /* handles EV_RUNNER_SAID */
+void progress_received(struct worker *worker, const struct ev_progress *progress); /* handles EV_RUNNER_PROGRESS */
 void progress_drive(struct worker *worker);
 void progress_reply(struct worker *worker, const struct zk_reply *reply);
 

@@ -81,7 +81,7 @@ on_claims_listed(struct worker *worker, const struct zk_reply *reply)
 		return;
 	}
 	report_write(worker, &record.report, &worker->resolved);
-	add_set(plan, multi, node_dir(worker->name, worker->inc), worker->folder.version, &record);
+	add_set(plan, multi, node_assignment(worker->name, worker->inc), worker->folder.version, &record);
 	plan_note(plan, NOTE_INFO, "worker %s: returning %d tasks that were assigned during shutdown", worker->name,
 	    count);
 }
@@ -98,7 +98,7 @@ deregister_reply(struct worker *worker, const struct zk_reply *reply)
 		if (worker->stop.idle)
 			add_delete(worker->plan, plan_multi(worker->plan, "forget", TAG_FORGET, 0),
 			    node_of_worker(NODE_ROSTER_WORKER, worker->name), ANY_VERSION);
-		plan_list(worker->plan, TAG_LEFT_LIST, 0, node_dir(worker->name, worker->inc), false);
+		plan_list(worker->plan, TAG_LEFT_LIST, 0, node_assignment(worker->name, worker->inc), false);
 	} else if (reply->tag == TAG_LEFT_LIST) {
 		on_claims_listed(worker, reply);
 	} else if (reply->tag != TAG_FORGET) {

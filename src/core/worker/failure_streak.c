@@ -54,7 +54,7 @@ record_success(struct worker *worker, struct cached_class *class, int64_t run_ms
 		streak->worst = inconclusive ? streak->worst + 1 : streak->failed;
 	streak->failed = streak->ignored = 0;
 	streak->pause_ms = 0;
-	streak->well_ms = worker->now_ms;
+	streak->last_success_ms = worker->now_ms;
 	if (streak->worst && ++streak->well % DECAY_SUCCESSES == 0)
 		streak->worst /= 2;
 }
@@ -120,7 +120,7 @@ failure_streak_ended(struct worker *worker, const struct claim *claim)
 	bool known = is_failing(claim->class);
 	claim->class->streak.run_ms = run_ms;
 	record_failure(worker, claim->class);
-	return known || claim->class->streak.run_ms >= AHEAD_WORK_MS;
+	return known || claim->class->streak.run_ms >= PREFETCH_WORK_MS;
 }
 
 /*
@@ -147,7 +147,7 @@ failure_streak_may_start(struct worker *worker, const struct claim *wanted)
 	int unsettled = 0;
 
 	if (payload_of(wanted)->noop || is_failing(class) ||
-	    (streak->well_ms && worker->now_ms < streak->well_ms + TRUST_MS))
+	    (streak->last_success_ms && worker->now_ms < streak->last_success_ms + TRUST_MS))
 		return true;
 	for (int i = 0; i < worker->claims.count; i++) {
 		const struct claim *claim = worker->claims.list[i];

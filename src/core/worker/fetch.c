@@ -16,15 +16,15 @@
 bool
 fetch_done(const struct claim *claim)
 {
-	return claim->payload == READ_HAVE && claim->retry == READ_HAVE && claim->class &&
-	    claim->class->reading == READ_HAVE;
+	return claim->payload == READ_COMPLETE && claim->retry == READ_COMPLETE && claim->class &&
+	    claim->class->reading == READ_COMPLETE;
 }
 
 static bool
 lacks_shared(const struct claim *claim)
 {
-	return claim->state == CLAIM_SEEN && claim->payload == READ_HAVE && payload_of(claim)->job_files &&
-	    (!claim->shared || claim->shared->reading != READ_HAVE);
+	return claim->state == CLAIM_SEEN && claim->payload == READ_COMPLETE && payload_of(claim)->job_files &&
+	    (!claim->shared || claim->shared->reading != READ_COMPLETE);
 }
 
 /* The script and the sent files of a job are read once for all of its members. */
@@ -37,7 +37,7 @@ read_shared(struct worker *worker, struct claim *claim)
 	struct batch *shared = payload_shared(worker, claim, job);
 	if (shared->reading != READ_NOT)
 		return;
-	shared->reading = READ_ASKED;
+	shared->reading = READ_PENDING;
 	worker->reading.busy++;
 	plan_get(worker->plan, TAG_BATCH, shared->id, node_job(NODE_JOB_DATA, shared->queue, job), REC_JOB_DATA, false);
 }
@@ -119,7 +119,7 @@ read_class(struct worker *worker, struct claim *claim)
 	uint64_t index = 0;
 	while (worker->classes.list[index] != claim->class)
 		index++;
-	claim->class->reading = READ_ASKED;
+	claim->class->reading = READ_PENDING;
 	worker->reading.busy++;
 	plan_get(worker->plan, TAG_CLASS, index, node_of_hash(NODE_CLASS, claim->node.queue, claim->class->hash),
 	    REC_CLASS, false);
@@ -131,13 +131,13 @@ class_reply(struct worker *worker, const struct zk_reply *reply)
 	if (reply->arg >= (uint64_t)worker->classes.count)
 		return;
 	struct cached_class *class = worker->classes.list[reply->arg];
-	assert(class->reading == READ_ASKED);
+	assert(class->reading == READ_PENDING);
 	if (step_inconclusive(worker, reply)) {
 		class->reading = READ_NOT;
 		worker->reading.wanted = true;
 		return;
 	}
-	class->reading = READ_HAVE;
+	class->reading = READ_COMPLETE;
 	class->missing =
 	    reply->rc != RC_OK || reply->bad || reply->record.kind != REC_CLASS || !reply->record.class.hash_matches;
 	class->mode = class->missing ? MODE_EXCLUSIVE : reply->record.class.mode;
@@ -160,7 +160,7 @@ class_reply(struct worker *worker, const struct zk_reply *reply)
 static void
 take_item(struct worker *worker, struct claim *claim)
 {
-	assert(claim->payload == READ_ASKED && claim->batch && claim->batch->reading == READ_HAVE);
+	assert(claim->payload == READ_PENDING && claim->batch && claim->batch->reading == READ_COMPLETE);
 	if (payload_of(claim) == &claim->own) {
 		/* The batch is missing or too short. The task's own znode may hold the payload, so read that. */
 		payload_drop(worker, claim);
@@ -169,7 +169,7 @@ take_item(struct worker *worker, struct claim *claim)
 		worker->reading.wanted = true;
 		return;
 	}
-	claim->payload = READ_HAVE;
+	claim->payload = READ_COMPLETE;
 	check_complete(worker, claim);
 }
 
@@ -181,18 +181,18 @@ read_payload(struct worker *worker, struct claim *claim)
 	if (claim->payload != READ_NOT)
 		return;
 	if (claim->whole_task || claim->node.task.whole || !token_is_batch(claim->node.task.token, token, NULL)) {
-		claim->payload = READ_ASKED;
+		claim->payload = READ_PENDING;
 		worker->reading.busy++;
 		plan_get(worker->plan, TAG_TASK, claim->node.n,
 		    node_task(claim->node.queue, claim->node.seg, &claim->node.task), REC_TASK, false);
 		return;
 	}
 	struct batch *batch = payload_batch(worker, claim, token);
-	claim->payload = READ_ASKED;
-	if (batch->reading == READ_HAVE) {
+	claim->payload = READ_PENDING;
+	if (batch->reading == READ_COMPLETE) {
 		take_item(worker, claim);
 	} else if (batch->reading == READ_NOT) {
-		batch->reading = READ_ASKED;
+		batch->reading = READ_PENDING;
 		worker->reading.busy++;
 		plan_get(worker->plan, TAG_BATCH, batch->id, node_batch(batch->queue, batch->seg, batch->token),
 		    REC_BATCH, false);
@@ -221,14 +221,14 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 	for (int i = 0; i < worker->batches.count; i++)
 		if (worker->batches.list[i]->id == reply->arg)
 			batch = worker->batches.list[i];
-	if (!batch || batch->reading != READ_ASKED)
+	if (!batch || batch->reading != READ_PENDING)
 		return;
 	bool lost = step_inconclusive(worker, reply);
 	if (lost) {
 		batch->reading = READ_NOT;
 		worker->reading.wanted = true;
 	} else {
-		batch->reading = READ_HAVE;
+		batch->reading = READ_COMPLETE;
 		keep_batch(batch, reply);
 	}
 	batch->refs++; /* keep the batch alive while the loop releases claims */
@@ -239,7 +239,7 @@ batch_reply(struct worker *worker, const struct zk_reply *reply)
 			check_complete(worker, claim);
 			continue;
 		}
-		if (claim->batch != batch || claim->payload != READ_ASKED)
+		if (claim->batch != batch || claim->payload != READ_PENDING)
 			continue;
 		if (lost)
 			claim->payload = READ_NOT;
@@ -255,14 +255,14 @@ task_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	struct claim *claim = claim_find(worker, reply->arg);
 
-	if (!claim || claim->payload != READ_ASKED || claim->batch)
+	if (!claim || claim->payload != READ_PENDING || claim->batch)
 		return;
 	if (step_inconclusive(worker, reply)) {
 		claim->payload = READ_NOT;
 		worker->reading.wanted = true;
 		return;
 	}
-	claim->payload = READ_HAVE;
+	claim->payload = READ_COMPLETE;
 	if (reply->rc == RC_NONODE)
 		claim->gone = true;
 	else if (reply->rc != RC_OK || reply->bad || reply->record.kind != REC_TASK)
@@ -279,7 +279,7 @@ read_retry(struct worker *worker, struct claim *claim)
 {
 	if (claim->retry != READ_NOT)
 		return;
-	claim->retry = READ_ASKED;
+	claim->retry = READ_PENDING;
 	worker->reading.busy++;
 	plan_get(worker->plan, TAG_RETRY, claim->node.n,
 	    node_of_token(NODE_RETRY, claim->node.queue, claim->node.seg, claim->node.task.token), REC_RETRY, false);
@@ -290,7 +290,7 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	struct claim *claim = claim_find(worker, reply->arg);
 
-	if (!claim || claim->retry != READ_ASKED)
+	if (!claim || claim->retry != READ_PENDING)
 		return;
 	if (step_inconclusive(worker, reply)) {
 		claim->retry = READ_NOT;
@@ -298,7 +298,7 @@ retry_reply(struct worker *worker, const struct zk_reply *reply)
 		return;
 	}
 	assert(!claim->past && claim->node.run > 1);
-	claim->retry = READ_HAVE;
+	claim->retry = READ_COMPLETE;
 	claim->has_retry = reply->rc != RC_NONODE;
 	bool readable = reply->rc == RC_OK && !reply->bad && reply->record.kind == REC_RETRY;
 	/* If the record is unreadable, assume the worst: every attempt failed, and the last worker was lost. */

@@ -58,7 +58,7 @@ estimate_size(const struct claim *claim, size_t *data)
 
 	if (claim->past)
 		size += (size_t)claim->past->retry.attempt_count * ATTEMPT_BYTES;
-	if (claim->leave == LEAVE_RETURN && claim->back != BACK_UNUSED)
+	if (claim->leave == LEAVE_RETURN && claim->back != RETURN_UNUSED)
 		size += ATTEMPT_BYTES + RESULT_BYTES;
 	if (claim->leave != LEAVE_DONE && claim->leave != LEAVE_DEAD)
 		return size;
@@ -233,7 +233,7 @@ finish_send(struct worker *worker, const struct record *report)
 	multi->item = -1;
 	range_leave(worker, multi);
 	order_delete(worker, multi, worker->inc, &finish->orders);
-	add_set(worker->plan, multi, node_dir(worker->name, worker->inc), worker->folder.version, report);
+	add_set(worker->plan, multi, node_assignment(worker->name, worker->inc), worker->folder.version, report);
 	finish->busy = true;
 	finish->renews_lease = renew_allowed(worker);
 	finish->sent_ms = worker->now_ms;
@@ -393,7 +393,7 @@ finish_verify_drive(struct worker *worker)
 		return;
 	finish->verifying = true;
 	plan_sync(worker->plan, TAG_SYNC, 0, node_plain(NODE_ROOT));
-	plan_get(worker->plan, TAG_VERIFY, 0, node_dir(worker->name, worker->inc), REC_REPORT, false);
+	plan_get(worker->plan, TAG_VERIFY, 0, node_assignment(worker->name, worker->inc), REC_REPORT, false);
 }
 
 /* ---- failed transactions ---- */
@@ -462,7 +462,7 @@ repair_worker(struct worker *worker, const struct op_name *op, enum rc rc)
 	struct finish *finish = &worker->finish;
 
 	switch (op->node) {
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 		if (rc == RC_BADVERSION && ++finish->contested > CONTESTED_MAX) {
 			plan_note(worker->plan, NOTE_ERROR,
 			    "worker %s: another coordinator is writing the report of incarnation %s; exiting",
@@ -516,10 +516,10 @@ finish_refused(struct worker *worker, const struct zk_reply *reply)
 	assert(reply->rc != RC_OK && !step_unanswered(reply));
 	assert(op->item < count);
 	finish_not_applied(worker);
-	if (reply->rc == RC_INVALID && op->node == NODE_STRANGER && count) {
+	if (reply->rc == RC_INVALID && op->node == NODE_FOREIGN && count) {
 		handle_too_large(worker, count, finish->items[0]);
 	} else if (reply->rc == RC_NOAUTH && worker->reg.state == REG_DONE &&
-	    (op->node == NODE_LIVE || op->node == NODE_FOLDER || (op->node == NODE_CLAIM && claim))) {
+	    (op->node == NODE_LIVE || op->node == NODE_ASSIGNMENT || (op->node == NODE_CLAIM && claim))) {
 		worker->reg.refused = true;
 	} else if (claim) {
 		const char *why = arena_printf(&worker->plan->arena, "ZooKeeper error: %s", rc_word(reply->rc));
@@ -527,7 +527,7 @@ finish_refused(struct worker *worker, const struct zk_reply *reply)
 		if (!repair_claim(worker, claim, op, reply->rc))
 			quarantine_add(worker, claim, why);
 	} else if (!repair_worker(worker, op, reply->rc)) {
-		if (op->node != NODE_STRANGER)
+		if (op->node != NODE_FOREIGN)
 			plan_note(worker->plan, NOTE_ERROR, "worker %s: cannot write its report: %s; retrying",
 			    worker->name, rc_word(reply->rc));
 		finish->at_ms = worker->now_ms + step_pause(worker);

@@ -32,7 +32,7 @@ listing_drive(struct worker *worker)
 	worker->listing.wanted = false;
 	worker->listing.busy = true;
 	worker->listing.pending_lease = worker->lease;
-	plan_list(worker->plan, TAG_LIST, 0, node_dir(worker->name, worker->inc), true);
+	plan_list(worker->plan, TAG_LIST, 0, node_assignment(worker->name, worker->inc), true);
 }
 
 /* Handles a claim that is missing from the listing, which means that it was revoked. */

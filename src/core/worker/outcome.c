@@ -48,7 +48,7 @@ return_task(struct claim *claim)
 	const bool spawn = machine_failed(&claim->outcome), lease = claim->outcome.reason_code == END_LEASE_EXPIRED;
 	const struct cached_class *class = claim->class;
 
-	claim->back = claim->outcome.started_wall_ms || spawn ? BACK_STOPPED : BACK_UNUSED;
+	claim->back = claim->outcome.started_wall_ms || spawn ? RETURN_STOPPED : RETURN_UNUSED;
 	claim->delay_ms = spawn ? SPAWN_PAUSE_MS : 0;
 	if (!claim->outcome.started_wall_ms || spawn || !class || class->missing)
 		return;
@@ -117,7 +117,7 @@ decide_leave(struct worker *worker, struct claim *claim)
 		break;
 	case VERDICT_RESTART:
 		claim->leave = LEAVE_RETURN;
-		claim->back = BACK_RESTART;
+		claim->back = RETURN_RESTART;
 		claim->backoff = decision.backoff;
 		plan_note(worker->plan, NOTE_INFO, "task %s: attempt %u has ended (%s); restarting it in %.1f s",
 		    claim_id(worker, claim), claim->node.run, describe_end(worker, &claim->outcome),
@@ -126,10 +126,10 @@ decide_leave(struct worker *worker, struct claim *claim)
 	case VERDICT_RETRY:
 	case VERDICT_SNOOZE:
 		claim->leave = LEAVE_RETURN;
-		claim->back = decision.verdict == VERDICT_RETRY ? BACK_FAILED : BACK_SNOOZED;
+		claim->back = decision.verdict == VERDICT_RETRY ? RETURN_FAILED : RETURN_SNOOZED;
 		PLAN_DEBUG(worker->plan, "task %s: attempt %u %s, the next one not before %lld ms from now",
 		    claim_id(worker, claim), claim->node.run,
-		    claim->back == BACK_FAILED ? "failed" : "asked to be run later", (long long)claim->delay_ms);
+		    claim->back == RETURN_FAILED ? "failed" : "asked to be run later", (long long)claim->delay_ms);
 		break;
 	}
 }
@@ -161,25 +161,25 @@ outcome_record(struct worker *worker, const struct claim *claim, struct rec_retr
 	assert(claim->leave == LEAVE_RETURN);
 	*retry = *history_of(claim->past);
 	switch (claim->back) {
-	case BACK_UNUSED:
+	case RETURN_UNUSED:
 		return false;
-	case BACK_STOPPED:
+	case RETURN_STOPPED:
 		end = ATTEMPT_RETURNED;
 		error = machine_failed(outcome) ? "the machine could not start it"
 						: arena_printf(arena, "stopped and given back: %s",
 						      reason_text(outcome) ? reason_text(outcome) : "no reason known");
 		break;
-	case BACK_FAILED:
+	case RETURN_FAILED:
 		retry->failures++;
 		retry->suspect = false; /* the attempt ended without crashing its worker */
 		break;
-	case BACK_RESTART:
+	case RETURN_RESTART:
 		if (outcome->state == STATE_DONE)
 			end = ATTEMPT_DONE;
 		retry->backoff = claim->backoff;
 		retry->suspect = false;
 		break;
-	case BACK_SNOOZED:
+	case RETURN_SNOOZED:
 		end = ATTEMPT_SNOOZED;
 		retry->snoozes++;
 		retry->snoozed_ms += claim->delay_ms;

@@ -19,7 +19,7 @@ payload_of(const struct claim *claim)
 	const struct batch *batch = claim->batch;
 	uint32_t index;
 
-	if (batch && batch->reading == READ_HAVE && !batch->gone &&
+	if (batch && batch->reading == READ_COMPLETE && !batch->gone &&
 	    token_is_batch(claim->node.task.token, NULL, &index) && index < (uint32_t)batch->count)
 		return &batch->items[index];
 	return &claim->own;
@@ -67,7 +67,7 @@ payload_trim(struct worker *worker)
 	for (int i = worker->batches.count - 1; i >= 0; i--) {
 		const struct batch *batch = worker->batches.list[i];
 
-		if (batch->refs == 0 && batch->reading != READ_ASKED && (batch->gone || ++idle > IDLE_BATCHES_MAX))
+		if (batch->refs == 0 && batch->reading != READ_PENDING && (batch->gone || ++idle > IDLE_BATCHES_MAX))
 			free_batch(worker, i);
 	}
 }
@@ -147,7 +147,7 @@ payload_keep_batch(struct batch *batch, const struct rec_batch *record)
 {
 	struct arena *arena = &batch->arena;
 
-	assert(batch->reading == READ_HAVE && !batch->items);
+	assert(batch->reading == READ_COMPLETE && !batch->items);
 	batch->items = arena_alloc(arena, (size_t)(record->count + 1) * sizeof *batch->items);
 	batch->count = record->count;
 	for (int i = 0; i < batch->count; i++) {

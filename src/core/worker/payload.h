@@ -13,8 +13,8 @@ struct worker;
 
 enum reading {
 	READ_NOT,
-	READ_ASKED,
-	READ_HAVE
+	READ_PENDING,
+	READ_COMPLETE
 };
 
 struct payload {
@@ -55,7 +55,7 @@ struct cached_class {
 		int failed, worst;          /* as in struct streak */
 		int ignored;                /* short successes since the last failure */
 		unsigned well;              /* successes counted since worst became nonzero */
-		int64_t well_ms;            /* time of the last success; 0 = none */
+		int64_t last_success_ms;    /* time of the last success; 0 = none */
 		int64_t run_ms;             /* run time of the last failed task */
 		int64_t pause_ms, again_ms; /* length and end of the pause before a failing class is tried again */
 	} streak;

@@ -44,7 +44,7 @@ fate_of(const struct worker *worker, uint64_t n)
 static void
 create_range(struct worker *worker, struct zk_request *multi, const struct node *znode, int from, int to)
 {
-	const struct node first = claim_at(znode, from), node = claim_of_many(&first, to - from);
+	const struct node first = claim_at(znode, from), node = claim_range(&first, to - from);
 
 	assert(from >= 0 && from < to && to <= znode->together);
 	add_create(worker->plan, multi, node, 0, NULL);

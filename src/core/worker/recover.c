@@ -54,7 +54,7 @@ read_dir(struct worker *worker)
 	arena_reset(&recovery->arena);
 	recovery->epoch++;
 	recovery->state = RECOVER_DIR;
-	plan_get(worker->plan, TAG_EARLIER_FOLDER, arg_of(recovery, 0), node_dir(worker->name, recovery->inc),
+	plan_get(worker->plan, TAG_EARLIER_REPORT, arg_of(recovery, 0), node_assignment(worker->name, recovery->inc),
 	    REC_REPORT, false);
 }
 
@@ -122,7 +122,7 @@ vouch(struct worker *worker)
 	resolved_save(&recovery->resolved, &plan->arena, &record.report);
 	struct zk_request *multi = step_txn(worker, "vouch", TAG_EARLIER_VOUCH, arg_of(recovery, 0));
 	add_create(plan, multi, node_live(worker->name, recovery->inc, recovery->report.r), CREATE_EPHEMERAL, NULL);
-	add_set(plan, multi, node_dir(worker->name, recovery->inc), recovery->version, &record);
+	add_set(plan, multi, node_assignment(worker->name, recovery->inc), recovery->version, &record);
 	plan_note(plan, NOTE_WARNING,
 	    "worker %s: processes of earlier incarnation %s cannot be killed; its tasks will not run elsewhere "
 	    "until they exit",
@@ -135,7 +135,8 @@ list_dir(struct worker *worker)
 	struct recovery *recovery = &worker->earlier;
 
 	recovery->state = RECOVER_LISTING;
-	plan_list(worker->plan, TAG_EARLIER_LIST, arg_of(recovery, 0), node_dir(worker->name, recovery->inc), false);
+	plan_list(worker->plan, TAG_EARLIER_LIST, arg_of(recovery, 0), node_assignment(worker->name, recovery->inc),
+	    false);
 }
 
 static void
@@ -210,7 +211,7 @@ decide_return(struct recover_claim *claim)
 	 * The claim is marked, so its task may have run. Leave it to the leader if the task must not simply run again,
 	 * or has crashed too many workers; the leader ends or holds it.
 	 */
-	if (class_wants_mark(claim->mode, claim->on_lost) ||
+	if (class_needs_start_mark(claim->mode, claim->on_lost) ||
 	    loss_limit_reached(claim->past.crashes, claim->crash_limit))
 		claim->for_leader = true;
 }
@@ -292,7 +293,7 @@ send_returns(struct worker *worker)
 	for (int i = from; i < end; i++)
 		if (!recovery->claims[i].gone && !recovery->claims[i].for_leader)
 			add_return(worker, multi, &recovery->claims[i], shares_znode(recovery, i));
-	add_set(plan, multi, node_dir(worker->name, recovery->inc), recovery->version, &record);
+	add_set(plan, multi, node_assignment(worker->name, recovery->inc), recovery->version, &record);
 	if (count)
 		plan_note(plan, NOTICE, "worker %s: returning %d tasks of earlier incarnation %s", worker->name, count,
 		    recovery->inc);
@@ -488,7 +489,7 @@ on_incarnations_listed(struct worker *worker, const struct zk_reply *reply)
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *node = &reply->children[i];
 
-		if (node->kind == NODE_FOLDER && strcmp(node->worker, worker->name) == 0 &&
+		if (node->kind == NODE_ASSIGNMENT && strcmp(node->worker, worker->name) == 0 &&
 		    strcmp(node->inc, worker->inc) != 0)
 			memcpy(earlier->incs[earlier->count++], node->inc, INC_MAX + 1);
 	}
@@ -539,7 +540,7 @@ recover_reply(struct worker *worker, const struct zk_reply *reply)
 		return;
 	}
 	switch (reply->tag) {
-	case TAG_EARLIER_FOLDER:
+	case TAG_EARLIER_REPORT:
 		on_dir_read(worker, reply);
 		break;
 	case TAG_EARLIER_LIST:

@@ -204,7 +204,7 @@ send_registration(struct worker *worker)
 	if (worker->reg.del_live)
 		add_delete(plan, multi, node_live(worker->name, worker->holder.inc, worker->holder.r), ANY_VERSION);
 	add_create(plan, multi, name, CREATE_EPHEMERAL, &record);
-	struct node folder = node_dir(worker->name, worker->inc);
+	struct node folder = node_assignment(worker->name, worker->inc);
 	if (worker->folder.exists)
 		add_set(plan, multi, folder, worker->folder.version, &report);
 	else
@@ -315,7 +315,8 @@ register_decide(struct worker *worker)
 		handle_blocked(worker);
 	} else {
 		worker->reg.state = REG_HOLDER;
-		plan_get(worker->plan, TAG_HOLDER_FOLDER, 0, node_dir(worker->name, holder->inc), REC_REPORT, false);
+		plan_get(worker->plan, TAG_HOLDER_REPORT, 0, node_assignment(worker->name, holder->inc), REC_REPORT,
+		    false);
 	}
 }
 
@@ -567,7 +568,8 @@ register_drive(struct worker *worker)
 		worker->reg.waiting = 2;
 		worker->reg.broken = worker->reg.denied = false;
 		plan_sync(worker->plan, TAG_SYNC, 0, node_plain(NODE_ROOT));
-		plan_get(worker->plan, TAG_OWN_FOLDER, 0, node_dir(worker->name, worker->inc), REC_REPORT, false);
+		plan_get(worker->plan, TAG_OWN_REPORT, 0, node_assignment(worker->name, worker->inc), REC_REPORT,
+		    false);
 		plan_get(worker->plan, TAG_HOLDER, 0, node_of_worker(NODE_WORKER, worker->name), REC_WORKER, true);
 		break;
 	case REG_DONE:
@@ -590,11 +592,11 @@ void
 register_reply(struct worker *worker, const struct zk_reply *reply)
 {
 	switch (reply->tag) {
-	case TAG_OWN_FOLDER:
+	case TAG_OWN_REPORT:
 	case TAG_HOLDER:
 		handle_read(worker, reply);
 		break;
-	case TAG_HOLDER_FOLDER:
+	case TAG_HOLDER_REPORT:
 		if (worker->reg.state == REG_HOLDER)
 			on_holder_report_read(worker, reply);
 		break;

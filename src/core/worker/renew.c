@@ -74,7 +74,7 @@ runs_exclusive(const struct worker *worker)
 		const struct claim *claim = worker->claims.list[i];
 
 		if (claim->state == CLAIM_RUNNING &&
-		    !(claim->class && claim->class->reading == READ_HAVE && claim->class->mode == MODE_OVERLAP))
+		    !(claim->class && claim->class->reading == READ_COMPLETE && claim->class->mode == MODE_OVERLAP))
 			return true;
 	}
 	return false;

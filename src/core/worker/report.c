@@ -55,13 +55,13 @@ is_full(const struct worker *worker)
 
 /*
  * Returns the mean run time of tasks. While long tasks occupy all slots, the mean does not predict the next free slot,
- * so it is raised to at least AHEAD_WORK_MS.
+ * so it is raised to at least PREFETCH_WORK_MS.
  */
 static double
 expected_run_seconds(const struct worker *worker)
 {
-	const double mean = worker->report.run_seconds_mean, least = AHEAD_WORK_MS / 1000.0;
-	const bool stalled = is_full(worker) && worker->now_ms >= worker->report.started_ms + AHEAD_WORK_MS;
+	const double mean = worker->report.run_seconds_mean, least = PREFETCH_WORK_MS / 1000.0;
+	const bool stalled = is_full(worker) && worker->now_ms >= worker->report.started_ms + PREFETCH_WORK_MS;
 
 	return stalled && mean > 0 && mean < least ? least : mean;
 }
@@ -75,10 +75,10 @@ report_ahead(int slots, double took_ms, double run_seconds)
 		return 0;
 	if (run_seconds < RUN_SECONDS_MIN)
 		run_seconds = RUN_SECONDS_MIN;
-	if (round_trip_ms > AHEAD_WORK_MS)
-		round_trip_ms = AHEAD_WORK_MS;
+	if (round_trip_ms > PREFETCH_WORK_MS)
+		round_trip_ms = PREFETCH_WORK_MS;
 	double ahead = slots * round_trip_ms / (run_seconds * 1000);
-	return ahead >= AHEAD_MAX ? AHEAD_MAX : (int)ahead;
+	return ahead >= PREFETCH_MAX ? PREFETCH_MAX : (int)ahead;
 }
 
 void
@@ -302,7 +302,7 @@ report_due(struct worker *worker)
 	if (renew_due_ms(worker) == NEVER && step_due(worker, reported->at_ms + IDLE_PAUSE_MS))
 		return true;
 	if (now.ahead && is_full(worker))
-		plan_wake(worker->plan, worker->report.started_ms + AHEAD_WORK_MS); /* see expected_run_seconds() */
+		plan_wake(worker->plan, worker->report.started_ms + PREFETCH_WORK_MS); /* see expected_run_seconds() */
 	if (worker->starting.late_ms && !report_servers_ms(worker))
 		return true;
 	if (reported->draining != now.draining || reported->disk_full != now.disk_full ||

@@ -100,7 +100,7 @@ start_claim(struct worker *worker, struct claim *claim)
 	assert(claim->state == CLAIM_READY && !claim->in_runner && !claim->adopted);
 	assert(worker->reg.state == REG_DONE && worker->listing.done);
 	assert(!worker->draining || claim_is_exempt(worker, &claim->node));
-	assert(claim->payload == READ_HAVE && !claim->gone && !payload_of(claim)->invalid);
+	assert(claim->payload == READ_COMPLETE && !claim->gone && !payload_of(claim)->invalid);
 	effect->start.claim = claim->node;
 	effect->start.exclusive = is_exclusive(claim);
 	effect->start.task = payload_text(worker, claim, &effect->start.task_len);
@@ -135,7 +135,7 @@ needs_mark(const struct claim *claim)
 	const struct cached_class *class = claim->class;
 
 	return !claim->marked &&
-	    (history_of(claim->past)->suspect || class->missing || class_wants_mark(class->mode, class->on_lost));
+	    (history_of(claim->past)->suspect || class->missing || class_needs_start_mark(class->mode, class->on_lost));
 }
 
 /* Marks the claim as started, with the transaction "start": multi[ check live-<r>, set claim "started" ]. */

@@ -56,7 +56,7 @@ struct worker {
 	/* The worker's record, except for inc, r and at. Its strings are owned. queues is NULL until they are known. */
 	struct rec_worker self;
 	char log_token[LOG_TOKEN_MAX + 1]; /* "" = none */
-	char keys[KEY_MARKS_MAX];
+	char keys[KEY_FINGERPRINTS_MAX];
 	int keys_version; /* incremented whenever keys changes */
 	int64_t lost_after_ms;
 	struct rng rng;

@@ -198,9 +198,9 @@ on_reply(struct worker *worker, const struct zk_reply *reply)
 	switch (reply->tag) {
 	case TAG_SYNC:
 		break;
-	case TAG_OWN_FOLDER:
+	case TAG_OWN_REPORT:
 	case TAG_HOLDER:
-	case TAG_HOLDER_FOLDER:
+	case TAG_HOLDER_REPORT:
 	case TAG_REGISTER:
 	case TAG_NAME:
 	case TAG_LOGKEY:
@@ -259,7 +259,7 @@ on_watch(struct worker *worker, const struct core_event *event)
 {
 	const struct node *node = &event->watch.node;
 
-	if (node->kind == NODE_FOLDER && strcmp(node->inc, worker->inc) == 0)
+	if (node->kind == NODE_ASSIGNMENT && strcmp(node->inc, worker->inc) == 0)
 		worker->listing.wanted = true;
 	else if (node->kind == NODE_WORKER && worker->reg.state == REG_BLOCKED)
 		register_holder_gone(worker);
@@ -363,7 +363,7 @@ worker_step(struct worker *worker, const struct core_event *event, struct plan *
 	case EV_RUNNER_ENDED:
 		outcome_ended(worker, event->attempt.n, &event->attempt.outcome);
 		break;
-	case EV_RUNNER_SAID:
+	case EV_RUNNER_PROGRESS:
 		progress_received(worker, &event->said);
 		break;
 	case EV_RUNNER_UNKILLABLE:

@@ -68,7 +68,7 @@ record_kind_of(enum node_kind kind)
 	case NODE_WORKER:
 	case NODE_ROSTER_WORKER:
 		return REC_WORKER;
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 		return REC_REPORT;
 	case NODE_QUEUE:
 		return REC_QUEUE;
@@ -143,7 +143,7 @@ repair_record(const struct inspection *state, struct violation *one, const struc
 		one->advice = "delete it: its daemon recreates it";
 		violation_delete(one, node);
 		break;
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 		one->advice = "no action needed: its worker rewrites it";
 		break;
 	case NODE_QUEUE:

@@ -411,7 +411,7 @@ take_acl(struct sweep *sweep, const char *path, const struct raw_reply *reply)
 	struct node node;
 
 	sweep->znodes++;
-	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_STRANGER) {
+	if (!path_parse(sweep->handle->root, path, &node) || node.kind == NODE_FOREIGN) {
 		sweep->strangers++;
 		report_znode(sweep, "ForeignZnode", path, "does not belong to zkq; left unchanged");
 		return;
@@ -461,7 +461,7 @@ handle_ancestor(struct sweep *sweep, const char *path, const struct raw_reply *r
 
 	make_acl(sweep, NODE_QUEUES, NULL, &acl);
 	for (int i = 0; ours && i < reply->acl_count; i++)
-		ours = acl_key_presented(sweep->handle->auth, reply->acl[i].id);
+		ours = acl_keys_contain(sweep->handle->auth, reply->acl[i].id);
 	if (!ours || has_acl(&acl, reply))
 		return;
 	if (sweep->dry_run)
@@ -637,7 +637,7 @@ presents_key(const json_t *daemon, const struct keys *keys)
 	char mark[MARK_SIZE];
 
 	for (int i = 0; i < keys->count; i++) {
-		acl_key_mark(keys->ids[i], mark, sizeof mark);
+		acl_key_fingerprint(keys->ids[i], mark, sizeof mark);
 		/*
 		 * Daemons separate key fingerprints by spaces, so only the last word of a name with spaces is compared.
 		 */
@@ -768,7 +768,7 @@ secure_tree(struct zkq_call *call, const json_t *request)
 		return call_fail(call, ZKQ_ECONFIG, "a tree needs 1 to %d access keys of the form digest:NAME:SECRET",
 		    KEYS_MAX);
 	for (int i = 0; i < sweep.keys.count; i++)
-		presented |= acl_key_presented(call->handle->auth, sweep.keys.ids[i]);
+		presented |= acl_keys_contain(call->handle->auth, sweep.keys.ids[i]);
 	if (!presented)
 		return call_fail(call, ZKQ_ECONFIG,
 		    "nothing was changed: this client presents none of the new access keys");
@@ -803,9 +803,9 @@ describe_key(struct zkq_call *call, const char *id, const struct daemons *daemon
 	char mark[MARK_SIZE];
 	json_t *item = json_object();
 
-	acl_key_mark(id, mark, sizeof mark);
+	acl_key_fingerprint(id, mark, sizeof mark);
 	put_format(item, "key", "%s", mark);
-	put_bool(item, "known", acl_key_presented(secrets, id));
+	put_bool(item, "known", acl_keys_contain(secrets, id));
 	if (daemons) {
 		snprintf(keys.ids[0], sizeof keys.ids[0], "%s", id);
 		const struct census census = take_census(daemons, &keys);
@@ -813,8 +813,8 @@ describe_key(struct zkq_call *call, const char *id, const struct daemons *daemon
 		put_int(item, "not_shown", census.without);
 		put_format(item, "not_shown_by", "%s", census.names);
 	}
-	put_bool(item, "first", acl_key_presented(first, id));
-	put_bool(item, "presented", acl_key_presented(call->handle->auth, id));
+	put_bool(item, "first", acl_keys_contain(first, id));
+	put_bool(item, "presented", acl_keys_contain(call->handle->auth, id));
 	return item;
 }
 

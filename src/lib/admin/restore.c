@@ -26,7 +26,7 @@ restore_parse(struct restore *restore)
 		const char *whole = *path ? arena_printf(&restore->arena, ROOT "/%s", path) : ROOT;
 
 		if (!path_parse(ROOT, whole, &restore->nodes[i]))
-			restore->nodes[i] = (struct node){ .kind = NODE_STRANGER };
+			restore->nodes[i] = (struct node){ .kind = NODE_FOREIGN };
 		if (restore->nodes[i].kind == NODE_ROOT &&
 		    !dump_record(&restore->arena, &restore->znodes[i], REC_ROOT, &restore->root))
 			restore->root.root.format = 0;
@@ -543,7 +543,7 @@ emit_one(struct restore *restore, int index)
 		return;
 	}
 	switch (node->kind) {
-	case NODE_STRANGER:
+	case NODE_FOREIGN:
 		emit_foreign_znode(restore, index);
 		break;
 	case NODE_QUEUE:
@@ -617,7 +617,7 @@ emit_one(struct restore *restore, int index)
 	case NODE_CANDIDATE: /* belongs to a daemon of the old cluster */
 	case NODE_WORKER:
 	case NODE_LOGKEY:
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 	case NODE_LIVE:
 	case NODE_CLAIM:
 	case NODE_ORDER:

@@ -55,7 +55,7 @@ struct restore {
 	struct restore_counts counts;
 	/* The export: */
 	const struct dump *znodes;
-	struct node *nodes; /* znode_count elements; NODE_STRANGER = a foreign znode */
+	struct node *nodes; /* znode_count elements; NODE_FOREIGN = a foreign znode */
 	struct refs refs;
 	int znode_count;
 	struct restored_request *wishes;

@@ -49,7 +49,7 @@ static bool
 tree_wanted(const struct tree *tree, const struct node *child)
 {
 	if (tree->frame)
-		return child->kind != NODE_STRANGER;
+		return child->kind != NODE_FOREIGN;
 	if (tree->wave < WAVE_REST)
 		return true; /* we are inside the part that this wave reads */
 	return child->kind != NODE_ASSIGN && child->kind != NODE_INBOX && child->kind != NODE_JOBS &&
@@ -75,7 +75,7 @@ visit_segment(struct tree *tree, const char *queue, uint32_t seg)
 static void
 visit_last_segment(struct tree *tree, const struct tree_node *tasks, const struct raw_reply *reply)
 {
-	struct node child, last = { .kind = NODE_STRANGER };
+	struct node child, last = { .kind = NODE_FOREIGN };
 
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		name_parse(&tasks->node, reply->children[i], &child);
@@ -96,7 +96,7 @@ take_children(struct tree *tree, const struct tree_node *folder, const struct ra
 		return;
 	}
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
-		child = (struct node){ .kind = NODE_STRANGER };
+		child = (struct node){ .kind = NODE_FOREIGN };
 		if (folder->known)
 			name_parse(&folder->node, reply->children[i], &child);
 		if (tree_wanted(tree, &child))

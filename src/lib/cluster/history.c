@@ -119,7 +119,7 @@ on_reply(void *context, const struct zk_reply *reply)
 	for (int i = 0; i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
-		if (child->kind == NODE_FOLDER)
+		if (child->kind == NODE_ASSIGNMENT)
 			plan_get(&reader->call->plan, 0, 0, *child, REC_REPORT, false);
 		else if (child->kind == NODE_HOUR && child->hour >= reader->since_ms / HOUR_MS)
 			plan_get(&reader->call->plan, 0, 0, *child, REC_HISTORY, false);
@@ -128,7 +128,7 @@ on_reply(void *context, const struct zk_reply *reply)
 		take_totals(reader, reply);
 	for (int i = 0; reply->node.kind == NODE_HOUR && !reply->bad && i < record->history.step_count; i++)
 		take_step(reader, &record->history.steps[i]);
-	for (int i = 0; reply->node.kind == NODE_FOLDER && !reply->bad && i < record->report.counts_count; i++) {
+	for (int i = 0; reply->node.kind == NODE_ASSIGNMENT && !reply->bad && i < record->report.counts_count; i++) {
 		const struct queue_count *count = &record->report.counts[i];
 
 		add_open(reader, count->queue, history_add(0, count->done),

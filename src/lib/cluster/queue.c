@@ -135,7 +135,7 @@ add_workers(json_t *item, const struct tree *tree, const struct queue *queue)
 	int64_t workers = 0, slots = 0, free_slots = 0, done = 0, failed = 0;
 
 	for (const struct worker *worker = tree->workers; worker; worker = worker->hh.next) {
-		if (worker->live != LIVE_THERE)
+		if (worker->live != LIVE_PRESENT)
 			continue;
 		for (int i = 0; i < worker->tally_count; i++)
 			if (strcmp(worker->tallies[i].queue, queue->name) == 0) {
@@ -197,7 +197,7 @@ describe_queue(const struct tree *tree, const struct queue_summary *counts)
 	put_int(item, "max_running", queue->round.limit);
 	put_int(item, "max_waiting", counts->record->conf.waiting_max);
 	put_string(item, "policy",
-	    policy_word(queue->round.policy != POLICY_UNSAID ? queue->round.policy : POLICY_DEFAULT));
+	    policy_word(queue->round.policy != POLICY_UNSET ? queue->round.policy : POLICY_DEFAULT));
 	if (oldest_ms >= 0)
 		put_ms(item, "oldest_seconds", oldest_ms);
 	put_time(item, "oldest", counts->oldest_ctime_ms);

@@ -74,7 +74,7 @@ on_root(void *context, uint64_t arg, const struct raw_request *request, const st
 	facts->format = record.root.format;
 	facts->cluster = record.root.cluster;
 	if (record.root.key_count) {
-		acl_key_mark(record.root.keys[0], mark, sizeof mark);
+		acl_key_fingerprint(record.root.keys[0], mark, sizeof mark);
 		facts->key = arena_string(&doctor->call->arena, mark);
 	}
 }
@@ -242,10 +242,10 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		const char *path = child_path(doctor, request->path, reply->children[i]);
 
 		name_parse(&parent, reply->children[i], &child);
-		if (child.kind != NODE_STRANGER && trust_checks_znodes(doctor->facts.trust))
+		if (child.kind != NODE_FOREIGN && trust_checks_znodes(doctor->facts.trust))
 			fetch(doctor, REQ_ACL, path, on_trust, child.kind);
 		switch (child.kind) {
-		case NODE_STRANGER:
+		case NODE_FOREIGN:
 			if (!is_reserved(&parent, reply->children[i]))
 				count_znode(doctor, &doctor->facts.foreign, path);
 			break;
@@ -261,7 +261,7 @@ on_children(void *context, uint64_t arg, const struct raw_request *request, cons
 		case NODE_ASSIGN:
 			fetch(doctor, REQ_LIST, path, on_children, 0);
 			break;
-		case NODE_FOLDER:
+		case NODE_ASSIGNMENT:
 			fetch(doctor, REQ_GET, path, on_report, 0);
 			break;
 		case NODE_INBOX:
@@ -368,7 +368,7 @@ static void
 probe_permission(struct doctor *doctor, const char *action, const char *parent)
 {
 	const char *path = probe_path(doctor, parent);
-	struct raw_op ops[] = { { .kind = OP_CREATE, .path = path, .acl = NODE_STRANGER },
+	struct raw_op ops[] = { { .kind = OP_CREATE, .path = path, .acl = NODE_FOREIGN },
 		{ .kind = OP_DELETE, .path = path, .version = ANY_VERSION } };
 	json_t *probe = add_value(doctor->facts.permissions, json_object());
 
@@ -397,7 +397,7 @@ static int
 read_server_clock(struct doctor *doctor)
 {
 	const char *path = probe_path(doctor, doctor->facts.root);
-	struct raw_op op = { .kind = OP_CREATE, .path = path, .flags = CREATE_EPHEMERAL, .acl = NODE_STRANGER };
+	struct raw_op op = { .kind = OP_CREATE, .path = path, .flags = CREATE_EPHEMERAL, .acl = NODE_FOREIGN };
 	const struct raw_request write = { .kind = REQ_MULTI, .ops = &op, .op_count = 1 };
 	const int64_t before_ms = link_wall_ms();
 	struct raw_reply reply;

@@ -71,7 +71,7 @@ static const char *
 describe_trouble(struct zkq_call *call)
 {
 	const struct zkq *handle = call->handle;
-	const char *why = zk_trouble(link_zk(handle->link));
+	const char *why = zk_connect_error(link_zk(handle->link));
 
 	return handle->trouble[0] || !why ? handle->trouble : arena_printf(&call->arena, ": %s", why);
 }

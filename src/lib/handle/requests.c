@@ -147,7 +147,7 @@ transmit(struct outstanding *request)
 		return;
 	}
 	if (call->paced)
-		budget_charge(request->handle, request->raw ? NODE_STRANGER : request->typed->node.kind);
+		budget_charge(request->handle, request->raw ? NODE_FOREIGN : request->typed->node.kind);
 	request->sent = true;
 	if (is_write(request))
 		call->wrote = call->write_pending = true;

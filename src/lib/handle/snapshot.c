@@ -269,7 +269,7 @@ tree_snapshot_record(const struct tree_snapshot *snapshot, const struct worker *
 	struct snapshot_record *record;
 
 	HASH_FIND_STR(snapshot->records, worker->name, record);
-	return record && worker->live == LIVE_THERE && (record->bad || !strcmp(record->record.inc, worker->inc))
+	return record && worker->live == LIVE_PRESENT && (record->bad || !strcmp(record->record.inc, worker->inc))
 	    ? record
 	    : NULL;
 }

@@ -179,7 +179,7 @@ on_claims(void *context, const struct zk_reply *reply)
 	for (int i = 0; reply->rc == RC_OK && i < reply->child_count; i++) {
 		const struct node *child = &reply->children[i];
 
-		if (child->kind == NODE_FOLDER)
+		if (child->kind == NODE_ASSIGNMENT)
 			plan_list(&scan->call->plan, 0, 0, *child, false);
 		for (int place = 0; child->kind == NODE_CLAIM && place < claim_count(child); place++) {
 			const struct node claim = claim_at(child, place);

@@ -116,7 +116,7 @@ plan_recent_results(struct plan *plan, uint64_t arg, const struct rec_cursor *cu
 	struct task_id id;
 
 	for (int i = 0; cursor->done_ms + SCHEDULE_GRACE_MS <= link_wall_ms() && i < cursor->last_count; i++) {
-		const struct rec_instant *run = &cursor->last[i];
+		const struct rec_run *run = &cursor->last[i];
 
 		if (run->id && run->at_ms > cursor->done_ms && id_parse(run->id, &id))
 			plan_get(plan, 0, arg, node_of_token(NODE_RESULT, id.queue, id.seg, id.token), REC_RESULT,
@@ -303,7 +303,7 @@ take_state(void *context, int index, json_t *task)
 static void
 read_states(struct zkq_call *call, const json_t *items)
 {
-	const char **ids = xcalloc(json_array_size(items) * INSTANTS_KEPT, sizeof *ids);
+	const char **ids = xcalloc(json_array_size(items) * RUNS_KEPT, sizeof *ids);
 	json_t *runs = json_array(), *item, *run;
 	size_t i, k;
 

@@ -138,7 +138,7 @@ describe_candidate(struct arena *arena, const struct found_task *found, const st
 {
 	const struct task *task = found->task;
 	const struct place_kind kind = { &task->class->round.place, task->priority, task->suspect };
-	const char *to = condition_to(task), *resource = NULL;
+	const char *to = condition_bound_worker(task), *resource = NULL;
 	/* The record of a lost worker disappeared with its session. */
 	const enum refusal refusal =
 	    worker->place.lost ? REFUSAL_LOST : place_refusal(&kind, &worker->place, false, &resource);
@@ -282,7 +282,7 @@ dependency_remedy(struct arena *arena, const struct found_task *found)
 	     i < CHAIN_MAX && other && (i == 0 || waiting_state(other) == STATE_BLOCKED) && first_dependency(other);
 	     i++) {
 		last = first_dependency(other);
-		const struct task_id id = awaited_task(last->text);
+		const struct task_id id = task_id_from_text(last->text);
 		other = tree_snapshot_task(found->snapshot, &id);
 	}
 	if (first->kind != CONDITION_AFTER_ANY)
@@ -311,7 +311,7 @@ static const char *
 find_remedy(struct arena *arena, const struct found_task *found)
 {
 	const enum reason reason = found->reason;
-	const char *to = condition_to(found->task);
+	const char *to = condition_bound_worker(found->task);
 	const struct task *entry = found->task->job ? found->task->job->entry : NULL;
 	char job_id[ID_MAX + 1] = "";
 
@@ -358,7 +358,7 @@ put_position(const struct found_task *found)
 {
 	const struct task *task = found->task;
 	const struct position position = position_of(tree_of(found), task);
-	const bool may_starve = task->suspect || !place_may_wait(&task->class->round.place);
+	const bool may_starve = task->suspect || !place_may_prefetch(&task->class->round.place);
 
 	put_int(found->object, "higher", position.higher);
 	put_int(found->object, "before", position.before);
@@ -376,9 +376,9 @@ put_policy(const struct found_task *found)
 {
 	const struct round_queue *queue = &found->task->segment->queue->round;
 	const struct placing *placing = &found->task->class->round.place.placing;
-	const enum policy policy = placing->policy != POLICY_UNSAID ? placing->policy : queue->policy;
+	const enum policy policy = placing->policy != POLICY_UNSET ? placing->policy : queue->policy;
 
-	put_string(found->object, "policy", policy_word(policy != POLICY_UNSAID ? policy : POLICY_DEFAULT));
+	put_string(found->object, "policy", policy_word(policy != POLICY_UNSET ? policy : POLICY_DEFAULT));
 	put_int(found->object, "weight", queue->weight);
 	put_string(found->object, "group", placing->group[0] ? placing->group : NULL);
 }
@@ -386,7 +386,7 @@ put_policy(const struct found_task *found)
 static bool
 is_preemptible(const struct class *class)
 {
-	return class->round.known && class_yields(&class->round.place.placing, class->mode);
+	return class->round.known && class_is_preemptible(&class->round.place.placing, class->mode);
 }
 
 /* Counts the running tasks that core/leader/preempt.c may stop to make room for the task. */
@@ -448,7 +448,7 @@ explain_live_task(const struct found_task *found)
 	struct arena arena = { 0 };
 
 	put_string_or_null(found->object, "remedy", find_remedy(&arena, found));
-	round_survey(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
+	round_count_spread(&tree_snapshot_tree(found->snapshot)->round, &found->task->class->round);
 	if (!get_bool(found->snapshot->call->request, "brief"))
 		put_workers(&arena, found);
 	if (found->task->phase == TASK_CLAIMED) {

@@ -250,7 +250,7 @@ take_results(struct failure_scan *scan, const struct zk_reply *reply)
 
 		if (child->kind == NODE_DEAD)
 			put_bool(letters, child->task.token, was_read(segment, child->task.token, true));
-		if (child->kind != NODE_STRANGER && !was_read(segment, child->task.token, dead))
+		if (child->kind != NODE_FOREIGN && !was_read(segment, child->task.token, dead))
 			*(struct unread_result *)array_add(&scan->unread, &scan->unread_count, &scan->unread_room,
 			    sizeof *scan->unread) =
 			    (struct unread_result){ .id = task_id_of(child->queue, child->seg, child->task.token),

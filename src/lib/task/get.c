@@ -488,7 +488,7 @@ describe_requests(struct chunk *chunk, struct lookup *lookup)
 	const bool is_held = waiting_state(task) == STATE_HELD;
 	bool held = is_held || found->retry.hold || condition_find(task->conditions, CONDITION_HOLD);
 	struct rec_remark hold = lookup->hold, invalid = lookup->hold;
-	const char *to = condition_to(task);
+	const char *to = condition_bound_worker(task);
 
 	if (unknown)
 		found->invalid = arena_printf(&chunk->arena, "unknown condition \"%s\"", unknown->text);

@@ -126,7 +126,7 @@ position_of(const struct tree *tree, const struct task *task)
 	if (task->phase == TASK_BOUND) {
 		DL_FOREACH (condition_pins(task) ? tree->pinned : tree->moves, move)
 			if (move->task && move->task->phase == TASK_BOUND &&
-			    strcmp(condition_to(move->task), condition_to(task)) == 0)
+			    strcmp(condition_bound_worker(move->task), condition_bound_worker(task)) == 0)
 				count_in_order(task, move->task, &position);
 		return position;
 	}

@@ -107,7 +107,7 @@ normalize(struct zkq_call *call, const json_t *task, enum task_source source, st
 	for (size_t i = 0; i < sizeof durations / sizeof *durations; i++)
 		*durations[i].ms = get_ms(task, durations[i].key, -1);
 	if (!get_string(task, "policy"))
-		spec.placing.policy = POLICY_UNSAID;
+		spec.placing.policy = POLICY_UNSET;
 	spec.name = task_label(&spec);
 	spec.by = source == TASK_NEW ? call->handle->by : NULL;
 	spec.at_wall_ms = source == TASK_NEW ? link_wall_ms() : 0;

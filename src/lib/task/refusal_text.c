@@ -172,7 +172,7 @@ where_remedy(struct arena *arena, const struct place_worker *workers, int count,
 		bool denied = i + 1 < class->where.count && class->where.terms[i + 1].op == WHERE_NOT;
 		const char *name = term->label.name, *value = term->label.value, *there;
 
-		if (term->op < WHERE_MARK || denied)
+		if (term->op < WHERE_EXISTS || denied)
 			continue;
 		if ((there = available_labels(arena, workers, count, name, NULL)))
 			return arena_printf(arena, "a worker must have the label %s; the existing labels are %s", name,

@@ -417,7 +417,7 @@ waits_for_selected(const struct retry_set *set, const struct conditions *conditi
 	for (const struct condition_znode *znode = conditions->znodes; conditions->task && znode; znode = znode->next) {
 		if (znode->is.kind != CONDITION_AFTER && znode->is.kind != CONDITION_AFTER_FAIL)
 			continue;
-		const struct task_id id = awaited_task(znode->is.text);
+		const struct task_id id = task_id_from_text(znode->is.text);
 		const struct retry_task *other = retry_set_find(set, &id);
 		if (other && other->selected)
 			return true;
@@ -624,7 +624,7 @@ make_task(struct retry *retry, struct retry_task *task, struct arena *arena, str
 		.class_hash = task->class_hash,
 		.key_hash = task->key_hash,
 		.letter = task->dead ? &task->result : NULL };
-	to->text = task_text_again(arena, task->result.task, strlen(task->result.task), task->name, &when,
+	to->text = task_text_for_retry(arena, task->result.task, strlen(task->result.task), task->name, &when,
 	    retry->set.call->handle->by, link_wall_ms(), &to->len);
 	to->condition_count = start_rule_conditions(arena, &when, link_wall_ms(), &to->conditions);
 	/* A repeated retry is recorded as the successor of the latest one, so that the latest no longer counts. */

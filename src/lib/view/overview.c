@@ -318,7 +318,7 @@ read_parts(struct cluster_facts *facts)
 	struct zkq_call *call = facts->call;
 	struct cluster_parts *parts = &facts->parts;
 	const struct schedule_query query = { .most = SCHEDULES_MAX,
-		.history = INSTANTS_KEPT,
+		.history = RUNS_KEPT,
 		.no_states = true,
 		.tree = tree_snapshot_tree(facts->snapshot) };
 	json_t *summary = put_value(call->reply, "summary", json_object());

@@ -79,7 +79,7 @@ describe_mismatch(const struct cluster_facts *facts, const struct stuck_tasks *s
 	struct arena *arena = &facts->call->arena;
 	const struct worker *all = tree_snapshot_tree(facts->snapshot)->workers;
 	struct place_worker *places = arena_alloc(arena, (HASH_COUNT(all) + 1) * sizeof *places);
-	const char *to = condition_to(stuck->first);
+	const char *to = condition_bound_worker(stuck->first);
 	int count = 0;
 
 	if (to)
@@ -102,7 +102,7 @@ add_stuck_tasks(const struct cluster_facts *facts, json_t *problems)
 		const long long count = stuck->count;
 		json_t *row;
 
-		if (unserved && !condition_to(stuck->first))
+		if (unserved && !condition_bound_worker(stuck->first))
 			row = problem_new(PROBLEM_QUEUE_UNSERVED, "queue", get_string(task, "queue"),
 			    get_time(task, "submitted"), "%lld task%s waiting; %s", count, count == 1 ? " is" : "s are",
 			    reason_remedy(stuck->reason));

@@ -65,7 +65,7 @@ plan_runs(const struct evaluation *evaluation, size_t position, size_t index)
 	struct task_id id;
 
 	for (json_t *run; (run = run_at(schedule, index)); index++) {
-		const uint64_t arg = position * INSTANTS_KEPT + index;
+		const uint64_t arg = position * RUNS_KEPT + index;
 		const bool has_task = get_string(run, "id") && id_parse(get_string(run, "id"), &id);
 		const struct task *task = has_task ? tree_snapshot_task(evaluation->snapshot, &id) : NULL;
 		const bool skipped = has_string(run, "reason_code", "Overlap") ||
@@ -95,7 +95,7 @@ static void
 on_run(void *context, const struct zk_reply *reply)
 {
 	const struct evaluation *evaluation = context;
-	const size_t position = reply->arg / INSTANTS_KEPT, index = reply->arg % INSTANTS_KEPT;
+	const size_t position = reply->arg / RUNS_KEPT, index = reply->arg % RUNS_KEPT;
 	json_t *run = run_at(json_array_get(evaluation->schedules, position), index);
 	struct node dead = reply->node;
 
@@ -397,7 +397,7 @@ run_list(struct zkq_call *call, const json_t *request)
 		.queue = get_string(request, "queue"),
 		.name = get_string(request, "name"),
 		.upcoming = (int)get_int(request, "upcoming", 0),
-		.history = brief ? INSTANTS_KEPT : (int)get_int(request, "history", 1),
+		.history = brief ? RUNS_KEPT : (int)get_int(request, "history", 1),
 		.no_states = brief,
 		.ahead = brief,
 	};
@@ -422,7 +422,7 @@ const struct method method_schedule_list = {
 	    (const struct param[]){
 		{ "brief", .type = PARAM_BOOLEAN },
 		{ "count", PARAM_INTEGER, .min = 1, .max = PAGE_SCHEDULES },
-		{ "history", PARAM_INTEGER, .max = INSTANTS_KEPT },
+		{ "history", PARAM_INTEGER, .max = RUNS_KEPT },
 		{ "name", PARAM_STRING, .check = check_worker_name },
 		{ "offset", PARAM_INTEGER, .max = INT32_MAX },
 		{ "queue", PARAM_STRING, .check = check_queue_name },

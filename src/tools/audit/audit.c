@@ -50,11 +50,11 @@ find_actor(struct step *step)
 
 	step->actor = ACTOR_OTHER;
 	if (first->kind == CHANGE_CHECK && step->nodes[0].kind == NODE_CANDIDATE)
-		candidate_acts(step, first->path, &step->nodes[0]);
+		candidate_authenticate(step, first->path, &step->nodes[0]);
 	else if (first->kind == CHANGE_CHECK && step->nodes[0].kind == NODE_LIVE)
-		worker_acts(step, first->path, &step->nodes[0]);
+		worker_authenticate(step, first->path, &step->nodes[0]);
 	else
-		worker_acts_left(step);
+		worker_authenticate_departed(step);
 }
 
 static void
@@ -79,7 +79,7 @@ handle_session_close(struct step *step)
 {
 	const struct txn *txn = step->txn;
 
-	if (txn->closed_told)
+	if (txn->lists_ephemerals)
 		for (int i = 0; i < txn->count; i++)
 			ephemeral_gone(step, txn->changes[i].path);
 	else
@@ -163,7 +163,7 @@ audit_change(struct step *step, const struct change *change, const struct node *
 		candidate_changed(step, change, node);
 		break;
 	case NODE_WORKER:
-	case NODE_FOLDER:
+	case NODE_ASSIGNMENT:
 	case NODE_LIVE:
 		worker_changed(step, change, node);
 		break;
@@ -175,21 +175,21 @@ audit_change(struct step *step, const struct change *change, const struct node *
 		claim_retry(step, change, node);
 		break;
 	case NODE_CONDITION:
-		session_sign(step, change);
+		session_record_name(step, change);
 		condition_changed(step, change, node);
 		break;
 	case NODE_REQUEST:
-		session_sign(step, change);
+		session_record_name(step, change);
 		condition_request(step, change, node);
 		break;
 	case NODE_TASK:
-		session_sign(step, change);
+		session_record_name(step, change);
 		task_state_changed(step, change, node);
 		hook_task_changed(step, change, node);
 		break;
 	case NODE_RESULT:
 	case NODE_DEAD:
-		session_sign(step, change);
+		session_record_name(step, change);
 		task_state_ended(step, change, node);
 		hook_result_changed(step, change, node);
 		break;
@@ -206,7 +206,7 @@ audit_change(struct step *step, const struct change *change, const struct node *
 		inbox_changed(step, change, node);
 		break;
 	case NODE_SCHEDULE:
-		session_sign(step, change);
+		session_record_name(step, change);
 		schedule_changed(step, change, node);
 		break;
 	case NODE_CURSOR:
@@ -288,7 +288,7 @@ audit_forget(struct audit *audit)
 	range_forget_all(audit);
 	order_forget_all(audit);
 	inbox_forget_all(audit);
-	schedule_doubt_all(audit);
+	schedule_invalidate_all(audit);
 	queue_forget_all(audit);
 	audit->last_leader = 0;
 }
@@ -297,7 +297,7 @@ bool
 audit_can_decide(const struct audit *audit, const struct txn *txn)
 {
 	return txn->has_digest && txn->kind != TXN_REFUSED && audit->tree->whole &&
-	    (txn->kind != TXN_CLOSE || txn->closed_told);
+	    (txn->kind != TXN_CLOSE || txn->lists_ephemerals);
 }
 
 /*
@@ -307,7 +307,7 @@ audit_can_decide(const struct audit *audit, const struct txn *txn)
 static bool
 needs_digest_check(const struct audit *audit, const struct txn *txn)
 {
-	return audit_can_decide(audit, txn) && (audit->tree->digests == 0 || txn->zxid >> 32 != audit->sure_epoch);
+	return audit_can_decide(audit, txn) && (audit->tree->digests == 0 || txn->zxid >> 32 != audit->verified_epoch);
 }
 
 /*
@@ -325,7 +325,7 @@ begin_epoch(struct step *step)
 	tree_apply(audit->tree, step->txn, on_contradiction, step);
 	audit->wrong_tree = false;
 	if (audit->tree->whole) {
-		audit->sure_zxid = audit->changed_zxid;
+		audit->committed_zxid = audit->changed_zxid;
 		return;
 	}
 	finding_drop(audit, findings);
@@ -403,12 +403,12 @@ audit_process(struct audit *audit, const struct txn *txn)
 	if (first)
 		begin_epoch(&step);
 	if (audit_can_decide(audit, txn))
-		audit->sure_epoch = txn->zxid >> 32;
+		audit->verified_epoch = txn->zxid >> 32;
 	if (txn->has_digest && txn->digest != audit->digest) {
 		audit->digest = txn->digest;
 		audit->changed_zxid = txn->zxid;
 	}
-	session_lives(&step);
+	session_check_open(&step);
 	if (txn->kind == TXN_OPEN)
 		session_opens(&step);
 	else if (txn->kind == TXN_CLOSE)
@@ -540,5 +540,5 @@ audit_why_unknown(const struct audit *audit)
 		return "the log has no transactions in the requested period";
 	if (!totals->ours)
 		return "nothing was changed below the root znode; check --root";
-	return totals->accepted + totals->unborn == 0 ? "the log contains no tasks" : NULL;
+	return totals->accepted + totals->preexisting == 0 ? "the log contains no tasks" : NULL;
 }

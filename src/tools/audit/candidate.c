@@ -130,7 +130,7 @@ candidate_changed(struct step *step, const struct change *change, const struct n
 }
 
 void
-candidate_acts(struct step *step, const char *path, const struct node *node)
+candidate_authenticate(struct step *step, const char *path, const struct node *node)
 {
 	struct audit *audit = step->audit;
 	const struct candidate *candidate = candidate_find(audit, path);

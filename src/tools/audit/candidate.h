@@ -23,7 +23,7 @@ struct candidate {
  * Handles a transaction that starts with a check of a candidate znode. Sets step->actor, and sets step->good if the
  * session is entitled to act as that candidate.
  */
-void candidate_acts(struct step *step, const char *path, const struct node *node);
+void candidate_authenticate(struct step *step, const char *path, const struct node *node);
 void candidate_remove(struct step *step, const char *path);
 void candidate_changed(struct step *step, const struct change *change, const struct node *node);
 void candidate_forget_all(struct audit *audit);

@@ -53,7 +53,7 @@ assume_existing(struct audit *audit, struct task *task, const struct node *node)
 	if (audit->totals.whole)
 		return;
 	task->in_tasks = 1;
-	audit->totals.unborn++;
+	audit->totals.preexisting++;
 }
 
 /* ---- claim creation ---- */
@@ -65,7 +65,7 @@ check_delay(struct step *step, const struct task *task)
 
 	if (task->delay_ms && task->retry_zxid >= step->audit->clock_zxid && left_ms > CLOCK_GRACE_MS &&
 	    left_ms > task->delay_ms / 20)
-		finding_fault(step, "I4", "task %s is assigned %.1f s before its delay is over", audit_task_words(task),
+		finding_fault(step, "I4", "task %s is assigned %.1f s before its delay is over", audit_task_id(task),
 		    (double)left_ms / 1000);
 }
 
@@ -85,10 +85,10 @@ check_fence(struct step *step, const struct task *task, struct worker *worker, s
 	fence_write(last, before);
 	if (fence_order(fence, last) <= 0)
 		finding_fault(step, "I10", "task %s gets fencing token %s, which is not greater than %s",
-		    audit_task_words(task), text, before);
+		    audit_task_id(task), text, before);
 	if (step->good && audit->lowest && audit->lowest->fence && fence.leader != audit->lowest->fence)
 		finding_fault(step, "I10", "fencing token %s of task %s does not belong to the assigning leader", text,
-		    audit_task_words(task));
+		    audit_task_id(task));
 	worker->last_fence = fence;
 	if (fence.leader > audit->last_leader)
 		audit->last_leader = fence.leader;
@@ -104,13 +104,13 @@ check_assigned(struct step *step, const struct change *change, const struct node
 	}
 	if (!has_worker_change(step, CHANGE_CHECK, NODE_LIVE, node))
 		finding_fault(step, "I4", "task %s is assigned to %s without a check of the worker's live- znode",
-		    audit_task_words(task), worker->key);
+		    audit_task_id(task), worker->key);
 	if (node->n <= worker->highest_n)
 		finding_fault(step, "I4", "claim number %llu is used again in %s", (unsigned long long)node->n,
 		    worker->key);
 	if (task->runs_known && node->run != task->runs + 1 && !task->by_hand)
 		finding_fault(step, "I4", "task %s is assigned as attempt %u after %u recorded attempts",
-		    audit_task_words(task), node->run, task->runs);
+		    audit_task_id(task), node->run, task->runs);
 	condition_check_claim(step, task, node);
 	job_check_claim(step, task, node);
 	check_delay(step, task);
@@ -197,16 +197,16 @@ check_revoked(struct step *step, const struct node *node, const struct task *tas
 	if (!worker)
 		return;
 	if (worker->lives)
-		finding_fault(step, "I11", "task %s is revoked from %s, which still has a session",
-		    audit_task_words(task), worker->key);
-	else if (!has_worker_change(step, CHANGE_CHECK, NODE_FOLDER, node))
+		finding_fault(step, "I11", "task %s is revoked from %s, which still has a session", audit_task_id(task),
+		    worker->key);
+	else if (!has_worker_change(step, CHANGE_CHECK, NODE_ASSIGNMENT, node))
 		finding_fault(step, "I11", "task %s is revoked from %s without a check of its report",
-		    audit_task_words(task), worker->key);
+		    audit_task_id(task), worker->key);
 	else if (task_mode(step->audit, task) != MODE_OVERLAP && worker->lost_zxid && worker->lost_after_ms &&
 	    worker->lost_zxid >= step->audit->clock_zxid && since_ms < worker->lost_after_ms - grace_ms)
 		finding_fault(step, "I11",
 		    "task %s is revoked from %s %.1f s after its session ended, but its lease is %.1f s",
-		    audit_task_words(task), worker->key, (double)since_ms / 1000, (double)worker->lost_after_ms / 1000);
+		    audit_task_id(task), worker->key, (double)since_ms / 1000, (double)worker->lost_after_ms / 1000);
 }
 
 static bool
@@ -257,7 +257,7 @@ check_at_most_once(struct step *step, const struct task *task, const struct clai
 	if (claim->version > 0 && task_mode(step->audit, task) == MODE_AT_MOST_ONCE &&
 	    (by_leader || step->worker != worker))
 		finding_fault(step, "I9", "at-most-once task %s is requeued after it was marked as started",
-		    audit_task_words(task));
+		    audit_task_id(task));
 }
 
 static void
@@ -272,7 +272,7 @@ check_deleted(struct step *step, const struct change *change, const struct node 
 		check_revoked(step, node, task, worker);
 		if (stays && !find_retry_record(step, node))
 			finding_fault(step, "I4", "task %s is revoked from %s, but its attempt is not recorded",
-			    audit_task_words(task), worker ? worker->key : node->worker);
+			    audit_task_id(task), worker ? worker->key : node->worker);
 	} else if (!deleted_by_worker(step, node, worker)) {
 		if (step->actor == ACTOR_WORKER)
 			finding_fault(step, "I7", "%s is deleted by worker %s", change->path, step->worker->key);
@@ -395,10 +395,10 @@ claim_retry(struct step *step, const struct change *change, const struct node *n
 		session_by_hand(step, &task->by_hand, "I7", change->path, "written");
 	else if (!claim && !held)
 		finding_fault(step, "I4", "an attempt of %s is recorded, but none of its claims ends",
-		    audit_task_words(task));
+		    audit_task_id(task));
 	else if (claim && task->runs_known && number != (double)claim->run)
 		finding_fault(step, "I4", "%.0f attempts of %s are recorded when attempt %u ends", number,
-		    audit_task_words(task), claim->run);
+		    audit_task_id(task), claim->run);
 	task->runs = task->runs_known ? (uint32_t)number : 0;
 	task->retry_ms = step->txn->wall_ms;
 	task->retry_zxid = step->txn->zxid;
@@ -423,13 +423,13 @@ claim_check(struct step *step, struct task *task)
 {
 	if (task->claims && task->claims->next && !task->by_hand) {
 		step->audit->totals.doubled++;
-		session_fault(step, "I4", "task %s has two claims: %s and %s", audit_task_words(task),
-		    task->claims->path, task->claims->next->path);
+		session_fault(step, "I4", "task %s has two claims: %s and %s", audit_task_id(task), task->claims->path,
+		    task->claims->next->path);
 	}
 	if (task->claims && !task->in_tasks && !task->by_hand && task->known)
 		session_fault(step, "I4", "%s claims a task that is not in tasks", task->claims->path);
 	if (task->claims && task->held_now)
-		finding_fault(step, "I4", "task %s is held while it is claimed", audit_task_words(task));
+		finding_fault(step, "I4", "task %s is held while it is claimed", audit_task_id(task));
 	if (task->in_tasks && task->just_created && !task->claims && !task->claims_ever && !task->by_hand &&
 	    !task->requested && !task->in_job)
 		order_wait(step->audit, task);
@@ -459,6 +459,6 @@ claim_end(struct audit *audit)
 
 		if (left && queue_segment(audit, task->key.queue, task->key.seg)->there)
 			finding_end(audit, "I20", task->ended_zxid, "task %s has ended, but its %s was not removed",
-			    audit_task_words(task), left);
+			    audit_task_id(task), left);
 	}
 }

@@ -133,8 +133,8 @@ check_met(struct step *step, struct task *task, const struct condition *conditio
 	const char *why = unmet_reason(step, task, condition);
 
 	if (why)
-		finding_fault(step, "I21", "task %s is unblocked, although its dependency %s %s",
-		    audit_task_words(task), condition->text, why);
+		finding_fault(step, "I21", "task %s is unblocked, although its dependency %s %s", audit_task_id(task),
+		    condition->text, why);
 }
 
 void
@@ -229,7 +229,7 @@ check_time(struct step *step, const struct task *task, const struct task_conditi
 	const int64_t left_ms = condition->time_ms - step->audit->highest_ms;
 
 	if (condition->kind == CONDITION_AT && run == 1 && left_ms > CLOCK_GRACE_MS)
-		finding_fault(step, "I21", "task %s is assigned %.1f s before its start time", audit_task_words(task),
+		finding_fault(step, "I21", "task %s is assigned %.1f s before its start time", audit_task_id(task),
 		    (double)left_ms / 1000);
 }
 
@@ -254,7 +254,7 @@ condition_check_entry(struct step *step, const struct task *entry, const struct 
 			check_time(step, member, condition, claim->run);
 		else if (condition->kind != CONDITION_MAX_RUNNING && condition->kind != CONDITION_MAX_FAILS)
 			finding_fault(step, "J1", "member %s is assigned while its job has the condition %s",
-			    audit_task_words(member), condition->word);
+			    audit_task_id(member), condition->word);
 }
 
 /*
@@ -267,7 +267,7 @@ check_empty(struct step *step, const struct task *task, const struct node *claim
 	if (worker_get(step->audit, claim->worker, claim->inc)->claims > 0)
 		finding_fault(step, "I4",
 		    "task %s needs a drained worker, but is assigned to %s, which has other claims",
-		    audit_task_words(task), claim->worker);
+		    audit_task_id(task), claim->worker);
 }
 
 void
@@ -280,10 +280,10 @@ condition_check_claim(struct step *step, const struct task *task, const struct n
 			check_empty(step, task, node);
 		else if (!names_worker(condition->word, node->worker) && !names_members(condition->kind))
 			finding_fault(step, "I4", "task %s is assigned to worker %s while it has the condition %s",
-			    audit_task_words(task), node->worker, condition->word);
+			    audit_task_id(task), node->worker, condition->word);
 	if (task->hold_wanted && !task->by_hand)
 		finding_fault(step, "I4", "task %s is assigned, although its retry record asks for a hold",
-		    audit_task_words(task));
+		    audit_task_id(task));
 }
 
 bool

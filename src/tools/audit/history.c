@@ -316,7 +316,7 @@ history_accepted(const struct step *step, const struct node *node, const struct 
 }
 
 void
-history_buried(const struct step *step, const struct change *change)
+history_dead_letter(const struct step *step, const struct change *change)
 {
 	if (step->audit->history)
 		note_name(step, json_object_get(record_read(step->audit, change), "task"), NULL);

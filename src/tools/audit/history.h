@@ -25,7 +25,7 @@ char *history_read(struct audit *audit, FILE *file);
 /* Matches an accepted task with the history, by the name in its payload. Does nothing without a history. */
 void history_accepted(const struct step *step, const struct node *node, const struct change *change, struct task *task);
 /* Like history_accepted(), for an inbox task that became a dead letter immediately. */
-void history_buried(const struct step *step, const struct change *change);
+void history_dead_letter(const struct step *step, const struct change *change);
 /*
  * Returns true if the history shows that the worker's runner was suspended at any time between from_ms and to_ms.
  * worker includes the incarnation, as in "w1.aaaaaaaa".

@@ -82,7 +82,7 @@ inbox_changed(struct step *step, const struct change *change, const struct node 
 		HASH_ADD_KEYPTR(hh, audit->inbox, waiting->path, strlen(waiting->path), waiting);
 		step->session->submitted++;
 	} else if (change->kind == CHANGE_DELETE) {
-		if (step->actor == ACTOR_LEADER && !queue_may_go(audit, node->queue))
+		if (step->actor == ACTOR_LEADER && !queue_may_be_deleted(audit, node->queue))
 			check_move(step, node);
 		else if (step->actor != ACTOR_LEADER)
 			audit->totals.withdrawn++;

@@ -168,7 +168,7 @@ record_deleted(struct step *step, struct job *job, const struct change *change, 
 		return;
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, &job->by_hand, "J5", change->path, "deleted");
-	else if (!has_entry_change(step, CHANGE_DELETE, node) && !queue_may_go(step->audit, node->queue))
+	else if (!has_entry_change(step, CHANGE_DELETE, node) && !queue_may_be_deleted(step->audit, node->queue))
 		finding_fault(step, "J5", "%s is deleted before the job ends", change->path);
 	set_phase(step->audit, job, JOB_ENDED);
 }
@@ -209,7 +209,7 @@ mark_changed(struct step *step, struct job *job, const struct change *change, co
 		}
 	} else if ((job->phase == JOB_SUBMITTING || job->phase == JOB_ACCEPTED) && !job->by_hand &&
 	    !step_find(step, CHANGE_DELETE, NODE_JOB, mark->queue, UINT32_MAX, strchr(job->name, '/') + 1) &&
-	    !queue_may_go(step->audit, mark->queue)) {
+	    !queue_may_be_deleted(step->audit, mark->queue)) {
 		finding_fault(step, "J6", "%s is deleted before its job has ended", change->path);
 	}
 }
@@ -266,11 +266,11 @@ check_limits(struct step *step, const struct job *job, const struct task *task)
 		return;
 	if (job->claimed >= max_running)
 		finding_fault(step, "J3", "member %s is assigned while %d others have a claim; the limit is %ld",
-		    audit_task_words(task), job->claimed, max_running);
+		    audit_task_id(task), job->claimed, max_running);
 	else if (max_fails >= 0 && job->complete && !task->final &&
 	    job->failed + job->claimed >= max_fails + max_running)
 		finding_fault(step, "J3", "member %s is assigned after %d members have failed; the limit is %ld",
-		    audit_task_words(task), job->failed, max_fails);
+		    audit_task_id(task), job->failed, max_fails);
 }
 
 /* Returns the first member in ranges such as "0-9,12" that has not ended as the condition requires, or -1. */
@@ -299,7 +299,7 @@ check_needs(struct step *step, struct job *job, const struct task *task, const s
 	const long unmet = find_unmet(job, strchr(condition->word, '.') + 1, condition->kind);
 	if (unmet >= 0) {
 		finding_fault(step, "J4", "member %s is assigned, although member %ld, which it needs, %s",
-		    audit_task_words(task), unmet, job->states[unmet] == LIVE_MEMBER ? "has not ended" : "is not done");
+		    audit_task_id(task), unmet, job->states[unmet] == LIVE_MEMBER ? "has not ended" : "is not done");
 		return;
 	}
 	free(job->met);
@@ -311,14 +311,14 @@ check_member_claim(struct step *step, struct job *job, const struct task *task, 
 {
 	if (is_unaccepted(step->audit, job))
 		finding_fault(step, "J1", "member %s is assigned, although its job was not accepted",
-		    audit_task_words(task));
+		    audit_task_id(task));
 	/* Final members still run after the job is cancelled. If the entry predates the log, the cancel may too. */
 	if (job->entry && !(task->final && (job->entry->end_asked || !job->entry->born)))
 		condition_check_entry(step, job->entry, task, claim);
 	check_limits(step, job, task);
 	if (task->final && job->live_ordinary)
 		finding_fault(step, "J4", "final member %s is assigned while %d others have not ended",
-		    audit_task_words(task), job->live_ordinary);
+		    audit_task_id(task), job->live_ordinary);
 	for (const struct task_condition *condition = task->conditions; condition; condition = condition->next)
 		if (condition->kind == CONDITION_NEEDS || condition->kind == CONDITION_NEEDS_ANY)
 			check_needs(step, job, task, condition);
@@ -330,13 +330,13 @@ job_check_claim(struct step *step, struct task *task, const struct node *claim)
 	struct job *job = job_of_member(step->audit, task, NULL);
 
 	if (claim->task.job)
-		finding_fault(step, "J1", "the entry of job %s is assigned to a worker", audit_task_words(task));
+		finding_fault(step, "J1", "the entry of job %s is assigned to a worker", audit_task_id(task));
 	if (!job)
 		return;
 	if (!job->by_hand)
 		check_member_claim(step, job, task, claim);
-	job->claimed += !task->takes_place;
-	task->takes_place = true;
+	job->claimed += !task->counts_as_running;
+	task->counts_as_running = true;
 }
 
 /* ---- checks after the transaction ---- */
@@ -355,7 +355,7 @@ member_created(struct step *step, struct job *job, struct task *task, uint32_t n
 
 	if (!in_time)
 		finding_fault(step, "J2", "member %s is created while its job is not being submitted",
-		    audit_task_words(task));
+		    audit_task_id(task));
 	if (member_state(job, number) != NO_MEMBER) {
 		finding_fault(step, "J2", "job %s has member %u twice", job->name, number);
 		return;
@@ -373,7 +373,7 @@ member_deleted(struct step *step, struct job *job, const struct task *task, uint
 
 	if (state == NO_MEMBER && !task->removed && !job->by_hand)
 		finding_fault(step, "J2", "member %s is removed without a result, although its job was not abandoned",
-		    audit_task_words(task));
+		    audit_task_id(task));
 	if (member_state(job, number) == LIVE_MEMBER)
 		job->live_ordinary -= !task->final;
 	job->failed += state >= STATE_FAILED;
@@ -387,11 +387,11 @@ check_mark(struct step *step, const struct task *task)
 	const bool wants_mark = has_ended_now(step, task) && parse_state(task->state) != STATE_DONE;
 
 	if (wants_mark && task->marked_now != parse_state(task->state))
-		finding_fault(step, "J6", "member %s ends as %s without a mark for that state", audit_task_words(task),
+		finding_fault(step, "J6", "member %s ends as %s without a mark for that state", audit_task_id(task),
 		    task->state);
 	else if (!wants_mark && task->marked_now)
 		finding_fault(step, "J6", "member %s is marked as %s, but does not end in that state",
-		    audit_task_words(task), state_words[task->marked_now]);
+		    audit_task_id(task), state_words[task->marked_now]);
 }
 
 static void
@@ -406,8 +406,8 @@ check_member(struct step *step, struct job *job, struct task *task, uint32_t num
 	if (!job->by_hand)
 		check_mark(step, task);
 	task->marked_now = 0;
-	if (task->takes_place && !task->claims) {
-		task->takes_place = false;
+	if (task->counts_as_running && !task->claims) {
+		task->counts_as_running = false;
 		job->claimed--;
 	}
 }
@@ -422,11 +422,11 @@ check_summary(struct step *step, const struct job *job, const struct task *entry
 
 		if (count != job->counts[state])
 			finding_fault(step, "J5", "the result of job %s counts %lld members as %s, but the log has %d",
-			    audit_task_words(entry), count, state_words[state], job->counts[state]);
+			    audit_task_id(entry), count, state_words[state], job->counts[state]);
 	}
 	if (parse_state(entry->state) == (job->counts[STATE_DONE] == job->size ? STATE_FAILED : STATE_DONE))
 		finding_fault(step, "J5", "job %s ends as %s, although %d of its %d members are done",
-		    audit_task_words(entry), entry->state, job->counts[STATE_DONE], job->size);
+		    audit_task_id(entry), entry->state, job->counts[STATE_DONE], job->size);
 }
 
 static void
@@ -436,9 +436,9 @@ check_job_result(struct step *step, const struct job *job, const struct task *en
 	    step_find(step, CHANGE_CREATE, NODE_RESULT, entry->key.queue, entry->key.seg, entry->key.token);
 
 	if (job->phase != JOB_ENDED)
-		finding_fault(step, "J5", "job %s ends, but its record is not deleted", audit_task_words(entry));
+		finding_fault(step, "J5", "job %s ends, but its record is not deleted", audit_task_id(entry));
 	if (job->counts[LIVE_MEMBER])
-		finding_fault(step, "J5", "job %s ends while %d of its members have not ended", audit_task_words(entry),
+		finding_fault(step, "J5", "job %s ends while %d of its members have not ended", audit_task_id(entry),
 		    job->counts[LIVE_MEMBER]);
 	else if (job->complete && result)
 		check_summary(step, job, entry,
@@ -458,9 +458,9 @@ check_entry(struct step *step, struct job *job, struct task *entry)
 	if (!entry->just_created || entry->just_deleted)
 		return;
 	if (job->accepted_zxid != step->txn->zxid)
-		finding_fault(step, "J2", "the entry of job %s is created without its record", audit_task_words(entry));
+		finding_fault(step, "J2", "the entry of job %s is created without its record", audit_task_id(entry));
 	else if (job->complete && job->created != job->size)
-		finding_fault(step, "J2", "job %s is accepted with %d of its %d members", audit_task_words(entry),
+		finding_fault(step, "J2", "job %s is accepted with %d of its %d members", audit_task_id(entry),
 		    job->created, job->size);
 }
 

@@ -330,7 +330,7 @@ check_code(struct audit *audit, const struct task *task)
 {
 	const struct evidence *evidence = task->evidence;
 	struct effects *effects;
-	const char *id = audit_task_words(task);
+	const char *id = audit_task_id(task);
 	bool ran = false;
 
 	if (!evidence || !evidence->ended || !evidence->has_exit)

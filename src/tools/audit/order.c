@@ -108,7 +108,7 @@ order_claimed(struct step *step, struct task *task)
 		finding_fault(step, "I18",
 		    "a task was assigned %.1f s before task %s, which was submitted earlier or has a "
 		    "higher priority, and had waited for %.0f s",
-		    (double)(now_ms - task->overtaken_ms) / 1000, audit_task_words(task),
+		    (double)(now_ms - task->overtaken_ms) / 1000, audit_task_id(task),
 		    (double)(now_ms - task->created_ms) / 1000);
 	for (uint8_t priority = task->name.priority; task->waiters && priority <= PRIORITY_MAX; priority++) {
 		struct task *first = oldest_waiter(step, task, priority);
@@ -141,7 +141,8 @@ since_heal(const struct audit *audit)
 {
 	if (!audit->healed_ms || audit->now_ms < audit->healed_ms)
 		return 0;
-	return audit->now_ms - (audit->starving_ms > audit->healed_ms ? audit->starving_ms : audit->healed_ms);
+	return audit->now_ms -
+	    (audit->stalled_since_ms > audit->healed_ms ? audit->stalled_since_ms : audit->healed_ms);
 }
 
 void
@@ -150,27 +151,27 @@ order_pause(struct step *step)
 	struct audit *audit = step->audit;
 	struct audit_totals *totals = &audit->totals;
 
-	if (audit->starving_ms && (step->claimed || !audit->unclaimed)) {
-		const int64_t pause_ms = audit->now_ms - audit->starving_ms;
+	if (audit->stalled_since_ms && (step->claimed || !audit->unclaimed)) {
+		const int64_t pause_ms = audit->now_ms - audit->stalled_since_ms;
 
 		if (pause_ms > totals->longest_pause_ms && finding_within(audit, audit->now_zxid, audit->now_ms)) {
 			totals->longest_pause_ms = pause_ms;
-			totals->longest_pause_at_ms = audit->starving_ms;
+			totals->longest_pause_at_ms = audit->stalled_since_ms;
 		}
 		if (since_heal(audit) > RECOVERY_MS)
 			finding_fault(step, "I16",
 			    "tasks waited, and none was assigned for %.0f s after the last fault",
 			    (double)since_heal(audit) / 1000);
-		audit->starving_ms = 0;
+		audit->stalled_since_ms = 0;
 	}
-	if (!audit->starving_ms && audit->unclaimed)
-		audit->starving_ms = audit->now_ms;
+	if (!audit->stalled_since_ms && audit->unclaimed)
+		audit->stalled_since_ms = audit->now_ms;
 }
 
 void
 order_end(struct audit *audit)
 {
-	if (audit->starving_ms && audit->unclaimed && since_heal(audit) > RECOVERY_MS)
+	if (audit->stalled_since_ms && audit->unclaimed && since_heal(audit) > RECOVERY_MS)
 		finding_end(audit, "I16", 0, "tasks wait, and none was assigned for %.0f s after the last fault",
 		    (double)since_heal(audit) / 1000);
 }
@@ -184,5 +185,5 @@ order_forget_all(struct audit *audit)
 		HASH_DEL(audit->waiters, waiters);
 		free(waiters);
 	}
-	audit->unclaimed = audit->starving_ms = 0;
+	audit->unclaimed = audit->stalled_since_ms = 0;
 }

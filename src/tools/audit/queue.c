@@ -44,7 +44,7 @@ queue_get(struct audit *audit, const char *name)
 }
 
 bool
-queue_may_go(struct audit *audit, const char *name)
+queue_may_be_deleted(struct audit *audit, const char *name)
 {
 	const struct queue *queue = queue_get(audit, name);
 
@@ -161,7 +161,7 @@ segment_deleted(struct step *step, struct segment *segment, struct queue *queue,
 {
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, NULL, "I6", change->path, "deleted");
-	else if (!segment->closed && segment->known && !queue_may_go(step->audit, queue->name))
+	else if (!segment->closed && segment->known && !queue_may_be_deleted(step->audit, queue->name))
 		finding_fault(step, "I4", "segment %s is deleted while it is open", change->path);
 	if (!segment->closed && segment->known)
 		queue->open--;
@@ -186,7 +186,7 @@ batch_changed(struct step *step, const struct change *change, const struct node 
 		return;
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, NULL, "I6", change->path, "deleted");
-	else if (batch->refs > 0 && !queue_may_go(step->audit, node->queue))
+	else if (batch->refs > 0 && !queue_may_be_deleted(step->audit, node->queue))
 		finding_fault(step, "I3", "%s is deleted, but still holds the payloads of %d tasks", change->path,
 		    batch->refs);
 	HASH_DEL(segment->batches, batch);
@@ -199,17 +199,17 @@ done_changed(struct step *step, const struct change *change, const struct node *
 	struct segment *segment = queue_segment(step->audit, node->queue, node->seg);
 
 	if (change->kind == CHANGE_CREATE) {
-		segment->done_there = true;
+		segment->done_exists = true;
 		segment->done_version = 0;
 		return;
 	}
 	if (step->actor != ACTOR_LEADER)
 		session_by_hand(step, NULL, "I6", change->path, change->kind == CHANGE_SET ? "marked" : "deleted");
 	if (change->kind == CHANGE_SET) {
-		segment->done_there = true;
+		segment->done_exists = true;
 		segment->done_version = change->version;
 	} else if (change->kind == CHANGE_DELETE) {
-		segment->done_there = false;
+		segment->done_exists = false;
 	}
 }
 

@@ -41,7 +41,7 @@ struct segment {
 	int64_t last_seq;     /* highest sequence number of its tasks, plus 1 */
 	int64_t empty_ms;     /* since when the segment has been closed and empty; 0 = it is not */
 	int32_t done_version; /* znode version of done/<seg> */
-	bool done_there;
+	bool done_exists;
 	struct task *tasks;
 	struct batch *batches;
 	UT_hash_handle hh;
@@ -73,7 +73,7 @@ struct queue *queue_get(struct audit *audit, const char *name);
 struct segment *queue_segment(struct audit *audit, const char *queue, uint32_t seg);
 struct batch *queue_batch(struct segment *segment, const char *name);
 /* Returns true if the leader may remove the queue's contents: it is deleted, or the log does not show its state. */
-bool queue_may_go(struct audit *audit, const char *name);
+bool queue_may_be_deleted(struct audit *audit, const char *name);
 /* Returns NULL if the class was created before the log began. */
 struct class *queue_class(const struct audit *audit, const char *queue, uint64_t hash);
 void queue_changed(struct step *step, const struct change *change, const struct node *node);

@@ -112,8 +112,8 @@ print_tasks(const struct audit_totals *t)
 	bool any = false;
 
 	printf("tasks     %lld accepted", (long long)t->accepted);
-	if (t->unborn)
-		printf(", %lld from before the log", (long long)t->unborn);
+	if (t->preexisting)
+		printf(", %lld from before the log", (long long)t->preexisting);
 	fputs(": ", stdout);
 	print_part(&any, t->done, "done");
 	print_part(&any, t->failed, "failed");

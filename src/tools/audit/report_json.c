@@ -34,7 +34,7 @@ json_totals(json_t *json, const struct audit_totals *t)
 		{ "ours", t->ours },
 		{ "accepted", t->accepted },
 		{ "from_inbox", t->moved },
-		{ "before_the_log", t->unborn },
+		{ "before_the_log", t->preexisting },
 		{ "done", t->done },
 		{ "failed", t->failed },
 		{ "timeout", t->timeout },
@@ -162,7 +162,7 @@ json_sessions(json_t *json, const struct audit *audit)
 static void
 json_task(json_t *json, const struct task *task)
 {
-	put_string_or_null(json, "id", audit_task_words(task));
+	put_string_or_null(json, "id", audit_task_id(task));
 	put_string_or_null(json, "place", task_place(task));
 	put_string_or_null(json, "state", *task->state ? task->state : NULL);
 	put_int(json, "given_out", task->claims_ever);

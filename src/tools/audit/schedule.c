@@ -234,7 +234,7 @@ schedule_changed(struct step *step, const struct change *change, const struct no
 }
 
 void
-schedule_doubt_all(struct audit *audit)
+schedule_invalidate_all(struct audit *audit)
 {
 	for (struct schedule *schedule = audit->schedules; schedule; schedule = schedule->hh.next)
 		schedule->known = false;

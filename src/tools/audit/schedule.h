@@ -31,5 +31,5 @@ struct schedule {
 /* Checks a change to a schedule or to its cursor. */
 void schedule_changed(struct step *step, const struct change *change, const struct node *node);
 /* Invalidates the saved cursors, after a gap in the log. */
-void schedule_doubt_all(struct audit *audit);
+void schedule_invalidate_all(struct audit *audit);
 void schedule_free_all(struct audit *audit);

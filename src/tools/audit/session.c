@@ -40,7 +40,7 @@ session_get(struct audit *audit, int64_t id)
 }
 
 void
-session_sign(struct step *step, const struct change *change)
+session_record_name(struct step *step, const struct change *change)
 {
 	struct session *session = step->session;
 
@@ -50,7 +50,7 @@ session_sign(struct step *step, const struct change *change)
 }
 
 void
-session_lives(struct step *step)
+session_check_open(struct step *step)
 {
 	const int64_t id = step->txn->session;
 	struct audit *audit = step->audit;
@@ -70,7 +70,7 @@ session_lives(struct step *step)
 	 * A ZooKeeper leader that has lost its followers expires the sessions that it cannot reach. Those transactions
 	 * stay in its log without being committed, so only a close that is known to be committed counts.
 	 */
-	if (closed_zxid >> 32 == audit->now_zxid >> 32 || closed_zxid <= audit->sure_zxid) {
+	if (closed_zxid >> 32 == audit->now_zxid >> 32 || closed_zxid <= audit->committed_zxid) {
 		finding_add(step, BLAME_SERVER, "server", "session 0x%llx commits a transaction after it was closed",
 		    (unsigned long long)id);
 	} else if (session) {
@@ -146,7 +146,7 @@ session_blame(const struct step *step)
 }
 
 enum blame
-session_blame_double(const struct step *step)
+session_blame_duplicate(const struct step *step)
 {
 	return step->actor == ACTOR_IMPORT ? BLAME_ZKQ : session_blame(step);
 }

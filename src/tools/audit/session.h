@@ -39,9 +39,9 @@ void session_opens(struct step *step);
 /* Handles a transaction that closes a session. Frees the session unless the report needs it. */
 void session_closes(struct step *step);
 /* Checks that the transaction's session has not been closed. */
-void session_lives(struct step *step);
+void session_check_open(struct step *step);
 /* Takes the name of a client from the "by" member of a record that it writes. */
-void session_sign(struct step *step, const struct change *change);
+void session_record_name(struct step *step, const struct change *change);
 /* Returns a description such as "dispatcher d1" or "a client", possibly in buffer. A NULL session is "ZooKeeper". */
 const char *session_name(const struct session *session, char buffer[128]);
 
@@ -49,7 +49,7 @@ const char *session_name(const struct session *session, char buffer[128]);
 enum blame session_blame(const struct step *step);
 #define session_fault(step, ...) finding_add(step, session_blame(step), __VA_ARGS__)
 /* Like session_blame(), for a duplicated task. In this case, an import also counts as zkq. */
-enum blame session_blame_double(const struct step *step);
+enum blame session_blame_duplicate(const struct step *step);
 /*
  * Reports a change that is reserved for a daemon, but was made without the required check. If an operator made it,
  * counts a manual change and sets *by_hand, unless by_hand is NULL. If a daemon made it, adds a violation of rule. what

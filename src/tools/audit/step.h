@@ -37,7 +37,7 @@ struct audit_totals {
 	int64_t txns, ours;      /* all transactions, and those that touch the zkq tree */
 	int64_t within;          /* transactions within --since and --until */
 	int64_t accepted, moved; /* accepted tasks; moved counts those that came from an inbox */
-	int64_t unborn;          /* tasks that existed before the log began */
+	int64_t preexisting;     /* tasks that existed before the log began */
 	/* Ended tasks, by the state of their result. */
 	int64_t done, failed, timeout, cancelled, expired, skipped, lost_worker, discarded, dead;
 	int64_t removed;                          /* results removed by retention or with their queue */
@@ -107,23 +107,23 @@ struct audit {
 	int node_room;
 
 	int64_t now_ms, now_zxid;
-	int64_t clock_zxid;   /* the servers' clock has been continuous since this zxid */
-	int64_t highest_ms;   /* latest timestamp seen so far */
-	uint64_t last_leader; /* leader part of the latest fencing token */
-	int64_t unclaimed;    /* number of assignable tasks without a claim */
-	int64_t starving_ms;  /* since when tasks have waited with none assigned; 0 = none waits */
+	int64_t clock_zxid;       /* the servers' clock has been continuous since this zxid */
+	int64_t highest_ms;       /* latest timestamp seen so far */
+	uint64_t last_leader;     /* leader part of the latest fencing token */
+	int64_t unclaimed;        /* number of assignable tasks without a claim */
+	int64_t stalled_since_ms; /* since when tasks have waited with none assigned; 0 = none waits */
 
 	/* The remaining members track gaps in the log, for audit.c. */
 	const char *why_unknown;
-	bool cut;             /* the log ends early, so the end-of-log checks are skipped */
-	int64_t sure_epoch;   /* last epoch in which a digest was compared */
-	int64_t joined_zxid;  /* another server's log proves that there is no gap before this zxid */
-	bool doubted;         /* the end of an epoch, or a whole epoch, may be missing */
-	bool refuted;         /* a contradiction has confirmed that suspected gap */
-	uint64_t digest;      /* digest of the last transaction that had one */
-	int64_t changed_zxid; /* the last transaction that changed the digest */
-	int64_t sure_zxid;    /* transactions up to here are known to be committed */
-	bool wrong_tree;      /* this transaction's digest does not match, although earlier ones did */
+	bool cut;               /* the log ends early, so the end-of-log checks are skipped */
+	int64_t verified_epoch; /* last epoch in which a digest was compared */
+	int64_t joined_zxid;    /* another server's log proves that there is no gap before this zxid */
+	bool doubted;           /* the end of an epoch, or a whole epoch, may be missing */
+	bool refuted;           /* a contradiction has confirmed that suspected gap */
+	uint64_t digest;        /* digest of the last transaction that had one */
+	int64_t changed_zxid;   /* the last transaction that changed the digest */
+	int64_t committed_zxid; /* transactions up to here are known to be committed */
+	bool wrong_tree;        /* this transaction's digest does not match, although earlier ones did */
 };
 
 /* The author of a transaction, as identified by its first operation. */

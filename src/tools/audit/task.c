@@ -10,7 +10,7 @@
 #include "tools/audit/queue.h"
 
 const char *
-audit_task_words(const struct task *task)
+audit_task_id(const struct task *task)
 {
 	static char id[ID_MAX + 1];
 

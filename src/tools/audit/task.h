@@ -26,7 +26,7 @@ struct task {
 	bool born;    /* the task's creation is in the log */
 	bool by_hand; /* an operator changed it, so it is no longer checked */
 	bool removed; /* removed legitimately: by retention, with its queue, or by a discard */
-	bool lost_told;
+	bool loss_reported;
 	struct task_condition *conditions;
 	bool saw_failure; /* an after-fail dependency has failed, or may have */
 	bool no_deps;     /* a request asked to remove its dependencies */
@@ -38,7 +38,7 @@ struct task {
 	uint8_t results, letters;
 	bool in_job;                     /* the task is the entry or a member of a job, which controls its start */
 	bool final;                      /* the task is a final member of a job */
-	bool takes_place;                /* the task counts towards the max-running limit of its job */
+	bool counts_as_running;          /* the task counts towards the max-running limit of its job */
 	uint8_t marked_now;              /* state in the mark that this transaction creates for it, or 0 */
 	enum before before;              /* how the last claim ended */
 	bool just_created, just_deleted; /* the task's znode was created or deleted in this transaction */
@@ -76,7 +76,7 @@ struct task *task_find(const struct audit *audit, const char *queue, uint32_t se
 /* Returns the task of node, created on first use, and schedules it for the checks at the end of the transaction. */
 struct task *task_touch(struct audit *audit, const struct node *node);
 /* Returns the task's id in a static buffer that the next call overwrites. */
-const char *audit_task_words(const struct task *task);
+const char *audit_task_id(const struct task *task);
 /* Returns the claim with that path, or NULL. */
 struct claim *task_claim(const struct audit *audit, const char *path);
 /* Returns the task's execution mode. If its class predates the log, returns the most permissive mode. */

@@ -57,9 +57,9 @@ static void
 check_renamed(struct step *step, struct task *task, const struct node *node)
 {
 	if (step->actor != ACTOR_LEADER)
-		session_by_hand(step, &task->by_hand, "I6", audit_task_words(task), "renamed");
+		session_by_hand(step, &task->by_hand, "I6", audit_task_id(task), "renamed");
 	if (task->claims && !task->by_hand)
-		finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_words(task));
+		finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
 	task->name = node->task;
 	timeline_add(step, task, "changed: priority %u", node->task.priority);
 }
@@ -117,15 +117,15 @@ task_created(struct step *step, const struct change *change, const struct node *
 		check_renamed(step, task, node);
 	} else if (task->born || task->results || task->letters) {
 		if (!task->by_hand)
-			finding_add(step, session_blame_double(step), "I3", "task %s is created a second time",
-			    audit_task_words(task));
-		task->by_hand |= session_blame_double(step) == BLAME_HAND;
+			finding_add(step, session_blame_duplicate(step), "I3", "task %s is created a second time",
+			    audit_task_id(task));
+		task->by_hand |= session_blame_duplicate(step) == BLAME_HAND;
 	} else {
 		count_accepted(step, task, node, change);
 	}
 	if (batch && !batch->there && segment->known && !task->by_hand)
 		session_fault(step, "I3", "task %s has its payload in a batch that does not exist",
-		    audit_task_words(task));
+		    audit_task_id(task));
 	task->in_tasks++;
 	task->born = task->known = true;
 	task->just_created = true;
@@ -150,7 +150,7 @@ task_deleted(struct step *step, const struct change *change, const struct node *
 		task->removed = true;
 		step->audit->totals.with_queue++;
 		timeline_add(step, task, "removed with its queue");
-	} else if (step->actor == ACTOR_LEADER && queue_may_go(step->audit, node->queue)) {
+	} else if (step->actor == ACTOR_LEADER && queue_may_be_deleted(step->audit, node->queue)) {
 		task->removed = true;
 	} else if (step->actor == ACTOR_LEADER && job_is_abandoned(step->audit, task) &&
 	    !step_find_same(step, CHANGE_CREATE, NODE_TASK, node) &&
@@ -178,7 +178,7 @@ task_state_changed(struct step *step, const struct change *change, const struct 
 		if (step->actor != ACTOR_LEADER)
 			session_by_hand(step, &task->by_hand, "I6", change->path, "changed");
 		else if (task->claims)
-			finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_words(task));
+			finding_fault(step, "I4", "task %s is changed while it is claimed", audit_task_id(task));
 		timeline_add(step, task, "changed");
 	}
 }
@@ -221,17 +221,17 @@ check_result_author(struct step *step, const struct change *change, const struct
 	}
 	if (!claim || strcmp(claim->worker, step->worker->name) != 0) {
 		finding_fault(step, "I7", "task %s ends without its claim being deleted by its worker",
-		    audit_task_words(task));
+		    audit_task_id(task));
 		return;
 	}
 	const json_t *record = record_read(step->audit, change);
 	fence_write(claim->fence, text);
 	if (record_string(record, "fence", fence, sizeof fence) && strcmp(fence, text) != 0)
 		finding_fault(step, "I10", "the result of %s has fencing token %s, but its claim has %s",
-		    audit_task_words(task), fence, text);
+		    audit_task_id(task), fence, text);
 	if (record_number(record, "attempt", &attempt) && attempt != (double)claim->run)
 		finding_fault(step, "I10", "the result of %s has attempt %.0f, but its claim has %u",
-		    audit_task_words(task), attempt, claim->run);
+		    audit_task_id(task), attempt, claim->run);
 }
 
 /* Returns true if a user discards or retries a dead letter, which replaces it with a result in one transaction. */
@@ -251,21 +251,20 @@ result_created(struct step *step, const struct change *change, const struct node
 	    !task->known && step_find(step, CHANGE_CREATE, NODE_MOVED_TASK, node->queue, UINT32_MAX, NULL);
 
 	if (dead ? task->letters++ : task->results++)
-		session_fault(step, "I5", "task %s gets a second %s", audit_task_words(task),
+		session_fault(step, "I5", "task %s gets a second %s", audit_task_id(task),
 		    dead ? "dead letter" : "result");
 	else if (task->results && task->letters && !discard)
-		session_fault(step, "I5", "task %s gets a result and a dead letter", audit_task_words(task));
+		session_fault(step, "I5", "task %s gets a result and a dead letter", audit_task_id(task));
 	if (from_inbox) {
 		totals->accepted++;
-		history_buried(step, change);
+		history_dead_letter(step, change);
 	}
 	if (!task->known && !from_inbox && totals->whole && step->actor != ACTOR_IMPORT) {
 		totals->unexpected++;
 		if (session_blame(step) == BLAME_ZKQ)
-			finding_fault(step, "I3", "task %s gets a result, but was never accepted",
-			    audit_task_words(task));
+			finding_fault(step, "I3", "task %s gets a result, but was never accepted", audit_task_id(task));
 	} else if (!task->known && !from_inbox) {
-		totals->unborn++;
+		totals->preexisting++;
 	}
 	if (!discard)
 		check_result_author(step, change, node, task);
@@ -303,7 +302,7 @@ dead_removed(struct step *step, const struct change *change, const struct node *
 	task->removed = true;
 	if (step->actor == ACTOR_OTHER && step_find_same(step, CHANGE_CREATE, NODE_RESULT, node))
 		return;
-	if (step->actor != ACTOR_OTHER || segment->done_there)
+	if (step->actor != ACTOR_OTHER || segment->done_exists)
 		session_by_hand(step, &task->by_hand, "I6", change->path, "deleted");
 	else
 		step->session->requests++;
@@ -311,7 +310,7 @@ dead_removed(struct step *step, const struct change *change, const struct node *
 		timeline_add(step, task, "dead letter retried");
 	else
 		timeline_add(step, task,
-		    segment->done_there ? "its dead letter was deleted by hand" : "dead letter discarded");
+		    segment->done_exists ? "its dead letter was deleted by hand" : "dead letter discarded");
 }
 
 static void
@@ -328,10 +327,10 @@ result_deleted(struct step *step, const struct change *change, const struct node
 	step->audit->totals.removed++;
 	if (step->actor == ACTOR_LEADER) {
 		task->removed = true;
-		if (segment->done_there && segment->known && segment->done_version < 2)
+		if (segment->done_exists && segment->known && segment->done_version < 2)
 			finding_fault(step, "I3",
 			    "the %s of %s is removed without a retention mark on its parent znode",
-			    dead ? "dead letter" : "result", audit_task_words(task));
+			    dead ? "dead letter" : "result", audit_task_id(task));
 		timeline_add(step, task, "its %s was removed by retention", dead ? "dead letter" : "result");
 		return;
 	}
@@ -354,7 +353,7 @@ task_state_ended(struct step *step, const struct change *change, const struct no
 	} else if (change->kind == CHANGE_DELETE) {
 		result_deleted(step, change, node, task);
 	} else {
-		session_fault(step, "I5", "the record of %s in %s is changed", audit_task_words(task),
+		session_fault(step, "I5", "the record of %s in %s is changed", audit_task_id(task),
 		    node->kind == NODE_DEAD ? "dead" : "done");
 		if (session_blame(step) == BLAME_HAND)
 			session_by_hand(step, &task->by_hand, "I5", change->path, "changed");
@@ -370,18 +369,18 @@ check_place(struct step *step, struct task *task)
 
 	if (places > 1 && !task->by_hand) {
 		step->audit->totals.doubled++;
-		finding_add(step, session_blame_double(step), "I3", "task %s is in %d places", audit_task_words(task),
+		finding_add(step, session_blame_duplicate(step), "I3", "task %s is in %d places", audit_task_id(task),
 		    places);
 	}
-	if (places || !task->known || task->lost_told)
+	if (places || !task->known || task->loss_reported)
 		return;
 	if (task->by_hand || session_blame(step) == BLAME_HAND) {
 		step->audit->totals.by_hand += !task->removed;
 	} else if (!task->removed) {
 		step->audit->totals.lost++;
-		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_words(task));
+		finding_fault(step, "I3", "task %s is lost: it is not in tasks, done or dead", audit_task_id(task));
 	}
-	task->lost_told = true;
+	task->loss_reported = true;
 }
 
 void
@@ -413,7 +412,7 @@ task_state_end(struct audit *audit)
 			audit->totals.waiting++;
 		if (audit->options.drained)
 			finding_end(audit, "I15", task->created_zxid, "task %s has not ended: it %s",
-			    audit_task_words(task), task->claims ? "has a claim" : "is waiting");
+			    audit_task_id(task), task->claims ? "has a claim" : "is waiting");
 	}
 }
 

@@ -30,7 +30,7 @@ is_wanted(const struct audit *audit, const struct task *task)
 	const char *wanted = audit->options.timeline ? audit->options.timeline->wanted : NULL;
 
 	return wanted &&
-	    strncmp(strchr(wanted, '.') ? audit_task_words(task) : task->key.token, wanted, strlen(wanted)) == 0;
+	    strncmp(strchr(wanted, '.') ? audit_task_id(task) : task->key.token, wanted, strlen(wanted)) == 0;
 }
 
 void
@@ -46,7 +46,7 @@ timeline_add(const struct step *step, const struct task *task, const char *forma
 		timeline->lines = xreallocarray(timeline->lines, timeline->count ? (size_t)timeline->count * 2 : 1,
 		    sizeof *timeline->lines);
 	va_start(list, format);
-	timeline->lines[timeline->count++] = (struct timeline_entry){ .id = xstrdup(audit_task_words(task)),
+	timeline->lines[timeline->count++] = (struct timeline_entry){ .id = xstrdup(audit_task_id(task)),
 		.text = xvasprintf(format, list),
 		.who = xstrdup(session_name(step->session, who)),
 		.server = timeline->server,

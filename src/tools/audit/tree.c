@@ -344,7 +344,7 @@ apply_close(const struct step *step)
 			remove_node(tree, node, txn->zxid);
 	}
 	HASH_FIND(hh, tree->owners, &txn->session, sizeof txn->session, owner);
-	while (owner && !txn->closed_told) {
+	while (owner && !txn->lists_ephemerals) {
 		bool last = !owner->first->next;
 
 		remove_node(tree, owner->first, txn->zxid);

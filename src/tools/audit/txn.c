@@ -220,7 +220,7 @@ read_close(struct jute *jute, struct txn *txn)
 {
 	txn->kind = TXN_CLOSE;
 	/* Servers before 3.6 do not list the ephemeral znodes, so at most a digest follows. */
-	txn->closed_told = jute->end - jute->at > DIGEST_SIZE || jute->end - jute->at == 4;
+	txn->lists_ephemerals = jute->end - jute->at > DIGEST_SIZE || jute->end - jute->at == 4;
 	if (jute->end - jute->at <= DIGEST_SIZE || !begin_changes(jute, txn, take_int(jute), 4))
 		return;
 	for (int i = 0; i < txn->count; i++)

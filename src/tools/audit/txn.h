@@ -45,7 +45,7 @@ struct txn {
 	int32_t timeout_ms;     /* OPEN: the session timeout */
 	struct change *changes; /* for CLOSE, the deletions of the ephemeral znodes */
 	int count, room;
-	bool closed_told; /* CLOSE: changes lists the ephemeral znodes; older servers omit them */
+	bool lists_ephemerals; /* CLOSE: changes lists the ephemeral znodes; older servers omit them */
 	bool has_digest;
 	uint64_t digest; /* the server's digest of the whole tree after this transaction */
 };

@@ -110,7 +110,7 @@ worker_remove_live(struct step *step, struct worker *worker, uint32_t r)
 }
 
 void
-worker_acts(struct step *step, const char *path, const struct node *node)
+worker_authenticate(struct step *step, const char *path, const struct node *node)
 {
 	struct audit *audit = step->audit;
 	struct worker *worker = worker_get(audit, node->worker, node->inc);
@@ -127,12 +127,12 @@ worker_acts(struct step *step, const char *path, const struct node *node)
 }
 
 void
-worker_acts_left(struct step *step)
+worker_authenticate_departed(struct step *step)
 {
 	struct worker *worker = NULL;
 
 	for (int i = 0; i < step->txn->count; i++)
-		if (step->txn->changes[i].kind == CHANGE_SET && step->nodes[i].kind == NODE_FOLDER)
+		if (step->txn->changes[i].kind == CHANGE_SET && step->nodes[i].kind == NODE_ASSIGNMENT)
 			worker = worker_get(step->audit, step->nodes[i].worker, step->nodes[i].inc);
 	if (!worker || worker->lives || worker->last_owner != step->txn->session)
 		return;
@@ -265,7 +265,7 @@ live_changed(struct step *step, const struct change *change, const struct node *
 void
 worker_changed(struct step *step, const struct change *change, const struct node *node)
 {
-	if (node->kind == NODE_FOLDER) {
+	if (node->kind == NODE_ASSIGNMENT) {
 		report_changed(step, change, node);
 	} else if (node->kind == NODE_LIVE) {
 		live_changed(step, change, node);

@@ -52,12 +52,12 @@ struct worker *worker_get(struct audit *audit, const char *name, const char *inc
  * Handles a transaction that starts with a check of a live- znode. Sets step->actor and step->worker, and sets
  * step->good if the session owns that znode.
  */
-void worker_acts(struct step *step, const char *path, const struct node *node);
+void worker_authenticate(struct step *step, const char *path, const struct node *node);
 /*
- * Like worker_acts(), for a worker that has left and returns the claims that arrived meanwhile. Such a transaction sets
- * the worker's report instead of checking a live- znode. Does nothing for other transactions.
+ * Like worker_authenticate(), for a worker that has left and returns the claims that arrived meanwhile. Such a
+ * transaction sets the worker's report instead of checking a live- znode. Does nothing for other transactions.
  */
-void worker_acts_left(struct step *step);
+void worker_authenticate_departed(struct step *step);
 void worker_remove_live(struct step *step, struct worker *worker, uint32_t r);
 /* Checks a change to a worker's registration, its report, or one of its live- znodes. */
 void worker_changed(struct step *step, const struct change *change, const struct node *node);

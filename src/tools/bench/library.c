@@ -103,7 +103,7 @@ bench_create(const char *path)
 		.data = payload,
 		.len = BYTES,
 		.flags = CREATE_EPHEMERAL,
-		.acl = NODE_STRANGER };
+		.acl = NODE_FOREIGN };
 }
 
 static struct raw_op
@@ -118,7 +118,7 @@ bench_delete(const char *path)
 static bool
 bench_begin(struct bench *bench)
 {
-	struct raw_op ops[] = { { .kind = OP_CREATE, .path = bench->parent, .acl = NODE_STRANGER },
+	struct raw_op ops[] = { { .kind = OP_CREATE, .path = bench->parent, .acl = NODE_FOREIGN },
 		bench_create(bench->lock) };
 	enum rc rc = RC_NODEEXISTS;
 	bool left = false;

@@ -107,10 +107,11 @@ assign_task(void *context, struct round_line *line, int priority, struct place_w
 	const struct need *need = &class->sched.place.placing.need;
 	int64_t run_ms = (int64_t)((double)task->run_ms / worker->speed + 0.5);
 
-	sim->result->oversubscribed += place->load.free < need->slots || need_misses(need, place->all, &place->taken);
+	sim->result->oversubscribed +=
+	    place->load.free < need->slots || need_missing_resource(need, place->all, &place->taken);
 	class->first[priority] = sim->next[index];
-	round_waits(&sim->round, &class->sched, priority, -1);
-	round_took(&class->sched, priority, place);
+	round_add_waiting(&sim->round, &class->sched, priority, -1);
+	round_add_claim(&class->sched, priority, place);
 	update_load(worker);
 	worker->busy_ms += (double)run_ms * (double)need->slots / UNIT;
 	add_running(sim,
@@ -146,7 +147,7 @@ add_arrival(struct simulation *sim, int index)
 		sim->next[class->last[task->priority]] = index;
 	class->last[task->priority] = index;
 	sim->next[index] = NONE;
-	round_waits(&sim->round, &class->sched, task->priority, 1);
+	round_add_waiting(&sim->round, &class->sched, task->priority, 1);
 }
 
 static void
@@ -155,7 +156,7 @@ finish_next_task(struct simulation *sim)
 	struct running one = take_first(sim);
 	const struct simulate_task *task = &sim->input->tasks[one.task];
 
-	round_released(&sim->classes[task->class].sched, task->priority, &sim->workers[one.worker].place);
+	round_remove_claim(&sim->classes[task->class].sched, task->priority, &sim->workers[one.worker].place);
 	update_load(&sim->workers[one.worker]);
 	sim->result->makespan_ms = one.end_ms - sim->input->tasks[0].at_ms;
 }
@@ -250,7 +251,7 @@ simulate_begin(struct simulation *sim)
 
 		memset(class->first, 0xff, sizeof class->first);
 		round_class_add(&sim->queues[input->classes[i].queue], &class->sched);
-		if (!round_class_known(&class->sched, &input->classes[i].placing))
+		if (!round_class_set_placing(&class->sched, &input->classes[i].placing))
 			return false;
 	}
 	for (int i = 0; i < input->worker_count; i++)

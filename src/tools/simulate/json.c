@@ -24,7 +24,7 @@ simulation_read_worker(struct arena *arena, const char *line, size_t len, struct
 	memset(worker, 0, sizeof *worker);
 	if (reader_open(&reader, arena, line, len, 2)) { /* format version of a worker record in ZooKeeper */
 		reader.asked = &asked;
-		struct reader asking = reader_that_asks(&reader);
+		struct reader asking = reader_for_marking(&reader);
 		struct rec_worker unused = { .slots = 0 };
 
 		worker->worker.name = read_string(&reader, "name");
@@ -69,14 +69,14 @@ simulation_read_task(struct arena *arena, const char *line, size_t len, struct s
 		task->task.priority = (int)read_int(&reader, "priority", PRIORITY_MIN, PRIORITY_MAX, PRIORITY_DEFAULT);
 		const char *affinity = read_string(&reader, "affinity");
 		task->task.key = affinity_hash(affinity);
-		decode_aim(&reader, &spec.placing, affinity);
+		validate_placement_policy(&reader, &spec.placing, affinity);
 		task->placing = spec.placing;
 		task->task.at_ms = read_ms(&reader, "at", 0);
 		task->task.run_ms = read_ms(&reader, "run", 0);
 		if (task->task.run_ms < 1)
 			reader_fail(&reader, "run", "must be the run time in seconds, at least 0.001");
 		task->count = (int)read_int(&reader, "count", 1, SIMULATION_TASKS_MAX, 1);
-		request_task_fields(&reader); /* accept the other members of a zkq submit file */
+		mark_task_fields_known(&reader); /* accept the other members of a zkq submit file */
 		reader_reject_unknown(&reader, "zkq-simulate(1)");
 		task->class_text = reader.why ? NULL : class_text_of(arena, &spec);
 		if (reader_close(&reader))

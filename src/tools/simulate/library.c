@@ -262,8 +262,8 @@ run_all(struct zkq_call *call, struct simulation_state *state)
 		return call_fail(call, ZKQ_EINVAL, "%s:%d: %s", state->reading, state->line, state->error);
 	}
 	policy_parse(get_string(call->request, "policy"), &only);
-	for (int policy = POLICY_UNSAID + 1; error == ZKQ_OK && policy < POLICIES; policy++)
-		if (only == POLICY_UNSAID || only == (enum policy)policy)
+	for (int policy = POLICY_UNSET + 1; error == ZKQ_OK && policy < POLICIES; policy++)
+		if (only == POLICY_UNSET || only == (enum policy)policy)
 			error = run_policy(call, state, (enum policy)policy);
 	return error;
 }
